@@ -2,12 +2,11 @@
 #include <charconv>
 #include <optional>
 #include <utility>
+#include <variant>
 
 #include "conf/consistency.h"
-#include "proxy/command/ask_all.h"
+#include "health/leadership/leadership_messages.h"
 #include "proxy/command/handlers.h"
-#include "proxy/command/permission.h"
-#include "proxy/command/region_wish.h"
 #include "router/slots.h"
 #include "session/reply_writer.h"
 #include "session/strict_integer.h"
@@ -16,14 +15,51 @@
 namespace azimuth {
 namespace {
 
+// A subcommand's reply, or the step of one that answers by itself.
+using ReplyOrStep = std::variant<std::string, Step>;
+
+struct Invocation {
+  Worker& worker;
+  Client& client;
+  Args args;                    // the whole command
+  std::string_view allowed_by;  // Redis's reply, if the subcommand needs a right
+};
+
 std::string unknown_error(std::string_view what) {
   return error_line("azimuth: unknown " + std::string(what));
 }
 
+std::string bulk_reply(std::string_view text) {
+  std::string out;
+  append_bulk(out, text);
+  return out;
+}
+
+void append_bulks(std::string& out, std::initializer_list<std::string_view> texts) {
+  for (const std::string_view text : texts) append_bulk(out, text);
+}
+
+// --- a session's settings ----------------------------------------------------------------------
+
 // "bounded-staleness 500" means milliseconds, "bounded-staleness 500 writes" writes.
-std::string set_consistency(Session& session, Consistency level,
-                            std::span<const std::string_view> bound) {
-  const bool bounded = level == Consistency::kBoundedStaleness;
+ReplyOrStep azimuth_consistency(const Invocation& asked) {
+  Session& session = asked.client.session;
+  if (asked.args.size() == 2) {
+    std::string text(to_string(session.consistency));
+    if (session.consistency == Consistency::kBoundedStaleness) {
+      text += ' ' + std::to_string(session.staleness_bound);
+      if (session.bound_in_writes) text += " writes";
+    }
+    return bulk_reply(text);
+  }
+  const auto level = parse_consistency(lower_case(asked.args[2]));
+  if (!level) {
+    return unknown_error(
+        "consistency level: write strong, bounded-staleness, consistent-prefix, "
+        "monotonic-reads, read-my-writes, causal or eventual");
+  }
+  const Args bound = asked.args.subspan(3);
+  const bool bounded = *level == Consistency::kBoundedStaleness;
   uint32_t value = 0;
   if (!bound.empty()) {
     if (!bounded) return unknown_error("bound: only bounded-staleness takes one");
@@ -40,30 +76,43 @@ std::string set_consistency(Session& session, Consistency level,
         "bound: bounded-staleness needs one, milliseconds, or a number and the word "
         "writes");
   }
-  session.consistency = level;
+  session.consistency = *level;
   session.staleness_bound = value;
   session.bound_in_writes = bound.size() == 2;
   return std::string(kOkReply);
 }
 
-std::string consistency_of(const Session& session) {
-  std::string text(to_string(session.consistency));
-  if (session.consistency == Consistency::kBoundedStaleness) {
-    text += ' ' + std::to_string(session.staleness_bound);
-    if (session.bound_in_writes) text += " writes";
-  }
-  return text;
+ReplyOrStep azimuth_durability(const Invocation& asked) {
+  if (asked.args.size() == 2) return bulk_reply(to_string(asked.client.session.durability));
+  const auto level = parse_durability(lower_case(asked.args[2]));
+  if (!level) return unknown_error("durability: write async or quorum");
+  asked.client.session.durability = *level;
+  return std::string(kOkReply);
 }
 
-std::string set_scope(Worker& worker, Client& client, std::string_view wanted) {
-  const auto scope = parse_session_scope(lower_case(wanted));
+ReplyOrStep azimuth_errors(const Invocation& asked) {
+  if (asked.args.size() == 2) {
+    return bulk_reply(asked.worker.backend().losses().hears_errors(asked.client) ? "on" : "off");
+  }
+  const bool on = same_word(asked.args[2], "on");
+  if (!on && !same_word(asked.args[2], "off")) return unknown_error("word: write on or off");
+  asked.client.session.errors_set = true;
+  asked.client.session.errors_on_loss = on;
+  return std::string(kOkReply);
+}
+
+ReplyOrStep azimuth_session(const Invocation& asked) {
+  if (asked.args.size() == 2) return bulk_reply(to_string(asked.client.session.scope));
+  const auto scope = parse_session_scope(lower_case(asked.args[2]));
   if (!scope || *scope == SessionScope::kByRole) {
     return unknown_error("session scope: write connection, user, client-name, node or node-reads");
   }
-  client.session.scope = *scope;
-  worker.backend().floors().enter_scope(client);
+  asked.client.session.scope = *scope;
+  asked.worker.backend().floors().enter_scope(asked.client);
   return std::string(kOkReply);
 }
+
+// --- tokens ------------------------------------------------------------------------------------
 
 // Raises the floor of the client, and of its scope, to the token's position.
 std::string take_token(Worker& worker, Client& client, Position token) {
@@ -99,6 +148,48 @@ uint64_t epoch_of_token(const Topology& topology, Position token) {
   return topology.lineage.from_token(token) ? topology.epoch : topology.epoch + 1;
 }
 
+// `reply` has the primary's offset.
+std::string make_token(Worker& worker, const Client& client, const std::string& reply) {
+  const Topology& topology = worker.backend().topology();
+  // A service that names no history has no readable replicas, so any token will do.
+  const bool nameless =
+      topology.followed && topology.lineage.replid().empty() && !reply.starts_with('-');
+  const std::optional<uint64_t> offset = nameless ? 0 : primary_offset(reply);
+  if (!offset) return reply.starts_with('-') ? reply : error_line("azimuth: the primary has moved");
+  Position position{topology.epoch, *offset};
+  for (const Position& floor :
+       {client.session.floor, client.scope ? client.scope->sight().floor : Position{}}) {
+    const bool placed = floor.epoch == position.epoch && floor.offset != kUnplaced;
+    if (placed) position.offset = std::max(position.offset, floor.offset);
+  }
+  if (topology.followed) position = topology.lineage.to_token(position.offset);
+  return bulk_reply(worker.peers().tokens().make(position));
+}
+
+ReplyOrStep azimuth_token(const Invocation& asked) {
+  Worker& worker = asked.worker;
+  Client& client = asked.client;
+  if (asked.args.size() == 2) {
+    // Report a lost write first: a token for the surviving history would hide it.
+    if (const std::optional<Step> told = tell_of_lost_write(worker, client)) return *told;
+    const auto then = [&worker, &client](const std::string& reply) {
+      answer(worker, client, make_token(worker, client, reply));
+    };
+    // The primary's own offset is at or beyond all that this session has done and seen. The
+    // connection words the question, for its user and its kind of group.
+    return ask_redis(worker, client, &command_row(CommandId::kRole), kAskRole, then, Topic::kToken);
+  }
+  const Result<Position> position = worker.peers().tokens().read(asked.args[2]);
+  if (!position) return error_line("azimuth: " + position.error().message);
+  const uint64_t epoch = epoch_of_token(worker.backend().topology(), *position);
+  client.waited = epoch > worker.backend().topology().epoch && !client.waited;
+  if (!client.waited) return take_token(worker, client, *position);
+  worker.backend().replica().wait_for_epoch(client, epoch);
+  return Step::kWait;
+}
+
+// --- the node's state --------------------------------------------------------------------------
+
 // The connection that a command would go on, or who answers it.
 std::string_view connection_of(const SessionView& view, const CommandRow* row, bool blocks) {
   if (row != nullptr && row->handling == Handling::kRefused) return "refused";
@@ -124,8 +215,13 @@ std::string_view connection_of(const SessionView& view, const CommandRow* row, b
   return role == Role::kReads ? "reads" : role == Role::kScripts ? "scripts" : "writes";
 }
 
-void append_route(std::string& out, Worker& worker, Client& client,
-                  std::span<const std::string_view> command) {
+ReplyOrStep azimuth_route(const Invocation& asked) {
+  Worker& worker = asked.worker;
+  Client& client = asked.client;
+  if (!user_exists_or_wait(worker, client) || worker.backend().replica().prepare_or_wait(client)) {
+    return Step::kWait;
+  }
+  const Args command = asked.args.subspan(2);
   const CommandRow* row = resolve(command, worker.extra_commands());
   if (row != nullptr) row = &routed_as(worker, *row, command);
   const bool blocks = row != nullptr && asks_to_block(*row, command);
@@ -155,61 +251,147 @@ void append_route(std::string& out, Worker& worker, Client& client,
     if (!at_shard.replica.empty()) node = at_shard.replica;
     if (at_shard.reason) reason = to_string(*at_shard.reason);
   }
-  append_map(out, client.session.protocol, by_slot ? 6 : 4);
-  append_bulk(out, "node");
-  append_bulk(out, node);
-  append_bulk(out, "connection");
   const bool at_replica = route.member >= 0 && route.member != topology.primary;
-  append_bulk(out, at_replica && row != nullptr && is_script(*row)
-                       ? "reads"
-                       : connection_of(view, row, blocks));
-  append_bulk(out, "reason");
-  append_bulk(out, reason);
-  append_bulk(out, "command");
-  append_bulk(out, row != nullptr ? row->name : std::string_view("unknown"));
-  if (!by_slot) return;
+  const std::string_view connection =
+      at_replica && row != nullptr && is_script(*row) ? "reads" : connection_of(view, row, blocks);
+  std::string out;
+  append_map(out, client.session.protocol, by_slot ? 6 : 4);
+  append_bulks(out, {"node", node, "connection", connection, "reason", reason, "command",
+                     row != nullptr ? row->name : "unknown"});
+  if (!by_slot) return out;
   append_bulk(out, "slot");
   append_integer(out, by_slot->slot);
   append_bulk(out, "shard");
   append_integer(out, by_slot->shard);
+  return out;
 }
 
-void append_member(std::string& out, const Member& member, bool primary, int protocol) {
-  const bool ready = member.alive && (primary || member.readiness == Readiness::kReady);
-  append_map(out, protocol, 6);
-  for (const auto& [key, value] : {std::pair<std::string_view, std::string_view>{"id", member.id},
-                                   {"zone", member.zone},
-                                   {"region", member.region},
-                                   {"role", primary ? "primary" : "replica"},
-                                   {"alive", member.alive ? "yes" : "no"},
-                                   {"ready", ready ? "yes" : "no"}}) {
-    append_bulk(out, key);
-    append_bulk(out, value);
-  }
-}
-
-void append_shard_members(std::string& out, const ShardMap& map, int protocol) {
-  const auto append = [&](const ShardServer& server, bool primary) {
-    const Member member{to_string(server.endpoint), server.zone, {}, {}, {}, server.online,
-                        Readiness::kReady};
-    append_member(out, member, primary, protocol);
-  };
+ReplyOrStep azimuth_members(const Invocation& asked) {
+  std::string members;
   size_t count = 0;
-  for (const Shard& shard : map.shards) count += 1 + shard.replicas.size();
-  append_array(out, count);
-  for (const Shard& shard : map.shards) {
-    append(shard.primary, true);
-    for (const ShardServer& replica : shard.replicas) append(replica, false);
+  const auto add = [&](const Member& member, bool primary) {
+    const bool ready = member.alive && (primary || member.readiness == Readiness::kReady);
+    append_map(members, asked.client.session.protocol, 6);
+    append_bulks(members, {"id", member.id, "zone", member.zone, "region", member.region, "role",
+                           primary ? "primary" : "replica", "alive", member.alive ? "yes" : "no",
+                           "ready", ready ? "yes" : "no"});
+    ++count;
+  };
+  const auto add_server = [&](const ShardServer& server, bool primary) {
+    add({to_string(server.endpoint), server.zone, {}, {}, {}, server.online, Readiness::kReady},
+        primary);
+  };
+  const Topology& topology = asked.worker.backend().topology();
+  if (topology.shards) {
+    for (const Shard& shard : topology.shards->shards) {
+      add_server(shard.primary, true);
+      for (const ShardServer& replica : shard.replicas) add_server(replica, false);
+    }
+  } else {
+    for (const Member& member : topology.members) add(member, &member == topology.primary_member());
   }
+  std::string out;
+  append_array(out, count);
+  return out + members;
 }
 
-void append_members(std::string& out, const Topology& topology, int protocol) {
-  if (topology.shards) return append_shard_members(out, *topology.shards, protocol);
-  append_array(out, topology.members.size());
-  for (const Member& member : topology.members) {
-    append_member(out, member, &member == topology.primary_member(), protocol);
-  }
+ReplyOrStep azimuth_status(const Invocation& asked) {
+  std::string out;
+  append_verbatim(out, asked.client.session.protocol, "txt",
+                  asked.worker.process().status_json(!asked.allowed_by.starts_with("-NOPERM")));
+  return out;
 }
+
+bool is_slowlog_command(Args args) {
+  return args.size() >= 3 &&
+         (same_word(args[2], "get") || same_word(args[2], "len") || same_word(args[2], "reset"));
+}
+
+std::string slowlog_reply(std::string_view what, const std::vector<SlowlogEntry>& entries) {
+  if (same_word(what, "reset")) return std::string(kOkReply);
+  if (same_word(what, "len")) return ":" + std::to_string(entries.size()) + "\r\n";
+  std::string out;
+  append_array(out, entries.size());
+  for (const SlowlogEntry& entry : entries) {
+    append_array(out, 6);
+    append_integer(out, static_cast<int64_t>(entry.id));
+    append_integer(out, entry.unix_time_s);
+    append_integer(out, static_cast<int64_t>(entry.duration_us));
+    append_array(out, entry.args.size());
+    for (const std::string& arg : entry.args) append_bulk(out, arg);
+    append_bulks(out, {entry.client_address, entry.client_name});
+  }
+  return out;
+}
+
+ReplyOrStep azimuth_slowlog(const Invocation& asked) {
+  Worker& worker = asked.worker;
+  const std::string_view what = asked.args[2];
+  std::optional<int64_t> count = -1;  // all
+  if (same_word(what, "get")) count = asked.args.size() > 3 ? parse_integer(asked.args[3]) : 10;
+  if (!count || *count < -1) return error_line("count should be greater than or equal to -1");
+  // Each worker writes only its own element.
+  const auto logs =
+      std::make_shared<std::vector<std::vector<SlowlogEntry>>>(worker.process().workers.size());
+  const auto ask = [logs, reset = same_word(what, "reset")](Worker& each, const Tell& tell) {
+    if (reset) each.slowlog().reset();
+    (*logs)[each.index()] = each.slowlog().copy();
+    tell({});
+  };
+  const size_t most = *count < 0 ? SIZE_MAX : static_cast<size_t>(*count);
+  const auto then = [&worker, &client = asked.client, logs, what, most](const std::string&) {
+    answer(worker, client, slowlog_reply(what, merge_slowlogs(std::move(*logs), most)));
+  };
+  gather_from_workers(worker, ask, continuation(worker, asked.client, then));
+  return Step::kDone;
+}
+
+// --- requests to the group ---------------------------------------------------------------------
+
+std::optional<Wish> region_wish(Args args) {
+  using Kind = Wish::Kind;
+  if (args.size() == 3 && same_word(args[2], "reset")) return Wish{Kind::kResetRegion, 0, {}};
+  if (args.size() < 4) return std::nullopt;
+  std::string names(args[3]);
+  Args more = args.subspan(4);
+  if (same_word(args[2], "lost")) {
+    const bool confirmed = !more.empty() && same_word(more.back(), "yes");
+    if (confirmed) more = more.first(more.size() - 1);
+    for (const std::string_view name : more) names.append(" ").append(name);
+    return Wish{confirmed ? Kind::kLoseConfirmed : Kind::kLose, 0, names};
+  }
+  const bool fewer = more.size() == 1 && same_word(more[0], "fewer-voters");
+  if (!same_word(args[2], "move") || !(fewer || more.empty())) return std::nullopt;
+  return Wish{fewer ? Kind::kMoveToFewer : Kind::kMove, 0, names};
+}
+
+// What SWITCHOVER, ELECT, MEMBER or REGION asks for; nothing if its words are wrong.
+std::optional<Wish> wish_in(Args args) {
+  using Kind = Wish::Kind;
+  if (same_word(args[1], "region")) return region_wish(args);
+  const std::string node(args.size() > 2 ? args.back() : std::string_view());
+  if (same_word(args[1], "switchover")) return Wish{Kind::kSwitchOver, 0, node};
+  const bool elect = same_word(args[1], "elect");
+  if (same_word(args[2], elect ? "force" : "add"))
+    return Wish{elect ? Kind::kForce : Kind::kAdd, 0, node};
+  if (!elect && same_word(args[2], "remove")) return Wish{Kind::kRemove, 0, node};
+  return std::nullopt;
+}
+
+// The control thread answers when the wish has succeeded or failed.
+ReplyOrStep azimuth_wish(const Invocation& asked) {
+  Worker& worker = asked.worker;
+  const auto then = [&worker, &client = asked.client](const std::string& why_not) {
+    answer(worker, client,
+           why_not.empty() ? std::string(kOkReply) : error_line("azimuth: " + why_not));
+  };
+  const Wish wish = *wish_in(asked.args);
+  worker.process().ask_group(wish.kind, wish.node,
+                             on_thread_of(worker, continuation(worker, asked.client, then)));
+  return Step::kDone;
+}
+
+// --- all subcommands ---------------------------------------------------------------------------
 
 constexpr std::string_view kHelp[] = {
     "AZIMUTH <subcommand> [<arg> [value] [opt] ...]. Subcommands are:",
@@ -251,232 +433,81 @@ constexpr std::string_view kHelp[] = {
     "    This text.",
 };
 
-// True for the subcommands that Redis's ACL must allow first (session/permission.h).
-bool needs_right(std::span<const std::string_view> args) {
-  const std::string_view sub = args.size() > 1 ? args[1] : std::string_view();
-  if (same_word(sub, "status") || same_word(sub, "members")) return args.size() == 2;
-  if (same_word(sub, "region")) return region_wish(args).has_value();
-  if (same_word(sub, "slowlog")) {
-    return args.size() >= 3 &&
-           (same_word(args[2], "get") || same_word(args[2], "len") || same_word(args[2], "reset"));
-  }
-  return (same_word(sub, "switchover") && args.size() <= 3) ||
-         (same_word(sub, "elect") && args.size() == 4 && same_word(args[2], "force")) ||
-         (same_word(sub, "member") && args.size() == 4 &&
-          (same_word(args[2], "add") || same_word(args[2], "remove")));
-}
-
-bool is_group_wish(std::string_view sub) {
-  return same_word(sub, "switchover") || same_word(sub, "elect") || same_word(sub, "member") ||
-         same_word(sub, "region");
-}
-
-// Asks the primary's Redis for permission, or the local Redis if there is no primary.
-Step ask_right(Worker& worker, Client& client, const Request& request) {
-  if (is_group_wish(request.args()[1]) && !worker.process().ask_group) {
-    return answer_in_turn(worker, client, "-ERR azimuth: this node is in no cluster\r\n");
-  }
-  if (worker.backend().topology().vacant() && !has_own_redis(worker.settings())) {
-    return answer_in_turn(worker, client,
-                          "-ERR azimuth: there is no primary and no Redis here that could allow "
-                          "it: ask a member, or the admin listener\r\n");
-  }
-  return ask_permission(worker, client, request, command_row(CommandId::kAzimuth));
-}
-
-void perform_slowlog(Worker& worker, Client& client, std::span<const std::string_view> args) {
-  const std::string_view what = args[2];
-  int64_t count = 10;
-  if (same_word(what, "get") && args.size() > 3) {
-    const std::optional<int64_t> asked = parse_integer(args[3]);
-    if (!asked || *asked < -1) {
-      return answer(worker, client, error_line("count should be greater than or equal to -1"));
-    }
-    count = *asked;
-  }
-  struct Logs {
-    std::mutex mutex;
-    std::vector<std::vector<SlowlogEntry>> logs;
-  };
-  const auto gathered = std::make_shared<Logs>();
-  const bool reset = same_word(what, "reset");
-  const auto ask = [gathered, reset](Worker& each, const Tell& tell) {
-    if (reset) each.slowlog().reset();
-    {
-      const std::lock_guard<std::mutex> lock(gathered->mutex);
-      gathered->logs.push_back(each.slowlog().copy());
-    }
-    tell({});
-  };
-  const std::string word(what);
-  ask_all(worker, client, ask,
-          [gathered, count, word](Worker& home, Client& asking, const std::string&) {
-            std::string out;
-            const bool all = !same_word(word, "get") || count < 0;
-            const size_t most = all ? SIZE_MAX : static_cast<size_t>(count);
-            const std::vector<SlowlogEntry> entries =
-                merge_slowlogs(std::move(gathered->logs), most);
-            if (same_word(word, "reset")) {
-              out = kOkReply;
-            } else if (same_word(word, "len")) {
-              append_integer(out, static_cast<int64_t>(entries.size()));
-            } else {
-              append_array(out, entries.size());
-              for (const SlowlogEntry& entry : entries) {
-                append_array(out, 6);
-                append_integer(out, static_cast<int64_t>(entry.id));
-                append_integer(out, entry.unix_time_s);
-                append_integer(out, static_cast<int64_t>(entry.duration_us));
-                append_array(out, entry.args.size());
-                for (const std::string& arg : entry.args) append_bulk(out, arg);
-                append_bulk(out, entry.client_address);
-                append_bulk(out, entry.client_name);
-              }
-            }
-            answer(home, asking, out);
-          });
-}
-
-// Passes the request to the control thread, which answers when it has succeeded or failed. The
-// client may have left by then.
-void perform_group_wish(Worker& worker, Client& client, std::span<const std::string_view> args) {
-  Wish::Kind kind = Wish::Kind::kSwitchOver;
-  if (same_word(args[1], "elect"))
-    kind = Wish::Kind::kForce;
-  else if (same_word(args[1], "member"))
-    kind = same_word(args[2], "add") ? Wish::Kind::kAdd : Wish::Kind::kRemove;
-  std::string node(args.size() > 2 ? args.back() : std::string_view());
-  if (const auto wish = same_word(args[1], "region") ? region_wish(args) : std::nullopt) {
-    kind = wish->kind;
-    node = wish->node;
-  }
-  park(client, Wait::kAnswer);
-  const auto tell = [&worker, ref = client.self](const std::string& why_not) {
-    worker.post([ref, why_not](Worker& home) {
-      const std::string reply =
-          why_not.empty() ? std::string(kOkReply) : error_line("azimuth: " + why_not);
-      end_wait(home, ref, [&](Client& asking) { answer(home, asking, reply); });
-    });
-  };
-  worker.process().ask_group(kind, node, tell);
-}
-
-void finish_token(Worker& worker, Client& client, const std::string& reply) {
-  const Topology& topology = worker.backend().topology();
-  // A service that names no history has no readable replicas, so any token will do.
-  const bool nameless =
-      topology.followed && topology.lineage.replid().empty() && !reply.starts_with('-');
-  const std::optional<uint64_t> offset = nameless ? 0 : primary_offset(reply);
-  if (!offset) {
-    return answer(worker, client,
-                  reply.starts_with('-') ? reply : error_line("azimuth: the primary has moved"));
-  }
-  Position position{topology.epoch, *offset};
-  for (const Position& floor :
-       {client.session.floor, client.scope ? client.scope->sight().floor : Position{}}) {
-    const bool placed = floor.epoch == position.epoch && floor.offset != kUnplaced;
-    if (placed) position.offset = std::max(position.offset, floor.offset);
-  }
-  if (topology.followed) position = topology.lineage.to_token(position.offset);
+ReplyOrStep azimuth_help(const Invocation&) {
   std::string out;
-  append_bulk(out, worker.peers().tokens().make(position));
-  answer(worker, client, out);
+  append_array(out, std::size(kHelp));
+  for (std::string_view line : kHelp) append_simple(out, line);
+  return out;
+}
+
+struct AzimuthSubcommand {
+  std::string_view name;
+  size_t words_min, words_max;  // of the whole command
+  bool needs_right;             // Redis's ACL must allow it first (session/permission.h)
+  ReplyOrStep (*run)(const Invocation&);
+};
+constexpr AzimuthSubcommand kAzimuthSubcommands[] = {
+    {"status", 2, 2, true, azimuth_status},
+    {"members", 2, 2, true, azimuth_members},
+    {"route", 3, SIZE_MAX, false, azimuth_route},
+    {"consistency", 2, 5, false, azimuth_consistency},
+    {"token", 2, 3, false, azimuth_token},
+    {"durability", 2, 3, false, azimuth_durability},
+    {"errors", 2, 3, false, azimuth_errors},
+    {"session", 2, 3, false, azimuth_session},
+    {"slowlog", 2, SIZE_MAX, true, azimuth_slowlog},
+    {"switchover", 2, 3, true, azimuth_wish},
+    {"elect", 4, 4, true, azimuth_wish},
+    {"member", 4, 4, true, azimuth_wish},
+    {"region", 3, SIZE_MAX, true, azimuth_wish},
+    {"help", 2, SIZE_MAX, false, azimuth_help},
+};
+
+// An error's message is the reply.
+Result<const AzimuthSubcommand*> find_subcommand(Args args) {
+  for (const AzimuthSubcommand& each : kAzimuthSubcommands) {
+    if (args.size() < each.words_min || args.size() > each.words_max ||
+        !same_word(args[1], each.name))
+      continue;
+    if (each.run == azimuth_slowlog && !is_slowlog_command(args)) {
+      return Error{.message =
+                       error_line("azimuth: write AZIMUTH SLOWLOG GET [count], LEN or RESET")};
+    }
+    if (each.run != azimuth_wish || wish_in(args)) return &each;
+  }
+  return Error{.message = error_line(
+                   "azimuth: unknown subcommand or wrong number of arguments. Try AZIMUTH HELP.")};
 }
 
 }  // namespace
 
 Step handle_azimuth(Worker& worker, Client& client, const Request& request) {
   if (!drained_or_wait(client)) return Step::kWait;
-  const std::span<const std::string_view> args = request.args();
-  const std::string_view sub = args.size() > 1 ? args[1] : std::string_view();
-  std::string out;
-  if (needs_right(args)) return ask_right(worker, client, request);
-  if (same_word(sub, "route") && (!user_exists_or_wait(worker, client) ||
-                                  worker.backend().replica().prepare_or_wait(client))) {
-    return Step::kWait;
+  const CommandRow& row = command_row(CommandId::kAzimuth);
+  const std::vector<std::string_view> args = all_args(request);
+  const Result<const AzimuthSubcommand*> found = find_subcommand(args);
+  if (!found || !(*found)->needs_right) {
+    const ReplyOrStep outcome =
+        found ? (*found)->run({worker, client, args, {}}) : found.error().message;
+    const Step* const step = std::get_if<Step>(&outcome);
+    if (step == nullptr || *step == Step::kDone) worker.record_command(&row, CommandRoute::kLocal);
+    return step != nullptr ? *step : answer_in_turn(worker, client, std::get<std::string>(outcome));
   }
-  worker.record_command(&command_row(CommandId::kAzimuth), CommandRoute::kLocal);
-  if (same_word(sub, "help")) {
-    append_array(out, std::size(kHelp));
-    for (std::string_view line : kHelp) append_simple(out, line);
-  } else if (same_word(sub, "route") && args.size() > 2) {
-    const std::vector<std::string_view> all = all_args(request);
-    append_route(out, worker, client, std::span(all).subspan(2));
-  } else if (same_word(sub, "consistency") && args.size() <= 5) {
-    if (args.size() == 2) {
-      append_bulk(out, consistency_of(client.session));
-    } else if (const auto level = parse_consistency(lower_case(args[2]))) {
-      out = set_consistency(client.session, *level, args.subspan(3));
-    } else {
-      out = unknown_error(
-          "consistency level: write strong, bounded-staleness, consistent-prefix, "
-          "monotonic-reads, read-my-writes, causal or eventual");
-    }
-  } else if (same_word(sub, "durability") && args.size() <= 3) {
-    if (args.size() == 2) {
-      append_bulk(out, to_string(client.session.durability));
-    } else if (const auto level = parse_durability(lower_case(args[2]))) {
-      client.session.durability = *level;
-      out = kOkReply;
-    } else {
-      out = unknown_error("durability: write async or quorum");
-    }
-  } else if (same_word(sub, "errors") && args.size() <= 3) {
-    const bool on = args.size() == 3 && same_word(args[2], "on");
-    if (args.size() == 2) {
-      append_bulk(out, worker.backend().losses().hears_errors(client) ? "on" : "off");
-    } else if (on || same_word(args[2], "off")) {
-      client.session.errors_set = true;
-      client.session.errors_on_loss = on;
-      out = kOkReply;
-    } else {
-      out = unknown_error("word: write on or off");
-    }
-  } else if (same_word(sub, "session") && args.size() <= 3) {
-    if (args.size() == 2) {
-      append_bulk(out, to_string(client.session.scope));
-    } else {
-      out = set_scope(worker, client, args[2]);
-    }
-  } else if (same_word(sub, "token") && args.size() == 2) {
-    // Report a lost write first: a token for the surviving history would hide it.
-    if (const std::optional<Step> told = tell_of_lost_write(worker, client)) return *told;
-    // The primary's own offset is at or beyond all that this session has done and seen.
-    const CommandRow* const role = &command_row(CommandId::kRole);
-    // The connection words the question, for its user and its kind of group.
-    return ask_redis(worker, client, role, kAskRole, finish_token, Topic::kToken);
-  } else if (same_word(sub, "token") && args.size() == 3) {
-    const Result<Position> position = worker.peers().tokens().read(args[2]);
-    const Topology& topology = worker.backend().topology();
-    const uint64_t epoch = position.ok() ? epoch_of_token(topology, *position) : 0;
-    if (epoch > topology.epoch && !client.waited) {
-      client.waited = true;
-      worker.backend().replica().wait_for_epoch(client, epoch);
-      return Step::kWait;
-    }
-    client.waited = false;
-    out = position.ok() ? take_token(worker, client, *position)
-                        : error_line("azimuth: " + position.error().message);
-  } else if (same_word(sub, "slowlog")) {
-    out = error_line("azimuth: write AZIMUTH SLOWLOG GET [count], LEN or RESET");
-  } else {
-    out = error_line("azimuth: unknown subcommand or wrong number of arguments. Try AZIMUTH HELP.");
+  if ((*found)->run == azimuth_wish && !worker.process().ask_group) {
+    return answer_in_turn(worker, client, "-ERR azimuth: this node is in no cluster\r\n");
   }
-  return answer_in_turn(worker, client, out);
+  // The primary's Redis is asked for the right, or the local Redis if there is no primary.
+  if (worker.backend().topology().vacant() && !has_own_redis(worker.settings())) {
+    return answer_in_turn(worker, client,
+                          "-ERR azimuth: there is no primary and no Redis here that could allow "
+                          "it: ask a member, or the admin listener\r\n");
+  }
+  return ask_permission(worker, client, request, row);
 }
 
-void perform_azimuth(Worker& worker, Client& client, std::span<const std::string_view> args,
-                     std::string_view reply) {
-  std::string out;
-  if (same_word(args[1], "slowlog")) return perform_slowlog(worker, client, args);
-  if (is_group_wish(args[1])) return perform_group_wish(worker, client, args);
-  if (same_word(args[1], "status")) {
-    append_verbatim(out, client.session.protocol, "txt",
-                    worker.process().status_json(!reply.starts_with("-NOPERM")));
-  } else {
-    append_members(out, worker.backend().topology(), client.session.protocol);
-  }
-  answer(worker, client, out);
+void perform_azimuth(Worker& worker, Client& client, Args args, std::string_view reply) {
+  const ReplyOrStep outcome = (*find_subcommand(args))->run({worker, client, args, reply});
+  if (const auto* const text = std::get_if<std::string>(&outcome)) answer(worker, client, *text);
 }
 
 }  // namespace azimuth

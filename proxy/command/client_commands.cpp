@@ -4,10 +4,8 @@
 #include <algorithm>
 #include <charconv>
 
-#include "proxy/command/ask_all.h"
 #include "proxy/command/client_search.h"
 #include "proxy/command/handlers.h"
-#include "proxy/command/permission.h"
 #include "session/client_command.h"
 #include "session/permission.h"
 #include "session/reply_writer.h"
@@ -23,9 +21,8 @@ constexpr std::string_view kConnectionGone =
 
 // --- CLIENT LIST, KILL and UNBLOCK -------------------------------------------------------------
 
-void finish_list(Worker& worker, Client& client, const ClientQuery& query,
+void answer_list(Worker& worker, Client& client, const ClientQuery& query,
                  const FoundClients& found) {
-  if (!found.error.empty()) return answer(worker, client, found.error);
   const auto request = parse_client_list(views(query.words));
   std::string out;
   append_verbatim(out, client.session.protocol, "txt",
@@ -33,7 +30,7 @@ void finish_list(Worker& worker, Client& client, const ClientQuery& query,
   answer(worker, client, out);
 }
 
-void finish_kill(Worker& worker, Client& client, const ClientQuery& query,
+void answer_kill(Worker& worker, Client& client, const ClientQuery& query,
                  const FoundClients& found) {
   const std::vector<std::string_view> ids = answer_lines(found.lines);
   std::string out = found.error;
@@ -44,9 +41,8 @@ void finish_kill(Worker& worker, Client& client, const ClientQuery& query,
 }
 
 // Redis does the unblocking, given its own id for the blocked connection.
-void finish_unblock(Worker& worker, Client& client, const ClientQuery& query,
-                    const FoundClients& found) {
-  if (!found.error.empty()) return answer(worker, client, found.error);
+void unblock_found(Worker& worker, Client& client, const ClientQuery& query,
+                   const FoundClients& found) {
   if (ShardPath* const shards = worker.shards()) {
     return shards->finish_unblock(client, views(query.words), found.lines);
   }
@@ -61,55 +57,47 @@ void finish_unblock(Worker& worker, Client& client, const ClientQuery& query,
   asked.forward(client, entry_on_behalf(client), {}, encode_request(command));
 }
 
-// Makes `client` wait for the search. `finish` runs only if the client is still connected.
-template <class Finish>
-void await_search(Worker& worker, Client& client, const ClientQuery& query, Finish finish) {
-  park(client, Wait::kAnswer);
-  search_clients(
-      worker, query, [&worker, ref = client.self, query, finish](const FoundClients& found) {
-        end_wait(worker, ref, [&](Client& asking) { finish(worker, asking, query, found); });
-      });
-}
-
-void perform_query(Worker& worker, Client& client, std::span<const std::string_view> args) {
+void perform_query(Worker& worker, Client& client, Args args) {
   const auto query = parse_client_query(args, client.id, worker.backend().target().epoch);
   if (!query) return answer(worker, client, query.error().message);
-  const auto finish = query->action == ClientAction::kList   ? finish_list
-                      : query->action == ClientAction::kKill ? finish_kill
-                                                             : finish_unblock;
-  await_search(worker, client, *query, finish);
+  const auto then = [&worker, &client, asked = *query](const FoundClients& found) {
+    if (asked.action == ClientAction::kKill) return answer_kill(worker, client, asked, found);
+    if (!found.error.empty()) return answer(worker, client, found.error);
+    (asked.action == ClientAction::kList ? answer_list : unblock_found)(worker, client, asked,
+                                                                        found);
+  };
+  search_clients(worker, *query, continuation(worker, client, then));
 }
 
 // --- CLIENT TRACKING ---------------------------------------------------------------------------
 
-void finish_tracking(Worker& worker, Client& client, const std::string& reply) {
-  const std::vector<std::string> args = take_deferred(client);
-  if (reply.starts_with("+OK")) {
-    TrackingState& state = client.session.extra().tracking;
-    const auto request = parse_client_tracking(views(args), state, [](int64_t) { return true; });
-    if (request) {
-      apply_tracking(state, *request);
-      client.session.tracking = state.on;
-    }
-  }
-  answer(worker, client, reply);
-}
-
 // CLIENT GETREDIR and TRACKINGINFO must name azimuth's id for the target, not Redis's.
-void finish_redirect(Worker& worker, Client& client, const std::string& reply) {
+void answer_redirect(Worker& worker, Client& client, const std::string& reply) {
   const auto id = static_cast<uint64_t>(tracking_redirect(client.session.extra().tracking));
   answer(worker, client,
          reply.starts_with(':') ? ":" + std::to_string(id) + "\r\n"
                                 : with_client_id(reply, "redirect", id));
 }
 
-void send_tracking(Client& client, const std::vector<std::string_view>& args) {
+// Redis gets `sent` in place of the client's `args`.
+void send_tracking(Worker& worker, Client& client, const std::vector<std::string_view>& args,
+                   Args sent) {
+  const auto then = [&worker, &client, args](const std::string& reply) {
+    if (reply.starts_with("+OK")) {
+      TrackingState& state = client.session.extra().tracking;
+      if (const auto request = parse_client_tracking(args, state, [](int64_t) { return true; })) {
+        apply_tracking(state, *request);
+        client.session.tracking = state.on;
+      }
+    }
+    answer(worker, client, reply);
+  };
   client.dedicated->taint();
-  await_reply(client, *client.dedicated, entry_on_behalf(client), encode_request(args),
-              finish_tracking, Topic::kSessionChange);
+  await_reply(client, *client.dedicated, entry_on_behalf(client), encode_request(sent), then,
+              Topic::kSessionChange);
 }
 
-std::optional<size_t> redirect_position(std::span<const std::string_view> args) {
+std::optional<size_t> redirect_position(Args args) {
   for (size_t i = 3; i + 1 < args.size(); ++i) {
     if (same_word(args[i], "prefix")) {
       ++i;  // its value may look like an option
@@ -141,29 +129,28 @@ void pin_target(Worker& worker, Client& target, const Tell& tell) {
 
 // REDIRECT names a client of this node. That client gets a connection of its own, and Redis is told
 // the id of that connection.
-void track_with_redirect(Worker& worker, Client& client, std::string_view id_text) {
+void track_with_redirect(Worker& worker, Client& client,
+                         const std::vector<std::string_view>& args) {
+  const size_t at = *redirect_position(args);
   uint64_t id = 0;
-  std::from_chars(id_text.data(), id_text.data() + id_text.size(), id);
+  std::from_chars(args[at].data(), args[at].data() + args[at].size(), id);
   const auto ask = [id](Worker& each, const Tell& tell) {
     Client* one = each.clients().find_by_id(id);
     one != nullptr ? pin_target(each, *one, tell) : tell({});
   };
-  ask_all(worker, client, ask, [](Worker& home, Client& asking, const std::string& redis_id) {
-    const std::vector<std::string> args = take_deferred(asking);
-    std::vector<std::string_view> sent = views(args);
-    const std::string_view target = redis_id.empty() ? std::string_view("0") : redis_id;
-    if (const auto at = redirect_position(sent)) sent[*at] = target;
-
-    if (asking.close_after_flush) return answer(home, asking, kConnectionGone);
+  const auto then = [&worker, &client, args, at](const std::string& redis_id) {
+    if (client.close_after_flush) return answer(worker, client, kConnectionGone);
     const TrackingState none;
-    const TrackingState& now = asking.session.extra_ ? asking.session.extra_->tracking : none;
+    const TrackingState& now = client.session.extra_ ? client.session.extra_->tracking : none;
     const auto request =
-        parse_client_tracking(views(args), now, [&](int64_t) { return !redis_id.empty(); });
-    if (!request) return answer(home, asking, request.error().message);
-    own_connection(home, asking);  // succeeds, since no reply is outstanding
-    asking.extra().deferred = encode_request(views(args));
-    send_tracking(asking, sent);
-  });
+        parse_client_tracking(args, now, [&](int64_t) { return !redis_id.empty(); });
+    if (!request) return answer(worker, client, request.error().message);
+    own_connection(worker, client);  // succeeds, since no reply is outstanding
+    std::vector<std::string_view> sent = args;
+    sent[at] = redis_id.empty() ? std::string_view("0") : redis_id;
+    send_tracking(worker, client, args, sent);
+  };
+  gather_from_workers(worker, ask, continuation(worker, client, then));
 }
 
 Step handle_tracking(Worker& worker, Client& client, const Request& request,
@@ -174,8 +161,7 @@ Step handle_tracking(Worker& worker, Client& client, const Request& request,
   if (at && words[*at] != "0") return ask_permission(worker, client, request, row);
   if (!own_connection(worker, client)) return Step::kWait;
   worker.record_command(&row, CommandRoute::kDedicated);
-  defer(client, request);
-  send_tracking(client, words);
+  send_tracking(worker, client, keep(client, request.bytes), words);
   return Step::kDone;
 }
 
@@ -187,37 +173,31 @@ bool is_ours(std::string_view sub) {
   return false;
 }
 
-void finish_queued(Worker& worker, Client& client, const std::string& reply) {
-  const std::vector<std::string> args = take_deferred(client);
-  if (!reply.starts_with("+QUEUED")) return answer(worker, client, reply);
-  const auto finish = [reply](Worker& home, Client& asking, const ClientQuery&,
-                              const FoundClients& found) {
-    const bool nobody = found.lines.empty() && found.error.empty();
-    if (nobody || asking.dedicated == nullptr) return answer(home, asking, reply);
-    poison(asking);
-  };
-  const auto query = parse_client_query(views(args), client.id, worker.backend().target().epoch);
-  if (!query) return answer(worker, client, reply);
-  await_search(worker, client, query->with(ClientAction::kFind), finish);
-}
-
 }  // namespace
 
-bool names_clients(const CommandRow& row, std::span<const std::string_view> args) {
+bool names_clients(const CommandRow& row, Args args) {
   return (is(row, CommandId::kClientKill) && parse_client_kill(args)) ||
          (is(row, CommandId::kClientUnblock) && parse_client_unblock(args));
 }
 
 // CLIENT KILL or UNBLOCK inside MULTI. Redis queues the harmless form if the user has the right.
-// That gives the true reply only if nobody matches; otherwise finish_queued() aborts the
-// transaction.
-Step queue_if_nobody(Client& client, const Request& request) {
-  if (!drained_or_wait(client)) return Step::kWait;
-  defer(client, request);
+// That gives the true reply only if nobody matches; otherwise the transaction is aborted.
+Step queue_if_nobody(Worker& worker, Client& client, const Request& request) {
+  const std::vector<std::string_view> args = keep(client, request.bytes);
+  const auto then = [&worker, &client, args](const std::string& reply) {
+    const auto query = parse_client_query(args, client.id, worker.backend().target().epoch);
+    if (!reply.starts_with("+QUEUED") || !query) return answer(worker, client, reply);
+    const auto on_found = [&worker, &client, reply](const FoundClients& found) {
+      const bool nobody = found.lines.empty() && found.error.empty();
+      if (nobody || client.dedicated == nullptr) return answer(worker, client, reply);
+      poison(client);
+    };
+    search_clients(worker, query->with(ClientAction::kFind),
+                   continuation(worker, client, on_found));
+  };
   ++client.session.multi_commands;
-  const AclQuestion question = question_for(all_args(request));
-  await_reply(client, *client.dedicated, entry_on_behalf(client), encode_request(question.words),
-              finish_queued);
+  await_reply(client, *client.dedicated, entry_on_behalf(client),
+              encode_request(question_for(args).words), then);
   return Step::kDone;
 }
 
@@ -226,7 +206,9 @@ Step handle_client(Worker& worker, Client& client, const Request& request, const
   if (is(row, CommandId::kClientTracking)) return handle_tracking(worker, client, request, row);
   if ((is(row, CommandId::kClientGetredir) || is(row, CommandId::kClientTrackinginfo)) &&
       client.session.tracking && tracking_redirect(client.session.extra().tracking) > 0) {
-    return ask_redis(worker, client, &row, request.bytes, finish_redirect);
+    return ask_redis(
+        worker, client, &row, request.bytes,
+        [&worker, &client](const std::string& reply) { answer_redirect(worker, client, reply); });
   }
   // Libraries ask for it on every connection. It is refused in front of any server, whose notices
   // would send the client past azimuth.
@@ -243,7 +225,7 @@ Step handle_client(Worker& worker, Client& client, const Request& request, const
 
 // --- what azimuth does itself ------------------------------------------------------------------
 
-void perform_client(Worker& worker, Client& client, std::span<const std::string_view> args) {
+void perform_client(Worker& worker, Client& client, Args args) {
   const std::string_view sub = args[1];
   std::string out;
   if (same_word(sub, "id")) {
@@ -276,8 +258,7 @@ void perform_client(Worker& worker, Client& client, std::span<const std::string_
     if (mode && !set_reply_mode(client.session, *mode)) return;
     out = mode ? std::string(kOkReply) : mode.error().message;
   } else if (same_word(sub, "tracking")) {
-    client.extra().deferred = encode_request(args);
-    return track_with_redirect(worker, client, args[*redirect_position(args)]);
+    return track_with_redirect(worker, client, {args.begin(), args.end()});
   } else if (same_word(sub, "setinfo")) {
     const auto info = parse_client_setinfo(args);
     if (info) {

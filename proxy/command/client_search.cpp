@@ -7,8 +7,7 @@
 
 #include "health/operations/dissolution.h"
 #include "proxy/base/log.h"
-#include "proxy/command/ask_all.h"
-#include "proxy/data/worker.h"
+#include "proxy/command/forwarding.h"
 #include "session/tracking.h"
 #include "session/words.h"
 
@@ -156,12 +155,10 @@ void ask_nodes(Worker& home, std::vector<PeerNode> nodes, const ClientQuery& que
 }
 
 void ask_other_nodes(Worker& home, const ClientQuery& query, const Asker::Finished& done) {
-  home.process().list_peers([&home, query, done](std::vector<PeerNode> nodes) {
+  home.process().list_peers(on_thread_of(home, [&home, query, done](std::vector<PeerNode> nodes) {
     std::erase_if(nodes, [&](const PeerNode& node) { return !query.concerns_node(node.boot); });
-    home.post([nodes = std::move(nodes), query, done](Worker& back) mutable {
-      ask_nodes(back, std::move(nodes), query, done);
-    });
-  });
+    ask_nodes(home, std::move(nodes), query, done);
+  }));
 }
 
 FoundClients merge_answers(std::string lines, NodeAnswers answers) {
@@ -231,10 +228,8 @@ void share_clients_with_cluster(Process& process) {
         [&worker](std::string_view question, Answerer::Respond respond) {
           if (worker.monitors().answer(question, respond)) return true;
           if (config::is_question(question) || dissolution::is_question(question)) {
-            worker.process().shared_config.answer(
-                std::string(question), [&worker, respond](const std::string& bytes) {
-                  worker.post([respond, bytes](Worker&) { respond(bytes); });
-                });
+            worker.process().shared_config.answer(std::string(question),
+                                                  on_thread_of(worker, respond));
             return true;
           }
           const std::optional<ClientQuery> query = decode_client_query(question);

@@ -1,9 +1,6 @@
-#include "proxy/command/cluster_command.h"
-
-#include <string>
-#include <vector>
-
+// The commands that speak of a Redis Cluster.
 #include "proxy/base/script_name.h"
+#include "proxy/command/handlers.h"
 #include "proxy/net/socket.h"
 #include "router/emulated_mode.h"
 
@@ -28,20 +25,6 @@ bool single_server_answers(const Worker& worker, const CommandRow& row) {
          server->lists(CommandId::kClientCapa);
 }
 
-void finish_cluster(Worker& worker, Client& client, const std::string& reply) {
-  const std::vector<std::string> args = take_deferred(client);
-  if (reply.starts_with('-') && reply != kClusterDisabledReply)
-    return answer(worker, client, reply);
-  const CommandRow& row = *resolve(views(args), nullptr);
-  if (emulated_mode_of(worker.settings(), client.listener) != EmulatedMode::kCluster) {
-    return answer(worker, client,
-                  single_server_answers(worker, row) ? reply : kClusterDisabledReply);
-  }
-  answer(worker, client,
-         emulated_cluster_reply(row, views(args), emulated_node(worker, client),
-                                client.session.protocol));
-}
-
 }  // namespace
 
 // Redis gets the command all the same, to judge the user's right. None of them changes anything for
@@ -57,8 +40,18 @@ Step handle_cluster(Worker& worker, Client& client, const Request& request, cons
   if (is(row, CommandId::kClusterscan) || is(row, CommandId::kClusterGetkeysinslot)) {
     return answer_in_turn(worker, client, kClusterDisabledReply);
   }
-  defer(client, request);
-  return ask_redis(worker, client, &row, request.bytes, finish_cluster);
+  const auto then = [&worker, &client, &row, mode,
+                     args = keep(client, request.bytes)](const std::string& reply) {
+    const bool refused = reply.starts_with('-') && reply != kClusterDisabledReply;
+    if (!refused && mode == EmulatedMode::kCluster) {
+      return answer(worker, client,
+                    emulated_cluster_reply(row, args, emulated_node(worker, client),
+                                           client.session.protocol));
+    }
+    answer(worker, client,
+           refused || single_server_answers(worker, row) ? reply : kClusterDisabledReply);
+  };
+  return ask_redis(worker, client, &row, request.bytes, then);
 }
 
 }  // namespace azimuth

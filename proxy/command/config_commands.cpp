@@ -10,9 +10,7 @@
 #include "health/config/messages.h"
 #include "health/config/redis_conf.h"
 #include "health/config/user_rules.h"
-#include "proxy/command/ask_all.h"
 #include "proxy/command/handlers.h"
-#include "proxy/command/permission.h"
 #include "proxy/command/spread_change.h"
 #include "session/reply_writer.h"
 #include "session/words.h"
@@ -39,7 +37,7 @@ namespace {
 
 using ChangeVerdict = config::Verdict;
 using ConfigStep = config::Request::Step;
-using OnVerdict = std::function<void(Worker& worker, const ChangeVerdict& verdict)>;
+using OnVerdict = std::function<void(const ChangeVerdict& verdict)>;
 
 // A script's client is answered in any case, and its own node can load the script again.
 constexpr Duration kScriptSharedWithin = seconds(1);
@@ -57,20 +55,8 @@ void ask_leader(Worker& worker, config::Request request, Duration within, OnVerd
   // A link to a far primary may have to be made first, and each question takes two round trips.
   const PingRecord pings = worker.process().pings.of(worker.backend().target().node);
   within = pings.round_trip.deadline(within, 16);
-  worker.process().shared_config.ask(
-      std::move(request), within, [&worker, then = std::move(then)](const ChangeVerdict& verdict) {
-        worker.post([=](Worker& home) { then(home, verdict); });
-      });
-}
-
-void answer_later(Worker& worker, ClientRef ref, const std::string& reply) {
-  end_wait(worker, ref, [&](Client& client) { answer(worker, client, reply); });
-}
-
-void finish_refusal(Worker& worker, Client& client, const std::string& reply) {
-  const std::string why = std::exchange(client.extra().deferred, {});
-  worker.metrics().count_error(ErrorKind::kRefused);
-  answer(worker, client, reply.starts_with("-ERR ") ? error_line("azimuth: " + why) : reply);
+  worker.process().shared_config.ask(std::move(request), within,
+                                     on_thread_of(worker, std::move(then)));
 }
 
 // The reason may name azimuth's user, so it is only for those whom Redis allows the command (I9).
@@ -80,55 +66,67 @@ Step refuse_change(Worker& worker, Client& client, const Request& request, const
   if (client.session.in_multi) return poison(client);
   std::vector<std::string_view> question = {request.args()[0], request.args()[1], "default"};
   if (!is(row, CommandId::kAclDeluser)) question.emplace_back("?");
-  client.extra().deferred = why;
-  return ask_redis(worker, client, &row, encode_request(question), finish_refusal);
+  const auto then = [&worker, &client, why](const std::string& reply) {
+    worker.metrics().count_error(ErrorKind::kRefused);
+    answer(worker, client, reply.starts_with("-ERR ") ? error_line("azimuth: " + why) : reply);
+  };
+  return ask_redis(worker, client, &row, encode_request(question), then);
 }
 
-// Runs when Redis has answered the command, whether or not its client is still there.
-void commit(Worker& worker, ClientRef ref, const config::Change& change,
-            const ChangeVerdict& prepared, const std::string& reply) {
-  if (reply.starts_with('-')) return;
-  const OnVerdict finish = [ref, reply](Worker& home, const ChangeVerdict& verdict) {
-    if (verdict.kind == ChangeVerdict::Kind::kDone) return answer_later(home, ref, reply);
-    if (verdict.kind == ChangeVerdict::Kind::kRefused) {
-      return answer_later(home, ref, error_line("azimuth: " + verdict.why));
-    }
-    home.metrics().count_error(ErrorKind::kUncertain);
-    const std::string doubt = home.settings().cluster ? "not all members may have the change: "
-                                                      : "the change may not outlive a restart: ";
-    answer_later(home, ref,
-                 error_line("-UNCERTAIN azimuth: the command ran, but " + doubt + verdict.why +
-                            ". Repeat it"));
+// The Spread of azimuth's own cluster.
+void commit(Worker& worker, const config::Change& change, const ChangeVerdict& prepared,
+            const std::string& reply, const Continuation& tell) {
+  const OnVerdict then = [&worker, reply, tell](const ChangeVerdict& verdict) {
+    if (verdict.kind == ChangeVerdict::Kind::kDone) return tell(reply);
+    if (verdict.kind == ChangeVerdict::Kind::kRefused)
+      return tell(error_line("azimuth: " + verdict.why));
+    worker.metrics().count_error(ErrorKind::kUncertain);
+    const std::string doubt = worker.settings().cluster ? "not all members may have the change: "
+                                                        : "the change may not outlive a restart: ";
+    tell(error_line("-UNCERTAIN azimuth: the command ran, but " + doubt + verdict.why +
+                    ". Repeat it"));
   };
   if (worker.backend().topology().epoch == prepared.epoch) {
     return ask_leader(worker, {ConfigStep::kCommit, change, prepared.leader, prepared.generation},
-                      patience(worker), finish);
+                      patience(worker), then);
   }
-  worker.post([finish](Worker& home) {
-    finish(home, {ChangeVerdict::Kind::kUncertain, "the primary has moved"});
+  worker.post([then](Worker&) {
+    then({ChangeVerdict::Kind::kUncertain, "the primary has moved"});
   });
 }
 
-void finish_change(Worker& worker, Client& client, const std::string& reply) {
-  if (reply.starts_with('-')) return answer(worker, client, reply);
-  park(client, Wait::kAnswer);  // for commit()
-}
-
-// Unless Redis's reply is an error, `spread` has to answer the client, in a later turn.
-Step run_change(Worker& worker, Client& client, const Request& request, const CommandRow& row,
-                SentChanges::OnReply spread) {
+// Sends the client's command. `on_reply` gets Redis's reply before `then`, even if the client has
+// gone.
+Step send_change(Worker& worker, Client& client, const Request& request, const CommandRow& row,
+                 SentChanges::OnReply on_reply, Continuation then) {
   SentChanges& sent = worker.backend().changes();
-  sent.expect(client.self, worker.now_ms(), std::move(spread));
-  const Step step = ask_redis(worker, client, &row, request.bytes, finish_change);
+  sent.expect(client.self, worker.now_ms(), std::move(on_reply));
+  const Step step = ask_redis(worker, client, &row, request.bytes, std::move(then));
   if (step == Step::kWait) sent.expect(client.self, worker.now_ms(), nullptr);
   return step;
 }
 
+Step run_change(Worker& worker, Client& client, const Request& request, const CommandRow& row,
+                const Spread& spread) {
+  const auto on_reply = [&worker, ref = client.self, spread](const std::string& reply) {
+    if (reply.starts_with('-')) return;
+    Client* const asking = worker.client(ref);
+    if (asking == nullptr) return spread(reply, [](const std::string&) {});
+    spread(reply, continuation(worker, *asking, pass_reply(worker, *asking)));  // replaces `then`
+  };
+  // A success comes here only if SentChanges has given the command up, so nobody has spread it.
+  const auto then = [&worker, &client](const std::string& reply) {
+    reply.starts_with('-') ? answer(worker, client, reply)
+                           : worker.clients().close_when_flushed(client);
+  };
+  return send_change(worker, client, request, row, on_reply, then);
+}
+
 std::optional<Step> change_followed(Worker& worker, Client& client, const Request& request,
                                     const CommandRow& row) {
-  SentChanges::OnReply spread = spread_to_followed(worker, client, row, all_args(request));
+  const Spread spread = spread_to_followed(worker, client, row, all_args(request));
   if (!spread) return std::nullopt;
-  if (!client.session.in_multi) return run_change(worker, client, request, row, std::move(spread));
+  if (!client.session.in_multi) return run_change(worker, client, request, row, spread);
   if (worker.backend().topology().members.size() > 1) return poison(client, row.id);
   note_configured(worker, client);
   return std::nullopt;
@@ -139,8 +137,6 @@ std::optional<Step> change_followed(Worker& worker, Client& client, const Reques
 bool changes_users(const CommandRow& row) {
   return is(row, CommandId::kAclSetuser) || is(row, CommandId::kAclDeluser);
 }
-
-void wait_for_batch(Client& client) { park(client, Wait::kBatch); }
 
 bool fits_batch(const UserBatch& batch, const CommandRow& row, const config::Change& change,
                 size_t bytes) {
@@ -167,17 +163,16 @@ void advance_batch(Worker& worker, const std::shared_ptr<UserBatch>& batch) {
     batch->committing = true;
     batch->names_bytes = 0;
     const ChangeVerdict& prepared = batch->prepared;
+    const auto then = [&worker, batch](const ChangeVerdict& verdict) {
+      batch->committing = false;
+      if (verdict.kind != ChangeVerdict::Kind::kDone)
+        worker.clients().cut(batch->client, CutReason::kUpstream);
+      advance_batch(worker, batch);
+    };
     return ask_leader(worker,
                       {ConfigStep::kCommit, std::exchange(batch->change, {}), prepared.leader,
                        prepared.generation},
-                      patience(worker), [batch](Worker& home, const ChangeVerdict& verdict) {
-                        batch->committing = false;
-                        Client* const client = home.client(batch->client);
-                        if (client != nullptr && verdict.kind != ChangeVerdict::Kind::kDone) {
-                          home.clients().cut(*client, CutReason::kUpstream);
-                        }
-                        advance_batch(home, batch);
-                      });
+                      patience(worker), then);
   }
   Client* const client = worker.client(batch->client);
   if (client == nullptr || batch->running) return;
@@ -189,25 +184,21 @@ void advance_batch(Worker& worker, const std::shared_ptr<UserBatch>& batch) {
 Step run_in_batch(Worker& worker, Client& client, const Request& request, const CommandRow& row,
                   const config::Change& change) {
   const std::shared_ptr<UserBatch> batch = client.extra().batch;
-  SentChanges& sent = worker.backend().changes();
-  sent.expect(client.self, worker.now_ms(),
-              [&worker, batch, change, bytes = request.bytes.size()](const std::string& reply) {
-                batch->running = false;
-                Client* const asking = worker.client(batch->client);
-                if (!reply.starts_with('-')) {
-                  add_to_batch(batch->change, change);
-                  batch->names_bytes += bytes;
-                  const bool moved = worker.backend().topology().epoch != batch->prepared.epoch;
-                  if (moved && asking != nullptr)
-                    worker.clients().cut(*asking, CutReason::kUpstream);
-                }
-                advance_batch(worker, batch);
-              });
+  const auto on_reply = [&worker, batch, change,
+                         bytes = request.bytes.size()](const std::string& reply) {
+    batch->running = false;
+    if (!reply.starts_with('-')) {
+      add_to_batch(batch->change, change);
+      batch->names_bytes += bytes;
+      const bool moved = worker.backend().topology().epoch != batch->prepared.epoch;
+      if (moved) worker.clients().cut(batch->client, CutReason::kUpstream);
+    }
+    advance_batch(worker, batch);
+  };
   ++batch->commands;
   batch->running = client.corked = true;
-  const Step step = ask_redis(worker, client, &row, request.bytes, pass_reply);
+  const Step step = send_change(worker, client, request, row, on_reply, pass_reply(worker, client));
   if (step == Step::kDone) return step;
-  sent.expect(client.self, worker.now_ms(), nullptr);
   batch->running = false;
   advance_batch(worker, batch);
   return step;
@@ -215,16 +206,13 @@ Step run_in_batch(Worker& worker, Client& client, const Request& request, const 
 
 // The command is dispatched again when the leader has answered.
 Step prepare(Worker& worker, Client& client, const Request& request, config::Change change) {
-  park(client, Wait::kAnswer);
-  ask_leader(
-      worker, {ConfigStep::kPrepare, std::move(change)}, patience(worker),
-      [ref = client.self, bytes = std::string(request.bytes)](Worker& home,
-                                                              const ChangeVerdict& verdict) {
-        Client* const asking = home.client(ref);
-        if (asking == nullptr) return;
-        asking->extra().prepared = std::make_shared<PreparedChange>(PreparedChange{bytes, verdict});
-        home.parking().wake(*asking, Wait::kAnswer);
-      });
+  const auto then = [&worker, &client,
+                     bytes = std::string(request.bytes)](const ChangeVerdict& verdict) {
+    client.extra().prepared = std::make_shared<PreparedChange>(PreparedChange{bytes, verdict});
+    worker.parking().wake(client, Wait::kNone);
+  };
+  ask_leader(worker, {ConfigStep::kPrepare, std::move(change)}, patience(worker),
+             continuation(worker, client, then));
   return Step::kWait;
 }
 
@@ -246,12 +234,7 @@ bool is_public(Worker& worker) {
           std::ranges::any_of(worker.backend().topology().members, is_elsewhere));
 }
 
-void keep_heard(Worker& worker, Client& client, const std::string& reply) {
-  client.extra().heard.push_back(reply);
-  worker.parking().wake(client, Wait::kNone);  // the command is dispatched again
-}
-
-void finish_get(Worker& worker, Client& client, const std::string& reply) {
+std::string without_logins(const std::string& reply) {
   std::string shown = reply;
   ReplyReader reader(reply);
   ReplyElement name;
@@ -260,11 +243,11 @@ void finish_get(Worker& worker, Client& client, const std::string& reply) {
     if (!reader.skip() || !config::may_name_login(name.text)) continue;
     shown.replace(shown.size() - value.size(), value.size() - reader.rest().size(), "$0\r\n\r\n");
   }
-  answer(worker, client, shown);
+  return shown;
 }
 
 // EXEC's reply passes unread, so the other settings in `reply` are queued by their names.
-void queue_get(Worker&, Client& client, const std::string& reply) {
+void queue_get(Client& client, const std::string& reply) {
   if (client.dedicated == nullptr) return;
   if (reply.starts_with('-') && !reply.starts_with("-NOPERM")) return void(poison(client));
   std::vector<std::string_view> words = {"CONFIG", "GET"};
@@ -287,9 +270,13 @@ Step get_settings(Worker& worker, Client& client, const Request& request, const 
     return forward_plain(worker, client, request, &row);
   }
   if (!drained_or_wait(client)) return Step::kWait;
-  if (!client.session.in_multi) return ask_redis(worker, client, &row, request.bytes, finish_get);
+  const auto then = [&worker, &client,
+                     in_multi = client.session.in_multi](const std::string& reply) {
+    in_multi ? queue_get(client, reply) : answer(worker, client, without_logins(reply));
+  };
+  if (!client.session.in_multi) return ask_redis(worker, client, &row, request.bytes, then);
   Upstream& reads = worker.backend().pool().shared(*client.identity, Role::kReads);
-  inquire(worker, client, reads, row, request.bytes, queue_get);  // outside the transaction
+  inquire(worker, client, reads, CommandId::kConfigGet, request.bytes, then);  // outside MULTI
   return Step::kDone;
 }
 
@@ -302,30 +289,24 @@ std::optional<Step> keep_protected(Worker& worker, Client& client, const Request
   const bool may =
       defeats({}) || defeats({.nopass = true}) || defeats({.on = false, .nopass = true});
   if (!may || !is_public(worker)) return std::nullopt;
-  if (!drained_or_wait(client)) return Step::kWait;
-  // Each question has two places: for azimuth's own login and, if that fails, the client's.
-  std::vector<std::string>& so_far = client.extra().heard;
-  if (so_far.size() % 2 == 1 && !so_far.back().starts_with('-')) so_far.push_back(so_far.back());
-  if (const size_t next = so_far.size(); next < 4) {
-    const std::vector<std::string_view> questions[] = {{"CONFIG", "GET", "protected-mode"},
-                                                       {"ACL", "GETUSER", "default"}};
-    auto& pool = worker.backend().pool();
-    Identity& who = next % 2 == 0 ? pool.own_identity() : *client.identity;
-    inquire(worker, client, pool.shared(who, Role::kAuth), command_row(CommandId::kConfigGet),
-            encode_request(questions[next / 2]), keep_heard);
-    return Step::kWait;
-  }
-  const std::vector<std::string> heard = std::exchange(so_far, {});
-  const std::string flags = heard[3].substr(0, heard[3].find("\npasswords\r"));
-  const bool in_multi = client.session.in_multi, hidden = heard[3].starts_with('-');
+  const std::string* const mode =
+      heard_by_either_or_wait(worker, client, CommandId::kConfigGet,
+                              "*3\r\n$6\r\nCONFIG\r\n$3\r\nGET\r\n$14\r\nprotected-mode\r\n");
+  if (mode == nullptr) return Step::kWait;
+  const std::string* const user =
+      heard_by_either_or_wait(worker, client, CommandId::kConfigGet,
+                              "*3\r\n$3\r\nACL\r\n$7\r\nGETUSER\r\n$7\r\ndefault\r\n");
+  if (user == nullptr) return Step::kWait;
+  const std::string flags = user->substr(0, user->find("\npasswords\r"));
+  const bool in_multi = client.session.in_multi, hidden = user->starts_with('-');
   const std::optional<bool> open = worker.backend().login().open();
-  const config::Protection now{!heard[1].ends_with("\nno\r\n"), flags.find("\noff\r") == flags.npos,
+  const config::Protection now{!mode->ends_with("\nno\r\n"), flags.find("\noff\r") == flags.npos,
                                hidden ? open == true : flags.find("\nnopass\r") != flags.npos};
   // By EXEC, the transaction's other commands may have changed the user.
   const bool may_defeat = defeats({now.mode}) || defeats({now.mode, false, true}) ||
                           ((in_multi || !open) && defeats({now.mode, true, true}));
   if (!((in_multi || hidden) && !now.open() ? may_defeat : defeats(now))) return std::nullopt;
-  const bool guessed = hidden || heard[1].starts_with('-');
+  const bool guessed = hidden || mode->starts_with('-');
   return refuse_change(
       worker, client, request, row,
       std::string("behind azimuth, protected-mode yes keeps nobody out, so default needs a "
@@ -337,7 +318,7 @@ std::optional<Step> keep_protected(Worker& worker, Client& client, const Request
 
 bool joins_batch_or_wait(Client& client, const CommandRow* row) {
   if (row != nullptr && changes_users(*row)) return true;
-  wait_for_batch(client);
+  park(client, Wait::kBatch);
   return false;
 }
 
@@ -373,7 +354,7 @@ std::optional<Step> change_cluster(Worker& worker, Client& client, const Request
     if (fits_batch(*batch, row, *change, request.bytes.size())) {
       return run_in_batch(worker, client, request, row, *change);
     }
-    wait_for_batch(client);
+    park(client, Wait::kBatch);
     return Step::kWait;
   }
   std::shared_ptr<PreparedChange> prepared = std::move(client.extra().prepared);
@@ -397,8 +378,8 @@ std::optional<Step> change_cluster(Worker& worker, Client& client, const Request
         !fits_batch(*batch, row, *change, request.bytes.size())) {
       return run_change(
           worker, client, request, row,
-          [&worker, ref = client.self, made = *change, verdict](const std::string& reply) {
-            commit(worker, ref, made, verdict, reply);
+          [&worker, made = *change, verdict](const std::string& reply, const Continuation& tell) {
+            commit(worker, made, verdict, reply, tell);
           });
     }
     client.extra().batch = std::move(batch);
@@ -409,7 +390,7 @@ std::optional<Step> change_cluster(Worker& worker, Client& client, const Request
   return Step::kDone;
 }
 
-void share_script(Worker& worker, Client& client, const std::string& name, std::string body,
+void share_script(Worker& worker, Client& client, const std::string& name, std::string_view body,
                   const std::string& reply) {
   const bool flush = name.empty();
   const bool shares = worker.settings().cluster && has_shared_config(worker) &&
@@ -419,12 +400,12 @@ void share_script(Worker& worker, Client& client, const std::string& name, std::
   config::Change change;
   change.names = {flush ? config::Name{config::Kind::kCommand, std::string(config::kScriptFlush)}
                         : config::Name{config::Kind::kScript, name}};
-  change.script = std::move(body);
-  park(client, Wait::kAnswer);
+  change.script = body;
+  const auto then = [&worker, &client, reply](const ChangeVerdict&) {
+    answer(worker, client, reply);
+  };
   ask_leader(worker, {ConfigStep::kCommit, std::move(change)}, kScriptSharedWithin,
-             [ref = client.self, reply](Worker& home, const ChangeVerdict&) {
-               answer_later(home, ref, reply);
-             });
+             continuation(worker, client, then));
 }
 
 }  // namespace azimuth

@@ -2,11 +2,8 @@
 
 #include <algorithm>
 
-#include "proxy/command/cluster_command.h"
 #include "proxy/command/handlers.h"
-#include "proxy/command/permission.h"
 #include "proxy/command/sentinel_command.h"
-#include "proxy/command/unfamiliar.h"
 #include "proxy/data/front.h"
 #include "proxy/data/replica_login_upstream.h"
 #include "router/emulated_mode.h"
@@ -24,7 +21,7 @@ std::string upper(std::string_view text) {
 
 }  // namespace
 
-std::string unknown_command(std::span<const std::string_view> args) {
+std::string unknown_command(Args args) {
   const CommandRow* container = find_command(args[0]);
   if (container != nullptr && container->has_subcommands && args.size() > 1) {
     return error_line("unknown subcommand '" + std::string(until_nul(args[1]).substr(0, 128)) +
@@ -124,12 +121,6 @@ Step subscribe(Worker& worker, Client& client, const Request& request, const Com
   return Step::kDone;
 }
 
-void finish_monitor(Worker& worker, Client& client, const std::string& reply) {
-  client.session.monitoring = reply == kOkReply && client.dedicated != nullptr;
-  client.session.monitoring ? client.dedicated->begin_monitor() : worker.monitors().remove(client);
-  answer(worker, client, reply);
-}
-
 Step monitor(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
   if (client.session.monitoring) return Step::kDone;  // Redis does not answer a second one
   if (!own_connection(worker, client) || !drained_or_wait(client) ||
@@ -140,7 +131,13 @@ Step monitor(Worker& worker, Client& client, const Request& request, const Comma
   client.session.monitoring = true;
   client.dedicated->taint();
   client.dedicated->prove_in_step();
-  await_reply(client, *client.dedicated, entry_for(client, &row), request.bytes, finish_monitor);
+  await_reply(client, *client.dedicated, entry_for(client, &row), request.bytes,
+              [&worker, &client](const std::string& reply) {
+                client.session.monitoring = reply == kOkReply && client.dedicated != nullptr;
+                client.session.monitoring ? client.dedicated->begin_monitor()
+                                          : worker.monitors().remove(client);
+                answer(worker, client, reply);
+              });
   return Step::kDone;
 }
 
@@ -148,19 +145,8 @@ Step monitor(Worker& worker, Client& client, const Request& request, const Comma
 // ready. Saves a round trip for clients that SELECT before every few commands.
 bool has_just_selected(Worker& worker, Identity& there) {
   const Upstream* const reads = there.slot(Role::kReads);
-  return reads != nullptr && reads->ready() && !reads->retired() && there.selected_ms != 0 &&
-         there.selected_changes == LoginRule::changes() &&
-         worker.now_ms() - there.selected_ms < kAnswerMsMax;
-}
-
-void finish_select(Worker& worker, Client& client, const std::string& reply) {
-  if (!reply.starts_with('-')) {
-    client.session.db = client.extra().select_db;
-    worker.backend().pool().renew_identity(client);
-    client.identity->selected_ms = worker.now_ms();
-    client.identity->selected_changes = client.extra().select_changes;
-  }
-  answer(worker, client, reply);
+  return reads != nullptr && reads->ready() && !reads->retired() &&
+         there.selected.valid(worker.now_ms(), LoginRule::changes());
 }
 
 Step select_database(Worker& worker, Client& client, const Request& request,
@@ -189,11 +175,18 @@ Step select_database(Worker& worker, Client& client, const Request& request,
   const bool shared =
       wanted >= 0 && wanted < kSharedDatabasesMax && same_word(request.frame.args[0], row.name);
   if (!client.pinned() && !shared) worker.backend().pool().lend(client).bind_to_owner();
-  client.extra().select_db = wanted;
-  client.extra().select_changes = LoginRule::changes();
+  const auto then = [&worker, &client, wanted,
+                     changes = LoginRule::changes()](const std::string& reply) {
+    if (!reply.starts_with('-')) {
+      client.session.db = wanted;
+      worker.backend().pool().renew_identity(client);
+      client.identity->selected = {worker.now_ms(), changes};
+    }
+    answer(worker, client, reply);
+  };
   if (client.pinned()) {
     client.dedicated->taint();
-    return ask_redis(worker, client, &row, request.bytes, finish_select, Topic::kSessionChange);
+    return ask_redis(worker, client, &row, request.bytes, then, Topic::kSessionChange);
   }
   Identity& there =
       worker.backend().pool().identity_like(*client.identity, client.session.protocol, wanted);
@@ -207,7 +200,7 @@ Step select_database(Worker& worker, Client& client, const Request& request,
   entry.repeatable = true;
   worker.record_command(&row, CommandRoute::kReads);
   await_reply(client, ReplicaLoginUpstream::for_session(worker.backend(), there), entry,
-              request.bytes, finish_select, Topic::kSessionChange);
+              request.bytes, then, Topic::kSessionChange);
   return Step::kDone;
 }
 
@@ -262,16 +255,14 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
     case Handling::kQuit:
       return quit(worker, client);
     case Handling::kAuth:
-      return in_multi ? queue_local(worker, client, request, row)
-                      : handle_auth(worker, client, request);
     case Handling::kHello:
-      return in_multi ? queue_local(worker, client, request, row)
-                      : handle_hello(worker, client, request);
+    case Handling::kClient:
+      if (in_multi) return queue_local(worker, client, request, row);
+      if (row.handling == Handling::kClient) return handle_client(worker, client, request, row);
+      return (row.handling == Handling::kAuth ? handle_auth : handle_hello)(worker, client,
+                                                                            request);
     case Handling::kReset:
       return handle_reset(worker, client);
-    case Handling::kClient:
-      return in_multi ? queue_local(worker, client, request, row)
-                      : handle_client(worker, client, request, row);
     case Handling::kAzimuth: {
       // AZIMUTH ROUTE is answered at once inside MULTI, and is not part of the transaction.
       const bool asks = request.args().size() > 2 && same_word(request.args()[1], "route");
@@ -331,7 +322,7 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
         client.extra().changes_users = true;
         break;
       }
-      return ask_redis(worker, client, &row, request.bytes, pass_reply);
+      return ask_redis(worker, client, &row, request.bytes, pass_reply(worker, client));
     case Handling::kPinned:
       if (!own_connection(worker, client)) return Step::kWait;
       client.dedicated->bind_to_owner();
@@ -344,7 +335,7 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
       break;
     case Handling::kUrgent:
       if (in_multi) break;
-      return ask_redis(worker, client, &row, request.bytes, pass_reply);
+      return ask_redis(worker, client, &row, request.bytes, pass_reply(worker, client));
   }
   return forward_plain(worker, client, request, &row);
 }

@@ -2,7 +2,6 @@
 // one piece, without going through dispatch().
 #include "proxy/command/dispatch.h"
 #include "proxy/command/handlers.h"
-#include "proxy/command/permission.h"
 
 namespace azimuth {
 namespace {

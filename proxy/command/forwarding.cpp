@@ -1,9 +1,10 @@
 #include "proxy/command/forwarding.h"
 
+#include <memory>
+#include <mutex>
+
 #include "proxy/command/dispatch.h"
 #include "proxy/command/handlers.h"
-#include "proxy/command/permission.h"
-#include "proxy/command/unfamiliar.h"
 #include "proxy/data/canned.h"
 #include "proxy/data/replica_login_upstream.h"
 #include "session/own_command.h"
@@ -235,8 +236,8 @@ void await_reply(Client& client, Upstream& upstream, Entry entry, std::string_vi
                  Continuation then, Topic topic) {
   entry.kind = EntryKind::kCollect;
   entry.topic = topic;
-  client.extra().then = then;
-  park(client, Wait::kAnswer);  // before forward(), which answers at once if Redis is away
+  // Before forward(), which answers at once if Redis is away.
+  client.extra().then = continuation(Worker::of(client.wire), client, std::move(then));
   upstream.forward(client, entry, {}, bytes);
 }
 
@@ -248,7 +249,7 @@ Step ask_redis(Worker& worker, Client& client, const CommandRow* row, std::strin
   if (upstream == nullptr || !room_or_wait(client, *upstream)) return Step::kWait;
   if (upstream == client.dedicated && !in_step_or_wait(client)) return Step::kWait;
   worker.record_command(row, CommandRoute::kLocal);
-  await_reply(client, *upstream, entry_for(client, row), bytes, then, topic);
+  await_reply(client, *upstream, entry_for(client, row), bytes, std::move(then), topic);
   return Step::kDone;
 }
 
@@ -319,19 +320,34 @@ bool own_connection(Worker& worker, Client& client) {
   return true;
 }
 
-void defer(Client& client, const Request& request) {
-  client.extra().deferred.assign(request.bytes);
+std::vector<std::string_view> keep(Client& client, std::string_view request) {
+  return args_of(client.extra().kept.assign(request));
 }
 
-std::vector<std::string> take_deferred(Client& client) {
-  const std::string bytes = std::move(client.extra().deferred);
-  client.extra().deferred.clear();
-  const std::vector<std::string_view> args = args_of(bytes);
-  return {args.begin(), args.end()};
-}
-
-std::vector<std::string_view> views(const std::vector<std::string>& args) {
-  return {args.begin(), args.end()};
+void gather_from_workers(Worker& worker, const Ask& ask,
+                         std::function<void(std::string all)> done) {
+  struct Gathering {
+    std::mutex mutex;
+    std::string all;
+    size_t missing = 0;
+  };
+  const auto gathering = std::make_shared<Gathering>();
+  gathering->missing = worker.process().workers.size();
+  const auto finish = [gathering, done = std::move(done)](Worker&) {
+    done(std::move(gathering->all));
+  };
+  const Tell tell = [gathering, finish, &worker](std::string_view found) {
+    {
+      const std::lock_guard<std::mutex> lock(gathering->mutex);
+      gathering->all += found;
+      if (--gathering->missing != 0) return;
+    }
+    worker.post(finish);
+  };
+  for (const auto& each : worker.process().workers) {
+    // A worker that has ended has no clients.
+    if (!each->post([=](Worker& asked) { ask(asked, tell); })) tell({});
+  }
 }
 
 namespace {
@@ -367,7 +383,7 @@ StreamDecision stream_decision(Worker& worker, Client& client, const RequestFram
   if (beginning.stored == 0) return StreamDecision::kGather;  // the name has not arrived
   const CommandRow* row =
       resolve({beginning.args.data(), beginning.stored}, worker.extra_commands());
-  const std::span<const std::string_view> args(beginning.args.data(), beginning.stored);
+  const Args args(beginning.args.data(), beginning.stored);
   if (is_own_name(args[0])) return StreamDecision::kGather;  // to be respelled
   const auto name_unclear = [&] {
     return (row != nullptr && row->has_subcommands && args.size() < 2) || hides_a_name(args, row);

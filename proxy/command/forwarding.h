@@ -3,15 +3,20 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "proxy/data/worker.h"
 
 namespace azimuth {
+
+// The words of a command, with its name.
+using Args = std::span<const std::string_view>;
 
 struct Request {
   const RequestFrame& frame;
@@ -21,7 +26,7 @@ struct Request {
   std::string_view behind = {};  // that, if it is at hand
 
   // The first few arguments; all_args() has the rest.
-  std::span<const std::string_view> args() const { return {frame.args.data(), frame.stored}; }
+  Args args() const { return {frame.args.data(), frame.stored}; }
 };
 inline std::vector<std::string_view> all_args(const Request& request) {
   return args_of(request.bytes);
@@ -71,27 +76,50 @@ Step forward_single_use(Worker& worker, Client& client, const Request& request,
 // From this request on, replies on the client's own connection pass unread.
 Step forward_opaque(Worker& worker, Client& client, const Request& request, const CommandRow& row);
 
-// --- asking Redis
-// Sends `bytes`, and makes the client wait until `then` has read the reply.
+// --- asking
+// Parks the client, and returns the function that continues its command. That function is called
+// on this thread, and passes its arguments to `then`, unless the client has been disconnected or
+// parked anew. So `then` may refer to the worker, the client and the words from keep().
+template <class Then>
+auto continuation(Worker& worker, Client& client, Then then) {
+  return [&worker, ticket = park(client, Wait::kAnswer),
+          go_on = std::move(then)](const auto&... answer) {
+    worker.parking().continue_command(ticket, [&] { go_on(answer...); });
+  };
+}
+// A copy of the words of `request`, which lasts until the client's present command is finished.
+std::vector<std::string_view> keep(Client& client, std::string_view request);
+// Sends `bytes`, and continues the command with Redis's reply.
 void await_reply(Client& client, Upstream& upstream, Entry entry, std::string_view bytes,
                  Continuation then, Topic topic = Topic::kAwaited);
 // The same on the connection where the command `row` would go.
 Step ask_redis(Worker& worker, Client& client, const CommandRow* row, std::string_view bytes,
                Continuation then, Topic topic = Topic::kAwaited);
-// Keeps the client's request for a continuation, which gets its words from take_deferred().
-void defer(Client& client, const Request& request);
-std::vector<std::string> take_deferred(Client& client);
-std::vector<std::string_view> views(const std::vector<std::string>& args);
+// A function that any thread may call, and that has `then` called on the worker's.
+template <class Then>
+auto on_thread_of(Worker& worker, Then then) {
+  return [&worker, go_on = std::move(then)](const auto& answer) {
+    worker.post([go_on, answer](Worker&) { go_on(answer); });
+  };
+}
+// Runs `ask` on each worker's thread, where it must call `tell` exactly once, now or later. `done`
+// runs later, on the thread of `worker`, with what all have told.
+using Tell = std::function<void(std::string_view found)>;
+using Ask = std::function<void(Worker& worker, const Tell& tell)>;
+void gather_from_workers(Worker& worker, const Ask& ask, std::function<void(std::string all)> done);
+
+inline std::vector<std::string_view> views(const std::vector<std::string>& args) {
+  return {args.begin(), args.end()};
+}
 
 // --- answering
 // A reply of azimuth's own, unless CLIENT REPLY has turned replies off. Nothing may be outstanding.
 void answer(Worker& worker, Client& client, std::string_view text);
 // The same as a command's last step: waits until nothing is outstanding.
 Step answer_in_turn(Worker& worker, Client& client, std::string_view text);
-// The Continuation for a command that is only awaited, so that the client's next one meets its
-// effect.
-inline void pass_reply(Worker& worker, Client& client, const std::string& reply) {
-  answer(worker, client, reply);
+// Gives the client the reply as it is. A command is awaited so that the next one meets its effect.
+inline Continuation pass_reply(Worker& worker, Client& client) {
+  return [&worker, &client](const std::string& reply) { answer(worker, client, reply); };
 }
 // Gives the notice of a lost write, once nothing is outstanding. Returns nothing if none is owed.
 std::optional<Step> tell_of_lost_write(Worker& worker, Client& client);

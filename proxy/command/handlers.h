@@ -4,7 +4,6 @@
 
 #include <cstdint>
 #include <optional>
-#include <span>
 #include <string>
 #include <string_view>
 
@@ -15,10 +14,10 @@ namespace azimuth {
 
 // --- dispatch.cpp
 // Redis's own errors, as whole replies (server.c, commandCheckExistence and commandCheckArity).
-std::string unknown_command(std::span<const std::string_view> args);
+std::string unknown_command(Args args);
 std::string wrong_arity(const CommandRow& row);
 // No check concerns this command by its name or its arguments.
-inline bool is_plain(const CommandRow& row, std::span<const std::string_view> args) {
+inline bool is_plain(const CommandRow& row, Args args) {
   return row.handling == Handling::kForward && !row.has_subcommands && !has_flag(row, kAdmin) &&
          !(has_flag(row, kNoScript) && needs_look(row, args));
 }
@@ -35,9 +34,9 @@ void lose_name(Client& client);
 std::string with_client_id(const std::string& reply, std::string_view key, uint64_t id);
 
 // --- transactions.cpp
-// MULTI, EXEC, DISCARD, WATCH and UNWATCH.
 // SUBSCRIBE, or one of its kin, is about to be queued inside MULTI.
 void note_queued_pubsub(Client& client, const Request& request, const CommandRow& row);
+// MULTI, EXEC, DISCARD, WATCH and UNWATCH.
 Step handle_transaction(Worker& worker, Client& client, const Request& request,
                         const CommandRow& row);
 // Inside MULTI: a command that azimuth would answer itself outside.
@@ -51,16 +50,21 @@ void ask_state(Client& client, bool name);
 // --- client_commands.cpp
 Step handle_client(Worker& worker, Client& client, const Request& request, const CommandRow& row);
 // Redis has allowed it.
-void perform_client(Worker& worker, Client& client, std::span<const std::string_view> args);
-// CLIENT KILL and UNBLOCK are queued inside MULTI only if they match no client.
-bool names_clients(const CommandRow& row, std::span<const std::string_view> args);
-Step queue_if_nobody(Client& client, const Request& request);
+void perform_client(Worker& worker, Client& client, Args args);
+// CLIENT KILL and UNBLOCK are queued inside MULTI only if they match no client. Nothing may be
+// outstanding.
+bool names_clients(const CommandRow& row, Args args);
+Step queue_if_nobody(Worker& worker, Client& client, const Request& request);
 
 // --- azimuth_command.cpp
 Step handle_azimuth(Worker& worker, Client& client, const Request& request);
 // Redis has allowed it, by `reply`.
-void perform_azimuth(Worker& worker, Client& client, std::span<const std::string_view> args,
-                     std::string_view reply);
+void perform_azimuth(Worker& worker, Client& client, Args args, std::string_view reply);
+
+// --- cluster_command.cpp
+// CLUSTER's questions, READONLY, READWRITE, ASKING and CLUSTERSCAN, as the listener's emulated mode
+// wants them answered (router/emulated_mode.h).
+Step handle_cluster(Worker& worker, Client& client, const Request& request, const CommandRow& row);
 
 // --- config_commands.cpp
 // A command with Handling::kAclChange. Nothing: it concerns the primary's Redis alone.
@@ -77,7 +81,7 @@ Step get_settings(Worker& worker, Client& client, const Request& request, const 
 bool joins_batch_or_wait(Client& client, const CommandRow* row);
 // Gives the client `reply` once all members have the script, or after a second. An empty `name`
 // stands for SCRIPT FLUSH.
-void share_script(Worker& worker, Client& client, const std::string& name, std::string body,
+void share_script(Worker& worker, Client& client, const std::string& name, std::string_view body,
                   const std::string& reply);
 
 // --- scripts.cpp
@@ -90,8 +94,7 @@ void note_evaluated(Worker& worker, std::string_view body,
                     ScriptCache::Origin origin = ScriptCache::Origin::kEvaluated);
 void forget_scripts(Worker& worker, bool all_members = true);
 // The row by which a request is routed: as_replica_read() where reads.scripts applies, else `row`.
-const CommandRow& routed_as(Worker& worker, const CommandRow& row,
-                            std::span<const std::string_view> args);
+const CommandRow& routed_as(Worker& worker, const CommandRow& row, Args args);
 inline bool replica_may_answer(Worker& worker, const CommandRow& row, const RequestFrame& frame) {
   return row.place == Place::kAnywhere ||
          (is_script(row) &&

@@ -9,24 +9,10 @@ namespace azimuth {
 namespace {
 
 // Parses HELLO as the server in use does, or as Redis 7.0 if the server is not known yet.
-HelloRequest read_hello(const Worker& worker, std::span<const std::string_view> args) {
+HelloRequest read_hello(const Worker& worker, Args args) {
   const ExtraCommands* const server = worker.extra_commands();
   const bool whole = server != nullptr && server->lists(CommandId::kClientSetinfo);  // since 7.2
   return parse_hello(args, whole ? HelloManner::kWhole : HelloManner::kStepByStep);
-}
-
-// Encodes a valid HELLO so that both HelloManners parse it into the same steps. The server's
-// version may have changed by the time finish_hello() parses it again.
-std::string encode_steps(const HelloRequest& hello) {
-  std::vector<std::string_view> words = {"HELLO", hello.protocol == 3 ? "3" : "2"};
-  for (const HelloStep& step : hello.steps) {
-    if (step.kind == HelloStep::Kind::kAuth) {
-      words.insert(words.end(), {"AUTH", step.user, step.password});
-    } else {
-      words.insert(words.end(), {"SETNAME", step.name});
-    }
-  }
-  return encode_request(words);
 }
 
 // Gives the client the reply to its login as `user`.
@@ -40,8 +26,8 @@ void answer_login(Worker& worker, Client& client, std::string_view user, std::st
 Step ask_login(Worker& worker, Client& client, std::string_view bytes, Continuation then) {
   Entry entry = entry_on_behalf(client);
   entry.repeatable = true;  // logging in is idempotent
-  await_reply(client, ReplicaLoginUpstream::for_login(worker.backend()), entry, bytes, then,
-              Topic::kSessionChange);
+  await_reply(client, ReplicaLoginUpstream::for_login(worker.backend()), entry, bytes,
+              std::move(then), Topic::kSessionChange);
   return Step::kDone;
 }
 
@@ -50,7 +36,7 @@ Step ask_own(Client& client, const Request& request, Continuation then) {
   client.dedicated->begin_login();
   client.dedicated->wear_name();
   client.dedicated->prove_in_step();
-  await_reply(client, *client.dedicated, entry_on_behalf(client), request.bytes, then,
+  await_reply(client, *client.dedicated, entry_on_behalf(client), request.bytes, std::move(then),
               Topic::kSessionChange);
   return Step::kDone;
 }
@@ -72,37 +58,38 @@ std::string as_primary(Worker& worker, std::string reply) {
   return reply;
 }
 
-// Handles HELLO's reply. If HELLO ran on the client's own connection, the session adopts its
-// effect.
-void finish_server_info(Worker& worker, Client& client, const std::string& reply) {
-  if (client.dedicated != nullptr && !client.extra().deferred.empty()) {
-    const std::vector<std::string> args = take_deferred(client);
-    const HelloRequest hello = parse_hello(views(args));
-    const HelloStep* const login = hello.auth();
-    const bool failed = !reply.starts_with('*') && !reply.starts_with('%');  // +QUEUED is no yes
-    if (!failed) {
-      if (hello.protocol) client.session.protocol = static_cast<uint8_t>(*hello.protocol);
-      client.dedicated->set_protocol(client.session.protocol);
-      // The user may not be allowed the CLIENT GETNAME that follows.
-      if (const HelloStep* const named = hello.set_name()) client.session.set_name(named->name);
-      client.dedicated->on_named(client.session.name());
-      worker.backend().pool().renew_identity(client);
-    }
-    if (login != nullptr) {
-      if (reply.starts_with("-WRONGPASS")) worker.audit().on_failed_login(client, login->user);
-      // After an error it is unknown whether the login took effect.
-      failed ? lose_name(client) : log_in(worker, client, login->user, login->password);
-    }
-  }
+void answer_hello(Worker& worker, Client& client, const std::string& reply) {
   const EmulatedMode mode = emulated_mode_of(worker.settings(), client.listener);
   const std::string told = as_primary(worker, with_client_id(reply, "id", client.id));
   answer(worker, client, emulated_hello(told, mode));
 }
 
-Step hello_on_own(Client& client, const Request& request) {
-  ask_own(client, request, finish_server_info);
-  if (client.dedicated != nullptr)
-    ask_state(client, parse_hello(all_args(request)).set_name() != nullptr);
+// The session adopts the effect of a HELLO that has run on the client's own connection.
+void adopt_hello(Worker& worker, Client& client, const HelloRequest& hello,
+                 std::string_view reply) {
+  const bool failed = !reply.starts_with('*') && !reply.starts_with('%');  // +QUEUED is no yes
+  if (!failed) {
+    if (hello.protocol) client.session.protocol = static_cast<uint8_t>(*hello.protocol);
+    client.dedicated->set_protocol(client.session.protocol);
+    // The user may not be allowed the CLIENT GETNAME that follows.
+    if (const HelloStep* const named = hello.set_name()) client.session.set_name(named->name);
+    client.dedicated->on_named(client.session.name());
+    worker.backend().pool().renew_identity(client);
+  }
+  if (const HelloStep* const login = hello.auth()) {
+    if (reply.starts_with("-WRONGPASS")) worker.audit().on_failed_login(client, login->user);
+    // After an error it is unknown whether the login took effect.
+    failed ? lose_name(client) : log_in(worker, client, login->user, login->password);
+  }
+}
+
+Step hello_on_own(Worker& worker, Client& client, const Request& request,
+                  const HelloRequest& hello) {
+  ask_own(client, request, [&worker, &client, hello](const std::string& reply) {
+    if (client.dedicated != nullptr) adopt_hello(worker, client, hello, reply);
+    answer_hello(worker, client, reply);
+  });
+  if (client.dedicated != nullptr) ask_state(client, hello.set_name() != nullptr);
   return Step::kDone;
 }
 
@@ -118,14 +105,14 @@ void switch_protocol(Worker& worker, Client& client, const HelloRequest& hello) 
   worker.backend().pool().renew_identity(client);
   Entry entry = entry_on_behalf(client);
   entry.repeatable = true;
-  await_reply(client, ReplicaLoginUpstream::for_session(worker.backend(), *client.identity), entry,
-              hello_again(client.session.protocol), finish_server_info, Topic::kSessionChange);
+  await_reply(
+      client, ReplicaLoginUpstream::for_session(worker.backend(), *client.identity), entry,
+      hello_again(client.session.protocol),
+      [&worker, &client](const std::string& reply) { answer_hello(worker, client, reply); },
+      Topic::kSessionChange);
 }
 
-void finish_hello(Worker& worker, Client& client, const std::string& reply);
-
-// Applies HELLO's options in order, starting at `first`. AUTH has to wait for Redis, after which
-// finish_hello() continues with the next option.
+// Applies HELLO's options in order, starting at `first`. AUTH has to wait for Redis.
 void apply_hello_steps(Worker& worker, Client& client, const HelloRequest& hello, size_t first) {
   for (size_t i = first; i < hello.steps.size(); ++i) {
     const HelloStep& step = hello.steps[i];
@@ -135,45 +122,30 @@ void apply_hello_steps(Worker& worker, Client& client, const HelloRequest& hello
       worker.backend().floors().enter_scope(client);
       continue;
     }
-    client.extra().hello_step = i;
     if (std::max(step.user.size(), step.password.size()) > kUnauthBulkBytesMax) {
-      client.extra().deferred.clear();
       return answer_login(worker, client, step.user, kWrongPassReply);  // as handle_auth()
     }
     // Sent as HELLO, because AUTH may have been renamed.
     const std::vector<std::string_view> auth = {"HELLO", "2", "AUTH", step.user, step.password};
-    ask_login(worker, client, encode_request(auth), finish_hello);
+    ask_login(worker, client, encode_request(auth),
+              [&worker, &client, hello, i](const std::string& reply) {
+                const HelloStep& login = hello.steps[i];
+                if (reply.starts_with('-')) return answer_login(worker, client, login.user, reply);
+                log_in(worker, client, login.user, login.password);
+                apply_hello_steps(worker, client, hello, i + 1);
+              });
     return;
   }
-  if (client.extra_) client.extra_->deferred.clear();
   switch_protocol(worker, client, hello);
 }
 
-void finish_hello(Worker& worker, Client& client, const std::string& reply) {
-  const std::vector<std::string> args = take_deferred(client);
-  const HelloRequest hello = parse_hello(views(args));
-  const size_t step = client.extra().hello_step;
-  const HelloStep& login = hello.steps[step];
-  if (reply.starts_with('-')) return answer_login(worker, client, login.user, reply);
-  client.extra().deferred = encode_request(views(args));
-  log_in(worker, client, login.user, login.password);
-  apply_hello_steps(worker, client, hello, step + 1);
-}
-
-std::string_view auth_user(std::span<const std::string_view> args) {
+std::string_view auth_user(Args args) {
   return args.size() == 3 ? args[1] : std::string_view("default");
 }
 
-// Redis has accepted the password already, so only -WRONGPASS can still fail the login.
-void confirm_login(Worker& worker, Client& client, const std::string& reply) {
-  answer_login(worker, client, client.identity->user,
-               reply.starts_with("-WRONGPASS") ? std::string_view(reply) : kOkReply);
-}
-
-void finish_auth(Worker& worker, Client& client, const std::string& reply) {
-  const std::vector<std::string> args = take_deferred(client);
-  if (!reply.starts_with("+OK")) return answer_login(worker, client, auth_user(views(args)), reply);
-  log_in(worker, client, auth_user(views(args)), args.back());
+void finish_auth(Worker& worker, Client& client, Args args, const std::string& reply) {
+  if (!reply.starts_with("+OK")) return answer_login(worker, client, auth_user(args), reply);
+  log_in(worker, client, auth_user(args), args.back());
   if (client.dedicated != nullptr) return answer(worker, client, reply);
   Upstream& reads = worker.backend().pool().shared(*client.identity, Role::kReads);
   // Without a primary the local Redis has checked the password, and there is nothing to connect to.
@@ -184,7 +156,14 @@ void finish_auth(Worker& worker, Client& client, const std::string& reply) {
   // and a client that has logged in must stay logged in.
   Entry entry = entry_on_behalf(client);
   entry.repeatable = true;
-  await_reply(client, reads, entry, hello_again(client.session.protocol), confirm_login);
+  await_reply(client, reads, entry, hello_again(client.session.protocol),
+              [&worker, &client](const std::string& second) {
+                // Redis has accepted the password already, so only -WRONGPASS can still fail the
+                // login.
+                answer_login(
+                    worker, client, client.identity->user,
+                    second.starts_with("-WRONGPASS") ? std::string_view(second) : kOkReply);
+              });
 }
 
 }  // namespace
@@ -224,26 +203,23 @@ Step handle_auth(Worker& worker, Client& client, const Request& request) {
       return Step::kDone;
     }
   }
-  const std::span<const std::string_view> args = request.args();
-  keep_database(worker, client, auth_user(args));
-  defer(client, request);
-  if (client.dedicated != nullptr) return ask_own(client, request, finish_auth);
-  return ask_login(worker, client, request.bytes, finish_auth);
+  keep_database(worker, client, auth_user(request.args()));
+  const auto then = [&worker, &client, args = keep(client, request.bytes)](
+                        const std::string& reply) { finish_auth(worker, client, args, reply); };
+  if (client.dedicated != nullptr) return ask_own(client, request, then);
+  return ask_login(worker, client, request.bytes, then);
 }
 
 Step handle_hello(Worker& worker, Client& client, const Request& request) {
   if (!drained_or_wait(client)) return Step::kWait;
-  defer(client, request);
-  if (client.dedicated != nullptr) return hello_on_own(client, request);
-  const std::vector<std::string> args = take_deferred(client);
-  const HelloRequest hello = read_hello(worker, views(args));
-  if (hello.auth() != nullptr) {
+  const std::vector<std::string_view> args = keep(client, request.bytes);
+  const HelloRequest hello = read_hello(worker, args);
+  if (client.dedicated == nullptr && hello.auth() != nullptr) {
     keep_database(worker, client, hello.auth()->user);
-    defer(client, request);
-    if (client.dedicated != nullptr) return hello_on_own(client, request);
   }
-  if (hello.whole && hello.auth() != nullptr) client.extra().deferred = encode_steps(hello);
+  if (client.dedicated != nullptr) return hello_on_own(worker, client, request, parse_hello(args));
   apply_hello_steps(worker, client, hello, 0);
+  if (!client.awaits_answer()) std::string().swap(client.extra().kept);
   return Step::kDone;
 }
 

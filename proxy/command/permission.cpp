@@ -1,5 +1,7 @@
 #include "proxy/command/permission.h"
 
+#include "conf/key_patterns.h"
+#include "conf/letters.h"
 #include "proxy/command/handlers.h"
 #include "session/hello.h"
 #include "session/own_command.h"
@@ -20,11 +22,6 @@ Upstream& asker(Worker& worker, Client& client) {
   return worker.backend().pool().shared(*client.identity, Role::kAuth);
 }
 
-// The same for azimuth's own login, which may have more rights than the user.
-Upstream& own_asker(Worker& worker) {
-  return worker.backend().pool().shared(worker.backend().pool().own_identity(), Role::kAuth);
-}
-
 // Whether the server is new enough for FAILOVER. RESET came in the same release, and shows that
 // even if FAILOVER was renamed to hide it.
 bool has_failover(const Worker& worker) {
@@ -42,23 +39,27 @@ std::string not_permitted(std::string_view reply) {
 
 // Whether the primary's node carries out this AZIMUTH command. ELECT and REGION LOST are for a
 // cluster that has no primary.
-bool is_for_primary(std::span<const std::string_view> args) {
+bool is_for_primary(Args args) {
   return same_word(args[1], "switchover") || same_word(args[1], "member") ||
          (same_word(args[1], "region") && !same_word(args[2], "lost"));
 }
 
-void finish_permission(Worker& worker, Client& client, const std::string& reply) {
-  const std::vector<std::string> owned = take_deferred(client);
-  const std::vector<std::string_view> args = views(owned);
+void on_permission(Worker& worker, Client& client, Args args, const std::string& reply);
+
+Continuation perform_if_allowed(Worker& worker, Client& client, Args args) {
+  return [&worker, &client, words = std::vector(args.begin(), args.end())](
+             const std::string& reply) { on_permission(worker, client, words, reply); };
+}
+
+void on_permission(Worker& worker, Client& client, Args args, const std::string& reply) {
   const bool about_azimuth = same_word(args[0], "azimuth");
   if (says_yes(args, reply)) {
     // This node's own Redis has said so, which counts only for what this node does by itself.
     if (about_azimuth && worker.backend().topology().vacant() && is_for_primary(args)) {
-      client.extra().deferred = encode_request(args);
       return inquire(worker, client, worker.backend().pool().shared(*client.identity, Role::kReads),
-                     command_row(CommandId::kAzimuth),
+                     CommandId::kAzimuth,
                      encode_request(question_for(args, has_failover(worker)).words),
-                     finish_permission);
+                     perform_if_allowed(worker, client, args));
     }
     return about_azimuth ? perform_azimuth(worker, client, args, reply)
                          : perform_client(worker, client, args);
@@ -72,69 +73,48 @@ void finish_permission(Worker& worker, Client& client, const std::string& reply)
   answer(worker, client, says_no ? reply : not_permitted(reply));
 }
 
-void finish_user_exists(Worker& worker, Client& client, const std::string& reply) {
-  if (reply.starts_with('-')) {
-    answer(worker, client, reply);
-    return worker.clients().close_when_flushed(client);
-  }
-  client.identity->existed_ms = worker.now_ms();
-  worker.parking().wake(client, Wait::kNone);  // the command is dispatched again
-}
-
 // --- a command under another name --------------------------------------------------------------
 
-void ask_name(Worker& worker, Client& client, Upstream& asked, Continuation then) {
-  const std::vector<std::string_view> question = {"COMMAND", "INFO", client.extra().deferred};
-  inquire(worker, client, asked, command_row(CommandId::kCommandInfo), own_request(question), then);
-}
-
-void remember_name(Worker& worker, Client& client, std::optional<const CommandRow*> real_row) {
-  auto& names = client.identity->names;
-  if (names.size() >= kCommandNamesMax) names.clear();
-  names.insert_or_assign(std::exchange(client.extra().deferred, {}), real_row);
-  if (!real_row) client.identity->unnamed_until_ms = worker.now_ms() + kUnnamedMs;
-  client.extra().same_for_all.reset();  // it may have been about another setting
-  worker.parking().wake(client, Wait::kNone);  // the command is dispatched again
-}
-
-// Redis checks the number of arguments first, so a bare DEBUG needs no right and is never BUSY.
-void finish_debug(Worker& worker, Client& client, const std::string& reply) {
-  client.identity->debug_hidden = !reply.starts_with("-ERR wrong number of arguments");
-  remember_name(worker, client, std::nullopt);
-}
-
-// COMMAND INFO gives a renamed command's original name.
-void finish_name(Worker& worker, Client& client, const std::string& reply) {
-  if (reply.starts_with('-')) {
-    return inquire(worker, client, asker(worker, client), command_row(CommandId::kDebug),
-                   "*1\r\n$5\r\nDEBUG\r\n", finish_debug);
-  }
-  const std::string& name = client.extra().deferred;
-  ReplyReader reader(reply);
+// COMMAND INFO gives a renamed command's original name. See Identity::names for the result.
+std::optional<const CommandRow*> real_row_in(std::string_view info, const std::string& name) {
+  ReplyReader reader(info);
   ReplyElement element;
-  std::optional<const CommandRow*> real_row;
-  if (reader.next(element) && element.is_aggregate() && reader.next(element)) {
-    real_row = nullptr;  // no command at all: safe to forward
-    if (element.is_aggregate() && !element.null && reader.next(element)) {
-      const std::string real = lower_case(element.text);
-      real_row = real != name ? find_command(real) : &unlisted_row(is_familiar(name));
-      if (*real_row == nullptr) real_row.reset();  // renamed, and the original is unknown, too
-    }
-  }
-  remember_name(worker, client, real_row);
+  if (!reader.next(element) || !element.is_aggregate() || !reader.next(element))
+    return std::nullopt;
+  // No command at all is safe to forward.
+  if (!element.is_aggregate() || element.null || !reader.next(element)) return nullptr;
+  const std::string real = lower_case(element.text);
+  const CommandRow* const row =
+      real != name ? find_command(real) : &unlisted_row(is_familiar(name));
+  if (row == nullptr) return std::nullopt;  // renamed, and the original is unknown, too
+  return row;
 }
 
-// If azimuth's own login was refused, ask as the client's user.
-void finish_own_name(Worker& worker, Client& client, const std::string& reply) {
-  if (reply.starts_with('-')) return ask_name(worker, client, asker(worker, client), finish_name);
-  finish_name(worker, client, reply);
+// Adds `name` to those of the client's identity. False: the client waits.
+bool learn_name_or_wait(Worker& worker, Client& client, const std::string& name) {
+  Identity& user = *client.identity;
+  const std::string question = own_request(std::vector<std::string_view>{"COMMAND", "INFO", name});
+  const std::string* const info =
+      heard_by_either_or_wait(worker, client, CommandId::kCommandInfo, question);
+  if (info == nullptr) return false;
+  if (info->starts_with('-')) {
+    // Redis checks the number of arguments first, so a bare DEBUG needs no right and is never BUSY.
+    const std::string* const debug =
+        heard_or_wait(worker, client, user, CommandId::kDebug, "*1\r\n$5\r\nDEBUG\r\n");
+    if (debug == nullptr) return false;
+    user.debug_hidden = !debug->starts_with("-ERR wrong number of arguments");
+  }
+  const std::optional<const CommandRow*> real_row = real_row_in(*info, name);
+  if (user.names.size() >= kCommandNamesMax) user.names.clear();
+  user.names.emplace(name, real_row);
+  if (!real_row) user.unnamed_until_ms = worker.now_ms() + kUnnamedMs;
+  return true;
 }
 
 // --- a transaction that logs in ----------------------------------------------------------------
 
-void finish_who(Worker& worker, Client& client, const std::string& reply) {
-  const std::vector<std::string> owned = take_deferred(client);
-  const std::vector<std::string_view> args = views(owned);
+// `args` is the transaction's last login, and `reply` answers ACL WHOAMI.
+void adopt_user(Worker& worker, Client& client, Args args, const std::string& reply) {
   ReplyElement user;
   if (!ReplyReader(reply).next(user) || user.is_error()) user.text = {};
   if (!user.text.empty() && user.text == client.identity->user) return;
@@ -161,30 +141,52 @@ bool is_local(Worker& worker, const Client& client) {
          (host == "127.0.0.1" || host == "::1" || host == "[::1]" || host.starts_with('/'));
 }
 
-void finish_local_only(Worker& worker, Client& client, const std::string& reply) {
-  client.extra().same_for_all = is_same_for_all(reply);
-  worker.parking().wake(client, Wait::kNone);  // the command is dispatched again
-}
-
 }  // namespace
 
-void inquire(Worker& worker, Client& client, Upstream& upstream, const CommandRow& row,
+void inquire(Worker& worker, Client& client, Upstream& upstream, CommandId counted_as,
              std::string_view bytes, Continuation then) {
+  const CommandRow& row = command_row(counted_as);
   worker.record_command(&row, CommandRoute::kLocal);
   Entry entry = entry_for(client, &row);
   entry.repeatable = true;
   entry.write = entry.bound = false;
-  await_reply(client, upstream, entry, bytes, then);
+  await_reply(client, upstream, entry, bytes, std::move(then));
+}
+
+const std::string* heard_or_wait(Worker& worker, Client& client, Identity& who,
+                                 CommandId counted_as, const std::string& bytes, Role role) {
+  ClientExtra& extra = client.extra();
+  const uint32_t request = client.totals[static_cast<size_t>(Total::kCommands)];
+  if (std::exchange(extra.heard_for, request) != request) extra.heard.clear();
+  const std::pair<const Identity*, std::string> question(&who, bytes);
+  if (const auto found = extra.heard.find(question); found != extra.heard.end())
+    return &found->second;
+  if (!drained_or_wait(client)) return nullptr;
+  inquire(worker, client, worker.backend().pool().shared(who, role), counted_as, bytes,
+          [&worker, &client, question](const std::string& reply) {
+            client.extra().heard.emplace(question, reply);
+            worker.parking().wake(client, Wait::kNone);
+          });
+  return nullptr;
+}
+
+const std::string* heard_by_either_or_wait(Worker& worker, Client& client, CommandId counted_as,
+                                           const std::string& bytes) {
+  const std::string* const own =
+      heard_or_wait(worker, client, worker.backend().pool().own_identity(), counted_as, bytes);
+  if (own == nullptr || !own->starts_with('-')) return own;
+  return heard_or_wait(worker, client, *client.identity, counted_as, bytes);
 }
 
 Step ask_permission(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
   if (!drained_or_wait(client)) return Step::kWait;
-  const AclQuestion question = question_for(all_args(request), has_failover(worker));
+  const std::vector<std::string_view> args = keep(client, request.bytes);
+  const AclQuestion question = question_for(args, has_failover(worker));
   const std::string bytes = encode_request(question.words);
-  defer(client, request);
+  const Continuation then = perform_if_allowed(worker, client, args);
   if (row.handling == Handling::kClient) {
     const bool changes = is(row, CommandId::kClientReply) || is(row, CommandId::kClientSetname);
-    return ask_redis(worker, client, &row, bytes, finish_permission,
+    return ask_redis(worker, client, &row, bytes, then,
                      changes ? Topic::kSessionChange : Topic::kAwaited);
   }
   // Only a nameless client's own connection knows its user.
@@ -194,7 +196,7 @@ Step ask_permission(Worker& worker, Client& client, const Request& request, cons
   // While failing fast the question is answered at once, so no MULTI may be queued before it.
   const bool queued = question.queued && !asked.connector().failing_fast();
   if (queued) asked.send(own_entry(), {}, "*1\r\n$5\r\nmultI\r\n");
-  inquire(worker, client, asked, row, bytes, finish_permission);
+  inquire(worker, client, asked, CommandId::kAzimuth, bytes, then);
   if (queued) asked.send(own_entry(), {}, "*1\r\n$7\r\ndiscarD\r\n");
   return Step::kDone;
 }
@@ -204,13 +206,21 @@ bool user_exists_or_wait(Worker& worker, Client& client) {
       worker.now_ms() - client.identity->existed_ms <= kAnswerMsMax) {
     return true;
   }
-  inquire(worker, client, asker(worker, client), command_row(CommandId::kHello),
-          own_request(std::vector<std::string_view>{"HELLO", "2"}), finish_user_exists);
+  inquire(worker, client, asker(worker, client), CommandId::kHello,
+          own_request(std::vector<std::string_view>{"HELLO", "2"}),
+          [&worker, &client](const std::string& reply) {
+            if (reply.starts_with('-')) {
+              answer(worker, client, reply);
+              return worker.clients().close_when_flushed(client);
+            }
+            client.identity->existed_ms = worker.now_ms();
+            worker.parking().wake(client, Wait::kNone);  // the request is dispatched again
+          });
   return false;
 }
 
 // The hidden command might be forbidden, or change the state of a shared connection.
-bool hides_a_name(std::span<const std::string_view> args, const CommandRow* row) {
+bool hides_a_name(Args args, const CommandRow* row) {
   const auto holds_nul = [](std::string_view name) {
     return until_nul(name).size() != name.size();
   };
@@ -218,20 +228,17 @@ bool hides_a_name(std::span<const std::string_view> args, const CommandRow* row)
   return row->has_subcommands && args.size() > 1 && holds_nul(args[1]);
 }
 
-bool find_real_name(Worker& worker, Client& client, std::span<const std::string_view> args,
-                    const CommandRow*& row) {
+bool find_real_name(Worker& worker, Client& client, Args args, const CommandRow*& row) {
   const std::string name = lower_case(until_nul(args[0]).substr(0, kCommandNameBytesMax));
   auto& names = client.identity->names;
   if (uint64_t& until = client.identity->unnamed_until_ms; until != 0 && worker.now_ms() > until) {
     std::erase_if(names, [](const auto& each) { return !each.second; });
     until = 0;
   }
-  const auto found = names.find(name);
+  auto found = names.find(name);
   if (found == names.end()) {
-    if (!drained_or_wait(client)) return false;
-    client.extra().deferred = name;
-    ask_name(worker, client, own_asker(worker), finish_own_name);
-    return false;
+    if (!learn_name_or_wait(worker, client, name)) return false;
+    found = names.find(name);
   }
   if (!found->second || *found->second == nullptr) return true;
   row = *found->second;
@@ -256,6 +263,21 @@ Step forward_unnamed(Worker& worker, Client& client, const Request& request) {
   return forward_plain(worker, client, request, nullptr);
 }
 
+bool keeps_apart(const Worker& worker, const CommandRow& row, std::string_view name) {
+  return has_flag(row, kUnfamiliar) &&
+         !selects(worker.settings().limits.shared_commands, lower_case(name));
+}
+
+void keep_connection(Client& client) {
+  client.keep_dedicated = client.keep_dedicated || !client.translated;
+  client.dedicated->taint();
+}
+
+bool is_role_at_one_of_several(const Settings& settings, const CommandRow& row) {
+  return (is(row, CommandId::kAclSetrole) || is(row, CommandId::kAclDelrole)) &&
+         (settings.cluster || settings.follow || settings.shards);
+}
+
 bool is_local_only(const CommandRow& row) {
   return is(row, CommandId::kDebug) || is(row, CommandId::kConfigSet) ||
          is(row, CommandId::kModuleLoad) || is(row, CommandId::kModuleLoadex) ||
@@ -273,7 +295,7 @@ std::string_view kept_by(Worker& worker, const Client& client, const CommandRow*
   return setting.empty() || is_local(worker, client) ? std::string_view() : setting;
 }
 
-bool may_stream_unnamed(const Client& client, std::span<const std::string_view> beginning) {
+bool may_stream_unnamed(const Client& client, Args beginning) {
   return beginning.size() > 1 && !same_word(until_nul(beginning[1]), "set") &&
          local_only_setting_of_unnamed(beginning, client.identity->debug_hidden).empty();
 }
@@ -282,15 +304,11 @@ std::optional<Step> keep_local(Worker& worker, Client& client, const Request& re
                                const CommandRow* row) {
   const std::string_view setting = kept_by(worker, client, row, request);
   if (setting.empty()) return std::nullopt;
-  const std::optional<bool> open = std::exchange(client.extra().same_for_all, std::nullopt);
-  if (open == true) return std::nullopt;
-  if (!drained_or_wait(client)) return Step::kWait;
-  if (!open) {
-    const std::vector<std::string_view> question = {"CONFIG", "GET", setting};
-    inquire(worker, client, asker(worker, client), command_row(CommandId::kConfigGet),
-            encode_request(question), finish_local_only);
-    return Step::kWait;
-  }
+  const std::string* const value =
+      heard_or_wait(worker, client, *client.identity, CommandId::kConfigGet,
+                    encode_request(std::vector<std::string_view>{"CONFIG", "GET", setting}));
+  if (value == nullptr) return Step::kWait;
+  if (is_same_for_all(*value)) return std::nullopt;
   if (client.session.in_multi) return poison(client);
   const char* const advice = row != nullptr
                                  ? ""
@@ -303,7 +321,7 @@ std::optional<Step> keep_local(Worker& worker, Client& client, const Request& re
           std::string(setting) + " yes and this user may read that" + advice));
 }
 
-bool may_forge(const CommandRow& row, std::span<const std::string_view> args) {
+bool may_forge(const CommandRow& row, Args args) {
   const auto odd = [](std::string_view script) {
     return script.starts_with("#!") &&
            script.substr(0, script.find('\n')).find_first_of("\"'") != std::string_view::npos;
@@ -317,11 +335,14 @@ bool may_forge(const CommandRow& row, std::span<const std::string_view> args) {
 }
 
 void ask_who(Worker& worker, Client& client) {
-  client.extra().deferred = std::exchange(client.extra().login_in_multi, {});
-  if (client.extra().deferred.empty()) return;
+  const std::string login = std::exchange(client.extra().login_in_multi, {});
+  if (login.empty()) return;
   client.dedicated->prove_in_step();
-  inquire(worker, client, *client.dedicated, command_row(CommandId::kAclWhoami),
-          "*2\r\n$3\r\nACL\r\n$6\r\nWHOAMI\r\n", finish_who);
+  inquire(worker, client, *client.dedicated, CommandId::kAclWhoami,
+          "*2\r\n$3\r\nACL\r\n$6\r\nWHOAMI\r\n",
+          [&worker, &client, args = keep(client, login)](const std::string& reply) {
+            adopt_user(worker, client, args, reply);
+          });
 }
 
 }  // namespace azimuth

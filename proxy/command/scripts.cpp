@@ -4,7 +4,6 @@
 
 #include "proxy/base/script_name.h"
 #include "proxy/command/handlers.h"
-#include "proxy/command/permission.h"
 #include "session/own_command.h"
 #include "session/reply_framer.h"
 
@@ -24,43 +23,47 @@ bool replicas_run_scripts(Worker& worker) {
          !worker.backend().topology().followed;
 }
 
-// The EVALSHA continues even if the load has failed; Redis then reports the error.
-void finish_script(Worker& worker, Client& client, const std::string& reply) {
-  ReplyElement sha;
-  if (ReplyReader(reply).next(sha) && !sha.is_error()) worker.backend().scripts().confirm(sha.text);
-  client.extra().script_tried = true;
-  worker.parking().wake(client, Wait::kNone);
-}
-
 // Reloads a lost script for an EVALSHA inside MULTI. The usual SCRIPT LOAD in front of it would be
 // queued in the transaction, and without one EXEC would yield NOSCRIPT. So the script is loaded on
 // a shared connection first. Returns false while the client waits for that.
 bool script_loaded_or_wait(Worker& worker, Client& client, std::string_view sha) {
-  const bool tried = client.extra_ && std::exchange(client.extra_->script_tried, false);
   const ScriptCache::Body body = worker.backend().scripts().lost(sha);
-  if (!body || tried) return true;
+  if (!body) return true;
   if (!drained_or_wait(client)) return false;
-  inquire(worker, client, worker.backend().pool().shared(*client.identity, Role::kReads),
-          command_row(CommandId::kScriptLoad),
-          own_request(std::vector<std::string_view>{"SCRIPT", "LOAD", *body}), finish_script);
-  worker.metrics().scripts_reloaded.add();
-  return false;
-}
-
-void finish_load(Worker& worker, Client& client, const std::string& reply) {
-  ReplyElement sha;
-  const std::vector<std::string> args = take_deferred(client);
-  if (ReplyReader(reply).next(sha) && !sha.is_error() && args.size() == 3) {
-    remember_script(worker, std::string(sha.text), args[2], ScriptCache::Origin::kLoaded);
-    return share_script(worker, client, std::string(sha.text), args[2], reply);
+  const std::string* const reply = heard_or_wait(
+      worker, client, *client.identity, CommandId::kScriptLoad,
+      own_request(std::vector<std::string_view>{"SCRIPT", "LOAD", *body}), Role::kReads);
+  if (reply == nullptr) {
+    worker.metrics().scripts_reloaded.add();
+    return false;
   }
-  answer(worker, client, reply);
+  // The EVALSHA continues even if the load has failed; Redis then reports the error.
+  ReplyElement name;
+  if (ReplyReader(*reply).next(name) && !name.is_error())
+    worker.backend().scripts().confirm(name.text);
+  return true;
 }
 
-void finish_flush(Worker& worker, Client& client, const std::string& reply) {
-  if (reply.starts_with('-')) return answer(worker, client, reply);
-  forget_scripts(worker);
-  share_script(worker, client, {}, {}, reply);
+Step load_script(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
+  if (!drained_or_wait(client)) return Step::kWait;
+  const auto then = [&worker, &client,
+                     args = keep(client, request.bytes)](const std::string& reply) {
+    ReplyElement sha;
+    if (!ReplyReader(reply).next(sha) || sha.is_error() || args.size() != 3)
+      return answer(worker, client, reply);
+    remember_script(worker, std::string(sha.text), args[2], ScriptCache::Origin::kLoaded);
+    share_script(worker, client, std::string(sha.text), args[2], reply);
+  };
+  return ask_redis(worker, client, &row, request.bytes, then);
+}
+
+Step flush_scripts(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
+  const auto then = [&worker, &client](const std::string& reply) {
+    if (reply.starts_with('-')) return answer(worker, client, reply);
+    forget_scripts(worker);
+    share_script(worker, client, {}, {}, reply);
+  };
+  return ask_redis(worker, client, &row, request.bytes, then);
 }
 
 }  // namespace
@@ -86,8 +89,7 @@ void forget_scripts(Worker& worker, bool all_members) {
   });
 }
 
-const CommandRow& routed_as(Worker& worker, const CommandRow& row,
-                            std::span<const std::string_view> args) {
+const CommandRow& routed_as(Worker& worker, const CommandRow& row, Args args) {
   if (!replicas_run_scripts(worker) || may_forge(row, args)) return row;
   const bool lingers = row.handling == Handling::kEvalsha && args.size() > 1 &&
                        worker.backend().scripts().may_linger(args[1]);
@@ -107,11 +109,9 @@ Step handle_script(Worker& worker, Client& client, const Request& request, const
       break;
     case Handling::kScriptLoad:
       if (in_multi) break;
-      if (!drained_or_wait(client)) return Step::kWait;
-      defer(client, request);
-      return ask_redis(worker, client, &row, request.bytes, finish_load);
+      return load_script(worker, client, request, row);
     case Handling::kScriptFlush:
-      if (!in_multi) return ask_redis(worker, client, &row, request.bytes, finish_flush);
+      if (!in_multi) return flush_scripts(worker, client, request, row);
       // Spreading this flush after EXEC would also drop what the transaction loads behind it.
       if (replicas_run_scripts(worker)) forget_scripts(worker, false);
       break;

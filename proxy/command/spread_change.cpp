@@ -6,8 +6,6 @@
 
 #include "health/config/change.h"
 #include "proxy/base/log.h"
-#include "proxy/command/ask_all.h"
-#include "proxy/command/forwarding.h"
 #include "proxy/data/change_upstream.h"
 #include "session/words.h"
 
@@ -22,11 +20,12 @@ struct Spreading {
   std::string request;
   MissedServers missed;
   std::string reply = {};  // the primary's
+  Continuation tell = {};
   size_t awaited = 1;      // servers, and the loop that asks them
 };
 
 // The command without the settings of one machine. Empty if nothing is left.
-std::string request_for_others(const CommandRow& row, std::span<const std::string_view> args) {
+std::string request_for_others(const CommandRow& row, Args args) {
   if (!is(row, CommandId::kConfigSet)) return encode_request(args);
   std::vector<std::string_view> words = {args[0], args[1]};
   for (size_t i = 2; i + 1 < args.size(); i += 2) {
@@ -40,7 +39,7 @@ void count_down(Worker& worker, const std::shared_ptr<Spreading>& change) {
   worker.post([change](Worker& home) {
     const std::string reply = change->missed.reply_or(change->reply);
     if (reply.starts_with('-')) home.metrics().count_error(ErrorKind::kUncertain);
-    end_wait(home, change->client, [&](Client& client) { answer(home, client, reply); });
+    change->tell(reply);
   });
 }
 
@@ -66,7 +65,7 @@ void send_to_others(Worker& worker, const std::shared_ptr<Spreading>& change) {
   count_down(worker, change);
 }
 
-bool concerns_rights(const CommandRow& row, std::span<const std::string_view> args) {
+bool concerns_rights(const CommandRow& row, Args args) {
   const std::optional<config::Change> change = config::change_of(row.name, args);
   return change && (change->requirepass || change->all_users || is(row, CommandId::kAclSetuser) ||
                     is(row, CommandId::kAclDeluser));
@@ -74,7 +73,7 @@ bool concerns_rights(const CommandRow& row, std::span<const std::string_view> ar
 
 }  // namespace
 
-MissedServers::MissedServers(const CommandRow& row, std::span<const std::string_view> args)
+MissedServers::MissedServers(const CommandRow& row, Args args)
     : changes_rights_(concerns_rights(row, args)) {}
 
 void MissedServers::add(const Endpoint& server, std::string_view why) {
@@ -101,17 +100,16 @@ void note_configured(Worker& worker, Client& client) {
   client.extra().configured_ms = worker.now_ms();
 }
 
-SentChanges::OnReply spread_to_followed(Worker& worker, const Client& client, const CommandRow& row,
-                                        std::span<const std::string_view> args) {
+Spread spread_to_followed(Worker& worker, const Client& client, const CommandRow& row, Args args) {
   std::string request = request_for_others(row, args);
   if (request.empty()) return nullptr;
   const auto change = std::make_shared<Spreading>(
       Spreading{client.self, client.nameless ? nullptr : client.identity->shared_from_this(),
                 std::move(request), MissedServers(row, args)});
-  return [&worker, change](const std::string& reply) {
-    if (reply.starts_with('-')) return;
+  return [&worker, change](const std::string& reply, const Continuation& tell) {
     if (Client* const asking = worker.client(change->client)) note_configured(worker, *asking);
     change->reply = reply;
+    change->tell = tell;
     send_to_others(worker, change);
   };
 }

@@ -5,11 +5,11 @@
 #pragma once
 
 #include <cstddef>
-#include <span>
+#include <functional>
 #include <string>
 #include <string_view>
 
-#include "proxy/data/worker.h"
+#include "proxy/command/forwarding.h"
 
 namespace azimuth {
 
@@ -17,7 +17,7 @@ namespace azimuth {
 class MissedServers {
  public:
   // `args` is the whole command.
-  MissedServers(const CommandRow& row, std::span<const std::string_view> args);
+  MissedServers(const CommandRow& row, Args args);
 
   void add(const Endpoint& server, std::string_view why);
   // For a server that is known to be down. That counts only against a change of rights:
@@ -36,9 +36,10 @@ class MissedServers {
 // The client has made a change, which Losses::on_new_primary() looks at.
 void note_configured(Worker& worker, Client& client);
 
-// What is to be done with the followed primary's reply to this command: if that is no error, repeat
-// the command at the other servers, and answer the client. Null if it concerns one machine.
-SentChanges::OnReply spread_to_followed(Worker& worker, const Client& client, const CommandRow& row,
-                                        std::span<const std::string_view> args);
+// Takes the primary's reply to a change that it has made, whether or not the client is still there.
+// In a later turn it calls `tell` with the client's reply.
+using Spread = std::function<void(const std::string& reply, const Continuation& tell)>;
+// Repeats the command at the other servers of a followed group. Null if it concerns one machine.
+Spread spread_to_followed(Worker& worker, const Client& client, const CommandRow& row, Args args);
 
 }  // namespace azimuth

@@ -1,6 +1,5 @@
 // MULTI, EXEC, DISCARD, WATCH and UNWATCH, and azimuth's own commands inside a transaction.
 #include "proxy/command/handlers.h"
-#include "proxy/command/permission.h"
 #include "session/hello.h"
 #include "session/words.h"
 
@@ -23,7 +22,7 @@ Step queue_local(Worker& worker, Client& client, const Request& request, const C
   if (!drained_or_wait(client)) return Step::kWait;
   const std::vector<std::string_view> args = all_args(request);
   if (row.handling == Handling::kAzimuth) return poison(client);
-  if (names_clients(row, args)) return queue_if_nobody(client, request);
+  if (names_clients(row, args)) return queue_if_nobody(worker, client, request);
   const bool mutes =
       is(row, CommandId::kClientReply) && (same_word(args[2], "off") || same_word(args[2], "skip"));
   const bool redirects = is(row, CommandId::kClientTracking) && args.size() > 4;

@@ -8,9 +8,11 @@
 
 #include <array>
 #include <cstdint>
+#include <functional>
+#include <map>
 #include <memory>
-#include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "proxy/base/buffer.h"
@@ -110,22 +112,18 @@ inline Topic abort_topic(LostState lost) {
   return lost == LostState::kWatched ? Topic::kExecLost : Topic::kExecBroken;
 }
 
-// Goes on with a command once Redis has answered the question that the client was waiting for. If
-// Redis is lost, `reply` is an error of azimuth's.
-using Continuation = void (*)(Worker& worker, Client& client, const std::string& reply);
+// The rest of a command, which runs when the answer to its question has come. If Redis is lost,
+// `reply` is an error of azimuth's.
+using Continuation = std::function<void(const std::string& reply)>;
 
 // The state that most clients never need.
 struct ClientExtra {
-  // While Redis is asked on the client's behalf.
-  Continuation then = nullptr;
-  std::string deferred;         // the client's own request, as RESP
-  size_t hello_step = 0;        // the HELLO step that is being judged
-  int32_t select_db = 0;        // the database that is being selected
-  uint64_t select_changes = 0;  // LoginRule::changes() when that SELECT was sent
-  // Answers that are kept until the same request is dispatched again.
-  std::optional<bool> same_for_all;  // Redis does not reserve the command for its own machine
-  std::vector<std::string> heard;    // about protected mode
-  bool script_tried = false;         // the EVALSHA's script was loaded, or could not be
+  // Of a command that waits for an answer (command/forwarding.h).
+  Continuation then;  // takes Redis's reply
+  std::string kept;   // the client's own request, as RESP
+  // Answers for a request that is dispatched again, by who has asked what.
+  std::map<std::pair<const Identity*, std::string>, std::string> heard;
+  uint32_t heard_for = 0;                    // that request's number, by Total::kCommands
   std::shared_ptr<PreparedChange> prepared;  // what the leader says of an ACL or CONFIG command
   std::shared_ptr<UserBatch> batch;          // pipelined changes of users that are not spread yet
   // When it first changed users or settings of servers that azimuth does not control; 0: never.

@@ -33,6 +33,19 @@ struct Account;
 // How long a connection that is not needed any more stays open.
 inline constexpr uint32_t kSurplusIdleMsMax = 2'000;
 
+// How long Redis's answer about a right stays valid.
+inline constexpr uint64_t kAnswerMsMax = 1'000;
+
+// Redis has answered a question about a right. That counts for kAnswerMsMax, or until users or
+// settings are changed through this process.
+struct Permit {
+  uint64_t at_ms = 0;    // 0: there is no answer
+  uint64_t changes = 0;  // LoginRule::changes() when the question was sent
+  bool valid(uint64_t now_ms, uint64_t changes_now) const {
+    return at_ms != 0 && changes == changes_now && now_ms - at_ms <= kAnswerMsMax;
+  }
+};
+
 // The pool owns it. Another owner only keeps it readable: see Pool::known().
 struct Identity : std::enable_shared_from_this<Identity> {
   bool logged_in = false;  // false: Redis's default user, without AUTH
@@ -87,8 +100,7 @@ struct Identity : std::enable_shared_from_this<Identity> {
   // Likewise for TOUCH, by which reads at replicas count at the primary.
   uint64_t touch_denied_until_ms = 0;
   uint64_t existed_ms = 0;  // when user_exists_or_wait() last heard that Redis knows the user
-  // When Redis last let the user SELECT this database, and LoginRule::changes() at that time.
-  uint64_t selected_ms = 0, selected_changes = 0;
+  Permit selected;          // to SELECT this database
   // What Redis says about command names that azimuth does not know. A row: it is that command,
   // renamed. Null: it is not renamed. No value: Redis does not say.
   std::map<std::string, std::optional<const CommandRow*>, std::less<>> names;

@@ -31,9 +31,7 @@ std::string LoginRule::why_not_known() {
 }
 
 std::optional<bool> LoginRule::open() const {
-  const bool counts = heard_ms_ != 0 && worker_.now_ms() - heard_ms_ <= kAnswerMsMax &&
-                      changes_at_answer_ == changes_.load(std::memory_order_relaxed);
-  return counts ? std::optional(open_) : std::nullopt;
+  return answer_.valid(worker_.now_ms(), changes()) ? std::optional(open_) : std::nullopt;
 }
 
 std::optional<bool> LoginRule::lets(Client& client) {
@@ -98,10 +96,9 @@ void LoginRule::heard(bool open) {
 }
 
 void LoginRule::adopt(bool open, uint64_t changes) {
-  const bool first = heard_ms_ == 0;
+  const bool first = answer_.at_ms == 0;
   const bool changed = std::exchange(open_, open) != open;
-  heard_ms_ = worker_.now_ms();
-  changes_at_answer_ = changes;
+  answer_ = {worker_.now_ms(), changes};
   if (!first && !changed) return;
   worker_.clients().for_each([&](Client& each) {
     if (each.identity->logged_in) return;
@@ -153,7 +150,7 @@ void LoginRule::on_tick(uint64_t now_ms) {
   const bool probes = given_up_ || backend_.topology().region_cut_off;
   const bool due = backend_.sparing()
                        ? away_ms > worker_.settings().hold.timeout_ms || (probes && again)
-                       : heard_ms_ == 0 || again;
+                       : answer_.at_ms == 0 || again;
   // Asking reconnects. On a long line a client's question there would never get its answer.
   const bool in_use = due && backend_.target().kind == TargetKind::kFar &&
                       asker().outstanding() != 0 && !asker().is_stuck(kStuckMsMax);

@@ -20,15 +20,13 @@
 #include <string>
 #include <utility>
 
+#include "proxy/data/identity.h"
 #include "proxy/data/parking.h"
 
 namespace azimuth {
 
 class LoginUpstream;
 class Backend;
-
-// How long Redis's answer about a right stays valid.
-inline constexpr uint64_t kAnswerMsMax = 1'000;
 
 class LoginRule {
  public:
@@ -71,7 +69,7 @@ class LoginRule {
     if (std::exchange(given_up_, false)) set_why_shut({});
   }
   // A connection was lost, so the last answer may be from another Redis process.
-  void doubt() { heard_ms_ = 0; }
+  void doubt() { answer_ = {}; }
   // Users or settings may have changed: expires every worker's answer. Call it before replying, so
   // that whatever follows the reply meets the new rule.
   static void on_change() { ++changes_; }
@@ -103,8 +101,7 @@ class LoginRule {
   bool asking_ = false;
   bool given_up_ = false;
   uint64_t changes_at_question_ = 0;  // changes() when the question was sent
-  uint64_t changes_at_answer_ = 0;
-  uint64_t heard_ms_ = 0;  // 0: no valid answer
+  Permit answer_;
   uint64_t asked_ms_ = 0;
   uint64_t replica_again_ms_ = 0;
   WaitList waiting_;

@@ -32,7 +32,12 @@ void Parking::resume(Client& client) {
 void Parking::run_woken() {
   // By index, because a client that goes on may wake others.
   for (size_t i = 0; i < woken_.size(); ++i) {
-    if (Client* const client = worker_.client(woken_[i])) worker_.clients().go_on(*client);
+    Client* const client = worker_.client(woken_[i]);
+    if (client == nullptr) continue;
+    worker_.clients().go_on(*client);
+    if (client->extra_ && client->wait == Wait::kNone && !client->resuming) {
+      client->extra_->heard.clear();  // no request is waiting to be dispatched again
+    }
   }
   woken_.clear();
 }
@@ -42,7 +47,9 @@ void Parking::continue_command(Ticket ticket, const std::function<void()>& step)
   if (client == nullptr) return;
   unpark(*client);
   step();
-  if (client->wait == Wait::kNone && !client->resuming) finish_command(*client);
+  if (client->wait != Wait::kNone) return;
+  if (client->extra_) std::string().swap(client->extra_->kept);
+  if (!client->resuming) finish_command(*client);
 }
 
 void Parking::finish_command(Client& client) {

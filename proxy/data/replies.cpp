@@ -70,11 +70,6 @@ void change_session(Client& client, const Entry& entry, bool error) {
 
 // --- replies that azimuth reads ----------------------------------------------------------------
 
-void continue_command(Worker& worker, Client& client, const std::string& text) {
-  worker.parking().continue_command({client.self, client.wait},
-                                    [&] { client.extra().then(worker, client, text); });
-}
-
 // What HELLO or CLIENT SETNAME has done on the client's own connection, for example inside MULTI.
 void adopt_state(Worker& worker, Client& client, Topic topic, std::string_view text) {
   ReplyElement name;
@@ -160,7 +155,7 @@ void read_reply(Worker& worker, Client& client, const Entry& entry, const std::s
     case Topic::kNameNow:
       return adopt_state(worker, client, entry.topic, text);
     default:
-      return continue_command(worker, client, text);
+      if (const Continuation then = std::exchange(client.extra().then, nullptr)) then(text);
   }
 }
 

@@ -20,6 +20,7 @@
 #include <vector>
 
 #include "proxy/data/backend_connection.h"
+#include "proxy/data/parking.h"
 #include "proxy/data/position_tracker.h"
 #include "proxy/data/quorum_waiter.h"
 #include "proxy/redis/hand_over_hold.h"
@@ -28,8 +29,6 @@
 #include "proxy/redis/salvage.h"
 
 namespace azimuth {
-
-struct Client;
 
 class Upstream : public BackendConnection {
  public:

@@ -31,10 +31,6 @@ rest::Failure login_failure(std::string_view reply) {
   return {503, std::string(error_text(reply))};
 }
 
-void pass_to_front(Worker& worker, Client& client, const std::string& reply) {
-  worker.clients().reply(client, reply);
-}
-
 }  // namespace
 
 bool Bearers::admit(Client& client, const std::string& token, Attempt& attempt,
@@ -90,8 +86,9 @@ void Bearers::ask(Client& client, const rest::Login& login) {
   const std::string auth = auth_request(login.user == "default" ? "" : login.user, login.password);
   Entry entry = entry_on_behalf(client);
   entry.repeatable = true;
-  await_reply(client, ReplicaLoginUpstream::for_login(worker_.backend()), entry, auth,
-              pass_to_front);
+  await_reply(
+      client, ReplicaLoginUpstream::for_login(worker_.backend()), entry, auth,
+      [this, &client](const std::string& reply) { worker_.clients().reply(client, reply); });
 }
 
 void Bearers::on_answer(const std::string& token, Attempt& attempt, std::string_view reply) {

@@ -49,8 +49,7 @@ struct Account : std::enable_shared_from_this<Account> {
   const std::shared_ptr<Identity> identity;  // has no account any more once it has left the pool
   const std::string& user;
   std::vector<AtServer> connections;  // by Server::index
-  // When Redis last let the user run MULTI, and LoginRule::changes() at that time.
-  uint64_t multi_ms = 0, multi_changes = 0;
+  Permit multi;                       // to run MULTI
   uint64_t touch_denied_until_ms = 0;
   bool lacks_info = false;      // so azimuth's own login asks for it
   bool denial_logged = false;   // of INFO or READONLY

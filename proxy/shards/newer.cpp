@@ -6,7 +6,6 @@
 #include "conf/letters.h"
 #include "proxy/command/permission.h"
 #include "proxy/command/sentinel_command.h"
-#include "proxy/command/unfamiliar.h"
 #include "proxy/shards/commands.h"
 #include "proxy/shards/shards.h"
 #include "session/reply_writer.h"

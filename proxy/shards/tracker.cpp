@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "proxy/base/clock.h"
-#include "proxy/command/ask_all.h"
+#include "proxy/command/forwarding.h"
 #include "proxy/shards/shards.h"
 #include "session/permission.h"
 #include "session/reply_writer.h"

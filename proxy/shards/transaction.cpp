@@ -69,8 +69,7 @@ Step Transaction::begin(const Command& command) {
   if (!pipeline.room_or_wait()) return Step::kWait;
   Account& account = pipeline.account();
   const uint64_t changes = LoginRule::changes();
-  const bool allowed = account.multi_ms != 0 && account.multi_changes == changes &&
-                       worker.now_ms() - account.multi_ms < kAnswerMsMax;
+  const bool allowed = account.multi.valid(worker.now_ms(), changes);
   if (!allowed && !drained_or_wait(context_.client)) return Step::kWait;
   worker.record_command(&command.row, CommandRoute::kLocal);
   queue_.requests = command.request.bytes;
@@ -94,8 +93,7 @@ Step Transaction::begin(const Command& command) {
       queue_ = {};
       return context_.pipeline.finish(reply);
     }
-    account.multi_ms = context_.shards.worker().now_ms();
-    account.multi_changes = changes;
+    account.multi = {context_.shards.worker().now_ms(), changes};
     context_.pipeline.finish(kOkReply);
   };
   pipeline.send(call);
