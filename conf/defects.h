@@ -73,6 +73,10 @@ enum class Defect : std::uint8_t {
   kQueuedCountKept,        // a transaction's replies are counted for the next call too
   kAskingAnswered,         // the reply to an ASKING is taken for the call's
   kReplicaAsCurrent,       // a shard's replica is believed to have all
+  kLoginBehindOthers,      // a login on a client's own connection does not travel alone
+  kRepeatedAsAnother,      // a refused request is repeated as its client, whoever had sent it
+  kRunsBehindUncertain,    // writes run behind an uncertain write of their client
+  kQuestionRepeatedBare,   // a question about rights is repeated without its MULTI and DISCARD
   kOvertakingReadKept,     // a read that has run before an earlier one of its slot is not repeated
 };
 

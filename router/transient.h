@@ -27,6 +27,8 @@ class Outage {
  public:
   // Notes a refusal. True: it is not worth waiting out. Milliseconds of one monotonic clock.
   bool outlasts(std::uint64_t hold_ms, std::uint64_t now_ms) noexcept;
+  // The last refusal is recent.
+  bool lasts(std::uint64_t now_ms) const noexcept { return now_ms < ends_ms_; }
 
  private:
   std::uint64_t since_ms_ = 0;

@@ -114,10 +114,6 @@ Step subscribe(Worker& worker, Client& client, const Request& request, const Com
   entry.replies = all ? UINT32_MAX : request.frame.argc - 1;
   worker.record_command(&row, CommandRoute::kDedicated);
   own.forward(client, entry, request.block, request.bytes);
-  if (all) {
-    // The reply to this PING marks the end of the confirmations.
-    own.send(own_entry(), {}, "*1\r\n$4\r\npinG\r\n");
-  }
   return Step::kDone;
 }
 

@@ -11,7 +11,7 @@ bool may_begin_run(Backend& backend, Client& client, const Upstream& upstream) {
       upstream.connector().failing_fast() || upstream.full()) {
     return false;
   }
-  if (upstream.role() == Role::kReplicaSession) return false;
+  if (upstream.role() == Role::kReplicaSession || client.behind_loss) return false;
   if (backend.floors().owes_notice(client) || backend.floors().watches_keys(client)) return false;
   // On the client's own connection, each request decides whether it needs a quorum.
   return upstream.role() != Role::kDedicated || !backend.wants_quorum(client);

@@ -389,7 +389,8 @@ StreamDecision stream_decision(Worker& worker, Client& client, const RequestFram
     return (row != nullptr && row->has_subcommands && args.size() < 2) || hides_a_name(args, row);
   };
   if (name_unclear()) return StreamDecision::kGather;
-  if (client.opaque) return StreamDecision::kGather;  // pass_on() checks whole requests
+  // pass_on() checks whole requests, and only a whole one can be refused.
+  if (client.opaque || client.behind_loss) return StreamDecision::kGather;
   if (worker.backend().login().lets(client) != true || !may_stream(row))
     return StreamDecision::kGather;
   if (may_be_told(worker, client) && worker.backend().floors().owes_notice(client)) {

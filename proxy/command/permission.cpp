@@ -144,12 +144,13 @@ bool is_local(Worker& worker, const Client& client) {
 }  // namespace
 
 void inquire(Worker& worker, Client& client, Upstream& upstream, CommandId counted_as,
-             std::string_view bytes, Continuation then) {
+             std::string_view bytes, Continuation then, bool dry_run) {
   const CommandRow& row = command_row(counted_as);
   worker.record_command(&row, CommandRoute::kLocal);
   Entry entry = entry_for(client, &row);
   entry.repeatable = true;
   entry.write = entry.bound = false;
+  entry.dry_run = dry_run;
   await_reply(client, upstream, entry, bytes, std::move(then));
 }
 
@@ -193,11 +194,7 @@ Step ask_permission(Worker& worker, Client& client, const Request& request, cons
   const bool own = client.nameless && client.pinned();
   Upstream& asked = own ? *client.dedicated : asker(worker, client);
   if (own) client.dedicated->prove_in_step();
-  // While failing fast the question is answered at once, so no MULTI may be queued before it.
-  const bool queued = question.queued && !asked.connector().failing_fast();
-  if (queued) asked.send(own_entry(), {}, "*1\r\n$5\r\nmultI\r\n");
-  inquire(worker, client, asked, CommandId::kAzimuth, bytes, then);
-  if (queued) asked.send(own_entry(), {}, "*1\r\n$7\r\ndiscarD\r\n");
+  inquire(worker, client, asked, CommandId::kAzimuth, bytes, then, question.queued);
   return Step::kDone;
 }
 

@@ -13,8 +13,9 @@
 namespace azimuth {
 
 // Asks Redis a harmless question on the client's behalf. The client waits for `then`.
+// `dry_run`: it is harmless only inside a transaction that is discarded.
 void inquire(Worker& worker, Client& client, Upstream& upstream, CommandId counted_as,
-             std::string_view bytes, Continuation then);
+             std::string_view bytes, Continuation then, bool dry_run = false);
 // The answer to a harmless question that `who` asks before the present request can begin. Null: the
 // client waits, and the answer is there when the request is dispatched again.
 const std::string* heard_or_wait(Worker& worker, Client& client, Identity& who,

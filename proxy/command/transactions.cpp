@@ -75,7 +75,7 @@ Step exec_transaction(Worker& worker, Client& client, const Request& request,
     entry.abort_exec(abort_topic(lost));
   }
   std::string unused;
-  losses.give_notice(entry, unused);
+  losses.intercept(entry, unused);
   if (client.dedicated == nullptr) return Step::kDone;  // it is told by being disconnected
   if (mixed && entry.topic == Topic::kExec) {
     // Confirmations or MONITOR's lines come within EXEC's reply, which is then invalid RESP. It

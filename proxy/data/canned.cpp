@@ -52,6 +52,8 @@ std::string canned_text(Canned canned, const Topology& topology, const Connector
       return connector.refusal();
     case Canned::kLostFloor:
       return std::string(kLostFloorReply);
+    case Canned::kBehindLoss:
+      return std::string(kBehindLossReply);
     case Canned::kAbandoned:
       return "-CLUSTERDOWN azimuth: the command could not be sent before its client had closed; it "
              "did not run\r\n";

@@ -15,6 +15,9 @@ inline constexpr std::string_view kUncertainReply =
     "-UNCERTAIN azimuth: the connection to Redis was lost after the command was sent; it may have "
     "run\r\n";
 
+inline constexpr std::string_view kBehindLossReply =
+    "-CLUSTERDOWN azimuth: a command in front of it was lost; the command did not run\r\n";
+
 inline constexpr std::string_view kLostFloorReply =
     "-TRYAGAIN azimuth: something that this session has written or read was lost in a failover; "
     "this command did not run\r\n";

@@ -98,6 +98,7 @@ struct Refused {
   uint32_t since_us = 0;       // when the first of them came, by the worker's clock
   uint64_t due_ms = 0;         // when they are sent again; 0: replies are still to come
   Role role = Role::kWrites;   // of the connection that refused
+  std::shared_ptr<const Identity> identity;  // likewise; null: it was the one that judges logins
   size_t bytes = 0;            // of memory
   std::vector<Reply> replies;  // empty: they have been sent again
 };
@@ -187,6 +188,7 @@ struct Client {
   bool corked : 1 = false;      // its replies stay queued until Clients::uncork()
   bool translated : 1 = false;  // its front rewrites the replies
   bool wrote : 1 = false;       // it has sent a command that may write
+  bool behind_loss : 1 = false;  // a write is uncertain, so those behind it must not run (loss.h)
   // Membership in the lists of Clients.
   bool dirty : 1 = false;
   bool resuming : 1 = false;

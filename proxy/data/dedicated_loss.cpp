@@ -162,9 +162,11 @@ void DedicatedUpstream::on_given_up() {
 
 void DedicatedUpstream::carry_over(Client& client) {
   const bool watched = std::exchange(watched_, false);
-  std::vector<Salvaged> salvaged = salvage_outstanding(true);
-  std::span<Salvaged> rest = salvaged;
-  for (; !rest.empty() && rest.front().entry.answered(); rest = rest.subspan(1)) requeue(rest[0]);
+  std::vector<Salvaged> rest = salvage_outstanding(true);
+  const auto unanswered = std::find_if(rest.begin(), rest.end(),
+                                       [](const Salvaged& each) { return !each.entry.answered(); });
+  reroute(backend_, Cause::kLost, *this, {rest.begin(), unanswered});
+  rest.erase(rest.begin(), unanswered);
   deliver_canned();
   if (owner() == nullptr) return;
   const bool open = transaction_is_open(client.session, rest);
@@ -175,7 +177,7 @@ void DedicatedUpstream::carry_over(Client& client) {
   if (has_gap || (open && !losses.hears_errors(client))) return losses.end(client);
   wear_name();
   if (client.session.subscribed) repeat_subscriptions(client, true);
-  requeue_transactions(client, rest, open, watched);
+  requeue_transactions(client, std::move(rest), open, watched);
   if (closed()) return;                         // the client has lost a write, and was disconnected
   if (queue_.empty()) return resume_waiting();  // it connects when there is something to send
   schedule_connect();
@@ -203,17 +205,11 @@ void DedicatedUpstream::repeat_subscriptions(Client& client, bool subscribes) {
 
 // A transaction that had no reply yet is sent as it is. One that was `open` cannot be begun again,
 // and `watched` keys may have changed unseen: in both cases DISCARD is sent instead of EXEC.
-void DedicatedUpstream::requeue_transactions(Client& client, std::span<Salvaged> requests,
+void DedicatedUpstream::requeue_transactions(Client& client, std::vector<Salvaged> requests,
                                              bool open, bool watched) {
   LostState lost = client.extra().lost;
   if (watched) lost = std::max(lost, LostState::kWatched);
-  for (const Salvaged& each : requests) {
-    if (each.entry.queues_evalsha()) load_lost_script(each.bytes);
-  }
-  if (open) {
-    send(own_entry(), {}, "*1\r\n$5\r\nMULTI\r\n");
-    lost = std::max(lost, LostState::kTransaction);
-  }
+  if (open) lost = std::max(lost, LostState::kTransaction);
   for (Salvaged& each : requests) {
     const Handling handling = handling_of(each);
     const bool tells = each.entry.topic == Topic::kExecAfterLoss;
@@ -225,10 +221,13 @@ void DedicatedUpstream::requeue_transactions(Client& client, std::span<Salvaged>
       lost = LostState::kNothing;
     }
     if (handling == Handling::kWatch && each.entry.topic == Topic::kBegin) watched_ = true;
-    requeue(each);
-    if (closed()) return;
   }
   client.extra().lost = lost;
+  if (open) {
+    requests.insert(requests.begin(), {own_entry(), "*1\r\n$5\r\nMULTI\r\n"});
+    requests.front().entry.client = client.self;
+  }
+  reroute(backend_, Cause::kLost, *this, std::move(requests));
 }
 
 }  // namespace azimuth

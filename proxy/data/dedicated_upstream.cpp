@@ -4,6 +4,7 @@
 
 #include <utility>
 
+#include "conf/defects.h"
 #include "proxy/data/worker.h"
 #include "session/pubsub.h"
 
@@ -27,7 +28,7 @@ void DedicatedUpstream::bind_to_owner() { owner()->keep_dedicated = tainted_ = t
 void DedicatedUpstream::end_loan() {
   if (Client* const client = owner()) {
     client->dedicated = nullptr;
-    if (client->owed.latest() == this) client->owed.move_to(nullptr);
+    client->owed.forget(this);
   }
   owner_ = ClientRef();
 }
@@ -126,6 +127,11 @@ void DedicatedUpstream::note_sent(const Entry& entry) {
   if (entry.topic == Topic::kSubscribe || (subscribed_ && entry.is(CommandId::kPing))) return;
   if (!cannot_ask) return Upstream::note_sent(entry);
   if (Client* const client = worker_.client(entry.client)) backend_.floors().on_untaggable(*client);
+}
+
+void DedicatedUpstream::begin_login() {
+  one_at_a_time_ = !defective(Defect::kLoginBehindOthers);
+  tainted_ = true;
 }
 
 void DedicatedUpstream::wear_name() {

@@ -43,7 +43,7 @@ class DedicatedUpstream final : public Upstream {
   void wear_name();
   // The owner's login is about to be queued. It leaves when all in front of it is answered, and
   // nothing follows before its own reply, for the reason that role.h gives at Role::kAuth.
-  void begin_login() { one_at_a_time_ = tainted_ = true; }
+  void begin_login();
   // The owner has changed name or protocol on this very connection.
   void on_named(std::string_view name) { name_ = name; }
   void set_protocol(uint8_t protocol) { protocol_ = protocol; }
@@ -130,7 +130,8 @@ class DedicatedUpstream final : public Upstream {
   void carry_over(Client& client);
   // Sends SUBSCRIBE, or UNSUBSCRIBE, for all that the client has. It sees no confirmation.
   void repeat_subscriptions(Client& client, bool subscribes);
-  void requeue_transactions(Client& client, std::span<Salvaged> requests, bool open, bool watched);
+  void requeue_transactions(Client& client, std::vector<Salvaged> requests, bool open,
+                            bool watched);
 
   ClientRef owner_;
   bool tainted_ = false;

@@ -2,9 +2,11 @@
 
 #include <utility>
 
+#include "conf/defects.h"
 #include "proxy/data/refusals.h"
 #include "proxy/data/upstream.h"
 #include "proxy/data/worker.h"
+#include "proxy/redis/disposition.h"
 
 namespace azimuth {
 namespace {
@@ -17,7 +19,8 @@ constexpr uint64_t kAwayMsMin = 50;
 
 bool means_loss(Canned canned) {
   return canned == Canned::kUncertain || canned == Canned::kNotSent ||
-         canned == Canned::kClusterDown || canned == Canned::kAbandoned;
+         canned == Canned::kClusterDown || canned == Canned::kBehindLoss ||
+         canned == Canned::kAbandoned;
 }
 
 bool asks_azimuth(uint16_t command) {
@@ -67,8 +70,9 @@ bool Losses::ends(const Upstream& upstream, const Entry& entry, Canned canned) {
   const Connector& connector = upstream.connector();
   const bool limited =
       canned == Canned::kClusterDown && (connector.over_limit() || is_full(connector.refusal()));
-  if (client == nullptr || !means_loss(canned) || limited ||
-      gets_error(*client, entry.command, entry.topic == Topic::kBlocking)) {
+  if (client == nullptr || !means_loss(canned) || limited) return false;
+  if (gets_error(*client, entry.command, entry.topic == Topic::kBlocking)) {
+    if (canned == Canned::kUncertain && entry.changes_data()) client->behind_loss = true;
     return false;
   }
   canned == Canned::kClusterDown ? end_later(*client) : end(*client);
@@ -95,13 +99,33 @@ bool Losses::is_notice_due(const Entry& entry) {
          worker_.backend().floors().owes_notice(*client);
 }
 
-bool Losses::give_notice(Entry& entry, std::string& bytes) {
-  Client* const client = is_notice_due(entry) ? worker_.client(entry.client) : nullptr;
-  if (client == nullptr || !worker_.backend().floors().take_notice(*client)) return false;
-  if (ends_for_lost_write(*client, entry.command)) return true;
-  entry.bound ? entry.abort_exec(Topic::kExecAfterLoss) : entry.answer_with(Canned::kLostFloor);
+bool Losses::intercept(Entry& entry, std::string& bytes) {
+  Client* const client = worker_.client(entry.client);
+  if (client == nullptr) return false;
+  if (is_notice_due(entry) && worker_.backend().floors().take_notice(*client)) {
+    if (ends_for_lost_write(*client, entry.command)) return true;
+    entry.bound ? entry.abort_exec(Topic::kExecAfterLoss) : entry.answer_with(Canned::kLostFloor);
+  } else if (!stop_write(*client, entry)) {
+    return false;
+  }
   bytes = entry.bound ? kDiscardRequest : "";
   return true;
+}
+
+bool Losses::stop_write(const Client& client, Entry& entry) {
+  // Nothing of a transaction happens before its EXEC.
+  const bool writes = entry.bound ? entry.topic == Topic::kExec : entry.write;
+  const Interruption request{.repeatable = !writes, .behind_uncertain = client.behind_loss};
+  if (entry.answered() || disposition_of(request) == Disposition::kResend) return false;
+  if (defective(Defect::kRunsBehindUncertain)) return false;
+  entry.bound ? entry.abort_exec(Topic::kExecBehindLoss) : entry.answer_with(Canned::kBehindLoss);
+  return true;
+}
+
+// A REST client's commands come from its request, so RestConnection knows when they end.
+void Losses::end_errors(Client& client) {
+  const bool has_more = client.owed.any() || client.input || client.wire.has_input();
+  if (!has_more && !client.translated) client.behind_loss = false;
 }
 
 void Losses::end(Client& client) {

@@ -6,6 +6,9 @@
 // are delivered, and its other requests are dropped. Clients that asked for errors (listen.on_loss,
 // AZIMUTH ERRORS) and AZIMUTH commands get an error instead; blocking commands never do.
 //
+// After an uncertain write, such a client's later writes fail, too: those that are queued, and
+// those that are still unread (I6).
+//
 // Clients that find no Redis may reconnect at once, so only a limited number are disconnected on
 // each tick.
 //
@@ -48,8 +51,13 @@ class Losses {
   // Whether this request must not run, because it is to tell its session of a lost write (I4).
   bool is_notice_due(const Entry& entry);
   // If so, disconnects the client, or else turns the request and its `bytes` into that notice. An
-  // EXEC becomes DISCARD, and any other request is answered(). False: the request may run.
-  bool give_notice(Entry& entry, std::string& bytes);
+  // EXEC becomes DISCARD, and any other request is answered(). Does the same to a write behind an
+  // uncertain one. False: the request may run.
+  bool intercept(Entry& entry, std::string& bytes);
+  // Only the latter, and only to the entry.
+  static bool stop_write(const Client& client, Entry& entry);
+  // Lets the client write again once all that it had sent before its errors has been answered.
+  static void end_errors(Client& client);
   // Disconnects the client once its earlier replies are flushed.
   void end(Client& client);
 

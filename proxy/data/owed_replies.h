@@ -30,8 +30,12 @@ class OwedReplies {
     count_ += requests;
   }
   void on_answered(uint32_t replies = 1) { count_ -= replies; }
-  // Every request must follow, in order: see Upstream::move_requests().
+  // Every request must follow, in order, so only reroute() calls this.
   void move_to(Upstream* upstream) { upstream_ = upstream; }
+  // `upstream` has given all of its replies, and may close.
+  void forget(const Upstream* upstream) {
+    if (upstream_ == upstream) upstream_ = nullptr;
+  }
   // The replies will never come, and the client is to be disconnected.
   void write_off() { *this = {}; }
 

@@ -4,6 +4,7 @@
 #include <iterator>
 #include <utility>
 
+#include "conf/defects.h"
 #include "proxy/data/worker.h"
 
 namespace azimuth {
@@ -24,6 +25,17 @@ bool state_allows_retry(const Client& client, const Upstream& from, const Entry&
   // Redis forgets the watched keys when it aborts a transaction.
   return !session.watching && !client.dedicated->watched() &&
          client.dedicated->transaction().complete();
+}
+
+// The connection that refused may have closed. It need not have had the client's identity: SELECT
+// and AUTH are asked on connections of other identities.
+Upstream& connection_like(Pool& pool, Client& client, const Refused& refused) {
+  if (refused.role == Role::kDedicated)
+    return client.dedicated != nullptr ? *client.dedicated : pool.lend(client);
+  if (defective(Defect::kRepeatedAsAnother)) return pool.shared(*client.identity, refused.role);
+  if (refused.identity == nullptr) return pool.login_judge();
+  const Identity& identity = *refused.identity;
+  return pool.shared(pool.identity_like(identity, identity.protocol, identity.db), refused.role);
 }
 
 }  // namespace
@@ -94,6 +106,7 @@ bool Refusals::begin(Upstream& from, Client& client, const Reply& reply) {
   }
   client.refused->due_ms = 0;
   client.refused->role = from.role();
+  client.refused->identity = from.identity() ? from.identity()->shared_from_this() : nullptr;
   if (entry.bound) {  // the answered part of the transaction is outstanding again
     client.refused->replies = client.dedicated->transaction().take();
     client.owed.add(&from, static_cast<uint32_t>(client.refused->replies.size()));
@@ -112,7 +125,7 @@ void Refusals::settle(Upstream& from, Client& client) {
   const uint64_t delay_ms = std::clamp(age_ms / 4, kAgainMsLeast, kAgainMsMost);
   refused.due_ms = worker_.now_ms() + delay_ms;
   backend_.retry_in(delay_ms);
-  client.owed.move_to(client.dedicated);  // a shared connection may close meanwhile
+  if (&from != client.dedicated) client.owed.forget(&from);
   const auto end = refused.replies.begin() + static_cast<ptrdiff_t>(first);
   const std::vector<Reply> final(std::make_move_iterator(refused.replies.begin()),
                                  std::make_move_iterator(end));
@@ -139,12 +152,8 @@ void Refusals::on_tick() {
 
 // False: the connection has no room now.
 bool Refusals::send_again(Client& client) {
-  const Role role = client.refused->role;
-  if (client.dedicated == nullptr && role == Role::kDedicated) backend_.pool().lend(client);
-  Upstream& to = client.dedicated != nullptr ? *client.dedicated
-                                             : backend_.pool().shared(*client.identity, role);
+  Upstream& to = connection_like(backend_.pool(), client, *client.refused);
   if (to.full()) return false;
-  client.owed.move_to(&to);
   const uint32_t age_us = worker_.now_us() - client.refused->since_us;
   if (client.hung_up && age_us >= kAbandonedMsMin * 1000) {  // as in Upstream::drop_abandoned
     client.close_after_flush = true;
@@ -152,17 +161,12 @@ bool Refusals::send_again(Client& client) {
     return true;
   }
   client.refused->bytes = 0;
-  std::vector<Reply> replies = std::exchange(client.refused->replies, {});
+  std::vector<Salvaged> requests;
+  for (Reply& each : std::exchange(client.refused->replies, {})) {
+    requests.push_back({each.entry, std::move(each.request)});
+  }
   if (client.session.in_multi) to.send(own_entry(), {}, kDiscardRequest);
-  for (const Reply& each : replies) {
-    if (each.entry.queues_evalsha()) to.load_lost_script(each.request);
-  }
-  for (Reply& each : replies) {
-    each.entry.start_us = worker_.now_us();
-    each.entry.refused = true;
-    to.take_over({each.entry, std::move(each.request)});
-  }
-  to.deliver_canned();
+  reroute(backend_, Cause::kRefused, to, std::move(requests));
   return true;
 }
 

@@ -106,9 +106,7 @@ void ReplicaLoginUpstream::take_stranded(Backend& backend) {
       const CommandRow* const row = entry.row();  // null for azimuth's HELLO
       return row ? stays_near(backend, client, *row) : entry.topic == Topic::kSessionChange;
     };
-    from.give_away(moves, [&](Client&) -> Upstream& {
-      return logins ? for_login(backend) : for_session(backend, *from.identity());
-    });
+    from.give_away(Cause::kLoginStranded, moves);
   });
 }
 

@@ -123,6 +123,7 @@ std::string end_aborted(Worker& worker, Client& client, Topic why, const std::st
   if (why == Topic::kExecLost)
     return failed ? text : client.session.protocol == 3 ? "_\r\n" : "*-1\r\n";
   if (why == Topic::kExecAfterLoss) return std::string(kLostFloorReply);
+  if (why == Topic::kExecBehindLoss) return std::string(kBehindLossReply);
   if (why == Topic::kUncounted)
     return canned_text(Canned::kNotCounted, worker.backend().topology(), Connector(), true);
   return "-EXECABORT azimuth: the primary moved while this transaction was open; it did not "
@@ -149,6 +150,7 @@ void read_reply(Worker& worker, Client& client, const Entry& entry, const std::s
     case Topic::kExecLost:
     case Topic::kExecBroken:
     case Topic::kExecAfterLoss:
+    case Topic::kExecBehindLoss:
     case Topic::kUncounted:
       return reply(end_aborted(worker, client, entry.topic, text));
     case Topic::kProtocolNow:
@@ -222,6 +224,8 @@ void on_canned(Worker& worker, const Connector& connector, const Entry& entry) {
 }
 
 void on_drained(Worker& worker, Client& client) {
+  if (client.behind_loss) [[unlikely]]
+    Losses::end_errors(client);
   if (client.dedicated != nullptr) {
     if (client.no_multi) client.no_multi = client.session.in_multi = false;
     if (!client.pinned() && !client.stream) worker.backend().pool().take_back(client);

@@ -1,101 +1,31 @@
 #include "proxy/data/shared_upstream.h"
 
 #include <map>
-#include <set>
-#include <unordered_set>
 
 #include "proxy/data/worker.h"
+#include "proxy/redis/disposition.h"
 
 namespace azimuth {
-namespace {
 
-// Of Entry::returns. A replica that keeps turning a read away will not answer it.
-constexpr uint8_t kReturnsMax = 3;
-
-bool may_return(const Client& client, const Entry& entry) {
-  return needs_no_primary(client.session.consistency) && entry.kind == EntryKind::kReply &&
-         entry.anywhere && !entry.answered() && entry.returns < kReturnsMax;
-}
-
-}  // namespace
-
-void SharedUpstream::take_from_replica(const Salvaged& read) {
-  const Client* const client = worker_.client(read.entry.client);
-  if (client == nullptr || !may_return(*client, read.entry) || !connector_.failing_fast())
-    return take_over(read);
-  if (spared_since_ms_ == 0) spared_since_ms_ = worker_.now_ms();
-  requeue(read);
-}
-
-// Reads that wait here for a primary which is not there go to a replica that may answer them. A
-// client's reads move all or not at all, to keep their order (I7).
+// Reads that wait here for a primary which is not there go to a replica that may answer them.
 void SharedUpstream::return_to_replica() {
-  struct Owed {
-    bool may = true;
-    size_t bytes = 0;
-    Upstream* replica = nullptr;
+  const auto may_go = [this](const Entry& entry, uint64_t) {
+    Client* const client = worker_.client(entry.client);
+    return client != nullptr && may_return_to_replica(*client, entry) &&
+           backend_.replica().substitute(*client, entry.size) != nullptr;
   };
-  std::map<ClientRef, Owed> clients;
-  for (size_t i = 0; i < queue_.size(); ++i) {
-    Client* const client = worker_.client(queue_[i].client);
-    if (client == nullptr) continue;
-    Owed& owed = clients[client->self];
-    owed.may = owed.may && client->identity == identity_ && may_return(*client, queue_[i]) &&
-               !backend_.refusals().holds(client->self);
-    owed.bytes += queue_[i].size;
-  }
-  std::array<size_t, kReplicasReadMax> taken{};  // by seat, and not queued yet
-  bool any = false;
-  for (auto& [ref, owed] : clients) {
-    if (!owed.may) continue;
-    ReplicaUpstream* const replica =
-        backend_.replica().substitute(*worker_.client(ref), owed.bytes);
-    if (replica == nullptr || !replica->can_retain(taken[replica->seat()] + owed.bytes)) continue;
-    taken[replica->seat()] += owed.bytes;
-    owed.replica = replica;
-    any = true;
-  }
-  if (!any) return;
-  const auto destination = [&](Client& client) -> Upstream& {
-    return clients[client.self].replica != nullptr ? *clients[client.self].replica : *this;
-  };
-  move_requests(salvage_outstanding(false), destination, [this](Upstream& to, Salvaged& each) {
-    if (&to == this) return requeue(each);
-    ++each.entry.returns;
-    each.entry.start_us = worker_.now_us();
-    to.take_over(each);
-  });
-  deliver_canned();
+  if (queue_.find(may_go).index == queue_.size()) return;
+  requeue_outstanding(Cause::kReadStranded);
   resume_waiting();
 }
 
-// A script keeps off the connection for reads, where other clients and SCRIPT KILL would wait.
-Upstream& SharedUpstream::primary(bool for_script) {
-  if (!traits().shared) return backend_.pool().login_judge();
-  return backend_.pool().shared(*identity_, for_script ? Role::kScripts : Role::kReads);
-}
-
-void SharedUpstream::fall_back(std::vector<Salvaged> requests) {
-  std::set<ClientRef> with_script;
-  for (const Salvaged& each : requests) {
-    if (each.entry.runs_script()) with_script.insert(each.entry.client);
-  }
-  const auto destination = [&](Client& client) -> Upstream& {
-    return primary(with_script.contains(client.self));
-  };
-  move_requests(std::move(requests), destination, [](Upstream& to, Salvaged& each) {
-    to.traits().shared ? static_cast<SharedUpstream&>(to).take_from_replica(each)
-                       : to.take_over(each);
-  });
-}
-
 void SharedUpstream::fall_back(const Client& client) {
-  fall_back(withdraw([&](const Client& each, const Entry&) { return &each == &client; }));
+  give_away(Cause::kReplicaFailed,
+            [&](const Client& each, const Entry&) { return &each == &client; });
 }
 
 void SharedUpstream::fall_back_after_loss() {
-  fall_back(salvage_outstanding(false));
-  primary(false).deliver_canned();
+  requeue_outstanding(Cause::kReplicaFailed);
   resume_waiting();
   if (retired()) close();
 }
@@ -120,33 +50,25 @@ void SharedUpstream::check_front_reads() {
   pause_reading(!keeps_more);
 }
 
-// A client's requests move all or not at all, to keep their order. A client that pipelines, or that
-// was moved before, gets a connection of its own: no read is then sent more than three times,
-// however many clients are slow.
+// A client's requests move all or not at all, to keep their order.
 void SharedUpstream::move_others(const Client& staying) {
   if (role() == Role::kReplica) {  // a fresh connection there would have to prove itself first
-    return fall_back(withdraw([&](const Client& each, const Entry&) { return &each != &staying; }));
+    return give_away(Cause::kReplicaFailed,
+                     [&](const Client& each, const Entry&) { return &each != &staying; });
   }
-  std::unordered_set<uint32_t> immovable, seen, apart;
-  for (const Reply& each : quorum_.replies()) immovable.insert(each.entry.client.index);
-  for (size_t i = 0; i < queue_.size(); ++i) {
-    const Entry& entry = queue_[i];
-    if (!entry.retained || !entry.repeatable) immovable.insert(entry.client.index);
-    if (!seen.insert(entry.client.index).second || entry.moved) apart.insert(entry.client.index);
-  }
-  Pool& pool = backend_.pool();
-  Upstream& fresh = pool.shared(*identity_, role());
+  std::map<ClientRef, uint32_t> movable;
+  queue_.for_each([&](const Entry& entry, std::string_view) {
+    const Interruption request{
+        .may_have_run = true, .repeatable = entry.repeatable, .has_copy = entry.retained};
+    if (disposition_of(request) == Disposition::kResend) ++movable[entry.client];
+  });
   bool stuck = false;
-  const auto moves = [&](const Client& client, const Entry&) {
+  give_away(Cause::kSlowReader, [&](const Client& client, const Entry&) {
     if (&client == &staying) return false;
-    stuck = stuck || immovable.contains(client.self.index);
-    return !immovable.contains(client.self.index);
-  };
-  worker_.metrics().commands_resent.add(give_away(moves, [&](Client& client) -> Upstream& {
-    const bool alone = apart.contains(client.self.index) && client.dedicated == nullptr &&
-                       client.identity == identity_;
-    return alone ? pool.lend(client) : fresh;
-  }));
+    const bool moves = movable[client.self] == client.owed.count();
+    stuck = stuck || !moves;
+    return moves;
+  });
   if (!stuck || stuck_since_ms_ == 0) stuck_since_ms_ = stuck ? worker_.now_ms() : 0;
 }
 
@@ -166,7 +88,8 @@ void SharedUpstream::on_tick(uint64_t now_ms) {
   const bool has_reads = role() == Role::kReads || role() == Role::kScripts;
   const bool stranded = has_reads && !ready() && !queue_.empty();
   if (stranded && backend_.topology().cut_off()) return_to_replica();
-  if (queue_.empty() || !connector_.failing_fast()) spared_since_ms_ = 0;
+  const bool spares = !queue_.empty() && connector_.failing_fast();
+  if (!spares || spared_since_ms_ == 0) spared_since_ms_ = spares ? now_ms : 0;
   if (spared_since_ms_ != 0 && now_ms - spared_since_ms_ > worker_.settings().hold.timeout_ms)
     answer_all(Canned::kClusterDown);
   Upstream::on_tick(now_ms);

@@ -29,11 +29,6 @@ class SharedUpstream : public Upstream {
   void fall_back_after_loss();
 
  private:
-  Upstream& primary(bool for_script);
-  void fall_back(std::vector<Salvaged> requests);
-  // take_over() for a read that a replica has not answered. While the node is cut off it is not
-  // refused at once, since it may go back there.
-  void take_from_replica(const Salvaged& read);
   void return_to_replica();
 
   // Since when reads wait here although the connector fails fast; 0: none do.

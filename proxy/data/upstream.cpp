@@ -9,6 +9,8 @@
 namespace azimuth {
 namespace {
 
+constexpr std::string_view kOwnPing = "*1\r\n$4\r\npinG\r\n";
+
 // A subscriber's commands return no stored data, and RESP2 forbids ROLE and WAIT behind them.
 bool reads_data(const Client& client, const Entry& entry) {
   if (entry.write || entry.topic == Topic::kSubscribe) return false;
@@ -70,13 +72,28 @@ void Upstream::forward(Client& client, Entry entry, const BlockRef& block, std::
   if (!ready()) [[unlikely]] {
     const bool overflows =
         traits_.shared && queue_.unsent_bytes() > worker_.settings().hold.bytes_max;
-    if (overflows || connector_.failing_fast()) return answer_in_turn(entry, Canned::kClusterDown);
+    if (overflows || connector_.failing_fast()) {
+      entry.answer_with(Canned::kClusterDown);
+      queue_answer(entry);
+      return deliver_canned();
+    }
   }
-  if (entry.topic == Topic::kToken) bytes = queue_.position_question();
+  if (client.behind_loss && Losses::stop_write(client, entry)) [[unlikely]]
+    return queue_answer(entry);
+  send_exchange(entry, block, entry.topic == Topic::kToken ? queue_.position_question() : bytes);
+}
+
+void Upstream::send_exchange(const Entry& entry, const BlockRef& block, std::string_view bytes) {
   const bool streams = bytes.empty();
-  if (!streams && (entry.runs_evalsha() || entry.topic == Topic::kBlocking)) [[unlikely]]
+  const bool accompanied = entry.runs_evalsha() || entry.topic != Topic::kNone || may_load_;
+  if (accompanied && !streams) [[unlikely]] {
     send_preamble(entry, bytes);
-  send(entry, block, bytes);
+    send(entry, block, bytes);
+    if (entry.dry_run) send(own_entry(), {}, "*1\r\n$7\r\ndiscarD\r\n");
+    if (entry.uncounted()) send(own_entry(), {}, kOwnPing);  // its reply ends the confirmations
+  } else {
+    send(entry, block, bytes);
+  }
   // On a client's own connection the tag follows at once, because the next request may be MULTI.
   if (!traits_.shared && !streams) ask_tag();
 }
@@ -109,13 +126,16 @@ void Upstream::end_run(const BlockRef& block, std::string_view bytes, bool write
   if (!traits_.shared) ask_tag();
 }
 
-void Upstream::answer_in_turn(Entry entry, Canned canned) {
-  entry.answer_with(canned);
+void Upstream::queue_answer(const Entry& entry) {
   queue_.push(entry, {}, {}, false);
-  deliver_canned();
+  mark_dirty();
 }
 
 void Upstream::send_preamble(const Entry& entry, std::string_view request) {
+  if (entry.dry_run) send(own_entry(), {}, "*1\r\n$5\r\nmultI\r\n");
+  // Only this tells a refusal from a script that has run, and returns -LOADING itself.
+  if (may_load_ && entry.write && entry.runs_script() && !entry.pinned)
+    send(own_entry(Topic::kLoaded, worker_.now_us()), {}, kOwnPing);
   if (entry.runs_evalsha()) load_lost_script(request);
 }
 

@@ -23,6 +23,7 @@
 #include "proxy/data/parking.h"
 #include "proxy/data/position_tracker.h"
 #include "proxy/data/quorum_waiter.h"
+#include "proxy/data/reroute.h"
 #include "proxy/redis/hand_over_hold.h"
 #include "proxy/redis/reply_intake.h"
 #include "proxy/redis/request_queue.h"
@@ -60,16 +61,14 @@ class Upstream : public BackendConnection {
     queued.plain = !traits_.quorum;
   }
   void end_run(const BlockRef& block, std::string_view bytes, bool writes);
-  // Queues a request without counting it for a client: one of azimuth's own, or one that moves
-  // here.
+  // Queues a single command, without counting it for a client.
   void send(const Entry& entry, const BlockRef& block, std::string_view bytes);
-  // Queues a request that was refused, or that another connection has lost.
-  void take_over(const Salvaged& request);
-  // Sends the requests that `moves` picks on other connections as well, and drops their replies
-  // here. It must pick all of a client's or none. Returns how many have moved.
+  // For reroute(): queues a request again, unless a loss forbids that.
+  void requeue(Salvaged request);
+  // Reroutes copies of the requests that `moves` picks, and drops their replies here. It must pick
+  // all of a client's or none.
   using Choice = std::function<bool(const Client&, const Entry&)>;
-  using Destination = std::function<Upstream&(Client&)>;
-  size_t give_away(const Choice& moves, const Destination& destination);
+  void give_away(Cause cause, const Choice& moves);
   // Queues SCRIPT LOAD if Redis may have forgotten the script that the request `evalsha` names.
   // Waiting for NOSCRIPT and repeating the command would let later commands overtake it.
   void load_lost_script(std::string_view evalsha);
@@ -130,7 +129,9 @@ class Upstream : public BackendConnection {
 
   // --- upstream.cpp
   virtual Unfinished unfinished() { return {}; }
-  // Queues what must stand in front of a client's request, each time that it is sent.
+  // Queues a client's request with azimuth's commands in front of it and behind it. These follow
+  // from the entry alone, so a request that is repeated or moved gets them anew.
+  void send_exchange(const Entry& entry, const BlockRef& block, std::string_view bytes);
   virtual void send_preamble(const Entry& entry, std::string_view request);
   // Enters a client's request into the batch that is to get a position.
   virtual void note_sent(const Entry& entry);
@@ -205,15 +206,7 @@ class Upstream : public BackendConnection {
   virtual void end_replies();
   // Empties the queue, and disconnects the clients that are to learn of a loss in that way.
   std::vector<Salvaged> salvage_outstanding(bool transactions);
-  // Copies of the requests that `moves` picks. Their replies on this connection will be dropped.
-  std::vector<Salvaged> withdraw(const Choice& moves);
-  // The one way in which requests change their connection (I7). `requests` are all that their
-  // clients are owed here. A client's first one settles the destination, and `queue` puts each
-  // there.
-  void move_requests(std::vector<Salvaged> requests, const Destination& destination,
-                     const std::function<void(Upstream& to, Salvaged&)>& queue);
-  void requeue(Salvaged request);
-  void requeue_outstanding();
+  void requeue_outstanding(Cause cause = Cause::kLost);
   void answer_all(Canned canned);
   // Unsent writes of a closed client must not run. True: that is settled, by ending the connection.
   virtual bool abandon_whole() { return false; }
@@ -236,7 +229,8 @@ class Upstream : public BackendConnection {
     return wanted && queue_.has_room_for_copy(size);
   }
   void choose_copies();
-  void answer_in_turn(Entry entry, Canned canned);
+  // Gives a request that is answered() its place among the replies.
+  void queue_answer(const Entry& entry);
   void on_writable() final;
 
   void on_readable() final;

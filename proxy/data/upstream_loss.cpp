@@ -1,5 +1,6 @@
 // Requests that Redis will not answer: their connection is lost, or their client has given up.
-// redis/salvage.h decides which are sent again, and loss.h what a client sees of the others.
+// redis/disposition.h decides which are sent again, reroute.h where, and loss.h what a client sees
+// of the others.
 #include <algorithm>
 #include <set>
 
@@ -50,69 +51,38 @@ std::vector<Salvaged> Upstream::salvage_outstanding(bool transactions) {
   for (const Salvaged& each : all) {
     if (each.lost) backend_.losses().ends(*this, each.entry, each.entry.canned);
   }
-  // Nothing is sent for a client that has gone, or that has just been disconnected.
-  std::erase_if(all, [this](const Salvaged& each) { return !worker_.client(each.entry.client); });
   return all;
 }
 
-std::vector<Salvaged> Upstream::withdraw(const Choice& moves) {
-  std::vector<Salvaged> all;
+void Upstream::give_away(Cause cause, const Choice& moves) {
+  std::vector<Salvaged> copies;
   queue_.for_each([&](Entry& entry, std::string_view request) {
     const Client* const client = entry.injected ? nullptr : worker_.client(entry.client);
     if (client == nullptr || !moves(*client, entry)) return;
-    all.push_back({entry, std::string(request)});
+    copies.push_back({entry, std::string(request)});
     entry.client = ClientRef();
   });
-  return all;
+  reroute(backend_, cause, *this, std::move(copies));
 }
 
-void Upstream::move_requests(std::vector<Salvaged> requests, const Destination& destination,
-                             const std::function<void(Upstream& to, Salvaged&)>& queue) {
-  for (Salvaged& each : requests) {
-    Client* const client = worker_.client(each.entry.client);
-    if (client == nullptr) continue;  // disconnected at an earlier request
-    if (client->owed.upstream() == this) client->owed.move_to(&destination(*client));
-    queue(*client->owed.upstream(), each);
-  }
-}
-
-size_t Upstream::give_away(const Choice& moves, const Destination& destination) {
-  size_t moved = 0;
-  move_requests(withdraw(moves), destination, [&moved](Upstream& to, Salvaged& each) {
-    each.entry.moved = true;
-    to.send(each.entry, {}, each.bytes);
-    ++moved;
-  });
-  return moved;
-}
-
-void Upstream::requeue_outstanding() {
-  for (Salvaged& each : salvage_outstanding(false)) requeue(std::move(each));
+void Upstream::requeue_outstanding(Cause cause) {
+  reroute(backend_, cause, *this, salvage_outstanding(false));
   deliver_canned();
-}
-
-void Upstream::take_over(const Salvaged& request) {
-  if (!connector_.failing_fast() || request.entry.answered()) return requeue(request);
-  answer_in_turn(request.entry, Canned::kClusterDown);
 }
 
 void Upstream::requeue(Salvaged request) {
   Entry& entry = request.entry;
-  // The client's floor was checked when the request came, but a failover may have lost it since.
-  backend_.losses().give_notice(entry, request.bytes);
+  // The request was checked when it came, but a write may have been lost since.
+  backend_.losses().intercept(entry, request.bytes);
   if (worker_.client(entry.client) == nullptr) return;  // disconnected now, or at an earlier one
   // Redis would not answer a request without bytes, and later replies would go to the wrong
   // clients.
   if (!entry.answered() && request.bytes.empty() && role_ != Role::kDedicated) {
     entry.answer_with(Canned::kUncertain);
   }
-  if (entry.answered()) {
-    queue_.push(entry, {}, {}, false);
-    return mark_dirty();
-  }
-  send_preamble(entry, request.bytes);
-  send(entry, {}, request.bytes);
-  if (!traits_.shared) ask_tag();
+  if (entry.answered()) return queue_answer(entry);
+  if (defective(Defect::kQuestionRepeatedBare)) entry.dry_run = false;
+  send_exchange(entry, {}, request.bytes);
   worker_.metrics().commands_resent.add();
 }
 
@@ -122,7 +92,7 @@ void Upstream::recheck_in_place() {
   const auto is_due = [&](const Entry& entry, uint64_t) { return losses.is_notice_due(entry); };
   if (queue_.find(is_due).index == queue_.size()) return;
   queue_.rebuild(
-      [&](Entry& entry, bool, std::string& bytes) { return losses.give_notice(entry, bytes); });
+      [&](Entry& entry, bool, std::string& bytes) { return losses.intercept(entry, bytes); });
   if (closed()) return;
   // The rest of a request that streams cannot be skipped.
   unfinished().request&& queue_.back().answered() ? void(abandon_whole()) : deliver_canned();

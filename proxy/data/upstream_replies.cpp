@@ -238,7 +238,10 @@ void Upstream::finish_reply() {
   if (may_load_ && type != '-') note_served(entry);
   if (size > kStreamThresholdBytes && !entry.injected) [[unlikely]]
     worker_.sampler().on_large_reply(entry.client, entry.row(), queue_.copy_of_front(), size);
-  std::string request(plan.keeps_request ? queue_.copy_of_front() : std::string_view());
+  // Whatever a script returns, it has run unless Redis is still loading.
+  const bool keeps =
+      plan.keeps_request && (may_load_ || !entry.write || entry.bound || !entry.runs_script());
+  std::string request(keeps ? queue_.copy_of_front() : std::string_view());
   using Verdict = PositionStamps::Verdict;
   const Verdict verdict = asks_position(entry) ? positions_.stamp(text) : Verdict::kStamped;
   const bool astray = queue_.followed() && role_ != Role::kReplica && is_replicas_tag(entry, text);
@@ -262,10 +265,12 @@ void Upstream::finish_reply() {
   }
 }
 
-// Redis answers no command that touches data while it is loading.
+// While it is loading, Redis answers neither PING nor a command that touches data.
 void Upstream::note_served(const Entry& entry) {
   const CommandRow* const row = entry.row();
-  if (row == nullptr || ((row->flags & (kReadonly | kWrite)) == 0 && !is_script(*row))) return;
+  const bool touches_data =
+      row != nullptr && ((row->flags & (kReadonly | kWrite)) != 0 || is_script(*row));
+  if (!touches_data && entry.topic != Topic::kLoaded) return;
   may_load_ = false;
   backend_.refusals().on_loaded();
 }

@@ -47,6 +47,8 @@ void RespFront::on_bytes(Client& client, const BlockRef& block, const char* p, c
   }
   if (!client.input) p = dispatch_all(client, block, p, end);
   if (p != end && !client.closing) keep_input(client, block, {p, static_cast<size_t>(end - p)});
+  if (client.behind_loss) [[unlikely]]
+    Losses::end_errors(client);
 }
 
 void RespFront::on_resume(Client& client) {
@@ -56,6 +58,7 @@ void RespFront::on_resume(Client& client) {
     dispatch_input(client);
   }
   if (client.input && client.wait == Wait::kNone) scan_partial(client);
+  if (client.behind_loss) Losses::end_errors(client);
 }
 
 // The delay of the client's writes is over. What it has sent meanwhile goes along with them.

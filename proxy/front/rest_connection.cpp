@@ -162,6 +162,7 @@ void RestConnection::check_token() {
 
 void RestConnection::start() {
   worker_.clients().apply_listener(client_);
+  client_.behind_loss = false;
   const rest::HttpHead& head = http_.head();
   const std::optional<bool> late = rest::sends_token_late(head);
   const std::string_view token = head[rest::Header::kSyncToken];

@@ -41,10 +41,11 @@ enum class Topic : uint8_t {
   kDiscard,
   kUnwatch,
   // A DISCARD that is sent instead of the client's EXEC, because ...
-  kExecLost,       // the watched keys may have changed unseen
-  kExecBroken,     // the transaction began at a primary that is gone
-  kExecAfterLoss,  // a failover has lost what the session wrote or read before the transaction
-  kUncounted,      // the primary does not say how many replicas a quorum takes
+  kExecLost,        // the watched keys may have changed unseen
+  kExecBroken,      // the transaction began at a primary that is gone
+  kExecAfterLoss,   // a failover has lost what the session wrote or read before the transaction
+  kExecBehindLoss,  // a write in front of the transaction is uncertain
+  kUncounted,       // the primary does not say how many replicas a quorum takes
   // The client waits for this reply, and its continuation reads it (ClientExtra::then).
   kAwaited,
   kSessionChange,  // later requests depend on its success: AUTH, SELECT ...
@@ -63,6 +64,7 @@ enum class Topic : uint8_t {
   kMark,         // SPUBLISH in front of a client's WAIT
   kCopies,       // ROLE instead of a client's WAIT
   kScriptAgain,  // SCRIPT LOAD in front of an EVALSHA whose script Redis may have forgotten
+  kLoaded,       // PING in front of a script: if Redis answers it, the script was not refused
   kTouch,        // TOUCH, by which reads at a replica count at the primary
   kLogin,        // AUTH with a listener's new secret (listener_login.h)
   kInStep,       // a random word, whose echo shows that no reply was forged
@@ -79,6 +81,7 @@ enum class Canned : uint8_t {
   kClusterDown,  // not sent: there was no connection for hold_timeout_ms
   kHandshake,    // not sent: Redis refused the connection; the text is Redis's
   kLostFloor,    // not sent: a failover lost data that the session had seen
+  kBehindLoss,   // not sent: a write in front of it is uncertain
   kAbandoned,    // not sent: the client closed while the request waited
 };
 
@@ -106,6 +109,7 @@ struct Entry {
   bool quorum : 1 = false;      // the reply is withheld until enough voters have caught up
   bool strong : 1 = false;      // a read at level `strong`
   bool anywhere : 1 = false;    // a read that a replica may answer
+  bool dry_run : 1 = false;     // asks for a right: Redis judges it in a MULTI that is discarded
   bool plain : 1 = false;       // the reply only has to be passed on: the fast path may take it
   bool tags : 1 = false;        // kQuorum: this ROLE is a position tag, too
 
@@ -118,6 +122,8 @@ struct Entry {
     const CommandRow* const known = row();
     return known != nullptr && is_script(*known);
   }
+  // UNSUBSCRIBE from all channels, however many confirmations that takes.
+  bool uncounted() const { return replies == UINT32_MAX; }
   bool opens_transaction() const { return topic == Topic::kBegin && is(CommandId::kMulti); }
   // It may need SCRIPT LOAD in front.
   bool is_evalsha() const {

@@ -5,6 +5,8 @@
 #include <unordered_set>
 #include <utility>
 
+#include "proxy/redis/disposition.h"
+
 namespace azimuth {
 namespace {
 
@@ -23,28 +25,30 @@ bool reads_keys(const Entry& entry) {
 // Goes from the back, because later requests decide about earlier ones. A transaction has not run
 // unless its EXEC left whole. A read is not repeated in front of its client's uncertain write,
 // since it might then show the effect of that later write.
-std::vector<bool> may_repeat(const std::vector<RequestQueue::Outstanding>& all,
-                             const SalvageRules& rules) {
-  std::vector<bool> may(all.size());
+std::vector<Disposition> dispositions_of(const std::vector<RequestQueue::Outstanding>& all,
+                                         const SalvageRules& rules) {
+  std::vector<Disposition> dispositions(all.size());
   std::unordered_set<uint32_t> writes_later;
   bool executed = false;
   const bool stuck = !all.empty() && rules.now_us - all.front().entry.start_us > kLongScriptUs;
   for (size_t i = all.size(); i-- > 0;) {
     const Entry& entry = all[i].entry;
-    const bool may_have_run = all[i].left == Left::kWhole;
-    if (entry.topic == Topic::kExec || entry.topic == Topic::kDiscard) executed = may_have_run;
+    const bool whole = all[i].left == Left::kWhole && !(rules.last_streams && i + 1 == all.size());
+    if (entry.topic == Topic::kExec || entry.topic == Topic::kDiscard) executed = whole;
+    Interruption request{.may_have_run = whole, .has_copy = all[i].complete};
     if (entry.bound) {
-      may[i] =
-          rules.transactions && (all[i].left == Left::kNothing || (entry.retained && !executed));
+      request.repeatable = !executed;
+      request.has_copy = request.has_copy && rules.transactions;
     } else {
-      const bool sees_future = writes_later.contains(entry.client.index) && reads_keys(entry);
       const bool suspect = entry.runs_script() && !rules.at_replica && (entry.tried || stuck);
-      may[i] = !may_have_run || (entry.retained && entry.repeatable && !sees_future && !suspect);
+      request.repeatable = entry.repeatable && !suspect;
+      request.overtaken = writes_later.contains(entry.client.index) && reads_keys(entry);
     }
+    dispositions[i] = disposition_of(request);
     const bool writes = (entry.write && !entry.bound) || entry.topic == Topic::kExec;
-    if (writes && may_have_run && !entry.answered()) writes_later.insert(entry.client.index);
+    if (writes && whole && !entry.answered()) writes_later.insert(entry.client.index);
   }
-  return may;
+  return dispositions;
 }
 
 bool has_request(const Reply& reply) { return !reply.entry.answered() && !reply.request.empty(); }
@@ -68,21 +72,20 @@ std::optional<size_t> unexecuted_transaction(std::span<const Reply> replies, siz
 
 std::vector<Salvaged> salvage(RequestQueue& queue, const SalvageRules& rules) {
   std::vector<RequestQueue::Outstanding> all = queue.take_all();
-  const std::vector<bool> may = may_repeat(all, rules);
+  const std::vector<Disposition> dispositions = dispositions_of(all, rules);
   std::vector<Salvaged> salvaged;
   for (size_t i = 0; i < all.size(); ++i) {
     if (all[i].entry.injected) continue;
     Salvaged& each = salvaged.emplace_back();
     Entry& entry = each.entry = all[i].entry;
     if (entry.answered()) continue;
-    if (all[i].complete && may[i]) {
+    if (dispositions[i] == Disposition::kResend) {
       each.bytes = std::move(all[i].bytes);
       const bool ran = entry.runs_script() && all[i].left != Left::kNothing;
       entry.tried = entry.tried || (ran && !rules.at_replica);
     } else {
-      const bool whole =
-          all[i].left == Left::kWhole && !(rules.last_streams && i + 1 == all.size());
-      entry.answer_with(whole ? Canned::kUncertain : Canned::kNotSent);
+      entry.answer_with(dispositions[i] == Disposition::kUncertain ? Canned::kUncertain
+                                                                   : Canned::kNotSent);
       each.lost = true;
     }
   }

@@ -1,5 +1,5 @@
-// Which requests may be sent a second time: after their connection was lost, or after Redis refused
-// them without running them.
+// Finds the requests that may be sent a second time (disposition.h): after their connection was
+// lost, or after Redis refused them without running them.
 //
 // Invariant (I6): a write that may have run is never among them. Pure.
 #pragma once

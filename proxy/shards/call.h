@@ -80,6 +80,8 @@ struct CallProgress {
 struct Call : CallTerms, CallProgress {
   std::string request;
   std::string reply;
+  // A refusal that the script may have returned itself. Meanwhile the call asks without its script.
+  std::string doubted;
   std::vector<ScriptCache::Body> scripts;  // that it runs by name, so the server must have them
   Then then;                               // of a command's last call
 
@@ -153,6 +155,7 @@ class CallPool {
     static_cast<CallProgress&>(call) = {};
     call.request.clear();
     call.reply.clear();
+    call.doubted.clear();
     call.scripts.clear();
     call.then = nullptr;
     free_.push_back(std::move(owned));

@@ -111,11 +111,15 @@ void Pipeline::send(Call& call) {
   call.held = needs_copies(client_.session, call);
   fences_.enter(call);
   append(call);
-  launch(call);
+  if (!client_.behind_loss || !call.changes_data()) [[likely]]
+    return launch(call);
+  retries_.on_behind_loss(call);
+  mark_dirty();
 }
 
 void Pipeline::launch(Call& call) {
-  const bool addressed = call.asking || call.pinned || call.via == Via::kReplica;
+  const bool addressed =
+      call.asking || call.pinned || call.via == Via::kReplica || !call.doubted.empty();
   if (!addressed) call.server = shards_.servers().owner(call.slot);
   if (call.publishes) call.server = shards_.push_clients().home();
   call.state = Call::State::kSent;
@@ -156,7 +160,10 @@ void Pipeline::on_reply(Call& call, std::string_view queue_error) {
   --sent_;
   call.state = Call::State::kAnswered;
   shards_.read_router().raise_floor(call);
-  if (call.reply.starts_with('-') && !is_torn(call)) [[unlikely]] {
+  if (!call.doubted.empty()) [[unlikely]] {
+    retries_.on_answer(call);
+  } else if (call.reply.starts_with('-') && !is_torn(call)) [[unlikely]] {
+    if (!gone_ && retries_.doubts(call)) return launch(call);
     retries_.on_error(call, queue_error);
   }
   if (call.state != Call::State::kAnswered) return;
@@ -265,6 +272,7 @@ void Pipeline::pass_command(Call& last) {
     if (!gone_) losses.end(client_);
     return;
   }
+  if (lost && last.changes_data()) client_.behind_loss = true;
   const std::string_view reply =
       last.join != nullptr ? output.join(*calls_.front(), last) : last.reply;
   record_latency(worker, client_, last);

@@ -9,7 +9,7 @@
 
 #include "conf/defects.h"
 #include "proxy/base/log.h"
-#include "proxy/data/canned.h"
+#include "proxy/redis/disposition.h"
 #include "proxy/shards/shards.h"
 
 namespace azimuth::shards {
@@ -36,6 +36,13 @@ bool may_have_been_accepted(const Call& call) {
          !call.reply.starts_with("-NOPERM") && !call.reply.starts_with("-ERR wrong number");
 }
 
+// Of a script's reply.
+bool is_refusal(std::string_view reply) {
+  const Transient transient = transient_of(reply, true);
+  return redirect_of(reply).kind != Redirect::Kind::kNone ||
+         (transient != Transient::kNone && transient != Transient::kNoReplicas);
+}
+
 std::string slot_name(const Call& call) { return "slot " + std::to_string(call.slot); }
 
 }  // namespace
@@ -47,6 +54,30 @@ bool Retries::learn_slot(Call& call, uint16_t slot) {
   call.slot = slot;
   fences_.enter(call);
   return true;
+}
+
+// A server that is known to refuse everything is believed, since it may have recovered by the time
+// that it is asked.
+bool Retries::doubts(Call& call) {
+  if (!call.writes || !is_script(*call.row) || !is_refusal(call.reply)) return false;
+  const bool redirects = redirect_of(call.reply).kind != Redirect::Kind::kNone;
+  if (!redirects && call.server->refusing.lasts(shards_.worker().now_ms())) return false;
+  call.doubted = call.reply;
+  calls_.set_reply(call, {});
+  return true;
+}
+
+// Only MOVED is final, so another refusal may follow a true one of any other kind.
+void Retries::on_answer(Call& call) {
+  const std::string doubted = std::exchange(call.doubted, {});
+  if (!is_refusal(call.reply)) {
+    shards_.worker().metrics().count_error(ErrorKind::kRedis);
+    calls_.set_reply(call, doubted);
+  } else if (doubted.starts_with("-MOVED ") && call.reply != doubted) {
+    give_up(call, kUncertainReply, ErrorKind::kUncertain);
+  } else {
+    on_error(call, {});
+  }
 }
 
 void Retries::on_error(Call& call, std::string_view queue_error) {
@@ -137,6 +168,7 @@ void Retries::fail(Call& call, const std::string& why) {
 }
 
 void Retries::on_shut_out(Call& call, std::string_view refusal) {
+  if (!call.doubted.empty()) return on_lost(call, true, false);
   call.state = Call::State::kAnswered;
   redirected_ = true;
   call.refused = !call.pinned;
@@ -144,7 +176,10 @@ void Retries::on_shut_out(Call& call, std::string_view refusal) {
 }
 
 void Retries::on_lost(Call& call, bool may_have_run, bool torn) {
-  if (may_have_run && (call.writes || call.blocks || torn)) {
+  const bool doubted = !std::exchange(call.doubted, {}).empty();
+  const Interruption request{.may_have_run = may_have_run || doubted,
+                             .repeatable = !call.writes && !call.blocks && !torn};
+  if (disposition_of(request) == Disposition::kUncertain) {
     give_up(call, kUncertainReply, ErrorKind::kUncertain);
   } else if (call.server != nullptr && call.server->unreachable() &&
              shards_.lost().past_hold(*call.server) && fails_at_once(call)) {
@@ -224,7 +259,8 @@ void Retries::give_up_overtaken() {
   for (auto each = calls.rbegin(); each != calls.rend(); ++each) {
     Call& call = **each;
     if (call.state == Call::State::kBounced) {
-      if (call.migrating || !(call.writes ? ran : wrote)[call.slot]) continue;
+      const bool passed = !call.migrating && (call.writes ? ran : wrote)[call.slot];
+      if (disposition_of({.overtaken = passed}) == Disposition::kResend) continue;
       give_up(call, did_not_run("a later command for " + slot_name(call) + " has overtaken it"),
               ErrorKind::kClusterDown);
       overtaken = &call;
@@ -273,8 +309,9 @@ void Retries::resend(const Launch& launch) {
   for (Call* call = calls_.open(); call != nullptr; call = call->next) {
     behind_loss = behind_loss || call->lost;
     if (call->state != Call::State::kBounced) continue;
-    if (behind_loss && call->writes) {
-      give_up(*call, did_not_run("a command in front of it was lost"), ErrorKind::kClusterDown);
+    if (disposition_of({.repeatable = !call->writes, .behind_uncertain = behind_loss}) !=
+        Disposition::kResend) {
+      on_behind_loss(*call);
       continue;
     }
     const Server* const to = call->asking ? call->server : shards_.servers().owner(call->slot);

@@ -9,6 +9,7 @@
 #include <string>
 #include <string_view>
 
+#include "proxy/data/canned.h"
 #include "proxy/shards/client_connections.h"
 #include "proxy/shards/slot_fences.h"
 
@@ -29,11 +30,16 @@ class Retries {
   // A call has bounced or was lost since on_drained().
   bool redirected() const { return redirected_; }
 
+  // True if a script may have returned this refusal itself. The call is then to be sent to the same
+  // server, without its script. on_answer() takes that reply.
+  bool doubts(Call& call);
   // Each leaves the call answered or bounced. `queue_error`: see Pipeline::on_reply().
   void on_error(Call& call, std::string_view queue_error);
+  void on_answer(Call& call);
   // `torn`: the client has part of the reply.
   void on_lost(Call& call, bool may_have_run, bool torn);
   void on_shut_out(Call& call, std::string_view refusal);
+  void on_behind_loss(Call& call) { give_up(call, kBehindLossReply, ErrorKind::kClusterDown); }
   void on_answered() { trouble_ = {}; }
   void on_drained() {
     redirected_ = false;

@@ -21,6 +21,13 @@ constexpr size_t kConnectionScriptsMax = 1024;
 constexpr uint64_t kDeposedSilenceMsMax = 1000;
 constexpr uint64_t kRedialMs = 50;
 
+// A server refuses this for the same reasons as `request`, and otherwise has nothing to run.
+std::string without_script(std::string_view request) {
+  std::vector<std::string_view> args = args_of(request);
+  if (args.size() > 1) args[1] = {};
+  return own_request(args);
+}
+
 }  // namespace
 
 ShardConnection::ShardConnection(Shards& shards, std::shared_ptr<Account> account, Server& server,
@@ -122,7 +129,7 @@ void ShardConnection::stage(Call& call) {
   if (call.untracked) say(own_request(std::array<std::string_view, 3>{"CLIENT", "CACHING", "NO"}));
   if (call.asking) say(own_request(std::array<std::string_view, 1>{"ASKING"}));
   if (call.asking && defective(Defect::kAskingAnswered)) out_.append("*1\r\n$6\r\nASKING\r\n");
-  out_.append(call.request);
+  call.doubted.empty() ? out_.append(call.request) : out_.append(without_script(call.request));
   has_written_ = has_written_ || call.writes;
   sent_.push(&call);
   ++server_.counts.requests;

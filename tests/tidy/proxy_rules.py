@@ -30,6 +30,7 @@ ONE_PLACE = [
     (r"\bwait(?:\.\w+_\b|\s*=(?!=))|\bexchange\([\w.>-]*\bwait,", "proxy/data/parking.h",
      "changes a client's wait: call park() or unpark()"),
     (r"\bresuming = true", "proxy/data/parking.cpp", "wakes a client: call Parking::wake()"),
+    (r"(?:\.|->)move_to\(|(?<!void )(?<!::)\brequeue\(", "proxy/data/reroute.cpp", "moves a request: call reroute()"),
 ]
 
 FILE_LINES_MAX = 500

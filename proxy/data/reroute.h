@@ -1,0 +1,37 @@
+// The one place where a request changes its connection, or is queued a second time.
+// redis/disposition.h decides whether it may be. Called on the worker's thread.
+//
+// Invariants: all requests of a client go to one connection, in their order (I7). They run as the
+// same user, in the same database (I9).
+#pragma once
+
+#include <cstdint>
+#include <vector>
+
+#include "proxy/redis/salvage.h"
+
+namespace azimuth {
+
+class Backend;
+class Upstream;
+struct Client;
+
+// Why requests are interrupted, and where they go.
+enum class Cause : uint8_t {
+  kLost,           // their socket or stream has ended: to the connection's next one
+  kRefused,        // Redis has refused them for now: to a connection like the one that did
+  kReplicaFailed,  // a replica cannot answer them: to the primary
+  kSlowReader,     // they are behind a client that does not read: to another connection
+  kReadStranded,   // the node is cut off: to a replica, if it may answer all of a client's reads
+  kLoginStranded,  // the node is cut off: to a replica that may judge logins
+};
+
+// `requests` are all that their clients are owed by `from`. Those of clients that have gone are
+// dropped. A client may be answered or disconnected before this returns. Errors for requests that
+// stay with `from` wait there for deliver_canned().
+void reroute(Backend& backend, Cause cause, Upstream& from, std::vector<Salvaged> requests);
+
+// Whether a replica may answer this read for want of a primary.
+bool may_return_to_replica(const Client& client, const Entry& entry);
+
+}  // namespace azimuth
