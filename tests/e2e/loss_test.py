@@ -180,6 +180,35 @@ def a_listener_with_errors(stage):
         assert told.cmd("INCR", "n").startswith("CLUSTERDOWN azimuth: ")
 
 
+@only_azimuth
+def i6_no_write_runs_behind_an_uncertain_one(stage):
+    """Neither one that azimuth has queued, nor one that it has not read yet. Reads go on, and later writes do."""
+    redis = stage.redis()
+    front = stage.azimuth(redis, errors=True)
+    with front.connect() as client:
+        client.cmd("SET", "k", "1")
+        first = ["SET", "k", "v" * 1000]  # longer than azimuth's own probes
+        freeze_owing(redis, (client, [first]))
+        # MULTI needs another connection, so all from there on waits for the first reply.
+        behind = [["MULTI"], ["SET", "a", "1"], ["EXEC"], ["SET", "b", "1"], ["ECHO", "read"], ["SET", "c", "v" * 70_000]]
+        client.send_raw(requests(*behind))
+        end(redis)
+        redis.start()
+        replies = [reply if isinstance(reply, bytes) else reply.split()[0] for reply in client.read_n(1 + len(behind))]
+        assert replies == ["UNCERTAIN", "OK", "QUEUED", "CLUSTERDOWN", "CLUSTERDOWN", b"read", "CLUSTERDOWN"], replies
+        assert client.cmd("DBSIZE") == 0
+        assert client.cmd("SET", "later", "1") == "OK"
+
+
+@only_azimuth
+def i6_a_script_that_returns_loading_has_run(stage):
+    front = stage.azimuth(stage.redis())
+    error = "LOADING Redis is loading the dataset in memory"
+    with front.connect() as client:
+        assert client.cmd("EVAL", "redis.call('INCR', 'n') return redis.error_reply(ARGV[1])", 0, error) == error
+        assert client.cmd("GET", "n") == b"1"
+
+
 @test
 def half_a_request_and_half_a_reply(stage):
     """Their clients are disconnected; who only listens to the others is not kept from it."""

@@ -47,6 +47,20 @@ def one_live_node_in_the_list_is_enough(stage):
 
 
 @only_azimuth
+def i6_a_script_that_returns_a_refusal_has_run(stage):
+    site = Sharded(stage)
+    client, key = site.connect(), site.keys[0]
+    here, there = (node.address for node in site.cluster.primaries[:2])
+    errors = [f"{kind} {slot_of(key)} {host}:{port}" for kind in ("MOVED", "ASK") for host, port in (here, there)]
+    errors += ["TRYAGAIN Multiple keys request during rehashing of slot", "CLUSTERDOWN The cluster is down"]
+    script = "redis.call('INCR', KEYS[1]) return redis.error_reply(ARGV[1])"
+    sha = client.cmd("SCRIPT", "LOAD", script)
+    for error in errors:
+        expect(client.pipeline(["EVAL", script, 1, key, error], ["EVALSHA", sha, 1, key, error]), [error, error])
+    expect(int(client.cmd("GET", key)), 2 * len(errors))
+
+
+@only_azimuth
 @needs(redis=(7, 0))
 def addresses_may_be_names_or_missing(stage):
     cluster = RedisCluster.shared("--cluster-announce-hostname", "localhost", shards=2)

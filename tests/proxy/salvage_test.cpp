@@ -6,11 +6,34 @@
 #include <string>
 #include <vector>
 
+#include "proxy/redis/disposition.h"
 #include "tests/catch.h"
 #include "tests/proxy/queue_stage.h"
 
 namespace azimuth::queue_stage::salvage_test {
 namespace {
+
+TEST_CASE("I6: a write is sent again only if it has not run, and nothing is in its way") {
+  for (unsigned bits = 0; bits < 32; ++bits) {
+    const auto bit = [bits](unsigned place) { return (bits >> place & 1U) != 0; };
+    const Interruption request{bit(0), bit(1), bit(2), bit(3), bit(4)};
+    CAPTURE(bits);
+    switch (disposition_of(request)) {
+      case Disposition::kResend:
+        CHECK((request.has_copy && !request.overtaken));
+        CHECK((request.repeatable || (!request.may_have_run && !request.behind_uncertain)));
+        break;
+      case Disposition::kDidNotRun:
+        CHECK_FALSE(request.may_have_run);
+        break;
+      case Disposition::kUncertain:
+        CHECK(request.may_have_run);
+    }
+  }
+  CHECK(disposition_of({}) == Disposition::kResend);
+  CHECK(disposition_of({.may_have_run = true, .repeatable = true, .behind_uncertain = true}) ==
+        Disposition::kResend);
+}
 
 // --- salvage
 
