@@ -101,7 +101,7 @@ void ReplicaLoginUpstream::take_stranded(Backend& backend) {
     const bool logins = from.identity() == nullptr;
     if (from.ready() || (!logins && from.role() != Role::kReads)) return;
     const auto moves = [&](const Client& client, const Entry& entry) {
-      if (client.owed.count() != 1 || !entry.retained || entry.moved) return false;
+      if (client.owed.count() != 1 || !entry.retained || entry.moves != 0) return false;
       if (logins) return true;
       const CommandRow* const row = entry.row();  // null for azimuth's HELLO
       return row ? stays_near(backend, client, *row) : entry.topic == Topic::kSessionChange;

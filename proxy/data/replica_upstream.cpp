@@ -287,7 +287,7 @@ void ReplicaUpstream::judge_error(const std::string& error) {
 bool ReplicaUpstream::load_missing_script() {
   const std::vector<std::string_view> args = args_of(queue_.copy_of_front());
   const ScriptCache::Body body = args.size() > 1 ? backend_.scripts().body(args[1]) : nullptr;
-  if (!body || load_denied_ || queue_.front().returns != 0) return false;
+  if (!body || load_denied_ || queue_.front().moves != 0) return false;
   send_script(*body);
   return true;
 }

@@ -10,8 +10,8 @@
 namespace azimuth {
 namespace {
 
-// Of Entry::returns. A replica that keeps turning a read away will not answer it.
-constexpr uint8_t kReturnsMax = 3;
+// Of Entry::moves. A replica that keeps turning a read away will not answer it.
+constexpr uint8_t kMovesMax = 3;
 
 // Null unless one replica may answer all of `reads`.
 Upstream* substitute(Backend& backend, Client& client, std::span<const Salvaged> reads) {
@@ -45,7 +45,7 @@ Upstream& destination(Backend& backend, Cause cause, Upstream& from, Client& cli
     case Cause::kSlowReader: {
       // A client that pipelines, or that was moved before, gets a connection of its own. No read
       // is then sent more than three times, however many clients are slow.
-      const bool apart = requests.size() > 1 || requests[0].entry.moved;
+      const bool apart = requests.size() > 1 || requests[0].entry.moves != 0;
       if (apart && as_client && client.dedicated == nullptr) return pool.lend(client);
       return pool.shared(*identity, from.role());
     }
@@ -62,9 +62,11 @@ Upstream& destination(Backend& backend, Cause cause, Upstream& from, Client& cli
 
 // What a request remembers, so that it does not go round for ever.
 void note_move(Entry& entry, Cause cause, uint32_t now_us) {
-  entry.moved = entry.moved || cause == Cause::kSlowReader || cause == Cause::kLoginStranded;
-  entry.refused = entry.refused || cause == Cause::kRefused;
-  if (cause == Cause::kReadStranded) ++entry.returns;
+  if (cause == Cause::kRefused) {
+    entry.refused = true;
+  } else if (cause != Cause::kReplicaFailed && entry.moves < kMovesMax) {
+    ++entry.moves;
+  }
   if (cause == Cause::kReadStranded || cause == Cause::kRefused) entry.start_us = now_us;
 }
 
@@ -92,7 +94,7 @@ void reroute_client(Backend& backend, Cause cause, Upstream& from, Client& clien
 
 bool may_return_to_replica(const Client& client, const Entry& entry) {
   return needs_no_primary(client.session.consistency) && entry.kind == EntryKind::kReply &&
-         entry.anywhere && !entry.answered() && entry.returns < kReturnsMax;
+         entry.anywhere && !entry.answered() && entry.moves < kMovesMax;
 }
 
 void reroute(Backend& backend, Cause cause, Upstream& from, std::vector<Salvaged> requests) {

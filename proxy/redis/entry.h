@@ -102,8 +102,7 @@ struct Entry {
   bool bound : 1 = false;       // part of a transaction, and meaningless on another connection
   bool pinned : 1 = false;      // sent while the client had state on its own connection
   bool confirmed : 1 = false;   // SUBSCRIBE: the first confirmation has come
-  bool moved : 1 = false;       // already moved once out of a slow reader's way
-  uint8_t returns : 2 = 0;      // how often it went back to a replica for want of a primary
+  uint8_t moves : 2 = 0;        // how often it has left a connection to the primary; at most 3
   bool tried : 1 = false;       // a script that was already running when a connection was lost
   bool refused : 1 = false;     // sent again after Redis refused it, or a request in front of it
   bool quorum : 1 = false;      // the reply is withheld until enough voters have caught up

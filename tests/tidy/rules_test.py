@@ -82,6 +82,12 @@ class Rules(unittest.TestCase):
         self.fails("call Parking::wake()", "client.resuming = true;")
         self.passes("if (client.wait == Wait::kNone) park(client, Wait::kDrain);  // wait = 1")
 
+    def test_requests_are_moved_in_one_place(self):
+        for code in ("client.owed.move_to(&other);", "requeue(each);", "to->requeue(each);"):
+            self.fails("call reroute()", code, "data/refusals.cpp")
+            self.passes(code, "data/reroute.cpp")
+        self.passes("void Upstream::requeue(Salvaged request) { requeue_outstanding(); }")
+
     def test_sizes_fail_just_above_their_limits(self):
         self.passes("\n" * 500)
         self.fails("501 lines", "\n" * 501)
