@@ -25,8 +25,8 @@ struct Invocation {
   std::string_view allowed_by;  // Redis's reply, if the subcommand needs a right
 };
 
-std::string unknown_error(std::string_view what) {
-  return error_line("azimuth: unknown " + std::string(what));
+std::string unknown_error(const std::string& what) {
+  return error_line("azimuth: unknown " + what);
 }
 
 std::string bulk_reply(std::string_view text) {
@@ -73,8 +73,7 @@ ReplyOrStep azimuth_consistency(const Invocation& asked) {
     }
   } else if (bounded) {
     return unknown_error(
-        "bound: bounded-staleness needs one, milliseconds, or a number and the word "
-        "writes");
+        "bound: bounded-staleness needs one, milliseconds, or a number and the word writes");
   }
   session.consistency = *level;
   session.staleness_bound = value;
@@ -194,21 +193,10 @@ ReplyOrStep azimuth_token(const Invocation& asked) {
 std::string_view connection_of(const SessionView& view, const CommandRow* row, bool blocks) {
   if (row != nullptr && row->handling == Handling::kRefused) return "refused";
   if (blocks) return "dedicated";
-  switch (row != nullptr ? row->handling : Handling::kForward) {
-    case Handling::kAuth:
-    case Handling::kHello:
-    case Handling::kClient:
-    case Handling::kReset:
-    case Handling::kQuit:
-    case Handling::kAzimuth:
-      return "azimuth";
-    case Handling::kForward:
-    case Handling::kUrgent:
-    case Handling::kEval:
-    case Handling::kEvalsha:
-      break;
-    default:
-      return to_string(channel_of(view, row, blocks));
+  if (row != nullptr && is_answered_by_azimuth(*row)) return "azimuth";
+  using enum Handling;
+  if (row != nullptr && !is_handled_as(*row, kForward, kUrgent, kEval, kEvalsha)) {
+    return to_string(channel_of(view, row, blocks));
   }
   if (view.in_multi || view.watching) return "dedicated";
   const Role role = role_for(view, row);

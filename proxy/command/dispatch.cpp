@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "proxy/command/handlers.h"
-#include "proxy/command/sentinel_command.h"
 #include "proxy/data/front.h"
 #include "proxy/data/replica_login_upstream.h"
 #include "router/emulated_mode.h"
@@ -354,29 +353,13 @@ Step refuse_name(Worker& worker, Client& client, const Request& request) {
 // No check concerns the request, and azimuth need not read its reply.
 bool needs_no_look(Worker& worker, const Client& client, const Request& request,
                    const CommandRow& row) {
-  switch (row.handling) {
-    case Handling::kSubscribe:
-    case Handling::kUnsubscribe:
-    case Handling::kPing:
-    case Handling::kEcho:
-    case Handling::kQuit:
-      return true;
-    case Handling::kSync:
-      return sync_allowed(worker, client);
-    case Handling::kSelect:
-    case Handling::kMulti:
-    case Handling::kExec:
-    case Handling::kDiscard:
-    case Handling::kWatch:
-    case Handling::kUnwatch:
-    case Handling::kBlocking:
-    case Handling::kBlockingIfAsked:
-    case Handling::kEval:
-    case Handling::kEvalsha:
-      return !needs_look(row, request.args()) && !worker.backend().wants_quorum(client);
-    default:
-      return is_plain(row, request.args()) && !worker.backend().wants_quorum(client);
-  }
+  using enum Handling;
+  if (is_handled_as(row, kSubscribe, kUnsubscribe, kPing, kEcho, kQuit)) return true;
+  if (row.handling == kSync) return sync_allowed(worker, client);
+  if (worker.backend().wants_quorum(client)) return false;
+  const bool forwarded = is_handled_as(row, kSelect, kMulti, kExec, kDiscard, kWatch, kUnwatch,
+                                       kBlocking, kBlockingIfAsked, kEval, kEvalsha);
+  return forwarded ? !needs_look(row, request.args()) : is_plain(row, request.args());
 }
 
 // Azimuth cannot read the replies of an opaque client, nor put an error among them. So any request

@@ -350,30 +350,6 @@ void gather_from_workers(Worker& worker, const Ask& ask,
   }
 }
 
-namespace {
-
-// True if the request may be forwarded before it has arrived whole. For scripts, not buffering a
-// large request is worth more than remembering its body.
-bool may_stream(const CommandRow* row) {
-  if (row == nullptr) return true;
-  switch (row->handling) {
-    case Handling::kForward:
-      return !is(*row, CommandId::kConfigGet);
-    case Handling::kPing:
-    case Handling::kEcho:
-    case Handling::kEval:
-    case Handling::kEvalsha:
-    case Handling::kScriptLoad:
-      return true;
-    case Handling::kPinned:
-      return has_flag(*row, kUnfamiliar);
-    default:
-      return false;
-  }
-}
-
-}  // namespace
-
 StreamDecision stream_decision(Worker& worker, Client& client, const RequestFrame& beginning,
                                uint64_t needed) {
   if (worker.shards() != nullptr) return StreamDecision::kGather;  // a redirect needs it again

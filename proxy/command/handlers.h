@@ -12,6 +12,25 @@
 
 namespace azimuth {
 
+// --- what the kinds of command allow
+template <class... Kinds>
+bool is_handled_as(const CommandRow& row, Kinds... kinds) {
+  return ((row.handling == kinds) || ...);
+}
+inline bool is_answered_by_azimuth(const CommandRow& row) {
+  using enum Handling;
+  return is_handled_as(row, kAuth, kHello, kClient, kReset, kQuit, kAzimuth);
+}
+// It may be forwarded before it has arrived whole. For scripts, not buffering a large request is
+// worth more than remembering its body. `row` may be null.
+inline bool may_stream(const CommandRow* row) {
+  using enum Handling;
+  if (row == nullptr) return true;
+  if (row->handling == kPinned) return has_flag(*row, kUnfamiliar);
+  return is_handled_as(*row, kForward, kPing, kEcho, kEval, kEvalsha, kScriptLoad) &&
+         !is(*row, CommandId::kConfigGet);
+}
+
 // --- dispatch.cpp
 // Redis's own errors, as whole replies (server.c, commandCheckExistence and commandCheckArity).
 std::string unknown_command(Args args);
@@ -55,6 +74,9 @@ void perform_client(Worker& worker, Client& client, Args args);
 // outstanding.
 bool names_clients(const CommandRow& row, Args args);
 Step queue_if_nobody(Worker& worker, Client& client, const Request& request);
+// Gives this node its range of client ids, and lets its workers answer the queries of other nodes.
+// Call it before the workers run. Does nothing without a cluster.
+void share_clients_with_cluster(Process& process);
 
 // --- azimuth_command.cpp
 Step handle_azimuth(Worker& worker, Client& client, const Request& request);
@@ -65,6 +87,15 @@ void perform_azimuth(Worker& worker, Client& client, Args args, std::string_view
 // CLUSTER's questions, READONLY, READWRITE, ASKING and CLUSTERSCAN, as the listener's emulated mode
 // wants them answered (router/emulated_mode.h).
 Step handle_cluster(Worker& worker, Client& client, const Request& request, const CommandRow& row);
+
+// --- sentinel_command.cpp
+// The cluster with the addresses that this client can reach.
+SentinelView sentinel_view(Worker& worker, const Client& client);
+// Whether azimuth answers this unknown command as SENTINEL. Inside MULTI, and in RESP2's subscribed
+// state, it is left for Redis to refuse.
+bool is_sentinel_command(const Client& client, const Request& request);
+// For a client that has logged in.
+Step handle_sentinel(Worker& worker, Client& client, const Request& request);
 
 // --- config_commands.cpp
 // A command with Handling::kAclChange. Nothing: it concerns the primary's Redis alone.

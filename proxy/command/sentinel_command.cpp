@@ -1,11 +1,10 @@
-#include "proxy/command/sentinel_command.h"
-
+// SENTINEL on an ordinary listener, and the facts that a Sentinel listener shares with it.
 #include <algorithm>
 #include <string>
 #include <tuple>
 #include <vector>
 
-#include "proxy/command/permission.h"
+#include "proxy/command/handlers.h"
 #include "proxy/net/socket.h"
 #include "session/words.h"
 

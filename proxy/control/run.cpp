@@ -15,15 +15,14 @@
 #include <utility>
 
 #include "proxy/base/log.h"
-#include "proxy/command/client_search.h"
+#include "proxy/command/handlers.h"
 #include "proxy/control/control.h"
 #include "proxy/control/system/listening.h"
 #include "proxy/control/system/memory_limit.h"
 #include "proxy/control/system/supervisor.h"
 #include "proxy/data/worker.h"
+#include "proxy/front/fronts.h"
 #include "proxy/front/resp.h"
-#include "proxy/front/rest.h"
-#include "proxy/front/sentinel.h"
 #include "proxy/group/group.h"
 #include "proxy/net/socket.h"
 #include "proxy/shards/shards.h"
@@ -110,8 +109,8 @@ Result<std::vector<Listening>> open_listeners(const Settings& settings) {
 }
 
 std::unique_ptr<Front> make_front(Worker& worker, const ListenSettings& listener) {
-  if (listener.protocol == Protocol::kRest) return std::make_unique<RestFront>(worker);
-  if (listener.protocol == Protocol::kSentinel) return std::make_unique<SentinelFront>(worker);
+  if (listener.protocol == Protocol::kRest) return make_rest_front(worker);
+  if (listener.protocol == Protocol::kSentinel) return make_sentinel_front(worker);
   return std::make_unique<RespFront>(worker);
 }
 

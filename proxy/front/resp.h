@@ -2,7 +2,7 @@
 //
 // Requests are dispatched where they lie in the worker's receive block. Only those that are partial
 // or have to wait are copied, to `client.input`. Requests above kStreamThresholdBytes are not
-// gathered but streamed (resp_stream.cpp). Owned by one worker.
+// gathered but streamed. Owned by one worker.
 #pragma once
 
 #include <memory>
@@ -36,7 +36,7 @@ class RespFront final : public Front {
   void read_along(Client& client);
   void protocol_error(Client& client, std::string_view reply);
 
-  // resp_stream.cpp
+  // Requests that have arrived in part.
   void keep_input(Client& client, const BlockRef& block, std::string_view bytes);
   void scan_partial(Client& client);
   void stream_input(Client& client);

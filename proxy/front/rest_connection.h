@@ -69,7 +69,7 @@ class RestConnection {
   bool running() const { return phase_ >= Phase::kMulti && phase_ <= Phase::kReplies; }
   const ListenSettings& listener() const { return worker_.settings().listen[client_.listener]; }
 
-  // rest_connection.cpp: requests. A step returns false if it needs input or replies.
+  // Requests. A step returns false if it needs input or replies.
   void advance(std::string_view& input);
   bool step(std::string_view& input);
   bool read(std::string_view& input);
@@ -80,7 +80,7 @@ class RestConnection {
   void send_commands();
   void wait_a_turn();
 
-  // rest_response.cpp
+  // Responses.
   void finish();
   void fail(const rest::Failure& failure);
   void respond(rest::ResponseHead head);

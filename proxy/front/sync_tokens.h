@@ -19,16 +19,36 @@ class SyncTokens {
   SyncTokens(const Tokens& tokens, uint64_t random) : tokens_(tokens), number_(random >> 16) {}
 
   // The text is valid until the next call.
-  std::string_view make(Position position);
+  std::string_view make(Position position) {
+    if (last_.text.empty() || last_.position != position || generation_ != tokens_.generation()) {
+      generation_ = tokens_.generation();
+      last_ = {tokens_.make(position), position};
+      slot_of(last_.text) = last_;
+    }
+    made_.clear();
+    return (made_ << last_.text << "." << ++number_).view();
+  }
+
   // The number is optional. An empty token has the position zero, and a foreign one none.
-  std::optional<Position> read(std::string_view token);
+  std::optional<Position> read(std::string_view token) {
+    if (token.empty()) return Position{};
+    const std::string_view text = token.substr(0, token.find('.', token.find('.') + 1));
+    Signed& slot = slot_of(text);
+    if (slot.text == text) return slot.position;
+    const Result<Position> position = tokens_.read(text);
+    if (!position.ok()) return std::nullopt;
+    slot = {std::string(text), *position};
+    return *position;
+  }
 
  private:
   struct Signed {
     std::string text;
     Position position;
   };
-  Signed& slot_of(std::string_view text);
+  Signed& slot_of(std::string_view text) {
+    return recent_[std::hash<std::string_view>{}(text) % recent_.size()];
+  }
 
   const Tokens& tokens_;
   uint64_t number_;

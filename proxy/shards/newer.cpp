@@ -4,8 +4,7 @@
 #include <utility>
 
 #include "conf/letters.h"
-#include "proxy/command/permission.h"
-#include "proxy/command/sentinel_command.h"
+#include "proxy/command/handlers.h"
 #include "proxy/shards/commands.h"
 #include "proxy/shards/shards.h"
 #include "session/reply_writer.h"

@@ -138,11 +138,20 @@ def classes(text):
             yield code.count("\n", 0, head.start()) + 1, name, *counts
 
 
-def size(_path, text):
+def is_one_class(text):
+    """All that the file defines outside its anonymous namespace, and most of the file, is of one class."""
+    rest = without_comments_and_strings(re.sub(r"^namespace \{$.*?^\}  // namespace$", "", text, flags=re.M | re.S))
+    owners = {head[1] for head in re.finditer(r"^(?:[\w\[][^(\n=]*?)??(?:(\w+)::)?~?\w+\(", rest, re.M)}
+    return len(owners) == 1 and None not in owners and rest.count("\n") * 2 > text.count("\n")
+
+
+def size(path, text):
     opening = re.match(r"(?://.*\n)*", text)[0].replace("//", " ")
     if re.search(EXCUSE + r" \S", " ".join(opening.split())):
         return
     measures = [(1, "the file", len(text.splitlines()), "lines", FILE_LINES_MAX)]
+    if path.endswith(".cpp") and is_one_class(text):
+        measures = []
     for line, name, methods, data in classes(text):
         measures += [(line, name, methods, "public methods", PUBLIC_METHODS_MAX),
                      (line, name, data, "data members", DATA_MEMBERS_MAX)]

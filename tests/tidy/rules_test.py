@@ -97,6 +97,14 @@ class Rules(unittest.TestCase):
         self.passes(class_of("int a{}_", 25, "private"))
         self.fails("26 data members", class_of("int a{}_", 26, "private"))
 
+    def test_the_methods_of_one_class_may_fill_a_file_of_any_length(self):
+        helpers = "namespace {\nint helper() {\n}\n}  // namespace\n"
+        methods = "Big::Big(int a) : a_(a) {}\n" + "std::optional<int> Big::get(int a) {\n  other(a);\n}\n" * 200
+        self.passes(helpers + methods, "data/a.cpp")
+        self.fails("lines", helpers + methods + "void Other::run() {}\n", "data/a.cpp")
+        self.fails("lines", helpers + methods + "void run() {}\n", "data/a.cpp")
+        self.fails("lines", helpers * 200 + methods, "data/a.cpp")
+
     def test_only_a_reason_in_the_opening_comment_excuses(self):
         big = class_of("int a{}", 600)
         self.passes("// Counters. Large\n// because each metric is a field.\n" + big)

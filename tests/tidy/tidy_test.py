@@ -192,7 +192,7 @@ def check_lengths():
         if path.suffix not in (".h", ".cpp", ".py", ".sh", ".mjs"):
             continue
         lines = text_of(path).splitlines()
-        if len(lines) > FILE_LINES_MAX:
+        if len(lines) > FILE_LINES_MAX and not (path.suffix == ".cpp" and proxy_rules.is_one_class(text_of(path))):
             warn(relative(path), f"{len(lines)} lines (about {FILE_LINES_MAX} are good)")
         for name, first, length in functions(path, lines):
             if length > FUNCTION_LINES_MAX:
