@@ -1,6 +1,5 @@
 // The AZIMUTH command: the node's state, a session's settings, and requests to the group.
 #include <charconv>
-#include <optional>
 #include <utility>
 #include <variant>
 
@@ -141,12 +140,6 @@ std::string take_token(Worker& worker, Client& client, Position token) {
   return std::string(kOkReply);
 }
 
-// The epoch that this node must have reached to understand a token.
-uint64_t epoch_of_token(const Topology& topology, Position token) {
-  if (!topology.followed) return token.epoch;
-  return topology.lineage.from_token(token) ? topology.epoch : topology.epoch + 1;
-}
-
 // `reply` has the primary's offset.
 std::string make_token(Worker& worker, const Client& client, const std::string& reply) {
   const Topology& topology = worker.backend().topology();
@@ -180,8 +173,11 @@ ReplyOrStep azimuth_token(const Invocation& asked) {
   }
   const Result<Position> position = worker.peers().tokens().read(asked.args[2]);
   if (!position) return error_line("azimuth: " + position.error().message);
-  const uint64_t epoch = epoch_of_token(worker.backend().topology(), *position);
-  client.waited = epoch > worker.backend().topology().epoch && !client.waited;
+  // The epoch that this node must have reached to understand the token.
+  const Topology& topology = worker.backend().topology();
+  uint64_t epoch = position->epoch;
+  if (topology.followed) epoch = topology.epoch + (topology.lineage.from_token(*position) ? 0 : 1);
+  client.waited = epoch > topology.epoch && !client.waited;
   if (!client.waited) return take_token(worker, client, *position);
   worker.backend().replica().wait_for_epoch(client, epoch);
   return Step::kWait;
@@ -451,20 +447,22 @@ constexpr AzimuthSubcommand kAzimuthSubcommands[] = {
     {"help", 2, SIZE_MAX, false, azimuth_help},
 };
 
-// An error's message is the reply.
-Result<const AzimuthSubcommand*> find_subcommand(Args args) {
+// Null if there is none, or if its words are wrong.
+const AzimuthSubcommand* azimuth_subcommand(Args args) {
   for (const AzimuthSubcommand& each : kAzimuthSubcommands) {
-    if (args.size() < each.words_min || args.size() > each.words_max ||
-        !same_word(args[1], each.name))
-      continue;
-    if (each.run == azimuth_slowlog && !is_slowlog_command(args)) {
-      return Error{.message =
-                       error_line("azimuth: write AZIMUTH SLOWLOG GET [count], LEN or RESET")};
-    }
+    const bool fits = args.size() >= each.words_min && args.size() <= each.words_max;
+    if (!fits || !same_word(args[1], each.name)) continue;
+    if (each.run == azimuth_slowlog && !is_slowlog_command(args)) break;
     if (each.run != azimuth_wish || wish_in(args)) return &each;
   }
-  return Error{.message = error_line(
-                   "azimuth: unknown subcommand or wrong number of arguments. Try AZIMUTH HELP.")};
+  return nullptr;
+}
+
+std::string azimuth_usage(Args args) {
+  if (args.size() > 1 && same_word(args[1], "slowlog")) {
+    return error_line("azimuth: write AZIMUTH SLOWLOG GET [count], LEN or RESET");
+  }
+  return unknown_error("subcommand or wrong number of arguments. Try AZIMUTH HELP.");
 }
 
 }  // namespace
@@ -473,15 +471,15 @@ Step handle_azimuth(Worker& worker, Client& client, const Request& request) {
   if (!drained_or_wait(client)) return Step::kWait;
   const CommandRow& row = command_row(CommandId::kAzimuth);
   const std::vector<std::string_view> args = all_args(request);
-  const Result<const AzimuthSubcommand*> found = find_subcommand(args);
-  if (!found || !(*found)->needs_right) {
+  const AzimuthSubcommand* const found = azimuth_subcommand(args);
+  if (found == nullptr || !found->needs_right) {
     const ReplyOrStep outcome =
-        found ? (*found)->run({worker, client, args, {}}) : found.error().message;
+        found != nullptr ? found->run({worker, client, args, {}}) : azimuth_usage(args);
     const Step* const step = std::get_if<Step>(&outcome);
     if (step == nullptr || *step == Step::kDone) worker.record_command(&row, CommandRoute::kLocal);
     return step != nullptr ? *step : answer_in_turn(worker, client, std::get<std::string>(outcome));
   }
-  if ((*found)->run == azimuth_wish && !worker.process().ask_group) {
+  if (found->run == azimuth_wish && !worker.process().ask_group) {
     return answer_in_turn(worker, client, "-ERR azimuth: this node is in no cluster\r\n");
   }
   // The primary's Redis is asked for the right, or the local Redis if there is no primary.
@@ -494,7 +492,7 @@ Step handle_azimuth(Worker& worker, Client& client, const Request& request) {
 }
 
 void perform_azimuth(Worker& worker, Client& client, Args args, std::string_view reply) {
-  const ReplyOrStep outcome = (*find_subcommand(args))->run({worker, client, args, reply});
+  const ReplyOrStep outcome = azimuth_subcommand(args)->run({worker, client, args, reply});
   if (const auto* const text = std::get_if<std::string>(&outcome)) answer(worker, client, *text);
 }
 

@@ -3,6 +3,7 @@
 #include "proxy/data/front.h"
 
 #include <array>
+#include <future>
 #include <iterator>
 #include <map>
 #include <sstream>
@@ -112,6 +113,16 @@ class LineProxy {
     thread_.join();
   }
   SocketAddress address() const { return *numeric_address(endpoint_); }
+  // Runs `task` on the worker's thread for each client, and waits for that.
+  void for_each_client(const std::function<void(Worker&, Client&)>& task) const {
+    const auto done = std::make_shared<std::promise<void>>();
+    const std::future<void> ended = done->get_future();
+    REQUIRE(process_.workers.front()->post([&task, done](Worker& worker) {
+      worker.clients().for_each([&](Client& each) { task(worker, each); });
+      done->set_value();
+    }));
+    ended.wait();
+  }
 
  private:
   Endpoint endpoint_;
@@ -154,6 +165,29 @@ class LineClient {
  private:
   int fd_;
 };
+
+TEST_CASE("a ticket wakes its client from one wait, and from no later one") {
+  const stage::RedisServer redis;
+  const LineProxy proxy(redis.address());
+  const LineClient client(proxy);
+  REQUIRE(client.ask("INCR n\n") == "[1]\n");
+  Ticket first, second;
+  bool stays = false, continued = false;
+  proxy.for_each_client([&](Worker& worker, Client& each) {
+    first = park(each, Wait::kAnswer);
+    second = park(each, Wait::kAnswer);
+    worker.parking().wake(first);
+    worker.parking().wake(each, Wait::kDrain);
+    worker.parking().continue_command(first, [&] { continued = true; });
+    stays = each.wait == Wait::kAnswer;
+  });
+  CHECK(stays);
+  CHECK_FALSE(continued);
+  client.send("INCR n\n");
+  proxy.for_each_client(
+      [&](Worker& worker, Client&) { worker.parking().wake_at(worker.now_ms() + 1, second); });
+  CHECK(client.receive(1) == "[2]\n");
+}
 
 TEST_CASE("a front for another protocol gets every reply to translate, in order") {
   const stage::RedisServer redis;
