@@ -1,4 +1,4 @@
-// The fronts that only their listener knows. The third is RespFront (resp.h).
+// The fronts that only their listener knows; the third is RespFront (resp.h). Owned by one worker.
 #pragma once
 
 #include <memory>

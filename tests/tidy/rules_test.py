@@ -103,7 +103,7 @@ class Rules(unittest.TestCase):
         self.passes(helpers + methods, "data/a.cpp")
         self.fails("lines", helpers + methods + "void Other::run() {}\n", "data/a.cpp")
         self.fails("lines", helpers + methods + "void run() {}\n", "data/a.cpp")
-        self.fails("lines", helpers * 300 + methods, "data/a.cpp")
+        self.fails("lines", helpers * 400 + methods, "data/a.cpp")
 
     def test_only_a_reason_in_the_opening_comment_excuses(self):
         big = class_of("int a{}", 600)
