@@ -16,6 +16,10 @@ bool is_writer(const Client& client) {
   return client.last_command >= kCommandCount || is_slowed(&all_commands()[client.last_command]);
 }
 
+// Its input may begin with a whole request, which is to be dispatched again. A client is woken
+// within the dispatch that has parked it, if its question is answered at once.
+bool is_held_up(const Client& client) { return client.wait != Wait::kNone || client.resuming; }
+
 }  // namespace
 
 const RequestLimits& RespFront::limits(const Client& client) const {
@@ -58,7 +62,7 @@ void RespFront::on_resume(Client& client) {
     if (client.paced_bytes == kPacedBytesMax && !client.translated) read_along(client);
     dispatch_input(client);
   }
-  if (client.input && client.wait == Wait::kNone) scan_partial(client);
+  if (client.input && !is_held_up(client)) scan_partial(client);
   if (client.behind_loss) Losses::end_errors(client);
 }
 
@@ -167,11 +171,11 @@ void RespFront::protocol_error(Client& client, std::string_view reply) {
 // A small one is kept until it is whole. A large one passes to the client's own connection piece by
 // piece. `bytes` are a partial request, or whole requests that have to wait.
 void RespFront::keep_input(Client& client, const BlockRef& block, std::string_view bytes) {
-  if (client.input || client.wait != Wait::kNone) {
+  if (client.input || is_held_up(client)) {
     if (!client.input) client.input = std::make_unique<Input>();
     client.input->bytes += bytes;
     client.input->scanned = false;
-    if (client.wait == Wait::kNone) scan_partial(client);
+    if (!is_held_up(client)) scan_partial(client);
     return;
   }
   RequestCursor cursor;

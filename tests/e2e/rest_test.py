@@ -350,7 +350,7 @@ def without_redis_every_route_answers_503(stage):
     single.redis.kill()
     fails(single.client().get("/ping"), 503, "CLUSTERDOWN")
     for path, body in [("/", ["unknown"]), ("/pipeline", [["get", "k"], ["incr", "n"]]), ("/multi-exec", [["ping"]]),
-                       ("/subscribe/c", []), ("/monitor", []), ("/set/k", bytes(2 * MIB))]:
+                       ("/subscribe/c", []), ("/monitor", []), ("/set/k", bytes(2 * MIB)), ("/", ["unknown2"])]:
         fails(single.client().post(path, body), 503, "CLUSTERDOWN")
     fails(single.client("unchecked").get("/ping"), 503, "CLUSTERDOWN")
     single.redis.restart()
