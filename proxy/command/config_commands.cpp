@@ -305,7 +305,10 @@ std::optional<Step> keep_protected(Worker& worker, Client& client, const Request
   // By EXEC, the transaction's other commands may have changed the user.
   const bool may_defeat = defeats({now.mode}) || defeats({now.mode, false, true}) ||
                           ((in_multi || !open) && defeats({now.mode, true, true}));
-  if (!((in_multi || hidden) && !now.open() ? may_defeat : defeats(now))) return std::nullopt;
+  if (!((in_multi || hidden) && !now.open() ? may_defeat : defeats(now))) {
+    client.extra().heard.clear();  // if the change has to wait, this is asked again
+    return std::nullopt;
+  }
   const bool guessed = hidden || mode->starts_with('-');
   return refuse_change(
       worker, client, request, row,

@@ -236,7 +236,6 @@ void await_reply(Client& client, Upstream& upstream, Entry entry, std::string_vi
                  Continuation then, Topic topic) {
   entry.kind = EntryKind::kCollect;
   entry.topic = topic;
-  // Before forward(), which answers at once if Redis is away.
   client.extra().then = continuation(Worker::of(client.wire), client, std::move(then));
   upstream.forward(client, entry, {}, bytes);
 }

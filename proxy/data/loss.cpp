@@ -16,6 +16,7 @@ namespace {
 constexpr size_t kDisconnectedPerTickMax = 200;
 
 constexpr uint64_t kAwayMsMin = 50;
+constexpr uint64_t kNotTold = UINT64_MAX;
 
 bool means_loss(Canned canned) {
   return canned == Canned::kUncertain || canned == Canned::kNotSent ||
@@ -29,7 +30,7 @@ bool asks_azimuth(uint16_t command) {
 
 // Inside a transaction only EXEC does, or the transaction would go on without one of its commands.
 bool bears_notice(const Entry& entry) {
-  if (entry.silent || entry.answered()) return false;
+  if (entry.silent || entry.injected || entry.answered()) return false;
   if (entry.bound) return entry.topic == Topic::kExec || entry.topic == Topic::kExecLost;
   return entry.topic == Topic::kNone || entry.topic == Topic::kToken ||
          entry.topic == Topic::kBlocking;
@@ -72,7 +73,7 @@ bool Losses::ends(const Upstream& upstream, const Entry& entry, Canned canned) {
       canned == Canned::kClusterDown && (connector.over_limit() || is_full(connector.refusal()));
   if (client == nullptr || !means_loss(canned) || limited) return false;
   if (gets_error(*client, entry.command, entry.topic == Topic::kBlocking)) {
-    if (canned == Canned::kUncertain && entry.changes_data()) client->behind_loss = true;
+    if (canned == Canned::kUncertain && entry.changes_data()) stop_writes(*client);
     return false;
   }
   canned == Canned::kClusterDown ? end_later(*client) : end(*client);
@@ -105,14 +106,14 @@ bool Losses::intercept(Entry& entry, std::string& bytes) {
   if (is_notice_due(entry) && worker_.backend().floors().take_notice(*client)) {
     if (ends_for_lost_write(*client, entry.command)) return true;
     entry.bound ? entry.abort_exec(Topic::kExecAfterLoss) : entry.answer_with(Canned::kLostFloor);
-  } else if (!stop_write(*client, entry)) {
+  } else if (!stops(*client, entry)) {
     return false;
   }
   bytes = entry.bound ? kDiscardRequest : "";
   return true;
 }
 
-bool Losses::stop_write(const Client& client, Entry& entry) {
+bool Losses::stops(const Client& client, Entry& entry) {
   // Nothing of a transaction happens before its EXEC.
   const bool writes = entry.bound ? entry.topic == Topic::kExec : entry.write;
   const Interruption request{.repeatable = !writes, .behind_uncertain = client.behind_loss};
@@ -122,10 +123,24 @@ bool Losses::stop_write(const Client& client, Entry& entry) {
   return true;
 }
 
-// A REST client's commands come from its request, so RestConnection knows when they end.
-void Losses::end_errors(Client& client) {
-  const bool has_more = client.owed.any() || client.input || client.wire.has_input();
-  if (!has_more && !client.translated) client.behind_loss = false;
+void Losses::stop_writes(Client& client) {
+  client.behind_loss = true;
+  client.extra().behind_loss_until_ms = kNotTold;
+}
+
+// The timeout is for a client whose input never runs dry.
+void Losses::on_told(Client& client) {
+  client.extra().behind_loss_until_ms = worker_.now_ms() + worker_.settings().hold.timeout_ms;
+  on_dispatched(client);
+}
+
+void Losses::on_dispatched(Client& client) {
+  uint64_t& until_ms = client.extra().behind_loss_until_ms;
+  if (until_ms != kNotTold && !client.input && !client.wire.has_input()) until_ms = 0;
+}
+
+void Losses::on_new_input(Client& client) {
+  client.behind_loss = worker_.now_ms() < client.extra().behind_loss_until_ms;
 }
 
 void Losses::end(Client& client) {

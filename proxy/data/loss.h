@@ -54,12 +54,18 @@ class Losses {
   // EXEC becomes DISCARD, and any other request is answered(). Does the same to a write behind an
   // uncertain one. False: the request may run.
   bool intercept(Entry& entry, std::string& bytes);
-  // Only the latter, and only to the entry.
-  static bool stop_write(const Client& client, Entry& entry);
-  // Lets the client write again once all that it had sent before its errors has been answered.
-  static void end_errors(Client& client);
   // Disconnects the client once its earlier replies are flushed.
   void end(Client& client);
+
+  // --- writes behind an uncertain one (Client::behind_loss), in the order of events
+  static void stop_writes(Client& client);
+  // Fails `entry` as intercept() does, if it is such a write.
+  static bool stops(const Client& client, Entry& entry);
+  // The client gets its error. What it has sent until now is still behind that write.
+  void on_told(Client& client);
+  // A front has dispatched all that it has read, or is about to read more.
+  static void on_dispatched(Client& client);
+  void on_new_input(Client& client);
 
   // Cuts the clients that have hung up while Redis has been away for `away_ms`, so that their
   // requests do not run when it returns.

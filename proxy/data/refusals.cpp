@@ -93,9 +93,9 @@ bool Refusals::take(Upstream& from, Reply& reply) {
 bool Refusals::begin(Upstream& from, Client& client, const Reply& reply) {
   const Entry& entry = reply.entry;
   if (!entry.refused) client.refused.reset();  // left over from an earlier request
-  if (loading_since_ms_ == 0 && transient_of(reply.text, false) == Transient::kLoading) {
-    loading_since_ms_ = worker_.now_ms();
-  }
+  const bool loads =
+      !reply.request.empty() && transient_of(reply.text, false) == Transient::kLoading;
+  if (loads && !loading()) loading_since_ms_ = worker_.now_ms();
   if (!is_temporary(client, reply) || (entry.pinned && !state_allows_retry(client, from, entry))) {
     return false;
   }

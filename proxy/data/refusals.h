@@ -33,6 +33,8 @@ class Refusals {
   bool take(Upstream& from, Reply& reply);
   // Passes on everything that is kept for the client, as it is.
   void let_go(Upstream& from, Client& client);
+  // Redis has refused a request with -LOADING, and has served no data since.
+  bool loading() const { return loading_since_ms_ != 0; }
   // Redis serves its data again.
   void on_loaded() { loading_since_ms_ = 0; }
   // Sends again what is due.

@@ -212,6 +212,8 @@ void on_canned(Worker& worker, const Connector& connector, const Entry& entry) {
   worker.metrics().count_error(error_kind(entry.canned));
   Client* const client = worker.client(entry.client);
   if (client == nullptr) return;
+  if (client->behind_loss && error_kind(entry.canned) == ErrorKind::kUncertain)
+    worker.backend().losses().on_told(*client);
   // Libraries know how to go on from Redis's own refusal. After one of azimuth's they would go on
   // in a session that is not what they asked for.
   const Session& session = client->session;
@@ -224,8 +226,6 @@ void on_canned(Worker& worker, const Connector& connector, const Entry& entry) {
 }
 
 void on_drained(Worker& worker, Client& client) {
-  if (client.behind_loss) [[unlikely]]
-    Losses::end_errors(client);
   if (client.dedicated != nullptr) {
     if (client.no_multi) client.no_multi = client.session.in_multi = false;
     if (!client.pinned() && !client.stream) worker.backend().pool().take_back(client);

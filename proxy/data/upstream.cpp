@@ -74,11 +74,10 @@ void Upstream::forward(Client& client, Entry entry, const BlockRef& block, std::
         traits_.shared && queue_.unsent_bytes() > worker_.settings().hold.bytes_max;
     if (overflows || connector_.failing_fast()) {
       entry.answer_with(Canned::kClusterDown);
-      queue_answer(entry);
-      return deliver_canned();
+      return queue_answer(entry);
     }
   }
-  if (client.behind_loss && Losses::stop_write(client, entry)) [[unlikely]]
+  if (client.behind_loss && Losses::stops(client, entry)) [[unlikely]]
     return queue_answer(entry);
   send_exchange(entry, block, entry.topic == Topic::kToken ? queue_.position_question() : bytes);
 }
@@ -134,7 +133,7 @@ void Upstream::queue_answer(const Entry& entry) {
 void Upstream::send_preamble(const Entry& entry, std::string_view request) {
   if (entry.dry_run) send(own_entry(), {}, "*1\r\n$5\r\nmultI\r\n");
   // Only this tells a refusal from a script that has run, and returns -LOADING itself.
-  if (may_load_ && entry.write && entry.runs_script() && !entry.pinned)
+  if (may_load_ && entry.write && entry.runs_script() && !entry.pinned && !identity_->denies_ping)
     send(own_entry(Topic::kLoaded, worker_.now_us()), {}, kOwnPing);
   if (entry.runs_evalsha()) load_lost_script(request);
 }

@@ -51,8 +51,8 @@ class Upstream : public BackendConnection {
   }
   // The client waits (Wait::kRoom) until the queue is short again.
   void wait_for_room(Client& client);
-  // Queues a client's request. `bytes` lie in `block`, or are copied if that is empty. While Redis
-  // is away the request may be answered before this returns.
+  // Queues a client's request. `bytes` lie in `block`, or are copied if that is empty. It is
+  // never answered before this returns.
   void forward(Client& client, Entry entry, const BlockRef& block, std::string_view bytes);
   // The fast path for the plain requests behind it: an entry for each, then all their bytes.
   void add_to_run(const Entry& entry, bool clustered) {
@@ -263,6 +263,7 @@ class Upstream : public BackendConnection {
   // The primary has moved, and the stream to the former one is kept only for its END.
   bool awaits_end_ = false;
   bool may_load_ = true;  // no command on this socket has touched data: Redis may be loading
+  bool loading_ = false;  // it has said so on this socket, in a reply that no script has made up
   bool bulky_ = false;    // a large body has just passed, so the next reply may be large, too
   WaitList waiting_;      // for room in the queue
   std::set<std::string, std::less<>> loaded_scripts_;  // sent here and not confirmed, by SHA1

@@ -209,7 +209,7 @@ void Upstream::disconnect() {
   BackendConnection::disconnect();
   positions_.end_stamps();
   may_load_ = true;
-  awaits_end_ = false;
+  loading_ = awaits_end_ = false;
 }
 
 void Upstream::close() {

@@ -238,9 +238,10 @@ void Upstream::finish_reply() {
   if (may_load_ && type != '-') note_served(entry);
   if (size > kStreamThresholdBytes && !entry.injected) [[unlikely]]
     worker_.sampler().on_large_reply(entry.client, entry.row(), queue_.copy_of_front(), size);
-  // Whatever a script returns, it has run unless Redis is still loading.
-  const bool keeps =
-      plan.keeps_request && (may_load_ || !entry.write || entry.bound || !entry.runs_script());
+  // Whatever a script returns, it has run unless Redis is known to be loading.
+  const bool ran = entry.write && !entry.bound && entry.runs_script() &&
+                   !(may_load_ && (loading_ || backend_.refusals().loading()));
+  const bool keeps = plan.keeps_request && !ran;
   std::string request(keeps ? queue_.copy_of_front() : std::string_view());
   using Verdict = PositionStamps::Verdict;
   const Verdict verdict = asks_position(entry) ? positions_.stamp(text) : Verdict::kStamped;
@@ -321,6 +322,10 @@ void Upstream::take_answer(const Entry& question, const std::string& text) {
   }
   if (question.topic == Topic::kTouch && text.starts_with("-NOPERM")) {
     backend_.replica().on_touch_denied(*identity_);
+  }
+  if (question.topic == Topic::kLoaded) {
+    loading_ = transient_of(text, false) == Transient::kLoading;
+    identity_->denies_ping = text.starts_with("-NOPERM");
   }
   if (question.topic != Topic::kScriptAgain) return;
   ReplyElement sha;

@@ -16,10 +16,6 @@ bool is_writer(const Client& client) {
   return client.last_command >= kCommandCount || is_slowed(&all_commands()[client.last_command]);
 }
 
-// Its input may begin with a whole request, which is to be dispatched again. A client is woken
-// within the dispatch that has parked it, if its question is answered at once.
-bool is_held_up(const Client& client) { return client.wait != Wait::kNone || client.resuming; }
-
 }  // namespace
 
 const RequestLimits& RespFront::limits(const Client& client) const {
@@ -40,7 +36,10 @@ void RespFront::on_readable(Client& client) {
   if (n == 0) return;
   client.paced_bytes = 0;
   worker_.receive_buffer().received(n);
+  const bool behind_loss = client.behind_loss;
+  if (behind_loss) worker_.backend().losses().on_new_input(client);
   on_bytes(client, space.block, space.data, space.data + n);
+  if (behind_loss) Losses::on_dispatched(client);
   if (little && client.stream && client.wait == Wait::kNone) splice_stream(client);
 }
 
@@ -52,8 +51,6 @@ void RespFront::on_bytes(Client& client, const BlockRef& block, const char* p, c
   }
   if (!client.input) p = dispatch_all(client, block, p, end);
   if (p != end && !client.closing) keep_input(client, block, {p, static_cast<size_t>(end - p)});
-  if (client.behind_loss) [[unlikely]]
-    Losses::end_errors(client);
 }
 
 void RespFront::on_resume(Client& client) {
@@ -62,8 +59,8 @@ void RespFront::on_resume(Client& client) {
     if (client.paced_bytes == kPacedBytesMax && !client.translated) read_along(client);
     dispatch_input(client);
   }
-  if (client.input && !is_held_up(client)) scan_partial(client);
-  if (client.behind_loss) Losses::end_errors(client);
+  if (client.input && client.wait == Wait::kNone) scan_partial(client);
+  if (client.behind_loss) Losses::on_dispatched(client);
 }
 
 // The delay of the client's writes is over. What it has sent meanwhile goes along with them.
@@ -171,11 +168,11 @@ void RespFront::protocol_error(Client& client, std::string_view reply) {
 // A small one is kept until it is whole. A large one passes to the client's own connection piece by
 // piece. `bytes` are a partial request, or whole requests that have to wait.
 void RespFront::keep_input(Client& client, const BlockRef& block, std::string_view bytes) {
-  if (client.input || is_held_up(client)) {
+  if (client.input || client.wait != Wait::kNone) {
     if (!client.input) client.input = std::make_unique<Input>();
     client.input->bytes += bytes;
     client.input->scanned = false;
-    if (!is_held_up(client)) scan_partial(client);
+    if (client.wait == Wait::kNone) scan_partial(client);
     return;
   }
   RequestCursor cursor;

@@ -262,9 +262,12 @@ void Pipeline::advance() {
 void Pipeline::pass_command(Call& last) {
   Worker& worker = shards_.worker();
   Output& output = shards_.output();
-  bool lost = false;
-  for (const Call* each = calls_.front(); each != last.next; each = each->next)
-    lost = lost || each->lost;
+  bool lost = false, uncertain = false;
+  for (const Call* each = calls_.front(); each != last.next; each = each->next) {
+    if (!each->lost) continue;
+    lost = true;
+    uncertain = uncertain || (each->changes_data() && each->reply == kUncertainReply);
+  }
   Losses& losses = worker.backend().losses();
   const uint16_t command = last.row != nullptr ? last.row->id : client_.last_command;
   if (lost && (torn_ || last.blocks || !losses.hears_errors(client_))) {
@@ -272,7 +275,10 @@ void Pipeline::pass_command(Call& last) {
     if (!gone_) losses.end(client_);
     return;
   }
-  if (lost && last.changes_data()) client_.behind_loss = true;
+  if (uncertain) {
+    Losses::stop_writes(client_);
+    losses.on_told(client_);
+  }
   const std::string_view reply =
       last.join != nullptr ? output.join(*calls_.front(), last) : last.reply;
   record_latency(worker, client_, last);

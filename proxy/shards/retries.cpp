@@ -56,12 +56,14 @@ bool Retries::learn_slot(Call& call, uint16_t slot) {
   return true;
 }
 
-// A server that is known to refuse everything is believed, since it may have recovered by the time
-// that it is asked.
+// What is known already counts, since the server's state may change before it can be asked.
 bool Retries::doubts(Call& call) {
   if (!call.writes || !is_script(*call.row) || !is_refusal(call.reply)) return false;
   const bool redirects = redirect_of(call.reply).kind != Redirect::Kind::kNone;
-  if (!redirects && call.server->refusing.lasts(shards_.worker().now_ms())) return false;
+  const bool confirmed =
+      redirects ? !call.asking && !call.pinned && shards_.servers().owner(call.slot) != call.server
+                : call.asking || call.server->refusing.lasts(shards_.worker().now_ms());
+  if (confirmed) return false;
   call.doubted = call.reply;
   calls_.set_reply(call, {});
   return true;

@@ -178,6 +178,7 @@ def a_listener_with_errors(stage):
         assert told.read().startswith("UNCERTAIN azimuth: ")
         assert plain.read_to_end() == b""
         assert told.cmd("INCR", "n").startswith("CLUSTERDOWN azimuth: ")
+        assert told.cmd("A.B").startswith("CLUSTERDOWN azimuth: ")  # Redis is asked about an unknown name first
 
 
 @only_azimuth
@@ -201,12 +202,39 @@ def i6_no_write_runs_behind_an_uncertain_one(stage):
 
 
 @only_azimuth
+def a_client_that_is_always_owed_a_reply_writes_again(stage):
+    redis = stage.redis()
+    front = stage.azimuth(redis, errors=True, settings=["cluster.hold_timeout_ms=60000"])
+    with front.connect() as client:
+        client.cmd("SET", "k", "1")
+        kill_while_it_owes(redis, (client, [["SET", "k", "v" * 1000], ["GET", "k"]]))
+        assert client.read().startswith("UNCERTAIN")
+        client.send("SET", "k", "2")
+        redis.start()
+        assert client.read_n(2) == [None, "OK"]
+
+
+@only_azimuth
 def i6_a_script_that_returns_loading_has_run(stage):
     front = stage.azimuth(stage.redis())
     error = "LOADING Redis is loading the dataset in memory"
-    with front.connect() as client:
-        assert client.cmd("EVAL", "redis.call('INCR', 'n') return redis.error_reply(ARGV[1])", 0, error) == error
-        assert client.cmd("GET", "n") == b"1"
+    front.connect().cmd("ACL", "SETUSER", "narrow", "on", ">pw", "~*", "+eval", "+incr", "+get")
+    for key, first in enumerate((["ECHO", "plain"], ["WATCH", "w"], ["AUTH", "narrow", "pw"])):
+        with front.connect() as client:
+            client.cmd(*first)
+            assert client.cmd("EVAL", "redis.call('INCR', KEYS[1]) return redis.error_reply(ARGV[1])", 1, key, error) == error
+            assert client.cmd("GET", key) == b"1", first
+
+
+@only_azimuth
+def i7_an_open_transaction_stays_one_when_its_session_has_lost_a_write(stage):
+    with Cluster(stage) as cluster:
+        primary = cluster.wait_whole()
+        client = replicas_of(cluster, primary)[0].client()
+        assert client.cmd("AZIMUTH", "ERRORS", "on") == "OK"
+        lose_a_write(cluster, client, primary, then=lambda: client.pipeline(["MULTI"], ["INCR", "a"]))
+        queued, aborted = client.pipeline(["INCR", "b"], ["EXEC"])
+        assert queued == "QUEUED" and aborted.startswith("EXECABORT"), (queued, aborted)
 
 
 @test

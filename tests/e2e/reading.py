@@ -76,10 +76,10 @@ def reads_the_past(client, key="k", value=b"old"):
         raise Late(f"{got!r} is not from the replica that lags")
 
 
-def lose_a_write(cluster, client, primary, seen_by=(), meanwhile=None, repeated_by=()):
+def lose_a_write(cluster, client, primary, seen_by=(), meanwhile=None, repeated_by=(), then=None):
     """The primary dies with a write of `client`'s that it has acknowledged, `seen_by` have read, and nobody has.
     `meanwhile`: done while there is no primary, which must be over within the hold time. `repeated_by`: clients that
-    lose the same write."""
+    lose the same write. `then`: done just before the primary dies."""
     client.cmd("SET", "k", "kept")
     cluster.wait_same_data()
     others = replicas_of(cluster, primary)
@@ -93,6 +93,8 @@ def lose_a_write(cluster, client, primary, seen_by=(), meanwhile=None, repeated_
         assert each.cmd("SET", "k", "lost") == "OK"
     for each in seen_by:
         assert each.cmd("GET", "k") == b"lost"
+    if then:
+        then()
     primary.redis.kill()
     if meanwhile:
         wait_until(lambda: all(node.status()["primary"] is None for node in others), what="no primary")
