@@ -116,6 +116,8 @@ void Pipe::on_poll(void* owner, int status, int events) {
     self->update_poll();
     return self->flush();
   }
+  // A Redis that turns a connection away says why and closes, so the question meets a reset.
+  if (status < 0 && self->asking_ && self->socket_->has_input()) self->on_readable();
   if (status < 0) return self->finish(StreamEnd::kDone);
   if ((events & Wire::kReadable) != 0) self->on_readable();
   if ((events & Wire::kWritable) != 0 && !self->finished_) {

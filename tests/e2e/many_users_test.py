@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """Clients with a user each: how many connections they take in each mode, that they still delay nobody, and what they
 hear at Redis's `maxclients`."""
-# load: 16 s, 25 % of a core
-# checks: dev --only second_client maxclients
+# load: 25 s, 20 % of a core
+# checks: dev --only second_client
 from collections.abc import Callable, Sequence
 from typing import Any
 
@@ -12,7 +12,7 @@ from followed import Follower, ask, group, info
 from harness import Stage, only_azimuth, wait_until
 from resp import Client, Closed
 from redis_cluster import RedisCluster
-from sharded import Sharded, expect
+from sharded import Sharded, expect, expect_error
 
 USERS = [f"pod{number}" for number in range(48)]
 RIGHTS = ("on", ">pw", "~*", "+@all", "allchannels")
@@ -111,28 +111,41 @@ def a_second_client_does_not_wait_behind_a_paused_write(stage: Stage) -> None:
     expect(others[0].cmd("GET", "k"), b"v")
 
 
-@only_azimuth
-@harness.needs(redis=(6, 2))
-def maxclients_is_an_error_and_no_disconnect(stage: Stage) -> None:
+def are_told_of_maxclients(connect: Callable[[], Client], redis: Any) -> None:
     """Redis has no room for a client's first write, and later none for asking whether newcomers need a password."""
-    redis = stage.redis()
-    front, direct = stage.azimuth(redis, workers=1, settings=["cluster.hold_timeout_ms=300"]), redis.connect()
-    add_users(direct)
-    client = logged_in(front.connect, USERS[0])
+    add_users(connect())
+    client, direct = logged_in(connect, USERS[0]), redis.connect()
     expect(client.cmd("GET", "k"), None)
     expect(direct.cmd("CONFIG", "SET", "maxclients", 1), "OK")
-
-    def is_told(asking: Client, *command: object) -> bool:
-        """A Redis that resets the connection may give no reason."""
-        try:
-            return "ERR max number of clients" in str(asking.cmd(*command))
-        except (Closed, ConnectionError):
-            return False
-
-    assert is_told(client, "SET", "k", "v")
-    wait_until(lambda: is_told(front.connect(), "GET", "k"), what="a newcomer is told")
-    expect(direct.cmd("CONFIG", "SET", "maxclients", 100), "OK")
+    expect_error(client.cmd("SET", "k", "v"), "ERR max number of clients")
+    wait_until(lambda: "ERR max number of clients" in str(connect().cmd("GET", "k")), what="a newcomer is told")
+    expect(direct.cmd("CONFIG", "SET", "maxclients", 1000), "OK")
     wait_until(lambda: client.cmd("SET", "k", "v") == "OK", what="the client goes on")
+
+
+@only_azimuth
+@harness.needs(redis=(6, 2))
+def maxclients_is_an_error_before_one_redis(stage: Stage) -> None:
+    redis = stage.redis()
+    are_told_of_maxclients(stage.azimuth(redis, workers=1, settings=["cluster.hold_timeout_ms=1000"]).connect, redis)
+
+
+@only_azimuth
+@harness.needs(redis=(6, 2))
+def maxclients_is_an_error_at_a_client_node(stage: Stage) -> None:
+    with Cluster(stage, members=1, sidecars=1) as cluster:
+        redis = cluster.wait_whole().redis
+        are_told_of_maxclients(cluster.by_id("s1").client, redis)
+
+
+@only_azimuth
+@harness.needs(redis=(6, 2))
+def maxclients_is_an_error_at_a_shard(stage: Stage) -> None:
+    site = Sharded(stage, RedisCluster.of(stage), workers=1)
+    add_users(site.connect())
+    client = site.connect(USERS[0], "pw")
+    site.cluster.everywhere("CONFIG", "SET", "maxclients", 1)
+    expect_error(client.cmd("GET", site.keys[0]), "ERR max number of clients")
 
 
 if __name__ == "__main__":
