@@ -25,8 +25,7 @@ const char* forward_run(Worker& worker, Client& client, RequestFrame& frame, con
   Upstream& upstream = *client.owed.latest();
   if (!may_begin_run(backend, client, upstream)) return p;
   const RoleTraits traits = upstream.traits();
-  const auto* const replica =
-      upstream.role() == Role::kReplica ? static_cast<ReplicaUpstream*>(&upstream) : nullptr;
+  const bool at_replica = upstream.role() == Role::kReplica;
   const bool strong = traits.quorum && backend.is_strong(client);
   const bool no_reads = traits.quorum && !strong;
   const bool paced = backend.pace().on();
@@ -49,7 +48,7 @@ const char* forward_run(Worker& worker, Client& client, RequestFrame& frame, con
     const bool reads = backend.plain_role(*row) == Role::kReads;
     if (reads ? no_reads : traits.reads_only()) break;
     const bool anywhere = row->place == Place::kAnywhere;
-    if (replica != nullptr && (!anywhere || !replica->can_retain(frame.size))) break;
+    if (at_replica && (!anywhere || !upstream.can_retain(frame.size))) break;
     if (!anywhere && worker.audit().concerns(row->id)) break;
     if (paced && is_slowed(row)) {
       if (client.paced_bytes < frame.size) break;
@@ -76,8 +75,8 @@ const char* forward_run(Worker& worker, Client& client, RequestFrame& frame, con
   if (p == begin) return p;
   client.owed.add(&upstream, requests);
   worker.clients().add_to(client, Total::kCommands, requests);
-  if (replica != nullptr) {
-    const bool near = backend.replica().place(replica->seat()).near;
+  if (at_replica) {
+    const bool near = backend.replica().place(upstream.seat()).near;
     worker.metrics().count_read(near ? Reason::kReadLocal : Reason::kReadRegion, requests);
   } else if (clustered && requests != primary_only && !entry.pinned) {
     backend.replica().count_followers(client, upstream, requests - primary_only);

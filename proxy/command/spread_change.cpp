@@ -56,10 +56,11 @@ void send_to_others(Worker& worker, const std::shared_ptr<Spreading>& change) {
     } else {
       ++change->awaited;
       pool.for_changes(*identity, server)
-          .run(change->request, [&worker, change, at = server.redis](std::string_view failure) {
-            if (!failure.empty()) change->missed.add(at, failure);
-            count_down(worker, change);
-          });
+          .ask(change->request,
+               [&worker, change, at = server.redis](std::string_view failure, auto) {
+                 if (!failure.empty()) change->missed.add(at, failure);
+                 count_down(worker, change);
+               });
     }
   }
   count_down(worker, change);

@@ -138,9 +138,8 @@ void Control::start_listener_secrets() {
 
 void Control::on_listener_secret(size_t listener, const ListenerSecret& secret) {
   for_each_live_worker([&](Worker& worker) {
-    worker.post([listener, secret](Worker& each) {
-      each.backend().listener_logins().set_secret(listener, secret);
-    });
+    worker.post(
+        [listener, secret](Worker& each) { each.backend().login().set_secret(listener, secret); });
   });
   if (listener != lent_.listener) return refresh_board();
   try_password();  // the secret before, whose verdict may not have been looked at yet

@@ -51,7 +51,7 @@ void Backend::close() {
 
 void Backend::on_tick(uint64_t now_ms) {
   judge_.on_tick();
-  listener_logins_.on_tick(now_ms);
+  login_.tend_listeners(now_ms);
   ReplicaLoginUpstream::take_stranded(*this);
   pool_.on_tick(now_ms);
   refusals_.on_tick();

@@ -18,7 +18,6 @@
 #include "proxy/base/lease.h"
 #include "proxy/data/floors.h"
 #include "proxy/data/judge.h"
-#include "proxy/data/listener_logins.h"
 #include "proxy/data/login_rule.h"
 #include "proxy/data/loss.h"
 #include "proxy/data/pool.h"
@@ -53,7 +52,6 @@ class Backend {
   Pool& pool() { return pool_; }
   Judge& judge() { return judge_; }
   LoginRule& login() { return login_; }
-  ListenerLogins& listener_logins() { return listener_logins_; }
   Replica& replica() { return replica_; }
   Floors& floors() { return floors_; }
   Voters& voters() { return voters_; }
@@ -149,7 +147,6 @@ class Backend {
   Timer retry_;
   WritePause pause_;
 
-  ListenerLogins listener_logins_{worker_};
   Pool pool_{*this};
   Judge judge_{*this};
   LoginRule login_{*this};

@@ -6,13 +6,8 @@
 
 namespace azimuth {
 
-void ChangeUpstream::run(std::string_view request, Then then) {
-  thens_.emplace_back([then = std::move(then)](auto failure, auto) { then(failure); });
-  send(own_entry(Topic::kAwaited, worker_.now_us()), {}, request);
-}
-
-void ChangeUpstream::ask(std::string_view request, std::function<void(std::string_view)> then) {
-  thens_.emplace_back([then = std::move(then)](auto, auto reply) { then(reply); });
+void ChangeUpstream::ask(std::string_view request, Then then) {
+  thens_.push_back(std::move(then));
   send(own_entry(Topic::kAwaited, worker_.now_us()), {}, request);
 }
 

@@ -16,17 +16,13 @@ namespace azimuth {
 
 class ChangeUpstream final : public Upstream {
  public:
-  // It has the role of a connection to a replica, which leaves it out of all that concerns the
-  // primary. No client's request is forwarded on it.
   ChangeUpstream(Backend& backend, Identity& identity, const Member& server)
-      : Upstream(backend, &identity, Role::kReplica), server_(server) {}
+      : Upstream(backend, &identity, Role::kChanges), server_(server) {}
 
-  // `then` is called once, after this has returned: with the server's error or the cause of a loss,
-  // or with an empty text if the request has succeeded.
-  using Then = std::function<void(std::string_view failure)>;
-  void run(std::string_view request, Then then);
-  // The same for a request whose reply matters. That is empty after a loss.
-  void ask(std::string_view request, std::function<void(std::string_view reply)> then);
+  // `then` is called once, after this has returned. `failure` is the server's error or the cause of
+  // a loss, and empty after a success. `reply` is empty after a loss.
+  using Then = std::function<void(std::string_view failure, std::string_view reply)>;
+  void ask(std::string_view request, Then then);
 
   void on_tick(uint64_t now_ms) override;
 
@@ -37,7 +33,7 @@ class ChangeUpstream final : public Upstream {
   void lost(std::string_view why, bool planned) override;
 
   const Member server_;
-  std::deque<std::function<void(std::string_view failure, std::string_view reply)>> thens_;
+  std::deque<Then> thens_;
 };
 
 }  // namespace azimuth

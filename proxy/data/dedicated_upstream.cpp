@@ -91,12 +91,9 @@ void DedicatedUpstream::close() {
 // writes.
 void DedicatedUpstream::unblock() {
   if (connector_.client_id() == 0) return;
-  const std::string id = std::to_string(connector_.client_id());
   Upstream* const next = identity_->lone ? identity_->any_shared() : identity_->slot(Role::kWrites);
   for (Upstream* writes : {next, identity_->bulk[static_cast<size_t>(Role::kWrites)]}) {
-    if (writes == nullptr || !writes->ready()) continue;
-    writes->send(own_entry(), {},
-                 own_request(std::vector<std::string_view>{"CLIENT", "UNBLOCK", id}));
+    if (writes != nullptr && writes->ready()) writes->send(own_entry(), {}, unblock_request());
   }
 }
 
@@ -142,6 +139,26 @@ void DedicatedUpstream::wear_name() {
   const std::vector<std::string_view> hello = {"HELLO", protocol_ == 3 ? "3" : "2", "SETNAME",
                                                *name_};
   send(own_entry(), {}, own_request(hello));
+}
+
+// AUTH must not undo the owner's own login, nor come between commands that belong together.
+void DedicatedUpstream::renew_login() {
+  Client* const client = owner();
+  if (client == nullptr) return Upstream::renew_login();
+  const bool may_change_user =
+      client->wait == Wait::kAnswer || (client->keep_dedicated && client->owed.any());
+  const bool other_user = client->identity->listener_login != listener_login() || client->nameless;
+  const bool midway = client->session.in_multi || client->ending != 0 || client->refused ||
+                      client->stream ||
+                      client->last_command == static_cast<uint16_t>(CommandId::kClientCaching);
+  if (may_change_user || other_user || midway || opaque_ || distrusted() || parked()) return;
+  if (!subscribed_ || protocol_ == 3) return Upstream::renew_login();
+  // A RESP2 subscriber may not send AUTH. Redis runs what comes in one packet in one go, so no
+  // message falls between these three.
+  if (client->owed.any() || !client->extra().subscriptions.complete()) return;
+  repeat_subscriptions(*client, false);
+  Upstream::renew_login();
+  repeat_subscriptions(*client, true);
 }
 
 // Lines come even inside EXEC's reply, and a script's reply may look like one.

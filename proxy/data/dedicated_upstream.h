@@ -28,7 +28,7 @@ class DedicatedUpstream final : public Upstream {
 
   // --- the loan
   // Null while the connection is in the pool.
-  Client* owner();
+  Client* owner() override;
   // The connection takes the client's name.
   void lend_to(Client& client);
   // Ends the loan. True: it can be lent again. Otherwise it closes.

@@ -23,6 +23,7 @@
 
 namespace azimuth {
 
+class ChangeUpstream;
 class DedicatedUpstream;
 class ListenerLogin;
 class Upstream;
@@ -75,7 +76,7 @@ struct Identity : std::enable_shared_from_this<Identity> {
   // By role: a second shared connection to a distant primary, for clients with much in flight.
   std::array<Upstream*, kSharedRoles> bulk{};
   std::vector<DedicatedUpstream*> idle;          // ready to be lent; the longest unused first
-  std::map<std::string, Upstream*> for_changes;  // by the address of a followed server
+  std::map<std::string, ChangeUpstream*> for_changes;  // by the address of a followed server
   std::shared_ptr<shards::Account> account;      // its connections to the shards of a Redis Cluster
   uint32_t clients = 0;
   // It is one of many identities and has, or last had, a single client. That client can delay

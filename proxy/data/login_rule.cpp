@@ -14,16 +14,23 @@ constexpr uint64_t kReplicaAgainMs = 100;
 
 }  // namespace
 
-LoginRule::LoginRule(Backend& backend) : worker_(backend.worker()), backend_(backend) {}
+LoginRule::LoginRule(Backend& backend) : worker_(backend.worker()), backend_(backend) {
+  for (size_t i = 0; i < worker_.settings().listen.size(); ++i) {
+    if (!worker_.settings().listen[i].logs_in()) continue;
+    listeners_.try_emplace(i, [this, i](uint32_t number, const std::string& refusal) {
+      worker_.process().on_secret_judged(i, number, refusal);
+    });
+  }
+}
 
 void LoginRule::start() {
   ask();
   backend_.pool().login_judge().connect();
 }
 
-LoginUpstream& LoginRule::asker() {
+Upstream& LoginRule::asker() {
   Pool& pool = backend_.pool();
-  return static_cast<LoginUpstream&>(pool.shared(pool.default_identity(), Role::kAuth));
+  return pool.shared(pool.default_identity(), Role::kAuth);
 }
 
 std::string LoginRule::why_not_known() {
@@ -46,8 +53,14 @@ std::optional<bool> LoginRule::lets(Client& client) {
 }
 
 void LoginRule::begin(Client& client) {
-  if (backend_.listener_logins().enter(client)) return;
-  client.session.authenticated = false;
+  const auto login = listeners_.find(client.listener);
+  client.session.authenticated = login != listeners_.end();
+  if (client.session.authenticated) {
+    const std::string& name = worker_.settings().listen[client.listener].username;
+    const std::string_view user = name.empty() ? std::string_view("default") : name;
+    Pool& pool = backend_.pool();
+    return pool.adopt(client, pool.identity(true, user, {}, 2, 0, &login->second));
+  }
   client.undecided = true;
   awaits(client);
 }
@@ -140,6 +153,14 @@ void LoginRule::on_answered() {
   tell_known();
 }
 
+void LoginRule::tend_listeners(uint64_t now_ms) {
+  if (listeners_.empty()) return;
+  for (auto& [listener, login] : listeners_) {
+    login.set_age_max(worker_.settings().listen[listener].connection_age_ms_max);
+  }
+  backend_.pool().for_each([now_ms](Upstream& each) { each.tend_login(now_ms); });
+}
+
 void LoginRule::on_tick(uint64_t now_ms) {
   if (worker_.draining()) return;
   // A sidecar asks only when a client arrives. But after a long outage it reports not ready and may
@@ -157,8 +178,7 @@ void LoginRule::on_tick(uint64_t now_ms) {
   if (due && !in_use) ask();
   // Replace a login connection that has stopped answering.
   backend_.pool().for_each([](Upstream& each) {
-    if (each.identity() == nullptr && each.is_stuck(kStuckMsMax))
-      static_cast<LoginUpstream&>(each).reconnect();
+    if (each.identity() == nullptr && each.is_stuck(kStuckMsMax)) each.reconnect();
   });
 }
 

@@ -15,6 +15,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <map>
 #include <mutex>
 #include <optional>
 #include <string>
@@ -22,10 +23,10 @@
 
 #include "proxy/data/identity.h"
 #include "proxy/data/parking.h"
+#include "proxy/redis/listener_login.h"
 
 namespace azimuth {
 
-class LoginUpstream;
 class Backend;
 
 class LoginRule {
@@ -76,6 +77,14 @@ class LoginRule {
   // The number of on_change() calls so far.
   static uint64_t changes() { return changes_.load(); }
 
+  // --- listeners that log in for their clients (redis/listener_login.h), who need no AUTH
+  // `listener` is the place in Settings::listen of one that does.
+  void set_secret(size_t listener, const ListenerSecret& secret) {
+    listeners_.at(listener).set_secret(secret);
+  }
+  // Keeps their logins fresh on all connections.
+  void tend_listeners(uint64_t now_ms);
+
   // The error for a client while it is unknown whether it needs AUTH.
   std::string why_not_known();
   // Redis's reason for turning connections away; empty if it gave none. Any thread may call it.
@@ -85,7 +94,7 @@ class LoginRule {
   void on_tick(uint64_t now_ms);
 
  private:
-  LoginUpstream& asker();
+  Upstream& asker();
   void ask();
   bool ask_replica_now();  // false: no replica may be asked
   void adopt(bool open, uint64_t changes);
@@ -97,6 +106,8 @@ class LoginRule {
   inline static std::string why_shut_;
   Worker& worker_;
   Backend& backend_;
+  // By listener. Each is part of the identities that use it, which therefore outlive its secrets.
+  std::map<size_t, ListenerLogin> listeners_;
   bool open_ = false;
   bool asking_ = false;
   bool given_up_ = false;

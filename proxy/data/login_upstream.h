@@ -17,10 +17,6 @@ class LoginUpstream final : public Upstream {
  public:
   LoginUpstream(Backend& backend, Identity* identity) : Upstream(backend, identity, Role::kAuth) {}
 
-  using Upstream::reconnect;
-  // Disconnected on purpose until it is needed again.
-  bool asleep() const { return asleep_; }
-
   void retarget() override { follow_primary(true, !asleep_); }
   void on_tick(uint64_t now_ms) override;
 
@@ -31,7 +27,7 @@ class LoginUpstream final : public Upstream {
   bool wanted() const override { return !asleep_; }
   bool asks_login_rule() const;
 
-  bool asleep_ = false;
+  bool asleep_ = false;  // disconnected on purpose until it is needed again
   uint64_t dialed_ms_ = 0;
 };
 

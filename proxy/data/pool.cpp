@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "proxy/data/change_upstream.h"
+#include "proxy/data/login_upstream.h"
 #include "proxy/data/replica_login_upstream.h"
 #include "proxy/data/worker.h"
 
@@ -13,11 +14,6 @@ namespace {
 // go on after a password has changed.
 constexpr size_t kFewIdentities = 5;
 constexpr size_t kLoginConnectionsMax = 32;
-
-bool is_lent(Upstream& upstream) {
-  return upstream.role() == Role::kDedicated &&
-         static_cast<DedicatedUpstream&>(upstream).owner() != nullptr;
-}
 
 }  // namespace
 
@@ -122,10 +118,10 @@ void Pool::log_in_anew() {
     const bool has_login = each.ready() || each.connector().state() == Connector::State::kHandshake;
     if (!has_login || each.traits().at_replica || each.identity() == nullptr) return;
     if (each.traits().shared) return each.retire();
-    if (each.role() == Role::kDedicated)
-      return is_lent(each) ? static_cast<DedicatedUpstream&>(each).taint() : each.close();
+    if (const Client* const owner = each.owner()) return owner->dedicated->taint();
+    if (each.role() == Role::kDedicated) return each.close();
     // The default user's handshake must be able to end: it shows that the primary can judge.
-    if (each.ready() || each.identity()->logged_in) static_cast<LoginUpstream&>(each).reconnect();
+    if (each.ready() || each.identity()->logged_in) each.reconnect();
   });
   // The refusal of this connection ends the clients that read only at the replica.
   for (const auto& each : identities_) {
@@ -136,23 +132,35 @@ void Pool::log_in_anew() {
 std::optional<bool> Pool::still_accepts(Identity& identity, uint64_t since_ms) {
   if (identity.judged_ms >= since_ms) return identity.accepted;
   if (known(&identity) == nullptr) return false;
-  auto& asker = static_cast<LoginUpstream&>(shared(identity, Role::kAuth));
+  Upstream& asker = shared(identity, Role::kAuth);
   if (!asker.connector().opening() && asker.outstanding() == 0) asker.reconnect();
   return std::nullopt;
 }
 
 // --- connections -------------------------------------------------------------------------------
 
-// A lone identity's connection changes its role when it is free. So each role still has a
-// connection to itself, and a second client never waits behind the first one's write or script.
+template <class Kind, class... Terms>
+Kind& Pool::make(Terms&&... terms) {
+  auto fresh = std::make_unique<Kind>(backend_, std::forward<Terms>(terms)...);
+  Kind& made = *fresh;
+  open_.add(std::move(fresh));
+  if (backend_.holding()) made.hold();
+  return made;
+}
+
 Upstream& Pool::fill(Identity& identity, Role role, uint8_t seat) {
-  if (!identity.lone || !traits_of(role).shares_primary()) return make(&identity, role, seat);
+  if (role == Role::kAuth) return make<LoginUpstream>(&identity);
+  if (role == Role::kReplica)
+    return *backend_.replica().connections().emplace_back(&make<ReplicaUpstream>(identity, seat));
+  if (traits_of(role).at_replica) return make<ReplicaLoginUpstream>(identity, role);
+  // A lone identity's connection changes its role when it is free. So a connection still carries
+  // one role at a time, and a second client never waits behind the first one's write or script.
   for (Upstream*& other : identity.primary_slots()) {
-    if (other == nullptr || other->retired() || !other->serves_nobody()) continue;
+    if (!identity.lone || other == nullptr || other->retired() || !other->serves_nobody()) continue;
     other->set_role(role);
     return *std::exchange(other, nullptr);
   }
-  return make(&identity, role);
+  return make<Upstream>(&identity, role);
 }
 
 Upstream& Pool::for_questions(Identity& identity) {
@@ -160,42 +168,17 @@ Upstream& Pool::for_questions(Identity& identity) {
   return only != nullptr && !only->retired() ? *only : shared(identity, Role::kReads);
 }
 
-Upstream& Pool::make(Identity* identity, Role role, uint8_t seat) {
-  std::unique_ptr<Upstream> fresh;
-  if (role == Role::kAuth) {
-    fresh = std::make_unique<LoginUpstream>(backend_, identity);
-  } else if (role == Role::kDedicated) {
-    fresh = std::make_unique<DedicatedUpstream>(backend_, *identity);
-  } else if (role == Role::kReplicaSession || role == Role::kReplicaAuth) {
-    fresh = std::make_unique<ReplicaLoginUpstream>(backend_, *identity, role);
-  } else if (role == Role::kReplica) {
-    auto replica = std::make_unique<ReplicaUpstream>(backend_, *identity, seat);
-    backend_.replica().connections().push_back(replica.get());
-    fresh = std::move(replica);
-  } else {
-    fresh = std::make_unique<SharedUpstream>(backend_, *identity, role);
-  }
-  Upstream& made = open_.add(std::move(fresh));
-  if (backend_.holding()) made.hold();
-  return made;
-}
-
-DedicatedUpstream& Pool::make_dedicated(Identity& identity) {
-  return static_cast<DedicatedUpstream&>(make(&identity, Role::kDedicated));
-}
-
 Upstream& Pool::bulk(const Upstream& shared) {
   Upstream*& slot = shared.identity()->bulk[static_cast<size_t>(shared.role())];
   if (slot == nullptr || slot->retired()) {
-    slot = &make(shared.identity(), shared.role());
+    slot = &make<Upstream>(shared.identity(), shared.role());
     slot->bulk = true;
   }
   return *slot;
 }
 
-LoginUpstream& Pool::login_judge() {
-  if (login_judge_ == nullptr)
-    login_judge_ = &static_cast<LoginUpstream&>(make(nullptr, Role::kAuth));
+Upstream& Pool::login_judge() {
+  if (login_judge_ == nullptr) login_judge_ = &make<LoginUpstream>(nullptr);
   if (!backend_.distant() || login_judge_->outstanding() == 0) return *login_judge_;
   // Each judges one login in a round trip, so a distant primary gets several.
   Upstream* shortest = login_judge_;
@@ -206,13 +189,13 @@ LoginUpstream& Pool::login_judge() {
     if (each->outstanding() < shortest->outstanding()) shortest = each.get();
   }
   const bool grows = shortest->outstanding() != 0 && count < kLoginConnectionsMax;
-  return static_cast<LoginUpstream&>(grows ? make(nullptr, Role::kAuth) : *shortest);
+  return grows ? make<LoginUpstream>(nullptr) : *shortest;
 }
 
 ChangeUpstream& Pool::for_changes(Identity& identity, const Member& server) {
-  Upstream*& place = identity.for_changes[server.peer];
-  if (!place) place = &open_.add(std::make_unique<ChangeUpstream>(backend_, identity, server));
-  return static_cast<ChangeUpstream&>(*place);
+  ChangeUpstream*& place = identity.for_changes[server.peer];
+  if (!place) place = &make<ChangeUpstream>(identity, server);
+  return *place;
 }
 
 DedicatedUpstream& Pool::lend(Client& client) {
@@ -220,7 +203,7 @@ DedicatedUpstream& Pool::lend(Client& client) {
   Identity& identity = *client.identity;
   // A busy connection may be in a transaction at every tick.
   if (!identity.idle.empty()) identity.idle.back()->tend_login(worker_.now_ms());
-  if (identity.idle.empty()) identity.idle.push_back(&make_dedicated(identity));
+  if (identity.idle.empty()) identity.idle.push_back(&make<DedicatedUpstream>(identity));
   // The most recently used one: its buffers are warm, and the others may expire.
   DedicatedUpstream& own = *identity.idle.back();
   identity.idle.pop_back();
@@ -244,7 +227,7 @@ size_t Pool::idle_max() const {
 
 void Pool::keep_spare(Identity& identity) {
   if (!identity.idle.empty() || identity.lone || worker_.draining() || backend_.sparing()) return;
-  identity.idle.push_back(&make_dedicated(identity));
+  identity.idle.push_back(&make<DedicatedUpstream>(identity));
   identity.idle.back()->connect();  // may fail at once, and leave the pool
 }
 
@@ -319,9 +302,9 @@ void Pool::retire_stuck() {
 void Pool::publish_counts() {
   int64_t awake = 0, queued = 0, in_flight = 0, lent = 0, idle = 0;
   for (const auto& each : open_) {
-    awake += each->role() != Role::kAuth || !static_cast<LoginUpstream&>(*each).asleep();
+    awake += each->role() != Role::kAuth || each->wanted();
     (each->ready() ? in_flight : queued) += static_cast<int64_t>(each->outstanding());
-    if (each->role() == Role::kDedicated) ++(is_lent(*each) ? lent : idle);
+    if (each->role() == Role::kDedicated) ++(each->owner() ? lent : idle);
   }
   WorkerMetrics& metrics = worker_.metrics();
   metrics.upstream_connections.set(awake);
@@ -367,7 +350,7 @@ bool Pool::expire(Identity& identity, uint64_t now_ms) {
   // A client of another identity may wait for a SELECT there, or keep a connection that it was lent
   // before it logged in again.
   for_each([&](Upstream& each) {
-    if (its(each) && each.outstanding() == 0 && !is_lent(each) && !each.retired()) each.close();
+    if (its(each) && each.outstanding() == 0 && !each.owner() && !each.retired()) each.close();
   });
   if (any_of(its)) return false;  // a retired one closes by itself
   identity.account.reset();

@@ -10,19 +10,15 @@
 #include <memory>
 #include <optional>
 #include <string_view>
-#include <unordered_map>
-#include <utility>
 #include <vector>
 
 #include "proxy/base/owned_list.h"
 #include "proxy/data/dedicated_upstream.h"
 #include "proxy/data/identity.h"
-#include "proxy/data/login_upstream.h"
 #include "proxy/data/replica_upstream.h"
 
 namespace azimuth {
 
-class ChangeUpstream;
 struct Member;
 
 class Pool {
@@ -70,12 +66,15 @@ class Pool {
     if (slot == nullptr || slot->retired()) slot = &fill(identity, role, seat);
     return *slot;
   }
+  ReplicaUpstream& at_replica(Identity& identity, uint8_t seat) {
+    return static_cast<ReplicaUpstream&>(shared(identity, Role::kReplica, seat));
+  }
   // A connection to the primary for azimuth's own questions as this user.
   Upstream& for_questions(Identity& identity);
   // The one beside `shared`, a shared connection to the primary, for clients with much in flight.
   Upstream& bulk(const Upstream& shared);
   // The connection that judges every client's AUTH.
-  LoginUpstream& login_judge();
+  Upstream& login_judge();
   // The identity's connection to that followed server, for changes of users and settings.
   ChangeUpstream& for_changes(Identity& identity, const Member& server);
   // Gives the client a connection of its own, in exchange for the one it may have.
@@ -106,8 +105,8 @@ class Pool {
  private:
   void set_lone(Identity& identity) const;
   Upstream& fill(Identity& identity, Role role, uint8_t seat);
-  Upstream& make(Identity* identity, Role role, uint8_t seat = 0);
-  DedicatedUpstream& make_dedicated(Identity& identity);
+  template <class Kind, class... Terms>
+  Kind& make(Terms&&... terms);
   size_t idle_max() const;
   void retire_stuck();
   void publish_counts();
@@ -120,7 +119,7 @@ class Pool {
   OwnedList<Upstream> open_;
   std::vector<std::unique_ptr<Upstream>> closed_;
   std::vector<Upstream*> dirty_, flushing_;
-  LoginUpstream* login_judge_ = nullptr;
+  Upstream* login_judge_ = nullptr;
   ConnectQueue connects_;
 };
 

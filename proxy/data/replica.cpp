@@ -24,12 +24,6 @@ constexpr uint32_t kBusyUs = 20'000;
 // How long a user who may not TOUCH is not tried again.
 constexpr uint64_t kTouchDeniedMs = 60'000;
 
-// 0 for a connection to the primary.
-uint8_t seat_of(const Upstream& upstream) {
-  return upstream.role() == Role::kReplica ? static_cast<const ReplicaUpstream&>(upstream).seat()
-                                           : 0;
-}
-
 }  // namespace
 
 Replica::Replica(Backend& backend)
@@ -179,7 +173,7 @@ Replica::Pick Replica::pick(const Client& client, const CommandRow* row, const S
   const Upstream* const current = client.owed.upstream();
   const bool roams = client.scope != nullptr || !minds_floor(view.consistency);
   uint8_t bound = roams ? kNoSeat : client.seat;
-  if (current != nullptr && current->role() == Role::kReplica) bound = seat_of(*current);  // I7
+  if (current != nullptr && current->role() == Role::kReplica) bound = current->seat();  // I7
   if (bound == kNoSeat && !several()) bound = home_;
   if (bound != kNoSeat) return look(client, bound, row, view, shared, blocks, bytes);
   // Clients that will be bound to their first seat are spread by id, since they cannot move later.
@@ -207,7 +201,7 @@ Upstream* Replica::choose(Client& client, const CommandRow& row, size_t bytes) {
   const Upstream* const current = client.owed.upstream();
   const bool in_flight = client.owed.any();
   // Replies are outstanding elsewhere (I7), perhaps on a connection retired for a slow reader.
-  if (in_flight && current != connection(client, seat_of(*current))) return nullptr;
+  if (in_flight && current != connection(client, current->seat())) return nullptr;
   client.chosen_ms = static_cast<uint32_t>(worker_.now_ms());
   Scope::Sight shared = there() ? Floors::shared_sight(client) : Scope::Sight();
   SessionView view = backend_.floors().view_of(client, shared);
@@ -366,17 +360,13 @@ void Replica::on_timer() {
   if (there()) ask_for_proof();
 }
 
-void note_touch_denied(const std::string& user, uint64_t& denied_until_ms, uint64_t now_ms) {
-  if (std::exchange(denied_until_ms, now_ms + kTouchDeniedMs) != 0) return;
-  log_warning("touch_denied", {{"user", user},
+void note_touch_denied(Identity& reader, uint64_t now_ms) {
+  if (std::exchange(reader.touch_denied_until_ms, now_ms + kTouchDeniedMs) != 0) return;
+  log_warning("touch_denied", {{"user", reader.user},
                                {"effect",
                                 "keys that it reads at replicas look unused to the primary, "
                                 "which evicts them"},
-                               {"advice", "ACL SETUSER " + user + " +touch"}});
-}
-
-void Replica::on_touch_denied(Identity& reader) {
-  note_touch_denied(reader.user, reader.touch_denied_until_ms, worker_.now_ms());
+                               {"advice", "ACL SETUSER " + reader.user + " +touch"}});
 }
 
 void Replica::count_reads() {
@@ -401,8 +391,7 @@ void Replica::ask_for_proof() {
   const bool due = !reader->denies_role(now) && now - asked_ms_ >= every;
   for (uint8_t seat = 0; seat < places_.size(); ++seat) {
     if (!there(seat)) continue;
-    auto& replica =
-        static_cast<ReplicaUpstream&>(backend_.pool().shared(*reader, Role::kReplica, seat));
+    ReplicaUpstream& replica = backend_.pool().at_replica(*reader, seat);
     if (!replica.ready()) replica.tend();
     // A remote replica's offset is not pushed, so poll it.
     if (due && !places_[seat].near && replica.ready()) replica.ask_state();

@@ -54,8 +54,7 @@ class ReplicaUpstream;
 
 // Reads of a user who may not TOUCH are not counted for eviction. Sets the time of the next try,
 // which is 0 at first, and logs that once.
-void note_touch_denied(const std::string& user, std::uint64_t& denied_until_ms,
-                       std::uint64_t now_ms);
+void note_touch_denied(Identity& reader, std::uint64_t now_ms);
 
 class Replica {
  public:
@@ -132,8 +131,6 @@ class Replica {
   void on_news();
   // The replica has reported its offset.
   void on_offset(std::uint8_t seat, std::uint64_t offset);
-  // The primary has refused this user's TOUCH.
-  void on_touch_denied(Identity& reader);
   // Resumes the clients whose floor has been applied, or whose time is up.
   void on_applied();
   // All connections to replicas, including replicas that have lost their seat.

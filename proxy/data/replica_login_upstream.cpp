@@ -139,7 +139,7 @@ void ReplicaLoginUpstream::on_greeting(Greeting greeting, const std::string& rep
 
 void ReplicaLoginUpstream::pass_on(const Reply& reply) {
   if (judges_logins() && outdated_ && !reply.text.starts_with('-')) backend_.pool().log_in_anew();
-  SharedUpstream::pass_on(reply);
+  Upstream::pass_on(reply);
 }
 
 void ReplicaLoginUpstream::on_tick(uint64_t now_ms) {

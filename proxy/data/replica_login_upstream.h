@@ -10,17 +10,17 @@
 #include <string_view>
 
 #include "proxy/data/replica.h"
-#include "proxy/data/shared_upstream.h"
+#include "proxy/data/upstream.h"
 
 namespace azimuth {
 
 // Role::kReplicaSession speaks for its identity. Role::kReplicaAuth judges everybody's AUTH, and
 // its handshake shows whether the default user is open (login_rule.h).
-class ReplicaLoginUpstream final : public SharedUpstream {
+class ReplicaLoginUpstream final : public Upstream {
  public:
   // It keeps a copy of every request, for the primary. So give it no large ones but logins.
   ReplicaLoginUpstream(Backend& backend, Identity& identity, Role role)
-      : SharedUpstream(backend, identity, role) {}
+      : Upstream(backend, &identity, role) {}
 
   // The identity's connection of that role; null if the primary has to be asked.
   static ReplicaLoginUpstream* find(Backend& backend, Identity& identity,
@@ -34,7 +34,6 @@ class ReplicaLoginUpstream final : public SharedUpstream {
   // While cut off: takes over the questions that were left waiting for the primary.
   static void take_stranded(Backend& backend);
 
-  using Upstream::reconnect;
   void pass_on(const Reply& reply) override;
   void on_tick(uint64_t now_ms) override;
 

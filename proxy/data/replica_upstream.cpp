@@ -48,7 +48,8 @@ void ReplicaUpstream::compare_rights() {
     return [&, member](std::string_view request, Judge::OnReply on_reply) {
       Pool& pool = backend_.pool();
       pool.for_changes(pool.own_identity(), topology.members[static_cast<size_t>(member)])
-          .ask(request, std::move(on_reply));
+          .ask(request,
+               [then = std::move(on_reply)](auto, std::string_view reply) { then(reply); });
     };
   };
   const auto then = [this](bool alike) {
@@ -122,7 +123,7 @@ void ReplicaUpstream::flush() {
   gates_.end_batch();
   ungated_end_ = std::min(ungated_end_, queue_.end());
   if (queue_.has_stand_in()) sample_reads();
-  SharedUpstream::flush();
+  Upstream::flush();
 }
 
 void ReplicaUpstream::take_answer(const Entry& question, const std::string& text) {
@@ -259,7 +260,7 @@ bool ReplicaUpstream::needs_gate() {
 const char* ReplicaUpstream::consume_next(const BlockRef& block, const char* p, const char* end) {
   if (queue_.begin() >= ungated_end_ || in_reply() ||
       positions_.asker_series() == ungated_series_) {
-    return SharedUpstream::consume_next(block, p, end);
+    return Upstream::consume_next(block, p, end);
   }
   worker_.metrics().gates_closed.add();
   lost("it has begun to sync", false);

@@ -6,24 +6,22 @@
 // Owned by one worker.
 #pragma once
 
-#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
 
 #include "proxy/data/replica.h"
-#include "proxy/data/shared_upstream.h"
+#include "proxy/data/upstream.h"
 #include "proxy/redis/read_gates.h"
 
 namespace azimuth {
 
-class ReplicaUpstream final : public SharedUpstream {
+class ReplicaUpstream final : public Upstream {
  public:
   ReplicaUpstream(Backend& backend, Identity& identity, uint8_t seat)
-      : SharedUpstream(backend, identity, Role::kReplica), seat_(seat) {}
+      : Upstream(backend, &identity, Role::kReplica, seat) {}
 
-  uint8_t seat() const { return seat_; }
   const ReadGates& gates() const { return gates_; }
   // See ReadGates::require.
   void require(uint64_t offset, bool any, bool detached = false);
@@ -40,8 +38,6 @@ class ReplicaUpstream final : public SharedUpstream {
   // The replica refuses the user's login or has other rights, or nobody may ask it for its
   // position.
   bool denied() const { return denied_; }
-  // Only a read of which a copy is kept may come here.
-  bool can_retain(size_t bytes) const { return queue_.has_room_for_copy(bytes); }
   // Gives up a replica that is silent, and connects again when that is due.
   void tend();
   // The seat has gone to another replica. A reply that has begun is finished first.
@@ -74,7 +70,6 @@ class ReplicaUpstream final : public SharedUpstream {
   bool load_missing_script();
   bool in_reply() const { return intake_.frame() == ReplyIntake::Frame::kReply; }
 
-  const uint8_t seat_;
   // The replica that was dialed. Its answers are judged by this even if the seat has changed hands.
   Replica::Place place_;
   ReadGates gates_{queue_};

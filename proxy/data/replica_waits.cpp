@@ -26,8 +26,7 @@ bool Replica::wait_for_replica(Client& client, const Pick& pick) {
       (topology.cut_off() && !needs_no_primary(level))) {
     return false;
   }
-  auto& upstream = static_cast<ReplicaUpstream&>(
-      backend_.pool().shared(*client.identity, Role::kReplica, pick.seat));
+  ReplicaUpstream& upstream = backend_.pool().at_replica(*client.identity, pick.seat);
   const std::optional<uint64_t> since_ms = upstream.prepare(topology.cut_off());
   if (!since_ms) return false;
   uint64_t until_ms = *since_ms + (backend_.distant() ? kFarPatienceMs : kReplicaSilenceMsMax);

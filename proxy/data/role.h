@@ -27,6 +27,7 @@ enum class Role : uint8_t {
   kAuth,
   kReplicaSession,  // HELLO, SELECT, PING and their like (replica_login_upstream.h)
   kReplicaAuth,
+  kChanges,  // of users and settings, at a followed replica (change_upstream.h)
   kReplica,
 };
 
@@ -85,6 +86,8 @@ constexpr RoleTraits traits_of(Role role) {
               .tagged = false,
               .copy_bytes_max = SIZE_MAX,
               .copies_bytes_max = SIZE_MAX};
+    case Role::kChanges:
+      return {.shared = false, .leased = false, .at_replica = true, .tagged = false};
     case Role::kReplica:
       return {.route = CommandRoute::kReads,
               .leased = false,

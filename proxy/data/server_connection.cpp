@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "proxy/data/worker.h"
+#include "session/own_command.h"
 
 namespace azimuth {
 
@@ -73,6 +74,12 @@ void ServerConnection::on_poll(void* owner, int status, int events) {
   if ((events & Wire::kWritable) != 0 && self.io_.wire() == wire) self.on_writable();
 }
 
+void ServerConnection::on_writable() {
+  io_.on_writable();
+  flush();
+  io_.update_watch();
+}
+
 // A Redis that turns a connection away says why and closes, so the handshake meets a reset. The
 // reason is still in the socket then, and clients should hear it.
 void ServerConnection::on_socket_error(ssize_t error) {
@@ -86,11 +93,29 @@ bool ServerConnection::is_old() const {
   return login != nullptr && ready() && login->is_old(login_, worker_.now_ms());
 }
 
-bool ServerConnection::find_secret(Handshake::Terms& terms) {
-  if (listener_login() == nullptr) return true;
+bool ServerConnection::login_is_due() const {
+  const ListenerLogin* const login = listener_login();
+  return login != nullptr && ready() && login->is_due(login_, worker_.now_ms());
+}
+
+std::pair<std::string, std::string> ServerConnection::login_renewal() {
+  return {listener_login()->renew(login_, identity_->user, worker_.now_ms()),
+          own_request(std::vector<std::string_view>{"HELLO", protocol_ == 3 ? "3" : "2"})};
+}
+
+std::string ServerConnection::unblock_request() const {
+  const std::string id = std::to_string(connector_.client_id());
+  return own_request(std::vector<std::string_view>{"CLIENT", "UNBLOCK", id});
+}
+
+std::optional<Handshake::Terms> ServerConnection::handshake_terms() {
+  Handshake::Terms terms = identity_ != nullptr ? identity_->terms() : Handshake::Terms();
+  terms.protocol = protocol_;
+  if (listener_login() == nullptr) return terms;
   terms.secret = listener_login()->begin(login_, worker_.now_ms());
-  if (terms.secret.empty()) await_secret("there is no secret yet");
-  return !terms.secret.empty();
+  if (!terms.secret.empty()) return terms;
+  await_secret("there is no secret yet");
+  return std::nullopt;
 }
 
 void ServerConnection::shake_hands(Handshake handshake) {

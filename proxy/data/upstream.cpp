@@ -30,9 +30,13 @@ int cut_to(iovec* pieces, int count, uint64_t bytes) {
 
 }  // namespace
 
-Upstream::Upstream(Backend& backend, Identity* identity, Role role)
-    : BackendConnection(backend, identity, role),
-      queue_(followed_),
+Upstream::Upstream(Backend& backend, Identity* identity, Role role, uint8_t seat)
+    : ServerConnection(backend.worker(), identity),
+      backend_(backend),
+      role_(role),
+      traits_(traits_of(role)),
+      seat_(seat),
+      queue_(backend.topology().followed),
       positions_(backend, *this, queue_, io_,
                  [this](const BlockRef& block, std::string_view bytes) { receive(block, bytes); }) {
   positions_.choose_question();
@@ -224,6 +228,13 @@ void Upstream::release_withheld(bool enough) {
 
 // --- writing -----------------------------------------------------------------------------------
 
+// At the far end of a stream, that node's relay checks its own lease.
+bool Upstream::may_use_redis() {
+  if (io_.stream() != nullptr || !needs_lease_ || backend_.leads()) return true;
+  io_.await_lease(true);
+  return false;
+}
+
 void Upstream::flush() {
   deliver_canned();
   if (connector_.idle() && queue_.unsent_bytes() != 0 && connector_.may_retry(worker_.now_ms())) {
@@ -257,12 +268,6 @@ void Upstream::flush() {
   }
   if (queue_.unsent_bytes() != 0) queue_.settle();
   check_room();
-}
-
-void Upstream::on_writable() {
-  io_.on_writable();
-  flush();
-  io_.update_watch();
 }
 
 }  // namespace azimuth

@@ -1,14 +1,19 @@
-// The requests and replies on one connection to a redis-server. It joins the parts of proxy/redis
-// to a BackendConnection and to the clients, and leaves positions to its PositionTracker and the
+// One connection to a redis-server of the Backend, by a socket or through another node. It joins
+// the parts of proxy/redis to the clients, and leaves positions to its PositionTracker and the
 // voters to its QuorumWaiter.
 //
 // Requests leave in the order in which they were queued, in one write for each turn of the loop.
 // The reply that arrives belongs to the entry at the front of the queue (I7). The object outlives
 // its socket: after a loss it connects again, and sends again only what cannot have run (I6).
 //
-// The kinds of connections differ by their RoleTraits, and where they have state of their own, by a
-// subclass.
+// A socket to the primary is ready only after that very process has proved itself, and is used only
+// under the lease (I2). A client that does not read its replies holds up nobody else for long: the
+// connection retires and goes on at that client's pace, and the others' reads are asked elsewhere.
 //
+// By itself it is a shared connection to the primary. The other kinds differ by their RoleTraits,
+// and add their own state in a subclass.
+//
+// Large because connecting, sending, receiving and losing all work on one queue.
 // Owned by one worker, through its Pool.
 #pragma once
 
@@ -19,11 +24,11 @@
 #include <string_view>
 #include <vector>
 
-#include "proxy/data/backend_connection.h"
 #include "proxy/data/parking.h"
 #include "proxy/data/position_tracker.h"
 #include "proxy/data/quorum_waiter.h"
 #include "proxy/data/reroute.h"
+#include "proxy/data/server_connection.h"
 #include "proxy/redis/hand_over_hold.h"
 #include "proxy/redis/reply_intake.h"
 #include "proxy/redis/request_queue.h"
@@ -31,8 +36,21 @@
 
 namespace azimuth {
 
-class Upstream : public BackendConnection {
+class Upstream : public ServerConnection, protected StreamUser {
  public:
+  Upstream(Backend& backend, Identity* identity, Role role, uint8_t seat = 0);
+
+  Role role() const { return role_; }
+  const RoleTraits& traits() const { return traits_; }
+  // From one shared connection to the primary to another, while it serves_nobody().
+  void set_role(Role role) {
+    role_ = role;
+    traits_ = traits_of(role);
+  }
+  // Which of the replicas that are read it leads to; 0 unless it is Role::kReplica.
+  uint8_t seat() const { return seat_; }
+  // The client that it is lent to, if any.
+  virtual Client* owner() { return nullptr; }
   PositionTracker& positions() { return positions_; }
   // It takes no new requests, and closes when the outstanding ones are answered.
   bool retired() const { return retired_; }
@@ -49,6 +67,8 @@ class Upstream : public BackendConnection {
     return queue_.unsent_bytes() > traits_.queue_high_bytes ||
            outstanding() >= kUpstreamInflightMax;
   }
+  // A copy can be kept of such a request. No other may go to a replica.
+  bool can_retain(size_t bytes) const { return queue_.has_room_for_copy(bytes); }
   // The client waits (Wait::kRoom) until the queue is short again.
   void wait_for_room(Client& client);
   // Queues a client's request. `bytes` lie in `block`, or are copied if that is empty. It is
@@ -74,8 +94,7 @@ class Upstream : public BackendConnection {
   void load_lost_script(std::string_view evalsha);
   // Asks the primary for its offset, from which the age of replicas is known.
   void ask_offset();
-  // Writes what is queued and may be sent.
-  virtual void flush();
+  void flush() override;
 
   // --- replies
   // Delivers azimuth's own answers that have come to the front of the queue.
@@ -85,13 +104,28 @@ class Upstream : public BackendConnection {
   // Gives a reply that was kept whole to its client.
   virtual void pass_on(const Reply& reply);
   // Checks whether the client at the front reads too slowly for the others behind it.
-  virtual void check_front_reads() {}
+  void check_front_reads();
+  void pause_reading(bool paused) { io_.pause(paused); }
+  bool paused() const { return io_.paused(); }
   // A quorum at this node's own primary takes so many replicas now.
   void on_quorum_count(unsigned replicas);
   // Releases the withheld replies if the voters have caught up, or the time is over.
   void check_voters();
 
   // --- life cycle
+  void connect() {
+    if (connector_.idle()) dial();
+  }
+  // Makes a new connection at once, on which the outstanding requests are sent again.
+  void reconnect();
+  // Whether to connect even though nothing is queued.
+  virtual bool wanted() const;
+  // It is connected, or connecting, to a server at another address.
+  bool leads_past(const SocketAddress& address) const {
+    return io_.wire() != nullptr && io_.server.address != address;
+  }
+  // The machine of this node's Redis no longer answers.
+  void on_machine_gone();
   // Its oldest request has waited for longer than `floor_ms`, and than the line explains.
   bool is_stuck(uint64_t floor_ms);
   // Another connection has reached Redis, so this one need not wait for its back-off.
@@ -99,7 +133,7 @@ class Upstream : public BackendConnection {
   // Comes before retarget(), while the floors still belong to the former primary's epoch.
   void on_primary_leaves();
   // The primary has changed. Outstanding requests are treated as after a loss.
-  virtual void retarget() {}
+  virtual void retarget();
   virtual void on_tick(uint64_t now_ms);
   void retire();
   // Final. The pool frees the object at the end of the turn.
@@ -114,12 +148,9 @@ class Upstream : public BackendConnection {
   void break_off() { hand_over_.break_off(); }
   bool quiet() { return !ready() || hand_over_.quiet(quorum_); }
 
-  bool dirty = false;  // in the pool's list of connections to flush
-  bool bulk = false;   // made by Pool::bulk()
+  bool bulk = false;  // made by Pool::bulk()
 
  protected:
-  Upstream(Backend& backend, Identity* identity, Role role);
-
   // What the connection's client has begun to send and not finished.
   struct Unfinished {
     bool request = false;
@@ -128,6 +159,8 @@ class Upstream : public BackendConnection {
   };
 
   // --- upstream.cpp
+  // False while the lease is missing: nothing is written to Redis or read from it then (I2).
+  bool may_use_redis();
   virtual Unfinished unfinished() { return {}; }
   // Queues a client's request with azimuth's commands in front of it and behind it. These follow
   // from the entry alone, so a request that is repeated or moved gets them anew.
@@ -171,16 +204,18 @@ class Upstream : public BackendConnection {
                               const std::string& text);
 
   // --- upstream_connect.cpp
-  void dial() override;
-  // Makes a new connection at once, on which the outstanding requests are sent again.
-  void reconnect();
+  virtual void dial();
+  void dial_near();
+  void dial_far(const SocketAddress& address, const std::string& node, StreamKind kind,
+                uint64_t epoch);
   void on_greeting(Greeting greeting, const std::string& reply) override;
   void on_stream_note(std::string_view payload) override;
+  void fail_greeting(Greeting greeting, const std::string& reply);
   void become_ready();
+  virtual void renew_login();
+  void schedule_connect();
   // Closes the socket or stream and leaves the queue as it is.
-  void disconnect() override;
-  // Whether to connect even though nothing is queued.
-  virtual bool wanted() const { return false; }
+  virtual void disconnect();
   // There has been no connection for hold_timeout_ms, and all that waited is answered.
   virtual void on_given_up() {}
   // The far node hands over, and has answered all that it was sent.
@@ -196,11 +231,9 @@ class Upstream : public BackendConnection {
   // No client waits for any outstanding reply, and none of the requests needs to run.
   bool forsaken();
 
-  // --- listener_logins.cpp
-  virtual void renew_login();
-
   // --- upstream_loss.cpp
-  void lost(std::string_view why, bool planned) override;
+  // `planned`: nothing went wrong, so the log need not warn.
+  virtual void lost(std::string_view why, bool planned);
   virtual void recover(bool was_ready);
   // No more replies will come for what is queued.
   virtual void end_replies();
@@ -208,11 +241,20 @@ class Upstream : public BackendConnection {
   std::vector<Salvaged> salvage_outstanding(bool transactions);
   void requeue_outstanding(Cause cause = Cause::kLost);
   void answer_all(Canned canned);
+  // Asks again on other connections what every client but `staying` is owed here.
+  void move_others(const Client& staying);
+  // At a replica: the primary is asked for what the client is owed, or for everything.
+  void fall_back(const Client& client);
+  void fall_back_after_loss();
   // Unsent writes of a closed client must not run. True: that is settled, by ending the connection.
   virtual bool abandon_whole() { return false; }
 
+  Backend& backend_;
+  Role role_;
+  RoleTraits traits_;
+  const uint8_t seat_;
+  bool needs_lease_ = traits_.leased;
   bool one_at_a_time_ = traits_.one_at_a_time;
-  uint64_t heard_ms_ = 0;    // when Redis last sent something
   uint64_t read_by_ms_ = 0;  // at a replica: whatever it has answered ran before this
 
   RequestQueue queue_;
@@ -231,7 +273,6 @@ class Upstream : public BackendConnection {
   void choose_copies();
   // Gives a request that is answered() its place among the replies.
   void queue_answer(const Entry& entry);
-  void on_writable() final;
 
   void on_readable() final;
   void on_stream_data(const BlockRef& block, std::string_view bytes) override;
@@ -253,13 +294,28 @@ class Upstream : public BackendConnection {
   void fail(std::string_view why) final;
   void on_stream_hold() override;
   void on_stream_end(StreamEnd end, uint64_t delivered) override;
+  void on_stream_open() final;
+  void on_stream_writable() final;
+  bool has_destination() const;
+  // It leads to this node's Redis, which judges in the primary's place.
+  bool asks_own_redis() const;
   void start_handshake() final;
+  void check_proof(const RedisProof& proof) final;
+  void await_secret(const std::string& why) final;
   bool needs_end();
 
+  void tend_shared(uint64_t now_ms);
+  void return_to_replica();
   void recheck_in_place();
   void drop_abandoned();
 
+  // Since when reads wait here although the connector fails fast; 0: none do.
+  uint64_t spared_since_ms_ = 0;
+  // Since when a request that cannot be moved has been stuck behind a slow reader; 0: none is.
+  uint64_t stuck_since_ms_ = 0;
   bool retired_ = false;
+  bool loss_logged_ = false;  // the log has warned of this outage, and is to report its end
+  bool limit_noted_ = false;  // the far node has announced that it has no connection left
   // The primary has moved, and the stream to the former one is kept only for its END.
   bool awaits_end_ = false;
   bool may_load_ = true;  // no command on this socket has touched data: Redis may be loading

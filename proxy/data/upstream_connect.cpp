@@ -1,19 +1,81 @@
-// What an upstream's requests do while its connection is made, moves to another primary, or ends.
+// How an upstream connects and logs in, follows the primary, and ends.
+#include <algorithm>
 #include <optional>
 #include <utility>
 
 #include "conf/defects.h"
+#include "proxy/base/log.h"
 #include "proxy/data/upstream.h"
 #include "proxy/data/worker.h"
+#include "session/reply_writer.h"
+#include "session/words.h"
 
 namespace azimuth {
+namespace {
+
+bool shows_primary(Backend& backend, const RedisProof& proof) {
+  const Topology& topology = backend.topology();
+  return topology.followed ? proof.process() == process_of(topology.lineage.replid())
+                           : backend.worker().process().lease.is_promoted(proof.process());
+}
+
+bool is_login_error(std::string_view why) {
+  return why.starts_with("WRONGPASS") || why.starts_with("NOAUTH");
+}
+
+// A client that reads this error must not think that its own password is meant.
+std::string blame_own_login(std::string_view why) {
+  const char* const blame = "azimuth's own login (redis.username, redis.password) is refused: ";
+  return (is_login_error(why) ? blame : "") + std::string(why);
+}
+
+}  // namespace
 
 // --- dialing -----------------------------------------------------------------------------------
+
+// Without a primary, connections that need no lease go to this node's own Redis, if that may judge.
+bool Upstream::has_destination() const {
+  return backend_.target().kind != TargetKind::kNone ||
+         (!traits_.leased && backend_.judge().own_redis());
+}
+
+bool Upstream::asks_own_redis() const {
+  const bool judges = role_ == Role::kReplicaSession || role_ == Role::kReplicaAuth;
+  return io_.stream() == nullptr &&
+         (traits_.at_replica ? judges : backend_.target().kind == TargetKind::kNone);
+}
 
 void Upstream::dial() {
   if (!has_destination()) return lost("there is no primary", true);
   choose_copies();
-  dial_primary();
+  const Target& target = backend_.target();
+  if (target.kind != TargetKind::kFar) return dial_near();
+  dial_far(target.address, target.node, StreamKind::kCommands, target.epoch);
+}
+
+void Upstream::dial_near() { dial_server(backend_.redis_address(), backend_.redis_endpoint()); }
+
+void Upstream::dial_far(const SocketAddress& address, const std::string& node, StreamKind kind,
+                        uint64_t epoch) {
+  start_deadline();
+  const bool serves_many = role_ != Role::kDedicated;
+  io_.open(worker_.peers().links()->open(address, node, kind, epoch, *this, serves_many));
+}
+
+void Upstream::schedule_connect() {
+  connector_.set_refusal({});
+  if (!connector_.down()) {
+    // The loss of one client's connection is no evidence that Redis is away.
+    if (role_ != Role::kDedicated) backend_.note_redis_away();
+    connector_.count_outage_from(backend_.away_since_ms());
+  }
+  backend_.retry_in(connector_.back_off(worker_.now_ms(), worker_.random()));
+}
+
+// With a password that has expired only one connection keeps trying, which shows a deleted user.
+bool Upstream::wanted() const {
+  return identity_->clients != 0 && (role() == Role::kReads || identity_->lone ||
+                                     greeting_of(connector_.refusal()) != Greeting::kWrongPassword);
 }
 
 void Upstream::reconnect() {
@@ -41,8 +103,26 @@ void Upstream::fail(std::string_view why) {
   if (!ready() || positions_.release(true)) lost(why, false);
 }
 
+void Upstream::on_machine_gone() {
+  // A connection that is not ready yet has its own deadline.
+  if (io_.wire() != nullptr && ready()) lost("its machine does not answer any more", false);
+  // It may have noticed the silence by itself, and its requests have waited since that began.
+  if (!traits_.at_replica) connector_.backdate_outage(backend_.away_since_ms());
+}
+
+void Upstream::on_stream_open() {
+  if (connector_.state() == Connector::State::kConnecting) start_handshake();
+}
+
+void Upstream::on_stream_writable() {
+  connector_.state() == Connector::State::kConnecting ? start_handshake() : on_writable();
+}
+
 void Upstream::on_stream_note(std::string_view payload) {
-  if (!positions_.takes_note(payload)) BackendConnection::on_stream_note(payload);
+  if (positions_.takes_note(payload)) return;
+  limit_noted_ = payload == kTooManyNote;
+  if (!payload.starts_with(kRedisSaysNote)) return;
+  connector_.set_refusal(error_line("-" + blame_own_login(payload.substr(kRedisSaysNote.size()))));
 }
 
 void Upstream::on_stream_end(StreamEnd end, uint64_t delivered) {
@@ -50,16 +130,92 @@ void Upstream::on_stream_end(StreamEnd end, uint64_t delivered) {
   if (end != StreamEnd::kLost) queue_.sent_only_to(io_.place_after(delivered));
   if (defective(Defect::kLostLinkRepeats)) queue_.sent_only_to(io_.place_after(0));
   if (ready() && !positions_.release(true)) return;
-  lose_stream(end);
+  const bool refused = end == StreamEnd::kRefused;
+  connector_.set_over_limit(limit_noted_ && refused);
+  io_.on_stream_end();
+  std::string_view why = "closed by redis";
+  if (end == StreamEnd::kLost) {
+    why = "the link to the primary's node is lost";
+  } else if (connector_.over_limit()) {
+    why = "the primary's node has no connection left for this one's (limits.peer_connections_max)";
+  } else if (refused) {
+    why = "the node leads no longer, or its redis is away";
+  }
+  // A refusal of a new stream usually means an election, which is logged where it is held.
+  const bool turned_away = refused && !ready();
+  // Redis's NOAUTH to an earlier attempt is not why this one has failed.
+  const bool has_reason = turned_away && connector_.refusal() != kNoAuthReply;
+  std::string refusal = has_reason ? connector_.refusal() : std::string();
+  lost(why, turned_away);
+  connector_.set_refusal(std::move(refusal));
 }
 
 // --- the handshake -----------------------------------------------------------------------------
 
 void Upstream::start_handshake() {
-  std::optional<Handshake> handshake = make_handshake();
-  if (!handshake) return;
+  std::optional<Handshake::Terms> terms = handshake_terms();
+  if (!terms) return;
+  if (role_ == Role::kAuth) terms->db = 0;
+  // A far node asks for the proof itself, and a replica proves itself in front of each batch.
+  const bool near_primary =
+      io_.stream() == nullptr && !traits_.at_replica && backend_.target().kind == TargetKind::kNear;
+  std::optional<RedisProof> proof;
+  const Lease& lease = worker_.process().lease;
+  if (near_primary ? backend_.topology().provable || !lease.any_process()
+                   : asks_own_redis() && lease.users_process != Lease::kAnyProcess) {
+    proof.emplace(worker_.settings().redis->username, worker_.settings().redis->password,
+                  queue_.followed() ? RedisProof::Subject::kReplid : RedisProof::Subject::kRunId);
+  }
+  Handshake handshake(*terms, std::move(proof));
   positions_.want_stamps();
-  greet(std::move(*handshake), queue_.sent());
+  const size_t size = handshake.request().size();
+  Stream* const stream = io_.stream();
+  if (stream != nullptr && stream->room() < size) return stream->await_room();
+  io_.begin_requests(size + handshake.after_proof().size(), queue_.sent());
+  shake_hands(std::move(handshake));
+}
+
+// Only the redis-server that was promoted, or was given the users, will do: not another one that
+// listens in its place.
+void Upstream::check_proof(const RedisProof& proof) {
+  if (proof.state() == RedisProof::State::kRefused) {
+    if (is_login_error(proof.why()) && !connector_.down()) {
+      log_warning("redis_login_refused", {{"reason", proof.why()}});
+    }
+    const std::string why = blame_own_login(proof.why());
+    lost(why, false);
+    connector_.set_refusal(error_line("-" + why));
+  } else if (asks_own_redis() && proof.process() != worker_.process().lease.users_process) {
+    lost("it has restarted, and lacks the cluster's users", true);
+  } else if (!asks_own_redis() && !shows_primary(backend_, proof)) {
+    lost("it is another redis-server than the one that leads", false);
+  } else if (const std::string& rest = connector_.handshake().after_proof(); !rest.empty()) {
+    send_handshake(rest);
+  }
+}
+
+// The requests are held as in an outage, but of this connection alone: Redis is there.
+void Upstream::await_secret(const std::string& why) {
+  if (traits_.at_replica) return lost(why, true);
+  worker_.metrics().upstream_connect_failures.add();
+  disconnect();
+  if (!connector_.down()) connector_.count_outage_from(worker_.now_ms());
+  connector_.set_refusal("-ERR the listener's login has failed: " + why + "\r\n");
+  connector_.retry_at(worker_.now_ms() + ListenerLogin::kPauseMs);
+}
+
+// Ends the attempt, and keeps Redis's reason for the clients. kUnavailable is tried again.
+void Upstream::fail_greeting(Greeting greeting, const std::string& reply) {
+  worker_.metrics().upstream_connect_failures.add();
+  const bool needs_login = greeting == Greeting::kNeedsLogin;
+  if (greeting == Greeting::kUnavailable) {
+    lost(error_text(reply), false);
+  } else {
+    log_event(needs_login ? LogLevel::kDebug : LogLevel::kWarn, "upstream_refused",
+              {{"reason", error_text(reply)}});
+    disconnect();
+  }
+  connector_.set_refusal(needs_login ? std::string(kNoAuthReply) : reply);
 }
 
 void Upstream::on_greeting(Greeting greeting, const std::string& reply) {
@@ -78,13 +234,42 @@ void Upstream::on_greeting(Greeting greeting, const std::string& reply) {
 
 void Upstream::become_ready() {
   heard_ms_ = worker_.now_ms();
-  note_ready();
+  if (connector_.down() && loss_logged_) {
+    log_info("upstream_back", {{"after_ms", worker_.now_ms() - connector_.down_since_ms()}});
+  }
+  connector_.on_ready();
+  worker_.metrics().upstream_connects.add();
   may_load_ = !traits_.at_replica;  // the primary answers for a replica that is loading
   positions_.tags().set_epoch(backend_.target().epoch);
   // The time spent waiting for a connection is not Redis's latency.
   for (size_t i = 0; i < queue_.size(); ++i) queue_[i].start_us = worker_.now_us();
   mark_dirty();
   backend_.on_upstream_ready(*this);
+}
+
+// --- a listener's login ------------------------------------------------------------------------
+
+void Upstream::tend_login(uint64_t now_ms) {
+  const ListenerLogin* const login = listener_login();
+  if (login == nullptr) return;
+  if (connector_.idle() && login_.refused && login->may_connect(login_, now_ms)) {
+    login_.refused = false;
+    connector_.retry_at(now_ms);
+  }
+  if (!ready() || hand_over_.held() || role_ == Role::kAuth) return;
+  // A read at a replica can be sent again, so that connection may stay until the service ends it.
+  if (is_old()) {
+    if (traits_.shares_primary() && !retired_) retire();
+    const auto& idle = identity_->idle;
+    if (queue_.empty() && std::find(idle.begin(), idle.end(), this) != idle.end()) return close();
+  }
+  if (login_is_due()) renew_login();
+}
+
+void Upstream::renew_login() {
+  const auto [auth, hello] = login_renewal();
+  send(own_entry(Topic::kLogin, worker_.now_us()), {}, auth);
+  send(own_entry(Topic::kNone, worker_.now_us()), {}, hello);
 }
 
 // --- a primary that moves ----------------------------------------------------------------------
@@ -129,6 +314,12 @@ bool Upstream::needs_end() {
   return quorum_.empty() && queue_.find(uncertain).index != queue_.size();
 }
 
+void Upstream::retarget() {
+  if (traits().at_replica) return;
+  if (retired() && queue_.empty()) return close();
+  follow_primary(false, !retired());
+}
+
 void Upstream::follow_primary(bool has_state, bool eager) {
   awaits_end_ = needs_end();
   if (awaits_end_) return;
@@ -144,7 +335,27 @@ void Upstream::follow_primary(bool has_state, bool eager) {
 
 // --- time --------------------------------------------------------------------------------------
 
+void Upstream::tend_shared(uint64_t now_ms) {
+  const bool has_reads = role() == Role::kReads || role() == Role::kScripts;
+  const bool stranded = has_reads && !ready() && !queue_.empty();
+  if (stranded && backend_.topology().cut_off()) return_to_replica();
+  const bool spares = !queue_.empty() && connector_.failing_fast();
+  if (!spares || spared_since_ms_ == 0) spared_since_ms_ = spares ? now_ms : 0;
+  if (spared_since_ms_ != 0 && now_ms - spared_since_ms_ > worker_.settings().hold.timeout_ms)
+    answer_all(Canned::kClusterDown);
+  // While the user reads at a replica, only this connection shows when the primary deletes it.
+  const bool watches_user = (role() == Role::kReads || identity_->lone) && identity_->logged_in &&
+                            identity_->reads_at_replica();
+  if ((bulk || !watches_user) && long_unused()) return close();
+  // The clock is not reset: if the next client at the front is slow too, it is cut at once.
+  const bool overdue = stuck_since_ms_ != 0 && now_ms - stuck_since_ms_ > kHeldUpMsMax;
+  if (overdue && paused() && !queue_.empty()) {
+    worker_.clients().cut(queue_.front().client, CutReason::kOutputLimit);
+  }
+}
+
 void Upstream::on_tick(uint64_t now_ms) {
+  if (traits_.shares_primary()) tend_shared(now_ms);
   if (io_.awaits_lease() && backend_.leads()) {
     io_.await_lease(false);
     mark_dirty();
@@ -206,10 +417,12 @@ void Upstream::retire() {
 }
 
 void Upstream::disconnect() {
-  BackendConnection::disconnect();
+  end_turn();
+  io_.close();
+  connector_.on_disconnected();
   positions_.end_stamps();
   may_load_ = true;
-  loading_ = awaits_end_ = false;
+  loading_ = awaits_end_ = limit_noted_ = false;
 }
 
 void Upstream::close() {

@@ -1,20 +1,29 @@
-// Requests that Redis will not answer: their connection is lost, or their client has given up.
+// Requests that Redis will not answer: their connection is lost or stuck, or their client has left.
 // redis/disposition.h decides which are sent again, reroute.h where, and loss.h what a client sees
 // of the others.
 #include <algorithm>
+#include <map>
 #include <set>
 
 #include "conf/defects.h"
 #include "proxy/base/log.h"
 #include "proxy/data/upstream.h"
 #include "proxy/data/worker.h"
+#include "proxy/redis/disposition.h"
 
 namespace azimuth {
 
 void Upstream::lost(std::string_view why, bool planned) {
   if (closed()) return;
   const bool was_ready = ready();
-  log_loss(why, planned, queue_.size());
+  if (was_ready || !connector_.down()) {  // only the first loss of an outage is logged
+    // Silent connections die together, and the log has named the cause for all of them.
+    const bool known = queue_.empty() && io_.wire() != nullptr && io_.wire()->given_up();
+    loss_logged_ = !planned && !known;
+    if (planned) backend_.log_planned_loss(why);
+    if (loss_logged_)
+      log_warning("upstream_lost", {{"reason", why}, {"outstanding", queue_.size()}});
+  }
   disconnect();
   if (!backend_.holding()) release();  // a far node's hold ends with its stream
   backend_.scripts().doubt_all();      // before anything is queued again
@@ -147,6 +156,73 @@ void Upstream::drop_abandoned() {
     return true;
   });
   after_replies();
+}
+
+// --- requests that go elsewhere ----------------------------------------------------------------
+
+// Reads that wait here for a primary which is not there go to a replica that may answer them.
+void Upstream::return_to_replica() {
+  const auto may_go = [this](const Entry& entry, uint64_t) {
+    Client* const client = worker_.client(entry.client);
+    return client != nullptr && may_return_to_replica(*client, entry) &&
+           backend_.replica().substitute(*client, entry.size) != nullptr;
+  };
+  if (queue_.find(may_go).index == queue_.size()) return;
+  requeue_outstanding(Cause::kReadStranded);
+  resume_waiting();
+}
+
+void Upstream::fall_back(const Client& client) {
+  give_away(Cause::kReplicaFailed,
+            [&](const Client& each, const Entry&) { return &each == &client; });
+}
+
+void Upstream::fall_back_after_loss() {
+  requeue_outstanding(Cause::kReplicaFailed);
+  resume_waiting();
+  if (retired()) close();
+}
+
+void Upstream::check_front_reads() {
+  // An AUTH must never move to a connection that is lent to others afterwards.
+  if (!ready() || !traits().shared) return;
+  Client* const client = queue_.empty() ? nullptr : worker_.client(queue_.front().client);
+  const OutputBufferLimit& limit = worker_.clients().output_limit();
+  if (paused()) {
+    const bool still_slow =
+        client != nullptr && client->unread >= kClientOutputLowBytes && !limit.keeps_more(*client);
+    if (still_slow) return;
+    stuck_since_ms_ = 0;
+    return pause_reading(false);
+  }
+  if (client == nullptr || limit.keeps_for_others(*client)) return;
+  const bool keeps_more = limit.keeps_more(*client);
+  if (retired() && keeps_more) return;
+  retire();
+  move_others(*client);
+  pause_reading(!keeps_more);
+}
+
+// A client's requests move all or not at all, to keep their order.
+void Upstream::move_others(const Client& staying) {
+  if (role() == Role::kReplica) {  // a fresh connection there would have to prove itself first
+    return give_away(Cause::kReplicaFailed,
+                     [&](const Client& each, const Entry&) { return &each != &staying; });
+  }
+  std::map<ClientRef, uint32_t> movable;
+  queue_.for_each([&](const Entry& entry, std::string_view) {
+    const Interruption request{
+        .may_have_run = true, .repeatable = entry.repeatable, .has_copy = entry.retained};
+    if (disposition_of(request) == Disposition::kResend) ++movable[entry.client];
+  });
+  bool stuck = false;
+  give_away(Cause::kSlowReader, [&](const Client& client, const Entry&) {
+    if (&client == &staying) return false;
+    const bool moves = movable[client.self] == client.owed.count();
+    stuck = stuck || !moves;
+    return moves;
+  });
+  if (!stuck || stuck_since_ms_ == 0) stuck_since_ms_ = stuck ? worker_.now_ms() : 0;
 }
 
 }  // namespace azimuth

@@ -320,9 +320,8 @@ void Upstream::take_answer(const Entry& question, const std::string& text) {
     const std::optional<QuorumHold::Verdict> verdict = quorum_.take_answer(question, text);
     verdict ? settle_quorum(*verdict) : check_voters();
   }
-  if (question.topic == Topic::kTouch && text.starts_with("-NOPERM")) {
-    backend_.replica().on_touch_denied(*identity_);
-  }
+  if (question.topic == Topic::kTouch && text.starts_with("-NOPERM"))
+    note_touch_denied(*identity_, worker_.now_ms());
   if (question.topic == Topic::kLoaded) {
     loading_ = transient_of(text, false) == Transient::kLoading;
     identity_->denies_ping = text.starts_with("-NOPERM");

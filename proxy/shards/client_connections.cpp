@@ -1,6 +1,5 @@
 #include "proxy/shards/client_connections.h"
 
-#include <array>
 #include <utility>
 
 #include "proxy/shards/shards.h"
@@ -43,9 +42,7 @@ void ClientConnections::unblock() {
   for (const ShardConnection* each : own_) {
     ShardConnection* const shared =
         account_->at(each->server()).shared[static_cast<size_t>(Via::kShared)];
-    if (!each->ready() || shared == nullptr) continue;
-    const std::string id = std::to_string(each->client_id());
-    shared->say(own_request(std::array<std::string_view, 3>{"CLIENT", "UNBLOCK", id}));
+    if (each->ready() && shared != nullptr) shared->say(each->unblock_request());
   }
 }
 

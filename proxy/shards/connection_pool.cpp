@@ -108,12 +108,12 @@ bool ConnectionPool::is_needless(ShardConnection& connection, uint64_t now_ms) c
   const Via via = connection.via();
   const uint64_t idle_ms = now_ms - connection.heard_ms();
   // A blocked client may be waiting for a push on the notifying one.
-  if (connection.account().identity->lone && via != Via::kShared && via != Via::kNotifying &&
+  if (connection.identity()->lone && via != Via::kShared && via != Via::kNotifying &&
       idle_ms > (via == Via::kReplica ? kSparingIdleMsMax : kSurplusIdleMsMax)) {
     return true;
   }
   if (via == Via::kOwn) return connection.is_old() || idle_ms > kDedicatedIdleMsMax;
-  return sharing(connection) == nullptr || !connection.account().identity->account;
+  return sharing(connection) == nullptr || !connection.identity()->account;
 }
 
 void ConnectionPool::on_tick(uint64_t now_ms) {
@@ -130,7 +130,7 @@ void ConnectionPool::on_tick(uint64_t now_ms) {
     Gauge& calls = each->ready() ? metrics.upstream_in_flight : metrics.upstream_queued;
     calls.add(static_cast<int64_t>(each->outstanding()));
     if (each->ready() && &each->server() == shards_.push_clients().home())
-      each->account().identity->watched = true;
+      each->identity()->watched = true;
     if (each->via() != Via::kOwn) continue;
     const bool used = each->borrower != nullptr || each->is_feed();
     (used ? metrics.dedicated_in_use : metrics.dedicated_idle).add(1);

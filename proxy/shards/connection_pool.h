@@ -27,7 +27,6 @@ struct Account : std::enable_shared_from_this<Account> {
   static const std::shared_ptr<Account>& of(Identity& identity);
   // That of azimuth's own login.
   static Account& own(Worker& worker);
-  Handshake::Terms terms() const { return identity->terms(); }
 
   struct AtServer {
     std::array<ShardConnection*, static_cast<size_t>(Via::kOwn)> shared{};  // by Via
@@ -50,9 +49,7 @@ struct Account : std::enable_shared_from_this<Account> {
   const std::string& user;
   std::vector<AtServer> connections;  // by Server::index
   Permit multi;                       // to run MULTI
-  uint64_t touch_denied_until_ms = 0;
-  bool lacks_info = false;      // so azimuth's own login asks for it
-  bool denial_logged = false;   // of INFO or READONLY
+  bool lacks_info = false;            // so azimuth's own login asks for it
   bool refusal_logged = false;  // of the login
 };
 

@@ -35,7 +35,7 @@ ShardConnection* replica_connection(Account& account, const Server& replica) {
 constexpr std::string_view kInfoAdvice = "give azimuth's own login, or this user, +info";
 
 void note_denied(Account& account, std::string_view advice) {
-  if (std::exchange(account.denial_logged, true)) return;
+  if (std::exchange(account.identity->denial_logged, true)) return;
   log_warning("role_denied",
               {{"user", account.user},
                {"effect", "its reads go to the primaries; without INFO, quorum and strong fail"},

@@ -144,13 +144,12 @@ void ReadRouter::count_at_primary(Server& primary, const ReadSample::Touch& touc
       worker.backend().pool().known(static_cast<const Identity*>(touch.reader.get()));
   if (reader == nullptr || !primary.has_slots) return;
   Account& account = *Account::of(*reader);
-  if (worker.now_ms() < account.touch_denied_until_ms) return;
+  if (worker.now_ms() < reader->touch_denied_until_ms) return;
   ShardConnection* const connection =
       shards_.connections().shared(account, primary, Via::kQuestions);
   if (connection == nullptr || connection->is_late(worker.now_ms())) return;
   const auto on_reply = [&account, &worker](std::string_view reply) {
-    if (!reply.starts_with("-NOPERM")) return;
-    note_touch_denied(account.user, account.touch_denied_until_ms, worker.now_ms());
+    if (reply.starts_with("-NOPERM")) note_touch_denied(*account.identity, worker.now_ms());
   };
   for (const std::string& key : touch.keys)
     connection->say(own_request(std::array<std::string_view, 2>{"TOUCH", key}), on_reply);

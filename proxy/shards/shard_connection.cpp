@@ -32,13 +32,14 @@ std::string without_script(std::string_view request) {
 
 ShardConnection::ShardConnection(Shards& shards, std::shared_ptr<Account> account, Server& server,
                                  Via via)
-    : ServerConnection(shards.worker()),
+    : ServerConnection(shards.worker(), account->identity.get()),
       shards_(shards),
       account_(std::move(account)),
       server_(server),
       via_(via),
-      made_ms_(shards.worker().now_ms()),
-      heard_ms_(made_ms_) {}
+      made_ms_(worker_.now_ms()) {
+  heard_ms_ = made_ms_;
+}
 
 // --- connecting --------------------------------------------------------------------------------
 
@@ -51,25 +52,17 @@ void ShardConnection::dial() {
 
 void ShardConnection::mark_dirty() { shards_.connections().mark_dirty(*this); }
 
-void ShardConnection::on_writable() {
-  io_.on_writable();
-  if (const int error = io_.flush(); error != 0) return on_socket_error(error);
-  flush();
-  io_.update_watch();
-}
-
 void ShardConnection::start_handshake() {
-  Handshake::Terms terms = account_->terms();
-  if (via_ == Via::kNotifying || is_feed()) terms.protocol = 3;
-  if (find_secret(terms)) shake_hands(Handshake(terms, std::nullopt));
+  if (via_ == Via::kNotifying || is_feed()) protocol_ = 3;
+  if (const auto terms = handshake_terms()) shake_hands(Handshake(*terms, std::nullopt));
 }
 
 void ShardConnection::on_greeting(Greeting greeting, const std::string& reply) {
   if (greeting == Greeting::kAccepted) {
     connector_.on_ready();
     server_.retry_at_ms = 0;
-    shards_.worker().metrics().upstream_connects.add();
-    shards_.connections().mark_dirty(*this);
+    worker_.metrics().upstream_connects.add();
+    mark_dirty();
   } else if (greeting == Greeting::kUnavailable && !is_full(reply)) {
     fail(error_text(reply));
   } else {
@@ -78,7 +71,7 @@ void ShardConnection::on_greeting(Greeting greeting, const std::string& reply) {
                   {{"server", to_string(server_.endpoint)}, {"reason", error_text(reply)}});
     }
     connector_.set_refusal(greeting == Greeting::kNeedsLogin ? std::string(kNoAuthReply) : reply);
-    refused_ms_ = shards_.worker().now_ms();
+    refused_ms_ = worker_.now_ms();
     const bool of_login = greeting == Greeting::kWrongPassword || greeting == Greeting::kNeedsLogin;
     if (!of_login || via_ == Via::kReplica) return close();
     settle_refusal();
@@ -88,10 +81,9 @@ void ShardConnection::on_greeting(Greeting greeting, const std::string& reply) {
 // Either the password has expired, or this server lacks the user, as a new one does. The home
 // server knows which. Its verdict is looked for once a tick, which also paces the failed logins.
 void ShardConnection::settle_refusal() {
-  Worker& worker = shards_.worker();
   const std::optional<bool> accepted =
-      worker.backend().pool().still_accepts(*account_->identity, refused_ms_);
-  if (!accepted && worker.now_ms() - refused_ms_ < worker.settings().hold.timeout_ms) return;
+      worker_.backend().pool().still_accepts(*identity_, refused_ms_);
+  if (!accepted && worker_.now_ms() - refused_ms_ < worker_.settings().hold.timeout_ms) return;
   refused_only_here_ = accepted != false;
   if (refused_only_here_) {
     connector_.set_refusal(error_line("-NOPERM azimuth: " + to_string(server_.endpoint) +
@@ -102,21 +94,53 @@ void ShardConnection::settle_refusal() {
   close();
 }
 
+// The connection ends without a refusal, so its calls are held and tried again.
+void ShardConnection::await_secret(const std::string&) {
+  worker_.metrics().upstream_connect_failures.add();
+  account_->at(server_).login = login_;
+  close();
+}
+
+// A feed's requests may have two replies each, so AUTH's could not be told from theirs.
+void ShardConnection::renew_login() {
+  if (!login_is_due() || (is_feed() && outstanding() != 0)) return;
+  const auto [auth, hello] = login_renewal();
+  say(auth + hello);
+  said_.login = said_.asked;
+}
+
+// AUTH and HELLO count as one request, which HELLO's reply ends.
+bool ShardConnection::takes_login_reply(std::string_view frame) {
+  if (said_.login != said_.answered + 1 || frame.starts_with('>') || sent_.front() != nullptr) {
+    return false;
+  }
+  if (frame.starts_with('+') && !frame.starts_with("+OK")) {  // a line of MONITOR's
+    if (listener != nullptr) listener->on_frame(*this, frame);
+    return true;
+  }
+  const bool first = login_.asking;
+  if (first) listener_login()->on_reply(login_, frame, worker_.now_ms());
+  if (first && (frame.starts_with('+') || frame.starts_with('-'))) return true;
+  sent_.pop();
+  finish_said(frame);
+  return true;
+}
+
 // --- requests ----------------------------------------------------------------------------------
 
 void ShardConnection::send(Call& call) {
-  if (outstanding() == 0) heard_ms_ = shards_.worker().now_ms();
+  if (outstanding() == 0) heard_ms_ = worker_.now_ms();
   unsent_.push(&call);
-  shards_.connections().mark_dirty(*this);
+  mark_dirty();
 }
 
 void ShardConnection::say(std::string_view request, OnReply then) {
-  if (outstanding() == 0) heard_ms_ = shards_.worker().now_ms();
+  if (outstanding() == 0) heard_ms_ = worker_.now_ms();
   out_.append(request);
   sent_.push(nullptr);
   ++said_.asked;
   if (then) said_.hearers.emplace_back(said_.asked, std::move(then));
-  shards_.connections().mark_dirty(*this);
+  mark_dirty();
 }
 
 void ShardConnection::stage(Call& call) {
@@ -137,6 +161,9 @@ void ShardConnection::stage(Call& call) {
 
 void ShardConnection::flush() {
   if (connector_.idle()) return dial();
+  if (io_.backlogged() && !io_.full()) {
+    if (const int error = io_.flush(); error != 0) return on_socket_error(error);
+  }
   if (listener != nullptr && !unsent_.empty() && listener->holds_calls(*this)) return;
   while (ready() && !io_.full()) {
     for (; !unsent_.empty() && out_.size() < kStagedBytesMax; unsent_.pop()) {
@@ -147,7 +174,7 @@ void ShardConnection::flush() {
     std::array<iovec, kIovecsMax> pieces;
     const ssize_t n = io_.write(pieces.data(), out_.fill(pieces.data(), kIovecsMax));
     if (n < 0) return fail(io_.wire()->describe(n));
-    shards_.worker().metrics().upstream_bytes_out.add(static_cast<uint64_t>(n));
+    worker_.metrics().upstream_bytes_out.add(static_cast<uint64_t>(n));
     out_.consume(static_cast<size_t>(n));
   }
 }
@@ -168,13 +195,12 @@ void ShardConnection::drop_abandoned() {
 // --- replies -----------------------------------------------------------------------------------
 
 void ShardConnection::on_readable() {
-  Worker& worker = shards_.worker();
-  const ReceiveBuffer::Space space = worker.receive_buffer().space();
+  const ReceiveBuffer::Space space = worker_.receive_buffer().space();
   const ssize_t n = io_.wire()->read(space.data, space.size);
   if (n == -EAGAIN) return;
   if (n <= 0) return fail(n == 0 ? "closed by redis" : io_.wire()->describe(n));
-  worker.metrics().upstream_bytes_in.add(static_cast<uint64_t>(n));
-  heard_ms_ = worker.now_ms();
+  worker_.metrics().upstream_bytes_in.add(static_cast<uint64_t>(n));
+  heard_ms_ = worker_.now_ms();
   shards_.note_heard();
   const char* const end = space.data + n;
   for (const char* p = space.data; p != end && !closed();) {
@@ -204,7 +230,7 @@ const char* ShardConnection::consume_aside(const char* p, const char* end) {
   bool whole = false;
   const size_t size = cursor_.feed(p, static_cast<size_t>(end - p), whole);
   aside_.append(p, size);
-  if (aside_.size() > shards_.worker().settings().limits.client_output_bytes_max) {
+  if (aside_.size() > worker_.settings().limits.client_output_bytes_max) {
     fail("a push is larger than limits.client_output_bytes_max");
   }
   if (!whole || closed()) return p + size;
@@ -253,7 +279,7 @@ void ShardConnection::check_pause() {
   const Call* const front = sent_.empty() ? nullptr : sent_.front();
   Pipeline* const slow = front != nullptr ? front->pipeline : nullptr;
   if (slow == nullptr || slow->has_room_for(*front)) return io_.pause(false);
-  const uint64_t now_ms = shards_.worker().now_ms();
+  const uint64_t now_ms = worker_.now_ms();
   if (paused_ms_ == 0) paused_ms_ = now_ms;
   const auto holds_others = [slow](Ring<Call*>& calls) {
     for (size_t i = 0; i < calls.size(); ++i) {
@@ -284,7 +310,7 @@ void ShardConnection::on_tick(uint64_t now_ms) {
   check_deadline(now_ms, via_ == Via::kOwn);
   if (closed()) return;
   drop_abandoned();
-  renew_login(now_ms);
+  renew_login();
   if (replica && !server_.online) replica->readable = false;  // it misses changes of users
   if (via_ == Via::kReplica && is_late(now_ms) && has_calls()) {
     account_->at(server_).failed_ms = now_ms;
@@ -305,13 +331,12 @@ void ShardConnection::on_tick(uint64_t now_ms) {
 
 void ShardConnection::fail(std::string_view why) {
   if (closed()) return;
-  Worker& worker = shards_.worker();
   if (has_calls() && server_.retry_at_ms == 0) {
     log_warning("shard_lost", {{"server", to_string(server_.endpoint)}, {"reason", why}});
   }
   if (!ready()) {
-    worker.metrics().upstream_connect_failures.add();
-    server_.retry_at_ms = worker.now_ms() + kRedialMs;
+    worker_.metrics().upstream_connect_failures.add();
+    server_.retry_at_ms = worker_.now_ms() + kRedialMs;
     shards_.servers().forget_moves();
   }
   if (has_written_) account_->at(server_).lost_ns = monotonic_ns();

@@ -72,10 +72,7 @@ class ShardConnection final : public ServerConnection {
   // yet. `then` gets the reply, or an empty text if the connection ends first.
   using OnReply = std::function<void(std::string_view reply)>;
   void say(std::string_view request, OnReply then = nullptr);
-  void flush();
-
-  // With a listener's login: presents its new secret, if there is one.
-  void renew_login(uint64_t now_ms);
+  void flush() override;
 
   // Reads again if the client that it has paused for has room now.
   void check_pause();
@@ -99,17 +96,15 @@ class ShardConnection final : public ServerConnection {
   ClientConnections* borrower = nullptr;                // of a kOwn connection that is not idle
   ConnectionListener* listener = nullptr;
   bool single_use = false;  // it is not lent again
-  bool dirty = false;       // in the list of connections to flush
 
  private:
   void dial();
   void mark_dirty() override;
   void start_handshake() override;
   void on_greeting(Greeting greeting, const std::string& reply) override;
-  ListenerLogin* listener_login() const override;
+  void renew_login();
   void await_secret(const std::string& why) override;
   bool takes_login_reply(std::string_view frame);
-  void on_writable() override;
   void settle_refusal();
   void stage(Call& call);
   void drop_abandoned();
@@ -126,7 +121,6 @@ class ShardConnection final : public ServerConnection {
   Server& server_;
   const Via via_;
   const uint64_t made_ms_;
-  uint64_t heard_ms_;
   bool has_written_ = false;  // it has carried a write
   uint64_t paused_ms_ = 0;    // when it first paused for a slow client
   uint64_t refused_ms_ = 0;   // since when it waits for the home server's verdict on the login
