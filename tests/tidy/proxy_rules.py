@@ -1,4 +1,4 @@
-"""The rules inside proxy/: the direction of includes, who does I/O, what has one place, and the size of files and classes.
+"""The rules inside proxy/: the direction of includes, who does I/O, what has one place, and sizes.
 
 Pure: each rule takes a file's path from the root and its text, and yields (line, finding).
 """
