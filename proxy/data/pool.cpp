@@ -1,6 +1,7 @@
 #include "proxy/data/pool.h"
 
 #include <algorithm>
+#include <set>
 
 #include "proxy/data/change_upstream.h"
 #include "proxy/data/login_upstream.h"
@@ -10,9 +11,9 @@
 namespace azimuth {
 namespace {
 
-// Among so few identities none is lone. Their spare connections cost little, and let their clients
-// go on after a password has changed.
-constexpr size_t kFewIdentities = 5;
+// Among so few users, of a worker or of all workers together, no identity is lone. Their spare
+// connections cost little, and let their clients go on after a password has changed.
+constexpr size_t kFewUsersOfWorker = 5, kFewUsersOfNode = 16;
 constexpr size_t kLoginConnectionsMax = 32;
 
 }  // namespace
@@ -43,6 +44,7 @@ Identity& Pool::identity(bool logged_in, std::string_view user, std::string_view
   fresh.listener_login = listener_login;
   fresh.protocol = protocol;
   fresh.db = db;
+  many_users_ = has_many_users();
   return fresh;
 }
 
@@ -72,8 +74,17 @@ void Pool::adopt(Client& client, Identity& identity) {
 
 void Pool::set_lone(Identity& identity) const {
   if (identity.clients == 0) return;
-  identity.lone =
-      identity.logged_in && identity.clients == 1 && identities_.size() > kFewIdentities;
+  identity.lone = identity.logged_in && identity.clients == 1 && many_users_;
+}
+
+bool Pool::has_many_users() const {
+  const size_t few = std::max(
+      kFewUsersOfWorker, kFewUsersOfNode / static_cast<size_t>(worker_.settings().node.workers));
+  std::set<std::string_view> users;
+  for (const auto& each : identities_) {
+    if (each->logged_in && users.insert(each->user).second && users.size() > few) return true;
+  }
+  return false;
 }
 
 void Pool::renew_identity(Client& client) {
@@ -280,6 +291,7 @@ void Pool::on_tick(uint64_t now_ms) {
   for_each([now_ms](Upstream& each) { each.on_tick(now_ms); });
   retire_stuck();
   publish_counts();
+  many_users_ = many_users_ && has_many_users();
   for (auto each = identities_.begin(); each != identities_.end();) {
     each = expire(**each, now_ms) ? identities_.erase(each) : each + 1;
   }

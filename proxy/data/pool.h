@@ -103,6 +103,7 @@ class Pool {
   void free_closed() { closed_.clear(); }
 
  private:
+  bool has_many_users() const;
   void set_lone(Identity& identity) const;
   Upstream& fill(Identity& identity, Role role, uint8_t seat);
   template <class Kind, class... Terms>
@@ -121,6 +122,7 @@ class Pool {
   std::vector<Upstream*> dirty_, flushing_;
   Upstream* login_judge_ = nullptr;
   ConnectQueue connects_;
+  bool many_users_ = false;
 };
 
 }  // namespace azimuth

@@ -165,7 +165,8 @@ void Retries::fail(Call& call, const std::string& why) {
   call.state = Call::State::kAnswered;
   call.refused = true;
   call.lost = call.silent;  // only a disconnect would tell that client
-  calls_.set_reply(call, did_not_run(why));
+  const bool full = call.server != nullptr && call.server->full;
+  calls_.set_reply(call, did_not_run(full ? why + " (max number of clients reached)" : why));
   shards_.worker().metrics().count_error(ErrorKind::kClusterDown);
 }
 

@@ -27,6 +27,7 @@ struct Server : ShardServer {
   const Shard* shard = nullptr;  // in the present map; null: it has left the cluster
   bool primary = false;
   bool has_slots = false;
+  bool full = false;  // it has turned the last connection away because of its `maxclients`
   std::vector<Server*> replicas;   // of a primary: those that are online
   Server* read_replica = nullptr;  // the one of them that this node reads at
   uint64_t deposed_ms = 0;         // when it last failed, moved, or lost all its slots

@@ -58,12 +58,13 @@ void ShardConnection::start_handshake() {
 }
 
 void ShardConnection::on_greeting(Greeting greeting, const std::string& reply) {
+  server_.full = is_full(reply);
   if (greeting == Greeting::kAccepted) {
     connector_.on_ready();
     server_.retry_at_ms = 0;
     worker_.metrics().upstream_connects.add();
     mark_dirty();
-  } else if (greeting == Greeting::kUnavailable && !is_full(reply)) {
+  } else if (greeting == Greeting::kUnavailable) {
     fail(error_text(reply));
   } else {
     if (!std::exchange(account_->refusal_logged, true)) {

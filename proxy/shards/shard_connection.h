@@ -54,9 +54,7 @@ class ShardConnection final : public ServerConnection {
   // The reply with which the server has refused the login; else empty.
   std::string_view refusal() const { return connector_.refusal(); }
   // The home server refuses that login, too, so its clients have to log in again.
-  bool login_expired() const {
-    return !refusal().empty() && !is_full(refusal()) && !refused_only_here_;
-  }
+  bool login_expired() const { return !refusal().empty() && !refused_only_here_; }
   // A feed speaks RESP3, carries no calls, and stays until its listener closes it.
   bool is_feed() const { return listener != nullptr && borrower == nullptr; }
   size_t outstanding() const { return unsent_.size() + sent_.size(); }

@@ -141,11 +141,11 @@ def maxclients_is_an_error_at_a_client_node(stage: Stage) -> None:
 @only_azimuth
 @harness.needs(redis=(6, 2))
 def maxclients_is_an_error_at_a_shard(stage: Stage) -> None:
-    site = Sharded(stage, RedisCluster.of(stage), workers=1)
+    site = Sharded(stage, RedisCluster.of(stage), workers=1, hold_ms=1000)
     add_users(site.connect())
     client = site.connect(USERS[0], "pw")
     site.cluster.everywhere("CONFIG", "SET", "maxclients", 1)
-    expect_error(client.cmd("GET", site.keys[0]), "ERR max number of clients")
+    expect_error(client.cmd("GET", site.keys[0]), "CLUSTERDOWN", "max number of clients")
 
 
 if __name__ == "__main__":
