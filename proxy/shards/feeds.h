@@ -6,7 +6,7 @@
 //   keyspace events, MONITOR    there and at every primary
 //   shard channels              at the owner of their slot
 //
-// Channels and patterns lose nothing when the home server changes (feeds_source.cpp). When another
+// Channels and patterns lose nothing when the home server changes. When another
 // interest moves, its old feed is ignored before the new one is asked: a message can be missed
 // then, but does not come twice. Owned by one worker.
 #pragma once
@@ -95,7 +95,7 @@ class Feeds final : private ConnectionListener {
   void on_error(Feed& feed, std::string_view error);
   void on_server_lost();
 
-  // feeds_source.cpp
+  // --- a change of the home server
   void on_new_home(Server* former);
   void match_anew();
   void on_subscribed();

@@ -40,7 +40,6 @@ class Shards final : public ShardPath {
   void end_turn() override;
   void on_tick() override;
   void close() override;
-  // shards_clients.cpp
   bool holds_state(const Client& client) const override;
   void describe(const Client& client, ClientDescription& line) const override;
   std::string begin_unblock(Client& blocked, bool with_error) override;
