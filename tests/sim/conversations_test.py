@@ -4,6 +4,7 @@
 modes/conversation.h explains the lines. Servers have the numbers of the simulator's machines, from 2 on.
 """
 import argparse
+import hashlib
 import os
 import re
 import subprocess
@@ -38,9 +39,53 @@ move_key 0; 2 EXEC; 2 GET {b}0; 2 GET {b}4; 2 MGET {b}0 {b}4; 3 GET {b}0
 move_key 4; 2 MGET {b}0 {b}4; end_move; 2 GET {b}0; 4 MGET {b}0 {b}4; 4 CLUSTER SLOTS; 2 CLUSTER NODES
 """
 
+# The scripts and users of traffic/catalog.h.
+GET = "return(redis.call('GET',KEYS[1]))"
+SET = "redis.call('SET',KEYS[1],ARGV[1])return(1)"
+FAIL = "redis.call('SET',KEYS[1],ARGV[1])return{err=ARGV[2]}"
+USERS = ("ann on >a ~*[012] &*[012] +@all", "bob on >b ~*[123] &*[123] +@all -role -info -acl -slowlog")
+
+
+def with_scripts(text: str) -> str:
+    """Replaces $GET by that script, and %GET by its name."""
+    for name, body in (("GET", GET), ("SET", SET), ("FAIL", FAIL)):
+        text = text.replace("$" + name, body).replace("%" + name, hashlib.sha1(body.encode()).hexdigest())
+    return text
+
+
+STATEFUL = with_scripts("""
+2 AUTH ann b; 2 AUTH eve a; 2 AUTH ann a; 2 SET s{b}0 #8; 2 GET s{a}3; 2 HELLO 3 AUTH bob a; 2 GET s{b}0; 2 GET s{c}1
+2 MULTI; 2 SLOWLOG RESET; 2 DISCARD; 2 HELLO 3 AUTH bob b; 2 GET s{b}0; 2 GET s{a}3; 2 ROLE; 2 INFO replication
+2 MULTI; 2 SLOWLOG RESET; 2 DISCARD; 2 MULTI; 2 SET s{b}0 #9; 2 SET s{c}1 #10; 2 EXEC; 2 WATCH s{b}0
+2 PUBLISH c0 #11; 2 SUBSCRIBE c0; 2 BLPOP l{b}0 0.0100001; 2 EVAL $GET 1 s{b}0; 2 COMMAND INFO ?; 2 AUTH default x
+2 CLIENT GETNAME; 2 CLIENT SETNAME me; 2 CLIENT GETNAME; 2 HELLO 2 SETNAME you; 2 CLIENT GETNAME; 2 COMMAND INFO ?
+2 SELECT 1; 2 GET s{b}0; 2 TOUCH s{b}0; 2 SET s{b}0 #12; 2 SELECT 0; 2 GET s{b}0; 2 TOUCH s{b}0; 2 PING x
+2 EVALSHA %SET 1 s{c}1 #13; 2 SCRIPT LOAD $SET; 2 EVALSHA %SET 1 s{c}1 #16; 2 EVALSHA %GET 1 s{c}1
+2 EVAL $FAIL 1 s{c}1 #17 MOVED; 2 EVALSHA %FAIL 1 s{c}1 #18 MOVED; 2 EVAL $GET 1 s{c}1; 2 EVALSHA %GET 1 s{d}2
+3 EVALSHA %GET 1 s{c}1; 3 EVAL $GET 1 s{c}1; 3 EVAL $SET 1 s{c}1 #19; 3 BLPOP l{b}0 0.0100002
+2 MULTI; 2 SET s{c}1 #20; 2 EVAL $FAIL 1 s{c}1 #21 MOVED; 2 EXEC
+2 WATCH s{b}0; 2b SET s{b}0 #24; 2 MULTI; 2 SET s{b}0 #25; 2 EXEC; 2 MULTI; 2 SET s{b}0 #26; 2 EXEC
+2 WATCH s{b}0; 2b SET s{b}0 #27; 2 UNWATCH; 2 WATCH s{b}0; 2 MULTI; 2 SET s{b}0 #28; 2 EXEC
+2 BLPOP l{b}0 0.0100003 &; 2; 2 RPUSH l{b}0 #29; 2 RPUSH l{b}0 #32; 2 BLPOP l{b}0 0.0100004; 2 CLIENT UNBLOCK 0
+2 BLPOP l{c}1 60.000005 &; 2b RPUSH l{c}1 #33; 2
+2 SUBSCRIBE c1; 2b PUBLISH c1 #34; 2; 2b PUBLISH c2 #35; 2 PING; 2 PING x; 2 GET s{b}0; 2 UNSUBSCRIBE c1; 2 PING
+2 HELLO 3; 2 SUBSCRIBE c1; 2b PUBLISH c1 #36; 2; 2 PING x; 2 GET s{d}2; 2 UNSUBSCRIBE c1; 2 UNSUBSCRIBE c1
+2 CLIENT TRACKING ?; 2 CLIENT TRACKING ON; 2 GET s{b}0; 2b SET s{b}0 #37; 2; 2b SET s{b}0 #40; 2 GET s{b}0
+2 SET s{b}0 #41; 2; 2 GET s{b}0; 2 CLIENT TRACKING OFF; 2b SET s{b}0 #42; 2 PING; 2 BLPOP l{d}2 0.0100006 &; 2
+""")
+
+STATEFUL_SHARDS = with_scripts("""
+2 SELECT 0; 2 SELECT 1; 2 WATCH s{c}1; 2 EVAL $SET 1 s{c}1 #43; 2 BLPOP l{c}1 0.0100007; 2 PUBLISH c1 #44
+2 AUTH ann a; 2 GET s{a}3; 2 GET s{d}2; 5 EVAL $GET 1 s{c}1; 4 EVAL $FAIL 1 s{c}1 #45 MOVED; 4 GET s{c}1
+""")
+
 
 def gist(words: list[str], reply: Any, addresses: list[str]) -> Any:
     """A reply without what differs from one server to the next: ids, offsets and addresses."""
+    if isinstance(reply, resp.RespError) and reply.startswith("NOPERM"):  # its words differ between releases
+        return "NOPERM"
+    if isinstance(reply, str):
+        return type(reply), re.sub(r"\d[\d.]+:\d+", lambda found: str(addresses.index(found[0])), reply)
     if words[0] == "INFO":
         return [line for line in reply.split() if line.split(b":")[0] in INFO_FIELDS]
     if words[0] == "ROLE":
@@ -56,9 +101,7 @@ def gist(words: list[str], reply: Any, addresses: list[str]) -> Any:
         return sorted((addresses.index(each[1].split("@")[0]), each[2].replace(",nofailover", ""), each[8:])
                       for each in lines)
     if isinstance(reply, list):
-        return [gist(words, each, addresses) for each in reply]
-    if isinstance(reply, str):
-        return type(reply), re.sub(r"[\d.]+:\d+", lambda found: str(addresses.index(found[0])), reply)
+        return type(reply), [gist(words, each, addresses) for each in reply]
     return reply.split(b":")[0] if isinstance(reply, bytes) else reply
 
 
@@ -81,7 +124,10 @@ class RealServers:
             self.shards = [redis_cluster.Shard([Standalone(options, None) for _ in range(3)])]
             self.promote(self.shards[0].nodes[0])
         self.nodes = [node for shard in self.shards for node in shard.nodes]
-        self.clients = [node.connect(timeout=60) for node in self.nodes]
+        for node in self.nodes:
+            for user in USERS:
+                node.do("ACL", "SETUSER", *user.split())
+        self.clients: dict[str, Any] = {}
         self.move: Any = None
 
     def promote(self, heir: Any) -> None:
@@ -91,7 +137,7 @@ class RealServers:
             replica.do("REPLICAOF", heir.host, heir.port)
 
     def play(self, verb: str, *words: str) -> list[Any]:
-        """The line's reply, if it is a command."""
+        """The frame that the line reads, if any."""
         for shard in self.shards:
             shard.wait_in_sync()
         if words == ("CLUSTER", "NODES"):  # after CLUSTER MEET it lists a known node twice, until they have talked
@@ -105,8 +151,15 @@ class RealServers:
         elif verb == "end_move":
             self.move.finish()
         else:
-            return [resp.parse(self.clients[int(verb) - 2].raw(*(word.lstrip("#") for word in words)))[0]]
+            return self.talk(verb, words)
         return []
+
+    def talk(self, name: str, words: tuple[str, ...]) -> list[Any]:
+        if name not in self.clients:
+            self.clients[name] = self.nodes[int(name[0]) - 2].connect(timeout=60)
+        if words:
+            self.clients[name].send(*(word.lstrip("#") for word in words if word != "&"))
+        return [] if "&" in words else [self.clients[name].read()]
 
 
 class Standalone(redis_cluster.ClusterNode):
@@ -121,13 +174,14 @@ def differences(sim: str, mode: str, conversation: str) -> int:
     servers = RealServers(mode)
     real = [reply for line in lines for reply in servers.play(*line)]
     fake = simulated(sim, mode, lines)
-    commands = [line for line in lines if line[0].isdigit()]
+    commands = [line for line in lines if line[0][0].isdigit() and "&" not in line]
     assert len(real) == len(fake) == len(commands)
     real_addresses = [node.endpoint for node in servers.nodes]
     fake_addresses = [f"10.0.0.{2 + index}:6379" for index in range(len(servers.nodes))]
     count = 0
     for line, theirs, ours in zip(commands, real, fake):
-        if gist(line[1:], theirs, real_addresses) != gist(line[1:], ours, fake_addresses):
+        words = line[1:] or [""]
+        if gist(words, theirs, real_addresses) != gist(words, ours, fake_addresses):
             print(f"{mode}: {' '.join(line)}\n  redis-server: {theirs!r}\n  simulator:    {ours!r}")
             count += 1
     print(f"{mode}: {len(commands)} commands, {count} answered differently")
@@ -141,7 +195,8 @@ def main() -> int:
     if not harness.server_has(redis=(7, 0)):
         print("skipped: the simulated Redis is compared with Redis 7.0 or later")
         return harness.SKIP
-    return 1 if differences(sim, "following", FOLLOWING) + differences(sim, "shards", SHARDS) else 0
+    conversations = (("following", FOLLOWING), ("following", STATEFUL), ("shards", SHARDS + STATEFUL_SHARDS))
+    return 1 if sum(differences(sim, *each) for each in conversations) else 0
 
 
 if __name__ == "__main__":

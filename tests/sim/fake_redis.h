@@ -131,6 +131,8 @@ class FakeRedis {
   void detach_tap();
   void tap_ack();
 
+  // DEBUG RELOAD, which keeps all connections.
+  void reload(Time until) { loaded_at_ = until; }
   void on_cron();    // ten times a second
   void close_all();  // the process dies
   Snapshot snapshot() const;

@@ -3,6 +3,7 @@
 //   sim --seed S [--nodes N] [--verbose]   one run, told in full
 //   sim --seeds FROM COUNT [--nodes N]     many; the line that replays a failure is printed
 //   sim --mode MODE ...                    those two in one mode, and not in all four
+//   sim --sessions plain|stateful ...      those two with one kind of sessions, and not with each
 //   sim --list FILE                        the seeds of a file, one a line, in the mode `cluster`
 //   sim --scenario NAME FROM COUNT         of the troubles made for a purpose; NAME may be "all"
 //   sim --defects                          each deliberate defect must be caught
@@ -48,6 +49,7 @@ void print_failure(const RunOptions& options, const RunResult& result) {
   const std::string seed = std::to_string(options.seed);
   std::string again =
       "--seed " + seed + " --mode " + std::string(name_of(kModeNames, options.mode));
+  again += options.stateful ? " --sessions stateful" : " --sessions plain";
   if (options.nodes > 0) again += " --nodes " + std::to_string(options.nodes);
   if (options.scenario != nullptr)
     again = "--scenario " + std::string(options.scenario->name) + " " + seed + " 1";
@@ -88,13 +90,16 @@ std::uint64_t run_one(const RunOptions& options, Totals& totals) {
 
 int run_all(const std::vector<RunOptions>& runs) {
   Totals totals;
-  std::map<Mode, unsigned> repeated;
+  std::map<std::pair<Mode, bool>, unsigned> repeated;
   for (const RunOptions& options : runs) {
     const std::uint64_t fingerprint = run_one(options, totals);
     // The first runs of each mode once more: what differs is drawn from outside of the seed.
     RunOptions again = options;
     again.verbose = false;
-    if (++repeated[options.mode] > kRepeatedRuns || run(again).fingerprint == fingerprint) continue;
+    const unsigned repeats = options.stateful ? 1 : kRepeatedRuns;
+    if (++repeated[{options.mode, options.stateful}] > repeats ||
+        run(again).fingerprint == fingerprint)
+      continue;
     RunResult differs;
     differs.failure = {0, "sim", "chance", "two runs of this seed differ"};
     print_failure(options, differs);
@@ -119,7 +124,8 @@ int run_all(const std::vector<RunOptions>& runs) {
 int usage() {
   std::fprintf(stderr,
                "usage: sim --seed S [--nodes N] [--verbose] | --seeds FROM COUNT [--nodes N] | "
-               "--mode single|following|shards|cluster ... | --list FILE | --scenario NAME|all "
+               "--mode single|following|shards|cluster ... | --sessions plain|stateful ... | "
+               "--list FILE | --scenario NAME|all "
                "FROM COUNT | --defects | --defect NAME ... | "
                "--scale N\n");
   return 2;
@@ -140,6 +146,7 @@ int main_of(int argc, char** argv) {
   RunOptions common;
   std::vector<std::uint64_t> seeds;
   std::vector<Mode> modes = {Mode::kSingle, Mode::kFollowing, Mode::kShards, Mode::kCluster};
+  std::vector<bool> stateful = {false, true};
   std::vector<RunOptions> runs;
   for (int i = 1; i < argc; ++i) {
     const std::string argument = argv[i];
@@ -154,6 +161,8 @@ int main_of(int argc, char** argv) {
     } else if (argument == "--mode" && i + 1 < argc) {
       const std::string_view name = argv[++i];
       std::erase_if(modes, [name](Mode each) { return name_of(kModeNames, each) != name; });
+    } else if (argument == "--sessions" && i + 1 < argc) {
+      stateful = {argv[++i] == std::string_view("stateful")};
     } else if (argument == "--verbose") {
       common.verbose = true;
     } else if (argument == "--list" && i + 1 < argc) {
@@ -179,7 +188,10 @@ int main_of(int argc, char** argv) {
     }
   }
   for (const std::uint64_t seed : seeds) {
-    for (const Mode mode : modes) runs.push_back({.seed = seed, .mode = mode});
+    for (const Mode mode : modes) {
+      for (const bool each : stateful)
+        runs.push_back({.seed = seed, .mode = mode, .stateful = each});
+    }
   }
   if (runs.empty()) return usage();
   for (RunOptions& options : runs) {

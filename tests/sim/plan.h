@@ -51,6 +51,7 @@ struct Plan {
   bool empties = false;      // at times all keys are deleted
   bool leases_differ = false;
   bool has_strong_reads = false;
+  bool has_stateful_sessions = false;
   const Scenario* scenario = nullptr;
 
   bool has_sides() const { return splits || loses_region; }

@@ -46,6 +46,7 @@ void RedisServer::start() {
   redis_ = std::make_unique<FakeRedis>(*this, world_.scheduler, world_.random, std::move(config),
                                        loaded ? &*loaded : nullptr);
   users.start(redis_->run_id());
+  scripts.clear();
   world_.tcp.listen({machine_, kRedisPort}, [this](const std::shared_ptr<Socket>& socket) {
     std::erase_if(connections_, [](const auto& each) { return each->closed(); });
     connections_.push_back(std::make_shared<RedisConnection>(world_, socket, ++accepted_));

@@ -8,6 +8,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -63,6 +64,7 @@ class RedisServer final : public RedisHost {
   bool forgot = false;
   Time rewrite_takes;
   FakeUsers users;
+  std::set<std::string_view> scripts;  // that this process has, by SHA-1
   const Sharding* sharding = nullptr;  // null: it is no part of a Redis Cluster
 
   std::shared_ptr<Wire> dial(std::uint16_t port) override;

@@ -16,6 +16,7 @@ namespace {
 
 constexpr Time kWholeWithin = seconds_of(20);
 constexpr Time kSameDataWithin = seconds_of(10);
+constexpr Time kStatefulTroubleFor = seconds_of(15);
 
 class Run {
  public:
@@ -81,6 +82,8 @@ class Run {
       // A write would hold up the reads with a bound, which go on in a region that is cut off.
       world_.sessions.emplace_back(world_, world_.traffic, promises, !(bounded && far));
     }
+    if (plan_.has_stateful_sessions)
+      start_stateful_sessions(world_, world_.traffic, false, world_.stateful_sessions);
   }
 
   void cut_connections(Time every) {
@@ -293,8 +296,17 @@ class Run {
     }
     if (!expect_whole("in peace")) return;
     if (plan_.changes_users) expect_alike(stage_);
+    expect_stateful_service();
     if (!wait_same() || !plan_.splits || forced_ || world_.checker.quorum_forgiven() > 0) return;
     if (const auto leader = world_.leader()) world_.merges.audit(*leader);
+  }
+
+  void expect_stateful_service() {
+    const auto served = [this, since = now()] {
+      return are_served(world_.stateful_sessions, since);
+    };
+    if (!wait_for(kServedWithin, served) && going())
+      world_.fail(0, "liveness", "whole, and a session is not served");
   }
 
   bool same_data() const {
@@ -374,8 +386,13 @@ RunResult result_of(const Simulation& simulation) {
 
 RunResult run(const RunOptions& options) {
   if (options.mode != Mode::kCluster) return run_in_front(options);
-  const Plan plan = options.scenario != nullptr ? draw_plan(options.seed, *options.scenario)
-                                                : draw_plan(options.seed, options.nodes);
+  Plan plan = options.scenario != nullptr ? draw_plan(options.seed, *options.scenario)
+                                          : draw_plan(options.seed, options.nodes);
+  if (options.stateful) {
+    plan.has_stateful_sessions = true;
+    plan.sessions = 1;
+    plan.trouble_for = kStatefulTroubleFor;
+  }
   return Run(plan, options).go();
 }
 

@@ -16,6 +16,7 @@ struct RunOptions {
   unsigned nodes = 0;  // 0: as the seed will have it
   const Scenario* scenario = nullptr;
   bool verbose = false;
+  bool stateful = false;  // most sessions are those of traffic/stateful_session.h
 };
 
 struct RunResult {

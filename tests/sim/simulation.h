@@ -15,6 +15,7 @@
 #include "tests/sim/network.h"
 #include "tests/sim/os/tcp.h"
 #include "tests/sim/redis_server.h"
+#include "tests/sim/traffic/item_store.h"
 #include "tests/sim/traffic/ledger.h"
 
 namespace azimuth::sim {
@@ -41,10 +42,13 @@ class Simulation {
   Tcp tcp{scheduler, random, network};
   History history{*this};
   Ledger ledger{*this};
+  ItemStore items{scheduler};
   // The listeners have the default session scope. Else each connection is a session of its own.
   const bool shares_floors;
   // Set by a scenario: no failover will lose what was written before this time.
   Time kept_until = 0;
+  // The share of SELECTs that get -LOADING. If there is one, all do while a server loads.
+  double refused_selects = 0;
   bool deleting = false;  // each write deletes its key, so that the data set becomes empty
 
   RedisServer& server(std::size_t machine) { return *servers_[machine]; }

@@ -24,6 +24,7 @@
 #include "tests/sim/scheduler.h"
 #include "tests/sim/simulation.h"
 #include "tests/sim/traffic/session.h"
+#include "tests/sim/traffic/stateful_session.h"
 #include "tests/sim/tunnel.h"
 #include "tests/sim/user_checker.h"
 
@@ -41,6 +42,7 @@ class World final : public Simulation {
   UserChecker user_checker{*this};
   Traffic traffic;
   std::deque<Session> sessions;
+  std::deque<StatefulSession> stateful_sessions;
   // While no packet is lost and no node stalls: since when.
   std::optional<Time> calm_since;
 

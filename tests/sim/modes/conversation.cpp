@@ -6,12 +6,38 @@
 
 #include "tests/sim/modes/front_world.h"
 #include "tests/sim/traffic/redis_session.h"
+#include "tests/sim/traffic/resp.h"
 
 namespace azimuth::sim {
+namespace {
+
+class Talk {
+ public:
+  Talk(Simulation& simulation, std::size_t machine) : session_(simulation, machine, 1) {}
+
+  void play(RedisSession::Words command) {
+    const bool reads = command.empty() || command.back() != "&";
+    if (!reads) command.pop_back();
+    unread_ += session_.poll();
+    if (!command.empty()) unread_ += session_.execute(std::move(command), {0, 1}, false);
+    std::string_view rest = unread_;
+    resp::Value frame;
+    if (reads) resp::parse(rest, frame);
+    const std::size_t size = unread_.size() - rest.size();
+    std::cout << unread_.substr(0, size);
+    unread_.erase(0, size);
+  }
+
+ private:
+  RedisSession session_;
+  std::string unread_;
+};
+
+}  // namespace
 
 int converse(Mode mode) {
   FrontWorld world(mode, 1, false);
-  std::map<std::size_t, RedisSession> connections;
+  std::map<std::string, Talk> connections;
   for (std::string line; world.going() && std::getline(std::cin, line);) {
     world.pass(seconds_of(3));
     std::istringstream input(line);
@@ -34,8 +60,7 @@ int converse(Mode mode) {
       for (std::string& word : command) {
         if (word[0] == '#') word = value_of(static_cast<WriteId>(std::stoul(word.substr(1))));
       }
-      RedisSession& session = connections.try_emplace(machine, world, machine, 1).first->second;
-      std::cout << session.execute(command, 1);
+      connections.try_emplace(first, world, machine).first->second.play(std::move(command));
     }
   }
   if (!world.going()) std::cerr << world.failure()->what << "\n";

@@ -1,7 +1,9 @@
 // Lets tests/sim/conversations_test.py talk to the simulated servers. Each line of standard input
-// is one of these, and each command's reply goes to standard output:
+// is one of these, and each frame that is read goes to standard output:
 //
-//   MACHINE WORD...        a command, on the one connection to that server
+//   CONNECTION WORD...     sends a command, and reads a frame; 2 and 2b both lead to machine 2
+//   CONNECTION WORD... &   only sends
+//   CONNECTION             only reads
 //   begin_move KEY SHARD   and move_key KEY, end_move: see sharding.h
 //   promote MACHINE        a switchover in the first shard
 //

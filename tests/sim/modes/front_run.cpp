@@ -10,13 +10,12 @@ namespace azimuth::sim {
 namespace {
 
 constexpr Time kFrontTroubleFor = seconds_of(8);
-constexpr Time kServedWithin = seconds_of(30);
 constexpr std::size_t kFrontSessions = 5;
 
 class FrontRun {
  public:
   explicit FrontRun(const RunOptions& options)
-      : world_(options.mode, options.seed, options.verbose) {}
+      : world_(options.mode, options.seed, options.verbose), stateful_(options.stateful) {}
 
   RunResult go() {
     begin();
@@ -44,16 +43,19 @@ class FrontRun {
     Traffic& traffic = world_.traffic;
     traffic.think_max = ms(200);
     traffic.slow_reads = 2;
-    traffic.floods = random_.chance(0.5) ? 1 : 0;
+    traffic.floods = !stateful_ && random_.chance(0.5) ? 1 : 0;
     traffic.patience = seconds_of(60);
     traffic.must_answer = true;
     for (std::size_t i = 0; i < traffic.proxies; ++i) world_.start_proxy(i);
-    for (std::size_t i = 0; i < kFrontSessions; ++i) {
+    for (std::size_t i = 0; i < (stateful_ ? 1 : kFrontSessions); ++i) {
       Promises promises;
       promises.quorum = i == 0 && world_.mode != Mode::kSingle && random_.chance(0.3);
       promises.order_by_key = world_.mode == Mode::kShards;
       world_.sessions.emplace_back(world_, traffic, promises, true);
     }
+    if (stateful_)
+      start_stateful_sessions(world_, traffic, world_.sharding.has_value(),
+                              world_.stateful_sessions);
     end_ = now() + kFrontTroubleFor;
     disturb(random_.chance(0.5) ? ms(40) : ms(400));
   }
@@ -68,8 +70,7 @@ class FrontRun {
     world_.network.heal();
     const Time healed = now();
     const auto served = [&] {
-      return std::ranges::all_of(world_.sessions,
-                                 [&](const Session& each) { return each.served_at() > healed; });
+      return are_served(world_.sessions, healed) && are_served(world_.stateful_sessions, healed);
     };
     if (!world_.wait_for(kServedWithin, served) && world_.going())
       world_.fail(0, "liveness", "all is well, and a session is not served");
@@ -112,6 +113,7 @@ class FrontRun {
   void any_trouble() {
     const std::size_t shard = random_.below(world_.shards.size());
     if (random_.chance(0.05)) return restart_proxy();
+    if (stateful_ && random_.chance(0.25)) return reload(world_.shards[shard].primary());
     if (world_.mode == Mode::kSingle) return restart(shard, world_.shards[0].primary());
     const std::size_t replica = world_.shards[shard].any_replica();
     switch (random_.below(world_.sharding ? 8 : 5)) {
@@ -140,6 +142,13 @@ class FrontRun {
     world_.server(machine).kill();
     world_.pass(a_while());
     world_.shards[shard].rejoin(machine);
+  }
+
+  void reload(std::size_t machine) {
+    world_.trace(machine, "loads its data again");
+    const Time how_long = a_while();
+    world_.server(machine).redis()->reload(now() + how_long);
+    world_.pass(how_long);
   }
 
   // Half of that time passes.
@@ -196,6 +205,7 @@ class FrontRun {
   }
 
   FrontWorld world_;
+  const bool stateful_;
   Random& random_ = world_.random;
   Time end_ = 0;
   std::set<std::pair<std::size_t, std::size_t>> imported_;  // slot and shard

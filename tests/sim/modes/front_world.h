@@ -13,6 +13,7 @@
 #include "tests/sim/modes/replica_set.h"
 #include "tests/sim/modes/sharding.h"
 #include "tests/sim/traffic/session.h"
+#include "tests/sim/traffic/stateful_session.h"
 
 namespace azimuth::sim {
 
@@ -26,6 +27,7 @@ class FrontWorld final : public Simulation {
   std::optional<Sharding> sharding;
   Traffic traffic;
   std::deque<Session> sessions;
+  std::deque<StatefulSession> stateful_sessions;
 
   void start_proxy(std::size_t machine);
   void kill_proxy(std::size_t machine) { proxies_[machine].process.reset(); }

@@ -46,6 +46,10 @@ FakeRedis& Sharding::primary_of(std::size_t shard) const {
 
 // --- answers -------------------------------------------------------------------------------------
 
+std::string Sharding::redirect_to(const std::string& verb, std::size_t key, std::size_t machine) {
+  return verb + " " + std::to_string(kSlotsOfKeys[key % kKeySlots]) + " " + server_address(machine);
+}
+
 // getNodeByQuery() of Redis 7.0.
 std::string Sharding::redirect(std::size_t machine, const Access& access) const {
   if (access.keys.empty()) return {};
@@ -63,8 +67,7 @@ std::string Sharding::redirect(std::size_t machine, const Access& access) const 
     return "CLUSTERDOWN The cluster is down";
 
   const auto send_to = [&](const std::string& verb, std::size_t shard) {
-    return verb + " " + std::to_string(kSlotsOfKeys[slot]) + " " +
-           server_address(view.primaries[shard]);
+    return redirect_to(verb, slot, view.primaries[shard]);
   };
   const char* const try_again = "TRYAGAIN Multiple keys request during rehashing of slot";
   if (move_ && move_->slot == slot) {

@@ -29,6 +29,8 @@ class Sharding {
   // --- what the server on `machine` answers
   // The error's text; empty: the server runs it.
   std::string redirect(std::size_t machine, const Access& access) const;
+  // The text of a MOVED or an ASK for the slot of `key`.
+  static std::string redirect_to(const std::string& verb, std::size_t key, std::size_t machine);
   std::string nodes(std::size_t machine) const;  // the text
   std::string slots(std::size_t machine) const;  // RESP
 

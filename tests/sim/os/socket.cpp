@@ -71,6 +71,11 @@ void Socket::consume(std::size_t bytes) {
   });
 }
 
+std::uint64_t Socket::delivered() const {
+  const std::shared_ptr<Socket> reader = peer_.lock();
+  return reader ? reader->received_ : 0;
+}
+
 std::size_t Socket::room() const {
   const std::shared_ptr<Socket> reader = peer_.lock();
   if (!reader || reader->state_ == State::kClosed) return window_;
@@ -167,6 +172,7 @@ void Socket::receive() {
 void Socket::receive_data(std::size_t bytes) {
   const std::size_t passed = std::min(bytes, bytes_until_cut_.value_or(bytes));
   arrived_ += passed;
+  received_ += passed;
   if (!bytes_until_cut_ || (*bytes_until_cut_ -= passed) != 0) return;
   ++tcp_.cuts;
   for (const std::shared_ptr<Socket>& end : {shared_from_this(), peer_.lock()}) {

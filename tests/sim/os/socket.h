@@ -44,6 +44,9 @@ class Socket final : public File, public std::enable_shared_from_this<Socket> {
   ssize_t write(std::string_view bytes) override;
   void close() override;
 
+  // How many of the bytes written here have arrived at the other end; 0 once that is gone.
+  std::uint64_t delivered() const;
+
   // Its machine is gone: what was on its way is lost, and the other end hears of it much later.
   void vanish();
   // The connection breaks when so many more bytes have arrived here.
@@ -82,6 +85,7 @@ class Socket final : public File, public std::enable_shared_from_this<Socket> {
   double choppiness_ = 0;  // the chance that a write is short, or that it arrives in two pieces
   std::string buffer_;     // consumed, then arrived, then on its way
   std::size_t read_ = 0, arrived_ = 0;
+  std::uint64_t received_ = 0;  // in all
   std::deque<Segment> on_the_way_;
   bool awaiting_ = false;
   std::optional<std::size_t> bytes_until_cut_;

@@ -13,23 +13,44 @@ void Ledger::fail(std::size_t machine, WriteId id, std::string_view what) {
   simulation_.fail(machine, "I6", "write " + std::to_string(id) + " " + std::string(what));
 }
 
-void Ledger::on_acked(std::size_t machine, WriteId id, bool quorum) {
-  if (entry(id).run == 0) return fail(machine, id, "is acknowledged, and has not run");
+void Ledger::expect(WriteId id, Context context) {
+  entry(id).expected = context;
+  check_context(id);
+}
+
+void Ledger::check_context(WriteId id) {
+  const Entry& write = entry(id);
+  if (write.run == 0 || !write.expected || write.expected == write.execution.context) return;
+  const auto text = [](Context context) {
+    return std::string(kAclUsers[context.user].name) + " in database " +
+           std::to_string(context.database);
+  };
+  simulation_.fail(write.execution.machine, "I9",
+                   "write " + std::to_string(id) + " of " + text(*write.expected) + " runs as " +
+                       text(write.execution.context));
+}
+
+bool Ledger::on_acked(std::size_t machine, WriteId id) {
+  if (!has_run(id)) fail(machine, id, "is acknowledged, and has not run");
   ++acked_;
-  simulation_.on_acked(entry(id).machine, id, quorum);
+  return has_run(id);
 }
 
 void Ledger::on_refused(std::size_t machine, WriteId id) {
-  if (entry(id).run != 0) fail(machine, id, "has run, and its client is told that it has not");
+  if (has_run(id)) fail(machine, id, "has run, and its client is told that it has not");
   entry(id).refused = true;
 }
 
-void Ledger::on_run(std::size_t machine, WriteId id, bool in_transaction) {
+void Ledger::on_run(WriteId id, const Execution& execution) {
   Entry& write = entry(id);
+  const std::size_t machine = execution.machine;
+  if (write.run != 0) fail(machine, id, "runs twice");
   if (write.refused) fail(machine, id, "runs after its client was told that it did not");
-  if (write.queued && !in_transaction) fail(machine, id, "runs outside of its transaction");
+  if (write.queued && !execution.in_transaction)
+    fail(machine, id, "runs outside of its transaction");
   write.run = ++runs_;
-  write.machine = machine;
+  write.execution = execution;
+  check_context(id);
 }
 
 }  // namespace azimuth::sim

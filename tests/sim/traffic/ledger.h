@@ -1,18 +1,28 @@
-// I6, watched from outside: what Redis has run, held against what clients were told.
+// I6 and I9, watched from outside: what Redis has run, held against what clients were told.
 //
-// Invariants that it checks: a write that was acknowledged has run. One that was said not to have
-// run never does. One that was sent inside MULTI runs in a transaction or not at all.
+// Invariants that it checks: no write runs twice. One that was acknowledged has run. One that was
+// said not to have run never does. One that was sent inside MULTI runs in a transaction or not at
+// all. Each runs as its client's user, in its client's database.
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string_view>
 #include <vector>
 
-#include "tests/sim/fake_redis.h"
+#include "tests/sim/traffic/catalog.h"
 
 namespace azimuth::sim {
 
 class Simulation;
+
+// How a write has come to run.
+struct Execution {
+  std::size_t machine = 0;
+  Time sent_at = 0;  // to that Redis
+  Context context;
+  bool in_transaction = false;
+};
 
 class Ledger {
  public:
@@ -20,24 +30,31 @@ class Ledger {
 
   // --- at a client; `machine` is its azimuth's
   void on_queued(WriteId id) { entry(id).queued = true; }
-  void on_acked(std::size_t machine, WriteId id, bool quorum);
+  // Before or after the write has run.
+  void expect(WriteId id, Context context);
+  // False: it has not run.
+  bool on_acked(std::size_t machine, WriteId id);
   void on_refused(std::size_t machine, WriteId id);
-  // Both have run.
+  bool has_run(WriteId id) { return entry(id).run != 0; }
+  // These are of writes that have run.
   bool ran_before(WriteId first, WriteId second) { return entry(first).run < entry(second).run; }
+  Execution execution(WriteId id) { return entry(id).execution; }
 
   // --- at a Redis
-  void on_run(std::size_t machine, WriteId id, bool in_transaction);
+  void on_run(WriteId id, const Execution& execution);
 
   std::uint64_t acked() const { return acked_; }
 
  private:
   struct Entry {
-    std::uint64_t run = 0;    // counts all runs; 0: it has not run
-    std::size_t machine = 0;  // where it has
+    std::uint64_t run = 0;  // counts all runs; 0: it has not run
+    Execution execution;
+    std::optional<Context> expected;
     bool queued = false, refused = false;
   };
 
   Entry& entry(WriteId id);
+  void check_context(WriteId id);
   void fail(std::size_t machine, WriteId id, std::string_view what);
 
   Simulation& simulation_;

@@ -7,6 +7,7 @@ namespace azimuth::sim {
 namespace {
 
 constexpr std::size_t kUnsentRepliesBytesMax = 200'000;
+constexpr Time kBlockedPollEvery = ms(50);  // for its timeout, a demotion, or a slot that has moved
 
 }  // namespace
 
@@ -18,12 +19,14 @@ RedisConnection::RedisConnection(Simulation& simulation, std::shared_ptr<Socket>
       session_(simulation, machine_, id) {
   socket_->on_change = [this] { serve_soon(); };
   socket_->on_peer_write = [this](std::size_t bytes) {
-    marks_.push_back({sent_bytes_ += bytes, simulation_.writable_epoch(machine_)});
+    marks_.push_back({sent_bytes_ += bytes,
+                      {simulation_.scheduler.now(), simulation_.writable_epoch(machine_)}});
   };
+  session_.wake = [this] { serve_soon(); };
 }
 
 void RedisConnection::serve_soon() {
-  if (std::exchange(due_, true)) return;
+  if (closed_ || std::exchange(due_, true)) return;
   const Time when = simulation_.scheduler.now() + simulation_.random.between(us(2), us(30));
   simulation_.server(machine_).run_at(when, [weak = weak_from_this()] {
     if (const auto self = weak.lock()) self->serve();
@@ -34,6 +37,7 @@ void RedisConnection::serve() {
   due_ = false;
   input_.erase(0, std::exchange(parsed_, 0)).append(socket_->input());
   socket_->consume(socket_->input().size());
+  output_ += session_.poll();
   ssize_t written = 0;
   do {
     while (output_.size() < kUnsentRepliesBytesMax && run_next()) {
@@ -41,10 +45,18 @@ void RedisConnection::serve() {
     written = output_.empty() ? 0 : socket_->write(output_);
     if (written > 0) output_.erase(0, static_cast<std::size_t>(written));
   } while (written > 0);
-  if (socket_->why_no_input() != -EAGAIN) close();
+  if (socket_->why_no_input() != -EAGAIN || session_.ended()) return close();
+  if (!session_.blocked() || std::exchange(polls_, true)) return;
+  simulation_.server(machine_).run_at(simulation_.scheduler.now() + kBlockedPollEvery,
+                                      [weak = weak_from_this()] {
+                                        const auto self = weak.lock();
+                                        if (self && std::exchange(self->polls_, false))
+                                          self->serve_soon();
+                                      });
 }
 
 bool RedisConnection::run_next() {
+  if (session_.blocked() || session_.ended()) return false;
   std::string_view rest = std::string_view(input_).substr(parsed_);
   resp::Value request;
   const resp::Parsed parsed = resp::parse(rest, request);
@@ -60,12 +72,13 @@ bool RedisConnection::run_next() {
   RedisSession::Words words;
   words.reserve(request.elements.size());
   for (const resp::Value& word : request.elements) words.emplace_back(word.text);
-  output_ += session_.execute(std::move(words), marks_.front().epoch);
+  output_ += session_.execute(std::move(words), marks_.front().sent, !output_.empty());
   return true;
 }
 
 void RedisConnection::close() {
   closed_ = true;
+  session_.end();
   socket_->close();
 }
 

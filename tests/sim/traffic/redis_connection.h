@@ -22,9 +22,10 @@ class RedisConnection : public std::enable_shared_from_this<RedisConnection> {
   bool closed() const { return closed_; }
 
  private:
-  // Where a write of the other end has ended, and in which epoch it was allowed.
+  // Where a write of the other end has ended.
   struct Mark {
-    std::uint64_t end = 0, epoch = 0;
+    std::uint64_t end = 0;
+    RedisSession::Sent sent;
   };
 
   void serve_soon();
@@ -40,7 +41,7 @@ class RedisConnection : public std::enable_shared_from_this<RedisConnection> {
   std::size_t parsed_ = 0;  // of `input_`
   std::uint64_t sent_bytes_ = 0, run_bytes_ = 0;
   std::deque<Mark> marks_;
-  bool due_ = false, closed_ = false;
+  bool due_ = false, polls_ = false, closed_ = false;
 };
 
 }  // namespace azimuth::sim

@@ -1,181 +1,231 @@
+// Whether a command runs, as in Redis's processCommand(), and what comes between commands.
 #include "tests/sim/traffic/redis_session.h"
 
 #include <algorithm>
 
 #include "tests/sim/modes/sharding.h"
 #include "tests/sim/simulation.h"
-#include "tests/sim/traffic/keyspace.h"
 #include "tests/sim/traffic/resp.h"
 
 namespace azimuth::sim {
 namespace {
 
-constexpr const char* kOkBytes = "+OK\r\n";
-constexpr const char* kWaitAtReplica =
-    "ERR WAIT cannot be used with replica instances. Please also note that since Redis 4.0 if a "
-    "replica is configured to be writable (which is not the default) writes to replicas are just "
-    "local and are not propagated.";
-// A large value takes little of the replication backlog, whose size the scenarios rely on.
-constexpr std::size_t kStreamedBytesMax = 200;
+constexpr unsigned kWrites = 1;
+constexpr unsigned kNeedsData = 2;  // it is refused while Redis loads
+constexpr unsigned kAdmin = 4;
+constexpr unsigned kChannel = 8;       // its key is one
+constexpr unsigned kSubscribers = 16;  // a RESP2 subscriber may send it
+constexpr unsigned kNotQueued = 32;
 
-bool is_write(const RedisSession::Words& words) { return words[0] == "SET" || words[0] == "MSET"; }
-bool is_read(const RedisSession::Words& words) {
-  return words[0] == "GET" || words[0] == "MGET" || words[0] == "TOUCH";
-}
+constexpr const char* kLoadingError = "LOADING Redis is loading the dataset in memory";
 
-bool waits_for_loading(const RedisSession::Words& words) {
-  return is_write(words) || is_read(words) || words[0] == "PING";
+std::string in_lower_case(std::string word) {
+  for (char& each : word) each = static_cast<char>(std::tolower(each));
+  return word;
 }
 
 }  // namespace
 
+struct RedisSession::Row {
+  std::string_view name;
+  std::string (RedisSession::*run)(const Words&);
+  unsigned flags = 0;
+  std::size_t first_key = 0;  // 0: it has none
+  std::size_t key_step = 0;   // 0: it has one
+};
+
+const RedisSession::Row& RedisSession::row_of(const Words& words) {
+  using Self = RedisSession;
+  static constexpr Row kCommands[] = {
+      {"GET", &Self::read, kNeedsData, 1},
+      {"SET", &Self::write, kWrites | kNeedsData, 1},
+      {"ROLE", &Self::describe, kAdmin},
+      {"INFO", &Self::describe, kAdmin},
+      {"ACL", &Self::describe, kAdmin},
+      {"COMMAND", &Self::describe},
+      {"WAIT", &Self::describe},
+      {"MGET", &Self::read, kNeedsData, 1, 1},
+      {"MSET", &Self::write, kWrites | kNeedsData, 1, 2},
+      {"TOUCH", &Self::read, kNeedsData, 1, 1},
+      {"RPUSH", &Self::push, kWrites | kNeedsData, 1},
+      {"BLPOP", &Self::pop, kWrites | kNeedsData, 1},
+      {"MULTI", &Self::transaction, kNotQueued},
+      {"DISCARD", &Self::transaction, kNotQueued},
+      {"WATCH", &Self::transaction, kNotQueued, 1},
+      {"UNWATCH", &Self::transaction},
+      {"EXEC", &Self::exec, kNotQueued},
+      {"EVAL", &Self::script, kNeedsData, 3},
+      {"EVALSHA", &Self::script, kNeedsData, 3},
+      {"SCRIPT", &Self::script, kNeedsData},
+      {"SUBSCRIBE", &Self::subscribe, kChannel | kSubscribers, 1},
+      {"UNSUBSCRIBE", &Self::subscribe, kSubscribers},
+      {"PUBLISH", &Self::publish, kChannel, 1},
+      {"PING", &Self::echo, kNeedsData | kSubscribers},
+      {"ECHO", &Self::echo},
+      {"AUTH", &Self::auth},
+      {"HELLO", &Self::hello},
+      {"SELECT", &Self::select},
+      {"CLIENT", &Self::client},
+      {"SLOWLOG", &Self::reset_slowlog, kAdmin},
+      {"ASKING", &Self::cluster},
+      {"READONLY", &Self::cluster},
+      {"CLUSTER", &Self::cluster},
+  };
+  static constexpr Row kOther = {"", &Self::unknown};
+  const Row* const found = std::ranges::find(kCommands, words[0], &Row::name);
+  return found != std::end(kCommands) ? *found : kOther;
+}
+
+RedisSession::Words RedisSession::keys_in(const Words& words) {
+  const Row& row = row_of(words);
+  Words keys;
+  const std::size_t step = row.key_step != 0 ? row.key_step : words.size();
+  for (std::size_t i = row.first_key; i != 0 && i < words.size(); i += step)
+    keys.push_back(words[i]);
+  return keys;
+}
+
+RedisSession::RedisSession(Simulation& simulation, std::size_t machine, std::uint64_t id)
+    : simulation_(simulation), machine_(machine), id_(id) {
+  simulation.items.sessions.push_back(this);
+}
+
+void RedisSession::end() {
+  ended_ = true;
+  std::erase(simulation_.items.sessions, this);
+}
+
 FakeRedis& RedisSession::redis() const { return *simulation_.server(machine_).redis(); }
 
-// --- whether a command runs: processCommand() ----------------------------------------------------
+// --- whether a command runs ----------------------------------------------------------------------
 
-std::string RedisSession::execute(Words words, std::uint64_t epoch) {
-  epoch_ = epoch;
+std::string RedisSession::execute(Words words, Sent sent, bool behind_reply) {
+  sent_ = sent;
+  behind_reply_ = behind_reply;
   for (char& each : words[0]) each = static_cast<char>(std::toupper(each));
-  const bool asks = words[0] == "ASKING";
   std::vector<Words> alone;
   const Words& command = alone.emplace_back(std::move(words));
 
-  std::string why_not = redirect(alone);
+  std::string why_not = denial(command);
+  if (why_not.empty()) why_not = redirect(alone);
   if (why_not.empty()) why_not = refusal(alone);
-  std::string reply = "+QUEUED\r\n";
+  std::string reply = std::exchange(pushes_, {});
   if (!why_not.empty()) {
     aborted_ = true;
-    reply = resp::error(why_not);
-  } else if (command[0] == "EXEC") {
-    reply = exec();
-  } else if (!transaction_ || command[0] == "MULTI" || command[0] == "DISCARD") {
-    reply = run(command);
+    reply += resp::error(why_not);
+  } else if (!transaction_ || (row_of(command).flags & kNotQueued) != 0) {
+    reply += run(command);
   } else {
     transaction_->push_back(command);
+    reply += "+QUEUED\r\n";
   }
-  asking_ = asks || (asking_ && transaction_);
-  return reply;
+  asking_ = command[0] == "ASKING" || (asking_ && (transaction_ || blocked_));
+  return reply += std::exchange(pushes_, {});
 }
 
-std::string RedisSession::redirect(const std::vector<Words>& commands) const {
+std::string RedisSession::run(const Words& words) { return (this->*row_of(words).run)(words); }
+
+std::string RedisSession::denial(const Words& words) const {
+  const AclUser& user = kAclUsers[context_.user];
+  const unsigned flags = row_of(words).flags;
+  if ((flags & kAdmin) != 0 && !user.admin)
+    return "NOPERM this user has no permissions to run the '" + in_lower_case(words[0]) +
+           "' command";
+  if (std::ranges::all_of(keys_in(words), [&](const auto& key) { return user.may_use(key); }))
+    return {};
+  return std::string("NOPERM this user has no permissions to access one of the ") +
+         ((flags & kChannel) != 0 ? "channels" : "keys") + " used as arguments";
+}
+
+// An item moves to another shard with the first key of its slot. For a client that tracks the item,
+// that is a change.
+std::string RedisSession::redirect(const std::vector<Words>& commands) {
   const Sharding* const sharding = simulation_.server(machine_).sharding;
   if (sharding == nullptr) return {};
-  Sharding::Access access{{}, asking_, readonly_ && std::ranges::none_of(commands, is_write)};
+  Sharding::Access access{{}, asking_, readonly_};
   for (const Words& words : commands) {
-    if (!is_write(words) && !is_read(words)) continue;
-    for (std::size_t i = 1; i < words.size(); i += is_write(words) ? 2 : 1)
-      access.keys.push_back(key_named(words[i]).value_or(0));
+    const unsigned flags = row_of(words).flags;
+    if ((flags & kWrites) != 0) access.at_replica = false;
+    if ((flags & kChannel) != 0) continue;
+    for (const std::string& key : keys_in(words))
+      access.keys.push_back(key_named(key).value_or(item_named(key).value_or(0) % kKeySlots));
   }
-  return sharding->redirect(machine_, access);
+  std::string error = sharding->redirect(machine_, access);
+  if (error.starts_with("ASK ")) invalidate(access.keys[0]);
+  return error;
 }
 
 std::string RedisSession::refusal(const std::vector<Words>& commands) const {
-  const bool writes = std::ranges::any_of(commands, is_write);
-  if (writes && redis().master() && redis().fenced())
-    return "NOREPLICAS Not enough good replicas to write.";
-  if (writes && !redis().master()) return "READONLY You can't write against a read only replica.";
-  if (redis().loading() && std::ranges::any_of(commands, waits_for_loading))
-    return "LOADING Redis is loading the dataset in memory";
-  return {};
+  unsigned flags = 0;
+  for (const Words& words : commands) flags |= row_of(words).flags;
+  if ((flags & kWrites) != 0 && !write_refusal().empty()) return write_refusal();
+  const std::string name = commands.empty() ? "" : commands[0][0];
+  if (!resp3_ && !channels_.empty() && (flags & kSubscribers) == 0) {
+    return "ERR Can't execute '" + in_lower_case(name) +
+           "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this "
+           "context";
+  }
+  const double share = simulation_.refused_selects;
+  if (name == "SELECT" && share > 0 && (redis().loading() || simulation_.random.chance(share)))
+    return kLoadingError;
+  return redis().loading() && (flags & kNeedsData) != 0 ? kLoadingError : "";
 }
 
-// --- commands ------------------------------------------------------------------------------------
+std::string RedisSession::write_refusal() const {
+  if (!redis().master()) return "READONLY You can't write against a read only replica.";
+  return redis().fenced() ? "NOREPLICAS Not enough good replicas to write." : "";
+}
 
-std::string RedisSession::exec() {
-  if (!transaction_) return resp::error("ERR EXEC without MULTI");
-  std::string reply = resp::array_head(transaction_->size());
-  if (const std::string elsewhere = redirect(*transaction_); !elsewhere.empty()) {
+// --- between commands ----------------------------------------------------------------------------
+
+std::string RedisSession::poll() {
+  std::string due = std::exchange(pushes_, {});
+  if (!blocked_ || ended_) return due;
+  const std::string elsewhere = redirect({blocked_->words});
+  std::string reply;
+  if (!redis().master()) {
+    reply = resp::error(
+        "UNBLOCKED force unblock from blocking operation, instance state changed (master -> "
+        "replica?)");
+    ended_ = true;
+  } else if (elsewhere.starts_with("MOVED ") || elsewhere.starts_with("CLUSTERDOWN ")) {
     reply = resp::error(elsewhere);
-  } else if (const std::string why = refusal(*transaction_); !why.empty()) {
-    reply = resp::error("EXECABORT Transaction discarded because of: " + why);
-  } else if (aborted_) {
-    reply = resp::error("EXECABORT Transaction discarded because of previous errors.");
-  } else {
-    for (const Words& each : *transaction_) reply += run(each);
+  } else if (elsewhere.empty() && refusal({blocked_->words}).empty()) {
+    reply = try_pop(blocked_->words);
   }
-  transaction_.reset();
-  return reply;
+  if (reply.empty() && simulation_.scheduler.now() >= blocked_->until) reply = nil('*');
+  if (reply.empty()) return due;
+  blocked_.reset();
+  asking_ = false;
+  return due += reply;
 }
 
-std::string RedisSession::run(const Words& words) {
-  const std::string& name = words[0];
-  if (name == "TOUCH")
-    return resp::integer(redis().data().values[key_named(words.at(1)).value_or(0)] != 0 ? 1 : 0);
-  if (is_read(words)) {
-    std::string reply = name == "MGET" ? resp::array_head(words.size() - 1) : "";
-    for (std::size_t i = 1; i < words.size(); ++i) reply += get(words[i]);
-    return reply;
-  }
-  if (is_write(words)) {
-    for (std::size_t i = 1; i + 1 < words.size(); i += 2) set(words[i], words[i + 1]);
-    return kOkBytes;
-  }
-  if (name == "MULTI") {
-    if (transaction_) return resp::error("ERR MULTI calls can not be nested");
-    transaction_.emplace();
-    aborted_ = false;
-    return kOkBytes;
-  }
-  if (name == "DISCARD") {
-    return std::exchange(transaction_, {}) ? kOkBytes : resp::error("ERR DISCARD without MULTI");
-  }
-  if (name == "PING") return "+PONG\r\n";
-  if (name == "ECHO") return resp::bulk(words.at(1));
-  if (name == "HELLO") return hello(words);
-  if (name == "ROLE") return redis().role_reply();
-  // A `quorum` write falls back on WAIT if its primary has just been demoted.
-  if (name == "WAIT" && !redis().master()) return resp::error(kWaitAtReplica);
-  if (name == "INFO") return text(redis().execute(words)->text);
-  if (words == Words{"ACL", "GETUSER", "default"})
-    return resp::array_head(2) + resp::bulk("commands") + resp::bulk("+@all");
-
-  const Sharding* const sharding = simulation_.server(machine_).sharding;
-  if (sharding == nullptr) return unknown(words);
-  readonly_ = readonly_ || name == "READONLY";
-  if (name == "READONLY" || name == "ASKING") return kOkBytes;
-  if (words == Words{"CLUSTER", "NODES"}) return text(sharding->nodes(machine_));
-  if (words == Words{"CLUSTER", "SLOTS"}) return sharding->slots(machine_);
-  return unknown(words);
+void RedisSession::invalidate(std::size_t item) {
+  if (tracked_.erase(item) == 0 || !resp3_) return;
+  pushes_ += push_head(2) + resp::bulk("invalidate") + "*1\r\n" + resp::bulk(kItemNames[item]);
+  wake();
 }
 
-std::string RedisSession::get(const std::string& name) {
-  const std::optional<std::size_t> key = key_named(name);
-  if (!key) return unknown({"GET", name});
-  const WriteId id = redis().data().values[*key];
-  simulation_.history.on_served(machine_, id, !redis().master());
-  return id != 0 ? resp::bulk(value_of(id)) : resp3_ ? "_\r\n" : "$-1\r\n";
+bool RedisSession::deliver(std::size_t channel, WriteId message) {
+  if (!channels_.contains(channel)) return false;
+  pushes_ += push_head(3) + resp::bulk("message") + resp::bulk(kItemNames[channel]) +
+             resp::bulk(value_of(message));
+  wake();
+  return true;
 }
 
-void RedisSession::set(const std::string& name, const std::string& value) {
-  const std::optional<WriteId> id = write_of(key_named(name).value_or(kKeys), value);
-  if (!id) return simulation_.fail(machine_, "I7", "Redis is sent a write that no client has made");
-  if (epoch_ == 0) simulation_.fail(machine_, "I2", "a write goes to Redis without the lease");
-  const Values before = redis().data().values;
-  redis().write(*id, 30 + std::min(value.size(), kStreamedBytesMax));
-  simulation_.ledger.on_run(machine_, *id, transaction_.has_value());
-  simulation_.on_executed(machine_, *id, epoch_, before);
+// --- what differs between RESP2 and RESP3 --------------------------------------------------------
+
+std::string RedisSession::nil(char type) const {
+  return resp3_ ? "_\r\n" : std::string(1, type) + "-1\r\n";
 }
 
-std::string RedisSession::hello(const Words& words) {
-  using resp::bulk;
-  if (words.size() > 2) return unknown(words);
-  if (words.size() == 2) resp3_ = words[1] == "3";
-  const bool sharded = simulation_.server(machine_).sharding != nullptr;
-  return (resp3_ ? "%7\r\n" : "*14\r\n") + bulk("server") + bulk("redis") + bulk("version") +
-         bulk("7.0.15") + bulk("proto") + resp::integer(resp3_ ? 3 : 2) + bulk("id") +
-         resp::integer(id_) + bulk("mode") + bulk(sharded ? "cluster" : "standalone") +
-         bulk("role") + bulk(redis().master() ? "master" : "replica") + bulk("modules") + "*0\r\n";
+std::string RedisSession::push_head(std::size_t size) const {
+  return resp::array_head(size).replace(0, 1, resp3_ ? ">" : "*");
 }
 
 std::string RedisSession::text(const std::string& plain) const {
   return resp3_ ? resp::bulk("txt:" + plain).replace(0, 1, "=") : resp::bulk(plain);
-}
-
-std::string RedisSession::unknown(const Words& words) {
-  std::string what = "the simulated Redis does not know:";
-  for (const std::string& word : words) what.append(" ").append(word, 0, 40);
-  simulation_.fail(machine_, "broken", what);
-  return resp::error("ERR unknown command");
 }
 
 }  // namespace azimuth::sim

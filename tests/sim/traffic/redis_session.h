@@ -1,13 +1,19 @@
 // One client of a simulated redis-server: its commands, and the bytes of their replies. They are
 // those of Redis 7.0, which tests/sim/conversations_test.py checks. Any other command, key or value
 // ends the run.
+//
+// It differs from 7.0 where other servers are harder on azimuth. As from 7.2 on, a failed login
+// behind a reply that has not left gets no answer. And SELECT may be refused with -LOADING.
 #pragma once
 
+#include <functional>
+#include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
-#include "tests/sim/fake_redis.h"
+#include "tests/sim/traffic/item_store.h"
 
 namespace azimuth::sim {
 
@@ -16,34 +22,100 @@ class Simulation;
 class RedisSession {
  public:
   using Words = std::vector<std::string>;
+  // When a command's last byte was sent, and Simulation::writable_epoch() at that moment.
+  struct Sent {
+    Time at = 0;
+    std::uint64_t epoch = 0;
+  };
 
-  RedisSession(Simulation& simulation, std::size_t machine, std::uint64_t id)
-      : simulation_(simulation), machine_(machine), id_(id) {}
+  RedisSession(Simulation& simulation, std::size_t machine, std::uint64_t id);
+  ~RedisSession() { end(); }
+  RedisSession(const RedisSession&) = delete;
+  RedisSession& operator=(const RedisSession&) = delete;
 
-  // `epoch`: Simulation::writable_epoch() when the command's last byte was sent.
-  std::string execute(Words words, std::uint64_t epoch);
+  // Returns its reply, if it has one yet, and the pushes that it has caused for this client.
+  // `behind_reply`: an earlier reply has not left.
+  std::string execute(Words words, Sent sent, bool behind_reply);
+  // Returns what has become due between commands: pushes, and the reply to a BLPOP.
+  std::string poll();
+  // Asks for a poll(). One is also needed now and then while the client is blocked.
+  std::function<void()> wake = [] {};
+  // No command may follow while one of these is true.
+  bool blocked() const { return blocked_.has_value(); }
+  bool ended() const { return ended_; }
+  void end();
+
+  // --- for the ItemStore
+  std::size_t machine() const { return machine_; }
+  void invalidate(std::size_t item);
+  // False: it has not subscribed.
+  bool deliver(std::size_t channel, WriteId message);
 
  private:
-  FakeRedis& redis() const;
-  // The error that keeps a command, or a transaction of them, from running; empty: none.
-  std::string redirect(const std::vector<Words>& commands) const;
-  std::string refusal(const std::vector<Words>& commands) const;
+  struct Row;
+  struct Blocked {
+    Words words;
+    Time until = 0;
+  };
 
-  std::string exec();
+  static const Row& row_of(const Words& words);
+  static Words keys_in(const Words& words);
+  FakeRedis& redis() const;
+
+  // The error that keeps a command, or a transaction of them, from running; empty: none.
+  std::string denial(const Words& words) const;
+  std::string redirect(const std::vector<Words>& commands);
+  std::string refusal(const std::vector<Words>& commands) const;
+  std::string write_refusal() const;
+
+  // --- commands, in redis_commands.cpp
   std::string run(const Words& words);
-  std::string get(const std::string& name);
-  void set(const std::string& name, const std::string& value);
-  std::string hello(const Words& words);
-  std::string text(const std::string& plain) const;
   std::string unknown(const Words& words);
+  std::string transaction(const Words& words);
+  std::string exec(const Words& words);
+  std::string read(const Words& words);
+  std::string write(const Words& words);
+  std::string push(const Words& words);
+  std::string pop(const Words& words);
+  std::string script(const Words& words);
+  std::string subscribe(const Words& words);
+  std::string publish(const Words& words);
+  std::string auth(const Words& words);
+  std::string hello(const Words& words);
+  std::string select(const Words& words);
+  std::string client(const Words& words);
+  std::string echo(const Words& words);
+  std::string describe(const Words& words);
+  std::string cluster(const Words& words);
+  std::string reset_slowlog(const Words& words);
+
+  std::string get(const std::string& key);
+  void set(const std::string& key, const std::string& value);
+  std::string try_pop(const Words& words);
+  ItemStore::Key item(const std::string& key);
+  void expect_default_context(const std::string& key);
+  // Tells the Ledger of the write that `value` names, and returns that write.
+  WriteId record(const std::string& value);
+  void record(WriteId id);
+  bool log_in(const std::string& user, const std::string& password);
+  std::string wrong_password() const;
+
+  std::string nil(char type = '$') const;
+  std::string push_head(std::size_t size) const;
+  std::string text(const std::string& plain) const;
 
   Simulation& simulation_;
   const std::size_t machine_;
   const std::uint64_t id_;
-  std::uint64_t epoch_ = 0;
-  bool resp3_ = false, asking_ = false, readonly_ = false;
+  Sent sent_;
+  Context context_;
+  std::string name_, pushes_;
   std::optional<std::vector<Words>> transaction_;
-  bool aborted_ = false;
+  std::map<ItemStore::Key, WriteId> watched_;  // with their values
+  std::optional<Blocked> blocked_;
+  std::set<std::size_t> channels_, tracked_;  // items
+  bool resp3_ = false, asking_ = false, readonly_ = false, tracking_ = false;
+  bool aborted_ = false, behind_reply_ = false, ended_ = false;
 };
 
 }  // namespace azimuth::sim

@@ -8,7 +8,6 @@
 namespace azimuth::sim {
 namespace {
 
-// The errors that say that a command did not run.
 constexpr std::string_view kRefusals[] = {
     "CLUSTERDOWN azimuth:", "TRYAGAIN azimuth:", "EXECABORT ", "LOADING ",
     "NOREPLICAS ",          "READONLY "};
@@ -17,6 +16,18 @@ constexpr std::string_view kRefusals[] = {
 constexpr Time slack_of(std::uint32_t bound_ms) { return ms(bound_ms) / 50 + ms(3); }
 
 }  // namespace
+
+bool says_not_run(std::string_view error) {
+  return std::ranges::any_of(kRefusals, [&](auto each) { return error.starts_with(each); });
+}
+
+void WriteOrder::on_acked(Simulation& simulation, std::size_t machine, const Step& step) {
+  const WriteId before = std::exchange(last_[by_key_ ? step.key : 0], step.write);
+  if (before == 0 || simulation.ledger.ran_before(before, step.write)) return;
+  simulation.fail(
+      machine, "I7",
+      "write " + std::to_string(step.write) + " has overtaken " + std::to_string(before));
+}
 
 void ReplyJudge::on_request(const Request& request, bool alone) {
   for (const Step& step : request.steps) {
@@ -29,26 +40,12 @@ void ReplyJudge::on_request(const Request& request, bool alone) {
   }
 }
 
-void ReplyJudge::on_reply(const Request& request, const resp::Value& reply) {
-  const auto line = [&] {
-    std::string text = "session " + std::to_string(promises_.session) + ": " + request.text();
-    const auto add = [&text](const resp::Value& value) {
-      const std::string_view start = value.text.substr(0, value.is_error() ? 200 : 40);
-      text.append(" ").append(1, value.type);
-      text.append(start.substr(0, start.find_first_of(value.is_error() ? "\r" : ":\r")));
-    };
-    text += " ->";
-    add(reply);
-    std::ranges::for_each(reply.elements, add);
-    return text;
-  };
-  simulation_.scheduler.mix(reply.text.size());
-  if (simulation_.verbose()) simulation_.say(machine_, line());
-  if (!fits(request, reply))
-    simulation_.fail(machine_, "I7", "no reply to this request: " + line());
+bool ReplyJudge::on_reply(const Request& request, const resp::Value& reply) {
+  const bool fitting = fits(request, reply);
   if (!reply.is_error() || !unanswered_.empty()) active_at_ = simulation_.scheduler.now();
-  if (request.kind == Request::Kind::kQueued) return;
+  if (request.kind == Request::Kind::kQueued) return fitting;
   for (const Step& step : request.steps) std::erase(unanswered_, step.write);
+  return fitting;
 }
 
 bool ReplyJudge::fits(const Request& request, const resp::Value& reply) {
@@ -84,8 +81,7 @@ bool ReplyJudge::fits(const Request& request, const resp::Value& reply) {
 bool ReplyJudge::take_error(const Request& request, std::string_view error) {
   if (error.starts_with("UNCERTAIN azimuth:")) return true;
   if (request.kind == Request::Kind::kGiveToken && error.starts_with("ERR azimuth:")) return true;
-  if (std::ranges::none_of(kRefusals, [&](auto each) { return error.starts_with(each); }))
-    return false;
+  if (!says_not_run(error)) return false;
   if (error.find("lost in a failover") != std::string_view::npos) take_notice();
   for (const Step& step : request.steps) {
     if (step.write != 0) simulation_.ledger.on_refused(machine_, step.write);
@@ -127,15 +123,12 @@ bool ReplyJudge::take_step(const Request& request, const Step& step, const resp:
 }
 
 void ReplyJudge::take_ack(const Step& step) {
-  simulation_.ledger.on_acked(machine_, step.write, promises_.quorum);
+  Ledger& ledger = simulation_.ledger;
+  if (!ledger.on_acked(machine_, step.write)) return;
+  simulation_.on_acked(ledger.execution(step.write).machine, step.write, promises_.quorum);
   simulation_.history.on_acked_at(machine_, step.write);
   if (promises_.bound_ms == 0) simulation_.history.on_acked(promises_.session, step.write);
-  const WriteId before =
-      std::exchange(last_acked_[promises_.order_by_key ? step.key : 0], step.write);
-  if (before == 0 || simulation_.ledger.ran_before(before, step.write)) return;
-  simulation_.fail(
-      machine_, "I7",
-      "write " + std::to_string(step.write) + " has overtaken " + std::to_string(before));
+  order_.on_acked(simulation_, machine_, step);
 }
 
 }  // namespace azimuth::sim

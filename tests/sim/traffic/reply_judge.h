@@ -2,6 +2,7 @@
 // What the replies say of data goes on to the History (I4) and the Ledger (I6).
 #pragma once
 
+#include <map>
 #include <string>
 
 #include "tests/sim/traffic/request.h"
@@ -18,6 +19,20 @@ struct Promises {
   bool order_by_key = false;  // its writes keep their order for each key, and not all together
 };
 
+// Whether an error that any command may get says that the command did not run.
+bool says_not_run(std::string_view error);
+
+// The writes of one connection run in their order.
+class WriteOrder {
+ public:
+  explicit WriteOrder(const Promises& promises) : by_key_(promises.order_by_key) {}
+  void on_acked(Simulation& simulation, std::size_t machine, const Step& step);
+
+ private:
+  const bool by_key_;
+  std::map<std::size_t, WriteId> last_;
+};
+
 class ReplyJudge {
  public:
   // `machine`: of the azimuth that the connection leads to.
@@ -26,10 +41,10 @@ class ReplyJudge {
 
   // `alone`: no earlier request is unanswered.
   void on_request(const Request& request, bool alone);
-  void on_reply(const Request& request, const resp::Value& reply);
+  // This and the functions below return false if the reply cannot be that request's.
+  bool on_reply(const Request& request, const resp::Value& reply);
 
  private:
-  // These return false if the reply cannot be that request's.
   bool fits(const Request& request, const resp::Value& reply);
   bool take_error(const Request& request, std::string_view error);
   bool take_step(const Request& request, const Step& step, const resp::Value& reply);
@@ -40,7 +55,7 @@ class ReplyJudge {
   const std::size_t machine_;
   const Promises promises_;
   std::vector<WriteId> unanswered_;
-  Values last_acked_{};
+  WriteOrder order_{promises_};
   Time active_at_ = 0;  // when it last got a reply that is no error, or had a write under way
 };
 

@@ -1,7 +1,7 @@
 #include "tests/sim/traffic/request.h"
 
 #include "tests/sim/simulation.h"
-#include "tests/sim/traffic/keyspace.h"
+#include "tests/sim/traffic/catalog.h"
 #include "tests/sim/traffic/resp.h"
 
 namespace azimuth::sim {
@@ -25,7 +25,8 @@ std::string Request::bytes() const { return resp::command(words_of(*this, value_
 std::string Request::text() const {
   std::string line;
   for (const std::string& word : words_of(*this, [](WriteId id) { return std::to_string(id); }))
-    line.append(line.empty() ? "" : " ").append(word);
+    line.append(line.empty() ? "" : " ")
+        .append(word, 0, write_in(word) != 0 ? word.find(':') : word.npos);
   return line;
 }
 

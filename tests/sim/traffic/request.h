@@ -10,7 +10,8 @@ namespace azimuth::sim {
 
 class Simulation;
 
-// One key that a request reads, or sets to the value of `write`.
+// One key that a request reads, or sets to the value of `write`. In a stateful session it is one of
+// catalog.h's items, and `write` names any request that has an effect.
 struct Step {
   std::size_t key = 0;
   WriteId write = 0;
@@ -22,11 +23,11 @@ struct Request {
     kTakeToken,  // AZIMUTH TOKEN with one
     kGiveToken,  // ... without
     kEcho,
-    kSingle,  // GET or SET
+    kSingle,  // GET or SET; any other command of a stateful session
     kMget,
     kMset,
     kMulti,
-    kQueued,  // GET or SET behind MULTI
+    kQueued,  // the same behind MULTI
     kExec,    // with the steps of those
   };
 
@@ -34,6 +35,7 @@ struct Request {
   std::vector<Step> steps;
   std::vector<std::string> words;  // unless the steps say it all
   Time asked = 0;
+  std::uint64_t end = 0;  // how many bytes its connection has carried with it
 
   std::string bytes() const;
   // For people.

@@ -7,13 +7,14 @@ namespace azimuth::sim::resp {
 Parsed parse(std::string_view& bytes, Value& value) {
   if (bytes.empty()) return Parsed::kIncomplete;
   const char type = bytes[0];
-  if (std::string_view("+-:_$=*%").find(type) == std::string_view::npos) return Parsed::kGarbage;
+  if (std::string_view("+-:_$=*%>").find(type) == std::string_view::npos) return Parsed::kGarbage;
   const std::size_t line_end = bytes.find("\r\n");
   if (line_end == std::string_view::npos) return Parsed::kIncomplete;
   value = {type, bytes.substr(1, line_end - 1), {}};
   std::string_view rest = bytes.substr(line_end + 2);
 
-  const bool is_string = type == '$' || type == '=', is_list = type == '*' || type == '%';
+  const bool is_string = type == '$' || type == '=',
+             is_list = type == '*' || type == '%' || type == '>';
   std::size_t size = 0;
   if ((is_string || is_list) && value.text == "-1") {
     value.type = '_';

@@ -12,7 +12,7 @@ namespace azimuth::sim::resp {
 struct Value {
   char type = 0;                // its first byte; '_' for each kind of nil
   std::string_view text;        // of a line or a string
-  std::vector<Value> elements;  // of an array, or keys and values of a map
+  std::vector<Value> elements;  // of an array or a push, or keys and values of a map
 
   bool is_error() const { return type == '-'; }
   bool is_status(std::string_view status) const { return type == '+' && text == status; }

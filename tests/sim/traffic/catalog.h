@@ -1,0 +1,90 @@
+// What stateful sessions and the simulated Redis agree on: users, keys, channels and scripts.
+// conversations_test.py gives the same to redis-server. Pure.
+#pragma once
+
+#include <algorithm>
+#include <array>
+#include <optional>
+#include <string_view>
+
+#include "tests/sim/traffic/keyspace.h"
+
+namespace azimuth::sim {
+
+// A string, a list and a channel for each slot of keyspace.h, whose number is `item % kKeySlots`.
+constexpr std::size_t kFirstList = kKeySlots, kFirstChannel = 2 * kKeySlots, kItems = 3 * kKeySlots;
+constexpr std::array<std::string_view, kItems> kItemNames = {
+    "s{b}0", "s{c}1", "s{d}2", "s{a}3", "l{b}0", "l{c}1", "l{d}2", "l{a}3", "c0", "c1", "c2", "c3"};
+
+inline std::optional<std::size_t> item_named(std::string_view name) {
+  const auto* const found = std::ranges::find(kItemNames, name);
+  if (found == kItemNames.end()) return std::nullopt;
+  return static_cast<std::size_t>(found - kItemNames.begin());
+}
+
+struct AclUser {
+  std::string_view name;
+  std::string_view password;  // empty: any will do
+  std::string_view endings;   // the last characters of its keys and channels
+  bool admin;                 // it may run ROLE, INFO, ACL and SLOWLOG
+
+  bool may_use(std::string_view key) const { return endings.find(key.back()) != endings.npos; }
+  bool accepts(std::string_view given) const { return password.empty() || given == password; }
+};
+
+constexpr std::array<AclUser, 3> kAclUsers = {
+    {{"default", "", "01234567", true}, {"ann", "a", "012", true}, {"bob", "b", "123", false}}};
+
+// kAclUsers.size() if there is none.
+inline std::size_t user_named(std::string_view name) {
+  return static_cast<std::size_t>(std::ranges::find(kAclUsers, name, &AclUser::name) -
+                                  kAclUsers.begin());
+}
+
+// As whom and where a connection's commands run.
+struct Context {
+  std::size_t user = 0;  // in kAclUsers
+  std::size_t database = 0;
+  friend bool operator==(const Context&, const Context&) = default;
+};
+
+struct LuaScript {
+  std::string_view body, sha;
+};
+
+constexpr LuaScript kGetScript = {"return(redis.call('GET',KEYS[1]))",
+                                  "bfef805d9dcd9d3857da9372933ef22c17736f58"};
+constexpr LuaScript kSetScript = {"redis.call('SET',KEYS[1],ARGV[1])return(1)",
+                                  "7efcb4d7007f9c192f00047a03e178577d4770b5"};
+// It writes, and then returns the error that it was given.
+constexpr LuaScript kErrorScript = {"redis.call('SET',KEYS[1],ARGV[1])return{err=ARGV[2]}",
+                                    "c75464515c4663e79f323fc29c1864dd6474c3e3"};
+
+// By its body or its SHA-1. Null: there is none.
+inline const LuaScript* script_named(std::string_view text) {
+  for (const LuaScript* each : {&kGetScript, &kSetScript, &kErrorScript}) {
+    if (text == each->body || text == each->sha) return each;
+  }
+  return nullptr;
+}
+
+// A BLPOP has no value that could name it, so the last digits of its timeout do: they are
+// fractions of a microsecond.
+inline std::string timeout_of(Time timeout, WriteId id) {
+  return std::to_string(static_cast<double>(timeout) / 1e6) + std::to_string(id);
+}
+
+constexpr std::size_t kTimeoutDigits = 8;  // as in 0.250000
+
+inline Time timeout_in(const std::string& text) {
+  return static_cast<Time>(std::stod(text.substr(0, kTimeoutDigits)) * 1e6);
+}
+
+// The write that a value names; 0 unless the value is whole.
+inline WriteId write_in(std::string_view value) {
+  WriteId id = 0;
+  std::from_chars(value.begin(), value.end(), id);
+  return write_of(key_of(id), value).value_or(0);
+}
+
+}  // namespace azimuth::sim

@@ -1,0 +1,55 @@
+// The strings, lists and channels of catalog.h, in each database.
+//
+// All servers of a run share one store, as if replication took no time and lost nothing. So these
+// items show what becomes of a request, and the keys of keyspace.h what becomes of data.
+#pragma once
+
+#include <deque>
+#include <map>
+#include <utility>
+#include <vector>
+
+#include "tests/sim/traffic/catalog.h"
+
+namespace azimuth::sim {
+
+class RedisSession;
+
+class ItemStore {
+ public:
+  using Key = std::pair<std::size_t, std::size_t>;  // database and item
+  struct Version {
+    WriteId write = 0;
+    Time since = 0;
+  };
+
+  explicit ItemStore(const Scheduler& scheduler) : scheduler_(scheduler) {}
+
+  // All values that a string has had, beginning with none.
+  const std::vector<Version>& versions(Key key) { return history(key); }
+  WriteId get(Key key) { return history(key).back().write; }
+  void set(Key key, WriteId id);
+  // Returns the list's length.
+  std::size_t push(Key key, WriteId id);
+  // Returns the first element, or 0. `by` names the BLPOP.
+  WriteId pop(Key key, WriteId by);
+  WriteId popped_by(WriteId id) { return popped_[id]; }
+  // Returns how many connections to `machine` have got it.
+  std::size_t publish(std::size_t machine, std::size_t channel, WriteId id);
+  // Nothing: that write is no message.
+  std::optional<std::size_t> channel_of(WriteId id) const;
+
+  // The connections of all servers, which hear of each change.
+  std::vector<RedisSession*> sessions;
+
+ private:
+  std::vector<Version>& history(Key key) { return strings_.try_emplace(key, 1).first->second; }
+
+  const Scheduler& scheduler_;
+  std::map<Key, std::vector<Version>> strings_;
+  std::map<Key, std::deque<WriteId>> lists_;
+  std::map<WriteId, WriteId> popped_;
+  std::map<WriteId, std::size_t> channels_;
+};
+
+}  // namespace azimuth::sim

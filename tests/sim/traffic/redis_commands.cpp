@@ -1,0 +1,299 @@
+// What the commands of a simulated redis-server do, once redis_session.cpp has let them run.
+#include <algorithm>
+
+#include "tests/sim/modes/sharding.h"
+#include "tests/sim/simulation.h"
+#include "tests/sim/traffic/redis_session.h"
+#include "tests/sim/traffic/resp.h"
+
+namespace azimuth::sim {
+namespace {
+
+constexpr const char* kOkBytes = "+OK\r\n";
+constexpr const char* kWaitAtReplica =
+    "ERR WAIT cannot be used with replica instances. Please also note that since Redis 4.0 if a "
+    "replica is configured to be writable (which is not the default) writes to replicas are just "
+    "local and are not propagated.";
+// A large value takes little of the replication backlog, whose size the scenarios rely on.
+constexpr std::size_t kStreamedBytesMax = 200;
+
+}  // namespace
+
+std::string RedisSession::unknown(const Words& words) {
+  std::string what = "the simulated Redis does not know:";
+  for (const std::string& word : words) what.append(" ").append(word, 0, 40);
+  simulation_.fail(machine_, "broken", what);
+  return resp::error("ERR unknown command");
+}
+
+// --- transactions --------------------------------------------------------------------------------
+
+std::string RedisSession::transaction(const Words& words) {
+  if (words[0] == "MULTI") {
+    if (transaction_) return resp::error("ERR MULTI calls can not be nested");
+    transaction_.emplace();
+    aborted_ = false;
+  } else if (words[0] == "WATCH") {
+    if (transaction_) return resp::error("ERR WATCH inside MULTI is not allowed");
+    watched_.try_emplace(item(words.at(1)), simulation_.items.get(item(words[1])));
+  } else if (words[0] == "DISCARD" && !std::exchange(transaction_, {})) {
+    return resp::error("ERR DISCARD without MULTI");
+  } else {
+    watched_.clear();
+  }
+  return kOkBytes;
+}
+
+std::string RedisSession::exec(const Words&) {
+  if (!transaction_) return resp::error("ERR EXEC without MULTI");
+  const auto changed = [this](const auto& each) {
+    return simulation_.items.get(each.first) != each.second;
+  };
+  std::string reply = resp::array_head(transaction_->size());
+  if (const std::string elsewhere = redirect(*transaction_); !elsewhere.empty()) {
+    reply = resp::error(elsewhere);
+  } else if (const std::string why = refusal(*transaction_); !why.empty()) {
+    reply = resp::error("EXECABORT Transaction discarded because of: " + why);
+  } else if (aborted_) {
+    reply = resp::error("EXECABORT Transaction discarded because of previous errors.");
+  } else if (std::ranges::any_of(watched_, changed)) {
+    reply = nil('*');
+  } else {
+    for (const Words& each : *transaction_) reply += run(each);
+  }
+  transaction_.reset();
+  watched_.clear();
+  return reply;
+}
+
+// --- data ----------------------------------------------------------------------------------------
+
+ItemStore::Key RedisSession::item(const std::string& key) {
+  const std::optional<std::size_t> found = item_named(key);
+  if (!found) unknown({"the key", key});
+  return {context_.database, found.value_or(0)};
+}
+
+// Those who use the keys of keyspace.h neither log in nor select.
+void RedisSession::expect_default_context(const std::string& key) {
+  if (context_ != Context())
+    simulation_.fail(machine_, "I9", key + " is used with another client's user or database");
+}
+
+void RedisSession::record(WriteId id) {
+  if (sent_.epoch == 0) simulation_.fail(machine_, "I2", "a write goes to Redis without the lease");
+  simulation_.ledger.on_run(id, {machine_, sent_.at, context_, transaction_.has_value()});
+}
+
+WriteId RedisSession::record(const std::string& value) {
+  const WriteId id = write_in(value);
+  if (id == 0) simulation_.fail(machine_, "I7", "Redis is sent a write that no client has made");
+  record(id);
+  return id;
+}
+
+std::string RedisSession::read(const Words& words) {
+  if (words[0] == "TOUCH") {
+    const std::optional<std::size_t> key = key_named(words.at(1));
+    const WriteId id = key ? redis().data().values[*key] : simulation_.items.get(item(words[1]));
+    return resp::integer(id != 0 ? 1 : 0);
+  }
+  std::string reply = words[0] == "MGET" ? resp::array_head(words.size() - 1) : "";
+  for (std::size_t i = 1; i < words.size(); ++i) reply += get(words[i]);
+  return reply;
+}
+
+std::string RedisSession::get(const std::string& key) {
+  WriteId id = 0;
+  if (const std::optional<std::size_t> index = key_named(key)) {
+    expect_default_context(key);
+    id = redis().data().values[*index];
+    simulation_.history.on_served(machine_, id, !redis().master());
+  } else {
+    id = simulation_.items.get(item(key));
+    if (tracking_) tracked_.insert(item(key).second);
+  }
+  return id != 0 ? resp::bulk(value_of(id)) : nil();
+}
+
+std::string RedisSession::write(const Words& words) {
+  for (std::size_t i = 1; i + 1 < words.size(); i += 2) set(words[i], words[i + 1]);
+  return kOkBytes;
+}
+
+void RedisSession::set(const std::string& key, const std::string& value) {
+  const WriteId id = record(value);
+  if (id == 0) return;
+  if (key_named(key) != key_of(id)) return simulation_.items.set(item(key), id);
+  expect_default_context(key);
+  const Values before = redis().data().values;
+  redis().write(id, 30 + std::min(value.size(), kStreamedBytesMax));
+  simulation_.on_executed(machine_, id, sent_.epoch, before);
+}
+
+std::string RedisSession::push(const Words& words) {
+  return resp::integer(simulation_.items.push(item(words.at(1)), record(words.at(2))));
+}
+
+std::string RedisSession::pop(const Words& words) {
+  std::string reply = try_pop(words);
+  if (!reply.empty()) return reply;
+  if (transaction_) return nil('*');
+  blocked_ = {words, simulation_.scheduler.now() + timeout_in(words[2])};
+  return {};
+}
+
+std::string RedisSession::try_pop(const Words& words) {
+  const auto id = static_cast<WriteId>(std::stoul(words.at(2).substr(kTimeoutDigits)));
+  const WriteId element = simulation_.items.pop(item(words[1]), id);
+  if (element == 0) return {};
+  record(id);
+  return resp::array_head(2) + resp::bulk(words[1]) + resp::bulk(value_of(element));
+}
+
+std::string RedisSession::script(const Words& words) {
+  const bool loads = words[0] == "SCRIPT";
+  const LuaScript* const lua = script_named(words.at(loads ? 2 : 1));
+  if (lua == nullptr) return unknown(words);
+  std::set<std::string_view>& known = simulation_.server(machine_).scripts;
+  if (words[0] != "EVALSHA") known.insert(lua->sha);
+  if (loads) return resp::bulk(lua->sha);
+  if (!known.contains(lua->sha))
+    return resp::error("NOSCRIPT No matching script. Please use EVAL.");
+  if (lua == &kGetScript) return get(words.at(3));
+  if (const std::string why = write_refusal(); !why.empty())
+    return resp::error(why + " script: " + std::string(lua->sha) + ", on @user_script:1.");
+  set(words.at(3), words.at(4));
+  return lua == &kSetScript ? resp::integer(1) : resp::error(words.at(5));
+}
+
+// --- pub/sub -------------------------------------------------------------------------------------
+
+std::string RedisSession::subscribe(const Words& words) {
+  if (words.size() < 2) return unknown(words);
+  const bool adds = words[0] == "SUBSCRIBE";
+  std::string reply;
+  for (std::size_t i = 1; i < words.size(); ++i) {
+    const std::size_t channel = item(words[i]).second;
+    adds ? void(channels_.insert(channel)) : void(channels_.erase(channel));
+    reply.append(push_head(3)).append(resp::bulk(adds ? "subscribe" : "unsubscribe"));
+    reply.append(resp::bulk(words[i])).append(resp::integer(channels_.size()));
+  }
+  return reply;
+}
+
+std::string RedisSession::publish(const Words& words) {
+  const std::size_t channel = item(words.at(1)).second;
+  return resp::integer(simulation_.items.publish(machine_, channel, record(words.at(2))));
+}
+
+// --- the connection ------------------------------------------------------------------------------
+
+bool RedisSession::log_in(const std::string& user, const std::string& password) {
+  const std::size_t index = user_named(user);
+  if (index == kAclUsers.size() || !kAclUsers[index].accepts(password)) return false;
+  context_.user = index;
+  return true;
+}
+
+std::string RedisSession::wrong_password() const {
+  if (behind_reply_) return {};
+  return resp::error("WRONGPASS invalid username-password pair or user is disabled.");
+}
+
+std::string RedisSession::auth(const Words& words) {
+  if (words.size() != 3) return unknown(words);
+  return log_in(words[1], words[2]) ? kOkBytes : wrong_password();
+}
+
+std::string RedisSession::hello(const Words& words) {
+  using resp::bulk;
+  for (std::size_t i = 2; i < words.size(); i += words[i] == "AUTH" ? 3 : 2) {
+    if (words[i] == "SETNAME") {
+      name_ = words.at(i + 1);
+    } else if (words[i] != "AUTH") {
+      return unknown(words);
+    } else if (!log_in(words.at(i + 1), words.at(i + 2))) {
+      return wrong_password();
+    }
+  }
+  if (words.size() > 1) resp3_ = words[1] == "3";
+  const bool sharded = simulation_.server(machine_).sharding != nullptr;
+  return (resp3_ ? "%7\r\n" : "*14\r\n") + bulk("server") + bulk("redis") + bulk("version") +
+         bulk("7.0.15") + bulk("proto") + resp::integer(resp3_ ? 3 : 2) + bulk("id") +
+         resp::integer(id_) + bulk("mode") + bulk(sharded ? "cluster" : "standalone") +
+         bulk("role") + bulk(redis().master() ? "master" : "replica") + bulk("modules") + "*0\r\n";
+}
+
+std::string RedisSession::select(const Words& words) {
+  if (simulation_.server(machine_).sharding != nullptr && words.at(1) != "0")
+    return resp::error("ERR SELECT is not allowed in cluster mode");
+  context_.database = std::stoul(words.at(1));
+  return kOkBytes;
+}
+
+std::string RedisSession::client(const Words& words) {
+  const std::string& verb = words.at(1);
+  if (verb == "GETNAME") return name_.empty() ? nil() : resp::bulk(name_);
+  if (words.size() != 3) return unknown(words);
+  if (verb == "SETNAME") {
+    if (words[2].find(' ') != std::string::npos)
+      return resp::error("ERR Client names cannot contain spaces, newlines or special characters.");
+    name_ = words[2];
+    return kOkBytes;
+  }
+  if (verb == "TRACKING") {
+    if (words[2] != "ON" && words[2] != "OFF") return resp::error("ERR syntax error");
+    tracking_ = words[2] == "ON";
+    if (!tracking_) tracked_.clear();
+    return kOkBytes;
+  }
+  if (verb != "UNBLOCK") return unknown(words);
+  for (RedisSession* each : simulation_.items.sessions) {
+    if (each->machine_ != machine_ || std::to_string(each->id_) != words[2] || !each->blocked_)
+      continue;
+    each->blocked_->until = 0;
+    each->wake();
+    return resp::integer(1);
+  }
+  return resp::integer(0);
+}
+
+std::string RedisSession::echo(const Words& words) {
+  const bool listens = !resp3_ && !channels_.empty();
+  if (listens) return "*2\r\n" + resp::bulk("pong") + resp::bulk(words.size() > 1 ? words[1] : "");
+  return words.size() > 1 ? resp::bulk(words[1]) : "+PONG\r\n";
+}
+
+// --- the server ----------------------------------------------------------------------------------
+
+std::string RedisSession::describe(const Words& words) {
+  if (words[0] == "ROLE") return redis().role_reply();
+  if (words[0] == "INFO") return text(redis().execute(words)->text);
+  // A `quorum` write falls back on WAIT if its primary has just been demoted.
+  if (words[0] == "WAIT" && !redis().master()) return resp::error(kWaitAtReplica);
+  if (words == Words{"COMMAND", "INFO", "?"}) return resp::array_head(1) + nil();
+  // All servers have the same users, and azimuth only compares them.
+  if (words[0] == "ACL" && words.at(1) == "GETUSER")
+    return resp::array_head(2) + resp::bulk("commands") + resp::bulk("+@all");
+  return unknown(words);
+}
+
+std::string RedisSession::cluster(const Words& words) {
+  const Sharding* const sharding = simulation_.server(machine_).sharding;
+  if (sharding == nullptr) return unknown(words);
+  readonly_ = readonly_ || words[0] == "READONLY";
+  if (words[0] != "CLUSTER") return kOkBytes;
+  if (words == Words{"CLUSTER", "NODES"}) return text(sharding->nodes(machine_));
+  if (words == Words{"CLUSTER", "SLOTS"}) return sharding->slots(machine_);
+  return unknown(words);
+}
+
+// No client sends it. Azimuth only queues it, to learn whether a user may AZIMUTH SLOWLOG RESET.
+std::string RedisSession::reset_slowlog(const Words& words) {
+  if (words.at(1) != "RESET") return unknown(words);
+  simulation_.fail(machine_, "I9", "a question about a right has emptied Redis's slow log");
+  return kOkBytes;
+}
+
+}  // namespace azimuth::sim

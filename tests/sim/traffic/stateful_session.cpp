@@ -1,0 +1,194 @@
+#include "tests/sim/traffic/stateful_session.h"
+
+#include "tests/sim/modes/sharding.h"
+#include "tests/sim/simulation.h"
+
+namespace azimuth::sim {
+namespace {
+
+constexpr std::size_t kStatefulSessions = 4;
+
+Request plain_words(std::vector<std::string> words) {
+  return {Request::Kind::kSetting, {}, std::move(words)};
+}
+
+Request about(std::string verb, std::size_t item, Request::Kind kind = Request::Kind::kSetting) {
+  return {kind, {{item, 0}}, {std::move(verb), std::string(kItemNames[item])}};
+}
+
+}  // namespace
+
+void start_stateful_sessions(Simulation& simulation, Traffic& traffic, bool sharded,
+                             std::deque<StatefulSession>& sessions) {
+  simulation.refused_selects = simulation.random.chance(0.5) ? 0.2 : 0;
+  for (std::size_t i = 0; i < kStatefulSessions; ++i)
+    sessions.emplace_back(simulation, traffic, Promises{.order_by_key = sharded});
+}
+
+// --- what it does --------------------------------------------------------------------------------
+
+StatefulSession::Batch StatefulSession::greet(Request first) {
+  judge_.emplace(simulation_, machine_, promises_);
+  Batch greeting = {std::move(first)};
+  if (random_.chance(0.7)) greeting.push_back(login());
+  if (random_.chance(0.5)) greeting.push_back(setting());
+  return greeting;
+}
+
+void StatefulSession::act() {
+  const StatefulJudge::State& state = judge_->state();
+  Batch batch;
+  if (state.channel) {
+    listen(batch);
+  } else if (state.watch && random_.chance(0.9)) {
+    add_transaction(batch, state.watch->key.second);
+  } else if (state.watch) {
+    batch.push_back(plain_words({"UNWATCH"}));
+  } else {
+    for (auto left = random_.chance(0.5) ? 1 : random_.mostly_little(2, 10); left > 0; --left)
+      add_any(batch);
+    add_last(batch);
+  }
+  send(std::move(batch));
+  sometimes_leave();
+}
+
+// It unsubscribes only after a message, so it is never served again if its subscription is lost.
+// Somebody publishes directly at Redis meanwhile.
+void StatefulSession::listen(Batch& batch) {
+  const StatefulJudge::State& state = judge_->state();
+  const WriteId message = new_write();
+  simulation_.ledger.on_run(message, {});
+  simulation_.items.publish(0, *state.channel, message);
+  const bool leaves = std::exchange(has_heard_, false) && random_.chance(0.3);
+  if (leaves)
+    batch.push_back(plain_words({"UNSUBSCRIBE", std::string(kItemNames[*state.channel])}));
+  batch.push_back(leaves || state.resp3 ? command(any_slot()) : ping());
+}
+
+void StatefulSession::add_any(Batch& batch) {
+  const std::uint64_t which = random_.below(100);
+  if (which < 58) {
+    batch.push_back(command(any_slot()));
+  } else if (which < 66) {
+    batch.push_back(login());
+  } else if (which < 86) {
+    batch.push_back(setting());
+  } else if (which < 93) {
+    const std::size_t slot = any_slot();
+    if (random_.chance(0.3)) batch.push_back(about("WATCH", slot));
+    add_transaction(batch, slot);
+  } else {
+    Request& pop = batch.emplace_back(write("BLPOP", kFirstList + any_slot()));
+    pop.words[2] = timeout_of(random_.mostly_little(ms(10), ms(900)), pop.steps[0].write);
+  }
+}
+
+// What may follow these depends on their replies.
+void StatefulSession::add_last(Batch& batch) {
+  if (random_.chance(0.1)) {
+    batch.push_back(about("WATCH", any_slot()));
+  } else if (random_.chance(0.05)) {
+    batch.push_back(about("SUBSCRIBE", kFirstChannel + any_slot()));
+    if (random_.chance(0.5)) batch.push_back(ping());
+  }
+}
+
+void StatefulSession::add_transaction(Batch& batch, std::size_t slot) {
+  Request exec = {Request::Kind::kExec, {}, {"EXEC"}};
+  batch.push_back({Request::Kind::kMulti, {}, {"MULTI"}});
+  for (Request each : {write("SET", slot),
+                       random_.chance(0.5) ? script(slot) : write("RPUSH", kFirstList + slot)}) {
+    each.kind = Request::Kind::kQueued;
+    exec.steps.push_back(each.steps[0]);
+    batch.push_back(std::move(each));
+  }
+  batch.push_back(std::move(exec));
+}
+
+// --- its requests --------------------------------------------------------------------------------
+
+Request StatefulSession::login() {
+  const AclUser& user = kAclUsers[random_.below(kAclUsers.size())];
+  std::vector<std::string> words = {"AUTH"};
+  if (random_.chance(0.5)) words = {"HELLO", random_.chance(0.7) ? "3" : "2", "AUTH"};
+  words.emplace_back(user.name);
+  words.emplace_back(user.password.empty() || random_.chance(0.3) ? "wrong" : user.password);
+  return plain_words(std::move(words));
+}
+
+// Databases from 64 on are not shared.
+Request StatefulSession::setting() {
+  const std::uint64_t which = random_.below(100);
+  if (which < 35) {
+    const std::uint64_t database = sharded() ? 0 : random_.chance(0.1) ? 64 : random_.below(3);
+    return plain_words({"SELECT", std::to_string(database)});
+  }
+  if (which < 45) return plain_words({"HELLO", random_.chance(0.7) ? "3" : "2"});
+  if (which < 60) return plain_words({"CLIENT", "SETNAME", std::to_string(random_.below(100))});
+  if (which < 70) return plain_words({"CLIENT", "TRACKING", random_.chance(0.7) ? "ON" : "OFF"});
+  if (which < 90) return plain_words({"AZIMUTH", "SLOWLOG", "RESET"});
+  return plain_words({"SCRIPT", "LOAD", std::string(kSetScript.body)});
+}
+
+Request StatefulSession::command(std::size_t slot) {
+  const std::uint64_t which = random_.below(100);
+  if (which < 40) return about("GET", slot, Request::Kind::kSingle);
+  if (which < 60) return write("SET", slot);
+  if (which < 68) return write("RPUSH", kFirstList + slot);
+  if (which < 76) return write("PUBLISH", kFirstChannel + slot);
+  return which < 80 ? ping() : script(slot);
+}
+
+Request StatefulSession::script(std::size_t slot) {
+  const bool fails = sharded() && random_.chance(0.1);
+  const LuaScript& lua = fails ? kErrorScript : random_.chance(0.7) ? kSetScript : kGetScript;
+  const bool by_name = random_.chance(0.6);
+  const char* const verb = by_name ? "EVALSHA" : "EVAL";
+  Request request =
+      &lua == &kGetScript ? about(verb, slot, Request::Kind::kSingle) : write(verb, slot);
+  request.words.insert(request.words.begin() + 1, {std::string(by_name ? lua.sha : lua.body), "1"});
+  if (fails) request.words.push_back(Sharding::redirect_to("MOVED", slot, 2 + random_.below(6)));
+  return request;
+}
+
+Request StatefulSession::write(std::string verb, std::size_t item) {
+  Request request = about(std::move(verb), item, Request::Kind::kSingle);
+  request.steps[0].write = new_write();
+  request.words.push_back(value_of(request.steps[0].write));
+  return request;
+}
+
+Request StatefulSession::ping() { return plain_words({"PING", std::to_string(random_.next())}); }
+
+// Its number decides the size of its value. Large ones take most of a run's time.
+WriteId StatefulSession::new_write() {
+  const WriteId id = simulation_.new_write();
+  return key_of(id) != kLargeKey || random_.chance(0.05) ? id : new_write();
+}
+
+std::size_t StatefulSession::any_slot() {
+  if (random_.chance(0.5)) last_slot_ = random_.below(kKeySlots);
+  return last_slot_;
+}
+
+// --- what it gets --------------------------------------------------------------------------------
+
+bool StatefulSession::take_push(const resp::Value& frame) {
+  if (!judge_->on_push(frame)) return false;
+  if (frame.elements[0].text != "message") return true;
+  has_heard_ = true;
+  served_at_ = simulation_.scheduler.now();
+  return true;
+}
+
+// It cannot go on without these, since it has sent what relies on them.
+bool StatefulSession::goes_on(const Request& request, const resp::Value& reply) {
+  if (reply.is_error())
+    return request.kind != Request::Kind::kMulti && request.words[0] != "UNSUBSCRIBE";
+  if (request.kind == Request::Kind::kSingle && !judge_->state().channel)
+    served_at_ = simulation_.scheduler.now();
+  return true;
+}
+
+}  // namespace azimuth::sim
