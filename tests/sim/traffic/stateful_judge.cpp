@@ -70,8 +70,10 @@ bool StatefulJudge::on_reply(const Request& request, const resp::Value& reply) {
   first_of_batch_ = false;
   if (changes_context(request)) unsettled_.pop_front();
   settle();
+  if (request.words[0] == "WATCH") sent_watch_ = true;
   if (request.kind != Request::Kind::kExec) return fitting;
   queued_.clear();
+  sent_watch_ = false;
   state_.watch.reset();
   return fitting;
 }
@@ -82,6 +84,10 @@ bool StatefulJudge::fits(const Request& request, const resp::Value& reply) {
   if (request.kind == Request::Kind::kQueued) {
     queued_.push_back(request);
     return reply.is_status("QUEUED");
+  }
+  if (request.kind == Request::Kind::kExec && is_nil(reply)) {
+    refuse(request);
+    return sent_watch_;
   }
   if (!allows(request)) fail("I9", request, "is not denied");
   if (request.kind == Request::Kind::kExec) return take_exec(request, reply);
@@ -105,6 +111,7 @@ bool StatefulJudge::take_error(const Request& request, std::string_view error) {
   }
   if (error.starts_with("WRONGPASS ")) return logs_in(request) && !has_right_password(request);
   if (error.starts_with("NOSCRIPT ")) return request.words[0] == "EVALSHA";
+  if (error.starts_with("ERR azimuth: there is no primary")) return request.words[0] == "AZIMUTH";
   return says_not_run(error);
 }
 
@@ -123,10 +130,6 @@ void StatefulJudge::take_ack(const Step& step) {
 }
 
 bool StatefulJudge::take_exec(const Request& request, const resp::Value& reply) {
-  if (is_nil(reply)) {
-    refuse(request);
-    return state_.watch.has_value();
-  }
   if (reply.elements.size() != request.steps.size() || queued_.size() != request.steps.size())
     return false;
   if (state_.watch) check_watch(request.steps[0].write);
@@ -192,7 +195,10 @@ bool StatefulJudge::take_setting(const Request& request, const resp::Value& repl
     return reply.elements.size() == 2 && reply.elements[1].text == words[1];
   if (words[0] == "PING") return reply.text == words[1];
   if (words[0] == "SELECT") state_.context.database = std::stoul(words[1]);
-  if (words[0] == "UNWATCH") state_.watch.reset();
+  if (words[0] == "UNWATCH") {
+    state_.watch.reset();
+    sent_watch_ = false;
+  }
   if (words[0] == "WATCH") {
     const ItemStore::Key key = {state_.context.database, request.steps[0].key};
     state_.watch = {key, simulation_.items.get(key)};

@@ -74,6 +74,8 @@ class StatefulJudge {
   std::deque<WriteId> unsettled_;
   std::vector<WriteId> unanswered_;
   std::map<ItemStore::Key, WriteId> written_, cached_;
+  // After a loss EXEC answers nil to whoever has sent WATCH, whatever the reply to that was.
+  bool sent_watch_ = false;
   bool first_of_batch_ = false;  // the next reply's request
 };
 
