@@ -20,6 +20,7 @@ struct Row {
   const char* name;
   const char* scenario;  // or a mode
   std::uint64_t first;   // the seed that last caught it, so that there is nothing to look for
+  bool stateful = false;
 };
 
 constexpr std::array<Row, 64> kRows = {{
@@ -98,6 +99,7 @@ bool against_safety(std::string_view kind) {
 std::string shown_by(const Row& row, std::uint64_t seed) {
   RunOptions options;
   options.seed = seed;
+  options.stateful = row.stateful;
   options.scenario = scenario_named(row.scenario);
   for (const Mode mode : {Mode::kSingle, Mode::kFollowing, Mode::kShards}) {
     if (name_of(kModeNames, mode) == row.scenario) options.mode = mode;

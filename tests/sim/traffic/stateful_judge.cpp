@@ -66,8 +66,8 @@ void StatefulJudge::settle() {
 // --- replies -------------------------------------------------------------------------------------
 
 bool StatefulJudge::on_reply(const Request& request, const resp::Value& reply) {
+  if (std::exchange(first_of_batch_, false)) check_cache(request);
   const bool fitting = fits(request, reply);
-  first_of_batch_ = false;
   if (changes_context(request)) unsettled_.pop_front();
   settle();
   if (request.words[0] == "WATCH") sent_watch_ = true;
@@ -78,7 +78,17 @@ bool StatefulJudge::on_reply(const Request& request, const resp::Value& reply) {
   return fitting;
 }
 
+// Over shards, an invalidation waits for the replies that are under way, but not for later ones.
+void StatefulJudge::check_cache(const Request& request) {
+  for (const auto& [key, values] : cached_) {
+    if (values.size() < 2) continue;
+    fail("I7", request,
+         "is answered before " + std::string(kItemNames[key.second]) + " is invalidated");
+  }
+}
+
 bool StatefulJudge::fits(const Request& request, const resp::Value& reply) {
+  if (reply.type == '>' && !request.words[0].ends_with("SUBSCRIBE")) return false;
   if (reply.is_error()) return take_error(request, reply.text);
   // Over shards, rights are judged at EXEC.
   if (request.kind == Request::Kind::kQueued) {
@@ -179,10 +189,7 @@ bool StatefulJudge::take_value(const Request& request, const resp::Value& reply)
   }
   if (found + 1 != versions.end() && (found + 1)->since < request.asked) return false;
   if (written_[key] != 0 && simulation_.ledger.ran_before(value, written_[key])) return false;
-  if (!state_.tracking || !state_.resp3 || request.words[0] != "GET") return true;
-  // Over shards, an invalidation waits for the replies that are under way.
-  if (cached_.try_emplace(key, value).first->second != value && first_of_batch_)
-    fail("I7", request, "shows a new value, and the old one was not invalidated");
+  if (state_.tracking && state_.resp3 && request.words[0] == "GET") cached_[key].insert(value);
   return true;
 }
 

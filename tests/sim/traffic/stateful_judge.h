@@ -6,12 +6,13 @@
 // may run it, and is denied only if not. A read shows a value of its own database. No transaction
 // runs after a watched key has changed. BLPOP gets the element that it has popped, or waits for its
 // whole timeout. Messages are those of the subscribed channel, in their order and once each. A
-// tracked key shows no other value before its invalidation.
+// tracked key that has changed is invalidated.
 #pragma once
 
 #include <deque>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -60,6 +61,7 @@ class StatefulJudge {
   void take_ack(const Step& step);
   void refuse(const Request& request);
   void check_watch(WriteId write);
+  void check_cache(const Request& request);
   void settle();
   bool allows(const Request& request) const;
   bool is_nil(const resp::Value& reply) const;
@@ -73,7 +75,9 @@ class StatefulJudge {
   // The writes whose context is not known yet. 0 stands for a login or a SELECT.
   std::deque<WriteId> unsettled_;
   std::vector<WriteId> unanswered_;
-  std::map<ItemStore::Key, WriteId> written_, cached_;
+  std::map<ItemStore::Key, WriteId> written_;
+  std::map<ItemStore::Key, std::set<WriteId>>
+      cached_;  // all that it has read since an invalidation
   // After a loss EXEC answers nil to whoever has sent WATCH, whatever the reply to that was.
   bool sent_watch_ = false;
   bool first_of_batch_ = false;  // the next reply's request
