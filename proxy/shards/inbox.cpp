@@ -9,7 +9,15 @@ namespace azimuth::shards {
 
 void Inbox::add(std::string_view frames) {
   if (frames_.empty()) context_.shards.push_clients().mark_due(context_);
+  follow_protocol();
   frames_ += frames;
+}
+
+// HELLO AUTH changes the protocol while frames wait. They are of the former one, and so must leave
+// in front of HELLO's reply.
+void Inbox::follow_protocol() {
+  const uint8_t protocol = context_.client.session.protocol;
+  if (std::exchange(protocol_, protocol) != protocol) overdue_ += std::exchange(frames_, {});
 }
 
 void Inbox::disconnect() {
@@ -20,6 +28,9 @@ void Inbox::disconnect() {
 bool Inbox::deliver() {
   Worker& worker = context_.shards.worker();
   Client& client = context_.client;
+  follow_protocol();
+  if (!overdue_.empty() && !client.close_after_flush)
+    worker.clients().reply(client, std::exchange(overdue_, {}));
   const bool home_replies = client.owed.upstream() != nullptr;
   if (!frames_.empty() && !home_replies && context_.pipeline.between_replies()) {
     const std::string frames = std::exchange(frames_, {});

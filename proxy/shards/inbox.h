@@ -6,6 +6,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <string>
 #include <string_view>
 
@@ -26,8 +27,11 @@ class Inbox {
   bool deliver();
 
  private:
+  void follow_protocol();
+
   ClientContext& context_;
-  std::string frames_;
+  std::string frames_, overdue_;
+  uint8_t protocol_ = 0;  // of `frames_`
   bool disconnects_ = false;
 };
 
