@@ -77,6 +77,7 @@ STATEFUL = with_scripts("""
 STATEFUL_SHARDS = with_scripts("""
 2 SELECT 0; 2 SELECT 1; 2 WATCH s{c}1; 2 EVAL $SET 1 s{c}1 #43; 2 BLPOP l{c}1 0.0100007; 2 PUBLISH c1 #44
 2 AUTH ann a; 2 GET s{a}3; 2 GET s{d}2; 5 EVAL $GET 1 s{c}1; 4 EVAL $FAIL 1 s{c}1 #45 MOVED; 4 GET s{c}1
+4 EVAL '' 1 s{c}1 #45 MOVED; 4 EVALSHA '' 1 s{c}1 #45 MOVED; 6 EVAL '' 1 s{c}1; 6 EVALSHA '' 1 s{c}1
 """)
 
 
@@ -158,7 +159,7 @@ class RealServers:
         if name not in self.clients:
             self.clients[name] = self.nodes[int(name[0]) - 2].connect(timeout=60)
         if words:
-            self.clients[name].send(*(word.lstrip("#") for word in words if word != "&"))
+            self.clients[name].send(*(word.lstrip("#").replace("''", "") for word in words if word != "&"))
         return [] if "&" in words else [self.clients[name].read()]
 
 

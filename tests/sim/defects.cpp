@@ -23,7 +23,7 @@ struct Row {
   bool stateful = false;
 };
 
-constexpr std::array<Row, 64> kRows = {{
+constexpr std::array<Row, 68> kRows = {{
     {Defect::kPromiseNotSaved, "promise_not_saved", "leader_dies", 1},
     {Defect::kLineagesCompared, "lineages_compared", "longer_history_of_an_old_epoch", 1},
     {Defect::kLeaseFromReply, "lease_from_reply", "grants_wait_in_the_socket", 1},
@@ -88,6 +88,10 @@ constexpr std::array<Row, 64> kRows = {{
     {Defect::kAskingAnswered, "asking_answered", "shards", 1},
     {Defect::kReplicaAsCurrent, "replica_as_current", "shards", 1},
     {Defect::kOvertakingReadKept, "overtaking_read_kept", "shards", 18},
+    {Defect::kLoginBehindOthers, "login_behind_others", "single", 1, true},
+    {Defect::kRepeatedAsAnother, "repeated_as_another", "single", 1, true},
+    {Defect::kRunsBehindUncertain, "runs_behind_uncertain", "single", 1, true},
+    {Defect::kQuestionRepeatedBare, "question_repeated_bare", "single", 1, true},
 }};
 
 // A group that only hangs has not shown what the defect does.

@@ -58,6 +58,7 @@ int converse(Mode mode) {
       const std::size_t machine = std::stoul(first);
       RedisSession::Words command = words;
       for (std::string& word : command) {
+        if (word == "''") word.clear();
         if (word[0] == '#') word = value_of(static_cast<WriteId>(std::stoul(word.substr(1))));
       }
       connections.try_emplace(first, world, machine).first->second.play(std::move(command));

@@ -7,7 +7,7 @@
 //   begin_move KEY SHARD   and move_key KEY, end_move: see sharding.h
 //   promote MACHINE        a switchover in the first shard
 //
-// The word #N stands for the value of write N. Replicas catch up after each line.
+// The word #N stands for the value of write N, and '' is empty. Replicas catch up after each line.
 #pragma once
 
 #include "tests/sim/modes/mode.h"

@@ -152,14 +152,15 @@ std::string RedisSession::try_pop(const Words& words) {
 }
 
 std::string RedisSession::script(const Words& words) {
+  const char* const no_script = "-NOSCRIPT No matching script. Please use EVAL.\r\n";
+  if (words.at(1).empty()) return words[0] == "EVAL" ? nil() : no_script;
   const bool loads = words[0] == "SCRIPT";
   const LuaScript* const lua = script_named(words.at(loads ? 2 : 1));
   if (lua == nullptr) return unknown(words);
   std::set<std::string_view>& known = simulation_.server(machine_).scripts;
   if (words[0] != "EVALSHA") known.insert(lua->sha);
   if (loads) return resp::bulk(lua->sha);
-  if (!known.contains(lua->sha))
-    return resp::error("NOSCRIPT No matching script. Please use EVAL.");
+  if (!known.contains(lua->sha)) return no_script;
   if (lua == &kGetScript) return get(words.at(3));
   if (const std::string why = write_refusal(); !why.empty())
     return resp::error(why + " script: " + std::string(lua->sha) + ", on @user_script:1.");
