@@ -161,10 +161,13 @@ void DedicatedUpstream::on_given_up() {
 // --- carrying state over to the next primary ---------------------------------------------------
 
 void DedicatedUpstream::carry_over(Client& client) {
-  const bool watched = std::exchange(watched_, false);
+  bool watched = std::exchange(watched_, false);
   std::vector<Salvaged> rest = salvage_outstanding(true);
   const auto unanswered = std::find_if(rest.begin(), rest.end(),
                                        [](const Salvaged& each) { return !each.entry.answered(); });
+  // An EXEC ends its WATCH, even if it is lost.
+  for (auto each = rest.begin(); each != unanswered; ++each)
+    watched = watched && each->entry.topic != Topic::kExec;
   reroute(backend_, Cause::kLost, *this, {rest.begin(), unanswered});
   rest.erase(rest.begin(), unanswered);
   deliver_canned();
