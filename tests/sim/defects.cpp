@@ -88,9 +88,9 @@ constexpr std::array<Row, 68> kRows = {{
     {Defect::kAskingAnswered, "asking_answered", "shards", 1},
     {Defect::kReplicaAsCurrent, "replica_as_current", "shards", 1},
     {Defect::kOvertakingReadKept, "overtaking_read_kept", "shards", 18},
-    {Defect::kLoginBehindOthers, "login_behind_others", "single", 1, true},
-    {Defect::kRepeatedAsAnother, "repeated_as_another", "single", 1, true},
-    {Defect::kRunsBehindUncertain, "runs_behind_uncertain", "single", 1, true},
+    {Defect::kLoginBehindOthers, "login_behind_others", "single", 5, true},
+    {Defect::kRepeatedAsAnother, "repeated_as_another", "single", 15, true},
+    {Defect::kRunsBehindUncertain, "runs_behind_uncertain", "single", 39, true},
     {Defect::kQuestionRepeatedBare, "question_repeated_bare", "single", 1, true},
 }};
 

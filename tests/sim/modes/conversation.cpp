@@ -19,7 +19,7 @@ class Talk {
     const bool reads = command.empty() || command.back() != "&";
     if (!reads) command.pop_back();
     unread_ += session_.poll();
-    if (!command.empty()) unread_ += session_.execute(std::move(command), {0, 1}, false);
+    if (!command.empty()) unread_ += session_.execute(std::move(command), 1, false);
     std::string_view rest = unread_;
     resp::Value frame;
     if (reads) resp::parse(rest, frame);

@@ -19,7 +19,6 @@ class Simulation;
 // How a write has come to run.
 struct Execution {
   std::size_t machine = 0;
-  Time sent_at = 0;  // to that Redis
   Context context;
   bool in_transaction = false;
 };
@@ -38,7 +37,7 @@ class Ledger {
   bool has_run(WriteId id) { return entry(id).run != 0; }
   // These are of writes that have run.
   bool ran_before(WriteId first, WriteId second) { return entry(first).run < entry(second).run; }
-  Execution execution(WriteId id) { return entry(id).execution; }
+  std::size_t machine_of(WriteId id) { return entry(id).execution.machine; }
 
   // --- at a Redis
   void on_run(WriteId id, const Execution& execution);

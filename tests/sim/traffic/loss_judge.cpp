@@ -1,31 +1,33 @@
 #include "tests/sim/traffic/loss_judge.h"
 
+#include <algorithm>
+
 #include "tests/sim/simulation.h"
 
 namespace azimuth::sim {
 
 void LossJudge::on_written(std::size_t bytes, std::uint64_t arrived) {
-  written_.push_back({written_bytes_ += bytes, arrived, simulation_.scheduler.now()});
+  written_.push_back({written_bytes_ += bytes, arrived});
 }
 
 void LossJudge::on_reply(const Request& request, const resp::Value& reply, std::uint64_t end) {
   while (written_.front().end < end) written_.pop_front();
-  std::erase_if(losses_, [&](const Loss& each) { return each.error.arrived < request.end; });
+  std::erase_if(losses_, [&](const Loss& each) { return each.arrived < request.end; });
   if (request.kind == Request::Kind::kQueued) return;
   const bool uncertain = reply.is_error() && reply.text.starts_with("UNCERTAIN ");
   // The other kind says that the write has run, though with too few copies or only in part.
   const bool lost = uncertain && !reply.text.starts_with("UNCERTAIN azimuth: the command ran");
   for (const Step& step : request.steps) {
     if (step.write == 0) continue;
-    if (lost) losses_.push_back({step, written_.front()});
+    if (lost) losses_.push_back({step, written_.front().arrived});
     if (!uncertain && simulation_.ledger.has_run(step.write)) check(step);
   }
 }
 
 void LossJudge::check(const Step& step) {
-  const Time sent_at = simulation_.ledger.execution(step.write).sent_at;
   for (const Loss& loss : losses_) {
-    if (by_key_ && loss.step.key != step.key && sent_at <= loss.error.at) continue;
+    const bool publishes = std::max(loss.step.key, step.key) >= kFirstChannel;
+    if (by_key_ && loss.step.key != step.key && !publishes) continue;
     return simulation_.fail(machine_, "I6",
                             "write " + std::to_string(step.write) + " runs behind " +
                                 std::to_string(loss.step.write) + ", which is uncertain");

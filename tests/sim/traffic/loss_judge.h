@@ -2,8 +2,8 @@
 // already sent behind it runs later.
 //
 // A write was already sent if it had arrived at azimuth's machine when azimuth wrote -UNCERTAIN. It
-// has run later if it has run and gets no -UNCERTAIN itself. Over shards, a write of another key
-// may have been under way to another server. So there it counts only if it left after the error.
+// has run later if it has run and gets no -UNCERTAIN itself. Over shards, writes of different
+// keys have no order, so none is behind another. PUBLISH keeps its place among all of them.
 #pragma once
 
 #include <deque>
@@ -27,11 +27,10 @@ class LossJudge {
  private:
   struct Written {
     std::uint64_t end = 0, arrived = 0;
-    Time at = 0;
   };
   struct Loss {
     Step step;
-    Written error;
+    std::uint64_t arrived = 0;  // when its error was written
   };
 
   void check(const Step& step);

@@ -81,8 +81,8 @@ void RedisSession::expect_default_context(const std::string& key) {
 }
 
 void RedisSession::record(WriteId id) {
-  if (sent_.epoch == 0) simulation_.fail(machine_, "I2", "a write goes to Redis without the lease");
-  simulation_.ledger.on_run(id, {machine_, sent_.at, context_, transaction_.has_value()});
+  if (epoch_ == 0) simulation_.fail(machine_, "I2", "a write goes to Redis without the lease");
+  simulation_.ledger.on_run(id, {machine_, context_, transaction_.has_value()});
 }
 
 WriteId RedisSession::record(const std::string& value) {
@@ -128,7 +128,7 @@ void RedisSession::set(const std::string& key, const std::string& value) {
   expect_default_context(key);
   const Values before = redis().data().values;
   redis().write(id, 30 + std::min(value.size(), kStreamedBytesMax));
-  simulation_.on_executed(machine_, id, sent_.epoch, before);
+  simulation_.on_executed(machine_, id, epoch_, before);
 }
 
 std::string RedisSession::push(const Words& words) {

@@ -19,8 +19,7 @@ RedisConnection::RedisConnection(Simulation& simulation, std::shared_ptr<Socket>
       session_(simulation, machine_, id) {
   socket_->on_change = [this] { serve_soon(); };
   socket_->on_peer_write = [this](std::size_t bytes) {
-    marks_.push_back({sent_bytes_ += bytes,
-                      {simulation_.scheduler.now(), simulation_.writable_epoch(machine_)}});
+    marks_.push_back({sent_bytes_ += bytes, simulation_.writable_epoch(machine_)});
   };
   session_.wake = [this] { serve_soon(); };
 }
@@ -72,7 +71,7 @@ bool RedisConnection::run_next() {
   RedisSession::Words words;
   words.reserve(request.elements.size());
   for (const resp::Value& word : request.elements) words.emplace_back(word.text);
-  output_ += session_.execute(std::move(words), marks_.front().sent, !output_.empty());
+  output_ += session_.execute(std::move(words), marks_.front().epoch, !output_.empty());
   return true;
 }
 

@@ -22,10 +22,9 @@ class RedisConnection : public std::enable_shared_from_this<RedisConnection> {
   bool closed() const { return closed_; }
 
  private:
-  // Where a write of the other end has ended.
+  // Where a write of the other end has ended, and in which epoch it was allowed.
   struct Mark {
-    std::uint64_t end = 0;
-    RedisSession::Sent sent;
+    std::uint64_t end = 0, epoch = 0;
   };
 
   void serve_soon();

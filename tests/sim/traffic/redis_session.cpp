@@ -99,8 +99,8 @@ FakeRedis& RedisSession::redis() const { return *simulation_.server(machine_).re
 
 // --- whether a command runs ----------------------------------------------------------------------
 
-std::string RedisSession::execute(Words words, Sent sent, bool behind_reply) {
-  sent_ = sent;
+std::string RedisSession::execute(Words words, std::uint64_t epoch, bool behind_reply) {
+  epoch_ = epoch;
   behind_reply_ = behind_reply;
   for (char& each : words[0]) each = static_cast<char>(std::toupper(each));
   std::vector<Words> alone;

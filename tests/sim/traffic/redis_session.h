@@ -22,11 +22,6 @@ class Simulation;
 class RedisSession {
  public:
   using Words = std::vector<std::string>;
-  // When a command's last byte was sent, and Simulation::writable_epoch() at that moment.
-  struct Sent {
-    Time at = 0;
-    std::uint64_t epoch = 0;
-  };
 
   RedisSession(Simulation& simulation, std::size_t machine, std::uint64_t id);
   ~RedisSession() { end(); }
@@ -34,8 +29,9 @@ class RedisSession {
   RedisSession& operator=(const RedisSession&) = delete;
 
   // Returns its reply, if it has one yet, and the pushes that it has caused for this client.
+  // `epoch`: Simulation::writable_epoch() when the command's last byte was sent.
   // `behind_reply`: an earlier reply has not left.
-  std::string execute(Words words, Sent sent, bool behind_reply);
+  std::string execute(Words words, std::uint64_t epoch, bool behind_reply);
   // Returns what has become due between commands: pushes, and the reply to a BLPOP.
   std::string poll();
   // Asks for a poll(). One is also needed now and then while the client is blocked.
@@ -107,7 +103,7 @@ class RedisSession {
   Simulation& simulation_;
   const std::size_t machine_;
   const std::uint64_t id_;
-  Sent sent_;
+  std::uint64_t epoch_ = 0;
   Context context_;
   std::string name_, pushes_;
   std::optional<std::vector<Words>> transaction_;

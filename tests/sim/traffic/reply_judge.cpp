@@ -125,7 +125,7 @@ bool ReplyJudge::take_step(const Request& request, const Step& step, const resp:
 void ReplyJudge::take_ack(const Step& step) {
   Ledger& ledger = simulation_.ledger;
   if (!ledger.on_acked(machine_, step.write)) return;
-  simulation_.on_acked(ledger.execution(step.write).machine, step.write, promises_.quorum);
+  simulation_.on_acked(ledger.machine_of(step.write), step.write, promises_.quorum);
   simulation_.history.on_acked_at(machine_, step.write);
   if (promises_.bound_ms == 0) simulation_.history.on_acked(promises_.session, step.write);
   order_.on_acked(simulation_, machine_, step);
