@@ -20,6 +20,11 @@ bool needs_copies(const Session& session, const Call& call) {
   return call.changes_data() || (strong && call.shows_data());
 }
 
+// For I6, a message counts as a write.
+bool has_effect(const Call& call) {
+  return call.changes_data() || (call.writes && has_flag(*call.row, kMayReplicate));
+}
+
 void record_latency(Worker& worker, const Client& client, const Call& call) {
   if (call.row == nullptr || call.blocks) return;
   const uint32_t took_us = worker.now_us() - call.start_us;
@@ -111,7 +116,7 @@ void Pipeline::send(Call& call) {
   call.held = needs_copies(client_.session, call);
   fences_.enter(call);
   append(call);
-  if (!client_.behind_loss || !call.changes_data()) [[likely]]
+  if (!client_.behind_loss || !has_effect(call)) [[likely]]
     return launch(call);
   retries_.on_behind_loss(call);
   mark_dirty();
@@ -266,7 +271,7 @@ void Pipeline::pass_command(Call& last) {
   for (const Call* each = calls_.front(); each != last.next; each = each->next) {
     if (!each->lost) continue;
     lost = true;
-    uncertain = uncertain || (each->changes_data() && each->reply == kUncertainReply);
+    uncertain = uncertain || (has_effect(*each) && each->reply == kUncertainReply);
   }
   Losses& losses = worker.backend().losses();
   const uint16_t command = last.row != nullptr ? last.row->id : client_.last_command;
