@@ -16,7 +16,9 @@ void LossJudge::on_reply(const Request& request, const resp::Value& reply, std::
   if (request.kind == Request::Kind::kQueued) return;
   const bool uncertain = reply.is_error() && reply.text.starts_with("UNCERTAIN ");
   // The other kind says that the write has run, though with too few copies or only in part.
-  const bool lost = uncertain && !reply.text.starts_with("UNCERTAIN azimuth: the command ran");
+  // Over shards, the reply to an MSET does not say which of its parts is lost.
+  const bool lost = uncertain && !reply.text.starts_with("UNCERTAIN azimuth: the command ran") &&
+                    !(by_key_ && request.kind == Request::Kind::kMset);
   for (const Step& step : request.steps) {
     if (step.write == 0) continue;
     if (lost) losses_.push_back({step, written_.front().arrived});
