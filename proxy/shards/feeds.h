@@ -24,6 +24,7 @@
 
 #include "proxy/shards/interest.h"
 #include "proxy/shards/overlap.h"
+#include "proxy/shards/servers.h"
 #include "proxy/shards/shard_connection.h"
 
 namespace azimuth::shards {
@@ -107,7 +108,7 @@ class Feeds final : private ConnectionListener {
   std::shared_ptr<Account> account_;
   std::set<Interest> wanted_;
   std::array<std::string, Interest::kKinds> verbs_;
-  std::map<Server*, Feed> feeds_;
+  std::map<Server*, Feed, ServerOrder> feeds_;
   std::unique_ptr<Change> change_;
   Server* source_ = nullptr;  // a former home server, whose feed still passes messages on
   // With a source: copies are kept from `overlap_ms_` on. After it: repeats are dropped until then.

@@ -46,13 +46,13 @@ bool PushClients::may_publish_or_wait(ClientContext& context) {
 Inbox& PushClients::enter(ClientContext& context) {
   if (context.inbox) return *context.inbox;
   context.inbox = std::make_unique<Inbox>(context);
-  members_.insert(&context);
+  members_[context.client.id] = &context;
   if (members_.size() == 1) follow_map();
   return *context.inbox;
 }
 
 void PushClients::leave(ClientContext& context) {
-  members_.erase(&context);
+  members_.erase(context.client.id);
   if (context.subscriber) context.subscriber->feeds().close();
 }
 
@@ -90,7 +90,7 @@ void PushClients::follow_map() {
   primaries_.clear();
   for (const uint16_t slot : servers.first_slots()) primaries_.insert(servers.owner(slot));
   primaries_.erase(nullptr);
-  for (ClientContext* each : members_) {
+  for (const auto& [id, each] : members_) {
     if (each->subscriber) each->subscriber->feeds().on_moved(former_home);
     if (each->tracker && slots_moved) each->tracker->on_slots_moved();
   }
@@ -98,7 +98,7 @@ void PushClients::follow_map() {
 
 void PushClients::on_tick() {
   follow_map();
-  for (ClientContext* each : members_) {
+  for (const auto& [id, each] : members_) {
     if (!each->client.owed.any()) {  // it may have logged in again
       each->pipeline.connections().follow_login();
       if (each->subscriber) each->subscriber->feeds().follow_login();

@@ -3,18 +3,18 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <set>
-#include <unordered_set>
 #include <vector>
 
 #include "proxy/shards/commands.h"
+#include "proxy/shards/servers.h"
 
 namespace azimuth::shards {
 
 class Inbox;
 class Shards;
-struct Server;
 
 class PushClients {
  public:
@@ -34,7 +34,7 @@ class PushClients {
   // Where PUBLISH goes; null while there is no such server.
   Server* home() const { return home_; }
   // The servers that own slots.
-  const std::set<Server*>& primaries() const { return primaries_; }
+  const std::set<Server*, ServerOrder>& primaries() const { return primaries_; }
 
   // Its inbox is tried at the end of each turn, until it is empty.
   void mark_due(const ClientContext& context);
@@ -46,11 +46,11 @@ class PushClients {
   Server* find_home() const;
 
   Shards& shards_;
-  std::unordered_set<ClientContext*> members_;
+  std::map<uint64_t, ClientContext*> members_;  // by client id
   std::vector<ClientRef> due_;
   // As the members know them.
   Server* home_ = nullptr;
-  std::set<Server*> primaries_;
+  std::set<Server*, ServerOrder> primaries_;
   std::vector<Server*> owners_;
   std::optional<uint32_t> version_;
   uint64_t publish_from_ms_ = 0;

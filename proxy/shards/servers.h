@@ -44,6 +44,13 @@ struct Server : ShardServer {
   uint64_t given_up_ms() const { return has_slots && online ? moved_ms : deposed_ms; }
 };
 
+// An order that is the same in each run, unlike that of addresses. Null comes first.
+struct ServerOrder {
+  bool operator()(const Server* a, const Server* b) const {
+    return b != nullptr && (a == nullptr || a->index < b->index);
+  }
+};
+
 class Servers {
  public:
   // Replicas in `zone` are read. Where a shard has several there, `salt` picks one.

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "proxy/shards/commands.h"
+#include "proxy/shards/servers.h"
 #include "proxy/shards/shard_connection.h"
 #include "session/tracking.h"
 
@@ -72,7 +73,7 @@ class Tracker final : private ConnectionListener {
   TrackingState state_;
   std::string verb_;  // CLIENT, or its secret name
   Recipient recipient_;
-  std::map<const Server*, Tracked> tracked_;
+  std::map<const Server*, Tracked, ServerOrder> tracked_;
   bool caching_ = false;    // CLIENT CACHING applies to the next command
   bool starting_ = false;   // CLIENT TRACKING has not been answered
   bool unsettled_ = false;  // see settle()
