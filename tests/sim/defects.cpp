@@ -87,10 +87,10 @@ constexpr std::array<Row, 68> kRows = {{
     {Defect::kQueuedCountKept, "queued_count_kept", "shards", 100},
     {Defect::kAskingAnswered, "asking_answered", "shards", 1},
     {Defect::kReplicaAsCurrent, "replica_as_current", "shards", 1},
-    {Defect::kOvertakingReadKept, "overtaking_read_kept", "shards", 18},
-    {Defect::kLoginBehindOthers, "login_behind_others", "single", 5, true},
-    {Defect::kRepeatedAsAnother, "repeated_as_another", "single", 15, true},
-    {Defect::kRunsBehindUncertain, "runs_behind_uncertain", "single", 39, true},
+    {Defect::kOvertakingReadKept, "overtaking_read_kept", "shards", 69},
+    {Defect::kLoginBehindOthers, "login_behind_others", "single", 3, true},
+    {Defect::kRepeatedAsAnother, "repeated_as_another", "single", 2, true},
+    {Defect::kRunsBehindUncertain, "runs_behind_uncertain", "single", 12, true},
     {Defect::kQuestionRepeatedBare, "question_repeated_bare", "single", 1, true},
 }};
 
