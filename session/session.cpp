@@ -1,6 +1,14 @@
 #include "session/session.h"
 
+#include "session/subscriptions.h"
+
 namespace azimuth {
+
+std::size_t SessionExtra::bytes_held() const {
+  std::size_t bytes = sizeof *this + name.capacity() + lib_name.capacity() + lib_ver.capacity();
+  for (const std::string& prefix : tracking.prefixes) bytes += kSetNodeBytes + prefix.size();
+  return bytes;
+}
 
 void Session::set_name(std::string_view name) {
   if (!name.empty() || extra_) extra().name = name;

@@ -21,6 +21,7 @@
 // Owned by one worker. Pure.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <string>
@@ -39,6 +40,8 @@ struct SessionExtra {
   std::string lib_name, lib_ver;  // CLIENT SETINFO
   bool capa_redirect = false;     // CLIENT CAPA
   TrackingState tracking;
+
+  std::size_t bytes_held() const;
 };
 
 struct Session {
@@ -75,6 +78,8 @@ struct Session {
   std::string_view name() const noexcept { return extra_ ? extra_->name : std::string_view(); }
   // An empty name takes the name away.
   void set_name(std::string_view name);
+  // Bytes of memory outside of this object.
+  std::size_t bytes_held() const { return extra_ ? extra_->bytes_held() : 0; }
 };
 
 static_assert(sizeof(Session) <= 64, "ten thousand idle clients cost little");

@@ -13,6 +13,9 @@
 
 namespace azimuth {
 
+// What a std::set of strings takes for one of them, besides its text.
+inline constexpr std::size_t kSetNodeBytes = 96;
+
 class Subscriptions {
  public:
   using Names = std::set<std::string, std::less<>>;
@@ -25,6 +28,10 @@ class Subscriptions {
   const Names& names(PubsubFamily family) const { return names_[static_cast<std::size_t>(family)]; }
   // False: some names were too many to keep.
   bool complete() const { return !overflowed_; }
+  // Bytes of memory outside of this object.
+  std::size_t bytes_held() const {
+    return name_bytes_ + kSetNodeBytes * (names_[0].size() + names_[1].size() + names_[2].size());
+  }
 
  private:
   std::array<int, 3> counts_{};

@@ -71,7 +71,7 @@ spec:
         - {name: azimuth-admin, containerPort: 9380}
       resources:
         requests: {cpu: 50m, memory: 32Mi}
-        limits: {memory: 128Mi}           # twice buffered_bytes_max. A CPU limit would show as latency
+        limits: {memory: 256Mi}           # buffered_bytes_max, and the sockets. A CPU limit would show as latency
       securityContext:
         runAsNonRoot: true
         allowPrivilegeEscalation: false

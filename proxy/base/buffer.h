@@ -26,6 +26,11 @@ namespace azimuth {
 // The most iovecs passed to one system call.
 inline constexpr int kIovecsMax = 64;
 
+// The memory behind a buffer that grows by doubling. The end of a large one has never been touched.
+inline size_t touched_bytes(size_t size, size_t capacity) {
+  return capacity < size + kMiB ? capacity : size + kMiB;
+}
+
 // The header of a heap allocation; `capacity` bytes follow it. The last BlockRef frees it.
 struct Block {
   uint32_t refs;
@@ -70,6 +75,7 @@ class OutQueue {
   // append_shared() copies slices up to this size, and keeps a reference to larger ones.
   static constexpr size_t kCopyBytesMax = 1024;
   // Sizes of the block that copies go into: short for a client, long for a connection to Redis.
+  // The first is always short, because many connections never send more than one command.
   static constexpr uint32_t kShortTailBytes = 512 - sizeof(Block);
   static constexpr uint32_t kLongTailBytes = 16 * 1024 - sizeof(Block);
 
@@ -77,6 +83,13 @@ class OutQueue {
 
   size_t size() const { return size_; }
   bool empty() const { return size_ == 0; }
+  // Bytes of memory. A block is divided among all that refer to it.
+  size_t bytes_held() const {
+    const auto share = [](const BlockRef& of) { return of ? of->capacity / of->refs : 0; };
+    size_t bytes = slices_.capacity() * sizeof(Slice) + share(tail_);
+    for (size_t i = head_; i < slices_.size(); ++i) bytes += share(slices_[i].block);
+    return bytes;
+  }
 
   void append(std::string_view bytes) {
     while (!bytes.empty()) {
@@ -102,16 +115,21 @@ class OutQueue {
 
   // Call when the socket takes no more and the remaining bytes must wait. Copies the slices that
   // use only a small part of their block, so that a slow reader does not pin large shared blocks.
-  void settle() {
+  // `tightly`, for a long queue: new slices are copied unless they nearly fill their block.
+  void settle(bool tightly = false) {
+    const auto wastes = [&](const Slice& slice, size_t index) {
+      const size_t eighths = tightly && index >= settled_ && index != head_ ? 7 : 2;
+      return slice.block.get() != tail_.get() && slice.size * 8 < slice.block->capacity * eighths;
+    };
     // Skip the slices checked earlier, unless a partial write has since made the first one small.
-    size_t i = settled_ > head_ + 1 && !wastes_block(slices_[head_]) ? settled_ : head_;
-    while (i < slices_.size() && !wastes_block(slices_[i])) ++i;
+    size_t i = settled_ > head_ + 1 && !wastes(slices_[head_], head_) ? settled_ : head_;
+    while (i < slices_.size() && !wastes(slices_[i], i)) ++i;
     std::vector<Slice> rest(std::make_move_iterator(slices_.begin() + static_cast<ptrdiff_t>(i)),
                             std::make_move_iterator(slices_.end()));
     slices_.resize(i);
     for (const Slice& each : rest) size_ -= each.size;
     for (const Slice& each : rest) {
-      if (wastes_block(each)) {
+      if (wastes(each, i++)) {
         append({each.data, each.size});
       } else {
         extend(each.block, each.data, each.size);
@@ -175,13 +193,9 @@ class OutQueue {
     size_t size;
   };
 
-  bool wastes_block(const Slice& slice) const {
-    return slice.block.get() != tail_.get() && slice.size * 4 < slice.block->capacity;
-  }
-
   void allocate_tail(size_t wanted) {
     // A queue that backs up gets larger blocks, so that its list of slices stays short.
-    size_t capacity = tail_bytes_;
+    size_t capacity = tail_ ? tail_bytes_ : kShortTailBytes;
     while (capacity < 256 * 1024 && capacity < wanted + size_ / 8) capacity *= 4;
     tail_ = BlockRef(Block::make(static_cast<uint32_t>(capacity)));
     tail_used_ = 0;
@@ -241,6 +255,7 @@ class Ring {
  public:
   bool empty() const { return head_ == tail_; }
   size_t size() const { return tail_ - head_; }
+  size_t bytes_held() const { return items_.size() * sizeof(T); }
   T& front() { return items_[head_ & mask()]; }
   T& back() { return items_[(tail_ - 1) & mask()]; }
   T& operator[](size_t i) { return items_[(head_ + i) & mask()]; }
@@ -253,11 +268,17 @@ class Ring {
   void pop() { ++head_; }
   void drop_back(size_t n) { tail_ -= n; }
   void clear() { head_ = tail_ = 0; }
+  // Frees what an empty ring has grown by.
+  void shrink() {
+    if (empty() && items_.size() > kFirstItems) items_ = std::vector<T>(kFirstItems);
+  }
 
  private:
+  static constexpr size_t kFirstItems = 8;
+
   size_t mask() const { return items_.size() - 1; }
   void grow() {
-    std::vector<T> bigger(items_.empty() ? 64 : items_.size() * 2);
+    std::vector<T> bigger(items_.empty() ? kFirstItems : items_.size() * 2);
     const size_t n = size();
     for (size_t i = 0; i < n; ++i) bigger[i] = (*this)[i];
     items_.swap(bigger);
@@ -273,6 +294,7 @@ class Ring {
 class ByteRing {
  public:
   size_t size() const { return bytes_.size() - head_; }
+  size_t bytes_held() const { return bytes_.capacity(); }
   void push(std::string_view bytes) { bytes_.insert(bytes_.end(), bytes.begin(), bytes.end()); }
   void pop(size_t n) {
     head_ += n;

@@ -438,14 +438,15 @@ void perform_client(Worker& worker, Client& client, Args args) {
     const std::string_view name = client.session.name();
     name.empty() ? append_null(out, client.session.protocol) : append_bulk(out, name);
   } else if (same_word(sub, "setname")) {
-    if (valid_client_name(args[2])) {
-      client.session.set_name(args[2]);
-      worker.backend().floors().enter_scope(client);
-      if (client.dedicated != nullptr) client.dedicated->wear_name();
-      out = kOkReply;
-    } else {
-      out = kClientNameErrorReply;
+    if (!valid_client_name(args[2])) return answer(worker, client, kClientNameErrorReply);
+    if (args[2].size() > worker.settings().limits.buffered_bytes_max / 16) {
+      return answer(worker, client,
+                    "-ERR azimuth: a name may take a sixteenth of limits.buffered_bytes_max\r\n");
     }
+    client.session.set_name(args[2]);
+    worker.backend().floors().enter_scope(client);
+    if (client.dedicated != nullptr) client.dedicated->wear_name();
+    out = kOkReply;
   } else if (same_word(sub, "info")) {
     append_verbatim(out, client.session.protocol, "txt", client_line(worker, client));
   } else if (same_word(sub, "list") || same_word(sub, "kill") || same_word(sub, "unblock")) {

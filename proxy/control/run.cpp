@@ -17,6 +17,7 @@
 #include "proxy/base/log.h"
 #include "proxy/command/handlers.h"
 #include "proxy/control/control.h"
+#include "proxy/control/system/free_memory.h"
 #include "proxy/control/system/listening.h"
 #include "proxy/control/system/memory_limit.h"
 #include "proxy/control/system/supervisor.h"
@@ -151,7 +152,9 @@ std::vector<std::thread> start_workers(Process& process, Control& control) {
 // `supervised` is null without redis.command.
 int run_node(const RunOptions& options, const std::shared_ptr<const Settings>& settings,
              SupervisedRedis* supervised) {
+  HeapTrimmer trimmer;
   Process process;
+  process.memory.trim_heap = [&trimmer](uint64_t most) { trimmer.trim_above(most); };
   process.tls = options.tls;
   process.memory_bytes = usable_memory_bytes();
   if (const Outcome made = make_rings(settings->node, process.rings); !made.ok()) {

@@ -14,15 +14,10 @@ constexpr uint64_t kTlsHandshakeSecondsMax = 30;
 constexpr std::string_view kCutShortReply =
     "-CLUSTERDOWN azimuth: this node stops; the command had not come whole and did not run\r\n";
 
-size_t bytes_held(const Client& client, const ShardPath* shards) {
-  return client.output_size() + client.wire.backlog() + client.wire.received_ahead() +
-         (client.input ? client.input->bytes.capacity() : 0) +
-         (client.refused ? client.refused->bytes : 0) +
-         (shards != nullptr ? shards->bytes_held(client) : 0) +
-         (client.translated ? client.front->bytes_held(client) : 0);
-}
-
 }  // namespace
+
+Clients::Clients(Worker& worker)
+    : worker_(worker), memory_(worker.process().memory, worker.index()), output_limit_(worker) {}
 
 // --- who is there ------------------------------------------------------------------------------
 
@@ -122,6 +117,7 @@ void Clients::on_poll(void* owner, int status, int events) {
     self.update_watch(client);
   }
   if ((events & Wire::kReadable) != 0) self.on_readable(client);
+  self.check_memory();
 }
 
 void Clients::on_readable(Client& client) {
@@ -154,6 +150,7 @@ size_t Clients::receive(Client& client, char* to, size_t most) {
 void Clients::note_received(Client& client, size_t bytes) {
   worker_.metrics().client_bytes_in.add(bytes);
   add_to(client, Total::kBytesIn, bytes);
+  memory_.note(bytes);
   client.active_s = static_cast<uint32_t>(worker_.now_ms() / 1000);
 }
 
@@ -237,6 +234,7 @@ void Clients::cut(ClientRef ref, CutReason reason) {
 void Clients::cut(Client& client, CutReason reason) {
   if (client.closing) return;
   client.closing = true;
+  memory_.note(bytes_held(client));
   if (client.translated) client.front->on_cut(client, reason);
   worker_.metrics().count_cut(reason);
   log_debug("client_closed",
@@ -280,31 +278,8 @@ void Clients::drain() {
 
 void Clients::on_tick(uint64_t now_ms) {
   crowded_ = false;
-  uint64_t held = 0;
-  Client* largest = nullptr;
-  size_t largest_bytes = 0;
-  for_each([&](Client& each) {
-    const size_t bytes = bytes_held(each, worker_.shards());
-    held += bytes;
-    if (bytes > largest_bytes) {
-      largest = &each;
-      largest_bytes = bytes;
-    }
-    cut_if_late(each, now_ms);
-  });
-  worker_.metrics().buffered_bytes.set(static_cast<int64_t>(held));
-  if (held <= output_limit_.share() || largest == nullptr || largest->closing) return;
-  // A worker may use what the others leave of their shares.
-  uint64_t node = 0;
-  for (const auto& each : worker_.process().workers) {
-    node += static_cast<uint64_t>(each->metrics().buffered_bytes.get());
-  }
-  if (node <= worker_.settings().limits.buffered_bytes_max) return;
-  log_warning("client_cut", {{"reason", "buffered-limit"},
-                             {"id", largest->id},
-                             {"bytes", largest_bytes},
-                             {"held", held}});
-  cut(*largest, CutReason::kBufferedLimit);
+  for_each([&](Client& each) { cut_if_late(each, now_ms); });
+  limit_memory();
 }
 
 void Clients::cut_if_late(Client& client, uint64_t now_ms) {

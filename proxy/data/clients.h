@@ -14,6 +14,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "proxy/base/memory_budget.h"
 #include "proxy/base/metrics.h"
 #include "proxy/data/client.h"
 #include "proxy/data/output_buffer_limit.h"
@@ -22,9 +23,9 @@
 
 namespace azimuth {
 
-class Clients {
+class Clients final : private MemoryBudget::Holders {
  public:
-  explicit Clients(Worker& worker) : worker_(worker), output_limit_(worker) {}
+  explicit Clients(Worker& worker);
   Clients(const Clients&) = delete;
   Clients& operator=(const Clients&) = delete;
 
@@ -85,6 +86,14 @@ class Clients {
   void uncork(Client& client);
   OutputBufferLimit& output_limit() { return output_limit_; }
 
+  // --- memory (I8)
+  MemoryBudget& memory() { return memory_; }
+  // Follows each read of a socket. It may flush and cut any client, so no call for one may be open.
+  void check_memory() {
+    if (memory_.due()) [[unlikely]]
+      limit_memory();
+  }
+
   // --- ending
   // No more requests are read, and the client is cut once it has taken all of its replies.
   void close_when_flushed(Client& client);
@@ -127,7 +136,16 @@ class Clients {
   // Rare, and apart so that after_flush() needs no stack protector.
   [[gnu::noinline]] void on_output_left(Client& client, size_t left);
 
+  // clients_memory.cpp
+  void limit_memory();
+  size_t bytes_held(const Client& client);
+  void count_memory(bool measures) override;
+  void release_memory() override;
+  void disconnect_holder(uint32_t index, uint64_t bytes) override;
+  void ask_to_count(unsigned worker) override;
+
   Worker& worker_;
+  MemoryBudget memory_;
   std::vector<std::unique_ptr<Chunk>> chunks_;
   std::vector<uint32_t> free_;
   std::unordered_map<uint64_t, Totals> high_totals_;  // by id, of the few clients that have any

@@ -45,6 +45,7 @@ inline void Clients::on_taken(Client& client, size_t bytes) {
     client.span_size -= static_cast<uint32_t>(bytes);
   } else {
     client.output->consume(bytes);
+    memory_.note(bytes);
     output_limit_.on_taken(client);
   }
 }
@@ -78,6 +79,7 @@ void Clients::reply(Client& client, std::string_view text) {
 
 void Clients::write(Client& client, std::string_view bytes) {
   output_of(client).append(bytes);
+  memory_.note(bytes.size());
   mark_dirty(client);
 }
 
@@ -88,6 +90,7 @@ size_t Clients::splice(Client& client, int from, size_t most) {
   const SplicePipe::Moved moved = worker_.splice().move(from, to, most);
   if (moved.taken == 0) return 0;
   note_sent(client, moved.sent);
+  memory_.note(moved.taken);
   if (moved.rest) deliver(client, moved.rest, moved.rest_bytes());
   mark_dirty(client);
   return moved.taken;
@@ -164,7 +167,7 @@ void Clients::after_flush(Client& client) {
       return;
     }
   } else {
-    client.output->settle();
+    client.output->settle(left > kClientOutputHighBytes);
   }
   on_output_left(client, left);
 }

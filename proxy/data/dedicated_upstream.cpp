@@ -47,6 +47,11 @@ bool DedicatedUpstream::take_back(bool pool_has_room) {
   return false;
 }
 
+size_t DedicatedUpstream::bytes_held() const {
+  return sizeof *this + queue_.bytes_held() + (name_ ? name_->capacity() : 0) +
+         transaction_.bytes_held() + positions_.stamps().kept_bytes();
+}
+
 // --- connecting and closing --------------------------------------------------------------------
 
 void DedicatedUpstream::dial() {
@@ -104,6 +109,7 @@ void DedicatedUpstream::on_tick(uint64_t now_ms) {
   if (ready() && owner() != nullptr) owner()->identity->watched = true;
   // As long as other connections get through, waiting for one's turn is no outage.
   if (turn_ == Turn::kWaits) connector_.count_outage_from(backend_.pool().connects().served_ms);
+  if (queue_.empty() && queue_.unsent_bytes() == 0) queue_.free_buffers();
   Upstream::on_tick(now_ms);
 }
 

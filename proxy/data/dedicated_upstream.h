@@ -38,6 +38,10 @@ class DedicatedUpstream final : public Upstream {
   // The same, and the owner keeps the connection: it has state that azimuth does not track.
   void bind_to_owner();
 
+  // Bytes of memory, without withheld_bytes(); bytes from Redis that wait in the kernel.
+  size_t bytes_held() const;
+  size_t unread_bytes() const { return io_.wire() != nullptr ? io_.wire()->kernel_bytes().in : 0; }
+
   // --- state in Redis
   // Gives the connection its owner's new name, which Redis shows in SLOWLOG and the like.
   void wear_name();

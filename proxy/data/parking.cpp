@@ -38,6 +38,7 @@ void Parking::run_woken() {
     if (client->extra_ && client->wait == Wait::kNone && !client->resuming) {
       client->extra_->heard.clear();  // no request is waiting to be dispatched again
     }
+    worker_.clients().check_memory();
   }
   woken_.clear();
 }

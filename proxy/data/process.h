@@ -18,6 +18,7 @@
 #include "proxy/base/directory.h"
 #include "proxy/base/lease.h"
 #include "proxy/base/load_samples.h"
+#include "proxy/base/memory_budget.h"
 #include "proxy/base/node_floor.h"
 #include "proxy/base/ping_board.h"
 #include "proxy/base/read_log.h"
@@ -41,6 +42,7 @@ struct Process {
   std::atomic<uint64_t> slowlog_ids{0};
   std::atomic<uint64_t> unread_bytes{0};  // replies that the clients of all workers have not taken
   uint64_t memory_bytes = UINT64_MAX;     // of the machine, or of the control group if that is less
+  MemoryBoard memory;
   Lease lease;
   Applied applied;
   // The local Redis's connections to its tunnel. Only a new one can replace its data.

@@ -48,7 +48,9 @@ class ShardPath {
   virtual ReadRoute read_route(Client& client, const CommandRow& row, uint16_t slot) = 0;
 
   virtual void set_topology(const Topology& topology) = 0;
-  // Before the loop sleeps: passes replies on, and writes requests.
+  // Passes replies on, and frees what clients that were cut have left.
+  virtual void pass_replies() = 0;
+  // Before the loop sleeps: the same, and writes requests.
   virtual void end_turn() = 0;
   // Called every 100 ms.
   virtual void on_tick() = 0;

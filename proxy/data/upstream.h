@@ -19,6 +19,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <set>
 #include <string>
 #include <string_view>
@@ -111,6 +112,19 @@ class Upstream : public ServerConnection, protected StreamUser {
   void on_quorum_count(unsigned replicas);
   // Releases the withheld replies if the voters have caught up, or the time is over.
   void check_voters();
+
+  // --- memory
+  bool withholds() const { return quorum_.bytes() + intake_.kept_bytes() != 0; }
+  // Bytes of the replies that wait here or are being read whole, by client.
+  std::map<ClientRef, size_t> withheld_bytes() {
+    const ClientRef arriving_for = queue_.empty() ? ClientRef() : queue_.front().client;
+    return quorum_.bytes_by_client(arriving_for, intake_.kept_bytes());
+  }
+  // That client has been cut.
+  void free_memory_of(ClientRef client) {
+    quorum_.drop(client);
+    if (closed()) queue_.free_buffers();
+  }
 
   // --- life cycle
   void connect() {

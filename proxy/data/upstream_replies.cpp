@@ -52,7 +52,9 @@ void Upstream::on_readable() {
 }
 
 void Upstream::on_stream_data(const BlockRef& block, std::string_view bytes) {
+  worker_.clients().memory().note(bytes.size());
   if (!positions_.keeps(bytes)) receive(block, bytes);
+  worker_.clients().check_memory();
 }
 
 void Upstream::receive(const BlockRef& block, std::string_view bytes) {
@@ -228,6 +230,7 @@ bool Upstream::splice_reply() {
   if (intake_.skip_body(taken)) finish_reply();
   flush_replies();
   check_front_reads();
+  worker_.clients().check_memory();
   return true;
 }
 

@@ -26,10 +26,11 @@ const RequestLimits& RespFront::limits(const Client& client) const {
 void RespFront::on_readable(Client& client) {
   if (client.stream && splice_stream(client)) return;
   Clients& clients = worker_.clients();
-  // Little is read if the requests will have to wait, or if a large body can be spliced instead.
+  // Little is read if memory is short, if the requests will wait, or if a body can be spliced.
   const bool will_wait = clients.crowded() || (worker_.backend().pace().on() && is_writer(client));
   const bool little =
-      (client.bulky || will_wait) && (!client.stream || client.stream->cursor.body_left() == 0);
+      clients.memory().tight() ||
+      ((client.bulky || will_wait) && (!client.stream || client.stream->cursor.body_left() == 0));
   if (little) client.bulky = false;
   const ReceiveBuffer::Space space = worker_.receive_buffer().space();
   const size_t n = clients.receive(client, space.data, little ? kSmallReceiveBytes : space.size);

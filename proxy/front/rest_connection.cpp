@@ -153,6 +153,8 @@ void RestConnection::check_token() {
   client_.session.errors_set = client_.session.errors_on_loss = true;
   std::optional<rest::Failure> failure;
   if (shared_.bearers.admit(client_, call_.token(), attempt_, failure)) {
+    failure = spool_.expect(http_.head().length);
+    if (failure) return fail(*failure);
     phase_ = Phase::kBody;
     since_ms_ = worker_.now_ms();
     const bool expects = equal_ignoring_case(http_.head()[rest::Header::kExpect], "100-continue");
@@ -252,7 +254,8 @@ bool RestConnection::idle() const {
 
 size_t RestConnection::bytes_held() const {
   return unread_.capacity() + http_.capacity() + call_.token().capacity() +
-         call_.commands().capacity() + body_.capacity();
+         touched_bytes(call_.commands().in_memory().size(), call_.commands().capacity()) +
+         body_.capacity() + sizeof *this;
 }
 
 // --- replies -----------------------------------------------------------------------------------

@@ -38,15 +38,17 @@ rest::Failure cannot_spool(unsigned status, const std::string& reason) {
 
 }  // namespace
 
+std::optional<rest::Failure> Spool::expect(uint64_t bytes) {
+  if (file_ || bytes <= kRestInMemoryBytesMax) return std::nullopt;
+  if (const int fd = open_unnamed(); fd >= 0) file_.emplace(fd);
+  if (file_ || bytes <= kGatheredRequestBytesMax) return std::nullopt;
+  return cannot_spool(413, std::strerror(errno));
+}
+
 std::optional<rest::Failure> Spool::store() {
   std::string_view bytes = commands_.in_memory();
   if (bytes.size() <= kRestInMemoryBytesMax) return std::nullopt;
-  if (!file_) {
-    const int fd = open_unnamed();
-    if (fd < 0 && bytes.size() <= kGatheredRequestBytesMax) return std::nullopt;
-    if (fd < 0) return cannot_spool(413, std::strerror(errno));
-    file_.emplace(fd);
-  }
+  if (std::optional<rest::Failure> failure = expect(bytes.size()); !file_) return failure;
   reserved_ += bytes.size();
   if ((spooled_bytes += bytes.size()) > kRestSpooledBytesMax) {
     return cannot_spool(503, "too many others are under way");

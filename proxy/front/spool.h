@@ -18,6 +18,8 @@ class Spool {
   explicit Spool(rest::Commands& commands) : commands_(commands) {}
   ~Spool() { reset(); }
 
+  // Fails if a body of so many bytes needs a file, and none can be made.
+  std::optional<rest::Failure> expect(uint64_t bytes);
   // Moves the commands so far to the file, if they exceed kRestInMemoryBytesMax. Where no file can
   // be made, up to kGatheredRequestBytesMax stay in memory.
   std::optional<rest::Failure> store();

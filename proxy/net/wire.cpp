@@ -1,8 +1,11 @@
 #include "proxy/net/wire.h"
 
+#include <linux/sock_diag.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <array>
 #include <cstring>
 #include <type_traits>
 #include <utility>
@@ -92,6 +95,15 @@ void Wire::consider_ring(size_t bytes_read) {
 }
 
 uint32_t Wire::round_trip_ms() const { return hearing_of(fd_).round_trip_ms; }
+
+// TCP reserves whole pages ahead. A UNIX socket has no queue, and charges the sender.
+Wire::KernelBytes Wire::kernel_bytes() const {
+  std::array<uint32_t, SK_MEMINFO_VARS> info{};
+  socklen_t size = sizeof info;
+  if (::getsockopt(fd_, SOL_SOCKET, SO_MEMINFO, info.data(), &size) != 0) return {};
+  const size_t out = std::max(info[SK_MEMINFO_WMEM_QUEUED], info[SK_MEMINFO_WMEM_ALLOC]);
+  return {info[SK_MEMINFO_RMEM_ALLOC], out != 0 ? out + info[SK_MEMINFO_FWD_ALLOC] : 0};
+}
 
 bool Wire::has_input() const {
   if (secure_) return session().peek() > 0;

@@ -81,6 +81,11 @@ class Wire {
   // Whether read() would return bytes, or the end of the input. Neither consumes anything.
   bool has_input() const;
   bool at_end() const;
+  // The kernel's memory for bytes that have arrived, and for those that the peer has not taken.
+  struct KernelBytes {
+    size_t in = 0, out = 0;
+  };
+  KernelBytes kernel_bytes() const;
 
   // The addresses of both ends, as redis-server prints them; "?:0" if there is none.
   std::string peer_text() const { return azimuth::peer_text(fd_); }

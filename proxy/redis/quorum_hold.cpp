@@ -184,14 +184,24 @@ void QuorumHold::keep(Reply reply) {
   replies_.push_back(std::move(reply));
 }
 
-ClientRef QuorumHold::drop_largest(ClientRef arriving_for, size_t arriving_bytes) {
+std::map<ClientRef, size_t> QuorumHold::bytes_by_client(ClientRef arriving_for,
+                                                        size_t arriving_bytes) const {
   std::map<ClientRef, size_t> held = {{arriving_for, arriving_bytes}};
   for (const Reply& each : replies_) held[each.entry.client] += each.text.size();
+  return held;
+}
+
+void QuorumHold::drop(ClientRef client) {
+  for (Reply& each : replies_) {
+    if (each.entry.client == client) bytes_ -= std::exchange(each.text, {}).size();
+  }
+}
+
+ClientRef QuorumHold::drop_largest(ClientRef arriving_for, size_t arriving_bytes) {
+  const std::map<ClientRef, size_t> held = bytes_by_client(arriving_for, arriving_bytes);
   const auto fewer = [](const auto& a, const auto& b) { return a.second < b.second; };
   const ClientRef largest = std::max_element(held.begin(), held.end(), fewer)->first;
-  for (Reply& each : replies_) {
-    if (each.entry.client == largest) bytes_ -= std::exchange(each.text, {}).size();
-  }
+  drop(largest);
   return largest;
 }
 

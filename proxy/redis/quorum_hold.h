@@ -13,6 +13,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string_view>
 #include <vector>
@@ -82,8 +83,10 @@ class QuorumHold {
   bool empty() const { return replies_.empty(); }
   bool has_error() const { return has_error_; }
   size_t bytes() const { return bytes_; }
-  // Frees the texts of the client that holds the most bytes, and returns that client. A reply that
-  // is still arriving counts, too.
+  // A reply that is still arriving counts, too.
+  std::map<ClientRef, size_t> bytes_by_client(ClientRef arriving_for, size_t arriving_bytes) const;
+  // Frees the texts of one client; of the one that holds the most bytes, which it returns.
+  void drop(ClientRef client);
   ClientRef drop_largest(ClientRef arriving_for, size_t arriving_bytes);
   // Returns all replies in order. Without `enough` copies, writes and `strong` reads get a canned
   // error. Redis's own errors stay: they say that the command did not run.

@@ -141,6 +141,17 @@ class RequestQueue {
   uint64_t fence() const { return fence_; }
   void set_fence(uint64_t place) { fence_ = place; }
 
+  // --- memory
+  size_t bytes_held() const {
+    return entries_.bytes_held() + unsent_.bytes_held() + copies_.bytes_held();
+  }
+  // The queue must be empty, or never be used again.
+  void free_buffers() {
+    entries_.shrink();
+    unsent_ = OutQueue(OutQueue::kLongTailBytes);
+    copies_ = {};
+  }
+
   // --- rare operations, which copy the whole queue
   // Shows `change` every request, from the front. It may replace or clear the bytes of a request
   // that is wholly `unsent`, and returns true if it did.

@@ -49,6 +49,7 @@ class TransactionLog {
   void clear();
   // False: no transaction is open, or a part of it is missing.
   bool complete() const { return !entries_.empty(); }
+  size_t bytes_held() const { return entries_.capacity() * sizeof(Entry) + bytes_.capacity(); }
   // Empties the log. The entries are silent, because the client must not get their replies twice.
   std::vector<Reply> take();
 

@@ -12,7 +12,6 @@ namespace azimuth::rest {
 namespace {
 
 constexpr std::string_view kTokenParameter = "_token";
-constexpr uint64_t kEscapeBytesMax = 6;  // JSON may write one byte as \u0000
 
 // Removes the leading slashes, and the "http://host" that a client sends to a proxy.
 std::string_view relative_path(std::string_view path) {
@@ -77,9 +76,7 @@ std::optional<Failure> Call::begin(const HttpHead& head) {
     return Failure{401, "WRONGPASS the token is missing: send Authorization: Bearer TOKEN"};
   }
   if (std::optional<Failure> failure = read_format(head)) return failure;
-  if (head.length > (has_json() ? kRestRequestBytesMax * kEscapeBytesMax : kBulkBytesMax)) {
-    return size_failure();
-  }
+  if (head.length > (has_json() ? kRestRequestBytesMax : kBulkBytesMax)) return size_failure();
   if (has_json()) {
     json_.begin(kind_ != CallKind::kCommand);
     return std::nullopt;

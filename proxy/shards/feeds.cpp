@@ -54,7 +54,8 @@ bool Feeds::Feed::erase(const Interest& interest) {
 
 size_t Feeds::bytes_held() const {
   size_t bytes = overlap_ ? overlap_->copied_bytes() : 0;
-  for (const auto& [server, feed] : feeds_) bytes += feed.bytes;
+  for (const auto& [server, feed] : feeds_)
+    bytes += feed.bytes + (feed.connection != nullptr ? feed.connection->bytes_held() : 0);
   return bytes;
 }
 

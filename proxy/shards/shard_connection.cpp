@@ -210,6 +210,8 @@ void ShardConnection::on_readable() {
     if (cursor_.failed()) fail("the peer does not speak RESP");
   }
   if (!sent_.empty()) check_pause();
+  worker_.clients().memory().note(static_cast<size_t>(n));
+  worker_.clients().check_memory();
 }
 
 const char* ShardConnection::consume(const char* p, const char* end) {

@@ -58,6 +58,7 @@ class ShardConnection final : public ServerConnection {
   // A feed speaks RESP3, carries no calls, and stays until its listener closes it.
   bool is_feed() const { return listener != nullptr && borrower == nullptr; }
   size_t outstanding() const { return unsent_.size() + sent_.size(); }
+  size_t bytes_held() const { return sizeof *this + out_.bytes_held() + aside_.capacity(); }
   uint64_t made_ms() const { return made_ms_; }
   // When the server last sent something, or the connection was made or left its idle state.
   uint64_t heard_ms() const { return heard_ms_; }

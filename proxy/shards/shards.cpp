@@ -131,16 +131,20 @@ size_t Shards::bytes_held(const Client& client) const {
 
 // --- time --------------------------------------------------------------------------------------
 
+void Shards::pass_replies() {
+  while (!dirty_.empty()) {
+    advancing_.swap(dirty_);
+    worker_.clients().flush();  // Output needs the clients' spans for itself
+    for (Pipeline* each : advancing_) each->advance();
+    advancing_.clear();
+  }
+  push_clients_.deliver();
+  gone_.clear();
+}
+
 void Shards::end_turn() {
   do {
-    while (!dirty_.empty()) {
-      advancing_.swap(dirty_);
-      worker_.clients().flush();  // Output needs the clients' spans for itself
-      for (Pipeline* each : advancing_) each->advance();
-      advancing_.clear();
-    }
-    push_clients_.deliver();
-    gone_.clear();  // before the connections write, so that these clients' unsent calls do not run
+    pass_replies();  // first, so that the unsent calls of clients that have gone do not run
     connections_.flush();
   } while (!dirty_.empty());
   connections_.free_closed();

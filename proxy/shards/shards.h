@@ -37,6 +37,7 @@ class Shards final : public ShardPath {
   size_t bytes_held(const Client& client) const override;
   ReadRoute read_route(Client& client, const CommandRow& row, uint16_t slot) override;
   void set_topology(const Topology& topology) override;
+  void pass_replies() override;
   void end_turn() override;
   void on_tick() override;
   void close() override;

@@ -118,7 +118,6 @@ def a_pipeline_may_use_the_memory_of_all_workers_and_no_more(stage):
     with front.connect(timeout=60) as client:
         client.cmd("SET", "k", value)
         assert len(send_then_hear(client, [["GETSET", "k", value]] * 1700)) > 1700 * len(value)
-        # The next client may get another worker, which cannot reuse what this one's heap has kept.
         wait_until(lambda: stage.slow or memory_kib(front.pid, "VmRSS") < 48 * 1024, 60, "the memory is given back")
         with deaf(front.connect(timeout=60)) as endless:
             send_until_cut(endless, [["GETSET", "k", value]], cut)

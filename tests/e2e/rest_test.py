@@ -111,7 +111,7 @@ def bad_input_gets_its_error_and_runs_nothing(stage):
         (client.encode("GET", "/set/k/v", Cookie="x" * 70_000), 431, "headers"),
         (client.encode("GET", "/set/k/" + "x" * 70_000), 414, "URL"),
         (client.encode("POST", "/set/k", token="wrong", Expect="100-continue", Content_Length=1), 401, "WRONGPASS"),
-        (client.encode("POST", "/pipeline", Content_Length=10**10), 413, "MiB"),
+        (client.encode("POST", "/pipeline", Content_Length=1024 * MIB + 1), 413, "MiB"),
         (client.encode("POST", "/set/k", Content_Length=513 * MIB), 413, "MiB"),
         (b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$1\r\nv\r\n", 400, "speaks HTTP"),
     ]:
@@ -276,6 +276,8 @@ def without_a_temporary_directory_requests_are_limited(stage):
         client = Single(stage).client()
     fails(client.post("/append/k", bytes(33 * MIB)), 413, "temporary file: No such file")
     assert client.post("/append/k", bytes(2 * MIB)) == result(2 * MIB)
+    client.send("POST", "/append/k", Content_Length=33 * MIB)
+    fails(client.read(), 413, "temporary file: No such file")
 
 
 @only_azimuth

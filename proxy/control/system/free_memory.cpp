@@ -4,6 +4,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cstdio>
 #include <utility>
 
@@ -30,6 +31,17 @@ size_t process_resident_bytes() {
 
 bool worth_trimming(const MemoryUse& use) {
   return use.resident > use.in_use + use.in_use / 4 + kFreeMemoryKeptBytes;
+}
+
+void HeapTrimmer::trim_above(size_t resident_bytes_max) {
+  constexpr size_t kGrowthBytes = 4 * kMiB;
+  const std::lock_guard<std::mutex> lock(mutex_);
+  const size_t resident = process_resident_bytes();
+  least_bytes_ = std::min(least_bytes_, resident);
+  const size_t grown = least_bytes_ + std::max(kGrowthBytes, resident_bytes_max / 16);
+  if (resident_bytes_max != 0 && resident <= std::max(resident_bytes_max, grown)) return;
+  ::malloc_trim(0);
+  least_bytes_ = process_resident_bytes();
 }
 
 void FreeMemory::on_tick(uint64_t now_ms) {

@@ -1,13 +1,14 @@
 // Memory that azimuth has freed, and the C library keeps: after a peak it goes back to the system.
 //
 // The library gives back only what lies at the end of its heaps, and something small always does.
-// To look for more (malloc_trim) holds up whoever allocates, for some milliseconds. So that is done
-// while the process has next to nothing to do, and where there is much to be had. Owned by the
-// control thread.
+// To look for more (malloc_trim) holds up whoever allocates, for some milliseconds. So the control
+// thread's FreeMemory does that while the process has next to nothing to do, and where there is
+// much to be had. Workers ask the HeapTrimmer when clients' buffers have come and gone.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
+#include <mutex>
 
 namespace azimuth {
 
@@ -22,6 +23,18 @@ struct MemoryUse {
 
 // Would it be noticed if what nobody uses went back? Pure.
 bool worth_trimming(const MemoryUse& use);
+
+// For any thread.
+class HeapTrimmer {
+ public:
+  // Trims if more than so many bytes are resident, and the process has grown since the last time.
+  // With 0 it trims in any case.
+  void trim_above(size_t resident_bytes_max);
+
+ private:
+  std::mutex mutex_;
+  size_t least_bytes_ = 0;  // that were resident since the last trim
+};
 
 class FreeMemory {
  public:
