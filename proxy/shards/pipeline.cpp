@@ -281,6 +281,7 @@ void Pipeline::pass_command(Call& last) {
     return;
   }
   if (uncertain) {
+    retries_.on_loss_passed();
     Losses::stop_writes(client_);
     losses.on_told(client_);
   }

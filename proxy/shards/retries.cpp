@@ -308,7 +308,7 @@ void Retries::repeat_overtaking_reads() {
 // A slot's first bounced call leaves, and with it those behind it that take the same connection.
 void Retries::resend(const Launch& launch) {
   std::unordered_map<uint16_t, const Server*> destinations;  // null: no further call may follow
-  bool behind_loss = false;
+  bool behind_loss = loss_passed_;
   for (Call* call = calls_.open(); call != nullptr; call = call->next) {
     behind_loss = behind_loss || call->lost;
     if (call->state != Call::State::kBounced) continue;

@@ -41,8 +41,10 @@ class Retries {
   void on_shut_out(Call& call, std::string_view refusal);
   void on_behind_loss(Call& call) { give_up(call, kBehindLossReply, ErrorKind::kClusterDown); }
   void on_answered() { trouble_ = {}; }
+  // An uncertain write has left the list, so all that remain are behind it.
+  void on_loss_passed() { loss_passed_ = true; }
   void on_drained() {
-    redirected_ = false;
+    redirected_ = loss_passed_ = false;
     trouble_ = {};
   }
   // Every call is back: launches the bounced ones that are due, or gives them up.
@@ -70,6 +72,7 @@ class Retries {
     uint32_t tries = 0;
   } trouble_;
   uint32_t bounced_ = 0;
+  bool loss_passed_ = false;
   bool redirected_ = false;
 };
 
