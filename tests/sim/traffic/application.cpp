@@ -137,7 +137,8 @@ void Application::take_replies() {
       continue;
     }
     if (parsed == resp::Parsed::kGarbage || unanswered.empty()) {
-      return simulation_.fail(machine_, "I7", "a client is sent what answers none of its requests");
+      return simulation_.fail(
+          machine_, "I7", name() + " is sent what answers none of its requests:" + text_of(reply));
     }
     const Request& request = unanswered.front();
     const auto line = [&] { return name() + ": " + request.text() + " ->" + text_of(reply); };

@@ -5,6 +5,16 @@
 #include "tests/sim/simulation.h"
 
 namespace azimuth::sim {
+namespace {
+
+// Over shards, Redis may have answered these, and then the writes behind them, before the loss. Of
+// an MSET another part may be lost, and of a script the question whether its error was its own.
+bool may_be_answered(const Request& request) {
+  return request.kind == Request::Kind::kMset ||
+         (request.words.size() > 1 && script_named(request.words[1]) == &kErrorScript);
+}
+
+}  // namespace
 
 void LossJudge::on_written(std::size_t bytes, std::uint64_t arrived) {
   written_.push_back({written_bytes_ += bytes, arrived});
@@ -16,9 +26,8 @@ void LossJudge::on_reply(const Request& request, const resp::Value& reply, std::
   if (request.kind == Request::Kind::kQueued) return;
   const bool uncertain = reply.is_error() && reply.text.starts_with("UNCERTAIN ");
   // The other kind says that the write has run, though with too few copies or only in part.
-  // Over shards, the reply to an MSET does not say which of its parts is lost.
   const bool lost = uncertain && !reply.text.starts_with("UNCERTAIN azimuth: the command ran") &&
-                    !(by_key_ && request.kind == Request::Kind::kMset);
+                    !(by_key_ && may_be_answered(request));
   for (const Step& step : request.steps) {
     if (step.write == 0) continue;
     if (lost) losses_.push_back({step, written_.front().arrived});
