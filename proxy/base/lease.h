@@ -42,7 +42,7 @@ class Lease {
     return clock_now().ms < until_ms && epoch_.load() == epoch;
   }
 
-  // Records the promoted process. The id comes from process_of() in proxy/redis/redis_proof.h.
+  // Records the promoted process. The id comes from process_of() in proxy/redis/handshake.h.
   void set_process(std::uint64_t process) { process_.store(process); }
   bool any_process() const { return process_.load() == kAnyProcess; }
   bool is_promoted(std::uint64_t process) const { return process_.load() == process; }

@@ -117,6 +117,12 @@ inline std::vector<std::string_view> views(const std::vector<std::string>& args)
 void answer(Worker& worker, Client& client, std::string_view text);
 // The same as a command's last step: waits until nothing is outstanding.
 Step answer_in_turn(Worker& worker, Client& client, std::string_view text);
+// Disconnects the client once it has all of its replies.
+inline Step close_in_turn(Worker& worker, Client& client) {
+  if (!drained_or_wait(client)) return Step::kWait;
+  worker.clients().close_when_flushed(client);
+  return Step::kDone;
+}
 // Gives the client the reply as it is. A command is awaited so that the next one meets its effect.
 inline Continuation pass_reply(Worker& worker, Client& client) {
   return [&worker, &client](const std::string& reply) { answer(worker, client, reply); };

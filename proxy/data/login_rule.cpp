@@ -1,7 +1,5 @@
 #include "proxy/data/login_rule.h"
 
-#include <utility>
-
 #include "proxy/data/canned.h"
 #include "proxy/data/replica_login_upstream.h"
 #include "proxy/data/worker.h"

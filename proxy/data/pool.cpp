@@ -4,9 +4,9 @@
 #include <set>
 
 #include "proxy/data/change_upstream.h"
-#include "proxy/data/login_upstream.h"
 #include "proxy/data/replica_login_upstream.h"
 #include "proxy/data/worker.h"
+#include "session/reply_writer.h"
 
 namespace azimuth {
 namespace {
@@ -15,6 +15,70 @@ namespace {
 // connections cost little, and let their clients go on after a password has changed.
 constexpr size_t kFewUsersOfWorker = 5, kFewUsersOfNode = 16;
 constexpr size_t kLoginConnectionsMax = 32;
+
+// A connection that carries nothing but logins and questions about rights. It needs no lease.
+// Without a primary it leads to this node's own Redis, once that may judge (judge.h).
+//
+// The one without an identity judges every client's AUTH. One with an identity asks on behalf of
+// that user, and sleeps between questions. The handshake of the default user's shows whether
+// clients may come in without AUTH (login_rule.h).
+class LoginUpstream final : public Upstream {
+ public:
+  LoginUpstream(Backend& backend, Identity* identity) : Upstream(backend, identity, Role::kAuth) {}
+
+  void retarget() override { follow_primary(true, !asleep_); }
+  void on_tick(uint64_t now_ms) override {
+    Upstream::on_tick(now_ms);
+    const bool answered = identity_ != nullptr && ready() && queue_.empty() && !hand_over_.held();
+    if (!answered && !long_unused()) return;
+    disconnect();
+    asleep_ = true;
+  }
+
+ private:
+  void dial() override {
+    asleep_ = false;
+    dialed_ms_ = worker_.now_ms();
+    if (asks_login_rule()) backend_.login().on_asked();
+    Upstream::dial();
+  }
+
+  void on_greeting(Greeting greeting, const std::string& reply) override {
+    const bool accepted = greeting == Greeting::kAccepted;
+    const bool needs_login = greeting == Greeting::kNeedsLogin;
+    const bool shows_rule = asks_login_rule() && (accepted || needs_login);
+    if (shows_rule) backend_.login().heard(accepted);
+    if (identity_ != nullptr && greeting != Greeting::kUnavailable) {
+      identity_->accepted = accepted;
+      identity_->judged_ms = dialed_ms_;
+    }
+    // The connection that judges logins need not be logged in itself.
+    if (accepted || (needs_login && identity_ == nullptr)) return become_ready();
+    const bool at_primary = backend_.target().kind != TargetKind::kNone;
+    if (shows_rule) {
+      disconnect();  // the expected answer where Redis has a password, and no failure
+      connector_.set_refusal(std::string(kNoAuthReply));
+    } else {
+      fail_greeting(greeting, reply);
+      if (greeting == Greeting::kUnavailable) return;
+    }
+    connector_.on_refused();
+    asleep_ = true;
+    answer_all(Canned::kHandshake);
+    if (asks_login_rule()) backend_.login().on_answered();
+    if (at_primary) backend_.note_redis_back();
+  }
+
+  void on_given_up() override {
+    if (asks_login_rule()) backend_.login().give_up();
+  }
+
+  bool wanted() const override { return !asleep_; }
+  bool asks_login_rule() const { return identity_ == &backend_.pool().default_identity(); }
+
+  bool asleep_ = false;  // disconnected on purpose until it is needed again
+  uint64_t dialed_ms_ = 0;
+};
 
 }  // namespace
 

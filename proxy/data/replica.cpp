@@ -1,6 +1,5 @@
 #include "proxy/data/replica.h"
 
-#include <algorithm>
 #include <random>
 
 #include "conf/defects.h"

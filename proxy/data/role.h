@@ -3,7 +3,6 @@
 // Pure.
 #pragma once
 
-#include <array>
 #include <cstddef>
 #include <cstdint>
 

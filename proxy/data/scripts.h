@@ -88,12 +88,7 @@ class ScriptCache {
         order.pop_front();
       }
     }
-    void clear() {
-      bodies.clear();
-      scripts.clear();
-      order.clear();
-      bytes = 0;
-    }
+    void clear() { *this = Shelf(bytes_max); }
     // Includes the bookkeeping, which dominates for short scripts.
     static size_t cost(const std::string& body) { return body.size() + 256; }
 

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cstring>
-#include <utility>
 
 #include "proxy/data/worker.h"
 #include "session/own_command.h"

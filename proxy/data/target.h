@@ -8,7 +8,6 @@
 #include <string>
 
 #include "proxy/net/socket.h"
-#include "router/topology.h"
 
 namespace azimuth {
 
@@ -33,8 +32,10 @@ struct Target {
   }
 };
 
-Target target_of(const Topology& topology);
 // A numeric "host:port" as an address; of size 0 if it is none.
-SocketAddress peer_address(const std::string& peer);
+inline SocketAddress peer_address(const std::string& peer) {
+  const Result<Endpoint> endpoint = parse_endpoint(peer);
+  return endpoint.ok() ? numeric_address(*endpoint).value_or(SocketAddress()) : SocketAddress();
+}
 
 }  // namespace azimuth

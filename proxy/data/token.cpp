@@ -3,7 +3,6 @@
 #include <openssl/crypto.h>
 
 #include <algorithm>
-#include <cstdint>
 
 #include "conf/letters.h"
 #include "proxy/base/base64.h"

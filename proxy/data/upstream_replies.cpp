@@ -1,4 +1,4 @@
-// Replies: read from Redis, and taken where their fate says (redis/fate.h).
+// Replies: read from Redis, and taken where their fate says (redis/reply_intake.h).
 #include "proxy/base/clock.h"
 #include "proxy/data/replies.h"
 #include "proxy/data/upstream.h"

@@ -1,6 +1,9 @@
 #include "proxy/data/worker.h"
 
+#include <cstring>
 #include <ctime>
+
+#include "proxy/base/log.h"
 
 namespace azimuth {
 namespace {
@@ -21,7 +24,14 @@ Worker::Worker(Process& process, unsigned index, std::shared_ptr<const Settings>
 }
 
 void Worker::add_listener(int fd, size_t index, std::unique_ptr<Front> front) {
-  listeners_.push_back(std::make_unique<Listener>(*this, fd, index, std::move(front)));
+  Listener& listener = *listeners_.emplace_back(std::make_unique<Listener>());
+  listener.front = std::move(front);
+  listener.acceptor.open(
+      loop(), fd,
+      [this, &listener, index](int accepted) { clients_.admit(accepted, index, *listener.front); },
+      [](int error) {
+        log_warning("accept_failed", {{"reason", std::strerror(-error)}});
+      });
 }
 
 void Worker::run(IoRing* ring) {
@@ -54,7 +64,10 @@ void Worker::on_tick() {
   backend_.on_tick(now_ms());
   if (shards_) shards_->on_tick();
   peers_.on_tick();
-  for (const auto& listener : listeners_) listener->on_tick();
+  for (const auto& listener : listeners_) {
+    listener->acceptor.resume();  // the process may have been out of descriptors
+    listener->front->on_tick();
+  }
   clients_.on_tick(now_ms());
   sampler().on_tick();
   monitors().on_tick();
@@ -84,7 +97,10 @@ void Worker::record_slow(const Client& client, const Entry& entry, uint32_t took
 
 void Worker::drain() {
   if (draining_) return;
-  for (const auto& listener : listeners_) listener->close();
+  for (const auto& listener : listeners_) {
+    listener->acceptor.accept_waiting();  // clients that have connected already are admitted
+    listener->acceptor.close();
+  }
   draining_ = true;
   clients_.drain();
   if (backend_.dials_source()) peers_.relays()->hold(true, false);

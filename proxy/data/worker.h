@@ -22,12 +22,13 @@
 #include "proxy/data/audit.h"
 #include "proxy/data/backend.h"
 #include "proxy/data/clients.h"
-#include "proxy/data/listener.h"
+#include "proxy/data/front.h"
 #include "proxy/data/monitors.h"
 #include "proxy/data/peers.h"
 #include "proxy/data/process.h"
 #include "proxy/data/sampler.h"
 #include "proxy/data/shard_path.h"
+#include "proxy/net/acceptor.h"
 #include "proxy/net/splice.h"
 #include "router/extra_commands.h"
 
@@ -105,6 +106,11 @@ class Worker {
   void record_slow(const Client& client, const Entry& entry, uint32_t took_us);
 
  private:
+  // A listening socket, and the front that its clients speak.
+  struct Listener {
+    std::unique_ptr<Front> front;
+    Acceptor acceptor;
+  };
   // The parts that tell operators what clients do.
   struct Observers {
     explicit Observers(Worker& worker) : sampler(worker), audit(worker), monitors(worker) {}

@@ -5,7 +5,6 @@
 // gathered but streamed. Owned by one worker.
 #pragma once
 
-#include <memory>
 #include <string_view>
 
 #include "proxy/command/dispatch.h"

@@ -8,7 +8,7 @@
 #include "proxy/base/random.h"
 #include "proxy/base/script_name.h"
 #include "proxy/group/topology_of.h"
-#include "proxy/redis/redis_proof.h"
+#include "proxy/redis/handshake.h"
 #include "proxy/redis/rights.h"
 
 namespace azimuth {
@@ -200,7 +200,7 @@ void ConfigKeeper::publish(Instant now) {
                           : left_ms == 0  ? 0
                                           : uv_now(turns_.loop()) + left_ms;
   if (machine_->password() != password_) hooks_.on_password(password_ = machine_->password());
-  // A proof logs out by RESET (redis/redis_proof.h).
+  // A proof logs out by RESET (redis/handshake.h).
   const bool provable = password_.empty() || has_reset(redis_.reported_facts().release);
   lease_.users_process = !connected_ || !machine_->has_recorded_users() ? Lease::kNoProcess
                          : provable                                     ? process_of(sight_.run_id)

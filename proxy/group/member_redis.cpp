@@ -5,7 +5,7 @@
 
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
-#include "proxy/redis/redis_proof.h"
+#include "proxy/redis/handshake.h"
 
 namespace azimuth {
 namespace {

@@ -6,7 +6,7 @@
 #include "health/replication/ack_filter.h"
 #include "proxy/base/log.h"
 #include "proxy/peer/proof_note.h"
-#include "proxy/redis/redis_proof.h"
+#include "proxy/redis/handshake.h"
 
 namespace azimuth {
 namespace {

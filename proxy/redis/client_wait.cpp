@@ -1,7 +1,6 @@
 #include "proxy/redis/client_wait.h"
 
 #include <algorithm>
-#include <string>
 #include <utility>
 #include <vector>
 

@@ -29,12 +29,34 @@ class Connector {
 
   // --- transitions
   // The connection has to be ready by `deadline_ms`.
-  void on_dialed(uint64_t deadline_ms);
-  void on_connected(Handshake handshake);
-  void on_ready();
+  void on_dialed(uint64_t deadline_ms) {
+    state_ = State::kConnecting;
+    deadline_ms_ = deadline_ms;
+    deadline_extended_ = false;
+  }
+  void on_connected(Handshake handshake) {
+    state_ = State::kHandshake;
+    handshake_ = std::make_unique<Handshake>(std::move(handshake));
+  }
+  void on_ready() {
+    state_ = State::kReady;
+    client_id_ = handshake_->client_id();
+    handshake_.reset();
+    refusal_.clear();
+    over_limit_ = false;
+    end_outage();
+    reset_backoff();
+  }
   // Redis has refused the user or the database. It is reachable, so the outage is over.
-  void on_refused();
-  void on_disconnected();
+  void on_refused() {
+    end_outage();
+    reset_backoff();
+  }
+  void on_disconnected() {
+    if (state_ != State::kClosed) state_ = State::kIdle;
+    handshake_.reset();
+    client_id_ = 0;
+  }
   void close() { state_ = State::kClosed; }
 
   // In kHandshake only.
@@ -44,11 +66,20 @@ class Connector {
   bool due(uint64_t now_ms) const { return opening() && now_ms >= deadline_ms_; }
   // Whether the attempt under way has missed its deadline. A caller that is itself late gets one
   // more turn, because the answer may be waiting in the socket.
-  bool timed_out(uint64_t now_ms);
+  bool timed_out(uint64_t now_ms) {
+    if (!due(now_ms)) return false;
+    if (now_ms - deadline_ms_ <= kLateMs || std::exchange(deadline_extended_, true)) return true;
+    deadline_ms_ = now_ms + 1;
+    return false;
+  }
 
   // --- the next attempt
   // Schedules it after a growing delay, which is returned.
-  uint64_t back_off(uint64_t now_ms, uint64_t random);
+  uint64_t back_off(uint64_t now_ms, uint64_t random) {
+    const auto delay_ms = static_cast<uint64_t>(backoff_.next(random).ms);
+    retry_at_ms_ = now_ms + delay_ms;
+    return delay_ms;
+  }
   void reset_backoff() { backoff_.reset(); }
   void retry_at(uint64_t when_ms) { retry_at_ms_ = when_ms; }
   bool may_retry(uint64_t now_ms) const { return idle() && now_ms >= retry_at_ms_; }
@@ -61,9 +92,16 @@ class Connector {
   // Moves the beginning of an outage back, if there is one.
   void backdate_outage(uint64_t since_ms) { down_since_ms_ = std::min(down_since_ms_, since_ms); }
   // True once in an outage, when it has lasted for `timeout_ms`.
-  bool gives_up(uint64_t now_ms, uint64_t timeout_ms);
+  bool gives_up(uint64_t now_ms, uint64_t timeout_ms) {
+    if (!down() || failing_fast_ || now_ms - down_since_ms_ < timeout_ms) return false;
+    failing_fast_ = true;
+    return true;
+  }
   bool failing_fast() const { return failing_fast_; }
-  void end_outage();
+  void end_outage() {
+    down_since_ms_ = 0;
+    failing_fast_ = false;
+  }
 
   // --- why the last attempt failed
   // Redis's error reply, whole; empty if it gave none.
@@ -74,6 +112,10 @@ class Connector {
   void set_over_limit(bool over) { over_limit_ = over; }
 
  private:
+  // Deadlines are checked ten times a second. A check that is later than this comes from a busy
+  // loop.
+  static constexpr uint64_t kLateMs = 200;
+
   State state_ = State::kIdle;
   bool deadline_extended_ = false;
   bool failing_fast_ = false;

@@ -5,6 +5,7 @@
 // from its question. Pure.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 
 #include "proxy/redis/quorum_hold.h"
@@ -19,22 +20,51 @@ class HandOverHold {
   bool held() const { return held_; }
   uint64_t held_for_ms(uint64_t now_ms) const { return now_ms - since_ms_; }
 
-  void hold(uint64_t now_ms);
+  void hold(uint64_t now_ms) {
+    held_ = stopped_sending_ = true;
+    since_ms_ = now_ms;
+  }
   // Sets the queue's fence if a clean place exists by now. `unfinished`: the client is still
   // sending the last request or transaction.
-  void find_fence(bool unfinished);
+  void find_fence(bool unfinished) {
+    if (!lacks_fence()) return;
+    const auto clean = queue_.find([this](const Entry& entry, uint64_t place) {
+      // Somebody else's failover may lose writes, so the last ones need their position.
+      const bool places = entry.topic == Topic::kTag && queue_.followed();
+      const bool continues =
+          places || entry.topic == Topic::kQuorum || (entry.bound && entry.topic != Topic::kBegin);
+      return place >= queue_.sent() && !continues;
+    });
+    if (!unfinished || clean.index != queue_.size()) queue_.set_fence(clean.place);
+  }
   // Stops where sending has got to, clean or not. A request that is cut there does not run.
-  void break_off();
+  void break_off() {
+    if (lacks_fence()) queue_.set_fence(queue_.sent());
+  }
   // The queue has been emptied: whatever is queued again stays for the successor.
-  void on_emptied();
-  void release();
+  void on_emptied() {
+    if (held_) queue_.set_fence(0);
+  }
+  void release() {
+    held_ = false;
+    queue_.set_fence(RequestQueue::kNoFence);
+  }
   // Call this before the queue is written.
   void on_sending() { stopped_sending_ = held_; }
   // It is a hand-over that has kept the unsent requests back, even if it is over by now.
   bool stopped_sending() const { return stopped_sending_; }
 
   // Everything in front of the fence is answered, except for commands that block or subscribe.
-  bool quiet(const QuorumHold& quorum);
+  bool quiet(const QuorumHold& quorum) {
+    if (lacks_fence()) return false;
+    if (queue_.empty()) return true;
+    if (quorum.awaited()) return false;
+    const Topic front = queue_.front().topic;
+    // Withheld replies may wait for a repeated question that has not been sent yet.
+    if (front == Topic::kQuorum && !quorum.empty() && queue_.begin() < queue_.fence()) return false;
+    if (queue_.begin() >= std::min(queue_.sent(), queue_.fence())) return true;
+    return front == Topic::kBlocking || front == Topic::kSubscribe;
+  }
 
  private:
   bool lacks_fence() const { return held_ && queue_.fence() == RequestQueue::kNoFence; }

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cstring>
-#include <utility>
 
 #include "conf/limits.h"
 #include "session/strict_integer.h"

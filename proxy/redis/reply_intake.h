@@ -9,14 +9,57 @@
 #include <cstdint>
 #include <optional>
 #include <string>
-#include <string_view>
 #include <utility>
 
-#include "proxy/redis/fate.h"
 #include "proxy/redis/request_queue.h"
+#include "session/pubsub.h"
 #include "session/reply_framer.h"
 
 namespace azimuth {
+
+// What becomes of a reply. It is decided here, once, at the reply's first byte; delivery, splicing
+// and the handling of a lost connection all follow that decision.
+enum class Fate : uint8_t {
+  kPass,  // goes to its client piece by piece, as it arrives
+  kDrop,  // goes to nobody
+  // The others are kept until they are whole.
+  kCollect,   // azimuth reads it
+  kInspect,   // goes to its client, unless it turns out to be a refusal that is worth a retry
+  kJudge,     // a replica's error, which the primary might not have given
+  kWithhold,  // waits until enough voters have what the primary had written by then
+};
+
+inline bool is_kept(Fate fate) { return fate != Fate::kPass && fate != Fate::kDrop; }
+
+// The state of the connection when a reply begins.
+struct Moment {
+  bool from_replica = false;
+  bool withholding = false;     // earlier replies are withheld, and order must hold (I7)
+  bool withheld_error = false;  // one of them is an error
+  bool may_refuse = false;      // Redis may be loading or fenced, so an error may be temporary
+  bool inspects_all = false;    // this client's replies are looked at whatever their type
+};
+
+struct ReplyPlan {
+  Fate fate = Fate::kPass;
+  bool keeps_request = false;  // the request may have to be sent again
+
+  friend bool operator==(const ReplyPlan&, const ReplyPlan&) = default;
+};
+
+// `type` is the reply's first byte.
+inline ReplyPlan plan_reply(const Entry& entry, char type, const Moment& now) {
+  const bool collected = entry.kind == EntryKind::kCollect;
+  if (entry.injected) return {collected ? Fate::kCollect : Fate::kDrop};
+  const bool error = type == '-';
+  if (now.from_replica && error) return {Fate::kJudge};
+  const bool inspected = !now.from_replica && entry.topic != Topic::kSubscribe &&
+                         (now.inspects_all || (now.may_refuse && (error || now.withheld_error)));
+  if (entry.quorum || now.withholding) return {Fate::kWithhold, inspected};
+  if (collected) return {Fate::kCollect, inspected};
+  if (inspected) return {Fate::kInspect, true};
+  return {entry.silent ? Fate::kDrop : Fate::kPass};
+}
 
 class ReplyIntake {
  public:
@@ -38,21 +81,47 @@ class ReplyIntake {
   };
 
   // The kind of the frame that begins at `p`; kNone if too few bytes have come to tell.
-  static Frame classify(const char* p, const char* end, bool subscribed, int protocol);
+  static Frame classify(const char* p, const char* end, bool subscribed, int protocol) {
+    if (!subscribed && *p != '>') return Frame::kReply;
+    const PubsubPeek peek = peek_pubsub(p, end, protocol);
+    if (peek.undecided) return Frame::kNone;
+    if (peek.kind == PubsubKind::kReply) return Frame::kReply;
+    return peek.kind == PubsubKind::kMessage ? Frame::kMessage : Frame::kConfirmation;
+  }
 
   void begin_reply(char type, ReplyPlan plan) {
     frame_ = Frame::kReply;
     current_.type = type;
     current_.plan = plan;
   }
-  void begin_push(Frame frame);
+  void begin_push(Frame frame) {
+    frame_ = frame;
+    current_.plan = {frame == Frame::kConfirmation ? Fate::kCollect : Fate::kPass};
+  }
   // For the current frame: see ReplyCursor.
   void count_pushes() { cursor_.count_pushes(); }
   // Takes the bytes that belong to the current frame. Nothing: they are not RESP.
-  std::optional<Piece> feed(const char* p, const char* end);
+  std::optional<Piece> feed(const char* p, const char* end) {
+    Piece piece{current_.size == 0 ? ReplyCursor::quick(p, end) : 0, true};
+    if (piece.size == 0) {
+      piece.last = false;
+      piece.size = cursor_.feed(p, static_cast<size_t>(end - p), piece.last);
+      if (cursor_.failed()) return std::nullopt;
+    }
+    current_.size += piece.size;
+    if (is_kept(fate())) current_.text.append(p, piece.size);
+    return piece;
+  }
   // Accounts for `bytes` (at most body_left()) that were spliced. True: they end the frame.
-  bool skip_body(size_t bytes);
-  Finished finish();
+  bool skip_body(size_t bytes) {
+    current_.size += bytes;
+    return cursor_.skip_body(bytes);
+  }
+  Finished finish() {
+    frame_ = Frame::kNone;
+    cursor_.reset();
+    return std::exchange(current_, {});
+  }
 
   Frame frame() const { return frame_; }
   Fate fate() const { return current_.plan.fate; }
@@ -64,7 +133,10 @@ class ReplyIntake {
   size_t kept_bytes() const { return current_.text.size(); }
   // The one way in which a fate changes: the reply is too long to keep, so the rest of it is passed
   // or dropped. Returns what was kept so far.
-  std::string stop_keeping(Fate rest);
+  std::string stop_keeping(Fate rest) {
+    current_.plan = {rest};
+    return std::exchange(current_.text, {});
+  }
 
   // The first bytes of a frame that could not be classified wait here for the next read.
   void put_back(const char* p, const char* end) { undecided_.assign(p, end); }

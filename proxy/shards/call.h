@@ -25,7 +25,7 @@ struct Server;
 // The kind of connection that a call takes. kOwn stays last: the others are shared.
 enum class Via : uint8_t {
   kShared,
-  kNotifying,  // RESP3, and reports changes of the keys that were read on it (key_notifier.h)
+  kNotifying,  // RESP3, and reports changes of the keys that were read on it (waiter.h)
   kQuestions,  // azimuth's own to a primary, which must not wait behind a paused write (copies.h)
   kReplica,    // to a replica, with READONLY (read_router.h)
   kPublish,    // to the home server, and given up soon after that has changed

@@ -1,7 +1,6 @@
 #include "proxy/shards/commands.h"
 
 #include <algorithm>
-#include <string>
 
 #include "proxy/command/handlers.h"
 #include "proxy/command/permission.h"
@@ -151,11 +150,7 @@ Step run_with_keys(const Command& command) {
   const auto keys = command.keys;
   const bool blocks = row.handling != Handling::kForward && asks_to_block(row, command.args);
   // As in Redis, a client that has left must not pop an element that nobody would receive.
-  if (blocks && (client.eof || client.hung_up)) {
-    if (!drained_or_wait(client)) return Step::kWait;
-    command.worker.clients().close_when_flushed(client);
-    return Step::kDone;
-  }
+  if (blocks && (client.eof || client.hung_up)) return close_in_turn(command.worker, client);
   const uint16_t slot = keys.empty() ? Call::kNoSlot : slot_of(keys[0]);
   for (size_t i = 1; i < keys.size(); ++i) {
     if (slot_of(keys[i]) == slot) continue;

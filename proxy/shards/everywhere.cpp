@@ -4,9 +4,10 @@
 #include <string>
 #include <utility>
 
+#include "health/config/change.h"
 #include "proxy/command/handlers.h"
 #include "proxy/command/permission.h"
-#include "proxy/shards/changes.h"
+#include "proxy/command/spread_change.h"
 #include "proxy/shards/commands.h"
 #include "proxy/shards/shards.h"
 
@@ -83,6 +84,43 @@ void note_broadcast(Worker& worker, const Call& call, std::string_view reply) {
   if (call.row->handling != Handling::kScriptLoad) return;
   remember_script(worker, std::string(name.text), args_of(call.request)[2],
                   ScriptCache::Origin::kLoaded);
+}
+
+// Nothing unless the command is a CONFIG SET of a setting that describes one machine.
+std::optional<Step> refuse_machine_setting(const Command& command) {
+  if (!is(command.row, CommandId::kConfigSet)) return std::nullopt;
+  for (size_t i = 2; i < command.args.size(); i += 2) {
+    if (!config::is_machine_setting(command.args[i])) continue;
+    return refuse_command(command.context,
+                          error_line("azimuth: '" + std::string(command.args[i].substr(0, 64)) +
+                                     "' describes one server: connect to a node of the cluster to "
+                                     "set it"));
+  }
+  return std::nullopt;
+}
+
+// Has the command's reply name the servers that missed it. The last call must have its `then`.
+void name_missed_servers(const Command& command, const std::vector<Call*>& calls) {
+  MissedServers absent(command.row, command.args);
+  for (const auto& [id, server] : command.context.shards.servers().all()) {
+    if (server.shard != nullptr && !server.online && !server.has_slots) {
+      absent.add_absent(server.endpoint);
+    }
+  }
+  Then& then = calls.back()->then;
+  then = [&context = command.context, calls, absent, go_on = std::move(then)](
+             const Call& last, std::string_view reply) {
+    const auto failed = [](const Call* call) { return call->reply.starts_with('-'); };
+    if (std::ranges::all_of(calls, failed)) return go_on(last, reply);
+    note_configured(context.shards.worker(), context.client);
+    MissedServers missed = absent;
+    for (const Call* call : calls) {
+      if (failed(call) && call->server != nullptr) {
+        missed.add(call->server->endpoint, error_text(call->reply));
+      }
+    }
+    go_on(last, missed.reply_or(reply));
+  };
 }
 
 Step broadcast(const Command& command, const Broadcast& rule) {

@@ -1,7 +1,5 @@
 #include "proxy/shards/read_router.h"
 
-#include <algorithm>
-#include <array>
 #include <utility>
 
 #include "proxy/base/clock.h"

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <bitset>
-#include <string>
 #include <unordered_map>
 #include <utility>
 #include <vector>

@@ -10,7 +10,7 @@
 #include <string_view>
 
 #include "proxy/data/canned.h"
-#include "proxy/shards/client_connections.h"
+#include "proxy/shards/connection_pool.h"
 #include "proxy/shards/slot_fences.h"
 
 namespace azimuth::shards {

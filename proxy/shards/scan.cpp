@@ -1,5 +1,4 @@
 // SCAN over all shards, along the route of scan_route.h.
-#include <algorithm>
 #include <array>
 #include <memory>
 #include <string>

@@ -1,7 +1,6 @@
 #include "proxy/shards/servers.h"
 
 #include <algorithm>
-#include <utility>
 
 namespace azimuth::shards {
 

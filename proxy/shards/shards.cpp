@@ -1,14 +1,11 @@
 #include "proxy/shards/shards.h"
 
 #include <algorithm>
-#include <string>
 #include <utility>
-#include <vector>
 
 #include "proxy/command/client_query.h"
 #include "proxy/command/permission.h"
 #include "proxy/data/front.h"
-#include "proxy/shards/changes.h"
 #include "proxy/shards/commands.h"
 
 namespace azimuth::shards {
@@ -19,6 +16,24 @@ bool has_arguments_for(const CommandRow& row, size_t argc) {
   const bool plain = row.handling == Handling::kForward && row.first_key > 0;
   return arity_ok(row, argc) || has_flag(row, kExtra) ||
          (plain && row.arity > 0 && argc > static_cast<size_t>(row.arity));
+}
+
+// Calls Losses::on_new_primary() for each server that gets its first slots by this next map.
+// A connection that was open at the client's first change shows that the server has not restarted
+// since.
+void note_new_primaries(Shards& shards, const ShardMap& map) {
+  auto& servers = shards.servers().all();
+  for (const Shard& shard : map.shards) {
+    const auto known = servers.find(shard.primary.id);
+    if (shard.slots.empty() || (known != servers.end() && known->second.has_slots)) continue;
+    shards.worker().backend().losses().on_new_primary([&](Client& client) {
+      if (known == servers.end()) return false;
+      const auto& connections = Account::of(*client.identity)->at(known->second).shared;
+      const ShardConnection* const connection = connections[static_cast<size_t>(Via::kShared)];
+      return connection != nullptr && connection->ready() &&
+             connection->made_ms() <= client.extra().configured_ms;
+    });
+  }
 }
 
 }  // namespace

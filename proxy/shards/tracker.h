@@ -6,7 +6,6 @@
 // Owned by one worker.
 #pragma once
 
-#include <cstddef>
 #include <cstdint>
 #include <map>
 #include <optional>

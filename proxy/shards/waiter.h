@@ -7,8 +7,11 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <list>
+#include <map>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "proxy/shards/call.h"
@@ -16,6 +19,9 @@
 #include "proxy/shards/search.h"
 
 namespace azimuth::shards {
+
+class ShardConnection;
+struct Account;
 
 class Waiter {
  public:
@@ -56,6 +62,25 @@ class Waiter {
   bool fails_ = false;  // at the deadline, by CLIENT UNBLOCK ERROR
   bool rung_ = false;   // while it was looking
   bool tried_ = false;  // Redis has seen its request, and so judged syntax and rights
+};
+
+// Wakes waiters when one of their keys changes. A kNotifying connection has CLIENT TRACKING on, so
+// its server reports the next change of each key that was read on it.
+class KeyNotifier {
+ public:
+  // Makes a new connection report changes.
+  void attach(ShardConnection& connection);
+
+  void enter(const Account& account, const std::string& key, Waiter& waiter);
+  // The next waiter for a queue is woken, since it may hold more elements.
+  void leave(const Account& account, const std::string& key, Waiter& waiter);
+
+ private:
+  using Line = std::list<Waiter*>;  // the longest waiting first
+
+  void on_invalidation(const Account& account, std::string_view frame);
+
+  std::map<std::pair<const Account*, std::string>, Line> lines_;
 };
 
 }  // namespace azimuth::shards

@@ -1,9 +1,8 @@
 // Which process answers, from what it says, however its bytes are cut.
-#include "proxy/redis/redis_proof.h"
-
 #include <string>
 
 #include "proxy/base/lease.h"
+#include "proxy/redis/handshake.h"
 #include "tests/catch.h"
 
 namespace azimuth::redis_proof_test {

@@ -4,7 +4,7 @@
 
 #include <string>
 
-#include "proxy/redis/redis_proof.h"
+#include "proxy/redis/handshake.h"
 #include "tests/catch.h"
 #include "tests/proxy/link_stage.h"
 

@@ -4,7 +4,7 @@
 #include "tests/sim/node.h"
 
 #include "proxy/group/topology_of.h"
-#include "proxy/redis/redis_proof.h"
+#include "proxy/redis/handshake.h"
 #include "tests/sim/process.h"
 
 namespace azimuth::sim {

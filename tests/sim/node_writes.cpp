@@ -68,7 +68,7 @@ void Node::execute(const WriteRequest& request, std::uint64_t epoch) {
         const Awaited awaited{request, index_, epoch,
                               reign,   offset, request.asked.value_or(process_->quorum)};
         // Half of them come from nodes of a release that leaves the counting to Redis. (A position
-        // is believed of the promoted process alone: proxy/redis/redis_proof.h.)
+        // is believed of the promoted process alone: proxy/redis/handshake.h.)
         const bool by_position = request.id % 2 == 0 && promoted(redis);
         by_position ? await_safe(awaited) : await_copies(awaited);
       });
