@@ -109,4 +109,8 @@ struct Identity : std::enable_shared_from_this<Identity> {
   bool debug_hidden = false;  // Redis knows no DEBUG, so a name without a value may be its alias
 };
 
+// Reads of a user who may not TOUCH are not counted for eviction. Sets the time of the next try,
+// which is 0 at first, and logs that once.
+void note_touch_denied(Identity& reader, uint64_t now_ms);
+
 }  // namespace azimuth

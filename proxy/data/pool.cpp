@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "proxy/base/log.h"
 #include "proxy/data/change_upstream.h"
 #include "proxy/data/replica_login_upstream.h"
 #include "proxy/data/worker.h"
@@ -15,6 +16,8 @@ namespace {
 // connections cost little, and let their clients go on after a password has changed.
 constexpr size_t kFewUsersOfWorker = 5, kFewUsersOfNode = 16;
 constexpr size_t kLoginConnectionsMax = 32;
+// How long a user who may not TOUCH is not tried again.
+constexpr uint64_t kTouchDeniedMs = 60'000;
 
 // A connection that carries nothing but logins and questions about rights. It needs no lease.
 // Without a primary it leads to this node's own Redis, once that may judge (judge.h).
@@ -157,6 +160,15 @@ void Pool::renew_identity(Client& client) {
 
 void Pool::forget_command_names() {
   for (const auto& each : identities_) each->names.clear();
+}
+
+void note_touch_denied(Identity& reader, uint64_t now_ms) {
+  if (std::exchange(reader.touch_denied_until_ms, now_ms + kTouchDeniedMs) != 0) return;
+  log_warning("touch_denied", {{"user", reader.user},
+                               {"effect",
+                                "keys that it reads at replicas look unused to the primary, "
+                                "which evicts them"},
+                               {"advice", "ACL SETUSER " + reader.user + " +touch"}});
 }
 
 // --- logins that have expired ------------------------------------------------------------------

@@ -4,7 +4,6 @@
 
 #include "conf/defects.h"
 #include "proxy/base/clock.h"
-#include "proxy/base/log.h"
 #include "proxy/data/worker.h"
 #include "router/spread.h"
 
@@ -20,8 +19,6 @@ constexpr uint32_t kDetourMs = 20;
 constexpr uint64_t kAvoidMs = 1000;
 // A primary that has owed a reply for this long is busy, and is sent no TOUCH.
 constexpr uint32_t kBusyUs = 20'000;
-// How long a user who may not TOUCH is not tried again.
-constexpr uint64_t kTouchDeniedMs = 60'000;
 
 // How long a token waits for this node to learn of its epoch.
 constexpr uint64_t kEpochWaitMs = 1000;
@@ -364,15 +361,6 @@ void Replica::on_timer() {
   }
   count_reads();
   if (there()) ask_for_proof();
-}
-
-void note_touch_denied(Identity& reader, uint64_t now_ms) {
-  if (std::exchange(reader.touch_denied_until_ms, now_ms + kTouchDeniedMs) != 0) return;
-  log_warning("touch_denied", {{"user", reader.user},
-                               {"effect",
-                                "keys that it reads at replicas look unused to the primary, "
-                                "which evicts them"},
-                               {"advice", "ACL SETUSER " + reader.user + " +touch"}});
 }
 
 void Replica::count_reads() {
