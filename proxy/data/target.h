@@ -8,6 +8,7 @@
 #include <string>
 
 #include "proxy/net/socket.h"
+#include "router/topology.h"
 
 namespace azimuth {
 
@@ -32,10 +33,8 @@ struct Target {
   }
 };
 
+Target target_of(const Topology& topology);
 // A numeric "host:port" as an address; of size 0 if it is none.
-inline SocketAddress peer_address(const std::string& peer) {
-  const Result<Endpoint> endpoint = parse_endpoint(peer);
-  return endpoint.ok() ? numeric_address(*endpoint).value_or(SocketAddress()) : SocketAddress();
-}
+SocketAddress peer_address(const std::string& peer);
 
 }  // namespace azimuth

@@ -8,6 +8,7 @@
 // worker.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <deque>
 #include <memory>
@@ -32,7 +33,12 @@ struct BatchTag {
   std::vector<ScopePart> parts;
 
   // Tells the scopes that this batch will never have a position.
-  void lose();
+  void lose() {
+    for (ScopePart& part : parts) {
+      if (unannounced) part.number = part.scope->show(part.number);
+      if (part.number != 0) part.scope->lose(part.number);
+    }
+  }
 };
 
 class PositionTags {
@@ -47,12 +53,25 @@ class PositionTags {
   }
   // The primary's answer covers all that the scope has shown by now, and a replica's only the
   // batch.
-  void add_scope(const std::shared_ptr<Scope>& scope, bool at_primary);
+  void add_scope(const std::shared_ptr<Scope>& scope, bool at_primary) {
+    std::vector<ScopePart>& parts = open().parts;
+    const auto same = [&](const ScopePart& each) { return each.scope == scope; };
+    if (std::any_of(parts.begin(), parts.end(), same)) return;
+    parts.push_back({scope, at_primary ? scope->last() : 0});
+  }
   bool due() const { return due_; }
   // Ends the batch and queues its ROLE.
-  void ask(uint64_t epoch, uint64_t now_ms, uint32_t now_us);
+  void ask(uint64_t epoch, uint64_t now_ms, uint32_t now_us) {
+    open_.epoch = epoch;
+    open_.asked_ms = now_ms;
+    asked_.push_back(skip());
+    queue_.push(own_entry(Topic::kTag, now_us), {}, queue_.position_question(), false);
+  }
   // Ends the batch without a ROLE.
-  BatchTag skip();
+  BatchTag skip() {
+    due_ = false;
+    return std::exchange(open_, {});
+  }
   // The ROLEs that are owed will be answered in `epoch`, whenever they were asked.
   void set_epoch(uint64_t epoch) {
     for (BatchTag& tag : asked_) tag.epoch = epoch;
@@ -69,17 +88,45 @@ class PositionTags {
     if (std::exchange(unannounced_, false) && (due_ || !asked_.empty())) show_oldest();
   }
   // The oldest ROLE is answered: returns its batch.
-  std::optional<BatchTag> take();
+  std::optional<BatchTag> take() {
+    if (asked_.empty()) return std::nullopt;
+    std::optional<BatchTag> tag = std::move(asked_.front());
+    asked_.pop_front();
+    tag->unannounced = std::exchange(unannounced_, false);
+    tag->wrote |= std::exchange(wrote_, false);
+    return tag;
+  }
 
   // The batches whose clients have seen replies that a failover may lose if no ROLE is answered.
   // A ROLE that a hand-over has `held_back` is no sign of that, because a hand-over loses nothing.
-  std::vector<const BatchTag*> unplaced(bool held_back);
+  std::vector<const BatchTag*> unplaced(bool held_back) {
+    announce();
+    std::vector<const BatchTag*> found;
+    for (const BatchTag& tag : asked_) {
+      if (tag.shown && (!held_back || oldest_was_sent())) found.push_back(&tag);
+    }
+    return found;
+  }
   // The connection is lost: no batch will get a position.
-  void drop();
+  void drop() {
+    announce();
+    for (BatchTag& tag : asked_) tag.lose();
+    skip().lose();
+    asked_.clear();
+    wrote_ = false;
+  }
 
  private:
-  void show_oldest();
-  bool oldest_was_sent();
+  void show_oldest() {
+    BatchTag& batch = asked_.empty() ? open_ : asked_.front();
+    batch.shown = true;
+    for (ScopePart& part : batch.parts) part.number = part.scope->show(part.number);
+  }
+  bool oldest_was_sent() {
+    const auto role = queue_.find(
+        [](const Entry& entry, uint64_t) { return entry.topic == Topic::kTag || entry.tags; });
+    return role.index != queue_.size() && role.place < queue_.sent();
+  }
 
   RequestQueue& queue_;
   bool due_ = false;

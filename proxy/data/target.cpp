@@ -1,0 +1,27 @@
+#include "proxy/data/target.h"
+
+namespace azimuth {
+
+Target target_of(const Topology& topology) {
+  Target target;
+  if (topology.vacant()) return target;
+  target.epoch = topology.epoch;
+  const bool local = topology.primary == topology.local;
+  if (local && !topology.source) {
+    target.kind = TargetKind::kNear;
+    return target;
+  }
+  const Member& primary = topology.members[static_cast<size_t>(topology.primary)];
+  target.kind = topology.followed || local ? TargetKind::kNear : TargetKind::kFar;
+  target.node = primary.id;
+  target.peer = primary.peer;
+  target.address = peer_address(primary.peer);
+  return target;
+}
+
+SocketAddress peer_address(const std::string& peer) {
+  const Result<Endpoint> endpoint = parse_endpoint(peer);
+  return endpoint.ok() ? numeric_address(*endpoint).value_or(SocketAddress()) : SocketAddress();
+}
+
+}  // namespace azimuth
