@@ -25,41 +25,78 @@ uint64_t limit_with_kernel(const MemoryBudget::Limits& limits) {
   return limits.memory_bytes / 5 * 3;
 }
 
-// The holders that must go so that `total` fits `limit`. A stalled client counts as a quarter of
-// the limit larger, so that a crowd of them goes before one that is busy with a large value.
-std::vector<Holder> largest_holders(const MemoryBoard& board, uint64_t total, uint64_t limit,
-                                    bool with_kernel) {
-  const auto size = [&](const Holder& of) {
-    return of.bytes + (with_kernel ? of.socket_bytes : 0);
-  };
-  const auto rank = [&](const Holder& of) { return size(of) + (of.stalled ? limit / 4 : 0); };
-  std::vector<Holder> all;
-  for (const MemoryBoard::Count& count : board.counts) {
-    for (const Holder& each : count.holders) {
-      if (size(each) > kSmallClientBytes) all.push_back(each);
+// The clients that are not small, under one of the two limits.
+class LargeHolders {
+ public:
+  // `total` includes the small clients.
+  LargeHolders(const MemoryBoard& board, uint64_t total, uint64_t limit, bool with_kernel)
+      : limit_(limit), with_kernel_(with_kernel) {
+    for (const MemoryBoard::Count& count : board.counts) {
+      for (const Holder& each : count.holders) {
+        if (size(each) <= kSmallClientBytes) continue;
+        all_.push_back(&each);
+        bytes_ += size(each);
+      }
     }
+    room_ = std::max(limit - std::min(limit, total - bytes_), limit / 8);
+    // The sockets of a client that reads will empty by themselves.
+    moving_room_ = with_kernel ? room_ + room_ / 6 : room_;
   }
-  std::stable_sort(all.begin(), all.end(),
-                   [&](const Holder& a, const Holder& b) { return rank(a) > rank(b); });
-  size_t leaving = 0;
-  for (; leaving < all.size() && total > limit; ++leaving) total -= size(all[leaving]);
-  all.resize(leaving);
-  return all;
-}
+
+  bool above() const { return bytes_ > room_; }
+  bool far_above() const { return bytes_ > room_ + limit_ / 8; }
+  // Sockets go on filling after their clients have been slowed down, so that begins earlier.
+  bool tight() const { return bytes_ > room_ / 4 * (with_kernel_ ? 2 : 3); }
+
+  // Those that must go so that the rest fits. A stalled client counts as a quarter of the limit
+  // larger, so that a crowd of them goes before one that is busy with a large value.
+  std::vector<Holder> leavers() {
+    if (!above()) return {};
+    const auto rank = [&](const Holder* of) { return size(*of) + (of->stalled ? limit_ / 4 : 0); };
+    std::stable_sort(all_.begin(), all_.end(),
+                     [&](const Holder* a, const Holder* b) { return rank(a) > rank(b); });
+    std::vector<Holder> leaving;
+    uint64_t left = bytes_;
+    for (const Holder* const each : all_) {
+      if (left <= (each->stalled ? room_ : moving_room_)) continue;
+      leaving.push_back(*each);
+      left -= size(*each);
+    }
+    return leaving;
+  }
+
+ private:
+  uint64_t size(const Holder& of) const { return of.bytes + (with_kernel_ ? of.socket_bytes : 0); }
+
+  uint64_t limit_;
+  bool with_kernel_;
+  std::vector<const Holder*> all_;
+  uint64_t bytes_ = 0, room_ = 0, moving_room_ = 0;
+};
 
 }  // namespace
+
+// A socket that was empty stays so until bytes pass.
+bool MemoryBudget::measures(const ClientMemory& use) const {
+  if (!measures_ || use.client >= seen_.size()) return measures_;
+  const Seen& seen = seen_[use.client];
+  return !seen.measured || seen.traffic != use.traffic || seen.socket_bytes != 0;
+}
 
 void MemoryBudget::add(const ClientMemory& use) {
   count_.bytes += use.bytes;
   count_.sockets += use.sockets;
-  if (use.client >= seen_.size()) {
-    if (use.bytes + use.socket_bytes <= kSmallClientBytes) return;
-    seen_.resize(use.client + 1);
-  }
+  if (use.client >= seen_.size()) seen_.resize(use.client + 1);
   Seen& seen = seen_[use.client];
   const auto now_ms = static_cast<uint32_t>(now_ms_);
-  if (std::exchange(seen.traffic, use.traffic) != use.traffic) seen.moved_ms = now_ms;
-  if (measures_) seen.socket_bytes = static_cast<uint32_t>(use.socket_bytes);
+  if (std::exchange(seen.traffic, use.traffic) != use.traffic) {
+    seen.moved_ms = now_ms;
+    seen.measured = false;
+  }
+  if (measures_) {
+    seen.socket_bytes = static_cast<uint32_t>(use.socket_bytes);
+    seen.measured = true;
+  }
   count_.socket_bytes += seen.socket_bytes;
   if (use.bytes + seen.socket_bytes <= kSmallClientBytes) return;
   const bool stalled =
@@ -74,7 +111,7 @@ MemoryBudget::Verdict MemoryBudget::count(Holders& holders, const Limits& limits
     measured_ms_ = now_ms_;
   }
   count_ = {};
-  holders.count_memory(measures);
+  holders.count_memory();
 
   Verdict verdict;
   const std::lock_guard<std::mutex> lock(board_.mutex);
@@ -84,13 +121,12 @@ MemoryBudget::Verdict MemoryBudget::count(Holders& holders, const Limits& limits
     verdict.bytes += each.bytes;
     verdict.kernel_bytes += each.socket_bytes + each.sockets * kEmptySocketBytes;
   }
-  const uint64_t both = verdict.bytes + verdict.kernel_bytes;
-  if (verdict.bytes > limits.buffered_bytes) {
-    verdict.leavers = largest_holders(board_, verdict.bytes, limits.buffered_bytes, false);
-  }
-  if (verdict.leavers.empty() && both > limit_with_kernel(limits)) {
-    verdict.leavers = largest_holders(board_, both, limit_with_kernel(limits), true);
-  }
+  LargeHolders own(board_, verdict.bytes, limits.buffered_bytes, false);
+  LargeHolders both(board_, verdict.bytes + verdict.kernel_bytes, limit_with_kernel(limits), true);
+  verdict.leavers = own.above() ? own.leavers() : both.leavers();
+  verdict.tight = own.tight() || both.tight();
+  verdict.above_with_kernel = both.above();
+  verdict.far_above = own.far_above() || both.far_above();
   for (const Holder& each : verdict.leavers) {
     if (each.worker != worker_ && !std::exchange(board_.counts[each.worker].asked, true)) {
       verdict.to_ask.push_back(each.worker);
@@ -102,8 +138,8 @@ MemoryBudget::Verdict MemoryBudget::count(Holders& holders, const Limits& limits
 void MemoryBudget::enforce(Holders& holders, const Limits& limits, uint64_t now_ms) {
   now_ms_ = now_ms;
   const uint64_t parts = kCountsPerLimit * limits.workers;
-  const uint64_t kernel_limit = limit_with_kernel(limits), kernel_step = kernel_limit / parts;
-  // Measuring takes a system call for each client. Sockets also empty without azimuth's doing.
+  const uint64_t kernel_step = limit_with_kernel(limits) / parts;
+  // Measuring takes a system call for each busy client. Sockets also empty without azimuth's doing.
   bool measures = passed_ - measured_at_ >= kernel_step ||
                   (count_.socket_bytes > kernel_step && now_ms - measured_ms_ >= kStandsStillMs);
   Verdict verdict;
@@ -112,8 +148,7 @@ void MemoryBudget::enforce(Holders& holders, const Limits& limits, uint64_t now_
     verdict = count(holders, limits, measures);
     for (const unsigned worker : verdict.to_ask) holders.ask_to_count(worker);
     if (verdict.leavers.empty()) break;
-    const uint64_t both = verdict.bytes + verdict.kernel_bytes;
-    measures = both > kernel_limit;
+    measures = verdict.above_with_kernel;
     bool has_part = false;
     for (const Holder& each : verdict.leavers) {
       if (each.worker != worker_) continue;
@@ -122,12 +157,10 @@ void MemoryBudget::enforce(Holders& holders, const Limits& limits, uint64_t now_
     }
     holders.release_memory();
     if (has_part) continue;
-    const bool far_above =
-        verdict.bytes / 9 * 8 > limits.buffered_bytes || both / 9 * 8 > kernel_limit;
-    if (!far_above || waited_ms++ == kWaitForWorkersMsMax) break;
+    if (!verdict.far_above || waited_ms++ == kWaitForWorkersMsMax) break;
     std::this_thread::sleep_for(std::chrono::milliseconds(1));
   }
-  tight_ = verdict.bytes > limits.buffered_bytes / 4 * 3;
+  tight_ = verdict.tight;
   due_at_ = std::min(passed_ + limits.buffered_bytes / parts, measured_at_ + kernel_step);
   return_memory(verdict, limits);
 }

@@ -3,7 +3,9 @@
 // All workers together keep to two limits:
 //   - What the process holds for clients fits limits.buffered_bytes_max.
 //   - With what the kernel holds in their sockets, it fits 60 % of the control group's or the
-//     machine's memory.
+//     machine's memory. Clients that make progress may take it to 70 %.
+// Small clients are never disconnected, and leave the others at least an eighth of each limit.
+// Well before a limit, memory is tight(), and clients are slowed down.
 //
 // That memory changes only when bytes pass. So a worker counts its clients anew whenever its part
 // of a sixteenth of the limit has passed, and a request pays for no more than one addition. Above a
@@ -24,7 +26,7 @@ namespace azimuth {
 struct ClientMemory {
   uint32_t client = 0;  // its index in its worker
   uint64_t bytes = 0;
-  uint64_t socket_bytes = 0;  // that wait in the kernel; known only if the count measures them
+  uint64_t socket_bytes = 0;  // that wait in the kernel; known only if measures() says so
   uint32_t sockets = 1;
   uint32_t traffic = 0;     // any number that changes when it sends or reads
   bool unfinished = false;  // it has replies to read, or the rest of a request to send
@@ -49,6 +51,11 @@ struct MemoryBoard {
   std::function<void(uint64_t resident_bytes_max)> trim_heap;
 };
 
+// Whether a few hundred sockets of the kernel's usual size would fill a control group or machine.
+constexpr bool needs_small_sockets(uint64_t memory_bytes) {
+  return memory_bytes <= uint64_t{1} << 29U;
+}
+
 class MemoryBudget {
  public:
   struct Limits {
@@ -59,8 +66,8 @@ class MemoryBudget {
   // A worker's clients.
   class Holders {
    public:
-    // Calls add() for each client. `measures`: it also asks the kernel for `socket_bytes`.
-    virtual void count_memory(bool measures) = 0;
+    // Calls add() for each client, with `socket_bytes` if measures() asks for them.
+    virtual void count_memory() = 0;
     // Sends what can be sent, and frees what disconnected clients have left.
     virtual void release_memory() = 0;
     virtual void disconnect_holder(uint32_t client, uint64_t bytes) = 0;
@@ -79,23 +86,26 @@ class MemoryBudget {
   // Counts, and disconnects until the limits hold. Call it when due(), and every 100 ms. While the
   // node is an eighth above a limit, it waits up to 100 ms for other workers to do their part.
   void enforce(Holders& holders, const Limits& limits, uint64_t now_ms);
+  bool measures(const ClientMemory& use) const;
   void add(const ClientMemory& use);
 
-  // Both by the last count: what this worker's clients hold; the node has used up three quarters.
+  // Both by the last count: what this worker's clients hold; the node is near a limit.
   uint64_t bytes() const { return count_.bytes; }
   bool tight() const { return tight_; }
 
  private:
-  // What is remembered of a client that has been no small one.
+  // What is remembered of each client.
   struct Seen {
     uint32_t traffic = 0;
     uint32_t moved_ms = 0;  // when `traffic` was found changed; it wraps
     uint32_t socket_bytes = 0;
+    bool measured = false;  // since `traffic` last changed
   };
   struct Verdict {
     uint64_t bytes = 0, kernel_bytes = 0;      // of the node
     std::vector<MemoryBoard::Holder> leavers;  // of all workers
     std::vector<unsigned> to_ask;
+    bool tight = false, above_with_kernel = false, far_above = false;
   };
 
   Verdict count(Holders& holders, const Limits& limits, bool measures);

@@ -34,6 +34,7 @@ void Clients::admit(int fd, size_t listener, Front& front) {
   Client& client = take_free();
   client.wire.open(worker_.loop(), fd, &client);
   client.wire.tune(limits.tcp_keepalive_s);
+  if (needs_small_sockets(process.memory_bytes)) bound_unsent_bytes(fd);
   client.wire.accept_tls(std::move(tls), &handshakes_);
   client.front = &front;
   client.translated = front.translates();
@@ -278,7 +279,11 @@ void Clients::drain() {
 
 void Clients::on_tick(uint64_t now_ms) {
   crowded_ = false;
-  for_each([&](Client& each) { cut_if_late(each, now_ms); });
+  for_each([&](Client& each) {
+    // Whether more is kept for it depends on the others' memory, so a flush decides that anew.
+    if (each.unread > kSmallReceiveBytes && each.unread <= kClientOutputHighBytes) mark_dirty(each);
+    cut_if_late(each, now_ms);
+  });
   limit_memory();
 }
 

@@ -139,7 +139,7 @@ class Clients final : private MemoryBudget::Holders {
   // clients_memory.cpp
   void limit_memory();
   size_t bytes_held(const Client& client);
-  void count_memory(bool measures) override;
+  void count_memory() override;
   void release_memory() override;
   void disconnect_holder(uint32_t index, uint64_t bytes) override;
   void ask_to_count(unsigned worker) override;

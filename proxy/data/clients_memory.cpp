@@ -33,7 +33,7 @@ size_t Clients::bytes_held(const Client& client) {
   return bytes + (worker_.shards() != nullptr ? worker_.shards()->bytes_held(client) : 0);
 }
 
-void Clients::count_memory(bool measures) {
+void Clients::count_memory() {
   std::map<const Upstream*, std::map<ClientRef, size_t>> withheld;
   for_each([&](Client& each) {
     ClientMemory use{.client = each.self.index,
@@ -46,7 +46,7 @@ void Clients::count_memory(bool measures) {
       if (!withheld.contains(from)) withheld[from] = from->withheld_bytes();
       use.bytes += withheld[from][each.self];
     }
-    if (measures) use.socket_bytes = each.wire.kernel_bytes().out;
+    if (memory_.measures(use)) use.socket_bytes = each.wire.kernel_bytes().out;
     // What Redis has sent for a client that keeps up is about to be read.
     if (use.socket_bytes != 0 && each.dedicated != nullptr)
       use.socket_bytes += each.dedicated->unread_bytes();

@@ -86,7 +86,7 @@ void Clients::write(Client& client, std::string_view bytes) {
 // What the socket does not take is queued, so all bounds hold as for replies that were read.
 size_t Clients::splice(Client& client, int from, size_t most) {
   const int to = client.translated ? -1 : client.wire.splice_fd();
-  if (to < 0 || client.output_size() != 0 || client.want_write) return 0;
+  if (to < 0 || client.output_size() != 0 || client.want_write || memory_.tight()) return 0;
   const SplicePipe::Moved moved = worker_.splice().move(from, to, most);
   if (moved.taken == 0) return 0;
   note_sent(client, moved.sent);
@@ -181,10 +181,9 @@ void Clients::on_output_left(Client& client, size_t left) {
   if (client.want_write) update_watch(client);
   // Redis is read no faster than the client reads.
   const bool keeps_more = output_limit_.keeps_more(client);
-  if (client.dedicated != nullptr) {
-    if (!keeps_more) client.dedicated->pause_reading(true);
-    if (left < kClientOutputLowBytes) client.dedicated->pause_reading(false);
-  }
+  const bool may_resume = left < kClientOutputLowBytes || client.wait != Wait::kNone;
+  if (client.dedicated != nullptr && (!keeps_more || may_resume))
+    client.dedicated->pause_reading(!keeps_more);
   if (Upstream* const upstream = client.owed.upstream()) upstream->check_front_reads();
   if (keeps_more) worker_.parking().wake(client, Wait::kOutput);
 }

@@ -10,6 +10,8 @@
 
 namespace azimuth {
 
+constexpr size_t kIdleBytesMax = 4 * kKiB;
+
 DedicatedUpstream::DedicatedUpstream(Backend& backend, Identity& identity)
     : Upstream(backend, &identity, Role::kDedicated), idle_since_ms_(worker_.now_ms()) {}
 
@@ -41,7 +43,10 @@ bool DedicatedUpstream::take_back(bool pool_has_room) {
   pause_reading(false);
   idle_since_ms_ = worker_.now_ms();
   const bool done = ready() && serves_nobody();
-  if (done && !tainted_ && pool_has_room) return true;
+  // An idle connection's memory counts for nobody.
+  if (done && transaction_.bytes_held() > kIdleBytesMax) std::exchange(transaction_, {});
+  const bool long_name = name_ && name_->capacity() > kIdleBytesMax;
+  if (done && !tainted_ && !long_name && pool_has_room) return true;
   // The position of the client's last write may still be on its way.
   done && !queue_.empty() ? retire() : close();
   return false;

@@ -41,6 +41,7 @@ class DedicatedUpstream final : public Upstream {
   // Bytes of memory, without withheld_bytes(); bytes from Redis that wait in the kernel.
   size_t bytes_held() const;
   size_t unread_bytes() const { return io_.wire() != nullptr ? io_.wire()->kernel_bytes().in : 0; }
+  bool has_unsent() const { return queue_.unsent_bytes() != 0; }
 
   // --- state in Redis
   // Gives the connection its owner's new name, which Redis shows in SLOWLOG and the like.

@@ -57,6 +57,13 @@ void OutputBufferLimit::note(Client& client, size_t left) {
   }
 }
 
+// A client that waits may be unable to read. A subscriber's messages would only pile up in Redis.
+bool OutputBufferLimit::below_high_mark(const Client& client) const {
+  const bool can_be_slowed = client.wait == Wait::kNone && !client.session.subscribed;
+  if (can_be_slowed && worker_.clients().memory().tight()) return false;
+  return client.unread <= kClientOutputHighBytes;
+}
+
 bool OutputBufferLimit::keeps_more_for(const Client& client) const {
   const auto found = slow_.find(client.self.index);
   if (found == slow_.end() || (!found->second.sends && client.wait == Wait::kNone)) return false;

@@ -4,7 +4,7 @@
 // stay in Redis. That would deadlock a client that reads only after it has sent everything. So
 // while a client keeps sending, its replies are buffered here, as redis-server would: up to
 // limits.pipeline_bytes_max, and while the total leaves room for others. A client that has more to
-// send beyond that, and reads nothing, is cut.
+// send beyond that, and reads nothing, is cut. While memory is tight, reading stops much earlier.
 //
 // Owned by one worker.
 #pragma once
@@ -33,11 +33,11 @@ class OutputBufferLimit {
 
   // Whether to keep reading the client's connection to Redis.
   bool keeps_more(const Client& client) const {
-    return client.unread <= kClientOutputHighBytes || keeps_more_for(client);
+    return has_little(client) || keeps_more_for(client);
   }
   // The same for a shared connection, where other clients' replies come behind this one's.
   bool keeps_for_others(const Client& client) const {
-    return client.unread <= kClientOutputHighBytes || absorbs(client);
+    return has_little(client) || absorbs(client);
   }
   // A client with more than kClientOutputHighBytes of output has sent another request. Returns
   // false if it has to wait.
@@ -58,6 +58,10 @@ class OutputBufferLimit {
 
   uint64_t now_ms() const;
   uint64_t spare() const;
+  bool has_little(const Client& client) const {
+    return client.unread <= kSmallReceiveBytes || below_high_mark(client);
+  }
+  bool below_high_mark(const Client& client) const;
   bool keeps_more_for(const Client& slow) const;
   bool absorbs(const Client& slow) const;
   void resume_reading(Client& client) const;

@@ -36,7 +36,10 @@ void ServerConnection::dial_server(const SocketAddress& address, const Endpoint&
   if (address.size == 0) return fail("the name " + endpoint.host + " does not resolve");
   io_.server = {address, endpoint};
   const int error = io_.dial(worker_.loop(), worker_.process().tls.target(endpoint), on_poll, this);
-  error == 0 ? start_deadline() : fail(std::strerror(-error));
+  if (error != 0) return fail(std::strerror(-error));
+  if (needs_small_sockets(worker_.process().memory_bytes))
+    bound_unread_bytes(io_.wire()->fd(), address);
+  start_deadline();
 }
 
 uint32_t ServerConnection::connect_timeout_ms() const {

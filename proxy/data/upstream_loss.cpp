@@ -189,9 +189,7 @@ void Upstream::check_front_reads() {
   Client* const client = queue_.empty() ? nullptr : worker_.client(queue_.front().client);
   const OutputBufferLimit& limit = worker_.clients().output_limit();
   if (paused()) {
-    const bool still_slow =
-        client != nullptr && client->unread >= kClientOutputLowBytes && !limit.keeps_more(*client);
-    if (still_slow) return;
+    if (client != nullptr && !limit.keeps_more(*client)) return;
     stuck_since_ms_ = 0;
     return pause_reading(false);
   }

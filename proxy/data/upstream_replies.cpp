@@ -38,7 +38,8 @@ void Upstream::on_readable() {
   const bool head_only = bulky_ && intake_.body_left() == 0;
   bulky_ = bulky_ && !head_only;
   const ReceiveBuffer::Space space = worker_.receive_buffer().space();
-  const ssize_t n = io_.wire()->read(space.data, head_only ? kSmallReceiveBytes : space.size);
+  const bool little = head_only || worker_.clients().memory().tight();
+  const ssize_t n = io_.wire()->read(space.data, little ? kSmallReceiveBytes : space.size);
   if (n == -EAGAIN) return;
   if (n <= 0) {
     if (ready() && !positions_.release(true)) return;

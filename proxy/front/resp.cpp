@@ -232,11 +232,18 @@ const char* RespFront::continue_stream(Client& client, const BlockRef& block, co
 }
 
 // Moves what has come of the body to Redis without a copy. False: it has to be read as usual.
+// While memory is tight, the client instead waits until Redis has taken all that came before.
 bool RespFront::splice_stream(Client& client) {
   RequestStream& stream = *client.stream;
   const uint64_t left = stream.cursor.body_left();
-  if (left < kSpliceLeftMin || client.dedicated == nullptr) return false;
+  if (client.dedicated == nullptr) return false;
   DedicatedUpstream& upstream = *client.dedicated;
+  const bool tight = worker_.clients().memory().tight();
+  if (tight && upstream.has_unsent()) {
+    upstream.wait_for_room(client);
+    return true;
+  }
+  if (tight || left < kSpliceLeftMin) return false;
   const size_t taken = upstream.splice_request(client.wire, left);
   if (taken == 0) return false;
   worker_.clients().note_received(client, taken);

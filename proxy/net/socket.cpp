@@ -206,6 +206,16 @@ std::size_t unacknowledged_bytes(int fd) {
   return ::ioctl(fd, TIOCOUTQ, &bytes) == 0 ? static_cast<std::size_t>(bytes) : 0;
 }
 
+void bound_unsent_bytes(int fd) {
+  const int bytes = 64 * 1024;
+  ::setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &bytes, sizeof(bytes));
+}
+
+void bound_unread_bytes(int fd, const SocketAddress& peer) {
+  const int bytes = 96 * 1024;  // the kernel doubles it, which makes three segments
+  if (is_loopback(peer)) ::setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &bytes, sizeof(bytes));
+}
+
 void tune(int fd, unsigned keepalive_s) {
   const int on = 1;
   // Fails on a UNIX socket, where neither option means anything.

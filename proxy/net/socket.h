@@ -74,4 +74,11 @@ std::size_t unacknowledged_bytes(int fd);
 // Sets TCP_NODELAY and, unless `keepalive_s` is 0, TCP keep-alive. Does nothing to a UNIX socket.
 void tune(int fd, unsigned keepalive_s);
 
+// Keeps a TCP socket from queueing megabytes that its peer has no room for. What is under way is
+// not bounded, so a distant peer is served as fast as before.
+void bound_unsent_bytes(int fd);
+// The same for bytes that have arrived and are not read. It would slow down a distant peer, so it
+// does nothing unless `peer` is on loopback.
+void bound_unread_bytes(int fd, const SocketAddress& peer);
+
 }  // namespace azimuth

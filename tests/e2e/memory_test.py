@@ -10,6 +10,7 @@ import os
 import re
 import socket
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import harness
@@ -130,6 +131,44 @@ def i8_names_and_channels(stage: Stage) -> None:
             assert sum(answers(each, *command, b"n" * MIB) for each in crowd) > 0
             wait_until(lambda other=other, least=least: disconnected(other) >= least, 60, "the rest fits")
     check_peak(stage, front.pid)
+
+
+@only_azimuth
+def i8_an_idle_connection_keeps_no_long_name(stage: Stage) -> None:
+    redis, name = stage.redis(), b"n" * 100_000
+    front = stage.azimuth(redis)
+    with front.connect() as client, redis.connect() as direct:
+        assert [client.cmd("CLIENT", "SETNAME", name), client.cmd("MULTI")] == ["OK", "OK"]
+        assert name in direct.cmd("CLIENT", "LIST")
+        assert client.cmd("EXEC") == []
+        wait_until(lambda: name not in direct.cmd("CLIENT", "LIST"), 3, "its connection is closed")
+
+
+@only_azimuth
+def i8_writers_wait_for_a_busy_redis(stage: Stage) -> None:
+    redis, request = stage.redis("--enable-debug-command", "yes"), encode(["SET", "k", b"v" * MIB])
+    front = stage.azimuth(redis, workers=1, settings=[f"limits.buffered_bytes_max={2 * LIMIT}", LIMITS[1]])
+    with contextlib.ExitStack() as stack, redis.connect() as direct, ThreadPoolExecutor(80) as pool:
+        crowd = [stack.enter_context(front.connect(timeout=60)) for _ in range(80)]
+        direct.send_raw(encode(["DEBUG", "SLEEP", "0.3"]))
+        list(pool.map(lambda each: each.send_raw(request), crowd))
+        assert all(each.read() == "OK" for each in crowd)
+        assert direct.read() == "OK"
+
+
+@only_azimuth
+@only_plain
+def i8_replies_wait_for_late_readers(stage: Stage) -> None:
+    value = b"v" * (2 * MIB)
+    settings = [f"limits.buffered_bytes_max={2 * LIMIT}", LIMITS[1]]
+    front = stage.azimuth(stage.redis(), workers=1, settings=settings, listen="unix:" + socket_path(stage))
+    with contextlib.ExitStack() as stack:
+        crowd = [stack.enter_context(front.connect(timeout=60)) for _ in range(40)]
+        assert crowd[0].cmd("SET", "k", value) == "OK"
+        for each in crowd:
+            each.send_raw(encode(["GET", "k"]))
+            assert each.sock.recv(1, socket.MSG_PEEK) == b"$"
+        assert all(each.read() == value for each in crowd)
 
 
 @only_azimuth

@@ -22,9 +22,13 @@ struct Crowd final : MemoryBudget::Holders {
   }
   void enforce(uint64_t now_ms = 1000) { budget.enforce(*this, limits, now_ms); }
 
-  void count_memory(bool measures) override {
+  void count_memory() override {
     for (auto [index, use] : clients) {
-      if (!measures) use.socket_bytes = 0;
+      if (budget.measures(use)) {
+        measured.insert(index);
+      } else {
+        use.socket_bytes = 0;
+      }
       budget.add(use);
     }
   }
@@ -40,7 +44,7 @@ struct Crowd final : MemoryBudget::Holders {
   MemoryBudget budget;
   MemoryBudget::Limits limits{.buffered_bytes = 64 * kMiB, .workers = 2};
   std::map<uint32_t, ClientMemory> clients;
-  Indexes gone, sendable;
+  Indexes gone, sendable, measured;
   std::vector<unsigned> asked;
   uint32_t traffic = 0;
 };
@@ -107,6 +111,51 @@ TEST_CASE_METHOD(TwoWorkers, "the sockets' buffers count against the control gro
   one.limits.memory_bytes = 128 * kMiB;
   one.enforce();
   CHECK(one.clients.size() == 19);
+}
+
+TEST_CASE_METHOD(TwoWorkers, "for their sockets, clients that read go later than stalled ones") {
+  one.limits.memory_bytes = 100 * kMiB;
+  const auto read = [&](uint32_t first, uint32_t last, uint64_t now_ms) {
+    for (uint32_t i = first; i <= last; ++i)
+      one.clients[i] = {.client = i, .socket_bytes = 4 * kMiB, .traffic = ++one.traffic};
+    one.budget.note(64 * kMiB);
+    one.enforce(now_ms);
+  };
+  read(1, 16, 1000);
+  CHECK(one.gone.empty());
+  CHECK(one.budget.tight());
+  read(2, 16, 2000);
+  CHECK(one.gone == Indexes{1});
+  read(2, 30, 3000);
+  CHECK(one.clients.size() == 17);
+}
+
+TEST_CASE_METHOD(TwoWorkers, "small clients that fill the limit leave the others an eighth") {
+  for (uint32_t i = 10; i < 10'000; ++i) one.hold(i, 8 * kKiB);
+  one.hold(1, 3 * kMiB);
+  one.enforce();
+  CHECK_FALSE(one.budget.tight());
+  one.hold(2, 4 * kMiB);
+  one.enforce();
+  CHECK(one.gone.empty());
+  one.hold(3, 2 * kMiB);
+  one.enforce();
+  CHECK(one.gone == Indexes{2});
+}
+
+TEST_CASE_METHOD(TwoWorkers, "the kernel is not asked again about an idle client's empty socket") {
+  one.limits.memory_bytes = 128 * kMiB;
+  for (uint32_t i = 1; i <= 3; ++i) one.hold(i, 0);
+  one.clients[2].socket_bytes = kKiB;
+  one.budget.note(64 * kMiB);
+  one.enforce();
+  one.measured.clear();
+  one.hold(3, 0);
+  one.enforce();
+  CHECK(one.measured.empty());
+  one.budget.note(64 * kMiB);
+  one.enforce();
+  CHECK(one.measured == Indexes{2, 3});
 }
 
 TEST_CASE_METHOD(TwoWorkers, "a count is due after a worker's part of a sixteenth of the limit") {
