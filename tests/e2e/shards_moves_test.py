@@ -288,7 +288,7 @@ def a_reply_of_azimuths_own_overtakes_nothing(stage):
     cluster = SimulatedCluster(stage, 3)
     site = Sharded(stage, cluster)
     for node in cluster.nodes:
-        node.refusals = [DOWN]
+        node.refusals = [DOWN, DOWN]  # the second confirms that the script has not returned the first
     result, refusal = site.connect().pipeline(["EVAL", "return 1", 0], ["RENAME", *site.keys[:2]])
     expect(result, 1)
     expect_error(refusal, "CROSSSLOT")
