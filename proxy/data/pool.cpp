@@ -149,7 +149,7 @@ bool Pool::has_many_users() const {
       kFewUsersOfWorker, kFewUsersOfNode / static_cast<size_t>(worker_.settings().node.workers));
   std::set<std::string_view> users;
   for (const auto& each : identities_) {
-    if (each->logged_in && users.insert(each->user).second && users.size() > few) return true;
+    if (each->clients != 0 && each->logged_in && users.insert(each->user).second && users.size() > few) return true;
   }
   return false;
 }
@@ -367,7 +367,7 @@ void Pool::on_tick(uint64_t now_ms) {
   for_each([now_ms](Upstream& each) { each.on_tick(now_ms); });
   retire_stuck();
   publish_counts();
-  many_users_ = many_users_ && has_many_users();
+  many_users_ = has_many_users();
   for (auto each = identities_.begin(); each != identities_.end();) {
     each = expire(**each, now_ms) ? identities_.erase(each) : each + 1;
   }
