@@ -378,8 +378,9 @@ Step dispatch(Worker& worker, Client& client, const Request& request) {
   client.last_command = row != nullptr ? row->id : kExtraCommandId;
   if (client.opaque) [[unlikely]]
     return pass_on(worker, client, request, row);
-  if (client.dedicated != nullptr && client.dedicated->amid_line()) [[unlikely]] {
-    park(client, Wait::kDrain);  // no answer of azimuth's may come inside a line of MONITOR
+  if (client.dedicated != nullptr &&
+      (client.dedicated->amid_line() || client.dedicated->holds_reply())) [[unlikely]] {
+    park(client, Wait::kDrain);  // no answer of azimuth's may come inside a push or MONITOR's line
     return Step::kWait;
   }
   if (client.corked && !joins_batch_or_wait(client, row)) [[unlikely]]

@@ -74,7 +74,8 @@ void Clients::deliver(Client& client, const BlockRef& block, std::string_view by
 
 void Clients::reply(Client& client, std::string_view text) {
   if (client.closing) return;
-  client.translated ? client.front->on_reply(client, text) : write(client, text);
+  if (client.translated) return client.front->on_reply(client, text);
+  if (client.dedicated == nullptr || !client.dedicated->holds_back(text)) write(client, text);
 }
 
 void Clients::write(Client& client, std::string_view bytes) {

@@ -71,6 +71,12 @@ class DedicatedUpstream final : public Upstream {
   bool monitors() const { return monitor_.has_value(); }
   // The owner has got a part of such a line; or of that, a reply or a push.
   bool amid_line() const { return monitor_ && !monitor_->between_replies(); }
+  // While the owner has a part of a push, any other reply for it waits here. True: `reply` does.
+  bool holds_back(std::string_view reply) {
+    if (amid_push_) held_reply_ += reply;
+    return amid_push_;
+  }
+  bool holds_reply() const { return !held_reply_.empty(); }
   bool amid_frame() const { return amid_line() || intake_.frame() != ReplyIntake::Frame::kNone; }
   // A command is blocked at a former primary, which will end it when it is demoted.
   bool parked() const { return parked_since_ms_ != 0; }
@@ -144,6 +150,7 @@ class DedicatedUpstream final : public Upstream {
   bool subscribed_ = false;
   bool opaque_ = false;
   bool confirmations_due_ = false;
+  bool amid_push_ = false;
   bool floor_raised_ = false;       // for the pushes that were received last
   bool wrote_untagged_ = false;     // the owner has sent a write that no ROLE follows
   bool reported_quiet_ = false;     // to the far node that is handing over
@@ -151,6 +158,7 @@ class DedicatedUpstream final : public Upstream {
   uint64_t idle_since_ms_ = 0;
   uint64_t parked_since_ms_ = 0;
   std::optional<std::string> name_ = "";  // that Redis has for it; nothing: that is not known
+  std::string held_reply_;
   std::string secret_word_;  // of prove_in_step()
   std::optional<MonitorFilter> monitor_;
   FrameCount opaque_frames_;  // finds the messages among bytes that pass unread

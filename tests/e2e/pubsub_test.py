@@ -3,6 +3,7 @@
 # checks: dev
 # checks: tsan --only keep_their_order many_subscribers tracking_redirected a_subscriber_is_killed
 import re
+import socket
 
 import harness
 from harness import needs, server_has, wait_until
@@ -488,6 +489,20 @@ def a_subscriber_is_killed(site):
     except Closed:
         pass
     wait_until(lambda: other.cmd("PUBLISH", "c", "x") == 0, what="unsubscribed")
+
+
+@harness.only_azimuth
+@harness.only_plain
+def i7_no_answer_of_azimuths_comes_inside_a_message(stage):
+    front = stage.azimuth(stage.redis())
+    message = b"m" * (6 << 20)
+    with front.connect(resp=3) as subscriber, front.connect() as publisher:
+        subscriber.send("SUBSCRIBE", "c")
+        subscriber.read()
+        assert publisher.cmd("PUBLISH", "c", message) == 1
+        subscriber.sock.recv(1, socket.MSG_PEEK)  # the message has begun
+        subscriber.send_raw(encode(["AZIMUTH", "ERRORS"]) * 2)
+        assert subscriber.read_n(3) == [[b"message", b"c", message], b"off", b"off"]
 
 
 if __name__ == "__main__":
