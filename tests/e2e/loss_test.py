@@ -195,7 +195,7 @@ def i6_no_write_runs_behind_an_uncertain_one(stage):
         client.send_raw(requests(*behind))
         end(redis)
         redis.start()
-        replies = [reply if isinstance(reply, bytes) else reply.split()[0] for reply in client.read_n(1 + len(behind))]
+        replies = [each if isinstance(each, bytes) else each.split()[0] for each in client.read_n(1 + len(behind))]
         assert replies == ["UNCERTAIN", "OK", "QUEUED", "CLUSTERDOWN", "CLUSTERDOWN", b"read", "CLUSTERDOWN"], replies
         assert client.cmd("DBSIZE") == 0
         assert client.cmd("SET", "later", "1") == "OK"
@@ -218,11 +218,12 @@ def a_client_that_is_always_owed_a_reply_writes_again(stage):
 def i6_a_script_that_returns_loading_has_run(stage):
     front = stage.azimuth(stage.redis())
     error = "LOADING Redis is loading the dataset in memory"
+    script = "redis.call('INCR', KEYS[1]) return redis.error_reply(ARGV[1])"
     front.connect().cmd("ACL", "SETUSER", "narrow", "on", ">pw", "~*", "+eval", "+incr", "+get")
     for key, first in enumerate((["ECHO", "plain"], ["WATCH", "w"], ["AUTH", "narrow", "pw"])):
         with front.connect() as client:
             client.cmd(*first)
-            assert client.cmd("EVAL", "redis.call('INCR', KEYS[1]) return redis.error_reply(ARGV[1])", 1, key, error) == error
+            assert client.cmd("EVAL", script, 1, key, error) == error
             assert client.cmd("GET", key) == b"1", first
 
 
