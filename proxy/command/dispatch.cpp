@@ -371,6 +371,14 @@ Step pass_on(Worker& worker, Client& client, const Request& request, const Comma
   return Step::kDone;
 }
 
+// No answer of azimuth's may come inside a line of MONITOR or a push. One answer can wait for the
+// end of a push, unless its command ends the connection.
+bool would_tear(const DedicatedUpstream& own, const CommandRow* row) {
+  if (!own.amid_push()) return own.amid_line();
+  return own.holds_reply() ||
+         (row != nullptr && (row->handling == Handling::kQuit || is(*row, CommandId::kReset)));
+}
+
 }  // namespace
 
 Step dispatch(Worker& worker, Client& client, const Request& request) {
@@ -378,9 +386,8 @@ Step dispatch(Worker& worker, Client& client, const Request& request) {
   client.last_command = row != nullptr ? row->id : kExtraCommandId;
   if (client.opaque) [[unlikely]]
     return pass_on(worker, client, request, row);
-  if (client.dedicated != nullptr &&
-      (client.dedicated->amid_line() || client.dedicated->holds_reply())) [[unlikely]] {
-    park(client, Wait::kDrain);  // no answer of azimuth's may come inside a push or MONITOR's line
+  if (client.dedicated != nullptr && would_tear(*client.dedicated, row)) [[unlikely]] {
+    park(client, Wait::kDrain);
     return Step::kWait;
   }
   if (client.corked && !joins_batch_or_wait(client, row)) [[unlikely]]

@@ -129,7 +129,7 @@ struct ClientExtra {
   std::shared_ptr<UserBatch> batch;          // pipelined changes of users that are not spread yet
   // When it first changed users or settings of servers that azimuth does not control; 0: never.
   uint64_t configured_ms = 0;
-  uint64_t behind_loss_until_ms = 0;  // input that is read later is not behind the loss (loss.h)
+  uint16_t reads_behind_loss = 0;  // of its socket, that may still bring such writes (loss.h)
   uint64_t stranded_ms = 0;  // since when its read waits for a replica in a cut; 0: it does not
   // About the open transaction.
   std::string login_in_multi;   // its last AUTH or HELLO AUTH

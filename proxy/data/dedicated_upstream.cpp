@@ -345,10 +345,9 @@ void DedicatedUpstream::on_push(const BlockRef& block, std::string_view bytes, b
   if (client != nullptr) worker_.clients().deliver(*client, block, bytes);
   amid_push_ = client != nullptr && !last;
   if (!last) return;
-  if (client != nullptr && holds_reply()) {
+  if (client != nullptr && holds_reply())
     worker_.clients().write(*client, std::exchange(held_reply_, {}));
-    if (!client->owed.any()) worker_.parking().wake(*client, Wait::kDrain);
-  }
+  if (client != nullptr && !client->owed.any()) worker_.parking().wake(*client, Wait::kDrain);
   const std::string frame = intake_.finish().text;
   if (!confirms) return;
   if (restored) --own_confirmations_;

@@ -71,11 +71,12 @@ class DedicatedUpstream final : public Upstream {
   bool monitors() const { return monitor_.has_value(); }
   // The owner has got a part of such a line; or of that, a reply or a push.
   bool amid_line() const { return monitor_ && !monitor_->between_replies(); }
-  // While the owner has a part of a push, any other reply for it waits here. True: `reply` does.
+  // While the owner has a part of a push, azimuth's own replies wait here. True: `reply` does.
   bool holds_back(std::string_view reply) {
     if (amid_push_) held_reply_ += reply;
     return amid_push_;
   }
+  bool amid_push() const { return amid_push_; }
   bool holds_reply() const { return !held_reply_.empty(); }
   bool amid_frame() const { return amid_line() || intake_.frame() != ReplyIntake::Frame::kNone; }
   // A command is blocked at a former primary, which will end it when it is demoted.

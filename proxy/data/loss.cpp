@@ -16,7 +16,9 @@ namespace {
 constexpr size_t kDisconnectedPerTickMax = 200;
 
 constexpr uint64_t kAwayMsMin = 50;
-constexpr uint64_t kNotTold = UINT64_MAX;
+// For a client whose input never runs dry. So many reads take more than two sockets' buffers hold.
+constexpr uint16_t kReadsBehindLossMax = 512;
+constexpr uint16_t kNotTold = UINT16_MAX;
 
 bool means_loss(Canned canned) {
   return canned == Canned::kUncertain || canned == Canned::kNotSent ||
@@ -125,22 +127,23 @@ bool Losses::stops(const Client& client, Entry& entry) {
 
 void Losses::stop_writes(Client& client) {
   client.behind_loss = true;
-  client.extra().behind_loss_until_ms = kNotTold;
+  client.extra().reads_behind_loss = kNotTold;
 }
 
-// The timeout is for a client whose input never runs dry.
 void Losses::on_told(Client& client) {
-  client.extra().behind_loss_until_ms = worker_.now_ms() + worker_.settings().hold.timeout_ms;
+  client.extra().reads_behind_loss = kReadsBehindLossMax;
   on_dispatched(client);
 }
 
 void Losses::on_dispatched(Client& client) {
-  uint64_t& until_ms = client.extra().behind_loss_until_ms;
-  if (until_ms != kNotTold && !client.input && !client.wire.has_input()) until_ms = 0;
+  uint16_t& reads = client.extra().reads_behind_loss;
+  if (reads != kNotTold && !client.input && !client.wire.has_input()) reads = 0;
 }
 
 void Losses::on_new_input(Client& client) {
-  client.behind_loss = worker_.now_ms() < client.extra().behind_loss_until_ms;
+  uint16_t& reads = client.extra().reads_behind_loss;
+  client.behind_loss = reads != 0;
+  if (reads != 0 && reads != kNotTold) --reads;
 }
 
 void Losses::end(Client& client) {

@@ -62,10 +62,10 @@ class Losses {
   // Fails `entry` as intercept() does, if it is such a write.
   static bool stops(const Client& client, Entry& entry);
   // The client gets its error. What it has sent until now is still behind that write.
-  void on_told(Client& client);
-  // A front has dispatched all that it has read, or is about to read more.
+  static void on_told(Client& client);
+  // A front has dispatched all that it has read; it has read more.
   static void on_dispatched(Client& client);
-  void on_new_input(Client& client);
+  static void on_new_input(Client& client);
 
   // Cuts the clients that have hung up while Redis has been away for `away_ms`, so that their
   // requests do not run when it returns.

@@ -149,7 +149,9 @@ bool Pool::has_many_users() const {
       kFewUsersOfWorker, kFewUsersOfNode / static_cast<size_t>(worker_.settings().node.workers));
   std::set<std::string_view> users;
   for (const auto& each : identities_) {
-    if (each->clients != 0 && each->logged_in && users.insert(each->user).second && users.size() > few) return true;
+    if (each->clients != 0 && each->logged_in && users.insert(each->user).second &&
+        users.size() > few)
+      return true;
   }
   return false;
 }

@@ -213,7 +213,7 @@ void on_canned(Worker& worker, const Connector& connector, const Entry& entry) {
   Client* const client = worker.client(entry.client);
   if (client == nullptr) return;
   if (client->behind_loss && error_kind(entry.canned) == ErrorKind::kUncertain)
-    worker.backend().losses().on_told(*client);
+    Losses::on_told(*client);
   // Libraries know how to go on from Redis's own refusal. After one of azimuth's they would go on
   // in a session that is not what they asked for.
   const Session& session = client->session;

@@ -2,7 +2,7 @@
 // because the worker and dispatch() call it and may not include that folder.
 //
 // Invariant (I7): a client's outstanding replies are all on this path, or all on one upstream.
-// Client::upstream is null while they are here. Owned by one worker.
+// Client::owed has no upstream while they are here. Owned by one worker.
 #pragma once
 
 #include <cstddef>

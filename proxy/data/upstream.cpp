@@ -137,8 +137,10 @@ void Upstream::queue_answer(const Entry& entry) {
 void Upstream::send_preamble(const Entry& entry, std::string_view request) {
   if (entry.dry_run) send(own_entry(), {}, "*1\r\n$5\r\nmultI\r\n");
   // Only this tells a refusal from a script that has run, and returns -LOADING itself.
-  if (may_load_ && entry.write && entry.runs_script() && !entry.pinned && !identity_->denies_ping)
-    send(own_entry(Topic::kLoaded, worker_.now_us()), {}, kOwnPing);
+  if (may_load_ && entry.write && entry.runs_script() && !entry.pinned) {
+    send(own_entry(Topic::kLoaded, worker_.now_us()), {},
+         identity_->denies_ping ? without_script(request) : std::string(kOwnPing));
+  }
   if (entry.runs_evalsha()) load_lost_script(request);
 }
 

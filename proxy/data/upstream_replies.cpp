@@ -328,7 +328,7 @@ void Upstream::take_answer(const Entry& question, const std::string& text) {
     note_touch_denied(*identity_, worker_.now_ms());
   if (question.topic == Topic::kLoaded) {
     loading_ = transient_of(text, false) == Transient::kLoading;
-    identity_->denies_ping = text.starts_with("-NOPERM");
+    if (text.starts_with("-NOPERM")) identity_->denies_ping = true;
   }
   if (question.topic != Topic::kScriptAgain) return;
   ReplyElement sha;

@@ -38,7 +38,7 @@ void RespFront::on_readable(Client& client) {
   client.paced_bytes = 0;
   worker_.receive_buffer().received(n);
   const bool behind_loss = client.behind_loss;
-  if (behind_loss) worker_.backend().losses().on_new_input(client);
+  if (behind_loss) Losses::on_new_input(client);
   on_bytes(client, space.block, space.data, space.data + n);
   if (behind_loss) Losses::on_dispatched(client);
   if (little && client.stream && client.wait == Wait::kNone) splice_stream(client);

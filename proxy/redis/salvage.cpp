@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "proxy/redis/disposition.h"
+#include "session/own_command.h"
 
 namespace azimuth {
 namespace {
@@ -109,6 +110,12 @@ size_t first_to_resend(std::span<const Reply> replies,
     end = *begin;
   }
   return first;
+}
+
+std::string without_script(std::string_view request) {
+  std::vector<std::string_view> args = args_of(request);
+  if (args.size() > 1) args[1] = {};
+  return own_request(args);
 }
 
 void TransactionLog::note(const Entry& entry, char type, std::string_view request) {

@@ -40,6 +40,10 @@ std::vector<Salvaged> salvage(RequestQueue& queue, const SalvageRules& rules);
 size_t first_to_resend(std::span<const Reply> replies,
                        const std::function<bool(const Reply&)>& is_refusal);
 
+// The EVAL, EVALSHA or FCALL `request` with an empty script. A server refuses that for the same
+// reasons, and otherwise has nothing to run.
+std::string without_script(std::string_view request);
+
 // The part of an open transaction that the client has had replies to. If Redis refuses a later
 // command, the transaction can only be tried again from its MULTI.
 class TransactionLog {

@@ -18,7 +18,7 @@ class Inbox {
  public:
   explicit Inbox(ClientContext& context) : context_(context) {}
 
-  size_t bytes_held() const { return frames_.size(); }
+  size_t bytes_held() const { return frames_.size() + overdue_.size(); }
   // Neither acts before deliver(), so connections may call them at any time.
   void add(std::string_view frames);
   void disconnect();

@@ -283,7 +283,7 @@ void Pipeline::pass_command(Call& last) {
   if (uncertain) {
     retries_.on_loss_passed();
     Losses::stop_writes(client_);
-    losses.on_told(client_);
+    Losses::on_told(client_);
   }
   const std::string_view reply =
       last.join != nullptr ? output.join(*calls_.front(), last) : last.reply;

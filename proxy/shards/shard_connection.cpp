@@ -7,6 +7,7 @@
 #include "conf/defects.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
+#include "proxy/redis/salvage.h"
 #include "proxy/shards/shards.h"
 #include "session/reply_writer.h"
 #include "session/words.h"
@@ -20,13 +21,6 @@ constexpr size_t kConnectionScriptsMax = 1024;
 // A former primary that is alive redirects what it was sent well within this time.
 constexpr uint64_t kDeposedSilenceMsMax = 1000;
 constexpr uint64_t kRedialMs = 50;
-
-// A server refuses this for the same reasons as `request`, and otherwise has nothing to run.
-std::string without_script(std::string_view request) {
-  std::vector<std::string_view> args = args_of(request);
-  if (args.size() > 1) args[1] = {};
-  return own_request(args);
-}
 
 }  // namespace
 

@@ -191,7 +191,8 @@ def i6_no_write_runs_behind_an_uncertain_one(stage):
         first = ["SET", "k", "v" * 1000]  # longer than azimuth's own probes
         freeze_owing(redis, (client, [first]))
         # MULTI needs another connection, so all from there on waits for the first reply.
-        behind = [["MULTI"], ["SET", "a", "1"], ["EXEC"], ["SET", "b", "1"], ["ECHO", "read"], ["SET", "c", "v" * 70_000]]
+        behind = [["MULTI"], ["SET", "a", "1"], ["EXEC"], ["SET", "b", "1"], ["ECHO", "read"],
+                  ["SET", "c", "v" * 70_000]]
         client.send_raw(requests(*behind))
         end(redis)
         redis.start()

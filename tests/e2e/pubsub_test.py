@@ -503,6 +503,10 @@ def i7_no_answer_of_azimuths_comes_inside_a_message(stage):
         subscriber.sock.recv(1, socket.MSG_PEEK)  # the message has begun
         subscriber.send_raw(encode(["AZIMUTH", "ERRORS"]) * 2)
         assert subscriber.read_n(3) == [[b"message", b"c", message], b"off", b"off"]
+        assert publisher.cmd("PUBLISH", "c", message) == 1
+        subscriber.sock.recv(1, socket.MSG_PEEK)
+        subscriber.send("QUIT")
+        assert subscriber.read_n(2) == [[b"message", b"c", message], "OK"]
 
 
 if __name__ == "__main__":
