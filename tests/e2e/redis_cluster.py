@@ -294,6 +294,10 @@ class RedisCluster:
             if index is None or any(each.id not in ids for each in self.shards[index].replicas):
                 return False
             owners[first:last + 1] = [index] * (last + 1 - first)
+        # A message that is published while a link is still down never reaches that node.
+        unlinked = {line.split()[0].decode() for line in names.splitlines() if b" disconnected" in line}
+        if any(each.id in unlinked and each.is_up() for each in self.nodes):
+            return False
         return owners == self.owners and all(each.id.encode() in names for each in self.nodes)
 
     def _gossip(self):
