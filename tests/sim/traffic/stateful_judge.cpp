@@ -108,6 +108,7 @@ bool StatefulJudge::fits(const Request& request, const resp::Value& reply) {
 bool StatefulJudge::take_error(const Request& request, std::string_view error) {
   if (error.starts_with("UNCERTAIN azimuth:")) {
     for (const Step& step : request.steps) std::erase(unanswered_, step.write);
+    if (request.words[0] == "UNWATCH") state_.watch.reset();  // it may have run
     return true;
   }
   if (script_in(request) == &kErrorScript && error == request.words.back()) {
