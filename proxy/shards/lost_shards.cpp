@@ -11,6 +11,8 @@ namespace azimuth::shards {
 namespace {
 
 constexpr uint64_t kLostPingEveryMs = 200;
+// The news of a failover has reached all servers by then.
+constexpr uint64_t kGossipMs = 2000;
 
 }  // namespace
 
@@ -24,6 +26,15 @@ bool LostShards::any_past_hold() const {
   const auto& all = shards_.servers().all();
   return std::any_of(all.begin(), all.end(),
                      [&](const auto& each) { return past_hold(each.second); });
+}
+
+bool LostShards::any_lately() const {
+  const auto& all = shards_.servers().all();
+  return std::any_of(all.begin(), all.end(), [&](const auto& each) {
+    const Server& server = each.second;
+    return (server.has_slots && (server.lost_ms != 0 || !server.online || server.unreachable())) ||
+           (server.deposed_ms != 0 && shards_.worker().now_ms() - server.deposed_ms < kGossipMs);
+  });
 }
 
 std::vector<uint16_t> LostShards::living_slots() const {

@@ -19,6 +19,8 @@ class LostShards {
   bool past_hold(const Server& server) const;
   // Some primary has. With cluster-require-full-coverage, all others refuse because of it.
   bool any_past_hold() const;
+  // Some primary is lost, or was so lately that the others may still say that the cluster is down.
+  bool any_lately() const;
   // Servers::first_slots() without those of lost primaries, unless all are lost.
   std::vector<uint16_t> living_slots() const;
   void on_tick();

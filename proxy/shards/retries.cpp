@@ -61,7 +61,8 @@ bool Retries::doubts(Call& call) {
   const bool redirects = redirect_of(call.reply).kind != Redirect::Kind::kNone;
   const bool confirmed =
       redirects ? !call.asking && !call.pinned && shards_.servers().owner(call.slot) != call.server
-                : call.asking || call.server->refusing.lasts(shards_.worker().now_ms());
+                : call.asking || call.server->refusing.lasts(shards_.worker().now_ms()) ||
+                      shards_.lost().any_lately();
   if (confirmed) return false;
   call.doubted = call.reply;
   calls_.set_reply(call, {});
