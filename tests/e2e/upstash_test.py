@@ -90,7 +90,7 @@ def over_shards_the_rate_limiter_needs_only_a_hash_tag(stage):
 @only_azimuth
 @needs((6, 2))
 def i4_the_sdk_reads_its_writes_at_any_node_while_replicas_lag(stage):
-    with rest_cluster(stage) as cluster:
+    with rest_cluster(stage, TOKENS_ONLY) as cluster:
         replicas = replicas_of(cluster, cluster.wait_whole())
 
         def stale(**options):
