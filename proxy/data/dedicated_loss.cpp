@@ -17,6 +17,10 @@ Handling handling_of(const Salvaged& request) {
   return row != nullptr ? row->handling : Handling::kForward;
 }
 
+bool is_watch(const Salvaged& request) {
+  return handling_of(request) == Handling::kWatch && request.entry.topic == Topic::kBegin;
+}
+
 bool ends_transaction(Handling handling) {
   return handling == Handling::kExec || handling == Handling::kDiscard;
 }
@@ -161,13 +165,13 @@ void DedicatedUpstream::on_given_up() {
 // --- carrying state over to the next primary ---------------------------------------------------
 
 void DedicatedUpstream::carry_over(Client& client) {
-  bool watched = std::exchange(watched_, false);
+  uint64_t watches = std::exchange(watches_, 0);
   std::vector<Salvaged> rest = salvage_outstanding(true);
   const auto unanswered = std::find_if(rest.begin(), rest.end(),
                                        [](const Salvaged& each) { return !each.entry.answered(); });
   // An EXEC ends its WATCH, even if it is lost.
   for (auto each = rest.begin(); each != unanswered; ++each)
-    watched = watched && each->entry.topic != Topic::kExec;
+    watches = each->entry.topic == Topic::kExec ? 0 : watches;
   reroute(backend_, Cause::kLost, *this, {rest.begin(), unanswered});
   rest.erase(rest.begin(), unanswered);
   deliver_canned();
@@ -180,7 +184,7 @@ void DedicatedUpstream::carry_over(Client& client) {
   if (has_gap || (open && !losses.hears_errors(client))) return losses.end(client);
   wear_name();
   if (client.session.subscribed) repeat_subscriptions(client, true);
-  requeue_transactions(client, std::move(rest), open, watched);
+  requeue_transactions(client, std::move(rest), open, watches);
   if (closed()) return;                         // the client has lost a write, and was disconnected
   if (queue_.empty()) return resume_waiting();  // it connects when there is something to send
   schedule_connect();
@@ -207,11 +211,15 @@ void DedicatedUpstream::repeat_subscriptions(Client& client, bool subscribes) {
 }
 
 // A transaction that had no reply yet is sent as it is. One that was `open` cannot be begun again,
-// and `watched` keys may have changed unseen: in both cases DISCARD is sent instead of EXEC.
+// and watched keys may have changed unseen: in both cases DISCARD is sent instead of EXEC.
 void DedicatedUpstream::requeue_transactions(Client& client, std::vector<Salvaged> requests,
-                                             bool open, bool watched) {
+                                             bool open, uint64_t watches) {
   LostState lost = client.extra().lost;
-  if (watched) lost = std::max(lost, LostState::kWatched);
+  // If every WATCH is among the requests, none concerns a transaction in front of the first.
+  bool watch_to_come =
+      watches != 0 &&
+      std::cmp_equal(watches, std::count_if(requests.begin(), requests.end(), is_watch));
+  if (watches != 0 && !watch_to_come) lost = std::max(lost, LostState::kWatched);
   if (open) lost = std::max(lost, LostState::kTransaction);
   for (Salvaged& each : requests) {
     const Handling handling = handling_of(each);
@@ -223,7 +231,9 @@ void DedicatedUpstream::requeue_transactions(Client& client, std::vector<Salvage
     if (ends_transaction(handling) || each.entry.topic == Topic::kUnwatch) {
       lost = LostState::kNothing;
     }
-    if (handling == Handling::kWatch && each.entry.topic == Topic::kBegin) watched_ = true;
+    if (!is_watch(each)) continue;
+    ++watches_;
+    if (std::exchange(watch_to_come, false)) lost = std::max(lost, LostState::kWatched);
   }
   client.extra().lost = lost;
   if (open) {

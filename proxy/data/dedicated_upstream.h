@@ -53,8 +53,8 @@ class DedicatedUpstream final : public Upstream {
   void on_named(std::string_view name) { name_ = name; }
   void set_protocol(uint8_t protocol) { protocol_ = protocol; }
   // From when WATCH is sent until the command that ends it is answered.
-  bool watched() const { return watched_; }
-  void set_watched(bool watched) { watched_ = watched; }
+  bool watched() const { return watches_ != 0; }
+  void set_watched(bool watched) { watches_ = watched ? watches_ + 1 : 0; }
   TransactionLog& transaction() { return transaction_; }
   // SUBSCRIBE is about to be sent: frames may be messages from now on.
   void begin_pubsub();
@@ -143,11 +143,10 @@ class DedicatedUpstream final : public Upstream {
   // Sends SUBSCRIBE, or UNSUBSCRIBE, for all that the client has. It sees no confirmation.
   void repeat_subscriptions(Client& client, bool subscribes);
   void requeue_transactions(Client& client, std::vector<Salvaged> requests, bool open,
-                            bool watched);
+                            uint64_t watches);
 
   ClientRef owner_;
   bool tainted_ = false;
-  bool watched_ = false;
   bool subscribed_ = false;
   bool opaque_ = false;
   bool confirmations_due_ = false;
@@ -156,6 +155,7 @@ class DedicatedUpstream final : public Upstream {
   bool wrote_untagged_ = false;     // the owner has sent a write that no ROLE follows
   bool reported_quiet_ = false;     // to the far node that is handing over
   uint32_t own_confirmations_ = 0;  // still to come for subscriptions that azimuth has restored
+  uint64_t watches_ = 0;            // WATCH commands since watched() began
   uint64_t idle_since_ms_ = 0;
   uint64_t parked_since_ms_ = 0;
   std::optional<std::string> name_ = "";  // that Redis has for it; nothing: that is not known
