@@ -165,6 +165,8 @@ if(build STREQUAL "release")
   azimuth_entry(sim.seeds LABELS checks ${simulate} ${failed_once} --seeds 1 20)
   # In this seed a read loses its connection while its slot moves, and a later write has run.
   azimuth_entry(sim.lost_read LABELS checks ${simulate} --seed 100043 --mode shards --sessions plain)
+  # In this one a transaction is carried over to the next primary, with a WATCH behind it.
+  azimuth_entry(sim.later_watch LABELS checks ${simulate} --seed 950673 --mode cluster --sessions stateful)
   azimuth_entry(sim.scenarios LABELS checks ${simulate} --scenario all 1 1)
   azimuth_entry(sim.conversations LABELS checks NEEDS sim
                 COMMAND ${python} -B ${CMAKE_CURRENT_SOURCE_DIR}/sim/conversations_test.py --sim $<TARGET_FILE:sim>)
