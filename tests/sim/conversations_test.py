@@ -57,25 +57,32 @@ STATEFUL = with_scripts("""
 2 AUTH ann b; 2 AUTH eve a; 2 AUTH ann a; 2 SET s{b}0 #8; 2 GET s{a}3; 2 HELLO 3 AUTH bob a; 2 GET s{b}0; 2 GET s{c}1
 2 MULTI; 2 SLOWLOG RESET; 2 DISCARD; 2 HELLO 3 AUTH bob b; 2 GET s{b}0; 2 GET s{a}3; 2 ROLE; 2 INFO replication
 2 MULTI; 2 SLOWLOG RESET; 2 DISCARD; 2 MULTI; 2 SET s{b}0 #9; 2 SET s{c}1 #10; 2 EXEC; 2 WATCH s{b}0
-2 PUBLISH c0 #11; 2 SUBSCRIBE c0; 2 BLPOP l{b}0 0.0100001; 2 EVAL $GET 1 s{b}0; 2 COMMAND INFO ?; 2 AUTH default x
+2 PUBLISH c0 #11; 2 SUBSCRIBE c0; 2 BLPOP l{b}0 1l{b}0 0.01; 2 EVAL $GET 1 s{b}0; 2 COMMAND INFO ?; 2 AUTH default x
 2 CLIENT GETNAME; 2 CLIENT SETNAME me; 2 CLIENT GETNAME; 2 HELLO 2 SETNAME you; 2 CLIENT GETNAME; 2 COMMAND INFO ?
 2 SELECT 1; 2 GET s{b}0; 2 TOUCH s{b}0; 2 SET s{b}0 #12; 2 SELECT 0; 2 GET s{b}0; 2 TOUCH s{b}0; 2 PING x
 2 EVALSHA %SET 1 s{c}1 #13; 2 SCRIPT LOAD $SET; 2 EVALSHA %SET 1 s{c}1 #16; 2 EVALSHA %GET 1 s{c}1
 2 EVAL $FAIL 1 s{c}1 #17 MOVED; 2 EVALSHA %FAIL 1 s{c}1 #18 MOVED; 2 EVAL $GET 1 s{c}1; 2 EVALSHA %GET 1 s{d}2
-3 EVALSHA %GET 1 s{c}1; 3 EVAL $GET 1 s{c}1; 3 EVAL $SET 1 s{c}1 #19; 3 BLPOP l{b}0 0.0100002
+3 EVALSHA %GET 1 s{c}1; 3 EVAL $GET 1 s{c}1; 3 EVAL $SET 1 s{c}1 #19; 3 BLPOP l{b}0 2l{b}0 0.01
 2 MULTI; 2 SET s{c}1 #20; 2 EVAL $FAIL 1 s{c}1 #21 MOVED; 2 EXEC
 2 WATCH s{b}0; 2b SET s{b}0 #24; 2 MULTI; 2 SET s{b}0 #25; 2 EXEC; 2 MULTI; 2 SET s{b}0 #26; 2 EXEC
 2 WATCH s{b}0; 2b SET s{b}0 #27; 2 UNWATCH; 2 WATCH s{b}0; 2 MULTI; 2 SET s{b}0 #28; 2 EXEC
-2 BLPOP l{b}0 0.0100003 &; 2; 2 RPUSH l{b}0 #29; 2 RPUSH l{b}0 #32; 2 BLPOP l{b}0 0.0100004; 2 CLIENT UNBLOCK 0
-2 BLPOP l{c}1 60.000005 &; 2b RPUSH l{c}1 #33; 2
+2 BLPOP l{b}0 3l{b}0 0.01 &; 2; 2 RPUSH l{b}0 #29; 2 RPUSH l{b}0 #32; 2 BLPOP l{b}0 4l{b}0 0.01; 2 CLIENT UNBLOCK 0
+2 BLPOP l{c}1 5l{c}1 60 &; 2b RPUSH l{c}1 #33; 2
 2 SUBSCRIBE c1; 2b PUBLISH c1 #34; 2; 2b PUBLISH c2 #35; 2 PING; 2 PING x; 2 GET s{b}0; 2 UNSUBSCRIBE c1; 2 PING
 2 HELLO 3; 2 SUBSCRIBE c1; 2b PUBLISH c1 #36; 2; 2 PING x; 2 GET s{d}2; 2 UNSUBSCRIBE c1; 2 UNSUBSCRIBE c1
 2 CLIENT TRACKING ?; 2 CLIENT TRACKING ON; 2 GET s{b}0; 2b SET s{b}0 #37; 2; 2b SET s{b}0 #40; 2 GET s{b}0
-2 SET s{b}0 #41; 2; 2 GET s{b}0; 2 CLIENT TRACKING OFF; 2b SET s{b}0 #42; 2 PING; 2 BLPOP l{d}2 0.0100006 &; 2
+2 SET s{b}0 #41; 2; 2 GET s{b}0; 2 CLIENT TRACKING OFF; 2b SET s{b}0 #42; 2 PING; 2 BLPOP l{d}2 6l{d}2 0.01 &; 2
+2 CLIENT CACHING YES; 2 CLIENT TRACKING ON OPTIN; 2 GET s{b}0; 2 CLIENT CACHING YES; 2 GET s{c}1; 2b SET s{b}0 #43
+2b SET s{c}1 #44; 2; 2 CLIENT TRACKING OFF
+2 XREVRANGE x{b}0 + - COUNT 1; 2 XREAD COUNT 1000007 BLOCK 10 STREAMS x{b}0 $ &; 2; 2b XADD x{b}0 1-0 v #45
+2 XREAD COUNT 1000008 BLOCK 60000 STREAMS x{b}0 1-0 &; 2b XADD x{b}0 2-0 v #48; 2; 2 XREVRANGE x{b}0 + - COUNT 1
+2b XREAD COUNT 1000009 BLOCK 10 STREAMS x{b}0 0-0
+3 HELLO 3; 3 SUBSCRIBE c1; 2 PUBLISH c1 #49; 3; 3 HELLO 3; 3 HELLO 2; 2 PUBLISH c1 #50; 3; 3 HELLO 3
+2 BLPOP l{d}2 10l{d}2 0 &; 2b SUBSCRIBE c1; promote 3; 2; 3b PUBLISH c1 #51; 2b; 3
 """)
 
 STATEFUL_SHARDS = with_scripts("""
-2 SELECT 0; 2 SELECT 1; 2 WATCH s{c}1; 2 EVAL $SET 1 s{c}1 #43; 2 BLPOP l{c}1 0.0100007; 2 PUBLISH c1 #44
+2 SELECT 0; 2 SELECT 1; 2 WATCH s{c}1; 2 EVAL $SET 1 s{c}1 #43; 2 BLPOP l{c}1 7l{c}1 0.01; 2 PUBLISH c1 #44
 2 AUTH ann a; 2 GET s{a}3; 2 GET s{d}2; 5 EVAL $GET 1 s{c}1; 4 EVAL $FAIL 1 s{c}1 #45 MOVED; 4 GET s{c}1
 4 EVAL '' 1 s{c}1 #45 MOVED; 4 EVALSHA '' 1 s{c}1 #45 MOVED; 6 EVAL '' 1 s{c}1; 6 EVALSHA '' 1 s{c}1
 """)
@@ -101,6 +108,8 @@ def gist(words: list[str], reply: Any, addresses: list[str]) -> Any:
         lines = [line.split() for line in reply.decode().splitlines()]
         return sorted((addresses.index(each[1].split("@")[0]), each[2].replace(",nofailover", ""), each[8:])
                       for each in lines)
+    if isinstance(reply, dict):
+        return {key: gist(words, each, addresses) for key, each in reply.items()}
     if isinstance(reply, list):
         return type(reply), [gist(words, each, addresses) for each in reply]
     return reply.split(b":")[0] if isinstance(reply, bytes) else reply

@@ -11,7 +11,7 @@ namespace azimuth::sim {
 
 namespace {
 
-constexpr std::uint64_t kPingBytes = 14, kGetackBytes = 37;
+constexpr std::uint64_t kPingBytes = 14, kGetackBytes = 37, kPublishBytes = 50;
 
 }  // namespace
 
@@ -115,6 +115,11 @@ WriteResult FakeRedis::write(WriteId id, std::uint64_t bytes) {
   // Without a backlog the offset stands still.
   if (has_backlog_) append({0, bytes, id, false, 0, false, deletes});
   return WriteResult::kDone;
+}
+
+void FakeRedis::publish(WriteId id) {
+  host_.on_message(id);
+  if (master() && has_backlog_) append({.end = kPublishBytes, .message = id});
 }
 
 void FakeRedis::erase(WriteId id) {

@@ -58,11 +58,12 @@ struct Snapshot {
 
 struct StreamItem {
   std::uint64_t begin = 0, end = 0;  // offsets: the bytes after `begin`, up to `end`
-  WriteId write = 0;                 // 0: a PING or a GETACK
+  WriteId write = 0;                 // 0: a PING, a GETACK or a PUBLISH
   bool getack = false;
   std::uint64_t digest = 0;  // of the primary's data, behind this item
   bool erases = false;       // the key that `write` had set
   bool deletes = false;      // `write` itself deletes its key
+  WriteId message = 0;       // of a PUBLISH
 };
 
 // What a replication connection carries.
@@ -93,6 +94,8 @@ class RedisHost {
   virtual void on_tap_end() = 0;
   virtual void on_full_sync(const Snapshot& incoming) = 0;  // before the old data goes
   virtual void on_fence_lifted() = 0;
+  virtual void on_demoted() = 0;
+  virtual void on_message(WriteId id) = 0;   // for its subscribers
   virtual std::string aof_info() const = 0;  // lines of INFO
   virtual bool writes_delete() const = 0;
   virtual void on_broken(const std::string& what) = 0;  // an impossibility: a check has failed
@@ -110,6 +113,8 @@ class FakeRedis {
 
   // A client's write; `bytes` long in the stream.
   WriteResult write(WriteId id, std::uint64_t bytes);
+  // PUBLISH, which no fence stops. The replicas get it with the stream.
+  void publish(WriteId id);
   // The key that has this value has moved to another shard.
   void erase(WriteId id);
   // ROLE, as a client gets it.

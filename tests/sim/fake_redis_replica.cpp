@@ -27,6 +27,7 @@ RedisReply FakeRedis::replicaof(const std::string& host, const std::string& port
     if (!has_backlog_) make_backlog();
     cached_replid_ = replid_;
     waiting_.clear();
+    host_.on_demoted();
   }
   if (primary_) primary_->close();
   primary_.reset();
@@ -132,6 +133,7 @@ void FakeRedis::apply(const StreamItem& item) {
   }
   offset_ = item.end;
   feed(item);
+  if (item.message != 0) host_.on_message(item.message);
   if (item.getack) ack_primary();
 }
 

@@ -170,6 +170,10 @@ bool RedisServer::writes_delete() const { return world_.deleting; }
 
 void RedisServer::on_fence_lifted() { world_.on_fence_lifted(machine_); }
 
+void RedisServer::on_demoted() { world_.items.unblock(machine_); }
+
+void RedisServer::on_message(WriteId id) { world_.items.deliver(machine_, id); }
+
 void RedisServer::on_broken(const std::string& what) { world_.fail(machine_, "broken", what); }
 
 }  // namespace azimuth::sim

@@ -73,6 +73,8 @@ class RedisServer final : public RedisHost {
   void on_tap_end() override;
   void on_full_sync(const Snapshot& incoming) override;
   void on_fence_lifted() override;
+  void on_demoted() override;
+  void on_message(WriteId id) override;
   std::string aof_info() const override;
   bool writes_delete() const override;
   void on_broken(const std::string& what) override;

@@ -42,7 +42,7 @@ class Simulation {
   Tcp tcp{scheduler, random, network};
   History history{*this};
   Ledger ledger{*this};
-  ItemStore items{scheduler};
+  ItemStore items{*this};
   // The listeners have the default session scope. Else each connection is a session of its own.
   const bool shares_floors;
   // Set by a scenario: no failover will lose what was written before this time.
@@ -85,6 +85,8 @@ class Simulation {
   virtual std::uint64_t epoch_at(std::size_t machine) const = 0;
   // The epoch in which this machine's Redis may be sent writes at this moment; 0: none.
   virtual std::uint64_t writable_epoch(std::size_t machine) const = 0;
+  // The server that is open for clients' writes; over shards, one of them.
+  virtual std::optional<std::size_t> open_primary() const = 0;
   // Several primaries may take writes at once, each for its side of a split.
   virtual bool has_sides() const { return false; }
   // How old a write must be for a `causal` read at this machine, sent at `asked`, to show it

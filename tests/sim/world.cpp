@@ -140,6 +140,13 @@ std::uint64_t World::writable_epoch(std::size_t machine) const {
   return node(machine).lease_holds(epoch_at(machine)) ? epoch_at(machine) : 0;
 }
 
+std::optional<std::size_t> World::open_primary() const {
+  const std::optional<std::size_t> found = leader();
+  if (!found) return std::nullopt;
+  const GroupView& view = node(*found).view();
+  return view.leader_ready && !view.handing_over ? found : std::nullopt;
+}
+
 void World::on_tap_bytes(std::size_t machine, std::uint64_t offset) {
   nodes_[machine]->on_tap_bytes(offset);
 }

@@ -94,6 +94,7 @@ class World final : public Simulation {
   WriteId new_write() override { return checker.new_write(false); }
   std::uint64_t epoch_at(std::size_t machine) const override { return node(machine).view().epoch; }
   std::uint64_t writable_epoch(std::size_t machine) const override;
+  std::optional<std::size_t> open_primary() const override;
   bool has_sides() const override { return plan.has_sides(); }
   std::optional<Time> follows_within(std::size_t machine, Time asked) const override;
   void fail(std::size_t machine, std::string_view kind, std::string_view what) override;

@@ -40,6 +40,7 @@ class FrontWorld final : public Simulation {
   WriteId new_write() override { return ++writes_; }
   std::uint64_t epoch_at(std::size_t) const override { return epoch_; }
   std::uint64_t writable_epoch(std::size_t) const override { return epoch_; }
+  std::optional<std::size_t> open_primary() const override { return shards[0].primary(); }
   void on_executed(std::size_t machine, WriteId id, std::uint64_t, const Values& before) override;
   void on_acked(std::size_t machine, WriteId id, bool quorum) override;
   std::shared_ptr<Wire> dial_primary(std::size_t machine, std::uint16_t port) override;

@@ -6,15 +6,19 @@
 #include <array>
 #include <optional>
 #include <string_view>
+#include <vector>
 
 #include "tests/sim/traffic/keyspace.h"
 
 namespace azimuth::sim {
 
-// A string, a list and a channel for each slot of keyspace.h, whose number is `item % kKeySlots`.
-constexpr std::size_t kFirstList = kKeySlots, kFirstChannel = 2 * kKeySlots, kItems = 3 * kKeySlots;
+// A string, a list, a stream and a channel for each slot of keyspace.h, whose number is `item %
+// kKeySlots`.
+constexpr std::size_t kFirstList = kKeySlots, kFirstStream = 2 * kKeySlots,
+                      kFirstChannel = 3 * kKeySlots, kItems = 4 * kKeySlots;
 constexpr std::array<std::string_view, kItems> kItemNames = {
-    "s{b}0", "s{c}1", "s{d}2", "s{a}3", "l{b}0", "l{c}1", "l{d}2", "l{a}3", "c0", "c1", "c2", "c3"};
+    "s{b}0", "s{c}1", "s{d}2", "s{a}3", "l{b}0", "l{c}1", "l{d}2", "l{a}3",
+    "x{b}0", "x{c}1", "x{d}2", "x{a}3", "c0",    "c1",    "c2",    "c3"};
 
 inline std::optional<std::size_t> item_named(std::string_view name) {
   const auto* const found = std::ranges::find(kItemNames, name);
@@ -68,17 +72,25 @@ inline const LuaScript* script_named(std::string_view text) {
   return nullptr;
 }
 
-// A BLPOP has no value that could name it, so the last digits of its timeout do: they are
-// fractions of a microsecond.
-inline std::string timeout_of(Time timeout, WriteId id) {
-  return std::to_string(static_cast<double>(timeout) / 1e6) + std::to_string(id);
+// A blocking command has no value that could name it. So a BLPOP has a second key, which never
+// exists and begins with its number, and an XREAD has its number added to a large COUNT.
+//
+//   BLPOP l{b}0 17l{b}0 0.25        XREAD COUNT 1000017 BLOCK 250 STREAMS x{b}0 $
+constexpr WriteId kLargeCount = 1'000'000;
+
+inline WriteId number_in(const std::vector<std::string>& blocking) {
+  const auto number = static_cast<WriteId>(std::stoul(blocking.at(2)));
+  return blocking[0] == "XREAD" ? number - kLargeCount : number;
 }
 
-constexpr std::size_t kTimeoutDigits = 8;  // as in 0.250000
-
-inline Time timeout_in(const std::string& text) {
-  return static_cast<Time>(std::stod(text.substr(0, kTimeoutDigits)) * 1e6);
+// Whole milliseconds, as Redis 7.0 reads it. 0: for ever.
+inline Time timeout_in(const std::vector<std::string>& blocking) {
+  if (blocking[0] == "XREAD") return ms(std::stol(blocking.at(4)));
+  return ms(static_cast<Time>(std::stold(blocking.at(3)) * 1000));
 }
+
+// SCAN finds so many keys, whose names are numbers. They never change.
+constexpr std::size_t kScannedKeys = 16;
 
 // The write that a value names; 0 unless the value is whole.
 inline WriteId write_in(std::string_view value) {

@@ -1,20 +1,39 @@
 #include "tests/sim/traffic/item_store.h"
 
+#include <algorithm>
+
+#include "tests/sim/simulation.h"
 #include "tests/sim/traffic/redis_session.h"
 
 namespace azimuth::sim {
 
 void ItemStore::set(Key key, WriteId id) {
-  history(key).push_back({id, scheduler_.now()});
+  history(key).push_back({id, simulation_.scheduler.now()});
   for (RedisSession* each : sessions) each->invalidate(key.second);
 }
 
 std::size_t ItemStore::push(Key key, WriteId id) {
   lists_[key].push_back(id);
+  wake_blocked();
+  return lists_[key].size();
+}
+
+std::size_t ItemStore::add(Key key, WriteId id) {
+  streams_[key].push_back(id);
+  wake_blocked();
+  return streams_[key].size();
+}
+
+void ItemStore::wake_blocked() {
   for (RedisSession* each : sessions) {
     if (each->blocked()) each->wake();
   }
-  return lists_[key].size();
+}
+
+void ItemStore::unblock(std::size_t machine) {
+  for (RedisSession* each : sessions) {
+    if (each->machine() == machine) each->unblock();
+  }
 }
 
 WriteId ItemStore::pop(Key key, WriteId by) {
@@ -27,10 +46,21 @@ WriteId ItemStore::pop(Key key, WriteId by) {
 
 std::size_t ItemStore::publish(std::size_t machine, std::size_t channel, WriteId id) {
   channels_[id] = channel;
-  std::size_t receivers = 0;
-  for (RedisSession* each : sessions)
-    receivers += each->deliver(channel, id) && each->machine() == machine ? 1 : 0;
-  return receivers;
+  RedisServer& server = simulation_.server(machine);
+  if (server.sharding == nullptr) {
+    server.redis()->publish(id);
+  } else {  // by the cluster's bus
+    for (RedisSession* each : sessions) each->deliver(channel, id);
+  }
+  return static_cast<std::size_t>(std::ranges::count_if(sessions, [&](const RedisSession* each) {
+    return each->machine() == machine && each->listens_to(channel);
+  }));
+}
+
+void ItemStore::deliver(std::size_t machine, WriteId message) {
+  for (RedisSession* each : sessions) {
+    if (each->machine() == machine) each->deliver(channels_.at(message), message);
+  }
 }
 
 std::optional<std::size_t> ItemStore::channel_of(WriteId id) const {

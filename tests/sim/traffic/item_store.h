@@ -1,7 +1,8 @@
-// The strings, lists and channels of catalog.h, in each database.
+// The strings, lists, streams and channels of catalog.h, in each database.
 //
 // All servers of a run share one store, as if replication took no time and lost nothing. So these
-// items show what becomes of a request, and the keys of keyspace.h what becomes of data.
+// items show what becomes of a request, and the keys of keyspace.h what becomes of data. Only
+// messages travel with the replication stream.
 #pragma once
 
 #include <deque>
@@ -14,6 +15,7 @@
 namespace azimuth::sim {
 
 class RedisSession;
+class Simulation;
 
 class ItemStore {
  public:
@@ -23,7 +25,7 @@ class ItemStore {
     Time since = 0;
   };
 
-  explicit ItemStore(const Scheduler& scheduler) : scheduler_(scheduler) {}
+  explicit ItemStore(Simulation& simulation) : simulation_(simulation) {}
 
   // All values that a string has had, beginning with none.
   const std::vector<Version>& versions(Key key) { return history(key); }
@@ -34,20 +36,29 @@ class ItemStore {
   // Returns the first element, or 0. `by` names the BLPOP.
   WriteId pop(Key key, WriteId by);
   WriteId popped_by(WriteId id) { return popped_[id]; }
-  // Returns how many connections to `machine` have got it.
+  // The id of a stream's first entry is 1-0, and so on. Returns the new entry's number.
+  std::size_t add(Key key, WriteId id);
+  const std::vector<WriteId>& entries(Key key) { return streams_[key]; }
+  // At that machine's Redis, which runs. Returns how many of its own connections have got it.
   std::size_t publish(std::size_t machine, std::size_t channel, WriteId id);
   // Nothing: that write is no message.
   std::optional<std::size_t> channel_of(WriteId id) const;
+
+  // --- for a server's own connections
+  void deliver(std::size_t machine, WriteId message);
+  void unblock(std::size_t machine);
 
   // The connections of all servers, which hear of each change.
   std::vector<RedisSession*> sessions;
 
  private:
   std::vector<Version>& history(Key key) { return strings_.try_emplace(key, 1).first->second; }
+  void wake_blocked();
 
-  const Scheduler& scheduler_;
+  Simulation& simulation_;
   std::map<Key, std::vector<Version>> strings_;
   std::map<Key, std::deque<WriteId>> lists_;
+  std::map<Key, std::vector<WriteId>> streams_;
   std::map<WriteId, WriteId> popped_;
   std::map<WriteId, std::size_t> channels_;
 };

@@ -111,7 +111,7 @@ std::string RedisSession::get(const std::string& key) {
     simulation_.history.on_served(machine_, id, !redis().master());
   } else {
     id = simulation_.items.get(item(key));
-    if (tracking_) tracked_.insert(item(key).second);
+    if (tracking_ && (!opts_in_ || caching_)) tracked_.insert(item(key).second);
   }
   return id != 0 ? resp::bulk(value_of(id)) : nil();
 }
@@ -135,20 +135,62 @@ std::string RedisSession::push(const Words& words) {
   return resp::integer(simulation_.items.push(item(words.at(1)), record(words.at(2))));
 }
 
-std::string RedisSession::pop(const Words& words) {
-  std::string reply = try_pop(words);
+std::string RedisSession::add(const Words& words) {
+  const std::size_t number = simulation_.items.add(item(words.at(1)), record(words.at(4)));
+  return resp::bulk(std::to_string(number) + "-0");
+}
+
+std::string RedisSession::entries(const std::string& key, std::size_t after) {
+  const std::vector<WriteId>& all = simulation_.items.entries(item(key));
+  std::string reply = resp::array_head(all.size() - after);
+  for (std::size_t i = after; i < all.size(); ++i) {
+    reply.append(resp::array_head(2)).append(resp::bulk(std::to_string(i + 1) + "-0"));
+    reply += resp::command({"v", value_of(all[i])});
+  }
+  return reply;
+}
+
+std::string RedisSession::last_entry(const Words& words) {
+  if (words != Words{"XREVRANGE", words.at(1), "+", "-", "COUNT", "1"}) return unknown(words);
+  const std::size_t size = simulation_.items.entries(item(words[1])).size();
+  return entries(words[1], std::max<std::size_t>(size, 1) - 1);
+}
+
+std::string RedisSession::block(const Words& words) {
+  Words command = words;
+  if (command.back() == "$")
+    command.back() = std::to_string(simulation_.items.entries(item(words.at(6))).size());
+  std::string reply = try_now(command);
   if (!reply.empty()) return reply;
   if (transaction_) return nil('*');
-  blocked_ = {words, simulation_.scheduler.now() + timeout_in(words[2])};
+  const Time timeout = timeout_in(words);
+  blocked_ = {std::move(command), timeout != 0 ? simulation_.scheduler.now() + timeout : INT64_MAX};
   return {};
 }
 
-std::string RedisSession::try_pop(const Words& words) {
-  const auto id = static_cast<WriteId>(std::stoul(words.at(2).substr(kTimeoutDigits)));
-  const WriteId element = simulation_.items.pop(item(words[1]), id);
+std::string RedisSession::try_now(const Words& words) {
+  if (words[0] == "XREAD") {
+    const std::size_t after = std::stoul(words.at(7));
+    if (simulation_.items.entries(item(words[6])).size() <= after) return {};
+    return (resp3_ ? "%1\r\n" : "*1\r\n*2\r\n") + resp::bulk(words[6]) + entries(words[6], after);
+  }
+  const WriteId element = simulation_.items.pop(item(words.at(1)), number_in(words));
   if (element == 0) return {};
-  record(id);
-  return resp::array_head(2) + resp::bulk(words[1]) + resp::bulk(value_of(element));
+  record(number_in(words));
+  return resp::command({words[1], value_of(element)});
+}
+
+// Each process has its own order, as it has its own seed for hashing.
+std::string RedisSession::scan(const Words& words) {
+  if (words.size() != 4 || words[2] != "COUNT") return unknown(words);
+  Random hash(std::stoull(redis().run_id().substr(0, 15), nullptr, 16));
+  const std::uint64_t first = hash.below(kScannedKeys), step = hash.below(kScannedKeys) | 1;
+  std::uint64_t cursor = std::stoull(words[1]) % kScannedKeys;
+  Words keys;
+  for (; cursor < kScannedKeys && keys.size() < std::stoul(words[3]); ++cursor)
+    keys.push_back(std::to_string((first + cursor * step) % kScannedKeys));
+  return resp::array_head(2) + resp::bulk(std::to_string(cursor % kScannedKeys)) +
+         resp::command(keys);
 }
 
 std::string RedisSession::script(const Words& words) {
@@ -236,17 +278,12 @@ std::string RedisSession::select(const Words& words) {
 std::string RedisSession::client(const Words& words) {
   const std::string& verb = words.at(1);
   if (verb == "GETNAME") return name_.empty() ? nil() : resp::bulk(name_);
+  if (verb == "TRACKING" || verb == "CACHING") return track(words);
   if (words.size() != 3) return unknown(words);
   if (verb == "SETNAME") {
     if (words[2].find(' ') != std::string::npos)
       return resp::error("ERR Client names cannot contain spaces, newlines or special characters.");
     name_ = words[2];
-    return kOkBytes;
-  }
-  if (verb == "TRACKING") {
-    if (words[2] != "ON" && words[2] != "OFF") return resp::error("ERR syntax error");
-    tracking_ = words[2] == "ON";
-    if (!tracking_) tracked_.clear();
     return kOkBytes;
   }
   if (verb != "UNBLOCK") return unknown(words);
@@ -258,6 +295,22 @@ std::string RedisSession::client(const Words& words) {
     return resp::integer(1);
   }
   return resp::integer(0);
+}
+
+std::string RedisSession::track(const Words& words) {
+  if (words[1] == "CACHING") {
+    caching_ = opts_in_;
+    if (opts_in_) return kOkBytes;
+    return resp::error(
+        "ERR CLIENT CACHING can be called only when the client is in tracking mode with OPTIN or "
+        "OPTOUT mode enabled");
+  }
+  if (words.size() != 3 && words.back() != "OPTIN") return unknown(words);
+  if (words[2] != "ON" && words[2] != "OFF") return resp::error("ERR syntax error");
+  tracking_ = words[2] == "ON";
+  opts_in_ = tracking_ && words.size() > 3;
+  if (!tracking_) tracked_.clear();
+  return kOkBytes;
 }
 
 std::string RedisSession::echo(const Words& words) {

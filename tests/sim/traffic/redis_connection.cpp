@@ -7,7 +7,7 @@ namespace azimuth::sim {
 namespace {
 
 constexpr std::size_t kUnsentRepliesBytesMax = 200'000;
-constexpr Time kBlockedPollEvery = ms(50);  // for its timeout, a demotion, or a slot that has moved
+constexpr Time kBlockedPollEvery = ms(50);  // for its timeout, or a slot that has moved
 
 }  // namespace
 

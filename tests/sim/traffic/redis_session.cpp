@@ -48,7 +48,11 @@ const RedisSession::Row& RedisSession::row_of(const Words& words) {
       {"MSET", &Self::write, kWrites | kNeedsData, 1, 2},
       {"TOUCH", &Self::read, kNeedsData, 1, 1},
       {"RPUSH", &Self::push, kWrites | kNeedsData, 1},
-      {"BLPOP", &Self::pop, kWrites | kNeedsData, 1},
+      {"BLPOP", &Self::block, kWrites | kNeedsData, 1},
+      {"XADD", &Self::add, kWrites | kNeedsData, 1},
+      {"XREAD", &Self::block, kNeedsData, 6},
+      {"XREVRANGE", &Self::last_entry, kNeedsData, 1},
+      {"SCAN", &Self::scan, kNeedsData},
       {"MULTI", &Self::transaction, kNotQueued},
       {"DISCARD", &Self::transaction, kNotQueued},
       {"WATCH", &Self::transaction, kNotQueued, 1},
@@ -120,6 +124,7 @@ std::string RedisSession::execute(Words words, std::uint64_t epoch, bool behind_
     reply += "+QUEUED\r\n";
   }
   asking_ = command[0] == "ASKING" || (asking_ && (transaction_ || blocked_));
+  caching_ = caching_ && (transaction_ || command[0] == "CLIENT");
   return reply += std::exchange(pushes_, {});
 }
 
@@ -183,15 +188,10 @@ std::string RedisSession::poll() {
   if (!blocked_ || ended_) return due;
   const std::string elsewhere = redirect({blocked_->words});
   std::string reply;
-  if (!redis().master()) {
-    reply = resp::error(
-        "UNBLOCKED force unblock from blocking operation, instance state changed (master -> "
-        "replica?)");
-    ended_ = true;
-  } else if (elsewhere.starts_with("MOVED ") || elsewhere.starts_with("CLUSTERDOWN ")) {
+  if (elsewhere.starts_with("MOVED ") || elsewhere.starts_with("CLUSTERDOWN ")) {
     reply = resp::error(elsewhere);
   } else if (elsewhere.empty() && refusal({blocked_->words}).empty()) {
-    reply = try_pop(blocked_->words);
+    reply = try_now(blocked_->words);
   }
   if (reply.empty() && simulation_.scheduler.now() >= blocked_->until) reply = nil('*');
   if (reply.empty()) return due;
@@ -200,18 +200,27 @@ std::string RedisSession::poll() {
   return due += reply;
 }
 
+void RedisSession::unblock() {
+  if (!blocked_) return;
+  blocked_.reset();
+  pushes_ += resp::error(
+      "UNBLOCKED force unblock from blocking operation, instance state changed (master -> "
+      "replica?)");
+  ended_ = true;
+  wake();
+}
+
 void RedisSession::invalidate(std::size_t item) {
   if (tracked_.erase(item) == 0 || !resp3_) return;
   pushes_ += push_head(2) + resp::bulk("invalidate") + "*1\r\n" + resp::bulk(kItemNames[item]);
   wake();
 }
 
-bool RedisSession::deliver(std::size_t channel, WriteId message) {
-  if (!channels_.contains(channel)) return false;
+void RedisSession::deliver(std::size_t channel, WriteId message) {
+  if (!listens_to(channel)) return;
   pushes_ += push_head(3) + resp::bulk("message") + resp::bulk(kItemNames[channel]) +
              resp::bulk(value_of(message));
   wake();
-  return true;
 }
 
 // --- what differs between RESP2 and RESP3 --------------------------------------------------------

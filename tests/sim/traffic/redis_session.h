@@ -32,7 +32,7 @@ class RedisSession {
   // `epoch`: Simulation::writable_epoch() when the command's last byte was sent.
   // `behind_reply`: an earlier reply has not left.
   std::string execute(Words words, std::uint64_t epoch, bool behind_reply);
-  // Returns what has become due between commands: pushes, and the reply to a BLPOP.
+  // Returns what has become due between commands: pushes, and the reply to a blocked command.
   std::string poll();
   // Asks for a poll(). One is also needed now and then while the client is blocked.
   std::function<void()> wake = [] {};
@@ -44,8 +44,10 @@ class RedisSession {
   // --- for the ItemStore
   std::size_t machine() const { return machine_; }
   void invalidate(std::size_t item);
-  // False: it has not subscribed.
-  bool deliver(std::size_t channel, WriteId message);
+  bool listens_to(std::size_t channel) const { return channels_.contains(channel); }
+  void deliver(std::size_t channel, WriteId message);
+  // Its server has become a replica.
+  void unblock();
 
  private:
   struct Row;
@@ -72,7 +74,10 @@ class RedisSession {
   std::string read(const Words& words);
   std::string write(const Words& words);
   std::string push(const Words& words);
-  std::string pop(const Words& words);
+  std::string add(const Words& words);
+  std::string last_entry(const Words& words);
+  std::string block(const Words& words);
+  std::string scan(const Words& words);
   std::string script(const Words& words);
   std::string subscribe(const Words& words);
   std::string publish(const Words& words);
@@ -80,6 +85,7 @@ class RedisSession {
   std::string hello(const Words& words);
   std::string select(const Words& words);
   std::string client(const Words& words);
+  std::string track(const Words& words);
   std::string echo(const Words& words);
   std::string describe(const Words& words);
   std::string cluster(const Words& words);
@@ -87,7 +93,9 @@ class RedisSession {
 
   std::string get(const std::string& key);
   void set(const std::string& key, const std::string& value);
-  std::string try_pop(const Words& words);
+  // The reply to a blocking command; empty: it has to wait.
+  std::string try_now(const Words& words);
+  std::string entries(const std::string& key, std::size_t after);
   ItemStore::Key item(const std::string& key);
   void expect_default_context(const std::string& key);
   // Tells the Ledger of the write that `value` names, and returns that write.
@@ -111,6 +119,7 @@ class RedisSession {
   std::optional<Blocked> blocked_;
   std::set<std::size_t> channels_, tracked_;  // items
   bool resp3_ = false, asking_ = false, readonly_ = false, tracking_ = false;
+  bool opts_in_ = false, caching_ = false;
   bool aborted_ = false, behind_reply_ = false, ended_ = false;
 };
 

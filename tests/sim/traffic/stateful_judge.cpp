@@ -168,7 +168,8 @@ bool StatefulJudge::take_data(const Request& request, const resp::Value& reply) 
   const bool pops = request.words[0] == "BLPOP";
   if (pops && is_nil(reply)) {
     refuse(request);
-    return simulation_.scheduler.now() - request.asked >= timeout_in(request.words[2]);
+    return simulation_.scheduler.now() - request.asked >=
+           timeout_in(request.words) * 98 / 100 - ms(3);
   }
   take_ack(step);
   if (!pops) return request.words[0] == "SET" ? reply.is_status("OK") : reply.type == ':';

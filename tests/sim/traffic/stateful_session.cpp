@@ -57,13 +57,21 @@ void StatefulSession::act() {
 // Somebody publishes directly at Redis meanwhile.
 void StatefulSession::listen(Batch& batch) {
   const StatefulJudge::State& state = judge_->state();
-  const WriteId message = new_write();
-  simulation_.ledger.on_run(message, {});
-  simulation_.items.publish(0, *state.channel, message);
+  publish_directly(*state.channel);
   const bool leaves = std::exchange(has_heard_, false) && random_.chance(0.3);
   if (leaves)
     batch.push_back(plain_words({"UNSUBSCRIBE", std::string(kItemNames[*state.channel])}));
   batch.push_back(leaves || state.resp3 ? command(any_slot()) : ping());
+}
+
+void StatefulSession::publish_directly(std::size_t channel) {
+  const std::optional<std::size_t> primary = simulation_.open_primary();
+  if (!primary) return;
+  const RedisServer& server = simulation_.server(*primary);
+  if (server.redis() == nullptr || server.resumes() > simulation_.scheduler.now()) return;
+  const WriteId message = new_write();
+  simulation_.ledger.on_run(message, {});
+  simulation_.items.publish(*primary, channel, message);
 }
 
 void StatefulSession::add_any(Batch& batch) {
@@ -79,8 +87,7 @@ void StatefulSession::add_any(Batch& batch) {
     if (random_.chance(0.3)) batch.push_back(about("WATCH", slot));
     add_transaction(batch, slot);
   } else {
-    Request& pop = batch.emplace_back(write("BLPOP", kFirstList + any_slot()));
-    pop.words[2] = timeout_of(random_.mostly_little(ms(10), ms(900)), pop.steps[0].write);
+    batch.push_back(pop(any_slot()));
   }
 }
 
@@ -156,6 +163,14 @@ Request StatefulSession::write(std::string verb, std::size_t item) {
   Request request = about(std::move(verb), item, Request::Kind::kSingle);
   request.steps[0].write = new_write();
   request.words.push_back(value_of(request.steps[0].write));
+  return request;
+}
+
+Request StatefulSession::pop(std::size_t slot) {
+  Request request = write("BLPOP", kFirstList + slot);
+  request.words[2] = std::to_string(request.steps[0].write) + request.words[1];
+  request.words.push_back(
+      std::to_string(static_cast<double>(random_.mostly_little(10, 900)) / 1000));
   return request;
 }
 

@@ -32,6 +32,7 @@ class StatefulSession final : public Application {
   bool goes_on(const Request& request, const resp::Value& reply) override;
 
   void listen(Batch& batch);
+  void publish_directly(std::size_t channel);
   void add_any(Batch& batch);
   void add_last(Batch& batch);
   void add_transaction(Batch& batch, std::size_t slot);
@@ -40,6 +41,7 @@ class StatefulSession final : public Application {
   Request command(std::size_t slot);
   Request script(std::size_t slot);
   Request write(std::string verb, std::size_t item);
+  Request pop(std::size_t slot);
   Request ping();
   WriteId new_write();
   std::size_t any_slot();
