@@ -75,6 +75,8 @@ enum class Defect : std::uint8_t {
   kReplicaAsCurrent,       // a shard's replica is believed to have all
   kLoginBehindOthers,      // a login on a client's own connection does not travel alone
   kRepeatedAsAnother,      // a refused request is repeated as its client, whoever had sent it
+  kSubscribedTooLate,      // a subscriber stays although its successor was promoted before it came
+  kCacheKept,              // a tracking client is not told to drop its cache
   kRunsBehindUncertain,    // writes run behind an uncertain write of their client
   kQuestionRepeatedBare,   // a question about rights is repeated without its MULTI and DISCARD
   kOvertakingReadKept,     // a read that has run before an earlier one of its slot is not repeated

@@ -67,6 +67,8 @@ struct Topology {
   // A sidecar still takes the primary for alive, but no member of its region hears from it.
   bool region_cut_off = false;
   bool holding = false;  // this node leads and is about to step down: nothing new is begun here
+  std::string successor = {};  // to which this node is handing over; empty: none
+  bool elected = false;        // this node leads, but its Redis is not promoted yet
   // This node's Redis follows this epoch, and may feed the Redises of other members; 0: it may not.
   std::uint64_t fed_epoch = 0;
   // What this node may cost the primary's Redis a second for counting the reads that replicas

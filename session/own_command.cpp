@@ -15,9 +15,9 @@ constexpr std::size_t kHeadBytesMax = 512;
 
 // The commands that azimuth sends on its own account, and leaves out of MONITOR.
 constexpr std::string_view kAsked[] = {
-    "acl",   "asking", "auth",   "client", "cluster",  "command", "discard",
-    "exec",  "exists", "hello",  "info",   "multi",    "ping",    "readonly",
-    "reset", "role",   "script", "select", "spublish", "touch",   "wait"};
+    "acl",    "asking", "auth",   "client",   "cluster", "command", "discard",  "exec",
+    "exists", "hello",  "info",   "multi",    "ping",    "quit",    "readonly", "reset",
+    "role",   "script", "select", "spublish", "touch",   "wait",    "xrevrange"};
 
 constexpr bool is_lower(char c) { return c >= 'a' && c <= 'z'; }
 constexpr bool is_upper(char c) { return c >= 'A' && c <= 'Z'; }

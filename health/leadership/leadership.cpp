@@ -257,6 +257,7 @@ GroupView Leadership::Machine::present_view(Instant now) const {
     if (seen.leading) seen.leader = settings.node;
     seen.leader_ready = seen.leading && lead->ready;
     seen.handing_over = hand_over.has_value();
+    if (hand_over && !hand_over->restores) seen.successor = hand_over->to;
   } else if (follows(now)) {
     seen.leader = state.leader;
     seen.leader_ready = news.ready && fork_of(state.accepted) != nullptr;

@@ -79,6 +79,7 @@ struct GroupView {
   std::string replid;         // of this epoch, once it is known
   bool leading = false;       // this very node does
   bool handing_over = false;  // this node leads and is about to step down: no new writes
+  std::string successor;      // to which it is handing over its data; empty: none
   Instant lease_until{};      // while leading: writes may go to Redis before this instant
   // `quorum` writes: copies that must hold one, the primary's own included, before it is
   // acknowledged. It may grow while a write waits: what counts is the number when the write's

@@ -14,6 +14,7 @@
 #include "proxy/base/applied.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/quorum_count.h"
+#include "proxy/base/standbys.h"
 
 namespace azimuth {
 
@@ -59,6 +60,7 @@ class Lease {
   std::atomic<std::uint64_t> reads_until_ms{UINT64_MAX};
   // The local redis-server that has all users which the cluster has given this node (I12).
   std::atomic<std::uint64_t> users_process{kAnyProcess};
+  Standbys standbys;
 
  private:
   std::atomic<std::uint64_t> process_{kNoProcess};

@@ -89,9 +89,10 @@ Step blocking(Worker& worker, Client& client, const Request& request, const Comm
   if (const std::optional<Step> told = tell_of_loss(worker, client, request, &row)) return *told;
   if (!own_connection(worker, client)) return Step::kWait;
   Entry entry = entry_for(client, &row, EntryKind::kNotify, Topic::kBlocking);
-  entry.repeatable = false;
+  entry.repeatable = is(row, CommandId::kXread) && worker.backend().may_be_clustered();
   worker.record_command(&row, CommandRoute::kDedicated);
   park(client, Wait::kBlocked);
+  client.dedicated->begin_blocking();
   client.dedicated->forward(client, entry, request.block, request.bytes);
   return Step::kDone;
 }

@@ -1,8 +1,5 @@
 #include "proxy/command/forwarding.h"
 
-#include <memory>
-#include <mutex>
-
 #include "proxy/command/dispatch.h"
 #include "proxy/command/handlers.h"
 #include "proxy/data/canned.h"
@@ -321,32 +318,6 @@ bool own_connection(Worker& worker, Client& client) {
 
 std::vector<std::string_view> keep(Client& client, std::string_view request) {
   return args_of(client.extra().kept.assign(request));
-}
-
-void gather_from_workers(Worker& worker, const Ask& ask,
-                         std::function<void(std::string all)> done) {
-  struct Gathering {
-    std::mutex mutex;
-    std::string all;
-    size_t missing = 0;
-  };
-  const auto gathering = std::make_shared<Gathering>();
-  gathering->missing = worker.process().workers.size();
-  const auto finish = [gathering, done = std::move(done)](Worker&) {
-    done(std::move(gathering->all));
-  };
-  const Tell tell = [gathering, finish, &worker](std::string_view found) {
-    {
-      const std::lock_guard<std::mutex> lock(gathering->mutex);
-      gathering->all += found;
-      if (--gathering->missing != 0) return;
-    }
-    worker.post(finish);
-  };
-  for (const auto& each : worker.process().workers) {
-    // A worker that has ended has no clients.
-    if (!each->post([=](Worker& asked) { ask(asked, tell); })) tell({});
-  }
 }
 
 StreamDecision stream_decision(Worker& worker, Client& client, const RequestFrame& beginning,

@@ -11,6 +11,7 @@
 #include <utility>
 #include <vector>
 
+#include "proxy/data/gather.h"
 #include "proxy/data/worker.h"
 
 namespace azimuth {
@@ -102,11 +103,6 @@ auto on_thread_of(Worker& worker, Then then) {
     worker.post([go_on, answer](Worker&) { go_on(answer); });
   };
 }
-// Runs `ask` on each worker's thread, where it must call `tell` exactly once, now or later. `done`
-// runs later, on the thread of `worker`, with what all have told.
-using Tell = std::function<void(std::string_view found)>;
-using Ask = std::function<void(Worker& worker, const Tell& tell)>;
-void gather_from_workers(Worker& worker, const Ask& ask, std::function<void(std::string all)> done);
 
 inline std::vector<std::string_view> views(const std::vector<std::string>& args) {
   return {args.begin(), args.end()};

@@ -78,6 +78,13 @@ Step queue_if_nobody(Worker& worker, Client& client, const Request& request);
 // Call it before the workers run. Does nothing without a cluster.
 void share_clients_with_cluster(Process& process);
 
+// --- tracking_commands.cpp
+Step handle_tracking(Worker& worker, Client& client, const Request& request, const CommandRow& row);
+// Redis has allowed it.
+void track_with_redirect(Worker& worker, Client& client, const std::vector<std::string_view>& args);
+// Takes Redis's reply to CLIENT GETREDIR or TRACKINGINFO.
+void answer_redirect(Worker& worker, Client& client, const std::string& reply);
+
 // --- azimuth_command.cpp
 Step handle_azimuth(Worker& worker, Client& client, const Request& request);
 // Redis has allowed it, by `reply`.

@@ -231,7 +231,7 @@ Step handle_reset(Worker& worker, Client& client) {
   }
   apply_reset(client.session);
   worker.clients().apply_listener(client);
-  client.keep_dedicated = client.opaque = client.nameless = false;
+  client.keep_dedicated = client.redirected_to = client.opaque = client.nameless = false;
   client.extra_.reset();
   worker.backend().pool().adopt(client, worker.backend().pool().default_identity());
   answer(worker, client, kResetReply);

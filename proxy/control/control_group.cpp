@@ -131,11 +131,14 @@ void Control::make_group(Membership membership) {
 }
 
 void Control::set_topology(const std::shared_ptr<const Topology>& topology) {
-  if (topology->holding && !topology_->holding) quiet_.begin(process_.workers.size());
+  if (topology->holding && !topology_->holding)
+    quiet_.begin(process_.workers.size(), !topology->successor.empty());
   topology_ = topology;
   for_each_live_worker([this](Worker& worker) {
-    worker.post([topology = topology_, address = redis_address_, hand_over = quiet_.hand_over()](
-                    Worker& each) { each.backend().set_topology(topology, address, hand_over); });
+    worker.post([topology = quiet_.shown(topology_), address = redis_address_,
+                 hand_over = quiet_.hand_over()](Worker& each) {
+      each.backend().set_topology(topology, address, hand_over);
+    });
   });
 }
 
@@ -153,7 +156,12 @@ void Control::want_tunnel(std::uint64_t epoch) {
     hooks.on_refused = [](std::uint64_t of, const std::string& why) {
       log_error("sync_refused", {{"epoch", of}, {"reason", why}});
     };
-    hooks.on_sync = [this](const SyncNews& news) { on_sync(news); };
+    hooks.on_sync = [this, epoch](const SyncNews& news) {
+      const bool feeds =
+          news.kind == SyncNews::Kind::kPartial || news.kind == SyncNews::Kind::kFull;
+      if (feeds) process_.synced_epoch = epoch;
+      on_sync(news);
+    };
     hooks.on_accepted = [this] { ++process_.syncs_begun; };
     auto tunnel = std::make_unique<TunnelListener>(*worker.peers().links(), epoch, announced,
                                                    std::move(hooks));
@@ -187,7 +195,9 @@ void Control::on_worker_quiet(unsigned index, std::uint64_t hand_over) {
   for (size_t i = 0; i < process_.workers.size(); ++i) {
     if (!quiet_.is_quiet(i) && !pulses_.ended(i)) return;
   }
-  group_->on_drained();
+  if (!quiet_.announces()) return group_->on_drained();
+  quiet_.begin(process_.workers.size());
+  set_topology(topology_);
 }
 
 // Hands over, and drains the workers once the group has another primary or turns out to have no

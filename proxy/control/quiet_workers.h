@@ -1,23 +1,36 @@
-// Which workers have nothing in flight any more, in the hand-over that is under way.
+// Which workers have nothing in flight any more, in the hand-over that is under way. One that names
+// a successor has a step in front of that: the workers say when their subscribers stand by there.
 //
-// Invariants: what a worker has said of an earlier hand-over, which was given up, does not count
-// for this one. Pure; owned by the control thread.
+// Invariants: what a worker has said of an earlier step, or of a hand-over that was given up, does
+// not count for this one. Pure; owned by the control thread.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <vector>
+
+#include "router/topology.h"
 
 namespace azimuth {
 
 class QuietWorkers {
  public:
-  // A hand-over begins, and nobody is quiet yet.
-  void begin(std::size_t workers) {
+  // A step begins, and nobody is quiet yet. `announces`: it is the one in front of the pause.
+  void begin(std::size_t workers, bool announces = false) {
     ++hand_over_;
     quiet_.assign(workers, false);
+    announces_ = announces;
   }
-  // Of the last hand-over, under way or not; workers say it with their word.
+  bool announces() const { return announces_; }
+  // What the workers are to go by in this step.
+  std::shared_ptr<const Topology> shown(std::shared_ptr<const Topology> topology) const {
+    if (!announces_ || !topology->holding) return topology;
+    auto unheld = std::make_shared<Topology>(*topology);
+    unheld->holding = false;
+    return unheld;
+  }
+  // Of the last step, under way or not; workers say it with their word.
   std::uint64_t hand_over() const { return hand_over_; }
   // Whether it counts.
   bool say(unsigned worker, std::uint64_t hand_over) {
@@ -30,6 +43,7 @@ class QuietWorkers {
  private:
   std::uint64_t hand_over_ = 0;
   std::vector<bool> quiet_;
+  bool announces_ = false;
 };
 
 }  // namespace azimuth

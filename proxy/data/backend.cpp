@@ -78,6 +78,7 @@ void Backend::set_topology(std::shared_ptr<const Topology> topology,
   if (ShardPath* const shards = worker_.shards()) shards->set_topology(*topology_);
   floors_.carry_scopes();
   set_holding(topology_->holding || hold_.for_name);
+  succession_.on_topology(hand_over);
   const Target before = std::exchange(target_, target_of(*topology_));
   distant_ = is_distant(target_, *topology_, worker_.settings().node);
   worker_.peers().set_topology(*topology_, before, target_);

@@ -25,6 +25,7 @@
 #include "proxy/data/replica.h"
 #include "proxy/data/scripts.h"
 #include "proxy/data/sent_changes.h"
+#include "proxy/data/succession.h"
 #include "proxy/data/target.h"
 #include "proxy/data/voters.h"
 #include "proxy/data/write_pace.h"
@@ -60,6 +61,7 @@ class Backend {
   Losses& losses() { return losses_; }
   ScriptCache& scripts() { return scripts_; }
   SentChanges& changes() { return changes_; }
+  Succession& succession() { return succession_; }
 
   // --- where the primary is
   // `hand_over` numbers the hand-over that the topology is holding for.
@@ -158,6 +160,7 @@ class Backend {
   Losses losses_{worker_};
   ScriptCache scripts_;
   SentChanges changes_;
+  Succession succession_{*this};
 };
 
 }  // namespace azimuth

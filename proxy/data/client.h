@@ -196,6 +196,7 @@ struct Client {
   // Its own connection.
   bool opaque : 1 = false;          // SYNC, a transaction that subscribes: replies pass unread
   bool keep_dedicated : 1 = false;  // has state that azimuth does not track
+  bool redirected_to : 1 = false;   // a CLIENT TRACKING has named it as its target
   bool no_multi : 1 = false;        // Redis has refused the last MULTI
   bool nameless : 1 = false;        // may be logged in as another user than `identity` says
   bool undecided : 1 = false;       // it is not known yet whether AUTH is needed (login_rule.h)
@@ -218,7 +219,7 @@ struct Client {
   // Its own connection has state in Redis that must last from one command to the next.
   bool holds_state() const {
     return session.in_multi || session.watching || session.subscribed || session.monitoring ||
-           session.tracking || opaque || keep_dedicated;
+           session.tracking || opaque || keep_dedicated || redirected_to;
   }
   // It must keep its own connection: that has state, or may until a reply says otherwise.
   bool pinned() const { return holds_state() || ending != 0; }

@@ -1,6 +1,6 @@
 // A client's own connection is lost, and with it the state that Redis kept for the client. In a
-// cluster, subscriptions and transactions are carried over to the next primary where that is safe.
-// Otherwise the client is disconnected, as by a Redis that restarts.
+// cluster, subscriptions, transactions and tracking are carried over to the next primary where that
+// is safe. Otherwise the client is disconnected, as by a Redis that restarts.
 #include <algorithm>
 #include <string>
 #include <utility>
@@ -10,6 +10,8 @@
 
 namespace azimuth {
 namespace {
+
+constexpr std::string_view kCachingRequest = "*3\r\n$6\r\nclienT\r\n$7\r\nCACHING\r\n$3\r\nYES\r\n";
 
 Handling handling_of(const Salvaged& request) {
   const bool counts = request.entry.bound && !request.entry.answered();  // not EXEC without MULTI
@@ -54,7 +56,7 @@ bool awaits_only_watch(const Client& client, RequestQueue& queue) {
 // may drop a job. So it stays connected if the primary has `handed_over`.
 bool can_carry_over(const Client& client, bool handed_over) {
   const Session& session = client.session;
-  if (!client.pinned() || client.stream || client.keep_dedicated || session.tracking) return false;
+  if (!client.pinned() || client.stream || client.keep_dedicated) return false;
   if (!session.subscribed || !client.extra_) return true;
   const Subscriptions& subscriptions = client.extra_->subscriptions;
   return subscriptions.complete() && (handed_over || !is_celery_worker(subscriptions));
@@ -68,18 +70,31 @@ void DedicatedUpstream::retarget() {
   // A followed primary or a source may go on serving, and what is popped there is lost.
   const Stream* const stream = io_.stream();
   const bool at_source = stream != nullptr ? stream->epoch() == 0 : !backend_.clustered();
-  if (!blocks() || queue_.followed() || at_source) {
-    return follow_primary(client->pinned() || client->stream, false);
-  }
+  if (ready() && may_stay() && !queue_.followed() && !at_source) return park();
+  follow_primary(client->pinned() || client->stream, restoring_);
+}
+
+void DedicatedUpstream::park() {
   parked_since_ms_ = worker_.now_ms();
   tainted_ = true;
   needs_lease_ = false;
   io_.await_lease(false);
 }
 
+// Redis has become a replica, and closes the connection behind this reply. So the command has taken
+// nothing, and no message follows.
+void DedicatedUpstream::on_unblocked() {
+  const bool goes_on =
+      backend_.clustered() && BlockedCommand::can_go_on(queue_.front()) && blocked_.knows_start();
+  if (goes_on) queue_.sent_only_to(queue_.begin());
+  move_.heard_all = true;
+  lost("it has become a replica", true);
+}
+
 // A client that blocks or subscribes stays with the far node for as long as it may hear something.
 void DedicatedUpstream::leave_far_node() {
   if (owner() == nullptr) return Upstream::leave_far_node();
+  if (awaits_standby() && !move_.pause_begun) return;
   if (!std::exchange(reported_quiet_, true)) io_.stream()->hold();
 }
 
@@ -90,13 +105,17 @@ void DedicatedUpstream::end_replies() {
                     (frame == ReplyIntake::Frame::kConfirmation && own_confirmations_ == 0);
   if (torn) worker_.clients().cut(owner_, CutReason::kUpstream);
   transaction_.clear();
+  for (size_t i = 0; i < queue_.size() && !blocked_.knows_start(); ++i) {
+    if (queue_[i].topic == Topic::kBlocking) queue_[i].repeatable = false;
+  }
   Upstream::end_replies();
   if (const auto counting = wait_.drop()) worker_.clients().cut(*counting, CutReason::kUpstream);
   own_confirmations_ = 0;
 }
 
 void DedicatedUpstream::recover(bool was_ready) {
-  if (!was_ready && !queue_.empty()) return Upstream::recover(false);  // nothing has been sent
+  // Nothing has been sent.
+  if (!was_ready && (!queue_.empty() || restoring_)) return Upstream::recover(false);
   if (!was_ready && !awaiting_id_.empty()) return on_given_up();       // only a REDIRECT wanted it
   Client* const client = owner();
   if (client == nullptr) return close();
@@ -109,6 +128,11 @@ void DedicatedUpstream::recover(bool was_ready) {
     backend_.refusals().let_go(*this, *client);
     if (closed()) return;
   }
+  // A subscriber that may have missed a message in a switchover is to know.
+  const bool moved =
+      move_.heard_all && move_.standby && move_.standby->identity() == client->identity;
+  if (!moves()) move_ = {};
+  if (moves() && !moved) return end_with_owner();
   identity_ = client->identity;  // the client may have logged in anew on this connection
   // A service that takes tokens also ends connections that are well, such as a subscriber's.
   const bool restores = worker_.process().link || queue_.followed() || backend_.moving() ||
@@ -166,6 +190,7 @@ void DedicatedUpstream::on_given_up() {
 
 void DedicatedUpstream::carry_over(Client& client) {
   uint64_t watches = std::exchange(watches_, 0);
+  const std::vector<Reply> begun = transaction_.take();
   std::vector<Salvaged> rest = salvage_outstanding(true);
   const auto unanswered = std::find_if(rest.begin(), rest.end(),
                                        [](const Salvaged& each) { return !each.entry.answered(); });
@@ -176,42 +201,69 @@ void DedicatedUpstream::carry_over(Client& client) {
   rest.erase(rest.begin(), unanswered);
   deliver_canned();
   if (owner() == nullptr) return;
-  const bool open = transaction_is_open(client.session, rest);
+  bool open = transaction_is_open(client.session, rest);
+  if (open && !begun.empty()) {
+    // If the new primary refuses MULTI, the commands behind it must not run.
+    std::vector<Salvaged> again;
+    for (const Reply& each : begun) again.push_back({each.entry, each.request});
+    one_at_a_time_ = again.front().entry.refused = true;
+    rest.insert(rest.begin(), again.begin(), again.end());
+    client.owed.add(this, static_cast<uint32_t>(again.size()));
+    open = false;
+  }
   // A transaction must not run without one of its commands, or without its WATCH.
   const bool has_gap = std::any_of(
       rest.begin(), rest.end(), [](const Salvaged& each) { return each.lost && each.entry.bound; });
   Losses& losses = backend_.losses();
   if (has_gap || (open && !losses.hears_errors(client))) return losses.end(client);
+  const Session& session = client.session;
+  restoring_ = move_.standby || session.tracking || client.redirected_to;
+  if (session.tracking || client.redirected_to) drop_cache();
+  if (move_.standby) name_ = session.name();
   wear_name();
-  if (client.session.subscribed) repeat_subscriptions(client, true);
+  if (session.subscribed && !move_.standby) repeat_subscriptions(true);
+  // The client's own may have gone with the connection, and one more key is tracked at no harm.
+  if (session.tracking && client.session.extra().tracking.optin)
+    send(own_entry(), {}, kCachingRequest);
   requeue_transactions(client, std::move(rest), open, watches);
   if (closed()) return;                         // the client has lost a write, and was disconnected
-  if (queue_.empty()) return resume_waiting();  // it connects when there is something to send
+  // It connects when there is something to send.
+  if (queue_.empty() && !restoring_) return resume_waiting();
   schedule_connect();
   connector_.retry_at(worker_.now_ms());
+  backend_.retry_in(0);
   mark_dirty();
 }
 
-void DedicatedUpstream::repeat_subscriptions(Client& client, bool subscribes) {
+std::vector<std::pair<std::string, uint32_t>> DedicatedUpstream::subscription_requests(
+    bool subscribes) {
+  std::vector<std::pair<std::string, uint32_t>> requests;
   for (const auto& [family, letter] :
        {std::pair(PubsubFamily::kChannel, ""), std::pair(PubsubFamily::kPattern, "P"),
         std::pair(PubsubFamily::kShard, "S")}) {
-    const auto& names = client.extra().subscriptions.names(family);
+    const auto& names = owner()->extra().subscriptions.names(family);
     if (names.empty()) continue;
     const std::string command = letter + std::string(subscribes ? "SUBSCRIBE" : "UNSUBSCRIBE");
     std::vector<std::string_view> args = {command};
     args.insert(args.end(), names.begin(), names.end());
+    requests.emplace_back(encode_request(args), static_cast<uint32_t>(names.size()));
+  }
+  return requests;
+}
+
+void DedicatedUpstream::repeat_subscriptions(bool subscribes) {
+  for (const auto& [request, names] : subscription_requests(subscribes)) {
     Entry entry = own_entry();
     entry.topic = Topic::kSubscribe;
-    entry.replies = static_cast<uint32_t>(names.size());
-    own_confirmations_ += entry.replies;
+    entry.replies = names;
+    own_confirmations_ += names;
     begin_pubsub();
-    send(entry, {}, encode_request(args));
+    send(entry, {}, request);
   }
 }
 
-// A transaction that had no reply yet is sent as it is. One that was `open` cannot be begun again,
-// and watched keys may have changed unseen: in both cases DISCARD is sent instead of EXEC.
+// A transaction that had no reply yet is sent as it is. One that is still `open` cannot be begun
+// again, and watched keys may have changed unseen: in both cases DISCARD is sent instead of EXEC.
 void DedicatedUpstream::requeue_transactions(Client& client, std::vector<Salvaged> requests,
                                              bool open, uint64_t watches) {
   LostState lost = client.extra().lost;

@@ -60,31 +60,47 @@ size_t DedicatedUpstream::bytes_held() const {
 // --- connecting and closing --------------------------------------------------------------------
 
 void DedicatedUpstream::dial() {
+  if (move_.standby) return mark_dirty();
+  move_ = {};
   if (take_turn(backend_.pool().connects())) return Upstream::dial();
   if (!connector_.down()) connector_.count_outage_from(backend_.away_since_ms());
 }
 
 void DedicatedUpstream::on_greeting(Greeting greeting, const std::string& reply) {
   Upstream::on_greeting(greeting, reply);
-  if (ready()) {
-    if (subscribed_) positions_.want_message_stamps();
-    for (TellId& tell : std::exchange(awaiting_id_, {})) when_ready(std::move(tell));
-  } else if (greeting != Greeting::kUnavailable) {
-    on_given_up();
+  if (!ready()) return greeting != Greeting::kUnavailable ? on_given_up() : void();
+  ++greetings_;
+  const bool same_primary =
+      std::exchange(epoch_, backend_.target().epoch) == backend_.target().epoch;
+  if (Client* const client = std::exchange(restoring_, false) ? owner() : nullptr) {
+    // Those who redirect to it may still be connected, and know only its former id.
+    if (client->redirected_to && same_primary) return backend_.losses().end(*client);
+    if (client->session.tracking) track_again();
   }
+  if (subscribed_) announce_pubsub();
+  const std::string& successor = backend_.succession().successor();
+  if (!successor.empty()) on_own_successor(successor);
+  tell_ids();
 }
 
-void DedicatedUpstream::when_ready(TellId tell) {
-  if (ready()) return tell(std::to_string(connector_.client_id()));
-  awaiting_id_.push_back(std::move(tell));
-  connect();
+void DedicatedUpstream::when_ready(uint64_t epoch, TellId tell) {
+  awaiting_id_.emplace_back(epoch, std::move(tell));
+  ready() ? tell_ids() : connect();
+}
+
+void DedicatedUpstream::tell_ids() {
+  for (auto& [epoch, tell] : std::exchange(awaiting_id_, {})) {
+    const bool due = ready() && !parked() && backend_.target().epoch >= epoch;
+    due ? tell(std::to_string(connector_.client_id()))
+        : void(awaiting_id_.emplace_back(epoch, tell));
+  }
 }
 
 void DedicatedUpstream::disconnect() {
   Upstream::disconnect();
   parked_since_ms_ = 0;
   needs_lease_ = true;
-  reported_quiet_ = false;
+  reported_quiet_ = awaits_target_ = false;
   // HELLO may still be queued, so the next connection may get the name or not.
   if (name_ != "") name_.reset();
 }
@@ -92,8 +108,9 @@ void DedicatedUpstream::disconnect() {
 void DedicatedUpstream::close() {
   if (blocks() && !parked()) unblock();  // at the new primary a parked one's id means somebody else
   end_loan();
+  move_ = {};
   Upstream::close();
-  for (const TellId& tell : std::exchange(awaiting_id_, {})) tell({});
+  for (const auto& [epoch, tell] : std::exchange(awaiting_id_, {})) tell({});
 }
 
 // Redis forgets a closed connection only at the end of its loop's turn, and would still give it an
@@ -112,6 +129,8 @@ void DedicatedUpstream::on_tick(uint64_t now_ms) {
     return lost("its redis leads no longer, and is silent", false);
   }
   if (ready() && owner() != nullptr) owner()->identity->watched = true;
+  if (move_.standby) move_.standby->on_tick(now_ms);
+  tell_ids();
   // As long as other connections get through, waiting for one's turn is no outage.
   if (turn_ == Turn::kWaits) connector_.count_outage_from(backend_.pool().connects().served_ms);
   if (queue_.empty() && queue_.unsent_bytes() == 0) queue_.free_buffers();
@@ -123,7 +142,10 @@ void DedicatedUpstream::on_tick(uint64_t now_ms) {
 Upstream::Unfinished DedicatedUpstream::unfinished() {
   const Client* const client = owner();
   if (client == nullptr) return {};
-  return {.request = client->stream != nullptr, .transaction = client->session.in_multi};
+  return {.request = client->stream != nullptr,
+          .transaction = client->session.in_multi,
+          .portable =
+              queue_.empty() && transaction_.complete() && !watched() && !client->keep_dedicated};
 }
 
 void DedicatedUpstream::note_sent(const Entry& entry) {
@@ -157,7 +179,8 @@ void DedicatedUpstream::renew_login() {
   Client* const client = owner();
   if (client == nullptr) return Upstream::renew_login();
   const bool may_change_user =
-      client->wait == Wait::kAnswer || (client->keep_dedicated && client->owed.any());
+      client->wait == Wait::kAnswer ||
+      ((client->keep_dedicated || client->redirected_to) && client->owed.any());
   const bool other_user = client->identity->listener_login != listener_login() || client->nameless;
   const bool midway = client->session.in_multi || client->ending != 0 || client->refused ||
                       client->stream ||
@@ -167,9 +190,9 @@ void DedicatedUpstream::renew_login() {
   // A RESP2 subscriber may not send AUTH. Redis runs what comes in one packet in one go, so no
   // message falls between these three.
   if (client->owed.any() || !client->extra().subscriptions.complete()) return;
-  repeat_subscriptions(*client, false);
+  repeat_subscriptions(false);
   Upstream::renew_login();
-  repeat_subscriptions(*client, true);
+  repeat_subscriptions(true);
 }
 
 // Lines come even inside EXEC's reply, and a script's reply may look like one.
@@ -179,10 +202,36 @@ void DedicatedUpstream::begin_monitor() {
 }
 
 void DedicatedUpstream::send_preamble(const Entry& entry, std::string_view request) {
-  const bool waits = entry.is(CommandId::kWait) || entry.is(CommandId::kWaitaof);
-  if (!waits || entry.topic != Topic::kBlocking) return Upstream::send_preamble(entry, request);
+  if (entry.topic != Topic::kBlocking) return Upstream::send_preamble(entry, request);
+  if (entry.repeatable) return ask_last_entries(request);
+  if (!entry.is(CommandId::kWait) && !entry.is(CommandId::kWaitaof)) return;
   wait_.prepare(args_of(request), protocol_, worker_.now_ms(),
                 backend_.clustered() && !queue_.followed(), owner()->wrote);
+}
+
+void DedicatedUpstream::begin_blocking() { blocked_.begin(worker_.now_ms()); }
+
+// No question may come between CLIENT CACHING and the next command.
+void DedicatedUpstream::ask_last_entries(std::string_view xread) {
+  const bool may = !identity_->denies_xrevrange && !owner()->session.tracking;
+  for (const std::string& question : BlockedCommand::questions(xread)) {
+    may ? send(own_entry(Topic::kLastEntry, worker_.now_us()), {}, question)
+        : blocked_.on_answer({});
+  }
+}
+
+void DedicatedUpstream::on_last_entry(std::string_view reply) {
+  blocked_.on_answer(reply);
+  // The XREAD needs the same right to the key.
+  if (reply.starts_with("-NOPERM") && reply.find("xrevrange'") != reply.npos)
+    identity_->denies_xrevrange = true;
+}
+
+void DedicatedUpstream::requeue(Salvaged request) {
+  const Entry& entry = request.entry;
+  if (entry.topic == Topic::kBlocking && !entry.answered() && BlockedCommand::can_go_on(entry))
+    request.bytes = blocked_.rest_of(entry, request.bytes, worker_.now_ms());
+  Upstream::requeue(std::move(request));
 }
 
 // Redis echoes the name of an unknown command, whatever the user's rights are.
@@ -218,7 +267,12 @@ void DedicatedUpstream::end_stream() {
 }
 
 void DedicatedUpstream::flush() {
-  parked() && !blocks() ? lost("the primary has moved", true) : Upstream::flush();
+  if (!move_.successor.empty()) [[unlikely]] {
+    tend_standby();
+    if (move_.standby && connector_.idle()) return take_standby();
+  }
+  if (parked() && !blocks()) return moves() ? void() : lost("the primary has moved", true);
+  if (!awaits_target_) Upstream::flush();
 }
 
 // --- replies -----------------------------------------------------------------------------------
@@ -256,6 +310,10 @@ const char* DedicatedUpstream::consume_opaque(const BlockRef& block, const char*
 }
 
 void DedicatedUpstream::begin_reply(char type) {
+  if (is_last_word(type)) [[unlikely]] {
+    move_.heard_all = true;
+    return lost("the primary has moved", true);
+  }
   // SUBSCRIBE has no reply but its confirmations. Any other frame ends it, unless it is its error.
   while (!queue_.empty() && queue_.front().topic == Topic::kSubscribe &&
          (type != '-' || queue_.front().confirmed)) {
@@ -269,6 +327,9 @@ void DedicatedUpstream::begin_reply(char type) {
 
 void DedicatedUpstream::finish_reply() {
   const Entry& entry = queue_.front();
+  if (entry.topic == Topic::kBlocking && intake_.kept().starts_with("-UNBLOCKED force "))
+    return on_unblocked();
+  if (entry.opens_transaction() && entry.refused) one_at_a_time_ = false;
   if (!entry.injected && !is_kept(intake_.fate())) {
     transaction_.note(entry, intake_.type(), queue_.copy_of_front());
   }
@@ -291,8 +352,6 @@ void DedicatedUpstream::pass_on(const Reply& reply) {
   if (blocking && reply.entry.answered()) {
     wait_.drop();  // or the next blocking command would be taken for this WAIT
   } else if (blocking && client != nullptr) {
-    // Redis has become a replica, and would close its client's connection now.
-    if (reply.text.starts_with("-UNBLOCKED force ")) return backend_.losses().end(*client);
     if (!wait_.trusted()) return pass_on_count(wait_.on_untrusted(reply));
   }
   Upstream::pass_on(reply);
@@ -307,6 +366,10 @@ void DedicatedUpstream::take_answer(const Entry& question, const std::string& te
     case Topic::kInStep:
       if (text.starts_with('-') && text.find(secret_word_) != std::string::npos) return;
       return worker_.clients().cut(owner_, CutReason::kUpstream);
+    case Topic::kLastEntry:
+      return on_last_entry(text);
+    case Topic::kTracking:
+      return on_tracking(text);
     case Topic::kVersion:
       return wait_.on_version(text);
     case Topic::kMark:
@@ -321,8 +384,14 @@ void DedicatedUpstream::take_answer(const Entry& question, const std::string& te
 // --- pub/sub -----------------------------------------------------------------------------------
 
 void DedicatedUpstream::begin_pubsub() {
-  subscribed_ = tainted_ = true;
-  if (ready()) positions_.want_message_stamps();
+  tainted_ = true;
+  if (!std::exchange(subscribed_, true) && ready()) announce_pubsub();
+}
+
+void DedicatedUpstream::announce_pubsub() {
+  positions_.want_message_stamps();
+  if (io_.stream() != nullptr) io_.stream()->note(kSubscribesNote);
+  if (!move_.successor.empty()) hold();  // a first SUBSCRIBE goes to the successor
 }
 
 // The owner may read on another connection what a push tells of. Tracking without BCAST reports
@@ -334,6 +403,7 @@ void DedicatedUpstream::raise_floor(const Session& session) {
 
 void DedicatedUpstream::flush_replies() {
   floor_raised_ = false;
+  if (drop_due_) drop_cache();
   Upstream::flush_replies();
 }
 

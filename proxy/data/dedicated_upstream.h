@@ -4,19 +4,24 @@
 // Invariants: owner() and the client's `dedicated` point at each other. A connection that may still
 // have state in Redis (taint()) is closed instead of being lent again. If it is lost, its state is
 // restored at the next primary or its client is disconnected (dedicated_loss.cpp).
-// Owned by one worker.
+//
+// Large because every kind of state lives and ends with the same socket. Owned by one worker.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
+#include "proxy/data/standby.h"
 #include "proxy/data/upstream.h"
+#include "proxy/redis/blocked_command.h"
 #include "proxy/redis/client_wait.h"
 #include "session/own_command.h"
 
@@ -79,12 +84,25 @@ class DedicatedUpstream final : public Upstream {
   bool amid_push() const { return amid_push_; }
   bool holds_reply() const { return !held_reply_.empty(); }
   bool amid_frame() const { return amid_line() || intake_.frame() != ReplyIntake::Frame::kNone; }
-  // A command is blocked at a former primary, which will end it when it is demoted.
+  // A blocking command is about to be queued.
+  void begin_blocking();
+  // It hears a former primary out: that will end a blocked command, or answer a subscriber's QUIT.
   bool parked() const { return parked_since_ms_ != 0; }
-  // Calls `tell` with Redis's id for the connection once it is ready, or with "" if it closes
-  // first.
+  // Calls `tell` with Redis's id for the connection once it is ready in `epoch` or later, or
+  // with "" if it closes first.
   using TellId = std::function<void(std::string_view id)>;
-  void when_ready(TellId tell);
+  void when_ready(uint64_t epoch, TellId tell);
+  // Tells a tracking client to drop all that it has cached, as soon as nothing is in the way.
+  void drop_cache();
+
+  // --- a subscriber in a switchover (switchover.md)
+  // This node is about to hand over to `node`; empty: it has given that up.
+  void on_own_successor(std::string_view node);
+  // The pause should not begin yet.
+  bool awaits_standby();
+  void tend_standby();
+  // This node has stepped down. `in_time` says whether its Redis still has nothing newer.
+  void quit(const std::function<bool()>& in_time);
 
   // --- forged replies
   // Redis may echo line breaks of the owner's choice, and so seem to answer the next request, too.
@@ -103,6 +121,7 @@ class DedicatedUpstream final : public Upstream {
   size_t splice_request(const Wire& from, size_t most);
   void end_stream();
 
+  void requeue(Salvaged request) override;
   void flush() override;
   void pass_on(const Reply& reply) override;
   void retarget() override;
@@ -122,17 +141,26 @@ class DedicatedUpstream final : public Upstream {
   void dial() override;
   void on_greeting(Greeting greeting, const std::string& reply) override;
   void disconnect() override;
-  bool wanted() const override { return turn_ == Turn::kMakes; }
+  bool wanted() const override { return turn_ == Turn::kMakes || restoring_; }
   void renew_login() override;
   const char* consume_opaque(const BlockRef& block, const char* p, const char* end);
   void raise_floor(const Session& session);
+  void announce_pubsub();
   void finish_subscribe();
   void end_pubsub(size_t from_index);
   void pass_on_count(const std::optional<Reply>& reply);
   void end_loan();
   void unblock();
+  void ask_last_entries(std::string_view xread);
+  void on_last_entry(std::string_view reply);
+  void tell_ids();
 
   // dedicated_loss.cpp
+  bool may_stay() override {
+    return moves() || (blocks() && !(queue_.front().repeatable && blocked_.knows_start()));
+  }
+  void park();
+  void on_unblocked();
   void leave_far_node() override;
   void recover(bool was_ready) override;
   void end_replies() override;
@@ -140,10 +168,27 @@ class DedicatedUpstream final : public Upstream {
   bool abandon_whole() override;
   void end_with_owner();
   void carry_over(Client& client);
-  // Sends SUBSCRIBE, or UNSUBSCRIBE, for all that the client has. It sees no confirmation.
-  void repeat_subscriptions(Client& client, bool subscribes);
+  // SUBSCRIBE, or UNSUBSCRIBE, and their kin for all that the owner has, and their counts of names.
+  std::vector<std::pair<std::string, uint32_t>> subscription_requests(bool subscribes);
+  // Sends those. The owner sees no confirmation.
+  void repeat_subscriptions(bool subscribes);
   void requeue_transactions(Client& client, std::vector<Salvaged> requests, bool open,
                             uint64_t watches);
+
+  // dedicated_switchover.cpp
+  void on_stream_note(std::string_view payload) override;
+  void on_stream_hold() override;
+  void on_successor(std::string_view node);
+  void stay();
+  bool moves();
+  bool is_subscribing();
+  bool is_last_word(char type);
+  void take_standby();
+
+  // dedicated_tracking.cpp
+  void track_again();
+  void send_tracking(std::string_view target_id);
+  void on_tracking(std::string_view reply);
 
   ClientRef owner_;
   bool tainted_ = false;
@@ -154,8 +199,13 @@ class DedicatedUpstream final : public Upstream {
   bool floor_raised_ = false;       // for the pushes that were received last
   bool wrote_untagged_ = false;     // the owner has sent a write that no ROLE follows
   bool reported_quiet_ = false;     // to the far node that is handing over
+  bool restoring_ = false;          // its state was lost, and its owner waits for pushes
+  bool awaits_target_ = false;      // of its REDIRECT, and sends nothing until then
+  bool drop_due_ = false;           // see drop_cache()
+  uint32_t greetings_ = 0;          // tells one socket from the next
   uint32_t own_confirmations_ = 0;  // still to come for subscriptions that azimuth has restored
   uint64_t watches_ = 0;            // WATCH commands since watched() began
+  uint64_t epoch_ = 0;              // in which it was last connected
   uint64_t idle_since_ms_ = 0;
   uint64_t parked_since_ms_ = 0;
   std::optional<std::string> name_ = "";  // that Redis has for it; nothing: that is not known
@@ -165,7 +215,15 @@ class DedicatedUpstream final : public Upstream {
   FrameCount opaque_frames_;  // finds the messages among bytes that pass unread
   TransactionLog transaction_;
   ClientWait wait_{queue_};
-  std::vector<TellId> awaiting_id_;
+  BlockedCommand blocked_;
+  std::vector<std::pair<uint64_t, TellId>> awaiting_id_;
+  struct Move {
+    std::string successor;     // empty: no switchover is known of
+    uint64_t epoch = 0;        // that it ends
+    bool pause_begun = false;  // the far node waits for nobody any more
+    bool heard_all = false;    // the former primary has sent its last message
+    std::unique_ptr<Standby> standby;
+  } move_;
 };
 
 }  // namespace azimuth

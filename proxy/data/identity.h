@@ -97,7 +97,8 @@ struct Identity : std::enable_shared_from_this<Identity> {
   bool denies_role(uint64_t now_ms) const { return now_ms < role_denied_until_ms; }
   void deny_role(uint64_t now_ms) { role_denied_until_ms = now_ms + kRoleDeniedMs; }
   bool denial_logged = false;
-  bool denies_ping = false;  // so azimuth sends none, which would fill the ACL LOG
+  // Azimuth does not send what the user may not, which would fill the ACL LOG.
+  bool denies_ping = false, denies_xrevrange = false;
   // Likewise for TOUCH, by which reads at replicas count at the primary.
   uint64_t touch_denied_until_ms = 0;
   uint64_t existed_ms = 0;  // when user_exists_or_wait() last heard that Redis knows the user

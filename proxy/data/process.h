@@ -47,6 +47,7 @@ struct Process {
   Applied applied;
   // The local Redis's connections to its tunnel. Only a new one can replace its data.
   std::atomic<uint64_t> syncs_begun{0};
+  std::atomic<uint64_t> synced_epoch{0};  // of the primary that has last begun to feed it
   DirectoryBoard directory;
   PingBoard pings;
   Scopes scopes;
@@ -72,7 +73,7 @@ struct Process {
   std::function<void()> doubt_shards;
 
   // --- the same; unset without a cluster
-  // A worker has nothing in flight any more, so this hand-over may go on.
+  // A worker is done with this step of a hand-over (control/quiet_workers.h).
   std::function<void(unsigned worker, uint64_t hand_over)> worker_quiet;
   // `quorum` writes are waiting: the voters should report their progress without delay.
   std::function<void()> await_copies;

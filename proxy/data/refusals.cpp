@@ -16,8 +16,8 @@ constexpr uint64_t kAgainMsMost = 100;
 // Whether the state on the client's own connection survives a second try of this request.
 bool state_allows_retry(const Client& client, const Upstream& from, const Entry& entry) {
   const Session& session = client.session;
-  const bool other_state =
-      session.subscribed || session.tracking || client.opaque || client.keep_dedicated;
+  const bool other_state = session.subscribed || session.tracking || client.redirected_to ||
+                           client.opaque || client.keep_dedicated;
   // The client's last reply might not come before it has seen the earlier ones.
   const bool open_ended = client.stream || client.awaits_answer();
   if (&from != client.dedicated || other_state || open_ended) return false;

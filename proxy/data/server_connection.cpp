@@ -42,6 +42,12 @@ void ServerConnection::dial_server(const SocketAddress& address, const Endpoint&
   start_deadline();
 }
 
+void ServerConnection::take_connection(ServerConnection& from) {
+  io_.take(from.io_, worker_.loop(), this);
+  connector_ = std::move(from.connector_);
+  login_ = from.login_;
+}
+
 uint32_t ServerConnection::connect_timeout_ms() const {
   const auto& redis = worker_.settings().redis;
   return redis ? redis->connect_timeout_ms : kLinkMakeMsMax;

@@ -60,6 +60,8 @@ class ServerConnection {
   void end_turn();
   // `endpoint`: what `address` was resolved from. An address of size 0 fails.
   void dial_server(const SocketAddress& address, const Endpoint& endpoint);
+  // Goes on with the connection of `from`, whose handshake has been answered.
+  void take_connection(ServerConnection& from);
   void start_deadline();
   // Whether the attempt under way is late. Its deadline follows the round trip.
   bool timed_out(uint64_t now_ms);

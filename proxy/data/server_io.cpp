@@ -11,6 +11,14 @@ int ServerIo::dial(EventLoop* loop, const TlsTarget& tls, Wire::Callback on_even
   return error;
 }
 
+void ServerIo::take(ServerIo& from, EventLoop* loop, void* owner) {
+  socket_.take(from.socket_, loop, owner);
+  stream_ = std::exchange(from.stream_, nullptr);
+  on_event_ = from.on_event_;
+  paused_ = from.paused_;
+  server = from.server;
+}
+
 uint64_t ServerIo::answer_ms(uint64_t floor_ms) const {
   RoundTrip trip;
   if (stream_ != nullptr) trip = stream_->round_trip();

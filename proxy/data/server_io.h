@@ -16,6 +16,8 @@ class ServerIo {
   // Starts to connect to `server`. Returns 0 or -errno. `on_event` first reports it writable.
   int dial(EventLoop* loop, const TlsTarget& tls, Wire::Callback on_event, void* owner);
   void open(Stream* stream) { stream_ = stream; }
+  // Takes the socket or stream of `from`. This one must be closed.
+  void take(ServerIo& from, EventLoop* loop, void* owner);
   // The link has freed the stream.
   void on_stream_end() { stream_ = nullptr; }
   void close();

@@ -85,7 +85,7 @@ class Upstream : public ServerConnection, protected StreamUser {
   // Queues a single command, without counting it for a client.
   void send(const Entry& entry, const BlockRef& block, std::string_view bytes);
   // For reroute(): queues a request again, unless a loss forbids that.
-  void requeue(Salvaged request);
+  virtual void requeue(Salvaged request);
   // Reroutes copies of the requests that `moves` picks, and drops their replies here. It must pick
   // all of a client's or none.
   using Choice = std::function<bool(const Client&, const Entry&)>;
@@ -169,12 +169,14 @@ class Upstream : public ServerConnection, protected StreamUser {
   struct Unfinished {
     bool request = false;
     bool transaction = false;
-    bool any() const { return request || transaction; }
+    bool portable = false;  // the transaction can go on at another primary as it is
+    bool any() const { return request || (transaction && !portable); }
   };
 
   // --- upstream.cpp
   // False while the lease is missing: nothing is written to Redis or read from it then (I2).
   bool may_use_redis();
+  void choose_copies();
   virtual Unfinished unfinished() { return {}; }
   // Queues a client's request with azimuth's commands in front of it and behind it. These follow
   // from the entry alone, so a request that is repeated or moved gets them anew.
@@ -199,6 +201,7 @@ class Upstream : public ServerConnection, protected StreamUser {
   void send_script(std::string_view body);
 
   // --- upstream_replies.cpp
+  void on_stream_data(const BlockRef& block, std::string_view bytes) override;
   // Consumes at least one byte, and returns where it stopped.
   virtual const char* consume_next(const BlockRef& block, const char* p, const char* end);
   const char* consume_frame(const BlockRef& block, const char* p, const char* end, bool subscribed);
@@ -224,6 +227,7 @@ class Upstream : public ServerConnection, protected StreamUser {
                 uint64_t epoch);
   void on_greeting(Greeting greeting, const std::string& reply) override;
   void on_stream_note(std::string_view payload) override;
+  void on_stream_hold() override;
   void fail_greeting(Greeting greeting, const std::string& reply);
   void become_ready();
   virtual void renew_login();
@@ -236,6 +240,8 @@ class Upstream : public ServerConnection, protected StreamUser {
   virtual void leave_far_node();
   // A command is blocked in Redis.
   bool blocks();
+  // It may go on hearing from a primary that has left.
+  virtual bool may_stay() { return false; }
   // Requests that have waited for a connection are checked against the new history (I4).
   // `has_state`: they depend on azimuth's own requests among them, or on a transaction.
   // `eager`: connect even though nothing is queued.
@@ -284,12 +290,10 @@ class Upstream : public ServerConnection, protected StreamUser {
                         (entry.write && clustered);
     return wanted && queue_.has_room_for_copy(size);
   }
-  void choose_copies();
   // Gives a request that is answered() its place among the replies.
   void queue_answer(const Entry& entry);
 
   void on_readable() final;
-  void on_stream_data(const BlockRef& block, std::string_view bytes) override;
   void receive(const BlockRef& block, std::string_view bytes);
   const char* consume_run(const BlockRef& block, const char* p, const char* end);
   bool take_piece(const BlockRef& block, std::string_view bytes);
@@ -306,7 +310,6 @@ class Upstream : public ServerConnection, protected StreamUser {
   void on_stream_quorum(uint16_t replicas) override;
 
   void fail(std::string_view why) final;
-  void on_stream_hold() override;
   void on_stream_end(StreamEnd end, uint64_t delivered) override;
   void on_stream_open() final;
   void on_stream_writable() final;

@@ -301,7 +301,7 @@ void Upstream::leave_far_node() {
 void Upstream::on_primary_leaves() {
   // Messages that wait for a stamp would be dropped with the connection.
   if (positions_.stamps().wanted_for_messages() && !positions_.release(true)) return;
-  if (!traits_.at_replica) positions_.on_primary_leaves(blocks(), hand_over_.stopped_sending());
+  if (!traits_.at_replica) positions_.on_primary_leaves(may_stay(), hand_over_.stopped_sending());
 }
 
 // Gossip may bring the news of a hand-over before the stream brings its END, which alone says what

@@ -198,9 +198,14 @@ bool Upstream::take_piece(const BlockRef& block, std::string_view bytes) {
   return true;
 }
 
-// A reply that long is no refusal, and an INFO that long can do without azimuth's section.
+// A reply that long is no refusal, and an INFO that long can do without azimuth's section. Of a
+// stream's last entry only the id is needed.
 bool Upstream::pass_on_long_reply() {
   Entry& entry = queue_.front();
+  if (entry.topic == Topic::kLastEntry) {
+    take_answer(entry, intake_.stop_keeping(Fate::kDrop));
+    return true;
+  }
   if (entry.topic == Topic::kInfo) {
     entry.kind = EntryKind::kReply;
     entry.topic = Topic::kNone;

@@ -52,6 +52,7 @@ void Worker::end_turn() {
     clients_.flush();
   } while (parking_.any_woken() || pool.any_dirty());
   if (backend_.holding()) backend_.check_quiet();
+  if (backend_.succession().announces()) backend_.succession().check_ready();
   if (Links* const links = peers_.links()) links->flush();
   pool.free_closed();
   if (draining_) [[unlikely]]

@@ -283,7 +283,8 @@ void Group::take_leadership(Instant now) {
 }
 
 // Passes leadership's order on to Redis. A node without a say orders a fence instead, and so does
-// one that has a tail to merge, or is elected and lacks the cluster's users and settings (I12).
+// one that has a tail to merge, or is elected and lacks the cluster's users and settings (I12) or
+// the subscribers that are moving to it.
 void Group::order(Instant now, const RedisOrder& wanted) {
   if (participation_.leaving()) return;
   if (std::optional<RedisOrder> copy = migration_.order()) {
@@ -291,7 +292,8 @@ void Group::order(Instant now, const RedisOrder& wanted) {
     return;
   }
   const bool waits =
-      !has_say() || (wanted.kind == OrderKind::kLead && !config_.standing().may_lead);
+      !has_say() || (wanted.kind == OrderKind::kLead &&
+                     (!config_.standing().may_lead || lease_.standbys.delay(wanted.epoch, now)));
   RedisOrder now_wanted = waits ? wanted.withheld() : wanted;
   now_wanted = merges_.on_round(
       now_wanted, {now, redis_.control(), leadership_.view(), leadership_.state().forks, *topology_,
@@ -427,7 +429,7 @@ Instant Group::next_wakeup(Instant now) const {
   next = earlier_of(next, leadership_.next_wakeup());
   next = earlier_of(next, participation_.next_wakeup());
   next = earlier_of(next, earlier_of(ports_.next_wakeup(), proofs_.next_wakeup()));
-  next = earlier_of(next, migration_.next_wakeup());
+  next = earlier_of(next, earlier_of(migration_.next_wakeup(), lease_.standbys.next_wakeup(now)));
   next = earlier_of(next, merges_.next_wakeup(now));
   return earlier_of(next, back_pressure_.next_wakeup());
 }

@@ -111,6 +111,8 @@ Topology topology_of(const GroupSight& sight) {
   Topology topology;
   topology.epoch = sight.view.epoch;
   topology.holding = sight.view.handing_over;
+  topology.successor = sight.view.successor;
+  topology.elected = sight.view.leading && !sight.view.leader_ready;
   // (The primary's own copy is one of the view's.)
   if (sight.view.leading)
     topology.quorum_replicas =

@@ -39,6 +39,15 @@ class PolledSocket {
     if (fd >= 0) open_dialed(loop, fd, tls, owner);
     return fd < 0 ? fd : 0;
   }
+  // Takes the dialed socket of `from`, if it has one. Callbacks get `owner` from now on.
+  void take(PolledSocket& from, uv_loop_t* loop, void* owner) {
+    from.silence_.stop();
+    wire_ = std::move(from.wire_);
+    events_ = std::exchange(from.events_, 0);
+    if (!wire_) return;
+    wire_->set_owner(owner);
+    silence_.start(loop, *wire_);
+  }
   // Watches for `events` from now on; 0 stops watching. Does nothing on a closed socket.
   void watch(int events, Wire::Callback callback) {
     if (wire_ && std::exchange(events_, events) != events) wire_->watch(events, callback);

@@ -40,6 +40,7 @@ class TlsSession final : private TlsEngine::Source {
 
   // A server ignores the target's host, and computes its handshake on `thread` unless that is null.
   TlsSession(Wire& wire, void* owner, Side side, TlsTarget target, HandshakeThread* thread);
+  void set_owner(void* owner) { owner_ = owner; }
   // Tells the peer that the connection ends, unless payload would have to go first. Frees the
   // session once the loop and the thread have let go of it. Returns the owner.
   void* close();
@@ -83,7 +84,7 @@ class TlsSession final : private TlsEngine::Source {
   std::string flight_in_, flight_out_;  // the input and output of one step of the handshake
 
   Wire& wire_;  // not to be used once closed_
-  void* const owner_;
+  void* owner_;
   Callback on_event_ = nullptr;
   HandshakeThread* const thread_;
   uv_idle_t buffered_{};  // active while the owner wants input that epoll does not see

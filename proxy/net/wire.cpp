@@ -32,6 +32,10 @@ void Wire::open(uv_loop_t* loop, int fd, void* owner) {
   uv_poll_init(loop, &poll_, fd);
 }
 
+void Wire::set_owner(void* owner) {
+  secure_ ? session().set_owner(owner) : void(poll_.data = owner);
+}
+
 void Wire::close(Callback closed) {
   if (std::exchange(secure_, false)) poll_.data = session().close();
   if (inbox_ != nullptr) {

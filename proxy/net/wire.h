@@ -33,6 +33,7 @@ class Wire {
 
   // Takes over the non-blocking socket `fd`. The wire must not move until it is closed.
   void open(uv_loop_t* loop, int fd, void* owner);
+  void set_owner(void* owner);
   // Both start TLS between open() and the first watch(), and do nothing without a context. No event
   // is reported until the handshake has ended; the owner limits how long that may take.
   void connect_tls(const TlsTarget& target);

@@ -53,11 +53,38 @@ class Relays::Relay final : public Pipe, private StampListener {
 
   void on_stream_open() override {}
   void on_stream_hold() override {
-    if (kind != StreamKind::kCommands || std::exchange(parked, true)) return;
-    --owner_.commands_;
+    if (kind != StreamKind::kCommands) return;
+    if (epoch == kNextEpoch) {
+      standby_ = owner_.lease_.standbys.enter();
+      subscribes = true;
+      return on_elected();
+    }
+    if (!std::exchange(parked, true)) --owner_.commands_;
+  }
+
+  // --- subscribers in a switchover
+  void on_elected() {
+    if (epoch != kNextEpoch || !standby_ || owner_.lead_.led_epoch == 0) return;
+    epoch = owner_.lead_.led_epoch;
+    if (!owner_.lead_.successor.empty()) name_successor();
+    on_queued();
+  }
+  void name_successor() {
+    if (kind != StreamKind::kCommands || shared || epoch == kNextEpoch || stream() == nullptr)
+      return;
+    stream()->note(std::string(kSuccessorNote) + owner_.lead_.successor);
+  }
+  void quit(const std::function<bool()>& in_time) {
+    if (!subscribes || !parked || finished()) return;
+    if (connecting() || midway() || proof_) return finish(StreamEnd::kRefused);
+    ask(kQuitRequest);
+    if (!in_time()) return finish(StreamEnd::kDone);
+    let_pass();
   }
 
   void on_stream_note(std::string_view payload) override {
+    subscribes = subscribes || payload == kSubscribesNote;
+    if (payload == kGoesOnNote && std::exchange(parked, false)) ++owner_.commands_;
     if (kind == StreamKind::kReads && owner_.hooks_.answer_proofs) {
       const std::string proofs = owner_.hooks_.answer_proofs(payload);
       before_answer();
@@ -114,11 +141,12 @@ class Relays::Relay final : public Pipe, private StampListener {
   }
 
   const StreamKind kind;
-  const std::uint64_t epoch;
+  std::uint64_t epoch;
   const std::string node;
   const bool shared;  // by many clients there
   bool dirty = false;
   bool parked = false;
+  bool subscribes = false;
 
  private:
   void tell_floor() {
@@ -137,16 +165,23 @@ class Relays::Relay final : public Pipe, private StampListener {
       return owner_.reads_.serves(epoch) &&
              (owner_.reads_.vacant || uv_now(owner_.loop_) < owner_.lease_.reads_until_ms);
     }
-    return kind == StreamKind::kTunnel || (!owner_.broken_off_ && owner_.lease_.holds(epoch));
+    return kind == StreamKind::kTunnel || epoch == kNextEpoch ||
+           (!owner_.lead_.broken_off && owner_.lease_.holds(epoch));
   }
-  bool is_stopped() const override { return is_far_ && owner_.holding_ && !owner_.broken_off_; }
+  bool is_stopped() const override {
+    return (standby_ && epoch == kNextEpoch) ||
+           (is_far_ && owner_.lead_.holding && !owner_.lead_.broken_off);
+  }
   // What is parked waits for the end of what blocks, which its Redis tells when it is demoted.
   bool may_read() override {
-    return kind != StreamKind::kCommands || parked || owner_.lease_.holds(epoch);
+    return kind != StreamKind::kCommands || parked || epoch == kNextEpoch ||
+           owner_.lease_.holds(epoch);
   }
   void on_kept_back() override { owner_.kept_back_.push_back(this); }
   void on_connected() override {
-    if (kind != StreamKind::kCommands || owner_.lease_.any_process()) return open();
+    // A standby's connection ends with its process, so that is the one which will be promoted.
+    const bool proves = kind == StreamKind::kCommands && epoch != kNextEpoch;
+    if (!proves || owner_.lease_.any_process()) return open();
     proof_ = std::make_unique<RedisProof>(owner_.username_, owner_.password_);
     ask(proof_->request());
   }
@@ -182,6 +217,7 @@ class Relays::Relay final : public Pipe, private StampListener {
   }
   void on_socket_bytes(std::string_view bytes) override {
     before_answer();
+    if (epoch != kNextEpoch) standby_.reset();
     if (sync_) sync_->on_primary(uv_now(owner_.loop_), bytes);
   }
   void on_passed(std::string_view bytes) override {
@@ -194,6 +230,7 @@ class Relays::Relay final : public Pipe, private StampListener {
   }
   void open() {
     before_answer();
+    if (!owner_.lead_.successor.empty()) name_successor();
     if (stream() != nullptr) stream()->opened();
   }
   // What the replica sends, to Redis.
@@ -210,6 +247,7 @@ class Relays::Relay final : public Pipe, private StampListener {
   void on_finished() override {
     if (sync_) sync_->on_end();
     if (asker_) asker_->forget(*this);
+    standby_.reset();
     owner_.bury(*this);
   }
 
@@ -217,6 +255,7 @@ class Relays::Relay final : public Pipe, private StampListener {
   const SocketAddress redis_;
   bool is_far_ = false;  // as of the last hold()
   std::unique_ptr<RedisProof> proof_;
+  Standbys::Place standby_;  // until Redis has answered its subscriptions
   // Of a stream of reads.
   std::uint64_t told_floor_ = 0;
   std::uint64_t answered_ms_ = 0;
@@ -242,7 +281,8 @@ bool Relays::takes(const Stream& stream) {
   if (stream.kind() == StreamKind::kReads) {
     return stream.epoch() != 0 && reads_.serves(stream.epoch());
   }
-  if (lease_.holds(stream.epoch())) return stream.kind() == StreamKind::kTunnel || !holding_;
+  if (stream.epoch() == kNextEpoch) return !tunnel && reads_.epoch != 0 && lead_.led_epoch == 0;
+  if (lease_.holds(stream.epoch())) return stream.kind() == StreamKind::kTunnel || !lead_.holding;
   if (stream.kind() != StreamKind::kTunnel || stream.epoch() == 0) return false;
   const bool follows =
       stream.epoch() == fed_epoch_ && stream.epoch() == reads_.epoch && !reads_.detached;
@@ -367,10 +407,10 @@ void Relays::set_reads_epoch(std::uint64_t epoch, bool detached, bool vacant) {
 }
 
 void Relays::hold(bool on, bool breaks_off) {
-  if (holding_ == on) return;
+  if (lead_.holding == on) return;
   end([](const Relay& relay) { return relay.has_stopped_requests(); });
-  holding_ = on;
-  broken_off_ = false;
+  lead_.holding = on;
+  lead_.broken_off = false;
   if (!on) return;
   for (const auto& relay : relays_) {
     if (relay->kind == StreamKind::kCommands) relay->hold(breaks_off);
@@ -379,7 +419,28 @@ void Relays::hold(bool on, bool breaks_off) {
 
 void Relays::break_off() {
   end([](const Relay& relay) { return relay.has_stopped_requests(); });
-  broken_off_ = holding_;
+  lead_.broken_off = lead_.holding;
+}
+
+void Relays::name_successor(std::string_view node) {
+  lead_.successor = node;
+  for (const auto& relay : relays_) relay->name_successor();
+}
+
+bool Relays::awaits_subscribers() const {
+  return std::any_of(relays_.begin(), relays_.end(), [this](const auto& relay) {
+    return relay->subscribes && !relay->parked && relay->epoch == lead_.led_epoch;
+  });
+}
+
+void Relays::quit_subscribers(const std::function<bool()>& in_time) {
+  lead_.successor.clear();
+  for (Relay* relay : relays_.snapshot()) relay->quit(in_time);
+}
+
+void Relays::set_led_epoch(std::uint64_t epoch) {
+  if (std::exchange(lead_.led_epoch, epoch) == epoch) return;
+  for (const auto& relay : relays_) relay->on_elected();
 }
 
 void Relays::refuse(StreamKind kind, std::uint64_t epoch) {

@@ -15,6 +15,8 @@
 //     Redis only while that copy counts for a quorum (I3).
 //   - A stream of reads is let through while this node's Redis is a replica in its epoch. The
 //     reader itself checks whether the answers can be trusted (proxy/data/replica.h).
+//   - A subscriber's stream to the successor logs in while this node's Redis is a replica. The rest
+//     waits until this node is elected, and is then a stream of that epoch.
 //   - A worker has at most as many relays as set_most() says, plus kMembersMax tunnels, each with
 //     at most one window's bytes on their way to Redis (I8).
 //
@@ -44,6 +46,14 @@ namespace azimuth {
 // (Older releases pass over it.)
 inline constexpr std::string_view kRedisSaysNote = "redis says: ";
 inline constexpr std::size_t kRedisSaysBytesMax = 200;
+
+// The notes that move a subscriber in a switchover (frames.md), and the epoch of its stream to the
+// successor.
+inline constexpr std::string_view kSubscribesNote = "subscribes";
+inline constexpr std::string_view kSuccessorNote = "successor ";
+inline constexpr std::string_view kGoesOnNote = "goes on";
+inline constexpr std::uint64_t kNextEpoch = UINT64_MAX;
+inline constexpr std::string_view kQuitRequest = "*1\r\n$4\r\nquiT\r\n";
 
 class Relays final : public StreamHost {
  public:
@@ -87,6 +97,15 @@ class Relays final : public StreamHost {
   // Command streams that are open, but for those whose user has said that it sends nothing more
   // (Stream::hold by the opener): they stay until Redis ends what blocks, or their user leaves.
   std::size_t open_commands() const { return commands_; }
+  // Tells each client's own stream to which node this one is handing over; empty: to none.
+  void name_successor(std::string_view node);
+  // A subscriber has not said yet that it stands by there.
+  bool awaits_subscribers() const;
+  // This node has stepped down: Redis is to end the subscribers' connections behind their last
+  // message. Unless that is `in_time`, their streams are refused.
+  void quit_subscribers(const std::function<bool()>& in_time);
+  // The epoch that this node leads or is elected for; 0: none. Streams of kNextEpoch get it.
+  void set_led_epoch(std::uint64_t epoch);
   // What becomes of tunnels; a full copy waits for let_copy(). Unset: it does not wait.
   void set_on_copy(std::function<void(const CopyNews&)> on_copy) {
     hooks_.on_copy = std::move(on_copy);
@@ -150,8 +169,11 @@ class Relays final : public StreamHost {
   std::size_t tunnels_ = 0;
   std::size_t most_ = kRelaysMax;
   std::uint64_t full_told_ms_ = 0;
-  bool holding_ = false;
-  bool broken_off_ = false;
+  struct {
+    bool holding = false, broken_off = false;
+    std::string successor;
+    std::uint64_t led_epoch = 0;
+  } lead_;
   bool closed_ = false;
   OwnedList<Relay> relays_;
   std::vector<Relay*> dirty_;

@@ -67,6 +67,8 @@ enum class Topic : uint8_t {
   kLoaded,       // PING in front of a script: if Redis answers it, the script was not refused
   kTouch,        // TOUCH, by which reads at a replica count at the primary
   kLogin,        // AUTH with a listener's new secret (listener_login.h)
+  kLastEntry,    // XREVRANGE in front of an XREAD from `$` (blocked_command.h)
+  kTracking,     // CLIENT TRACKING for a client whose connection was lost
   kInStep,       // a random word, whose echo shows that no reply was forged
 };
 

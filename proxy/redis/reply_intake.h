@@ -130,6 +130,7 @@ class ReplyIntake {
   // A client has the beginning of this reply, and nobody else can supply the rest.
   bool partly_delivered() const { return frame_ == Frame::kReply && fate() == Fate::kPass; }
 
+  std::string_view kept() const { return current_.text; }
   size_t kept_bytes() const { return current_.text.size(); }
   // The one way in which a fate changes: the reply is too long to keep, so the rest of it is passed
   // or dropped. Returns what was kept so far.

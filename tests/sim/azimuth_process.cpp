@@ -33,7 +33,11 @@ AzimuthProcess::AzimuthProcess(Simulation& simulation, std::size_t machine, Node
   shared_.lease.safe.set_workers(settings.node.workers, wake);
   shared_.await_copies = [] {};
   shared_.worker_quiet = [this](unsigned worker, std::uint64_t hand_over) {
-    if (quiet_.say(worker, hand_over)) on_quiet();
+    if (!quiet_.say(worker, hand_over)) return;
+    if (!quiet_.announces()) return on_quiet();
+    if (!all_reported()) return;
+    quiet_.begin(shared_.workers.size());
+    set_topology(topology_);
   };
   if (has_own_redis(settings)) redis_ = *numeric_address(settings.redis->address);
 
@@ -124,12 +128,12 @@ void AzimuthProcess::start_workers() {
 }
 
 void AzimuthProcess::set_topology(std::shared_ptr<const Topology> topology) {
-  if (topology->holding && !topology_->holding) quiet_.begin(shared_.workers.size());
+  if (topology->holding && !topology_->holding)
+    quiet_.begin(shared_.workers.size(), !topology->successor.empty());
   topology_ = std::move(topology);
   for (const std::unique_ptr<Worker>& worker : shared_.workers) {
-    worker->post([fresh = topology_, redis = redis_, hand_over = quiet_.hand_over()](Worker& each) {
-      each.backend().set_topology(fresh, redis, hand_over);
-    });
+    worker->post([fresh = quiet_.shown(topology_), redis = redis_, hand_over = quiet_.hand_over()](
+                     Worker& each) { each.backend().set_topology(fresh, redis, hand_over); });
   }
 }
 
@@ -140,7 +144,9 @@ void AzimuthProcess::on_announced(Position position) {
     worker->post([position](Worker& each) { each.peers().pass_on_floor(position); });
 }
 
-bool AzimuthProcess::quiet() const {
+bool AzimuthProcess::quiet() const { return !quiet_.announces() && all_reported(); }
+
+bool AzimuthProcess::all_reported() const {
   for (std::size_t i = 0; i < shared_.workers.size(); ++i) {
     if (!topology_->holding || !quiet_.is_quiet(i)) return false;
   }

@@ -43,6 +43,7 @@ class AzimuthProcess {
   void join_cluster();
   void watch_servers();
   void start_workers();
+  bool all_reported() const;
 
   Program program_;
   const std::shared_ptr<const Settings> settings_;

@@ -333,6 +333,9 @@ bool Node::carry_out_leadership() {
     if (order.kind == OrderKind::kLead && !process_->keeper->machine.may_lead())
       order = order.withheld();
   }
+  Standbys& standbys = process_->workers.shared().lease.standbys;
+  if (order.kind == OrderKind::kLead && standbys.delay(order.epoch, now()))
+    order = order.withheld();
   if (world_.plan.splits) order = world_.merges.on_round(index_, order, process_->gossip);
   if (process_->pilot && order != process_->told_order) {
     process_->told_order = order;
@@ -423,6 +426,7 @@ void Node::arm() {
   Instant wake = earlier_of(process_->gossip.next_wakeup(), process_->leadership.next_wakeup());
   if (process_->pilot) wake = earlier_of(wake, process_->pilot->next_wakeup());
   if (process_->keeper) wake = earlier_of(wake, process_->keeper->wakeup);
+  wake = earlier_of(wake, process_->workers.shared().lease.standbys.next_wakeup(now()));
   if (wake == kNever) return;
   // A timer of the loop: whole milliseconds, and a little late.
   const Time least = world_.scheduler.now() + ms(1);

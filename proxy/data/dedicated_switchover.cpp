@@ -1,0 +1,128 @@
+// A subscriber's connection in a switchover (switchover.md): it stands by at the successor, hears
+// the former primary to its last message, and goes on with the standby's connection.
+#include <utility>
+
+#include "proxy/data/dedicated_upstream.h"
+#include "proxy/data/worker.h"
+#include "session/own_command.h"
+
+namespace azimuth {
+namespace {
+
+// It is told to drop its cache in any case.
+bool only_hears_invalidations(Client& client) {
+  const Subscriptions& has = client.extra().subscriptions;
+  return client.redirected_to && has.count(PubsubFamily::kChannel) == 1 &&
+         has.count(PubsubFamily::kPattern) + has.count(PubsubFamily::kShard) == 0 &&
+         has.names(PubsubFamily::kChannel).contains("__redis__:invalidate");
+}
+
+}  // namespace
+
+// --- before the pause --------------------------------------------------------------------------
+
+void DedicatedUpstream::on_stream_note(std::string_view payload) {
+  if (!payload.starts_with(kSuccessorNote)) return Upstream::on_stream_note(payload);
+  on_successor(payload.substr(kSuccessorNote.size()));
+}
+
+void DedicatedUpstream::on_stream_hold() {
+  move_.pause_begun = true;
+  mark_dirty();
+  Upstream::on_stream_hold();
+}
+
+void DedicatedUpstream::on_own_successor(std::string_view node) {
+  if (ready() && io_.wire() != nullptr && (node.empty() || !parked())) on_successor(node);
+}
+
+void DedicatedUpstream::on_successor(std::string_view node) {
+  if (node.empty()) return stay();
+  move_.standby.reset();
+  move_.successor = node;
+  move_.epoch = ready() && io_.stream() != nullptr ? epoch_ : backend_.target().epoch;
+  if (subscribed_) hold();  // so that its subscriptions stay as they are
+  mark_dirty();
+}
+
+// The switchover is abandoned.
+void DedicatedUpstream::stay() {
+  if (parked() && backend_.target().epoch > move_.epoch) return;  // and a failover has followed
+  move_ = {};
+  parked_since_ms_ = 0;
+  needs_lease_ = true;
+  if (std::exchange(reported_quiet_, false)) io_.stream()->note(kGoesOnNote);
+  if (!backend_.holding()) release();
+}
+
+// It has confirmed subscriptions, and must take them to the successor.
+bool DedicatedUpstream::moves() {
+  return !move_.successor.empty() && subscribed_ && owner() != nullptr &&
+         owner()->extra().subscriptions.any() && !only_hears_invalidations(*owner());
+}
+
+bool DedicatedUpstream::is_subscribing() {
+  const auto sent = [this](const Entry& entry, uint64_t place) {
+    return entry.topic == Topic::kSubscribe && place < queue_.fence();
+  };
+  return queue_.find(sent).index != queue_.size();
+}
+
+bool DedicatedUpstream::awaits_standby() {
+  if (move_.successor.empty() || !ready()) return false;
+  return move_.standby ? move_.standby->stage() == Standby::Stage::kOpening
+                       : moves() || is_subscribing();
+}
+
+void DedicatedUpstream::tend_standby() {
+  if (!move_.standby && moves() && ready() && quiet() && !is_subscribing()) {
+    const Session& session = owner()->session;
+    std::string request;
+    for (const auto& [bytes, names] : subscription_requests(true)) request += bytes;
+    const std::string_view hello[] = {"HELLO", protocol_ == 3 ? "3" : "2", "SETNAME",
+                                      session.name()};
+    append_own_request(request, hello);
+    move_.standby = std::make_unique<Standby>(worker_, *this, *owner()->identity, move_.successor,
+                                              std::move(request));
+  }
+  if (move_.standby) move_.standby->flush();
+}
+
+// --- after it ----------------------------------------------------------------------------------
+
+void DedicatedUpstream::quit(const std::function<bool()>& in_time) {
+  if (!ready() || io_.wire() == nullptr || !moves()) return;
+  const bool sent = move_.standby && quiet() && !io_.full() &&
+                    std::cmp_equal(io_.wire()->write(kQuitRequest), kQuitRequest.size());
+  sent&& in_time() ? park() : lost("the primary has moved", true);
+}
+
+// The reply to a QUIT that this node or the relay has sent: all messages were in front of it.
+bool DedicatedUpstream::is_last_word(char type) {
+  return type == '+' && queue_.begin() >= queue_.sent() && moves();
+}
+
+// The former connection has ended, and the client's requests wait in the queue.
+void DedicatedUpstream::take_standby() {
+  const Member* const primary = backend_.topology().primary_member();
+  if (primary == nullptr || backend_.target().epoch <= move_.epoch) return;
+  const Standby::Stage stage = move_.standby->stage();
+  if (primary->id != move_.successor || stage == Standby::Stage::kFailed)
+    return backend_.losses().end(*owner());
+  if (stage != Standby::Stage::kSubscribed) return;
+  const Move move = std::exchange(move_, {});
+  const Standby::Heard heard = move.standby->take_heard();
+  take_connection(*move.standby);
+  if (io_.stream() != nullptr) io_.stream()->set_user(*this);
+  io_.begin_requests(io_.stream() != nullptr ? io_.stream()->sent() : 0, queue_.sent());
+  choose_copies();
+  positions_.want_stamps();
+  on_greeting(Greeting::kAccepted, {});
+  io_.pause(false);
+  if (ready() && !heard.successor.empty()) on_successor(heard.successor);
+  if (!ready() || heard.messages.empty()) return;
+  const BlockRef block(Block::make(static_cast<uint32_t>(heard.messages.size())));
+  on_stream_data(block, {block->data(), heard.messages.copy(block->data(), heard.messages.size())});
+}
+
+}  // namespace azimuth

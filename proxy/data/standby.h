@@ -1,0 +1,77 @@
+// A subscriber's second connection in a switchover, at the successor (switchover.md). It logs in
+// ahead of the pause, subscribes between the successor's election and its promotion, and keeps the
+// messages until the subscriber's DedicatedUpstream takes it over.
+//
+// Invariant: it is subscribed() only if Redis has said, behind the subscriptions, that it was still
+// a replica. Nothing had been published there by then. Owned by that DedicatedUpstream.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <string_view>
+
+#include "proxy/base/standbys.h"
+#include "proxy/data/server_connection.h"
+
+namespace azimuth {
+
+class Upstream;
+
+class Standby final : public ServerConnection, private StreamUser {
+ public:
+  enum class Stage : uint8_t {
+    kOpening,
+    kWaiting,  // for the successor's election
+    kSubscribed,
+    kFailed,
+  };
+
+  // `home` is marked dirty whenever something has happened here. `request` subscribes in RESP3, and
+  // ends with a HELLO.
+  Standby(Worker& worker, Upstream& home, Identity& identity, std::string node,
+          std::string request);
+  ~Standby() override;
+
+  Stage stage() const { return stage_; }
+  // Sends what may be sent by now.
+  void flush() override;
+  void on_tick(uint64_t now_ms);
+
+  // What has come since it subscribed.
+  struct Heard {
+    std::string messages;
+    std::string successor;  // of the next switchover, if that has begun
+  };
+  Heard take_heard() { return std::move(heard_); }
+
+ private:
+  void dial();
+  void receive(std::string_view bytes);
+
+  void mark_dirty() override;
+  void start_handshake() override;
+  void on_greeting(Greeting greeting, const std::string& reply) override;
+  void await_secret(const std::string& why) override { fail(why); }
+  void on_readable() override;
+  void fail(std::string_view why) override;
+
+  void on_stream_open() override { start_handshake(); }
+  void on_stream_data(const BlockRef&, std::string_view bytes) override { receive(bytes); }
+  void on_stream_writable() override { mark_dirty(); }
+  void on_stream_hold() override {}
+  void on_stream_note(std::string_view payload) override;
+  void on_stream_end(StreamEnd, uint64_t) override;
+
+  Upstream& home_;
+  const std::shared_ptr<const Identity> kept_identity_;
+  const std::string node_;
+  std::string unsent_;
+  Stage stage_ = Stage::kOpening;
+  Standbys::Place place_;  // if the successor is this very node
+  ReplyCursor cursor_;
+  std::string frame_;
+  Heard heard_;
+};
+
+}  // namespace azimuth

@@ -1,0 +1,75 @@
+#include "proxy/data/succession.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "proxy/data/worker.h"
+
+namespace azimuth {
+namespace {
+
+// A node in another region needs about six round trips if it has no link to the successor yet.
+constexpr uint64_t kReadyMsMax = 1000;
+
+template <class Visit>
+void for_each_dedicated(Pool& pool, Visit visit) {
+  pool.for_each([&](Upstream& each) {
+    if (each.role() == Role::kDedicated) visit(static_cast<DedicatedUpstream&>(each));
+  });
+}
+
+}  // namespace
+
+void Succession::on_topology(uint64_t step) {
+  Worker& worker = backend_.worker();
+  Relays* const relays = worker.peers().relays();
+  if (relays == nullptr) return;
+  const Topology& topology = backend_.topology();
+  const bool leads = !topology.vacant() && topology.primary == topology.local && !topology.source;
+  const bool was_elected = std::exchange(elected_, leads || topology.elected);
+  relays->set_led_epoch(elected_ ? topology.epoch : 0);
+  if (elected_ && !was_elected)
+    for_each_dedicated(backend_.pool(), [](DedicatedUpstream& each) { each.tend_standby(); });
+  if (!successor_.empty() && (!elected_ || topology.epoch != epoch_)) step_down();
+  if (!leads) return;
+  if (topology.successor != successor_) {
+    epoch_ = topology.epoch;
+    announced_step_ = step;
+    // The whole hand-over has to drain within hold_timeout_ms.
+    ready_by_ms_ =
+        worker.now_ms() + std::min<uint64_t>(kReadyMsMax, worker.settings().hold.timeout_ms / 4);
+    name_successor(topology.successor);
+  }
+  if (successor_.empty() || topology.holding) announced_step_ = 0;
+}
+
+void Succession::name_successor(const std::string& node) {
+  successor_ = node;
+  backend_.worker().peers().relays()->name_successor(node);
+  for_each_dedicated(backend_.pool(),
+                     [&](DedicatedUpstream& each) { each.on_own_successor(node); });
+}
+
+// A QUIT that comes after the successor's data may have let a message through twice.
+void Succession::step_down() {
+  Worker& worker = backend_.worker();
+  const auto in_time = [&] { return worker.process().synced_epoch <= epoch_; };
+  successor_.clear();
+  announced_step_ = 0;
+  worker.peers().relays()->quit_subscribers(in_time);
+  for_each_dedicated(backend_.pool(), [&](DedicatedUpstream& each) { each.quit(in_time); });
+}
+
+void Succession::check_ready() {
+  Worker& worker = backend_.worker();
+  const auto waits = [](Upstream& each) {
+    return each.role() == Role::kDedicated &&
+           static_cast<DedicatedUpstream&>(each).awaits_standby();
+  };
+  const bool ready =
+      !worker.peers().relays()->awaits_subscribers() && !backend_.pool().any_of(waits);
+  if (ready || worker.now_ms() >= ready_by_ms_)
+    worker.process().worker_quiet(worker.index(), std::exchange(announced_step_, 0));
+}
+
+}  // namespace azimuth
