@@ -30,7 +30,14 @@ void Checker::on_save(std::size_t node, const GroupState* before, const GroupSta
                         after.electorate.removed != before->electorate.removed) &&
                        after.electorate.version == before->electorate.version + 1 &&
                        after.leader == after.node && after.accepted == after.electorate.epoch;
-  if (changed) check_electorate(node, before->electorate);
+  // A winner takes over the ballot's electorate, which may have overruled its own of that version.
+  const auto is_taken_over = [&](const Electorate& each) {
+    return each.newer_than(before->electorate) && each.version == before->electorate.version &&
+           each.voters == after.electorate.voters && each.removed == after.electorate.removed;
+  };
+  const auto has_it = [&](const auto& of) { return std::ranges::any_of(of.second, is_taken_over); };
+  if (changed && !std::ranges::any_of(electorates_, has_it))
+    check_electorate(node, before->electorate);
 }
 
 // An electorate is changed again only when a majority of it has said that it has saved this very
