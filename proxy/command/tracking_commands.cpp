@@ -12,12 +12,10 @@ namespace {
 constexpr std::string_view kConnectionGone =
     "-CLUSTERDOWN azimuth: the connection to Redis was lost; the command did not run\r\n";
 
-// Redis gets `sent` in place of the client's `args`. Its id for a target holds in `epoch` only.
+// Redis gets `sent` in place of the client's `args`.
 void send_tracking(Worker& worker, Client& client, const std::vector<std::string_view>& args,
-                   Args sent, std::optional<uint64_t> epoch = {}) {
-  const auto then = [&worker, &client, args, epoch](const std::string& reply) {
-    Backend& backend = worker.backend();
-    if (epoch && epoch != backend.target().epoch) return backend.losses().end(client);
+                   Args sent) {
+  const auto then = [&worker, &client, args](const std::string& reply) {
     if (reply.starts_with("+OK")) {
       TrackingState& state = client.session.extra().tracking;
       if (const auto request = parse_client_tracking(args, state, [](int64_t) { return true; })) {
@@ -94,7 +92,9 @@ void track_with_redirect(Worker& worker, Client& client,
     own_connection(worker, client);  // succeeds, since no reply is outstanding
     std::vector<std::string_view> sent = args;
     sent[at] = redis_id.empty() ? std::string_view("0") : redis_id;
-    send_tracking(worker, client, args, sent, epoch);
+    // Without a primary, the target has waited for the next one.
+    client.dedicated->bind_to_epoch(epoch != 0 ? epoch : worker.backend().target().epoch);
+    send_tracking(worker, client, args, sent);
   };
   gather_from_workers(worker, ask, continuation(worker, client, then));
 }

@@ -23,6 +23,9 @@ bool is_watch(const Salvaged& request) {
   return handling_of(request) == Handling::kWatch && request.entry.topic == Topic::kBegin;
 }
 
+// A transaction must not run without one of its commands, or without its WATCH.
+bool is_gap(const Salvaged& request) { return request.lost && request.entry.bound; }
+
 bool ends_transaction(Handling handling) {
   return handling == Handling::kExec || handling == Handling::kDiscard;
 }
@@ -70,7 +73,11 @@ void DedicatedUpstream::retarget() {
   // A followed primary or a source may go on serving, and what is popped there is lost.
   const Stream* const stream = io_.stream();
   const bool at_source = stream != nullptr ? stream->epoch() == 0 : !backend_.clustered();
-  if (ready() && may_stay() && !queue_.followed() && !at_source) return park();
+  if (ready() && !queue_.followed() && !at_source) {
+    const Target& target = backend_.target();
+    if (target.kind != TargetKind::kNone && target.epoch == epoch_) return unpark();  // it is back
+    if (may_stay()) return park();
+  }
   follow_primary(client->pinned() || client->stream, restoring_);
 }
 
@@ -79,6 +86,13 @@ void DedicatedUpstream::park() {
   tainted_ = true;
   needs_lease_ = false;
   io_.await_lease(false);
+}
+
+void DedicatedUpstream::unpark() {
+  parked_since_ms_ = 0;
+  needs_lease_ = true;
+  positions_.on_primary_stays();
+  mark_dirty();
 }
 
 // Redis has become a replica, and closes the connection behind this reply. So the command has taken
@@ -94,7 +108,6 @@ void DedicatedUpstream::on_unblocked() {
 // A client that blocks or subscribes stays with the far node for as long as it may hear something.
 void DedicatedUpstream::leave_far_node() {
   if (owner() == nullptr) return Upstream::leave_far_node();
-  if (awaits_standby() && !move_.pause_begun) return;
   if (!std::exchange(reported_quiet_, true)) io_.stream()->hold();
 }
 
@@ -190,10 +203,11 @@ void DedicatedUpstream::on_given_up() {
 
 void DedicatedUpstream::carry_over(Client& client) {
   uint64_t watches = std::exchange(watches_, 0);
-  const std::vector<Reply> begun = transaction_.take();
+  std::vector<Reply> begun = transaction_.take();
   std::vector<Salvaged> rest = salvage_outstanding(true);
   const auto unanswered = std::find_if(rest.begin(), rest.end(),
                                        [](const Salvaged& each) { return !each.entry.answered(); });
+  if (std::any_of(rest.begin(), unanswered, is_gap)) begun.clear();
   // An EXEC ends its WATCH, even if it is lost.
   for (auto each = rest.begin(); each != unanswered; ++each)
     watches = each->entry.topic == Topic::kExec ? 0 : watches;
@@ -211,9 +225,7 @@ void DedicatedUpstream::carry_over(Client& client) {
     client.owed.add(this, static_cast<uint32_t>(again.size()));
     open = false;
   }
-  // A transaction must not run without one of its commands, or without its WATCH.
-  const bool has_gap = std::any_of(
-      rest.begin(), rest.end(), [](const Salvaged& each) { return each.lost && each.entry.bound; });
+  const bool has_gap = std::any_of(rest.begin(), rest.end(), is_gap);
   Losses& losses = backend_.losses();
   if (has_gap || (open && !losses.hears_errors(client))) return losses.end(client);
   const Session& session = client.session;

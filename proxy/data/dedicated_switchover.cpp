@@ -26,22 +26,15 @@ void DedicatedUpstream::on_stream_note(std::string_view payload) {
   on_successor(payload.substr(kSuccessorNote.size()));
 }
 
-void DedicatedUpstream::on_stream_hold() {
-  move_.pause_begun = true;
-  mark_dirty();
-  Upstream::on_stream_hold();
-}
-
 void DedicatedUpstream::on_own_successor(std::string_view node) {
   if (ready() && io_.wire() != nullptr && (node.empty() || !parked())) on_successor(node);
 }
 
 void DedicatedUpstream::on_successor(std::string_view node) {
   if (node.empty()) return stay();
-  move_.standby.reset();
+  move_ = {};
   move_.successor = node;
   move_.epoch = ready() && io_.stream() != nullptr ? epoch_ : backend_.target().epoch;
-  if (subscribed_) hold();  // so that its subscriptions stay as they are
   mark_dirty();
 }
 
@@ -49,8 +42,7 @@ void DedicatedUpstream::on_successor(std::string_view node) {
 void DedicatedUpstream::stay() {
   if (parked() && backend_.target().epoch > move_.epoch) return;  // and a failover has followed
   move_ = {};
-  parked_since_ms_ = 0;
-  needs_lease_ = true;
+  unpark();
   if (std::exchange(reported_quiet_, false)) io_.stream()->note(kGoesOnNote);
   if (!backend_.holding()) release();
 }
@@ -75,7 +67,7 @@ bool DedicatedUpstream::awaits_standby() {
 }
 
 void DedicatedUpstream::tend_standby() {
-  if (!move_.standby && moves() && ready() && quiet() && !is_subscribing()) {
+  if (!move_.standby && moves() && ready() && !is_subscribing()) {
     const Session& session = owner()->session;
     std::string request;
     for (const auto& [bytes, names] : subscription_requests(true)) request += bytes;
@@ -86,6 +78,8 @@ void DedicatedUpstream::tend_standby() {
                                               std::move(request));
   }
   if (move_.standby) move_.standby->flush();
+  if (io_.stream() != nullptr && !awaits_standby() && !std::exchange(move_.reported, true))
+    io_.stream()->note(kStandsByNote);
 }
 
 // --- after it ----------------------------------------------------------------------------------
@@ -97,19 +91,14 @@ void DedicatedUpstream::quit(const std::function<bool()>& in_time) {
   sent&& in_time() ? park() : lost("the primary has moved", true);
 }
 
-// The reply to a QUIT that this node or the relay has sent: all messages were in front of it.
-bool DedicatedUpstream::is_last_word(char type) {
-  return type == '+' && queue_.begin() >= queue_.sent() && moves();
-}
-
 // The former connection has ended, and the client's requests wait in the queue.
 void DedicatedUpstream::take_standby() {
   const Member* const primary = backend_.topology().primary_member();
-  if (primary == nullptr || backend_.target().epoch <= move_.epoch) return;
+  const bool follows = primary != nullptr && backend_.target().epoch > move_.epoch;
   const Standby::Stage stage = move_.standby->stage();
-  if (primary->id != move_.successor || stage == Standby::Stage::kFailed)
+  if (stage == Standby::Stage::kFailed || (follows && primary->id != move_.successor))
     return backend_.losses().end(*owner());
-  if (stage != Standby::Stage::kSubscribed) return;
+  if (!follows || stage != Standby::Stage::kSubscribed) return;
   const Move move = std::exchange(move_, {});
   const Standby::Heard heard = move.standby->take_heard();
   take_connection(*move.standby);

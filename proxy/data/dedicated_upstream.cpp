@@ -33,6 +33,7 @@ void DedicatedUpstream::end_loan() {
     client->owed.forget(this);
   }
   owner_ = ClientRef();
+  bound_epoch_ = 0;
 }
 
 bool DedicatedUpstream::take_back(bool pool_has_room) {
@@ -60,9 +61,12 @@ size_t DedicatedUpstream::bytes_held() const {
 // --- connecting and closing --------------------------------------------------------------------
 
 void DedicatedUpstream::dial() {
-  if (move_.standby) return mark_dirty();
-  move_ = {};
-  if (take_turn(backend_.pool().connects())) return Upstream::dial();
+  if (move_.standby) {
+    mark_dirty();
+  } else {
+    move_ = {};
+    if (take_turn(backend_.pool().connects())) return Upstream::dial();
+  }
   if (!connector_.down()) connector_.count_outage_from(backend_.away_since_ms());
 }
 
@@ -213,7 +217,10 @@ void DedicatedUpstream::begin_blocking() { blocked_.begin(worker_.now_ms()); }
 
 // No question may come between CLIENT CACHING and the next command.
 void DedicatedUpstream::ask_last_entries(std::string_view xread) {
-  const bool may = !identity_->denies_xrevrange && !owner()->session.tracking;
+  const Session& session = owner()->session;
+  const bool opts =
+      session.tracking && (session.extra_->tracking.optin || session.extra_->tracking.optout);
+  const bool may = !identity_->denies_xrevrange && !opts && can_retain(xread.size());
   for (const std::string& question : BlockedCommand::questions(xread)) {
     may ? send(own_entry(Topic::kLastEntry, worker_.now_us()), {}, question)
         : blocked_.on_answer({});
@@ -272,6 +279,8 @@ void DedicatedUpstream::flush() {
     if (move_.standby && connector_.idle()) return take_standby();
   }
   if (parked() && !blocks()) return moves() ? void() : lost("the primary has moved", true);
+  if (bound_epoch_ != 0 && ready() && bound_epoch_ != backend_.target().epoch && !parked())
+    return backend_.losses().end(*owner());
   if (!awaits_target_) Upstream::flush();
 }
 
@@ -283,6 +292,12 @@ const char* DedicatedUpstream::consume_next(const BlockRef& block, const char* p
     const bool line = *p == '+' && (p + 1 == end || (p[1] >= '0' && p[1] <= '9'));
     if ((opaque_ && queue_.empty()) || (monitor_ && (line || amid_line()))) {
       return consume_opaque(block, p, end);
+    }
+    // Nothing is outstanding, so this answers a subscriber's QUIT, behind the last message.
+    if (*p == '+' && queue_.begin() >= queue_.sent()) [[unlikely]] {
+      move_.heard_all = true;
+      lost("the primary has moved", true);
+      return end;
     }
   }
   return subscribed_ || monitor_ ? consume_frame(block, p, end, subscribed_)
@@ -310,10 +325,6 @@ const char* DedicatedUpstream::consume_opaque(const BlockRef& block, const char*
 }
 
 void DedicatedUpstream::begin_reply(char type) {
-  if (is_last_word(type)) [[unlikely]] {
-    move_.heard_all = true;
-    return lost("the primary has moved", true);
-  }
   // SUBSCRIBE has no reply but its confirmations. Any other frame ends it, unless it is its error.
   while (!queue_.empty() && queue_.front().topic == Topic::kSubscribe &&
          (type != '-' || queue_.front().confirmed)) {
@@ -345,6 +356,7 @@ void DedicatedUpstream::finish_reply() {
 
 void DedicatedUpstream::pass_on(const Reply& reply) {
   transaction_.clear();
+  if (reply.entry.topic == Topic::kSessionChange) bound_epoch_ = 0;
   if (reply.entry.topic == Topic::kSessionChange && std::exchange(one_at_a_time_, false))
     mark_dirty();
   Client* const client = worker_.client(reply.entry.client);
@@ -386,12 +398,13 @@ void DedicatedUpstream::take_answer(const Entry& question, const std::string& te
 void DedicatedUpstream::begin_pubsub() {
   tainted_ = true;
   if (!std::exchange(subscribed_, true) && ready()) announce_pubsub();
+  if (!move_.successor.empty()) hold();  // the standby has the subscriptions as they are now
 }
 
 void DedicatedUpstream::announce_pubsub() {
   positions_.want_message_stamps();
   if (io_.stream() != nullptr) io_.stream()->note(kSubscribesNote);
-  if (!move_.successor.empty()) hold();  // a first SUBSCRIBE goes to the successor
+  move_.reported = false;
 }
 
 // The owner may read on another connection what a push tells of. Tracking without BCAST reports

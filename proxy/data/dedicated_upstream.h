@@ -92,6 +92,9 @@ class DedicatedUpstream final : public Upstream {
   // with "" if it closes first.
   using TellId = std::function<void(std::string_view id)>;
   void when_ready(uint64_t epoch, TellId tell);
+  // The change of session that is queued next names such an id, which is somebody else's at another
+  // primary. The owner is disconnected rather than have it sent there.
+  void bind_to_epoch(uint64_t epoch) { bound_epoch_ = epoch; }
   // Tells a tracking client to drop all that it has cached, as soon as nothing is in the way.
   void drop_cache();
 
@@ -160,6 +163,7 @@ class DedicatedUpstream final : public Upstream {
     return moves() || (blocks() && !(queue_.front().repeatable && blocked_.knows_start()));
   }
   void park();
+  void unpark();
   void on_unblocked();
   void leave_far_node() override;
   void recover(bool was_ready) override;
@@ -177,12 +181,10 @@ class DedicatedUpstream final : public Upstream {
 
   // dedicated_switchover.cpp
   void on_stream_note(std::string_view payload) override;
-  void on_stream_hold() override;
   void on_successor(std::string_view node);
   void stay();
   bool moves();
   bool is_subscribing();
-  bool is_last_word(char type);
   void take_standby();
 
   // dedicated_tracking.cpp
@@ -206,6 +208,7 @@ class DedicatedUpstream final : public Upstream {
   uint32_t own_confirmations_ = 0;  // still to come for subscriptions that azimuth has restored
   uint64_t watches_ = 0;            // WATCH commands since watched() began
   uint64_t epoch_ = 0;              // in which it was last connected
+  uint64_t bound_epoch_ = 0;        // see bind_to_epoch(); 0: none
   uint64_t idle_since_ms_ = 0;
   uint64_t parked_since_ms_ = 0;
   std::optional<std::string> name_ = "";  // that Redis has for it; nothing: that is not known
@@ -220,7 +223,7 @@ class DedicatedUpstream final : public Upstream {
   struct Move {
     std::string successor;     // empty: no switchover is known of
     uint64_t epoch = 0;        // that it ends
-    bool pause_begun = false;  // the far node waits for nobody any more
+    bool reported = false;     // to the far node, as standing by
     bool heard_all = false;    // the former primary has sent its last message
     std::unique_ptr<Standby> standby;
   } move_;

@@ -44,6 +44,7 @@ class PositionTracker final : private StampListener {
   // Tells Floors who has seen replies without a position, unless the connection `may_stay` with the
   // former primary and get them there. `held_back`: see PositionTags::unplaced().
   void on_primary_leaves(bool may_stay, bool held_back);
+  void on_primary_stays() { left_behind_ = false; }
   // The connection is lost; call this before the queue is emptied.
   void drop_tags(bool held_back);
 

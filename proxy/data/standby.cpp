@@ -41,6 +41,15 @@ void Standby::on_stream_end(StreamEnd, uint64_t) {
   fail("the stream has ended");
 }
 
+void Standby::on_stream_open() {
+  if (connector_.state() == Connector::State::kConnecting) start_handshake();
+}
+
+void Standby::on_stream_writable() {
+  on_stream_open();
+  mark_dirty();
+}
+
 void Standby::on_tick(uint64_t now_ms) {
   if (stage_ == Stage::kOpening) check_deadline(now_ms, true);
 }
@@ -65,7 +74,7 @@ void Standby::start_handshake() {
   if (!terms) return;
   Handshake handshake(*terms, std::nullopt);
   if (io_.stream() != nullptr && io_.stream()->room() < handshake.request().size())
-    return fail("the link is full");
+    return io_.stream()->await_room();
   shake_hands(std::move(handshake));
 }
 

@@ -56,9 +56,9 @@ class Standby final : public ServerConnection, private StreamUser {
   void on_readable() override;
   void fail(std::string_view why) override;
 
-  void on_stream_open() override { start_handshake(); }
+  void on_stream_open() override;
   void on_stream_data(const BlockRef&, std::string_view bytes) override { receive(bytes); }
-  void on_stream_writable() override { mark_dirty(); }
+  void on_stream_writable() override;
   void on_stream_hold() override {}
   void on_stream_note(std::string_view payload) override;
   void on_stream_end(StreamEnd, uint64_t) override;

@@ -30,14 +30,17 @@ void Succession::on_topology(uint64_t step) {
   relays->set_led_epoch(elected_ ? topology.epoch : 0);
   if (elected_ && !was_elected)
     for_each_dedicated(backend_.pool(), [](DedicatedUpstream& each) { each.tend_standby(); });
-  if (!successor_.empty() && (!elected_ || topology.epoch != epoch_)) step_down();
+  // A node whose lease has lapsed still names its successor.
+  const bool leads_on = topology.epoch == epoch_ && (elected_ || !topology.successor.empty());
+  if (!successor_.empty() && !leads_on) step_down();
   if (!leads) return;
   if (topology.successor != successor_) {
     epoch_ = topology.epoch;
     announced_step_ = step;
-    // The whole hand-over has to drain within hold_timeout_ms.
-    ready_by_ms_ =
-        worker.now_ms() + std::min<uint64_t>(kReadyMsMax, worker.settings().hold.timeout_ms / 4);
+    // The whole hand-over has to fit into both timeouts.
+    const Settings& settings = worker.settings();
+    ready_by_ms_ = worker.now_ms() + std::min<uint64_t>({kReadyMsMax, settings.hold.timeout_ms / 4,
+                                                         settings.limits.drain_timeout_ms / 4});
     name_successor(topology.successor);
   }
   if (successor_.empty() || topology.holding) announced_step_ = 0;

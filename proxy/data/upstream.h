@@ -227,7 +227,6 @@ class Upstream : public ServerConnection, protected StreamUser {
                 uint64_t epoch);
   void on_greeting(Greeting greeting, const std::string& reply) override;
   void on_stream_note(std::string_view payload) override;
-  void on_stream_hold() override;
   void fail_greeting(Greeting greeting, const std::string& reply);
   void become_ready();
   virtual void renew_login();
@@ -310,6 +309,7 @@ class Upstream : public ServerConnection, protected StreamUser {
   void on_stream_quorum(uint16_t replicas) override;
 
   void fail(std::string_view why) final;
+  void on_stream_hold() override;
   void on_stream_end(StreamEnd end, uint64_t delivered) override;
   void on_stream_open() final;
   void on_stream_writable() final;

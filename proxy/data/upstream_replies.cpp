@@ -193,7 +193,9 @@ bool Upstream::take_piece(const BlockRef& block, std::string_view bytes) {
     case Fate::kCollect:
     case Fate::kInspect:
     case Fate::kJudge:
-      return intake_.kept_bytes() <= kCollectedBytesMax || pass_on_long_reply();
+      return intake_.kept_bytes() <=
+                 (entry.topic == Topic::kLastEntry ? kSmallReceiveBytes : kCollectedBytesMax) ||
+             pass_on_long_reply();
   }
   return true;
 }

@@ -72,6 +72,7 @@ class Relays::Relay final : public Pipe, private StampListener {
   void name_successor() {
     if (kind != StreamKind::kCommands || shared || epoch == kNextEpoch || stream() == nullptr)
       return;
+    stands_by = false;
     stream()->note(std::string(kSuccessorNote) + owner_.lead_.successor);
   }
   void quit(const std::function<bool()>& in_time) {
@@ -84,6 +85,8 @@ class Relays::Relay final : public Pipe, private StampListener {
 
   void on_stream_note(std::string_view payload) override {
     subscribes = subscribes || payload == kSubscribesNote;
+    if (payload == kSubscribesNote || payload == kStandsByNote)
+      stands_by = payload == kStandsByNote;
     if (payload == kGoesOnNote && std::exchange(parked, false)) ++owner_.commands_;
     if (kind == StreamKind::kReads && owner_.hooks_.answer_proofs) {
       const std::string proofs = owner_.hooks_.answer_proofs(payload);
@@ -146,7 +149,7 @@ class Relays::Relay final : public Pipe, private StampListener {
   const bool shared;  // by many clients there
   bool dirty = false;
   bool parked = false;
-  bool subscribes = false;
+  bool subscribes = false, stands_by = false;
 
  private:
   void tell_floor() {
@@ -429,7 +432,7 @@ void Relays::name_successor(std::string_view node) {
 
 bool Relays::awaits_subscribers() const {
   return std::any_of(relays_.begin(), relays_.end(), [this](const auto& relay) {
-    return relay->subscribes && !relay->parked && relay->epoch == lead_.led_epoch;
+    return relay->subscribes && !relay->stands_by && relay->epoch == lead_.led_epoch;
   });
 }
 

@@ -51,6 +51,7 @@ inline constexpr std::size_t kRedisSaysBytesMax = 200;
 // successor.
 inline constexpr std::string_view kSubscribesNote = "subscribes";
 inline constexpr std::string_view kSuccessorNote = "successor ";
+inline constexpr std::string_view kStandsByNote = "stands by";
 inline constexpr std::string_view kGoesOnNote = "goes on";
 inline constexpr std::uint64_t kNextEpoch = UINT64_MAX;
 inline constexpr std::string_view kQuitRequest = "*1\r\n$4\r\nquiT\r\n";
