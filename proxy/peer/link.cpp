@@ -34,7 +34,8 @@ Link::Link(Links& links, std::string name, bool opener, bool for_tunnels)
       name_(std::move(name)),
       opener_(opener),
       for_tunnels_(for_tunnels),
-      top_up_(links.loop(), [this] { top_up(); }) {}
+      top_up_(links.loop(), [this] { top_up(); }),
+      probe_(links.loop(), [this] { probe(); }) {}
 
 void Link::start(int fd, std::uint64_t now_ms) {
   tune(fd, 0);  // the link's own heartbeat is quicker than the kernel's
@@ -89,6 +90,11 @@ void Link::on_readable() {
                n == 0 ? "closed by the peer" : std::strerror(errno));
   }
   timeouts_.on_bytes(links_.now_ms());
+  if (silence_.on_heard()) {
+    for (const auto& [id, stream] : streams_) {
+      if (stream->waiting_) stream->await_room();
+    }
+  }
   links_.metrics().bytes_in.add(static_cast<std::uint64_t>(n));
   channel_->receive({wire.data(), static_cast<std::size_t>(n)});
   while (!dead()) {
@@ -210,6 +216,17 @@ void Link::top_up() {
 
 // --- time --------------------------------------------------------------------------------------
 
+void Link::expect_answer() {
+  const std::uint64_t wait_ms = silence_.on_sent(round_trip().smoothed(), links_.now_ms());
+  if (wait_ms != 0) probe_.start_within(wait_ms);
+}
+
+void Link::probe() {
+  const std::uint64_t wait_ms = silence_.on_due(round_trip().smoothed(), links_.now_ms());
+  if (wait_ms != 0) probe_.start(wait_ms);
+  if (silence_.pings() && timeouts_.takes_extra_ping()) put_frame(FrameType::kPing, 0, {});
+}
+
 void Link::on_tick(std::uint64_t now_ms) {
   if (packing_ != nullptr || unpacking_ != nullptr) tick_packing(now_ms);
   if (!streams_.empty() && links_.gossip_ && (unfinished() || timeouts_.is_late(now_ms))) {
@@ -231,6 +248,7 @@ void Link::on_tick(std::uint64_t now_ms) {
       return die(LinkFault::kTimeout, "silent");
     case LinkTimeouts::Due::kPing:
       put_frame(FrameType::kPing, 0, {});
+      if (opener_ && !for_tunnels_) expect_answer();
       break;
     case LinkTimeouts::Due::kNothing:
       break;
@@ -252,6 +270,7 @@ void Link::die(LinkFault fault, std::string_view why) {
   state_ = State::kDead;
   socket_.close();
   top_up_.close();
+  probe_.close();
   end_packing();
   last_found_ = nullptr;
   starving_.clear();

@@ -78,7 +78,8 @@ class Stream {
   // Takes what the window, the link's buffer and this turn's share have room for, from the front;
   // how many bytes. Bytes leave with the others of this turn, in one write for the whole link.
   std::size_t send(const iovec* pieces, int count);
-  // What send() would take now.
+  // What send() would take now. Of kCommands that is nothing while the far node is silent: what
+  // has not left can go to its successor (I6).
   std::size_t room() const;
   // on_stream_writable() shall come when there is room.
   void await_room();
@@ -129,6 +130,7 @@ class Stream {
   // One that is refused at once.
   Stream(StreamKind kind, std::uint64_t epoch, StreamUser& user);
   void refill_window();
+  bool is_held() const;
 
   Link* link_;
   StreamUser* user_;
@@ -219,6 +221,8 @@ class Link {
   void mark_dirty();
   void update_poll();
   void top_up();
+  void expect_answer();
+  void probe();
   void protocol_error(std::string_view why) { die(LinkFault::kProtocol, why); }
 
   // --- flow control: link_windows.cpp
@@ -255,6 +259,7 @@ class Link {
   bool reading_stopped_ = false;  // the peer does not take what its frames make us answer
   PolledSocket socket_;
   Timer top_up_;
+  Timer probe_;
   std::shared_ptr<SecureChannelMaker> maker_;  // outlives its channel, whatever a reload brings
   std::unique_ptr<SecureChannel> channel_;
   FrameReader reader_;
@@ -268,6 +273,7 @@ class Link {
   std::uint32_t last_id_ = 0;  // the highest stream number so far
   std::uint64_t credit_looked_ms_ = 0;
   LinkTimeouts timeouts_;
+  SilenceProbe silence_;
   LinkNews news_;
   LinkMeter meter_;
   bool offered_ = false;                      // our HELLO said that we read packed bytes

@@ -52,8 +52,10 @@ Stream::Stream(StreamKind kind, std::uint64_t epoch, StreamUser& user)
       window_(first_window(kind, true)),
       credit_(0) {}
 
+bool Stream::is_held() const { return link_->silence_.silent() && kind_ == StreamKind::kCommands; }
+
 std::size_t Stream::room() const {
-  if (gone_ || credit_ == 0) return 0;
+  if (gone_ || credit_ == 0 || is_held()) return 0;
   const std::size_t used = turn_ == link_->turn_ ? turn_bytes_ : 0;
   // A handshake is written in one piece, however thin the line is.
   const std::size_t share = sent_ == 0 ? kStreamTurnBytes : link_->share_.bytes();
@@ -80,6 +82,7 @@ std::size_t Stream::send(const iovec* pieces, int count) {
     credit_ -= n;
     sent_ += n;
     link_->put_data(*this, pieces, count, n);
+    if (kind_ == StreamKind::kCommands && link_->opener_) link_->expect_answer();
   }
   if (n < wanted) await_room();
   return n;
@@ -88,7 +91,7 @@ std::size_t Stream::send(const iovec* pieces, int count) {
 void Stream::await_room() {
   if (gone_) return;
   waiting_ = true;
-  if (credit_ != 0) link_->starve(*this);
+  if (credit_ != 0 && !is_held()) link_->starve(*this);
 }
 
 const std::string& Stream::peer_node() const { return link_->peer().node; }

@@ -1,6 +1,6 @@
 // The timeouts of one link: its handshake, its heartbeat, and the end of an unused link. They
 // follow the round trip. After losses TCP may be silent for many seconds, so a far peer is given
-// that time as long as it answers gossip's pings.
+// that time as long as it answers gossip's pings. SilenceProbe suspects a peer much sooner.
 //
 // Invariant: a peer's silence only counts while the link has streams, since a link without streams
 // sends no pings. Pure: the link reports what happens, and asks at each tick what is due.
@@ -35,6 +35,13 @@ class LinkTimeouts {
   void on_pong(std::uint64_t now_ms) {
     if (unanswered_ != 0) --unanswered_;
     if (timed_ms_ != 0) round_trip_.on_answer(at(std::exchange(timed_ms_, 0)), at(now_ms));
+  }
+  // Whether to send a PING out of turn: only if none is under way. It is not timed, since it is
+  // sent just when the peer is slow.
+  bool takes_extra_ping() {
+    if (unanswered_ != 0) return false;
+    ++unanswered_;
+    return true;
   }
   // The peer should have been heard by now. The link then calls on_gossip() at each tick.
   bool is_late(std::uint64_t now_ms) const {
@@ -118,6 +125,42 @@ class LinkTimeouts {
   bool doubted_ = false;  // on_gossip() has been called since the last bytes
   bool ever_heard_ = false;
   bool quiet_ = false;
+};
+
+// A peer is silent if it has sent nothing for 20 ms and three round trips after it was sent bytes.
+// Its Redis may only be slow, so a PING goes in between, which the peer's worker answers itself.
+class SilenceProbe {
+ public:
+  // Each returns the milliseconds after which on_due() is to be called; 0: no new call is needed.
+  std::uint64_t on_sent(Duration round_trip, std::uint64_t now_ms) {
+    return stage_ == Stage::kHeard ? enter(Stage::kSent, round_trip.ms, now_ms) : 0;
+  }
+  std::uint64_t on_due(Duration round_trip, std::uint64_t now_ms) {
+    if (stage_ == Stage::kHeard) return 0;
+    if (now_ms < due_ms_) return due_ms_ - now_ms;
+    if (stage_ == Stage::kSent) return enter(Stage::kPinged, 2 * round_trip.ms, now_ms);
+    stage_ = Stage::kSilent;
+    return 0;
+  }
+  // True if that ends a silence.
+  bool on_heard() { return std::exchange(stage_, Stage::kHeard) == Stage::kSilent; }
+
+  // A PING must be under way.
+  bool pings() const { return stage_ == Stage::kPinged; }
+  bool silent() const { return stage_ == Stage::kSilent; }
+
+ private:
+  enum class Stage : std::uint8_t { kHeard, kSent, kPinged, kSilent };
+  static constexpr std::uint64_t kStageMs = 10;
+
+  std::uint64_t enter(Stage stage, std::int64_t line_ms, std::uint64_t now_ms) {
+    stage_ = stage;
+    due_ms_ = now_ms + kStageMs + static_cast<std::uint64_t>(line_ms);
+    return due_ms_ - now_ms;
+  }
+
+  Stage stage_ = Stage::kHeard;
+  std::uint64_t due_ms_ = 0;
 };
 
 }  // namespace azimuth
