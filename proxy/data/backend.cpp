@@ -50,6 +50,11 @@ void Backend::close() {
 }
 
 void Backend::on_tick(uint64_t now_ms) {
+  if (lapsed_ms_ != 0) {
+    const uint64_t waited_ms = now_ms - lapsed_ms_;
+    const bool hopeless = waited_ms > lapse_ms_max_ && !lease_.holds(target_.epoch);
+    if (hopeless || waited_ms >= worker_.settings().hold.timeout_ms) end_lapse();
+  }
   judge_.on_tick();
   login_.tend_listeners(now_ms);
   ReplicaLoginUpstream::take_stranded(*this);
@@ -64,8 +69,12 @@ void Backend::on_tick(uint64_t now_ms) {
 
 void Backend::set_topology(std::shared_ptr<const Topology> topology,
                            const SocketAddress& redis_address, uint64_t hand_over) {
+  const bool same_epoch = worker_.process().link && topology->epoch == target_.epoch;
+  if (lapsed_ms_ != 0 && !same_epoch) end_lapse();
   if (!target_of(*topology).same_place(target_)) {
     pause_.begin(stalled_since_ms());
+    lapsed_ms_ = 0;
+    if (same_epoch && clustered() && topology->vacant() && !holding_) begin_lapse();
     // All connections report before any sends its requests again: a client's write may lack its
     // position on one connection, while its next request is on another (I4).
     pool_.for_each([](Upstream& each) { each.on_primary_leaves(); });
@@ -80,6 +89,7 @@ void Backend::set_topology(std::shared_ptr<const Topology> topology,
   set_holding(topology_->holding || hold_.for_name);
   succession_.on_topology(hand_over);
   const Target before = std::exchange(target_, target_of(*topology_));
+  if (lapsed_ms_ != 0) target_.epoch = topology_->epoch;
   distant_ = is_distant(target_, *topology_, worker_.settings().node);
   worker_.peers().set_topology(*topology_, before, target_);
   if (!target_.same_place(before)) {
@@ -88,6 +98,7 @@ void Backend::set_topology(std::shared_ptr<const Topology> topology,
     away_since_ms_ = 0;  // the new primary gets the full hold timeout
     logged_losses_.clear();
     pool_.retarget();
+    if (before.lapsed()) pool_.for_each([](Upstream& each) { each.on_lease_back(); });
   }
   if (topology_->followed && !topology_->shards) losses_.follow(before, target_);
   // If no request waits for the new primary, no connection to it may be made for a long time.
@@ -96,6 +107,29 @@ void Backend::set_topology(std::shared_ptr<const Topology> topology,
   replica_.set_topology(*topology_);
   pace_.renew();
   voters_.count();
+}
+
+// A leader gives up one lease after it has lost its own. A far one then ends its streams.
+void Backend::begin_lapse() {
+  const bool own = target_.kind == TargetKind::kNear;
+  lapsed_ms_ = worker_.now_ms();
+  lapse_ms_max_ = own ? worker_.settings().cluster->lease_ms : UINT64_MAX;
+  pool_.for_each([](Upstream& each) { each.on_lapse(); });
+}
+
+// The connections that have waited now do what the others did when the primary was first missed.
+void Backend::end_lapse() {
+  std::vector<Upstream*> waited;
+  pool_.for_each([&](Upstream& each) {
+    if (each.stop_waiting()) waited.push_back(&each);
+  });
+  for (Upstream* each : waited) each->on_primary_leaves();
+  const Target before = std::exchange(target_, Target());
+  worker_.peers().set_topology(*topology_, before, target_);
+  for (Upstream* each : waited) {
+    if (!each->closed()) each->retarget();
+  }
+  lapsed_ms_ = 0;
 }
 
 const Endpoint& Backend::redis_endpoint() const {
@@ -201,12 +235,15 @@ void Backend::note_redis_away() { away_since_ms_ = away_since_ms(); }
 
 // A connection that fails while others are ready begins no outage for them.
 uint64_t Backend::away_since_ms() const {
+  if (lapsed_ms_ != 0) return lapsed_ms_;
   return away_since_ms_ != 0 ? std::max(away_since_ms_, reached_ms_) : worker_.now_ms();
 }
 
 // One connection may be lost long before the others, so the outage counts from the last of them.
 void Backend::measure_outage(uint64_t now_ms) {
-  const auto reaches = [](Upstream& each) { return each.ready() && !each.traits().at_replica; };
+  const auto reaches = [](Upstream& each) {
+    return each.ready() && !each.traits().at_replica && !each.waits_for_lease();
+  };
   if (away_since_ms_ == 0 || pool_.any_of(reaches)) reached_ms_ = now_ms;
   const uint64_t away_ms = now_ms - std::max(away_since_ms_, reached_ms_);
   worker_.metrics().upstream_away_ms.set(static_cast<int64_t>(away_ms));

@@ -1,8 +1,8 @@
 // One data set as one worker reaches it: where its primary is, the connections to it, and the rules
 // that depend on its state. In front of a Redis Cluster, this is the home server.
 //
-// Invariant: target() follows from the topology alone, and when it changes every connection
-// follows. Owned by one worker.
+// Invariant: target() follows from the topology, and when it changes every connection follows,
+// unless it waits for a lapsed lease (cluster.md). Owned by one worker.
 //
 // Large because it is the one door to a worker's parts for Redis, and keeps their common outage.
 #pragma once
@@ -121,6 +121,8 @@ class Backend {
   void log_planned_loss(std::string_view why);
 
  private:
+  void begin_lapse();
+  void end_lapse();
   void set_holding(bool holding);
   void end_move();
   void measure_outage(uint64_t now_ms);
@@ -144,6 +146,8 @@ class Backend {
   uint64_t hand_over_ = 0;
 
   uint64_t away_since_ms_ = 0;              // 0: Redis is not known to be away
+  uint64_t lapsed_ms_ = 0;                  // since when target() is lapsed(); 0: it is not
+  uint64_t lapse_ms_max_ = 0;
   uint64_t reached_ms_ = 0;                 // when a connection to the primary was last ready
   std::vector<std::string> logged_losses_;  // since the primary last changed
   Timer retry_;

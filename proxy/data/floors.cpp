@@ -37,7 +37,7 @@ void Floors::on_sent(PositionTags& tags, const Entry& entry) {
   // Reads need a position only at a far primary, which can be lost while this node lives on.
   const bool needs_tag =
       entry.changes_data() ||
-      (backend_.target().kind == TargetKind::kFar && !defective(Defect::kFarReadUntagged)) ||
+      (backend_.target().kind != TargetKind::kNear && !defective(Defect::kFarReadUntagged)) ||
       backend_.topology().followed;
   if (!needs_tag && joint_clients_ == 0 && !any_stateless_) return;
   Client* const client = worker_.client(entry.client);
@@ -131,7 +131,7 @@ void Floors::tag_again(const BatchTag& tag, PositionTags& tags) {
 }
 
 void Floors::tag_later(Client& client) {
-  if (backend_.topology().vacant()) return;
+  if (backend_.topology().vacant() && !backend_.target().lapsed()) return;
   Upstream& shared = backend_.pool().shared(*client.identity, Role::kReads);
   PositionTags& tags = shared.positions().tags();
   if (tags.due()) shared.ask_offset();  // the clients of that batch have seen nothing yet

@@ -93,9 +93,10 @@ void Peers::set_topology(const Topology& topology, const Target& before, const T
   const bool leads = now.kind == TargetKind::kNear;
   if (leads) relays_->set_tunnel_epoch(now.epoch);
   // Nodes that still send to an epoch that has ended must look for its successor.
-  const uint64_t ended = leads ? now.epoch - 1 : std::max(before.epoch, now.epoch);
+  const uint64_t ended = leads || now.lapsed() ? now.epoch - 1 : std::max(before.epoch, now.epoch);
   relays_->refuse(StreamKind::kCommands, ended);
   relays_->refuse(StreamKind::kTunnel, ended);
+  relays_->set_lapsed(now.lapsed());
   relays_->refuse_tunnels_of(topology.removed);
   const Readiness own = topology.local >= 0 && topology.local != topology.primary
                             ? topology.members[static_cast<size_t>(topology.local)].readiness

@@ -334,7 +334,9 @@ void Pool::retarget() {
   for (const auto& identity : identities_) {
     for (Upstream* each : std::exchange(identity->idle, {})) each->close();
   }
-  for_each([](Upstream& each) { each.retarget(); });
+  for_each([](Upstream& each) {
+    if (!each.waits_for_lease()) each.retarget();
+  });
 }
 
 // --- the turn ----------------------------------------------------------------------------------

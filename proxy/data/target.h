@@ -1,7 +1,7 @@
 // Where a worker's connections to Redis lead: to the primary, wherever that is.
 //
-// Invariants: derived from the topology and nothing else; connections that stand when it becomes
-// another one are given up. Owned by one worker.
+// Invariants: derived from the topology; connections that stand when it becomes another one are
+// given up, except in a lapse. Owned by one worker.
 #pragma once
 
 #include <cstdint>
@@ -26,6 +26,8 @@ struct Target {
   std::string peer;       // the same: "host:port"
   SocketAddress address;  // ... the same; of size 0 if it is none
 
+  // Nobody leads, but the primary of `epoch` may get its lease back. Only Backend says so.
+  bool lapsed() const { return kind == TargetKind::kNone && epoch != 0; }
   // A new epoch of the same leader concerns the lease, not the connections to its own Redis.
   bool same_place(const Target& other) const {
     if (kind != other.kind) return false;

@@ -210,8 +210,8 @@ void Upstream::on_stream_quorum(uint16_t replicas) {
 
 void Upstream::check_voters() {
   if (!quorum_.awaited()) return;
-  const bool enough = quorum_.is_reached();
-  if (quorum_.in_time(queue_.front()) && (!enough || !may_use_redis())) return quorum_.await(*this);
+  const bool enough = quorum_.is_reached() && may_use_redis();
+  if (quorum_.in_time(queue_.front()) && !enough) return quorum_.await(*this);
   quorum_.stop_awaiting();
   if (queue_.unsent_bytes() != 0) mark_dirty();
   release_withheld(enough);
@@ -255,7 +255,7 @@ void Upstream::flush() {
   }
   if (quorum_.due() && !ask_quorum()) return;
   if (hand_over_.held()) hand_over_.find_fence(unfinished().any());
-  uint64_t limit = std::min(queue_.fence(), quorum_.send_limit());
+  uint64_t limit = std::min({queue_.fence(), quorum_.send_limit(), stopped_at_});
   if (one_at_a_time_ && !queue_.empty()) limit = std::min(limit, queue_.place_of(1));
   while (queue_.unsent_bytes() != 0 && queue_.sent() < limit && may_use_redis()) {
     hand_over_.on_sending();

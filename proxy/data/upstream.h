@@ -23,6 +23,7 @@
 #include <set>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "proxy/data/parking.h"
@@ -152,6 +153,15 @@ class Upstream : public ServerConnection, protected StreamUser {
   void retire();
   // Final. The pool frees the object at the end of the turn.
   virtual void close();
+
+  // --- a lapsed lease (cluster.md)
+  // The connection begins to wait for the lease if its end would disconnect a client.
+  void on_lapse();
+  // It stays as it is, and must not be given retarget().
+  bool waits_for_lease() const { return waits_for_lease_; }
+  // True if it has waited.
+  bool stop_waiting() { return std::exchange(waits_for_lease_, false); }
+  void on_lease_back();
 
   // With a listener's login: presents its new secret. May retire or close one that is_old().
   void tend_login(uint64_t now_ms);
@@ -320,6 +330,8 @@ class Upstream : public ServerConnection, protected StreamUser {
   void check_proof(const RedisProof& proof) final;
   void await_secret(const std::string& why) final;
   bool needs_end();
+  // A client's request has left, is unanswered, and could not be sent again.
+  bool has_uncertain();
 
   void tend_shared(uint64_t now_ms);
   void return_to_replica();
@@ -330,6 +342,9 @@ class Upstream : public ServerConnection, protected StreamUser {
   uint64_t spared_since_ms_ = 0;
   // Since when a request that cannot be moved has been stuck behind a slow reader; 0: none is.
   uint64_t stuck_since_ms_ = 0;
+  // The far relay has no lease, and gives Redis nothing behind this place until it is told to.
+  uint64_t stopped_at_ = RequestQueue::kNoFence;
+  bool waits_for_lease_ = false;
   bool retired_ = false;
   bool loss_logged_ = false;  // the log has warned of this outage, and is to report its end
   bool limit_noted_ = false;  // the far node has announced that it has no connection left

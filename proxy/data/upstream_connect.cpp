@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "conf/defects.h"
+#include "health/base/numbers.h"
 #include "proxy/base/log.h"
 #include "proxy/data/upstream.h"
 #include "proxy/data/worker.h"
@@ -120,6 +121,13 @@ void Upstream::on_stream_writable() {
 
 void Upstream::on_stream_note(std::string_view payload) {
   if (positions_.takes_note(payload)) return;
+  if (payload.starts_with(kStoppedNote))
+    stopped_at_ = io_.place_after(leading_number(payload.substr(kStoppedNote.size())));
+  if (payload == kLeaseBackNote) {
+    stopped_at_ = RequestQueue::kNoFence;
+    io_.stream()->note(kAwaitsLeaseNote);
+    mark_dirty();
+  }
   limit_noted_ = payload == kTooManyNote;
   if (!payload.starts_with(kRedisSaysNote)) return;
   connector_.set_refusal(error_line("-" + blame_own_login(payload.substr(kRedisSaysNote.size()))));
@@ -238,6 +246,7 @@ void Upstream::become_ready() {
     log_info("upstream_back", {{"after_ms", worker_.now_ms() - connector_.down_since_ms()}});
   }
   connector_.on_ready();
+  if (traits_.leased && io_.stream() != nullptr) io_.stream()->note(kAwaitsLeaseNote);
   worker_.metrics().upstream_connects.add();
   may_load_ = !traits_.at_replica;  // the primary answers for a replica that is loading
   positions_.tags().set_epoch(backend_.target().epoch);
@@ -298,7 +307,23 @@ void Upstream::leave_far_node() {
   lost("its node hands over", true);
 }
 
+// Only present clients may use it: a login without a primary must not count there (I12).
+void Upstream::on_lapse() {
+  if (!ready() || !traits_.leased || hand_over_.held()) return;
+  Client* const client = owner();
+  waits_for_lease_ =
+      client != nullptr || has_uncertain() || !quorum_.empty() || intake_.partly_delivered();
+  if (waits_for_lease_) client != nullptr ? client->dedicated->taint() : retire();
+}
+
+void Upstream::on_lease_back() {
+  if (!stop_waiting()) return;
+  io_.await_lease(false);
+  mark_dirty();
+}
+
 void Upstream::on_primary_leaves() {
+  if (waits_for_lease_) return;
   // Messages that wait for a stamp would be dropped with the connection.
   if (positions_.stamps().wanted_for_messages() && !positions_.release(true)) return;
   if (!traits_.at_replica) positions_.on_primary_leaves(may_stay(), hand_over_.stopped_sending());
@@ -308,10 +333,15 @@ void Upstream::on_primary_leaves() {
 // has not run. The wait is bounded by the link's timeouts, and by that of the hold in on_tick().
 bool Upstream::needs_end() {
   if (!traits_.shared || io_.stream() == nullptr || !ready() || !hand_over_.held()) return false;
+  return quorum_.empty() && has_uncertain();
+}
+
+bool Upstream::has_uncertain() {
   const auto uncertain = [this](const Entry& entry, uint64_t place) {
-    return place < queue_.sent() && !entry.injected && !entry.repeatable && !entry.answered();
+    return place < queue_.sent() && !entry.injected && !(entry.repeatable && entry.retained) &&
+           !entry.answered();
   };
-  return quorum_.empty() && queue_.find(uncertain).index != queue_.size();
+  return queue_.find(uncertain).index != queue_.size();
 }
 
 void Upstream::retarget() {
@@ -384,7 +414,7 @@ void Upstream::on_tick(uint64_t now_ms) {
 
 bool Upstream::blocks() {
   return ready() && !queue_.empty() && queue_.front().topic == Topic::kBlocking &&
-         queue_.place_of(1) <= queue_.sent() && !io_.backlogged();
+         queue_.place_of(1) <= std::min(queue_.sent(), stopped_at_) && !io_.backlogged();
 }
 
 // --- ending ------------------------------------------------------------------------------------
@@ -419,10 +449,11 @@ void Upstream::retire() {
 void Upstream::disconnect() {
   end_turn();
   io_.close();
+  queue_.sent_only_to(std::exchange(stopped_at_, RequestQueue::kNoFence));
   connector_.on_disconnected();
   positions_.end_stamps();
   may_load_ = true;
-  loading_ = awaits_end_ = limit_noted_ = false;
+  loading_ = awaits_end_ = limit_noted_ = waits_for_lease_ = false;
 }
 
 void Upstream::close() {

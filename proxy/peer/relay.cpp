@@ -38,9 +38,13 @@ class Relays::Relay final : public Pipe, private StampListener {
 
   void begin(int fd) { attach_connecting(fd, owner_.tls_); }
   bool go_on() {
-    const bool may = may_read();
-    if (may) look_again();
-    return may;
+    if (!may_read()) return false;
+    look_again();
+    if (lapse_ == Lapse::kStopped) {
+      lapse_ = Lapse::kAsks;
+      stream()->note(kLeaseBackNote);
+    }
+    return true;
   }
   void hold(bool breaks_off) {
     if (stream() == nullptr) return;
@@ -88,6 +92,10 @@ class Relays::Relay final : public Pipe, private StampListener {
     if (payload == kSubscribesNote || payload == kStandsByNote)
       stands_by = payload == kStandsByNote;
     if (payload == kGoesOnNote && std::exchange(parked, false)) ++owner_.commands_;
+    if (payload == kAwaitsLeaseNote) {
+      lapse_ = Lapse::kStops;
+      return on_queued();
+    }
     if (kind == StreamKind::kReads && owner_.hooks_.answer_proofs) {
       const std::string proofs = owner_.hooks_.answer_proofs(payload);
       before_answer();
@@ -152,6 +160,11 @@ class Relays::Relay final : public Pipe, private StampListener {
   bool subscribes = false, stands_by = false;
 
  private:
+  // What a write without the lease leads to. Once the opener knows how much Redis has got, that
+  // must stay true until the opener itself says to go on (I6).
+  enum class Lapse : std::uint8_t { kRefuses, kStops, kStopped, kAsks };
+
+  bool has_lease() const { return !owner_.lead_.lapsed && owner_.lease_.holds(epoch); }
   void tell_floor() {
     const Position floor = owner_.reads_.floor;
     if (kind != StreamKind::kReads || floor.epoch != epoch || floor.offset <= told_floor_) return;
@@ -168,17 +181,22 @@ class Relays::Relay final : public Pipe, private StampListener {
       return owner_.reads_.serves(epoch) &&
              (owner_.reads_.vacant || uv_now(owner_.loop_) < owner_.lease_.reads_until_ms);
     }
-    return kind == StreamKind::kTunnel || epoch == kNextEpoch ||
-           (!owner_.lead_.broken_off && owner_.lease_.holds(epoch));
+    if (kind == StreamKind::kTunnel || epoch == kNextEpoch) return true;
+    if (!owner_.lead_.broken_off && has_lease()) return true;
+    if (lapse_ == Lapse::kStops && !owner_.lead_.holding && !parked && stream() != nullptr) {
+      lapse_ = Lapse::kStopped;
+      stream()->note(std::string(kStoppedNote) + std::to_string(written()));
+      on_kept_back();
+    }
+    return false;
   }
   bool is_stopped() const override {
-    return (standby_ && epoch == kNextEpoch) ||
+    return lapse_ >= Lapse::kStopped || (standby_ && epoch == kNextEpoch) ||
            (is_far_ && owner_.lead_.holding && !owner_.lead_.broken_off);
   }
   // What is parked waits for the end of what blocks, which its Redis tells when it is demoted.
   bool may_read() override {
-    return kind != StreamKind::kCommands || parked || epoch == kNextEpoch ||
-           owner_.lease_.holds(epoch);
+    return kind != StreamKind::kCommands || parked || epoch == kNextEpoch || has_lease();
   }
   void on_kept_back() override { owner_.kept_back_.push_back(this); }
   void on_connected() override {
@@ -257,6 +275,7 @@ class Relays::Relay final : public Pipe, private StampListener {
   Relays& owner_;
   const SocketAddress redis_;
   bool is_far_ = false;  // as of the last hold()
+  Lapse lapse_ = Lapse::kRefuses;
   std::unique_ptr<RedisProof> proof_;
   Standbys::Place standby_;  // until Redis has answered its subscriptions
   // Of a stream of reads.

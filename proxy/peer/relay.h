@@ -5,7 +5,7 @@
 //   - Commands are written to Redis only while this node's lease holds for the stream's epoch,
 //     which is checked right before each write (I2). Otherwise the stream ends with kRefused and
 //     the number of bytes that the kernel took for Redis, so the other side knows what never ran
-//     (I6).
+//     (I6). A stream that has sent kAwaitsLeaseNote is stopped instead, and is told that number.
 //   - Redis's answers are passed back only while the lease holds, too: Redis may have run the
 //     command late, when another node was already leading (I4).
 //   - Commands reach only the redis-server that was promoted; each connection asks first (I3).
@@ -46,6 +46,10 @@ namespace azimuth {
 // (Older releases pass over it.)
 inline constexpr std::string_view kRedisSaysNote = "redis says: ";
 inline constexpr std::size_t kRedisSaysBytesMax = 200;
+// The notes of a stream of commands that waits for a lapsed lease (frames.md).
+inline constexpr std::string_view kStoppedNote = "no lease after ";
+inline constexpr std::string_view kLeaseBackNote = "lease is back";
+inline constexpr std::string_view kAwaitsLeaseNote = "awaits lease";
 
 // The notes that move a subscriber in a switchover (frames.md), and the epoch of its stream to the
 // successor.
@@ -119,6 +123,8 @@ class Relays final : public StreamHost {
   // Ends all streams of `kind` whose epoch is at most `epoch`: the lease is lost, the role changes.
   // Tunnels of the epoch that is followed stay.
   void refuse(StreamKind kind, std::uint64_t epoch);
+  // While set, the lease counts as missing: Redis may still be fenced, or have another history.
+  void set_lapsed(bool lapsed) { lead_.lapsed = lapsed; }
   // At most so many, tunnels apart.
   void set_most(std::size_t relays) { most_ = relays; }
   // The machine of the local Redis is gone without a word: as if that had closed them all.
@@ -171,14 +177,14 @@ class Relays final : public StreamHost {
   std::size_t most_ = kRelaysMax;
   std::uint64_t full_told_ms_ = 0;
   struct {
-    bool holding = false, broken_off = false;
+    bool holding = false, broken_off = false, lapsed = false;
     std::string successor;
     std::uint64_t led_epoch = 0;
   } lead_;
   bool closed_ = false;
   OwnedList<Relay> relays_;
   std::vector<Relay*> dirty_;
-  std::vector<Relay*> kept_back_;  // have something to say, and no lease
+  std::vector<Relay*> kept_back_;  // have something to pass on, and no lease
   std::vector<std::unique_ptr<Relay>> buried_;
 };
 

@@ -64,7 +64,7 @@ void Pipe::flush() {
   while (!queue_.empty() || socket_->backlog() != 0) {
     iovec pieces[kIovecsMax];
     const int count = queue_.fill(pieces, kIovecsMax);
-    if (!may_write()) return finish(StreamEnd::kRefused);
+    if (!may_write()) return is_stopped() ? update_poll() : finish(StreamEnd::kRefused);
     const ssize_t n = count != 0 ? socket_->write(pieces, count) : socket_->flush();
     if (n < 0) {
       broken_ = true;  // what the other side has still said is read first; then its end

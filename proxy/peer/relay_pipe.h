@@ -45,6 +45,8 @@ class Pipe : public StreamUser {
   Stream* stream() const { return stream_; }
   bool connecting() const { return connecting_; }
   bool finished() const { return finished_; }
+  // Bytes of the stream that the socket has taken.
+  std::uint64_t written() const { return written_; }
   // Like on_stream_end(), but the socket stays open until it has taken all that the stream brought.
   void end_when_written();
   // What is being written may have come to a halt in the middle of a word.
@@ -53,8 +55,9 @@ class Pipe : public StreamUser {
            (!queue_.empty() || want_write_ || (socket_.is_open() && socket_->backlog() != 0));
   }
 
-  // Whether bytes may go to the socket at this moment; if not, the pipe is finished as refused. And
-  // whether they may be taken from it; if not, they wait there for look_again().
+  // Whether bytes may go to the socket at this moment; if not, the pipe is finished as refused,
+  // unless it is_stopped() by then. And whether they may be taken from it; if not, they wait there
+  // for look_again().
   virtual bool may_write() = 0;
   virtual bool may_read() = 0;
   // Nothing more goes to the socket, but its answers still pass.

@@ -3,15 +3,18 @@
 The history of acknowledged writes tells who took each of them, and when. Once somebody else has
 acknowledged a write, the one that was frozen takes none that was asked for later, until it leads again.
 """
-# load: 40 s, 50 % of a core
+# load: 45 s, 50 % of a core
+import contextlib
 import signal
 import time
+from collections.abc import Iterator
 
 from writers import Writers, check_takers
 
 import harness
-from cluster import Cluster
-from harness import in_time, only_azimuth, wait_until
+from cluster import Cluster, ClusterNode
+from harness import Stage, in_time, only_azimuth, wait_until
+from load import DISCONNECTED, reply_or_disconnect
 
 
 def seconds_option(parser):
@@ -109,6 +112,74 @@ def pauses_that_a_lease_survives_elect_nobody(stage):
             cluster.wait_same_data()
             assert writers.audit(primary.redis) == 0
         assert primary.status()["epoch"] == epoch, primary.log()[-3000:]
+
+
+@contextlib.contextmanager
+def standing_still(*nodes: ClusterNode) -> Iterator[None]:
+    try:
+        for node in nodes:
+            harness.freeze(node.process)
+        yield
+    finally:
+        for node in nodes:
+            node.process.send_signal(signal.SIGCONT)
+
+
+@only_azimuth
+def i6_writes_wait_once_the_primary_is_silent(stage: Stage) -> None:
+    with Cluster(stage) as cluster, contextlib.ExitStack() as stack:
+        primary = cluster.wait_whole()
+        node = next(each for each in cluster.nodes if each is not primary)
+        clients = [stack.enter_context(node.client(timeout=30)) for _ in range(10)]
+        for client in clients:
+            client.cmd("INCR", "before")
+        cluster.wait_same_data()
+        with standing_still(primary):
+            for number, client in enumerate(clients):
+                client.send("INCR", number)
+                time.sleep(0.05)  # spreads the writes over the fault
+            replies = [reply_or_disconnect(client) for client in clients]
+        waited = replies.count(1)
+        assert replies == [DISCONNECTED] * (len(replies) - waited) + [1] * waited, replies
+        in_time(waited != 0, "the silence was noticed within half a second")
+
+
+def replica_ids(node: ClusterNode) -> set[bytes]:
+    with node.redis.connect() as direct:
+        return {line.split()[0] for line in direct.cmd("CLIENT", "LIST", "TYPE", "replica").splitlines()}
+
+
+@only_azimuth
+def a_lease_that_returns_disconnects_nobody(stage: Stage) -> None:
+    with Cluster(stage, sidecars=1) as cluster, contextlib.ExitStack() as stack:
+        primary = cluster.wait_whole()
+        epoch, replicas = primary.status()["epoch"], replica_ids(primary)
+        blocked, subscribed, queued = ([stack.enter_context(node.client(timeout=30)) for node in cluster.nodes]
+                                       for _ in range(3))
+        for number, client in enumerate(queued):
+            blocked[number].send("BLPOP", "jobs", 0)
+            subscribed[number].cmd("SUBSCRIBE", "news")
+            assert client.pipeline(["WATCH", number], ["MULTI"], ["INCR", number]) == ["OK", "OK", "QUEUED"]
+        wait_until(lambda: primary.redis_info("blocked_clients") == str(len(blocked)), what="blocked clients")
+        with Writers(stage, cluster.nodes, 8) as writers:
+            writers.progress(5)
+            with standing_still(*(node for node in cluster.members() if node is not primary)):
+                wait_until(lambda: primary.status()["primary"] is None, what="the lease runs out")
+                with primary.redis.connect() as direct:
+                    direct.cmd("PUBLISH", "news", "meanwhile")
+                for client in queued:
+                    client.send("EXEC")
+            same = cluster.wait_primary().status()["epoch"] == epoch
+            in_time(same and "reason=silent" not in primary.log(), "the lease came back")
+            assert [client.reply() for client in queued] == [[1]] * len(queued)
+            writers.progress(5)
+            writers.stop()
+            assert not writers.errors(), writers.summary()
+            assert writers.audit(primary.redis) == 0
+        queued[0].cmd("RPUSH", "jobs", *["job"] * len(blocked))
+        assert [client.reply() for client in blocked] == [[b"jobs", b"job"]] * len(blocked)
+        assert [client.reply() for client in subscribed] == [[b"message", b"news", b"meanwhile"]] * len(subscribed)
+        assert len(replicas & replica_ids(primary)) >= 2, "the replicas have connected again"
 
 
 if __name__ == "__main__":

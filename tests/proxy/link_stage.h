@@ -67,7 +67,7 @@ struct Loop {
 // One end of a stream, with what it has heard.
 struct User : StreamUser {
   Stream* stream = nullptr;
-  std::string heard;
+  std::string heard, last_note;
   std::string to_send;  // of which send() has taken the first bytes
   std::size_t taken = 0;
   int opens = 0, holds = 0, ends = 0, writables = 0;
@@ -109,6 +109,7 @@ struct User : StreamUser {
     push();
   }
   void on_stream_hold() override { ++holds; }
+  void on_stream_note(std::string_view note) override { last_note = note; }
   void on_stream_end(StreamEnd how, std::uint64_t reached) override {
     ++ends;
     end = how;

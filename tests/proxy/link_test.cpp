@@ -223,6 +223,28 @@ TEST_CASE("a peer that falls silent is noticed while streams are open") {
   CHECK(uv_now(&loop.loop) - start_ms >= kLinkSilentMsMax);
 }
 
+TEST_CASE("I6: commands stay here while the peer is silent, and leave when it is heard again") {
+  Loop loop, frozen;
+  Host host;
+  Node far(frozen, settings_of("far"), &host, true), near(loop, settings_of("near"));
+  User user;
+  near.open(user, far.address);
+  REQUIRE(loop.until([&] {
+    uv_run(&frozen.loop, UV_RUN_NOWAIT);
+    return user.opens == 1;
+  }));
+  user.say("first ");
+  REQUIRE(loop.until([&] { return user.ends != 0 || user.stream->room() == 0; }));
+  REQUIRE(user.ends == 0);
+  user.say("second");
+  CHECK(user.sent <= 6);
+  // The far user never answers, like a slow Redis.
+  REQUIRE(loop.until([&] {
+    uv_run(&frozen.loop, UV_RUN_NOWAIT);
+    return host.users[0]->heard == "first second";
+  }));
+}
+
 TEST_CASE("a link that has rested is not taken for a silent one when it is used again") {
   Loop loop, away;
   Host host;

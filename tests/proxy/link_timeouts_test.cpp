@@ -31,6 +31,42 @@ std::uint64_t silence_borne_ms(std::uint64_t round_trip_ms, std::uint64_t vouche
 
 }  // namespace
 
+TEST_CASE("a peer is silent 20 ms and three round trips after the first bytes that it ignores") {
+  const Duration trip = milliseconds(GENERATE(0, 80));
+  const auto trip_ms = static_cast<std::uint64_t>(trip.ms);
+  SilenceProbe probe;
+  std::uint64_t now_ms = 1000;
+  now_ms += probe.on_sent(trip, now_ms);
+  CHECK(probe.on_sent(trip, now_ms - 1) == 0);
+  const std::uint64_t for_pong_ms = probe.on_due(trip, now_ms);
+  CHECK(probe.pings());
+  CHECK(for_pong_ms > trip_ms);
+  CHECK(now_ms + for_pong_ms == 1020 + 3 * trip_ms);
+  CHECK(probe.on_due(trip, now_ms + for_pong_ms - 1) == 1);
+  CHECK(!probe.silent());
+  CHECK(probe.on_due(trip, now_ms + for_pong_ms) == 0);
+  CHECK(probe.silent());
+  CHECK(probe.on_heard());
+  CHECK(!probe.silent());
+}
+
+TEST_CASE("a slow command costs one PING, whose answer ends the doubt") {
+  SilenceProbe probe;
+  probe.on_sent({}, 1000);
+  probe.on_due({}, 5000);  // this process has stood still
+  CHECK(probe.pings());
+  CHECK(!probe.on_heard());
+  CHECK(probe.on_due({}, 9000) == 0);
+  CHECK((!probe.pings() && !probe.silent()));
+
+  LinkTimeouts timeouts;
+  CHECK(timeouts.takes_extra_ping());
+  CHECK(!timeouts.takes_extra_ping());
+  timeouts.on_pong(9000);
+  CHECK(!timeouts.round_trip().known());
+  CHECK(timeouts.takes_extra_ping());
+}
+
 TEST_CASE("a near link is lost after its usual silence, whatever gossip says") {
   CHECK(silence_borne_ms(1, 0) == kLinkSilentMsMax);
   CHECK(silence_borne_ms(1, 100'000) == kLinkSilentMsMax);

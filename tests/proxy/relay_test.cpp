@@ -376,6 +376,31 @@ TEST_CASE("I6: no command behind the cut has run on Redis, and none that was ans
   CHECK(ran > 0);
 }
 
+TEST_CASE("I2, I6: a stream that waits for the lease goes on only when its opener says so") {
+  RedisServer redis;
+  Group group(redis.address());
+  User user;
+  group.open(user);
+  user.stream->note(kAwaitsLeaseNote);
+  user.say("INCR n\r\n");
+  REQUIRE(group.loop.until([&] { return user.heard == ":1\r\n"; }));
+  const bool fenced = GENERATE(false, true);
+  fenced ? group.relays.set_lapsed(true) : group.lease.drop();
+  user.say("INCR n\r\n");
+  REQUIRE(group.loop.until([&] { return user.last_note == std::string(kStoppedNote) + "8"; }));
+  group.relays.set_lapsed(false);
+  group.lease.set(kEpoch, clock_now() + seconds(3600));
+  REQUIRE(group.loop.until([&] { return user.last_note == kLeaseBackNote; }));
+  if (GENERATE(false, true)) {
+    user.stream->note(kAwaitsLeaseNote);
+    REQUIRE(group.loop.until([&] { return user.heard == ":1\r\n:2\r\n"; }));
+  } else {
+    user.close();
+    REQUIRE(group.loop.until([&] { return group.relays.size() == 0; }));
+    CHECK(redis.ask("GET n") == "$1\r\n1\r\n");
+  }
+}
+
 TEST_CASE("an owner that loses its role ends the streams of its epochs") {
   RedisServer redis;
   Group group(redis.address());
