@@ -79,6 +79,7 @@ enum class Handling : std::uint8_t {
   kScriptFlush,
   kEval,       // EVAL, EVAL_RO: Redis keeps the script
   kEvalsha,    // EVALSHA, EVALSHA_RO: may meet NOSCRIPT
+  kScan,       // SCAN, HSCAN, SSCAN, ZSCAN: the cursor is valid at one server only
   kAclChange,  // changes or saves users or settings; in a cluster, those of all members
   kUrgent,     // must not queue behind the stuck script that it asks about or kills
   kPinned,     // SCRIPT DEBUG, HIMPORT PREPARE: changes the connection, which is the client's then

@@ -52,6 +52,7 @@ bool needs_own_connection(const SessionView& session, const CommandRow& row, boo
     case Handling::kScriptFlush:
     case Handling::kEval:
     case Handling::kEvalsha:
+    case Handling::kScan:
     case Handling::kAclChange:
     case Handling::kUrgent:
     case Handling::kRefused:

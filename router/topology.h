@@ -74,6 +74,10 @@ struct Topology {
   // What this node may cost the primary's Redis a second for counting the reads that replicas
   // answer (router/read_sample.h); 0: that Redis evicts nothing by them.
   std::uint32_t counted_reads = 0;
+  // Names the primary's Redis process, the same at every node (session/scan_cursor.h): in a cluster
+  // by the epoch's replication id, elsewhere by the run_id that was last seen. Empty: not known.
+  std::string process = {};
+  bool marks_cursors = true;  // no living node is of a release without marks
 
   // Somebody else does the failover (health/following/follower.h). Members are servers that this
   // node connects to directly, `holding` anticipates their failover, and epochs are this node's

@@ -232,6 +232,7 @@ Topology Follower::topology() const {
     return topology;
   }
   topology.holding = holding_;
+  topology.process = leader->state.run_id;
   // A primary that runs a long script refuses INFO, and SCRIPT KILL must still get through.
   topology.provable =
       leader->provable && leader->contact != Contact::kRefuses && !lineage_.replid().empty();

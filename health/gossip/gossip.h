@@ -66,6 +66,7 @@ struct NodeRecord {
   bool tries_tcp = false;      // its release tries other members by TCP, and expects to be tried
   bool redis_loading = false;  // its Redis is reading its data at this moment
   bool knows_regions = false;  // its release obeys Electorate::region
+  bool marks_cursors = false;  // its release does (session/scan_cursor.h)
   std::uint64_t epoch = 0;     // that it follows, or leads
   std::string leader;          // of that epoch, as it knows
   std::string replid;          // of its Redis

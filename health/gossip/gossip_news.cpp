@@ -15,6 +15,9 @@ namespace {
 
 // A suspect has time to be told and to refute, also when a few packets are lost.
 constexpr unsigned kSuspicionTrips = 4;
+// What a node's release can do. An older one drops these flags from the records that it passes on.
+constexpr bool NodeRecord::*kReleaseFlags[] = {&NodeRecord::knows_regions,
+                                               &NodeRecord::marks_cursors};
 
 }  // namespace
 
@@ -36,11 +39,11 @@ void Gossip::Machine::learn(Instant now, const GossipItem& item, bool direct, bo
     const bool dropped =
         record.listing.empty() && record.boot == known.boot && record.address == known.address;
     std::string listing = dropped ? known.listing : record.listing;
-    const bool knew_regions = record.boot == known.boot && known.knows_regions;  // and that flag
-    const std::uint32_t lease_ms = record.boot == known.boot ? known.lease_ms : 0;
-    node->record = record;
-    node->record.knows_regions |= knew_regions;
-    node->record.lease_ms = std::max(lease_ms, record.lease_ms);
+    const NodeRecord before = std::exchange(node->record, record);
+    if (record.boot == before.boot) {
+      for (const auto flag : kReleaseFlags) node->record.*flag |= before.*flag;
+      node->record.lease_ms = std::max(before.lease_ms, record.lease_ms);
+    }
     node->record.listing = std::move(listing);
     node->record.status = status;
   } else if (direct) {
@@ -50,8 +53,9 @@ void Gossip::Machine::learn(Instant now, const GossipItem& item, bool direct, bo
       node->record.diverged = record.diverged;  // an older release drops these, too
       node->record.needs = record.needs;
     }
-    if (record.knows_regions && !std::exchange(node->record.knows_regions, true))
-      emit(News::kUpdated, record.id);
+    for (const auto flag : kReleaseFlags) {
+      if (record.*flag && !std::exchange(node->record.*flag, true)) emit(News::kUpdated, record.id);
+    }
     if (std::exchange(node->record.lease_ms, record.lease_ms) != record.lease_ms)
       emit(News::kUpdated, record.id);
   }

@@ -39,6 +39,7 @@ constexpr Flag kFlags[] = {
     {1048576, &NodeRecord::knows_regions},
     {32768, &NodeRecord::forwards},
     {33554432, &NodeRecord::diverged},
+    {67108864, &NodeRecord::marks_cursors},
 };
 
 std::string encode_record(const NodeRecord& record) {

@@ -302,6 +302,9 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
     case Handling::kEval:
     case Handling::kEvalsha:
       return handle_script(worker, client, request, row);
+    case Handling::kScan:
+      if (in_multi) break;  // its reply is a part of EXEC's
+      return forward_plain(worker, client, request, &row, EntryKind::kReply, Topic::kScan);
     case Handling::kAclChange:
       if (is_role_at_one_of_several(worker.settings(), row)) {
         return refuse_as(worker, client, row.name,
@@ -355,7 +358,7 @@ bool needs_no_look(Worker& worker, const Client& client, const Request& request,
   if (row.handling == kSync) return sync_allowed(worker, client);
   if (worker.backend().wants_quorum(client)) return false;
   const bool forwarded = is_handled_as(row, kSelect, kMulti, kExec, kDiscard, kWatch, kUnwatch,
-                                       kBlocking, kBlockingIfAsked, kEval, kEvalsha);
+                                       kBlocking, kBlockingIfAsked, kEval, kEvalsha, kScan);
   return forwarded ? !needs_look(row, request.args()) : is_plain(row, request.args());
 }
 

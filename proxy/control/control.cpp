@@ -168,7 +168,10 @@ void Control::start_watch(const SocketAddress& redis) {
   if (!watched) return;
   RedisWatch::Hooks hooks;
   hooks.on_event = [this](const RedisEvent& event) { on_redis_event(event); };
-  hooks.on_news = [this] { refresh_board(); };
+  hooks.on_news = [this] {
+    if (!settings_->cluster && !settings_->follow && !settings_->shards) name_single_redis();
+    refresh_board();
+  };
   hooks.on_address = [this](const SocketAddress& address) { on_redis_address(address); };
   hooks.on_commands = [this](const std::shared_ptr<const ExtraCommands>& extra) {
     for_each_live_worker([&extra](Worker& worker) {
@@ -228,6 +231,17 @@ void Control::on_redis_event(const RedisEvent& event) {
   } else {
     log_event(level, to_string(event.kind), {{"addr", address}, {"reason", event.reason}});
   }
+}
+
+// Workers may reach a restarted Redis before the watch does, so until then it has a name of its
+// own.
+void Control::name_single_redis() {
+  const std::string name = watch_->answered() ? watch_->probe().state().run_id : "unknown";
+  if (name.empty() || name == topology_->process) return;
+  if (!watch_->answered() && topology_->process.empty()) return;  // it may never tell
+  Topology topology = *topology_;
+  topology.process = name;
+  set_topology(std::make_shared<const Topology>(std::move(topology)));
 }
 
 void Control::on_redis_address(const SocketAddress& address) {

@@ -82,6 +82,7 @@ class Control {
 
   void start_watch(const SocketAddress& redis);
   void on_redis_event(const RedisEvent& event);
+  void name_single_redis();
   void on_redis_address(const SocketAddress& address);
   void watch_machine();
 

@@ -35,7 +35,7 @@ bool bears_notice(const Entry& entry) {
   if (entry.silent || entry.injected || entry.answered()) return false;
   if (entry.bound) return entry.topic == Topic::kExec || entry.topic == Topic::kExecLost;
   return entry.topic == Topic::kNone || entry.topic == Topic::kToken ||
-         entry.topic == Topic::kBlocking;
+         entry.topic == Topic::kBlocking || entry.topic == Topic::kScan;
 }
 
 }  // namespace

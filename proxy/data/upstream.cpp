@@ -91,7 +91,7 @@ void Upstream::send_exchange(const Entry& entry, const BlockRef& block, std::str
   const bool accompanied = entry.runs_evalsha() || entry.topic != Topic::kNone || may_load_;
   if (accompanied && !streams) [[unlikely]] {
     send_preamble(entry, bytes);
-    send(entry, block, bytes);
+    entry.topic == Topic::kScan ? send_scan(entry, block, bytes) : send(entry, block, bytes);
     if (entry.dry_run) send(own_entry(), {}, "*1\r\n$7\r\ndiscarD\r\n");
     if (entry.uncounted()) send(own_entry(), {}, kOwnPing);  // its reply ends the confirmations
   } else {

@@ -20,6 +20,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -35,6 +36,7 @@
 #include "proxy/redis/reply_intake.h"
 #include "proxy/redis/request_queue.h"
 #include "proxy/redis/salvage.h"
+#include "session/scan_cursor.h"
 
 namespace azimuth {
 
@@ -313,6 +315,12 @@ class Upstream : public ServerConnection, protected StreamUser {
   void deliver_canned_front();
   void after_replies();
 
+  // --- upstream_cursors.cpp
+  void send_scan(Entry entry, const BlockRef& block, std::string_view bytes);
+  void take_process(const std::string& info);
+  // The head of the reply to the scan at the front, as its client is to get it.
+  std::string mark_cursor(const ScanHead& head);
+
   bool ask_quorum();
   void settle_quorum(QuorumHold::Verdict verdict);
   void release_withheld(bool enough);
@@ -355,6 +363,8 @@ class Upstream : public ServerConnection, protected StreamUser {
   bool bulky_ = false;    // a large body has just passed, so the next reply may be large, too
   WaitList waiting_;      // for room in the queue
   std::set<std::string, std::less<>> loaded_scripts_;  // sent here and not confirmed, by SHA1
+  // Of the process at this socket. Nothing: it was not asked. 0: it has not told.
+  std::optional<CursorMark> server_mark_;
 };
 
 }  // namespace azimuth

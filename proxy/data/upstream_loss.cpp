@@ -50,6 +50,7 @@ void Upstream::end_replies() {
   quorum_.forget_question();
   positions_.drop_tags(hand_over_.stopped_sending());
   loaded_scripts_.clear();
+  server_mark_.reset();
 }
 
 std::vector<Salvaged> Upstream::salvage_outstanding(bool transactions) {

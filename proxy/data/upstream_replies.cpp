@@ -127,12 +127,20 @@ const char* Upstream::consume_frame(const BlockRef& block, const char* p, const 
   using Frame = ReplyIntake::Frame;
   if (intake_.frame() == Frame::kNone) {
     const Frame frame = ReplyIntake::classify(p, end, subscribed, protocol_);
-    if (frame == Frame::kNone) {
+    const bool scans =
+        frame == Frame::kReply && !queue_.empty() && queue_.front().topic == Topic::kScan;
+    const ScanHead head = scans ? read_scan_head({p, end}) : ScanHead();
+    if (frame == Frame::kNone || head.unfinished) {
       intake_.put_back(p, end);
       return end;
     }
     frame == Frame::kReply ? begin_reply(*p) : intake_.begin_push(frame);
     if (!ready()) return end;
+    if (head.size != 0) {
+      const std::string marked = mark_cursor(head);
+      consume_frame({}, marked.data(), marked.data() + marked.size(), subscribed);
+      return p + head.size;
+    }
     if (*p == '-' && frame == Frame::kReply && !is_kept(intake_.fate())) [[unlikely]]
       audit_error(worker_, queue_.front(), {p, static_cast<size_t>(end - p)});
   }
@@ -182,7 +190,8 @@ bool Upstream::take_piece(const BlockRef& block, std::string_view bytes) {
   switch (intake_.fate()) {
     case Fate::kPass:
       if (Client* const client = worker_.client(entry.client)) {
-        worker_.clients().deliver(*client, block, bytes);
+        Clients& clients = worker_.clients();
+        block ? clients.deliver(*client, block, bytes) : clients.reply(*client, bytes);
       }
       break;
     case Fate::kDrop:
@@ -333,6 +342,7 @@ void Upstream::take_answer(const Entry& question, const std::string& text) {
   }
   if (question.topic == Topic::kTouch && text.starts_with("-NOPERM"))
     note_touch_denied(*identity_, worker_.now_ms());
+  if (question.topic == Topic::kProcess) take_process(text);
   if (question.topic == Topic::kLoaded) {
     loading_ = transient_of(text, false) == Transient::kLoading;
     if (text.starts_with("-NOPERM")) identity_->denies_ping = true;

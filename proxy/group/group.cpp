@@ -32,7 +32,7 @@ NodeRecord first_record(const Settings& settings, const Membership& membership) 
   self.wants_vote = votes(settings);
   if (self.member) self.lease_ms = settings.cluster->lease_ms;
   self.shares_config = true;
-  self.can_leave = self.tries_tcp = self.knows_regions = true;
+  self.can_leave = self.tries_tcp = self.knows_regions = self.marks_cursors = true;
   self.has_state = membership.saved && membership.saved->electorate.version > 0;
   self.founding = membership.saved ? membership.saved->founding : 0;
   self.bootstrap_expect = founding_members(settings, *membership.file);

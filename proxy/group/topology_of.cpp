@@ -128,9 +128,11 @@ Topology topology_of(const GroupSight& sight) {
   if (primary != nodes.end()) {
     topology.counted_reads = share_of_counted_reads(**primary, nodes.size());
     topology.region_cut_off = is_region_cut_off(sight);
+    topology.process = sight.view.replid;
   }
   for (const NodeRecord* record : nodes) {
     const bool own = record == &sight.self;
+    if (record->lives() && !record->marks_cursors) topology.marks_cursors = false;
     if (!record->member || (!own && sight.view.electorate.removes(record->id))) continue;
     const auto index = static_cast<int>(topology.members.size());
     if (is_primary(sight.view, record->id)) topology.primary = index;

@@ -51,6 +51,7 @@ enum class Topic : uint8_t {
   kSessionChange,  // later requests depend on its success: AUTH, SELECT ...
   kToken,          // ROLE for AZIMUTH TOKEN
   // Replies that azimuth reads while the client goes on.
+  kScan,         // SCAN and its kin, whose cursor gets a mark
   kInfo,         // INFO, which gets azimuth's section
   kReplicas,     // INFO replication and ROLE, which must not list taps
   kPoison,       // a malformed command that makes Redis abort a transaction
@@ -65,6 +66,7 @@ enum class Topic : uint8_t {
   kCopies,       // ROLE instead of a client's WAIT
   kScriptAgain,  // SCRIPT LOAD in front of an EVALSHA whose script Redis may have forgotten
   kLoaded,       // PING in front of a script: if Redis answers it, the script was not refused
+  kProcess,      // INFO server in front of the connection's first kScan
   kTouch,        // TOUCH, by which reads at a replica count at the primary
   kLogin,        // AUTH with a listener's new secret (listener_login.h)
   kLastEntry,    // XREVRANGE in front of an XREAD from `$` (blocked_command.h)
@@ -125,6 +127,9 @@ struct Entry {
   }
   // UNSUBSCRIBE from all channels, however many confirmations that takes.
   bool uncounted() const { return replies == UINT32_MAX; }
+  // For kScan, `replies` holds the mark of the server that must answer (ScanRequest::needs).
+  uint32_t cursor_mark() const { return replies - 1; }
+  void set_cursor_mark(uint32_t mark) { replies = mark + 1; }
   bool opens_transaction() const { return topic == Topic::kBegin && is(CommandId::kMulti); }
   // It may need SCRIPT LOAD in front.
   bool is_evalsha() const {

@@ -41,6 +41,7 @@ bool is_offered(const CommandRow* row, std::span<const std::string_view> args) {
     case Handling::kScriptFlush:
     case Handling::kEval:
     case Handling::kEvalsha:
+    case Handling::kScan:
     case Handling::kAclChange:
     case Handling::kUrgent:
     case Handling::kRefused:  // has an error of its own

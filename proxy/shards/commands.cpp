@@ -20,6 +20,12 @@ void count_shared(const Command& command) {
       &command.row, repeatable(command.row) ? CommandRoute::kReads : CommandRoute::kWrites);
 }
 
+void take_mark(Call& call) {
+  ScanRequest request = read_scan_request(call.request, true);
+  call.cursor_mark = request.needs();
+  if (request.mark != 0) call.request = std::move(request.bytes);
+}
+
 Step run_at_slot(const Command& command, uint16_t slot) {
   Pipeline& pipeline = command.context.pipeline;
   ReadRouter& read_router = command.context.shards.read_router();
@@ -33,7 +39,9 @@ Step run_at_slot(const Command& command, uint16_t slot) {
   }
   Call& call = pipeline.make(command.row, slot, command.request.bytes);
   if (replica_may_answer) read_router.route(command.context, call);
-  if (command.row.handling != Handling::kForward) note_script(command, call.scripts);
+  if (command.row.handling != Handling::kForward) {
+    command.row.handling == Handling::kScan ? take_mark(call) : note_script(command, call.scripts);
+  }
   if (command.keys.size() > 1) pipeline.fences().fence(call);
   count_shared(command);
   pipeline.send(call);

@@ -36,6 +36,16 @@ void record_latency(Worker& worker, const Client& client, const Call& call) {
   worker.record_slow(client, entry, took_us);
 }
 
+// For HSCAN and its kin, when the reply begins to pass. SCAN has a cursor of its own
+// (scan_route.h).
+void mark_cursor(CallList& calls, Call& call) {
+  if (call.row == nullptr || call.row->handling != Handling::kScan || !call.plain()) return;
+  const ScanHead head = read_scan_head(call.reply);
+  if (head.size == 0) return;
+  std::string reply = head.marked(call.cursor_mark, mark_of_server(call.server->id));
+  calls.set_reply(call, reply.append(call.reply, head.size));
+}
+
 }  // namespace
 
 Pipeline::Pipeline(Shards& shards, Client& client)
@@ -285,6 +295,7 @@ void Pipeline::pass_command(Call& last) {
     Losses::stop_writes(client_);
     Losses::on_told(client_);
   }
+  if (!torn_) mark_cursor(calls_, last);
   const std::string_view reply =
       last.join != nullptr ? output.join(*calls_.front(), last) : last.reply;
   record_latency(worker, client_, last);
@@ -317,7 +328,10 @@ void Pipeline::pass_command(Call& last) {
 void Pipeline::pass_partial() {
   Call& call = *calls_.front();
   if (!call.plain() || call.held || call.reply.size() < kStreamThresholdBytes) return;
-  if (!torn_) shards_.read_router().raise_floor(call);
+  if (!torn_) {
+    shards_.read_router().raise_floor(call);
+    mark_cursor(calls_, call);
+  }
   torn_ = true;
   passed_bytes_ += call.reply.size();
   if (!call.silent) shards_.output().add(client_, call.reply);

@@ -15,6 +15,7 @@ namespace {
 bool may_queue(const Command& command) {
   switch (command.row.handling) {
     case Handling::kForward:
+    case Handling::kScan:
     case Handling::kPing:
     case Handling::kEcho:
     case Handling::kInfo:

@@ -266,6 +266,7 @@ TEST_CASE("each special handling is for exactly its commands") {
   expect_handling(Handling::kMonitor, {"monitor"});
   expect_handling(Handling::kEval, {"eval", "eval_ro"});
   expect_handling(Handling::kEvalsha, {"evalsha", "evalsha_ro"});
+  expect_handling(Handling::kScan, {"scan", "hscan", "sscan", "zscan"});
   expect_handling(Handling::kScriptLoad, {"script|load"});
   expect_handling(Handling::kScriptFlush, {"script|flush"});
   expect_handling(Handling::kAclChange,
