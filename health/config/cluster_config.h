@@ -221,6 +221,8 @@ class ClusterConfig {
   void begin_job(Instant now, std::uint64_t id, Request request);
   Verdict judge(const Change& change, const LocalConfig::Values& values);
   void capture(Job& job, const LocalConfig::Values& values);
+  void capture_script(const Name& name, const std::string& text);
+  void drop_scripts(std::size_t bytes_left);
   void capture_own_user(Job& job, const Value& value);
   std::string why_locked_out_by(const Value& before, const Value& after) const;
   void order(const Name& name, Value value, bool in_redis);
@@ -258,6 +260,8 @@ class ClusterConfig {
   std::string caught_up_run_id_;  // the last process that has had a leader's whole record
   bool ever_applied_ = false;     // in this epoch, since the record was gathered
   bool rightly_empty_ = false;    // this process has seen that the cluster has no record
+
+  std::map<Name, Instant> script_used_;  // as far as this node has heard while it led
 
   std::string user_, password_;
   std::optional<std::string> configured_;

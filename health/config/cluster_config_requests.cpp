@@ -254,19 +254,49 @@ void ClusterConfig::capture(Job& job, const LocalConfig::Values& values) {
     }
   }
   for (const Name& name : change.names) {
-    if (name.kind == Kind::kCommand && name.text == kScriptFlush && record().script_bytes() != 0) {
-      store_.record.erase_if(
-          [](const Name& each, const Item&) { return each.kind == Kind::kScript; });
-      store_.rewrite();
-    }
+    if (name.kind == Kind::kCommand && name.text == kScriptFlush) drop_scripts(0);
     // This Redis saves once more, so that its file gets the fence and the save is noticed.
     if (name.kind == Kind::kCommand) order(name, "", name.text == kScriptFlush);
-    const bool fits = record().script_bytes() + change.script.size() <= kScriptsBytesMax;
-    if (name.kind == Kind::kScript && fits && !record().find(name))
-      order(name, change.script, false);
+    capture_script(name, change.script);
   }
   job.stamp = record().version();
   job.captured = now_;
+}
+
+void ClusterConfig::capture_script(const Name& name, const std::string& text) {
+  const bool in_use = name.kind == Kind::kScriptInUse;
+  if (name.kind == Kind::kScript && !record().find(name)) {
+    // To drop any, every member has to fetch the whole record. So a quarter goes at once.
+    if (record().script_bytes() + text.size() > kScriptsBytesMax) {
+      drop_scripts(kScriptsBytesMax / 4 * 3);
+      out_.events.push_back({"scripts_dropped",
+                             "4 MiB of scripts were loaded. A Redis that starts or joins no longer "
+                             "gets the least recently used",
+                             true});
+    }
+    order(name, text, false);
+  }
+  const Name script{Kind::kScript, name.text};
+  if ((name != script && name.kind != Kind::kScriptUsed && !in_use) || !record().find(script))
+    return;
+  Instant& used = script_used_[script];
+  used = std::max(used, in_use ? now_ + kScriptUseLasts : now_);
+}
+
+// The least recently used go first, and among those whose use is not known, the oldest.
+void ClusterConfig::drop_scripts(std::size_t bytes_left) {
+  std::map<std::pair<Instant, Stamp>, Name> by_use;
+  for (const auto& [name, item] : record().items()) {
+    if (name.kind == Kind::kScript)
+      by_use.emplace(std::pair(script_used_[name], item.ordered), name);
+  }
+  for (const auto& [use, name] : by_use) {
+    if (record().script_bytes() <= bytes_left) break;
+    store_.record.erase(name);
+    store_.rewrite();
+    local_.on_item(name);
+  }
+  std::erase_if(script_used_, [&](const auto& each) { return !record().find(each.first); });
 }
 
 // Empty unless azimuth could work as `before`, and could not as `after`.

@@ -57,6 +57,8 @@ Command command_for(const Name& name, const Value& value, std::string_view versi
     case Kind::kPassword:
     case Kind::kUserFiles:
     case Kind::kForgotten:
+    case Kind::kScriptUsed:
+    case Kind::kScriptInUse:
       break;
   }
   return {};

@@ -62,6 +62,10 @@ void Record::put(const Name& name, Item item) {
   items_[name] = std::move(item);
 }
 
+void Record::erase(const Name& name) {
+  if (const auto gone = items_.extract(name)) count(gone.key(), gone.mapped(), false);
+}
+
 void Record::erase_if(const std::function<bool(const Name&, const Item&)>& matches) {
   std::erase_if(items_, [&](const auto& each) {
     if (!matches(each.first, each.second)) return false;

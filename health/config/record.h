@@ -15,6 +15,7 @@
 #include <utility>
 #include <vector>
 
+#include "conf/instant.h"
 #include "conf/limits.h"
 #include "health/base/wire.h"
 
@@ -23,6 +24,8 @@ namespace azimuth::config {
 // Of names and values together. A whole record has to fit into one answer between nodes.
 inline constexpr std::size_t kRecordBytesMax = 16 * kMiB;
 inline constexpr std::size_t kScriptsBytesMax = 4 * kMiB;
+// A node reports a script's use no more often, so one that is in use counts as used until then.
+inline constexpr Duration kScriptUseLasts = seconds(60);
 
 // Stored and sent as a number: add at the end only.
 enum class Kind : std::uint8_t {
@@ -33,6 +36,9 @@ enum class Kind : std::uint8_t {
   kPassword,   // of azimuth's own user; it has no name
   kUserFiles,  // named as a user; value: the digests of its last files (user_files.h)
   kForgotten,  // it has no name; ordered whenever deleted users are dropped from the record
+  // Named as a script, and in a Change only, where an older leader ignores them:
+  kScriptUsed,   // a client has run it
+  kScriptInUse,  // ... more than once within kScriptUseLasts
 };
 
 struct Name {
@@ -88,6 +94,7 @@ class Record {
   Stamp next_stamp(std::uint64_t epoch) const;
   void put(const Name& name, Item item);
   // A delta does not carry removals, so the other nodes then need the whole record.
+  void erase(const Name& name);
   void erase_if(const std::function<bool(const Name&, const Item&)>& matches);
 
   Delta since(Stamp version) const;

@@ -41,6 +41,7 @@ using OnVerdict = std::function<void(const ChangeVerdict& verdict)>;
 
 // A script's client is answered in any case, and its own node can load the script again.
 constexpr Duration kScriptSharedWithin = seconds(1);
+constexpr uint64_t kUsesGatheredMs = 10;
 constexpr size_t kSharedScriptBytesMax = 60 * kKiB;
 constexpr size_t kBatchCommandsMax = 1000;
 
@@ -404,11 +405,27 @@ void share_script(Worker& worker, Client& client, const std::string& name, std::
   change.names = {flush ? config::Name{config::Kind::kCommand, std::string(config::kScriptFlush)}
                         : config::Name{config::Kind::kScript, name}};
   change.script = body;
-  const auto then = [&worker, &client, reply](const ChangeVerdict&) {
-    answer(worker, client, reply);
-  };
-  ask_leader(worker, {ConfigStep::kCommit, std::move(change)}, kScriptSharedWithin,
-             continuation(worker, client, then));
+  const config::Request request{ConfigStep::kCommit, std::move(change)};
+  const auto go_on =
+      continuation(worker, client, [&worker, &client, reply] { answer(worker, client, reply); });
+  ask_leader(worker, request, kScriptSharedWithin, [=, &worker](const ChangeVerdict& verdict) {
+    // The primary may have died meanwhile, and its successor needs the script all the more.
+    if (!flush && verdict.kind == ChangeVerdict::Kind::kDown)
+      ask_leader(worker, request, patience(worker), [](const ChangeVerdict&) {});
+    go_on();
+  });
+}
+
+void share_use(Worker& worker, std::string_view sha) {
+  const uint64_t epoch = worker.backend().topology().epoch, now_ms = worker.now_ms();
+  if (!has_shared_config(worker) || !worker.backend().changes().note_use(sha, epoch, now_ms))
+    return;
+  worker.parking().call_at(now_ms + kUsesGatheredMs, [&worker] {
+    config::Change change;
+    change.names = worker.backend().changes().take_uses();
+    ask_leader(worker, {ConfigStep::kCommit, std::move(change)}, patience(worker),
+               [](const ChangeVerdict&) {});
+  });
 }
 
 }  // namespace azimuth

@@ -71,8 +71,9 @@ Step flush_scripts(Worker& worker, Client& client, const Request& request, const
 void remember_script(Worker& worker, const std::string& name, std::string_view body,
                      ScriptCache::Origin origin) {
   const auto copy = std::make_shared<const std::string>(body);
-  on_all_workers(worker,
-                 [=](Worker& each) { each.backend().scripts().remember(name, copy, origin); });
+  const auto used = std::make_shared<std::atomic<uint64_t>>(worker.now_ms());
+  on_all_workers(
+      worker, [=](Worker& each) { each.backend().scripts().remember(name, copy, origin, used); });
 }
 
 // Redis caches what EVAL runs, and libraries rely on it: they send EVAL once, then EVALSHA.
@@ -106,6 +107,8 @@ Step handle_script(Worker& worker, Client& client, const Request& request, const
       break;
     case Handling::kEvalsha:
       if (in_multi && !script_loaded_or_wait(worker, client, request.args()[1])) return Step::kWait;
+      worker.backend().scripts().note_use(request.args()[1], worker.now_ms());
+      if (worker.process().link) share_use(worker, request.args()[1]);
       break;
     case Handling::kScriptLoad:
       if (in_multi) break;

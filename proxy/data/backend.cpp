@@ -95,6 +95,7 @@ void Backend::set_topology(std::shared_ptr<const Topology> topology,
   if (!target_.same_place(before)) {
     if (target_.kind == TargetKind::kNone) judge_.on_vacant();
     login_.doubt();
+    scripts_.doubt_all();  // a sidecar may have no connection to lose
     away_since_ms_ = 0;  // the new primary gets the full hold timeout
     logged_losses_.clear();
     pool_.retarget();

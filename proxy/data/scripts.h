@@ -3,8 +3,9 @@
 // are shared between workers, which tell each other.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
-#include <deque>
+#include <map>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -23,14 +24,20 @@ class ScriptCache {
   // evict what SCRIPT LOAD brought. kRead is an EVAL_RO that a replica may run: it shares EVAL's
   // budget, and counts as lost() at first.
   enum class Origin : uint8_t { kLoaded, kEvaluated, kRead };
+  // When any worker last used a script, in milliseconds of their clock.
+  using LastUse = std::shared_ptr<std::atomic<uint64_t>>;
 
-  // Records a script. The oldest are evicted above kRememberedScriptsBytesMax
+  // Records a script. The least recently used are evicted above kRememberedScriptsBytesMax
   // or kEvaluatedScriptsBytesMax.
-  void remember(std::string_view sha, Body body, Origin origin = Origin::kLoaded) {
+  void remember(std::string_view sha, Body body, Origin origin, LastUse used) {
     const std::string key = lower_case(sha);
     Shelf& shelf = origin == Origin::kLoaded ? loaded_ : evaluated_;
-    if (shelf.scripts.contains(key)) return;
-    shelf.put(key, std::move(body), origin == Origin::kRead ? 0 : redis_run_);
+    if (shelf.scripts.contains(key)) return note_use(key, *used);
+    shelf.put(key, {std::move(body), std::move(used), origin == Origin::kRead ? 0 : redis_run_});
+  }
+  void note_use(std::string_view sha, uint64_t now_ms) {
+    const Script* const script = find(sha);
+    if (script != nullptr && *script->used < now_ms) *script->used = now_ms;
   }
 
   // For SCRIPT FLUSH: flushed scripts must not be loaded again. Unless the flush reaches
@@ -70,23 +77,28 @@ class ScriptCache {
  private:
   struct Script {
     Body body;
+    LastUse used;
     uint64_t loaded_in_run;
   };
   struct Shelf {
     explicit Shelf(size_t most) : bytes_max(most) {}
-    void put(const std::string& sha, Body body, uint64_t run) {
-      if (cost(*body) > bytes_max) return;
-      bytes += cost(*body);
-      bodies.insert(*body);
-      scripts.emplace(sha, Script{std::move(body), run});
-      order.push_back(sha);
+    void put(const std::string& sha, Script script) {
+      if (cost(*script.body) > bytes_max) return;
+      bytes += cost(*script.body);
       while (bytes > bytes_max) {
-        const auto oldest = scripts.find(order.front());
-        bytes -= cost(*oldest->second.body);
-        bodies.erase(*oldest->second.body);
-        scripts.erase(oldest);
-        order.pop_front();
+        const auto oldest = order.extract(order.begin());
+        const auto found = scripts.find(oldest.mapped());
+        if (const uint64_t used = *found->second.used; used > oldest.key()) {
+          order.emplace(used, oldest.mapped());
+          continue;
+        }
+        bytes -= cost(*found->second.body);
+        bodies.erase(*found->second.body);
+        scripts.erase(found);
       }
+      bodies.insert(*script.body);
+      order.emplace(*script.used, sha);
+      scripts.emplace(sha, std::move(script));
     }
     void clear() { *this = Shelf(bytes_max); }
     // Includes the bookkeeping, which dominates for short scripts.
@@ -94,7 +106,7 @@ class ScriptCache {
 
     std::unordered_map<std::string, Script> scripts;
     std::unordered_set<std::string_view> bodies;  // the texts of `scripts`
-    std::deque<std::string> order;
+    std::multimap<uint64_t, std::string> order;   // by a use that may not be the last
     size_t bytes = 0;
     size_t bytes_max;
   };

@@ -152,9 +152,19 @@ void Upstream::load_lost_script(std::string_view evalsha) {
 }
 
 void Upstream::send_script(std::string_view body) {
-  send(own_entry(Topic::kScriptAgain, worker_.now_us()), {},
-       own_request(std::vector<std::string_view>{"SCRIPT", "LOAD", body}));
+  const Entry entry = own_entry(Topic::kScriptAgain, worker_.now_us());
+  const std::string load = own_request(std::vector<std::string_view>{"SCRIPT", "LOAD", body});
+  // A request that waits for the connection may need it, too.
+  ready() ? send(entry, {}, load) : queue_.insert(0, entry, load);
   worker_.metrics().scripts_reloaded.add();
+}
+
+void Upstream::load_queued_scripts() {
+  std::vector<std::string> requests;
+  queue_.for_each([&](const Entry& entry, std::string_view copy) {
+    if (entry.is_evalsha() && !copy.empty() && !traits_.at_replica) requests.emplace_back(copy);
+  });
+  for (const std::string& each : requests) load_lost_script(each);
 }
 
 void Upstream::mark_dirty() { backend_.pool().mark_dirty(*this); }

@@ -211,6 +211,8 @@ class Upstream : public ServerConnection, protected StreamUser {
   }
   // Queues SCRIPT LOAD, whose answer has Topic::kScriptAgain.
   void send_script(std::string_view body);
+  // Before it is ready: Redis may have forgotten a script since its EVALSHA was queued.
+  void load_queued_scripts();
 
   // --- upstream_replies.cpp
   void on_stream_data(const BlockRef& block, std::string_view bytes) override;

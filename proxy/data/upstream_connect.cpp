@@ -245,6 +245,7 @@ void Upstream::become_ready() {
   if (connector_.down() && loss_logged_) {
     log_info("upstream_back", {{"after_ms", worker_.now_ms() - connector_.down_since_ms()}});
   }
+  load_queued_scripts();
   connector_.on_ready();
   if (traits_.leased && io_.stream() != nullptr) io_.stream()->note(kAwaitsLeaseNote);
   worker_.metrics().upstream_connects.add();

@@ -6,6 +6,7 @@ have run is never sent twice) and I7 (each client its own replies, in order)."""
 # checks: tsan --only kill_9 connections_are_cut sigterm
 # checks: release --server valkey-9
 # full: release --server redis-8.0
+import hashlib
 import os
 import re
 import signal
@@ -393,6 +394,38 @@ def clients_wait_while_redis_loads(stage):
             assert replies == [b"v" * 100, 1, b"1", 11, 2], replies
             assert new.reply() == 1
             assert b"loading:0" in new.cmd("INFO", "persistence")
+
+
+@only_azimuth
+def a_script_in_use_outlives_many_others_and_a_restart(stage):
+    """Its EVALSHA is too large to buffer."""
+    redis = stage.redis()
+    with stage.azimuth(redis, settings=["cluster.hold_timeout_ms=60000"]).connect() as client:
+        sha = hashlib.sha1(b"return #ARGV[1]").hexdigest()
+        assert client.cmd("EVAL", "return #ARGV[1]", 0, "x") == 1
+        for number in range(100):
+            assert client.cmd("EVAL", f"return {number} --" + "-" * 50_000, 0) == number
+            assert client.cmd("EVALSHA", sha, 0, "x") == 1
+        redis.kill()
+        redis.restart()
+        assert client.cmd("PING") == "PONG"
+        assert client.cmd("EVALSHA", sha, 0, "x" * 4_000_000) == 4_000_000
+
+
+@only_azimuth
+def a_script_is_loaded_for_a_request_that_waits_for_its_connection(stage):
+    """Redis has the script when the request is queued, and hangs before the connection for scripts is made."""
+    redis = stage.redis()
+    front = stage.azimuth(redis, settings=["cluster.hold_timeout_ms=60000", "redis.connect_timeout_ms=10000"])
+    with front.connect() as client, front.connect() as witness:
+        sha = client.cmd("SCRIPT", "LOAD", "return 11")
+        assert witness.cmd("PING") == "PONG"
+        redis.freeze()
+        client.send("EVALSHA_RO" if harness.server_has((7, 0)) else "EVALSHA", sha, 0)
+        assert witness.cmd("AZIMUTH", "ROUTE", "GET", "k")
+        redis.kill()
+        redis.restart()
+        assert client.reply() == 11
 
 
 @test

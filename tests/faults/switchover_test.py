@@ -687,11 +687,8 @@ def scripts_and_names_are_known_at_the_new_primary(stage):
             assert client.cmd("SELECT", number + 1) == "OK"
             assert client.cmd("EVALSHA", sha, "1", "n") == 1
         moved.move()
-        for number, client in enumerate(clients):
+        for client in clients:
             value = client.cmd("EVALSHA", sha, "1", "n")
-            # (The others' scripts are not known to this node: as after a failover of Redis itself, clients send EVAL.)
-            if number != 0 and str(value).startswith("NOSCRIPT"):
-                value = client.cmd("EVAL", "return redis.call('INCR', KEYS[1])", "1", "n")
             assert value == 2, value
             assert client.cmd("GET", "n") == b"2"
 
