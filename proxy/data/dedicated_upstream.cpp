@@ -340,7 +340,8 @@ void DedicatedUpstream::finish_reply() {
   const Entry& entry = queue_.front();
   if (entry.topic == Topic::kBlocking && intake_.kept().starts_with("-UNBLOCKED force "))
     return on_unblocked();
-  if (entry.opens_transaction() && entry.refused) one_at_a_time_ = false;
+  if (entry.opens_transaction() && entry.refused && std::exchange(one_at_a_time_, false))
+    mark_dirty();
   if (!entry.injected && !is_kept(intake_.fate())) {
     transaction_.note(entry, intake_.type(), queue_.copy_of_front());
   }
