@@ -6,12 +6,19 @@
 #include "session/own_command.h"
 
 namespace azimuth {
+namespace {
+
+// A cluster's topology names the process that answers. Elsewhere Redis may restart unnoticed, so
+// each connection asks.
+bool is_named(Backend& backend) {
+  return backend.worker().process().link && !backend.topology().source;
+}
+
+}  // namespace
 
 void Upstream::send_scan(Entry entry, const BlockRef& block, std::string_view bytes) {
-  // A cluster's topology names the process that answers. Elsewhere Redis may restart unnoticed, so
-  // the connection asks. A client's own state, such as CLIENT CACHING, allows no command in front.
-  const bool named = worker_.process().link && !backend_.topology().source;
-  if (!named && !server_mark_ && !entry.pinned) {
+  // A client's own state, such as CLIENT CACHING, allows no command in front.
+  if (!is_named(backend_) && !server_mark_ && !entry.pinned) {
     server_mark_ = 0;
     send(own_entry(Topic::kProcess, worker_.now_us()), {},
          own_request(std::vector<std::string_view>{"INFO", "server"}));
@@ -31,11 +38,14 @@ void Upstream::take_process(const std::string& info) {
 std::string Upstream::mark_cursor(const ScanHead& head) {
   const Topology& topology = backend_.topology();
   const CursorMark needed = queue_.front().cursor_mark();
-  CursorMark server = server_mark_.value_or(0);
+  // A connection may outlast its primary's lease, or be parked at a former primary. If it has not
+  // noted the mark by then, it gives one that no later server has.
+  if (is_named(backend_) && !topology.process.empty() && needs_lease_)
+    server_mark_ = mark_of_server(topology.process);
+  CursorMark server = server_mark_.value_or(is_named(backend_) ? mark_of_server("former") : 0);
   // When a name moves, the watch reaches the new address first.
   if (server == 0 && !leads_past(backend_.redis_address()))
     server = mark_of_server(topology.process);
-  if (traits_.leased && !needs_lease_) server = mark_of_server("former");  // it is parked there
   if (needed == 0 && !topology.marks_cursors) server = 0;
   std::atomic<CursorMark>& wide = worker_.process().wide_cursors_mark;
   if (server != 0 && (head.wide() || wide != 0)) wide = server;
