@@ -4,8 +4,13 @@ One writer asks without pause. A gap is the longest time between two acknowledge
 event. Not part of CI: its numbers are the machine's.
 
     /usr/bin/python3 tests/bench/failover.py --azimuth build/release/azimuth [--rounds 50] [--lease-ms 300]
+
+`--only switchover` runs the rows with that word. One of them has a crowd of blocked clients and subscribers.
 """
+import collections
+import contextlib
 import os
+import resource
 import signal
 import statistics
 import subprocess
@@ -20,10 +25,12 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import harness  # noqa: E402
 from cluster import Cluster, ClusterNode  # noqa: E402
 from harness import RedisServer, Stage, free_port, spawn, wait_until  # noqa: E402
+from load import Loops, Repeater  # noqa: E402
 from resp import Client, Closed  # noqa: E402
 
 SENTINELS = 3
 DOWN_AFTER_MS = 1000
+CROWD, CHANNELS = 1000, 50  # so many clients block, and as many subscribe to one of the channels
 
 
 class Asker(threading.Thread):
@@ -121,6 +128,71 @@ def switched_over(_, primary):
     return lambda: None
 
 
+class Crowd:
+    """Blocked clients and subscribers, spread over all nodes. A message is published every millisecond."""
+
+    def __init__(self, cluster: Cluster, primary: ClusterNode) -> None:
+        self.blocked = [cluster.nodes[number % 3].client() for number in range(CROWD)]
+        self.subscribers = [cluster.nodes[number % 3].client() for number in range(CROWD)]
+        for number, (blocked, subscriber) in enumerate(zip(self.blocked, self.subscribers)):
+            blocked.send("BLPOP", f"queue{number}", 600)
+            assert subscriber.cmd("SUBSCRIBE", f"channel{number % CHANNELS}")[2] == 1
+        wait_until(lambda: primary.redis_info("blocked_clients") == str(CROWD), what="all block")
+        self.publisher = Repeater("the publisher", primary.client, self.publish, pause=0.001)
+
+    def publish(self, client: Client) -> None:
+        turn, channel = divmod(self.publisher.done, CHANNELS)
+        assert isinstance(client.cmd("PUBLISH", f"channel{channel}", turn), int)
+
+    def outcomes(self, primary: ClusterNode) -> collections.Counter[str]:
+        """Gives each client something to end with, and closes it."""
+        with primary.client() as client:
+            client.pipeline(*[["RPUSH", f"queue{number}", "end"] for number in range(CROWD)],
+                            *[["PUBLISH", f"channel{number}", "end"] for number in range(CHANNELS)])
+            outcomes: collections.Counter[str] = collections.Counter()
+            for number, (blocked, subscriber) in enumerate(zip(self.blocked, self.subscribers)):
+                outcomes["blocked clients disconnected"] += texts_to_end(blocked) is None
+                heard = texts_to_end(subscriber)
+                published = len(range(number % CHANNELS, self.publisher.done, CHANNELS))
+                outcomes["subscribers disconnected"] += heard is None
+                outcomes["subscribers that missed a message, or got one twice"] += heard not in (
+                    None, [b"%d" % turn for turn in range(published)])
+            client.cmd("DEL", *[f"queue{number}" for number in range(CROWD)])
+        return outcomes
+
+
+def texts_to_end(client: Client) -> list[bytes] | None:
+    """The elements or messages in front of "end"; None if the client is disconnected."""
+    with client, contextlib.suppress(Closed):
+        return list(iter(lambda: client.read()[-1], b"end"))
+    return None
+
+
+def crowded_rounds(stage: Stage, name: str, text: str) -> None:
+    """Prints the row of a switchover with a crowd, and what became of the crowd."""
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    gaps, errors, rounds = [], 0, stage.options.rounds
+    outcomes: collections.Counter[str] = collections.Counter()
+    with Cluster(stage, text=text) as cluster:
+        for _ in range(rounds):
+            primary = cluster.wait_whole()
+            crowd = Crowd(cluster, primary)
+            asker = Asker(next(each for each in cluster.nodes if each is not primary).client)
+            asker.start()
+            with Loops([crowd.publisher]) as loops:
+                loops.progress(CHANNELS)
+                # The gap includes what the crowd's arrival at the new primary costs the writer.
+                gaps.append(measure(asker, lambda: (switched_over(cluster, primary), loops.progress(4 * CHANNELS))))
+                loops.stop()
+            asker.over.set()
+            asker.join(60)
+            errors += asker.errors
+            outcomes.update(crowd.outcomes(cluster.wait_primary(but=primary)))
+    report(name, (gaps, errors))
+    for what, count in outcomes.items():
+        print(f"    {what}: {count} of {rounds * CROWD}", flush=True)
+
+
 class Sentinel:
     """Redis's own: a primary, two replicas, three sentinels."""
 
@@ -202,7 +274,7 @@ def percentile(values, part):
 
 def report(name, measured):
     gaps, errors = measured
-    print(f"{name:34} {len(gaps):4} {statistics.median(gaps):9.1f} {percentile(gaps, 0.99):9.1f} "
+    print(f"{name:35} {len(gaps):4} {statistics.median(gaps):9.1f} {percentile(gaps, 0.99):9.1f} "
           f"{max(gaps):9.1f} {errors / len(gaps):9.1f}", flush=True)
 
 
@@ -218,7 +290,7 @@ def main():
     text = f"lease_ms = {options.lease_ms}" if options.lease_ms else ""
     print(f"{version}, {text or 'default settings'}; write gap in ms, errors a round; "
           f"one writer without pause, {os.cpu_count()} cores")
-    print(f"{'event':34} {'n':>4} {'median':>9} {'p99':>9} {'max':>9} {'errors':>9}")
+    print(f"{'event':35} {'n':>4} {'median':>9} {'p99':>9} {'max':>9} {'errors':>9}")
     rows = [
         ("switchover, writer elsewhere", switched_over, True),
         ("switchover, writer at the primary", switched_over, False),
@@ -230,6 +302,9 @@ def main():
     for name, event, elsewhere in rows:
         if any(word in name for word in options.only):
             report(name, azimuth_rounds(stage, options.rounds, event, elsewhere, text))
+    crowded = "switchover, crowd, writer elsewhere"
+    if any(word in crowded for word in options.only):
+        crowded_rounds(stage, crowded, text)
     if any(word in "sentinel" for word in options.only):
         report(f"sentinel, down-after {DOWN_AFTER_MS} ms",
                sentinel_rounds(options.sentinel_rounds or options.rounds))
