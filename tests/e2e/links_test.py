@@ -7,6 +7,7 @@ import harness
 from between import BetweenAll
 from cluster import PASSING, Cluster
 from harness import in_time, only_azimuth, wait_until
+from load import DISCONNECTED, reply_or_disconnect
 
 HOLD_MS = 1500
 TEXT = f"hold_timeout_ms = {HOLD_MS}\n"  # for tests that wait until the hold time is over
@@ -95,7 +96,7 @@ def a_link_that_breaks_costs_nobody_his_watch(stage):
 
 
 @only_azimuth
-def who_blocks_while_the_primary_comes_to_his_own_node_is_disconnected(stage):
+def who_blocks_while_the_primary_comes_to_his_own_node_goes_on(stage):
     """Though the old primary's last words on the link come after the news that this node leads."""
     def switched_under_a_blocked_client() -> bool:
         primary = cluster.wait_whole()
@@ -116,8 +117,12 @@ def who_blocks_while_the_primary_comes_to_his_own_node_is_disconnected(stage):
             wait_until(lambda: node.status()["primary"] == node.id, 20, f"{node.name} leads")
             time.sleep(0.2)  # (its workers have heard of it, too)
             way.flows.set()
-            assert client.read_to_end(timeout=20) == b""
-        return True
+            cluster.write(node, "takes", "writes")
+            assert operator.pipeline(["DEL", "q"], ["RPUSH", "q", "job"])[1] == 1
+            popped = reply_or_disconnect(client)
+            assert popped in ([b"q", b"job"], DISCONNECTED), popped
+            assert operator.cmd("LLEN", "q") == (popped == DISCONNECTED)
+        return popped != DISCONNECTED  # azimuth waits only three seconds for those words
 
     with Cluster(stage, members=3, start=False) as cluster, BetweenAll(cluster) as between:
         wait_until(switched_under_a_blocked_client, 90, "a switchover")

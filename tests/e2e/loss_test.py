@@ -235,8 +235,9 @@ def i7_an_open_transaction_stays_one_when_its_session_has_lost_a_write(stage):
         client = replicas_of(cluster, primary)[0].client()
         assert client.cmd("AZIMUTH", "ERRORS", "on") == "OK"
         lose_a_write(cluster, client, primary, then=lambda: client.pipeline(["MULTI"], ["INCR", "a"]))
-        queued, aborted = client.pipeline(["INCR", "b"], ["EXEC"])
-        assert queued == "QUEUED" and aborted.startswith("EXECABORT"), (queued, aborted)
+        queued, told = client.pipeline(["INCR", "b"], ["EXEC"])
+        assert queued == "QUEUED" and str(told).startswith("TRYAGAIN azimuth: "), (queued, told)
+        assert client.cmd("EXISTS", "a", "b") == 0
 
 
 @test

@@ -199,15 +199,16 @@ def i6_a_script_that_says_loading_runs_once(stage):
 
 
 @only_azimuth
-def an_open_transaction_ends_with_its_primary(stage):
-    """A plain client is disconnected, as by redis-server."""
+def an_open_transaction_ends_with_its_primary_only_if_it_is_large(stage):
+    """Then a plain client is disconnected, as by redis-server."""
     with Cluster(stage) as cluster:
         primary = cluster.wait_whole()
-        with primary.client(timeout=20) as client, primary.client() as other:
-            assert client.pipeline(["MULTI"], ["INCR", "n"]) == ["OK", "QUEUED"]
+        with primary.client(timeout=20) as small, primary.client(timeout=20) as large:
+            for client, value in ((small, "v"), (large, "v" * 5000)):
+                assert client.pipeline(["MULTI"], ["RPUSH", "list", value]) == ["OK", "QUEUED"]
             cluster.switch_over(primary)
-            assert client.read_to_end(timeout=20) == b""
-            assert other.cmd("GET", "n") is None
+            assert large.read_to_end(timeout=20) == b""
+            assert small.cmd("EXEC") == [1]
 
 
 if __name__ == "__main__":

@@ -306,28 +306,31 @@ def a_lost_primary_does_not_end_subscriptions(stage):
             assert client.silent(0.1)
 
 
+# Of a transaction, azimuth keeps commands of up to 4 KiB, and 64 KiB in all.
+ONE_LARGE, MANY_SMALL = [["SET", "filler", "v" * 5000]], [["SET", "filler", "v" * 4000]] * 20
+
+
 @only_azimuth
 def a_transaction_runs_whole_or_not_at_all(stage):
-    """Open while the primary moves, planned and not. Its client is disconnected, or gets the error it has asked for."""
+    """Open while the primary moves, planned and not, and too large to be kept. Its client is disconnected, or gets the
+    error it has asked for."""
     with Moved(stage) as moved:
-        for index, way in enumerate((moved.move, moved.move, moved.kill)):
+        for index, (way, excess) in enumerate(((moved.move, ONE_LARGE), (moved.move, MANY_SMALL),
+                                               (moved.kill, ONE_LARGE))):
             hearing = moved.hearing_errors()
             clients = moved.at_each() + hearing
             for number, client in enumerate(clients):
-                replies = client.pipeline(["MULTI"], ["INCR", f"a{index}{number}"], ["INCR", f"b{index}{number}"])
-                assert replies == ["OK", "QUEUED", "QUEUED"]
+                replies = client.pipeline(["MULTI"], ["INCR", f"a{index}{number}"], ["INCR", f"b{index}{number}"],
+                                          *excess)
+                assert replies == ["OK"] + ["QUEUED"] * (2 + len(excess))
             way()
             ends = [reply_or_disconnect(client, "EXEC") for client in clients]
             for number, (client, end) in enumerate(zip(clients, ends)):
                 told = "EXECABORT azimuth: the primary moved" if client in hearing else DISCONNECTED
                 if end == DISCONNECTED:
                     client = moved.one()
-                values = client.cmd("MGET", f"a{index}{number}", f"b{index}{number}")
-                if end == [1, 1]:
-                    assert values == [b"1", b"1"]
-                else:
-                    assert str(end).startswith(told), end
-                    assert values == [None, None], (end, values)
+                assert str(end).startswith(told), end
+                assert client.cmd("MGET", f"a{index}{number}", f"b{index}{number}") == [None, None]
                 # The connection is out of the transaction and good for another.
                 assert client.pipeline(["MULTI"], ["ECHO", "x"], ["EXEC"])[-1] == [b"x"]
 
@@ -338,8 +341,7 @@ PACES = (("pipe", 0, 1), ("pipe", 0, 7), ("step", 0, 1), ("step", 0.004, 1), ("h
 class Transactions(Repeater):
     """One client that counts by transactions, at its own pace.
 
-    One that is slower than the limit of a move (the machine may be) is disconnected, or told so if it `hears_errors`.
-    Either way, a transaction without a result has not run."""
+    A transaction without a result has not run, whether its client is disconnected or `hears_errors`."""
 
     def __init__(self, node, way, gap, depth, hears_errors):
         self.node, self.way, self.gap, self.depth, self.hears_errors = node, way, gap, depth, hears_errors
@@ -348,7 +350,7 @@ class Transactions(Repeater):
         self.words = [["MULTI"], *(["INCR", key] for key in self.keys), ["EXEC"]]
         if way == "watch":
             self.words.insert(0, ["WATCH", self.keys[0]])
-        self.counted = 0
+        self.counted = self.aborted = 0
 
     def greet(self):
         client = self.node.client()
@@ -372,6 +374,7 @@ class Transactions(Repeater):
     def judge(self, command, reply):
         if isinstance(reply, RespError):
             assert self.hears_errors and reply.startswith("EXECABORT azimuth: the primary moved"), reply
+            self.aborted += 1
         elif command == ["EXEC"]:
             assert reply is not None or self.way == "watch"
             self.counted += reply is not None
@@ -390,21 +393,24 @@ def transactions_under_load_cross_a_switchover(stage):
         with moved.primary.client() as client:
             for load in loads.clients:
                 assert client.cmd("MGET", *load.keys) == [b"%d" % load.counted] * 2, load.keys
+        # A node that stalls may miss the move, and a refused transaction with WATCH cannot be sent again.
+        disturbed = [load.name for load in loads.clients if load.disconnects or load.aborted]
+        in_time(not disturbed, f"{disturbed} have noticed a move")
 
 
 @only_azimuth
-def a_transaction_left_open_is_told_that_the_primary_moved(stage):
+def a_large_transaction_left_open_is_told_that_the_primary_moved(stage):
     with Moved(stage) as moved:
         clients = moved.hearing_errors()
         for client in clients:
-            assert client.pipeline(["MULTI"], ["INCR", "n"]) == ["OK", "QUEUED"]
+            assert client.pipeline(["MULTI"], ["INCR", "n"], *ONE_LARGE) == ["OK", "QUEUED", "QUEUED"]
         moved.move()
         for client in clients:
             assert client.cmd("INCR", "n") == "QUEUED"
             assert client.cmd("EXEC").startswith("EXECABORT azimuth: the primary moved"), "in azimuth's words"
             assert client.pipeline(["MULTI"], ["ECHO", "x"], ["EXEC"])[-1] == [b"x"]
         for client in clients:
-            assert client.pipeline(["MULTI"], ["INCR", "n"]) == ["OK", "QUEUED"]
+            assert client.pipeline(["MULTI"], ["INCR", "n"], *ONE_LARGE) == ["OK", "QUEUED", "QUEUED"]
         moved.move()
         for client in clients:
             assert client.cmd("DISCARD") == "OK"
@@ -542,7 +548,7 @@ def what_is_watched_behind_an_exec_that_crosses_a_move_is_remembered_at_the_next
             try:
                 while client.pipeline(*packet)[2] == [b"x"]:
                     pass
-            except (Closed, ConnectionError):  # a slow machine has left its transaction open for over 50 ms
+            except (Closed, ConnectionError):  # its node has stalled, and missed the move
                 clients.remove(client)
 
         threads = [threading.Thread(target=until_it_crosses, args=(client,), daemon=True) for client in clients]
@@ -595,23 +601,23 @@ def a_key_touched_before_the_move_stays_touched(stage):
 
 
 @only_azimuth
-def a_blocked_client_is_disconnected_and_served_at_the_new_primary(stage):
-    """As by a Redis that becomes a replica, or ends: libraries go on from that. Nothing was taken."""
-    for way in ("move", "kill"):
-        with Moved(stage) as moved:
-            clients = moved.at_each()
-            for number, client in enumerate(clients):
-                client.send("BLPOP", f"queue{number}", "0")
+def a_blocked_client_is_disconnected_by_a_failover_and_served_at_the_new_primary(stage):
+    """As by a Redis that ends: libraries go on from that. The switchover before it disconnects nobody."""
+    with Moved(stage) as moved:
+        clients = moved.at_each()
+        for number, client in enumerate(clients):
+            client.send("BLPOP", f"queue{number}", "0")
+        for way in (moved.move, moved.kill):
             wait_until(lambda: moved.blocked() == 3, what="three blocked")
-            getattr(moved, way)()
-            for client in clients:
-                assert client.read_to_end(timeout=20) == b""
-            for number, client in enumerate(moved.at_each()):
-                client.send("BLPOP", f"queue{number}", "0")
-                with moved.primary.client() as other:
-                    assert isinstance(other.cmd("RPUSH", f"queue{number}", f"element{number}"), int)
-                    assert client.read() == [b"queue%d" % number, b"element%d" % number]
-                    assert other.cmd("EXISTS", f"queue{number}") == 0
+            way()
+        for client in clients:
+            assert client.read_to_end(timeout=20) == b""
+        for number, client in enumerate(moved.at_each()):
+            client.send("BLPOP", f"queue{number}", "0")
+            with moved.primary.client() as other:
+                assert isinstance(other.cmd("RPUSH", f"queue{number}", f"element{number}"), int)
+                assert client.read() == [b"queue%d" % number, b"element%d" % number]
+                assert other.cmd("EXISTS", f"queue{number}") == 0
 
 
 @only_azimuth
@@ -643,7 +649,7 @@ def first_node_of(moved):
 def a_stream_of_pops_gets_each_element_once(stage):
     """Consumers in BLPOP, a producer, and the primary moves: each element to one consumer, none twice."""
     with Moved(stage) as moved:
-        total, got, trouble = 600, [], []
+        total, got, trouble, cut = 600, [], [], []
 
         def consume(client, node):
             try:
@@ -651,6 +657,7 @@ def a_stream_of_pops_gets_each_element_once(stage):
                     try:
                         value = client.cmd("BLPOP", "work", "0")
                     except Closed:  # nothing was taken
+                        cut.append(node.id)
                         client = node.client(timeout=60)
                         continue
                     if value[1] == b"end":
@@ -675,6 +682,7 @@ def a_stream_of_pops_gets_each_element_once(stage):
         assert not trouble, trouble
         assert not any(thread.is_alive() for thread in threads)
         assert sorted(got) == list(range(total)), (len(got), len(set(got)))
+        in_time(not cut, f"consumers were disconnected at {cut}")
 
 
 @only_azimuth
