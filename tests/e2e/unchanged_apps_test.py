@@ -3,19 +3,25 @@
 
 With --all, more queues take part, and web servers at different nodes share sessions. That holds only while no node
 stalls for tens of milliseconds, so it needs a quiet machine.
+With --restarts, job queues and a client-side cache work behind a sidecar while every member is restarted.
 """
 # load: 10 s, 50 % of a core
+# checks: release --restarts --only a_rolling_restart
 # full: release --all --count 300
 import argparse
+import collections
+import contextlib
 import os
+import pathlib
 import subprocess
 import time
 from collections.abc import Callable
+from typing import Any
 
 import node_modules
 from cluster import Cluster, ClusterNode
-from harness import Stage, held, in_time, needs, only_azimuth, only_plain, wait_until
-from load import Loops, Repeater
+from harness import Skipped, Stage, held, in_time, needs, only_azimuth, only_plain, spawn, wait_until
+from load import Loop, Loops, Repeater
 from queues import BeeQueue, BullMq, Celery, JobQueue, Sidekiq
 from reading import replicas_of, route
 from resp import Client
@@ -129,10 +135,91 @@ def no_session_is_missed(stage: Stage) -> None:
     on_a_busy_cluster(stage, play)
 
 
+class Feeder(Loop):
+    """Gives a program one number after another, each when it has printed the one before."""
+
+    def __init__(self, name: str, argv: list[str], log: pathlib.Path, **options: Any) -> None:
+        super().__init__(name, pause=0.01)
+        with open(log, "ab") as file:
+            self.process = spawn(argv, file, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, **options)
+        self.log = log
+
+    def step(self) -> None:
+        print(self.done, "test", file=self.process.stdin, flush=True)
+        assert self.process.stdout.readline() == f"{self.done}\n", self.log.read_text()[-3000:]
+        self.done += 1
+
+    def close(self) -> None:
+        self.process.kill()
+
+
+def restart_each_member(cluster: Cluster, between: Callable[[], None]) -> None:
+    """With its Redis. The primary goes first, so that it moves more than once."""
+    left = cluster.members()
+    while left:
+        primary = cluster.wait_whole()
+        node = primary if primary in left else left[0]
+        left.remove(node)
+        node.end()
+        node.redis.kill()
+        node.redis.restart()
+        node.start()
+        wait_until(lambda: node.get("/readyz/synced")[0] == 200, 60, f"{node.id} is in sync")
+        between()
+
+
+@only_azimuth
+@only_plain
+@needs(redis=(6, 2))
+def a_rolling_restart_costs_no_reconnect_no_error_and_no_job(stage: Stage) -> None:
+    """Jobs come one by one, so at any moment some workers block and others work."""
+    if not stage.options.restarts:
+        raise Skipped("it runs in tests/run.sh checks: --restarts")
+    modules = node_modules.modules_directory(stage.options)
+    with Cluster(stage, sidecars=1) as cluster, contextlib.ExitStack() as stack:
+        cluster.wait_whole()
+        sidecar = cluster.by_id("s1")
+        address = address_of(sidecar)
+        queues = [BullMq(address, 0, modules), Celery(address, 0), Sidekiq(address, 0)]
+        for queue in queues:
+            stack.callback(queue.end)
+            queue.environment["LIBRARY_DEFAULTS"] = "1"
+            queue.allow(1_000_000)
+            queue.start_workers()
+        for queue in queues:
+            queue.wait_for_workers()
+        logs = [*(queue.log_file for queue in queues), pathlib.Path(sidecar.dir, "cache.log")]
+        feeders = [Feeder(queue.name, [*queue.producer(), "-"], queue.log_file, cwd=queue.folder, env=queue.environment)
+                   for queue in queues]
+        feeders.append(Feeder("the cache", ["node", "cache.mjs", str(sidecar.listen_port)], logs[-1], cwd=modules))
+        loops, observer = stack.enter_context(Loops(feeders)), stack.enter_context(sidecar.client())
+
+        def connections() -> dict[bytes, bytes]:
+            return {line.split()[0]: line for line in observer.cmd("CLIENT", "LIST").splitlines()}
+
+        loops.progress(30)
+        before, said = connections(), [log.stat().st_size for log in logs]
+        restart_each_member(cluster, lambda: loops.progress(30))
+        loops.stop()
+        cluster.check_lease()
+        # A node that stalls for a second may disconnect a subscriber.
+        after = connections()
+        closed = [line for number, line in before.items() if number not in after]
+        in_time(not closed, f"connections have ended: {closed}")
+        complaints = [log.read_bytes()[size:] for log, size in zip(logs, said)]
+        assert not any(complaints), complaints
+        for queue, feeder in zip(queues, feeders):
+            queue.jobs = feeder.done
+            queue.finish(losses=0)
+            twice = queue.recorded("done") - collections.Counter(range(queue.jobs))
+            held(not twice, f"{queue.name} has run jobs twice: {twice}")
+
+
 def more_options(parser: argparse.ArgumentParser) -> None:
     node_modules.add_options(parser)
     parser.add_argument("--count", type=int, default=60, help="of jobs in each queue, and of logins")
     parser.add_argument("--all", action="store_true", help="also BullMQ, Celery, Sidekiq, and sessions across nodes")
+    parser.add_argument("--restarts", action="store_true", help="also the rolling restart")
 
 
 if __name__ == "__main__":
