@@ -93,7 +93,8 @@ void Floors::on_tag(const BatchTag& tag, uint64_t offset) {
     if (floor.epoch < position.epoch) carry(*client);
     if (floor.epoch > position.epoch) continue;  // from a token of an epoch that is new here
     const bool covers_all = client->batch == tag.batch;
-    if (floor < position || (floor.offset == kUnplaced && covers_all)) floor = position;
+    if (floor < position || (floor.offset == kUnplaced && (covers_all || tag.again)))
+      floor = position;
     if (!covers_all) continue;
     if (defective(Defect::kTagIgnored)) floor.offset = 0;
     client->tagged = true;
@@ -124,9 +125,13 @@ void Floors::on_tag_lost(const BatchTag& tag) {
 
 void Floors::tag_again(const BatchTag& tag, PositionTags& tags) {
   for (const ScopePart& part : tag.parts) tags.add_scope(part.scope, true);
+  // A client's later batch would cover this one, too, but it may be a command that blocks.
+  BatchTag& again = tags.open();
+  again.again = true;
   for (const ClientRef ref : tag.clients) {
     Client* const client = worker_.client(ref);
-    if (client != nullptr && client->batch == tag.batch) join_batch(tags.open(), *client);
+    if (client == nullptr) continue;
+    client->batch == tag.batch ? join_batch(again, *client) : again.clients.push_back(ref);
   }
 }
 

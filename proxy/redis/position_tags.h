@@ -27,6 +27,7 @@ struct BatchTag {
   bool shown = false;        // replies to it have left, and the scopes know
   bool unannounced = false;  // replies to it are about to leave, and the scopes do not know
   bool wrote = false;        // one of those replies acknowledges a write
+  bool again = false;        // it also stands in for earlier batches that got no position
   uint64_t epoch = 0;        // in which ROLE was asked
   uint64_t asked_ms = 0;
   std::vector<ClientRef> clients;
