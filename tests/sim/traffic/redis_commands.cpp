@@ -319,6 +319,11 @@ std::string RedisSession::echo(const Words& words) {
   return words.size() > 1 ? resp::bulk(words[1]) : "+PONG\r\n";
 }
 
+std::string RedisSession::quit(const Words&) {
+  ended_ = true;
+  return kOkBytes;
+}
+
 // --- the server ----------------------------------------------------------------------------------
 
 std::string RedisSession::describe(const Words& words) {

@@ -44,7 +44,7 @@ void RedisConnection::serve() {
     written = output_.empty() ? 0 : socket_->write(output_);
     if (written > 0) output_.erase(0, static_cast<std::size_t>(written));
   } while (written > 0);
-  if (socket_->why_no_input() != -EAGAIN || session_.ended()) return close();
+  if (socket_->why_no_input() != -EAGAIN || (session_.ended() && output_.empty())) return close();
   if (!session_.blocked() || std::exchange(polls_, true)) return;
   simulation_.server(machine_).run_at(simulation_.scheduler.now() + kBlockedPollEvery,
                                       [weak = weak_from_this()] {

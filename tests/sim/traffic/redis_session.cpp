@@ -65,6 +65,7 @@ const RedisSession::Row& RedisSession::row_of(const Words& words) {
       {"UNSUBSCRIBE", &Self::subscribe, kSubscribers},
       {"PUBLISH", &Self::publish, kChannel, 1},
       {"PING", &Self::echo, kNeedsData | kSubscribers},
+      {"QUIT", &Self::quit, kSubscribers | kNotQueued},
       {"ECHO", &Self::echo},
       {"AUTH", &Self::auth},
       {"HELLO", &Self::hello},
@@ -211,13 +212,13 @@ void RedisSession::unblock() {
 }
 
 void RedisSession::invalidate(std::size_t item) {
-  if (tracked_.erase(item) == 0 || !resp3_) return;
+  if (tracked_.erase(item) == 0 || !resp3_ || ended_) return;
   pushes_ += push_head(2) + resp::bulk("invalidate") + "*1\r\n" + resp::bulk(kItemNames[item]);
   wake();
 }
 
 void RedisSession::deliver(std::size_t channel, WriteId message) {
-  if (!listens_to(channel)) return;
+  if (ended_ || !listens_to(channel)) return;
   pushes_ += push_head(3) + resp::bulk("message") + resp::bulk(kItemNames[channel]) +
              resp::bulk(value_of(message));
   wake();

@@ -87,6 +87,7 @@ class RedisSession {
   std::string client(const Words& words);
   std::string track(const Words& words);
   std::string echo(const Words& words);
+  std::string quit(const Words& words);
   std::string describe(const Words& words);
   std::string cluster(const Words& words);
   std::string reset_slowlog(const Words& words);
