@@ -230,7 +230,7 @@ void DedicatedUpstream::carry_over(Client& client) {
   if (has_gap || (open && !losses.hears_errors(client))) return losses.end(client);
   const Session& session = client.session;
   restoring_ = move_.standby || session.tracking || client.redirected_to;
-  if (session.tracking || client.redirected_to) drop_cache();
+  drop_cache();
   if (move_.standby) name_ = session.name();
   wear_name();
   if (session.subscribed && !move_.standby) repeat_subscriptions(true);

@@ -78,8 +78,8 @@ void DedicatedUpstream::drop_cache() {
   drop_due_ = amid_frame() || own_confirmations_ != 0;
   Client* const client = owner();
   if (drop_due_ || client == nullptr || defective(Defect::kCacheKept)) return;
-  const bool redirects = client->session.tracking && client->session.extra().tracking.redirect != 0;
-  if (redirects && !client->redirected_to) return;
+  const bool own = client->session.tracking && client->session.extra().tracking.redirect == 0;
+  if (!own && !client->redirected_to) return;
   worker_.process().floor.raise_to_time(monotonic_next_ms());
   if (protocol_ == 3) return worker_.clients().write(*client, kDropAllPush);
   if (subscribed_ && client->redirected_to) worker_.clients().write(*client, kDropAllMessage);

@@ -97,6 +97,11 @@ class DedicatedUpstream final : public Upstream {
   void bind_to_epoch(uint64_t epoch) { bound_epoch_ = epoch; }
   // Tells a tracking client to drop all that it has cached, as soon as nothing is in the way.
   void drop_cache();
+  // It stays through a lapsed lease, in which another primary may already take writes.
+  void await_lease() {
+    taint();
+    drop_cache();
+  }
 
   // --- a subscriber in a switchover (switchover.md)
   // This node is about to hand over to `node`; empty: it has given that up.

@@ -346,6 +346,10 @@ class Upstream : public ServerConnection, protected StreamUser {
   void tend_shared(uint64_t now_ms);
   void return_to_replica();
   void recheck_in_place();
+  bool is_orphaned(const Entry& entry);
+  bool is_late(const Entry& entry);
+  // The index of the first such write at or behind the place `from`.
+  size_t first_abandoned(uint64_t from);
   void drop_abandoned();
 
   // Since when reads wait here although the connector fails fast; 0: none do.

@@ -124,6 +124,8 @@ void Upstream::on_stream_note(std::string_view payload) {
   if (payload.starts_with(kStoppedNote))
     stopped_at_ = io_.place_after(leading_number(payload.substr(kStoppedNote.size())));
   if (payload == kLeaseBackNote) {
+    // What waits at the relay can only be taken back as a whole.
+    if (first_abandoned(stopped_at_) != queue_.size()) return lost("writes were abandoned", true);
     stopped_at_ = RequestQueue::kNoFence;
     io_.stream()->note(kAwaitsLeaseNote);
     mark_dirty();
@@ -314,7 +316,7 @@ void Upstream::on_lapse() {
   Client* const client = owner();
   waits_for_lease_ =
       client != nullptr || has_uncertain() || !quorum_.empty() || intake_.partly_delivered();
-  if (waits_for_lease_) client != nullptr ? client->dedicated->taint() : retire();
+  if (waits_for_lease_) client != nullptr ? client->dedicated->await_lease() : retire();
 }
 
 void Upstream::on_lease_back() {

@@ -122,25 +122,32 @@ void Upstream::answer_all(Canned canned) {
 
 // A client that has given up may have written something newer elsewhere, which a late write would
 // undo. Redis also runs the last commands of a client that has closed, but at once.
-void Upstream::drop_abandoned() {
-  const bool leaving = ready() && io_.full();
-  if (queue_.unsent_bytes() == 0 || leaving || !traits_.leased) return;
-  const auto orphaned = [this](const Entry& entry) {
-    return entry.changes_data() && !entry.injected && !entry.answered() &&
-           worker_.clients().has_left(entry.client);
-  };
-  // During an outage a client that hangs up is cut (Losses::drop_gone), and the age does not
-  // matter.
+bool Upstream::is_orphaned(const Entry& entry) {
+  return entry.changes_data() && !entry.injected && !entry.answered() &&
+         worker_.clients().has_left(entry.client);
+}
+
+// During an outage a client that hangs up is cut (Losses::drop_gone), and the age does not matter.
+bool Upstream::is_late(const Entry& entry) {
   const bool outage = !ready() || queue_.sent() == io_.first_place();
-  const auto late = [&](const Entry& entry) {
-    return worker_.now_us() - entry.start_us >= kAbandonedMsMin * 1000 ||
-           (outage && worker_.client(entry.client) == nullptr);
+  return worker_.now_us() - entry.start_us >= kAbandonedMsMin * 1000 ||
+         (outage && worker_.client(entry.client) == nullptr);
+}
+
+size_t Upstream::first_abandoned(uint64_t from) {
+  const auto abandoned = [&](const Entry& entry, uint64_t place) {
+    return place >= from && is_late(entry) && is_orphaned(entry);
   };
-  const uint64_t from = std::max(queue_.taken(), hand_over_.held() ? queue_.fence() : 0);
-  const auto first = queue_.find([&](const Entry& entry, uint64_t place) {
-    return place >= from && late(entry) && orphaned(entry);
-  });
-  if (first.index == queue_.size()) return;
+  return queue_.find(abandoned).index;
+}
+
+void Upstream::drop_abandoned() {
+  const bool leaving =
+      ready() && io_.full() && !(io_.stream() != nullptr && io_.stream()->is_held());
+  if (queue_.unsent_bytes() == 0 || leaving || !traits_.leased) return;
+  const size_t first =
+      first_abandoned(std::max(queue_.taken(), hand_over_.held() ? queue_.fence() : 0));
+  if (first == queue_.size()) return;
   log_info("writes_abandoned",
            {{"reason", "they could not be sent, and their clients have closed"}});
   if (abandon_whole()) return;
@@ -148,8 +155,8 @@ void Upstream::drop_abandoned() {
   std::set<ClientRef> given_up;
   size_t index = 0;
   queue_.rebuild([&](Entry& entry, bool, std::string& bytes) {
-    if (index++ < first.index || !orphaned(entry)) return false;
-    if (!late(entry) && !given_up.contains(entry.client)) return false;
+    if (index++ < first || !is_orphaned(entry)) return false;
+    if (!is_late(entry) && !given_up.contains(entry.client)) return false;
     given_up.insert(entry.client);
     if (Client* const client = worker_.client(entry.client)) client->close_after_flush = true;
     entry.answer_with(Canned::kAbandoned);

@@ -81,6 +81,7 @@ class Stream {
   // What send() would take now. Of kCommands that is nothing while the far node is silent: what
   // has not left can go to its successor (I6).
   std::size_t room() const;
+  bool is_held() const;
   // on_stream_writable() shall come when there is room.
   void await_room();
   // The peer's window is not refilled while paused: at most a window's bytes still come.
@@ -130,7 +131,6 @@ class Stream {
   // One that is refused at once.
   Stream(StreamKind kind, std::uint64_t epoch, StreamUser& user);
   void refill_window();
-  bool is_held() const;
 
   Link* link_;
   StreamUser* user_;

@@ -52,7 +52,9 @@ Stream::Stream(StreamKind kind, std::uint64_t epoch, StreamUser& user)
       window_(first_window(kind, true)),
       credit_(0) {}
 
-bool Stream::is_held() const { return link_->silence_.silent() && kind_ == StreamKind::kCommands; }
+bool Stream::is_held() const {
+  return !gone_ && link_->silence_.silent() && kind_ == StreamKind::kCommands;
+}
 
 std::size_t Stream::room() const {
   if (gone_ || credit_ == 0 || is_held()) return 0;
