@@ -65,6 +65,12 @@ bool can_carry_over(const Client& client, bool handed_over) {
   return subscriptions.complete() && (handed_over || !is_celery_worker(subscriptions));
 }
 
+// Consumes what it looks at.
+bool is_unblocked(Wire& wire) {
+  std::string head(kUnblockedReply.size(), ' ');
+  return wire.read(head.data(), head.size()) > 0 && head == kUnblockedReply;
+}
+
 }  // namespace
 
 void DedicatedUpstream::retarget() {
@@ -78,7 +84,10 @@ void DedicatedUpstream::retarget() {
     if (target.kind != TargetKind::kNone && target.epoch == epoch_) return unpark();  // it is back
     if (may_stay()) return park();
   }
-  follow_primary(client->pinned() || client->stream, restoring_);
+  // A poll may bring the news before the worker has read Redis's own word.
+  if (blocks() && io_.wire() != nullptr && !amid_frame() && is_unblocked(*io_.wire()))
+    on_unblocked();
+  if (owner() != nullptr) follow_primary(client->pinned() || client->stream, restoring_);
 }
 
 void DedicatedUpstream::park() {

@@ -338,7 +338,7 @@ void DedicatedUpstream::begin_reply(char type) {
 
 void DedicatedUpstream::finish_reply() {
   const Entry& entry = queue_.front();
-  if (entry.topic == Topic::kBlocking && intake_.kept().starts_with("-UNBLOCKED force "))
+  if (entry.topic == Topic::kBlocking && intake_.kept().starts_with(kUnblockedReply))
     return on_unblocked();
   if (entry.opens_transaction() && entry.refused && std::exchange(one_at_a_time_, false))
     mark_dirty();

@@ -81,6 +81,7 @@ class Stream {
   // What send() would take now. Of kCommands that is nothing while the far node is silent: what
   // has not left can go to its successor (I6).
   std::size_t room() const;
+  // It takes nothing for that reason.
   bool is_held() const;
   // on_stream_writable() shall come when there is room.
   void await_room();

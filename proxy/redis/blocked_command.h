@@ -15,6 +15,9 @@
 
 namespace azimuth {
 
+// How a Redis that becomes a replica begins its reply to a blocked command.
+inline constexpr std::string_view kUnblockedReply = "-UNBLOCKED force ";
+
 class BlockedCommand {
  public:
   // True for the pops and the reads of streams; false for WAIT and for modules' commands.
