@@ -18,6 +18,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from disks import AOF, OLD_RDB, Ledger, OwningNode, boot, cut_power, save, wait_marked
+from habits import ALL, SUBSCRIBERS, SWITCHOVER, Crowd
 from splits import Split, ask, at_redis, filed, merge_of, restore, wait_merge, wait_settled
 from writers import Writers
 
@@ -26,7 +27,7 @@ import netns
 from cluster import Cluster, ClusterNode
 from cluster_config import (change, command_line, direct, reads_locally, reported, user_everywhere, users_at,
                             wait_reported)
-from harness import Late, Skipped, Stage, held, needs, only_azimuth, wait_until
+from harness import Late, Skipped, Stage, held, in_time, needs, only_azimuth, wait_until
 from machines import Machines
 from reading import replicas_of
 from rotation import Traffic, give_key, why
@@ -131,6 +132,25 @@ def no_acknowledged_write_is_lost_in_a_rolling_restart(stage: Stage) -> None:
     with cluster_of(stage, sidecars=1) as cluster:
         start_all(cluster, stage.binary)
         roll(stage, cluster, stage.binary)
+
+
+@only_azimuth
+@needs((6, 2))
+def clients_go_on_when_the_primary_moves_between_releases(stage: Stage) -> None:
+    """The clients are at this release. Subscribers leave a primary of the earlier one as in a failover. They cannot
+    stand by at a successor of the earlier one, so they may be disconnected."""
+    previous = earlier_release(stage)
+    with cluster_of(stage, sidecars=1) as cluster:
+        earlier, *upgraded = cluster.nodes
+        earlier.binary = previous
+        for node in cluster.nodes:
+            node.start()
+        for old, new in ((earlier, upgraded[0]), (upgraded[0], earlier)):
+            with Crowd(upgraded, cluster.lead_by(old.id).redis, ALL) as crowd:
+                cluster.write(cluster.lead_by(new.id), "takes", "writes")
+                cut = [seat.name for seat in crowd.judge(new.redis, SWITCHOVER)
+                       if new is not earlier or seat.habit not in SUBSCRIBERS]
+                in_time(not cut, f"disconnected on the way to {new.id}: {cut}")
 
 
 @only_azimuth

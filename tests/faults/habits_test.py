@@ -1,0 +1,401 @@
+"""Clients that block, read streams, subscribe, are inside MULTI or keep a cache go on when the primary moves (I16).
+
+They are at every member and at a sidecar, in a cluster and when following. The moves are planned, abandoned, repeated
+or overtaken by a failover. A primary of an earlier release is in releases_test.py.
+"""
+# load: 20 s, 55 % of a core
+# checks: dev
+# checks: tsan --only a_plain_switchover when_following
+# full: release --rounds 10
+# full: release --server valkey-9 --rounds 3
+# full: release --server redis-8.8 --rounds 3
+import argparse
+import contextlib
+import re
+import signal
+from collections.abc import Callable, Iterable, Iterator
+from typing import Any
+
+import habits
+from habits import ABANDONED, ALL, FAILOVER, GONE, SWITCHOVER, Crowd, Listener, Move, Play, Seat, begin, expect
+
+import harness
+from cluster import PASSING, Cluster, ClusterNode
+from cluster_config import Reused, change, direct, setting_at
+from followed import Follower, ask, group, info, replicate, wait_in_sync
+from harness import RedisServer, Stage, held, in_time, needs, only_azimuth, wait_until
+from load import Loops, Repeater, reply_or_disconnect
+from reading import lagging, replicas_of
+from resp import Client, RespError
+
+reused = Reused(lambda stage: Cluster(stage, sidecars=1, workers=2, redis=habits.REDIS_OPTIONS))
+
+
+def rounds_option(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--rounds", type=int, default=1)
+
+
+def repeat(stage: Stage, play: Callable[[], list[Seat]]) -> None:
+    """`play` returns who was disconnected. One stall of the machine may cost that, so one such round is repeated.
+    A sanitizer's build may always be too slow to move a subscriber."""
+    calm, cut, moving = 0, [], (*habits.SUBSCRIBERS, habits.changes_its_subscriptions)
+    while calm < stage.options.rounds:
+        if seats := [seat for seat in play() if not (stage.slow and seat.habit in moving)]:
+            cut.append([seat.name for seat in seats])
+            print(f"       disconnected: {cut[-1]}", flush=True)
+        calm += not seats
+        in_time(len(cut) < 2, "clients were disconnected in two rounds")
+
+
+def wait_all_gone(servers: Iterable[RedisServer]) -> None:
+    """Nothing blocks, listens or tracks for a client that has left."""
+    def is_clear(server: RedisServer) -> bool:
+        counts = info(server, "clients")
+        return (counts["blocked_clients"] == counts["tracking_clients"] == "0" and ask(server, "PUBSUB", "NUMPAT") == 0
+                and not ask(server, "PUBSUB", "CHANNELS", "crowd*"))
+    for server in servers:
+        wait_until(lambda: is_clear(server), what="no client is left at Redis")
+
+
+# --- in a cluster --------------------------------------------------------------------------------
+
+ClusterPlay = Callable[[Cluster, ClusterNode, ClusterNode], list[Seat]]
+
+
+def in_a_cluster(stage: Stage, play: ClusterPlay) -> None:
+    """Repeats `play` with the cluster, its primary and a successor."""
+    def once() -> list[Seat]:
+        with reused(stage) as (cluster, primary, others):
+            lapses = [len(node.events("lease_lost")) for node in cluster.nodes]
+            try:
+                cut = play(cluster, primary, stage.random.choice(others))
+                wait_all_gone(node.redis for node in cluster.members())
+                return cut
+            except Exception as error:
+                trouble = error
+            # A machine that stalls for a second makes a failover of any move.
+            in_time(lapses == [len(node.events("lease_lost")) for node in cluster.nodes],
+                    f"a lease was lost, and then: {trouble!r}")
+            raise trouble
+    repeat(stage, once)
+
+
+def judge(crowd: Crowd, cluster: Cluster, move: Move, old: ClusterNode | None = None) -> list[Seat]:
+    primary = cluster.wait_primary(but=old)
+    cluster.write(primary, "takes", "writes")
+    return crowd.judge(primary.redis, move)
+
+
+@contextlib.contextmanager
+def standing_still(server: ClusterNode | RedisServer) -> Iterator[None]:
+    harness.freeze(server.process)
+    try:
+        yield
+    finally:
+        server.process.send_signal(signal.SIGCONT)
+
+
+def switch_slowly(primary: ClusterNode, successor: ClusterNode, meanwhile: Callable[[], Any],
+                  abandon: bool = False) -> str:
+    """The successor lags, so the primary stands fenced while `meanwhile` runs. With `abandon`, the successor never
+    catches up. Returns the reply to AZIMUTH SWITCHOVER."""
+    def stands() -> bool:
+        operator.send("AZIMUTH", "SWITCHOVER", successor.id)
+        wait_until(lambda: setting_at(primary, "min-replicas-to-write") == "999999" or not operator.silent(0.001))
+        if operator.silent(0.001):
+            return True
+        reply = operator.read()
+        assert any(each in reply for each in PASSING), reply
+        return False
+
+    with primary.client() as operator:
+        with lagging(successor.redis):
+            direct(primary, ["SET", "not-at", successor.id])
+            wait_until(stands, what="a switchover that waits for the successor")
+            meanwhile()
+            if abandon:
+                with standing_still(successor.redis):  # or the next attempt would bring it a full copy
+                    return str(operator.read())
+        return str(reply_or_disconnect(operator))
+
+
+def switch_around(primary: ClusterNode, successor: ClusterNode, meanwhile: Callable[[], Any]) -> None:
+    """The same, and the successor leads in the end."""
+    if switch_slowly(primary, successor, meanwhile) != "OK":
+        primary.cluster.lead_by(successor.id)
+
+
+def waits_briefly(client: Client) -> None:
+    """A timeout that runs out during the move does not become 0, which would mean no timeout."""
+    expect(client.pipeline(["BLPOP", "nothing", 0.002], ["XREAD", "BLOCK", 1, "STREAMS", "nothing", "$"]), [None, None])
+
+
+@only_azimuth
+@needs((6, 2))
+def nobody_notices_a_plain_switchover(stage: Stage) -> None:
+    def play(cluster: Cluster, primary: ClusterNode, successor: ClusterNode) -> list[Seat]:
+        with Crowd(cluster.nodes, primary.redis, (*ALL, habits.changes_its_subscriptions)) as crowd:
+            waiters = [Repeater(node.id, node.client, waits_briefly, reconnects=True) for node in cluster.nodes]
+            with Loops(waiters) as loops:
+                with crowd.publishing(cluster.nodes):
+                    cluster.switch_over(primary, successor.id)
+                loops.progress(1)
+                loops.stop()
+            in_time(not any(each.disconnects for each in waiters), "a client with short timeouts was disconnected")
+            return judge(crowd, cluster, SWITCHOVER, primary)
+    in_a_cluster(stage, play)
+
+
+@only_azimuth
+@needs((6, 2))
+def nobody_notices_two_in_a_row(stage: Stage) -> None:
+    """The second goes back, or on to the third member."""
+    def play(cluster: Cluster, primary: ClusterNode, successor: ClusterNode) -> list[Seat]:
+        last = stage.random.choice(replicas_of(cluster, successor))
+        with Crowd(cluster.nodes, primary.redis, ALL) as crowd:
+            with crowd.publishing(cluster.nodes):
+                cluster.switch_over(successor, successor.id)
+                cluster.switch_over(successor, last.id)
+            return judge(crowd, cluster, SWITCHOVER, successor)
+    in_a_cluster(stage, play)
+
+
+@only_azimuth
+@needs((6, 2))
+def all_go_on_after_a_switchover_that_is_abandoned(stage: Stage) -> None:
+    """Except the target of a REDIRECT: Redis knows it by another id afterwards, so it is disconnected."""
+    redirecting = (habits.caches_by_prefix, habits.caches_with_a_second_connection)
+
+    def play(cluster: Cluster, primary: ClusterNode, successor: ClusterNode) -> list[Seat]:
+        with Crowd(cluster.nodes, primary.redis, ALL) as crowd:
+            with crowd.publishing(cluster.nodes):
+                reply = switch_slowly(primary, successor, crowd.act_meanwhile, abandon=True)
+            in_time(any(each in reply for each in PASSING), f"the successor was stopped too late: {reply}")
+            return [seat for seat in judge(crowd, cluster, ABANDONED) if seat.habit not in redirecting]
+    in_a_cluster(stage, play)
+
+
+def leaves(seat: Seat) -> Play:
+    """Nothing is popped, and nothing runs, for clients that close in the middle of the move."""
+    clients = [seat.block(["BLPOP", seat.key, 0]), seat.block(["XREAD", "BLOCK", 0, "STREAMS", seat.key + "s", "$"]),
+               begin(seat.client(), ["RPUSH", seat.key, "queued"]), Listener(seat, ("SUBSCRIBE", seat.key)).client,
+               seat.client(resp=3)]
+    expect(clients[-1].cmd("CLIENT", "TRACKING", "on"), "OK")
+    seat.crowd.meanwhile += [client.close for client in clients]
+    yield
+    wait_until(lambda: b"blocked_clients:0" in seat.ask("INFO", "clients"), what="nobody blocks")
+    seat.ask("RPUSH", seat.key, "stays")
+    expect(seat.ask("LRANGE", seat.key, 0, -1), [b"stays"])
+
+
+@only_azimuth
+@needs((6, 2))
+def clients_come_and_go_during_a_slow_switchover(stage: Stage) -> None:
+    def subscribes_meanwhile(seat: Seat) -> Play:
+        listener = Listener(seat)
+        seat.crowd.meanwhile.append(lambda: listener.change("SUBSCRIBE", seat.key, 1))
+        yield
+        listener.hear_all()
+        seat.ask("PUBLISH", seat.key, "new")
+        expect(listener.client.read(), [b"message", seat.key.encode(), b"new"])
+
+    def play(cluster: Cluster, primary: ClusterNode, successor: ClusterNode) -> list[Seat]:
+        with Crowd(cluster.nodes, primary.redis, (*ALL, subscribes_meanwhile, leaves)) as crowd:
+            with crowd.publishing(cluster.nodes):
+                switch_around(primary, successor, crowd.act_meanwhile)
+            return judge(crowd, cluster, SWITCHOVER, primary)
+    in_a_cluster(stage, play)
+
+
+@only_azimuth
+@needs((6, 2))
+def the_new_primary_is_sent_the_rest_of_each_timeout(stage: Stage) -> None:
+    commands = {"BLPOP KEY TIME": 1000, "BLMOVE KEY KEY LEFT LEFT TIME": 1000.5, "BZPOPMAX KEY TIME": 0,
+                "XREAD BLOCK TIME STREAMS KEY 0": 1_000_000, "XREADGROUP GROUP g c BLOCK TIME STREAMS KEY >": 1_000_000}
+    if harness.server_has((7, 0)):
+        commands["BLMPOP TIME 1 KEY LEFT"] = 1000
+    names = [command.split()[0] for command in commands]
+
+    def play(cluster: Cluster, primary: ClusterNode, successor: ClusterNode) -> list[Seat]:
+        timeouts: dict[str, tuple[int, float]] = {}  # by key: its place among the words, and its latest value
+
+        def blocks(seat: Seat) -> Play:
+            for number, (command, timeout) in enumerate(commands.items()):
+                key = f"{seat.key}:{number}"
+                if "GROUP" in command:
+                    seat.ask("XGROUP", "CREATE", key, "g", "$", "MKSTREAM")
+                seat.block(command.replace("KEY", key).replace("TIME", str(timeout)).split())
+                timeouts[key] = command.split().index("TIME"), timeout
+            yield
+
+        def all_were_sent(monitor: Client, awaited: set[str]) -> bool:
+            while awaited and not monitor.silent(0.001):
+                words = re.findall(r'"(.*?)"', monitor.read())
+                for key in awaited.intersection(words) if words[0] in names else ():
+                    place, before = timeouts[key]
+                    rest = float(words[place])
+                    held(before / 2 < rest < before or rest == before == 0, f"{words} after {before}")
+                    timeouts[key] = place, rest
+                    awaited.remove(key)
+            return not awaited
+
+        with Crowd(cluster.nodes, primary.redis, [blocks]):
+            for node in (successor, primary):
+                with node.redis.connect() as monitor:
+                    expect(monitor.cmd("MONITOR"), "OK")
+                    cluster.lead_by(node.id)
+                    awaited = set(timeouts)
+                    wait_until(lambda: all_were_sent(monitor, awaited), what="each command is sent again")
+        return []
+    in_a_cluster(stage, play)
+
+
+@only_azimuth
+@needs((6, 2))
+def a_node_that_stands_still_keeps_nobody_waiting_and_misses_nothing_unseen(stage: Stage) -> None:
+    """Its clients come to the new primary only after the messages and the streams' entries."""
+    def play(cluster: Cluster, primary: ClusterNode, successor: ClusterNode) -> list[Seat]:
+        sidecar = cluster.by_id("s1")
+        with Crowd([sidecar] * 2, primary.redis, ALL) as crowd:
+            with crowd.publishing(cluster.members()), standing_still(sidecar):
+                cluster.switch_over(primary, successor.id)
+                cluster.write(successor, "takes", "writes")
+                crowd.arrive_at(successor.redis)
+            cut = judge(crowd, cluster, SWITCHOVER, primary)
+            return [seat for seat in cut if seat.habit in (*habits.STREAM_READS, *habits.TRANSACTIONS)]
+    in_a_cluster(stage, play)
+
+
+@only_azimuth
+@needs((6, 2))
+def a_user_needs_only_the_rights_for_its_own_commands(stage: Stage) -> None:
+    """It has no PING, ROLE or XREVRANGE, and only its own keys and channels. Without XREVRANGE, nobody knows what `$`
+    stood for, so such a reader may be disconnected."""
+    rights = ("+blpop +blmove +incr +set +get +exists +select +xread +xreadgroup +bzpopmin +@transaction +subscribe "
+              "+unsubscribe +client" + " +blmpop" * harness.server_has((7, 0)))
+    chosen = [habit for habit in ALL if habit is not habits.subscribes_in_every_way]
+    from_the_end = (habits.reads_a_stream_from_its_end, habits.reads_a_stream_that_does_not_exist_yet)
+
+    def play(cluster: Cluster, primary: ClusterNode, successor: ClusterNode) -> list[Seat]:
+        change(primary, f"ACL SETUSER narrow reset on >word ~crowd* resetchannels &crowd* &__redis__:* {rights}")
+        with Crowd(cluster.nodes, primary.redis, chosen, login=("narrow", "word")) as crowd:
+            with crowd.publishing(cluster.nodes):
+                cluster.switch_over(primary, successor.id)
+            return [seat for seat in judge(crowd, cluster, SWITCHOVER, primary) if seat.habit not in from_the_end]
+    in_a_cluster(stage, play)
+
+
+def is_refused(client: Client, *command: str) -> None:
+    """An error or a disconnect is the answer to `command`, or without one to what the client has sent before."""
+    with contextlib.suppress(*GONE):
+        reply = client.cmd(*command) if command else client.reply()
+        held(isinstance(reply, RespError), f"{command}: {reply}")
+
+
+def loses_its_rights(seat: Seat) -> Play:
+    key = seat.key
+    blocked = [seat.block(["BLPOP", key, 0]), seat.block(["XREAD", "BLOCK", 0, "STREAMS", f"{key}:stream", "$"])]
+    queuing, listener = begin(seat.client(), ["RPUSH", key, "queued"]), Listener(seat, ("SUBSCRIBE", key))
+    cache = seat.client(resp=3)
+    expect(cache.cmd("CLIENT", "TRACKING", "on"), "OK")
+    yield
+    seat.ask("RPUSH", key, "secret")
+    seat.ask("XADD", f"{key}:stream", "*", "name", "secret")
+    seat.ask("PUBLISH", key, "secret")
+    for client in blocked:
+        is_refused(client)
+    is_refused(queuing, "EXEC")
+    is_refused(cache, "GET", "open")  # it would keep the value for ever
+    expect(listener.client.read_to_end(), b"")
+    expect(seat.ask("LRANGE", key, 0, -1), [b"secret"])
+
+
+@only_azimuth
+@needs((6, 2))
+def i12_nothing_goes_on_with_a_right_that_was_revoked_meanwhile(stage: Stage) -> None:
+    def play(cluster: Cluster, primary: ClusterNode, successor: ClusterNode) -> list[Seat]:
+        def revoke() -> None:
+            for node in (primary, *replicas_of(cluster, primary)):
+                direct(node, "ACL SETUSER brief resetkeys ~open resetchannels -client")
+
+        change(primary, "ACL SETUSER brief reset on >word ~* &* +@all")
+        with Crowd(cluster.nodes, primary.redis, [loses_its_rights], login=("brief", "word")) as crowd:
+            switch_around(primary, successor, revoke)
+            return judge(crowd, cluster, SWITCHOVER, primary)
+    in_a_cluster(stage, play)
+
+
+def judge_a_failover(crowd: Crowd, cluster: Cluster, old: ClusterNode) -> list[Seat]:
+    cut = judge(crowd, cluster, FAILOVER, old)
+    old.redis.restart()
+    return cut
+
+
+@only_azimuth
+@needs((6, 2))
+def a_failover_disconnects_only_who_may_have_popped(stage: Stage) -> None:
+    def play(cluster: Cluster, primary: ClusterNode, _: ClusterNode) -> list[Seat]:
+        with Crowd(cluster.nodes, primary.redis, ALL) as crowd:
+            cluster.wait_same_data()
+            primary.redis.kill()
+            return judge_a_failover(crowd, cluster, primary)
+    in_a_cluster(stage, play)
+
+
+@only_azimuth
+@needs((6, 2))
+def a_failover_in_the_middle_of_a_switchover_leaves_nobody_deaf(stage: Stage) -> None:
+    """A subscriber may be disconnected, as one that cannot be moved."""
+    def play(cluster: Cluster, primary: ClusterNode, successor: ClusterNode) -> list[Seat]:
+        with Crowd(cluster.nodes, primary.redis, ALL) as crowd:
+            cluster.wait_same_data()
+            switch_slowly(primary, successor, primary.redis.kill)
+            return [seat for seat in judge_a_failover(crowd, cluster, primary) if seat.habit not in habits.SUBSCRIBERS]
+    in_a_cluster(stage, play)
+
+
+# --- when following ------------------------------------------------------------------------------
+
+
+@only_azimuth
+@needs((6, 2))
+def the_same_when_following(stage: Stage) -> None:
+    """A pop goes on only if its Redis has ended it. Subscribers stay, and may miss messages."""
+    servers = group(stage, 2)
+    node = Follower(stage, servers)
+
+    def by_failover(old: RedisServer, _: RedisServer) -> Move:
+        expect(ask(old, "FAILOVER"), "OK")
+        return SWITCHOVER
+
+    def by_promotion(_: RedisServer, new: RedisServer) -> Move:
+        expect(ask(new, "REPLICAOF", "NO", "ONE"), "OK")
+        return FAILOVER
+
+    def by_death(old: RedisServer, new: RedisServer) -> Move:
+        old.kill()
+        return by_promotion(old, new)
+
+    def play(way: Callable[[RedisServer, RedisServer], Move]) -> list[Seat]:
+        old, new = servers
+        node.wait_primary(old)
+        with Crowd([node] * 2, old, ALL) as crowd:
+            wait_in_sync(old, new)
+            move = way(old, new)
+            node.wait_primary(new)
+            cut = crowd.judge(new, move)
+        if way is by_death:
+            old.restart()
+        wait_all_gone(servers)
+        servers.reverse()
+        replicate(new, old)
+        # A worker may learn of the new roles before it has read how Redis ended a pop. So not all of them need go on.
+        others = [seat for seat in cut if seat.habit not in habits.POPS]
+        return others if len(cut) - len(others) < 2 * len(habits.POPS) else cut
+
+    for way in (by_failover, by_promotion, by_death):
+        repeat(stage, lambda: play(way))
+
+
+if __name__ == "__main__":
+    harness.run(__doc__, rounds_option)
