@@ -144,6 +144,24 @@ def i6_writes_wait_once_the_primary_is_silent(stage: Stage) -> None:
         in_time(waited != 0, "the silence was noticed within half a second")
 
 
+@only_azimuth
+def a_write_that_waited_does_not_run_once_its_client_has_left(stage: Stage) -> None:
+    with Cluster(stage, text="lease_ms = 4000") as cluster:
+        primary = cluster.wait_whole()
+        node = next(each for each in cluster.nodes if each is not primary)
+        cluster.write(node, "before", 1)
+        with standing_still(primary):
+            for number in range(10):
+                with node.client() as client:
+                    client.send("SET", number, "late")
+                    time.sleep(0.05)  # spreads the writes over the fault
+            wait_until(lambda: node.events("writes_abandoned"), what="the writes are dropped")
+        in_time("reason=silent" not in node.log(), "the link has outlived the pause")
+        with node.client(timeout=30) as client:
+            wait_until(lambda: client.cmd("SET", "after", 1) == "OK")
+            assert client.cmd("EXISTS", *range(10)) < 10
+
+
 def replica_ids(node: ClusterNode) -> set[bytes]:
     with node.redis.connect() as direct:
         return {line.split()[0] for line in direct.cmd("CLIENT", "LIST", "TYPE", "replica").splitlines()}
@@ -160,11 +178,14 @@ def a_lease_that_returns_disconnects_nobody(stage: Stage) -> None:
             blocked[number].send("BLPOP", "jobs", 0)
             subscribed[number].cmd("SUBSCRIBE", "news")
             assert client.pipeline(["WATCH", number], ["MULTI"], ["INCR", number]) == ["OK", "OK", "QUEUED"]
+        cache = stack.enter_context(primary.client(timeout=30))
+        cache.pipeline(["HELLO", 3], ["CLIENT", "TRACKING", "on"])
         wait_until(lambda: primary.redis_info("blocked_clients") == str(len(blocked)), what="blocked clients")
         with Writers(stage, cluster.nodes, 8) as writers:
             writers.progress(5)
             with standing_still(*(node for node in cluster.members() if node is not primary)):
                 wait_until(lambda: primary.status()["primary"] is None, what="the lease runs out")
+                assert list(cache.read()) == [b"invalidate", None], "another primary might be taking writes"
                 with primary.redis.connect() as direct:
                     direct.cmd("PUBLISH", "news", "meanwhile")
                 for client in queued:
