@@ -33,16 +33,13 @@ class LinkTimeouts {
   }
   // PONGs come in the order of the PINGs, and the one that found none under way is timed.
   void on_pong(std::uint64_t now_ms) {
+    if (std::exchange(extra_ping_, false)) return;
     if (unanswered_ != 0) --unanswered_;
     if (timed_ms_ != 0) round_trip_.on_answer(at(std::exchange(timed_ms_, 0)), at(now_ms));
   }
   // Whether to send a PING out of turn: only if none is under way. It is not timed, since it is
-  // sent just when the peer is slow.
-  bool takes_extra_ping() {
-    if (unanswered_ != 0) return false;
-    ++unanswered_;
-    return true;
-  }
+  // sent just when the peer is slow. The regular ones behind it still are.
+  bool takes_extra_ping() { return unanswered_ == 0 && !std::exchange(extra_ping_, true); }
   // The peer should have been heard by now. The link then calls on_gossip() at each tick.
   bool is_late(std::uint64_t now_ms) const {
     return milliseconds(kLinkPingMs) + round_trip_.smoothed() <= since(silent_from_ms(), now_ms);
@@ -121,6 +118,7 @@ class LinkTimeouts {
   std::uint64_t pinged_ms_ = 0;
   std::uint64_t used_ms_ = 0;  // when the link last had a stream
   std::uint32_t unanswered_ = 0;
+  bool extra_ping_ = false;  // is under way, in front of the `unanswered_` ones
   bool opener_ = false;
   bool doubted_ = false;  // on_gossip() has been called since the last bytes
   bool ever_heard_ = false;

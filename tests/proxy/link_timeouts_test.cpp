@@ -67,6 +67,17 @@ TEST_CASE("a slow command costs one PING, whose answer ends the doubt") {
   CHECK(timeouts.takes_extra_ping());
 }
 
+TEST_CASE("a line that has become long is measured although an extra PING is under way") {
+  LinkTimeouts timeouts;
+  timeouts.start(true, 1);
+  timeouts.on_bytes(1000);
+  REQUIRE(timeouts.takes_extra_ping());
+  REQUIRE(timeouts.on_tick(1100, true) == Due::kPing);
+  timeouts.on_pong(1600);
+  timeouts.on_pong(1700);
+  CHECK(timeouts.round_trip().smoothed() == milliseconds(600));
+}
+
 TEST_CASE("a near link is lost after its usual silence, whatever gossip says") {
   CHECK(silence_borne_ms(1, 0) == kLinkSilentMsMax);
   CHECK(silence_borne_ms(1, 100'000) == kLinkSilentMsMax);
