@@ -199,8 +199,20 @@ def clients_come_and_go_during_a_slow_switchover(stage: Stage) -> None:
         seat.ask("PUBLISH", seat.key, "new")
         expect(listener.client.read(), [b"message", seat.key.encode(), b"new"])
 
+    def has_unsubscribed(seat: Seat) -> Play:
+        """The reply to the QUIT that ends a subscriber's connection is not for the request that waits there."""
+        client = seat.client(resp=3)
+        for command in (["CLIENT", "TRACKING", "on"], ["SUBSCRIBE", seat.key], ["UNSUBSCRIBE", seat.key]):
+            client.send(*command)
+            client.read()
+        seat.crowd.meanwhile.append(lambda: client.send("INCR", seat.key))
+        yield
+        while isinstance(reply := client.read(), list):
+            expect(reply[0], b"invalidate")
+        expect(reply, 1)
+
     def play(cluster: Cluster, primary: ClusterNode, successor: ClusterNode) -> list[Seat]:
-        with Crowd(cluster.nodes, primary.redis, (*ALL, subscribes_meanwhile, leaves)) as crowd:
+        with Crowd(cluster.nodes, primary.redis, (*ALL, subscribes_meanwhile, has_unsubscribed, leaves)) as crowd:
             with crowd.publishing(cluster.nodes):
                 switch_around(primary, successor, crowd.act_meanwhile)
             return judge(crowd, cluster, SWITCHOVER, primary)
@@ -352,6 +364,22 @@ def a_failover_in_the_middle_of_a_switchover_leaves_nobody_deaf(stage: Stage) ->
             switch_slowly(primary, successor, primary.redis.kill)
             return [seat for seat in judge_a_failover(crowd, cluster, primary) if seat.habit not in habits.SUBSCRIBERS]
     in_a_cluster(stage, play)
+
+
+@only_azimuth
+def i6_a_transaction_does_not_go_on_without_a_lost_command(stage: Stage) -> None:
+    """No copy is kept of a command of that size."""
+    with reused(stage) as (cluster, primary, others), others[0].client(timeout=30) as client:
+        expect(client.cmd("AZIMUTH", "ERRORS", "on"), "OK")
+        begin(client, ["SET", "gap:first", 1])
+        harness.freeze(primary.redis.process)
+        client.send("SET", "gap:second", "x" * 5000)
+        client.silent(0.05)  # if it has not left by now, it may run at the new primary
+        primary.redis.kill()
+        client.read()
+        client.cmd("EXEC")
+        with cluster.wait_primary(but=primary).client() as reader:
+            assert reader.cmd("EXISTS", "gap:first", "gap:second") != 1
 
 
 # --- when following ------------------------------------------------------------------------------
