@@ -134,8 +134,9 @@ void Backend::end_lapse() {
 }
 
 const Endpoint& Backend::redis_endpoint() const {
-  const bool elsewhere = dials_source() || (topology_->followed && !topology_->vacant());
-  return elsewhere ? topology_->primary_member()->redis : worker_.settings().redis->address;
+  const Member* const primary = topology_->primary_member();
+  const bool elsewhere = primary != nullptr && (dials_source() || topology_->followed);
+  return elsewhere ? primary->redis : worker_.settings().redis->address;
 }
 
 void Backend::set_holding(bool holding) {
