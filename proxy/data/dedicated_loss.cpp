@@ -87,6 +87,7 @@ void DedicatedUpstream::retarget() {
   // A poll may bring the news before the worker has read Redis's own word.
   if (blocks() && io_.wire() != nullptr && !amid_frame() && is_unblocked(*io_.wire()))
     on_unblocked();
+  connector_.retry_at(0);
   if (owner() != nullptr) follow_primary(client->pinned() || client->stream, restoring_);
 }
 
@@ -112,6 +113,10 @@ void DedicatedUpstream::on_unblocked() {
   if (goes_on) queue_.sent_only_to(queue_.begin());
   move_.heard_all = true;
   lost("it has become a replica", true);
+  // Thousands that came back to it at once would only lengthen the pause.
+  const Target& target = backend_.target();
+  if (target.kind == TargetKind::kNone || target.epoch == epoch_)
+    connector_.retry_at(worker_.now_ms() + kReconnectDelayMostMs);
 }
 
 // A client that blocks or subscribes stays with the far node for as long as it may hear something.

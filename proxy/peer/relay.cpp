@@ -12,6 +12,9 @@ namespace azimuth {
 namespace {
 
 constexpr std::uint64_t kFullToldEveryMs = 60'000;
+// Of clients' own streams. All nodes together would overflow Redis's accept backlog when thousands
+// of clients move, and a connection beyond that is retried only after a second.
+constexpr std::size_t kUnansweredConnectsMax = 32;
 // Of a reply to ROLE: up to the offset, which is all that a message's stamp needs.
 constexpr std::size_t kRoleHeadBytes = 40;
 // Longer than a reader trusts what it knows of a replica (ReplicaUpstream::prepare).
@@ -37,6 +40,17 @@ class Relays::Relay final : public Pipe, private StampListener {
   }
 
   void begin(int fd) { attach_connecting(fd, owner_.tls_); }
+  void wait_for_turn() {
+    await_socket();
+    owner_.connects_.waiting.push_back(this);
+  }
+  void take_turn() {
+    const int fd = connect_to(redis_);
+    if (fd < 0) return finish(StreamEnd::kRefused);
+    has_turn_ = true;
+    ++owner_.connects_.unanswered;
+    begin(fd);
+  }
   bool go_on() {
     if (!may_read()) return false;
     look_again();
@@ -171,6 +185,7 @@ class Relays::Relay final : public Pipe, private StampListener {
     told_floor_ = floor.offset;
     if (stream() != nullptr) stream()->note(floor_note(floor));
   }
+  void end_turn() { owner_.connects_.unanswered -= std::exchange(has_turn_, false); }
   void before_answer() {
     answered_ms_ = uv_now(owner_.loop_);
     tell_floor();
@@ -200,9 +215,7 @@ class Relays::Relay final : public Pipe, private StampListener {
   }
   void on_kept_back() override { owner_.kept_back_.push_back(this); }
   void on_connected() override {
-    // A standby's connection ends with its process, so that is the one which will be promoted.
-    const bool proves = kind == StreamKind::kCommands && epoch != kNextEpoch;
-    if (!proves || owner_.lease_.any_process()) return open();
+    if (kind != StreamKind::kCommands || (owner_.lease_.any_process() && !has_turn_)) return open();
     proof_ = std::make_unique<RedisProof>(owner_.username_, owner_.password_);
     ask(proof_->request());
   }
@@ -210,8 +223,10 @@ class Relays::Relay final : public Pipe, private StampListener {
     if (sync_) return on_history(bytes);
     const std::size_t used = proof_->feed(bytes.data(), bytes.size());
     if (proof_->state() == RedisProof::State::kAsked) return;
+    end_turn();
+    // A standby's connection ends with its process, so that is the one which will be promoted.
     const bool promoted = proof_->state() == RedisProof::State::kAnswered && used == bytes.size() &&
-                          owner_.lease_.is_promoted(proof_->process());
+                          (epoch == kNextEpoch || owner_.lease_.is_promoted(proof_->process()));
     if (!promoted) {
       const std::string why = proof_->why().substr(0, kRedisSaysBytesMax);
       if (!why.empty() && stream() != nullptr) stream()->note(std::string(kRedisSaysNote) + why);
@@ -269,11 +284,13 @@ class Relays::Relay final : public Pipe, private StampListener {
     if (sync_) sync_->on_end();
     if (asker_) asker_->forget(*this);
     standby_.reset();
+    end_turn();
     owner_.bury(*this);
   }
 
   Relays& owner_;
   const SocketAddress redis_;
+  bool has_turn_ = false;
   bool is_far_ = false;  // as of the last hold()
   Lapse lapse_ = Lapse::kRefuses;
   std::unique_ptr<RedisProof> proof_;
@@ -360,8 +377,10 @@ void Relays::on_tick() {
 void Relays::on_stream_offered(Stream& stream) {
   const bool taken = takes(stream);
   const bool full = taken && is_full_for(stream);
-  const int fd = taken && !full ? connect_to(redis_) : -1;
-  if (fd < 0) {
+  const bool waits =
+      stream.kind() == StreamKind::kCommands && !stream.shared() && !lease_.any_process();
+  const int fd = taken && !full && !waits ? connect_to(redis_) : -1;
+  if (!taken || full || (!waits && fd < 0)) {
     metrics_.relays_refused.add();
     if (full) stream.note(kTooManyNote);
     return stream.end(StreamEnd::kRefused, 0);
@@ -371,7 +390,7 @@ void Relays::on_stream_offered(Stream& stream) {
   tunnels_ += made.kind == StreamKind::kTunnel;
   metrics_.relays_opened.add();
   metrics_.relays.add(1);
-  made.begin(fd);
+  waits ? made.wait_for_turn() : made.begin(fd);
 }
 
 bool Relays::is_removed(std::string_view node) const {
@@ -485,6 +504,11 @@ void Relays::close() {
 }
 
 void Relays::flush() {
+  while (!connects_.waiting.empty() && connects_.unanswered < kUnansweredConnectsMax) {
+    Relay* const next = connects_.waiting.front();
+    connects_.waiting.pop_front();
+    next->take_turn();
+  }
   for (std::size_t i = 0; i < dirty_.size(); ++i) {
     dirty_[i]->dirty = false;
     dirty_[i]->flush();
@@ -500,6 +524,7 @@ void Relays::bury(Relay& relay) {
   tunnels_ -= relay.kind == StreamKind::kTunnel;
   metrics_.relays.add(-1);
   std::erase(kept_back_, &relay);
+  std::erase(connects_.waiting, &relay);
   buried_.push_back(relays_.take(relay));
 }
 

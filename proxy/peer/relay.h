@@ -17,6 +17,7 @@
 //     reader itself checks whether the answers can be trusted (proxy/data/replica.h).
 //   - A subscriber's stream to the successor logs in while this node's Redis is a replica. The rest
 //     waits until this node is elected, and is then a stream of that epoch.
+//   - Streams of single clients connect to Redis a few at a time, behind the shared ones.
 //   - A worker has at most as many relays as set_most() says, plus kMembersMax tunnels, each with
 //     at most one window's bytes on their way to Redis (I8).
 //
@@ -24,6 +25,7 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <memory>
 #include <string>
@@ -183,6 +185,10 @@ class Relays final : public StreamHost {
   } lead_;
   bool closed_ = false;
   OwnedList<Relay> relays_;
+  struct {
+    std::deque<Relay*> waiting;
+    std::size_t unanswered = 0;
+  } connects_;
   std::vector<Relay*> dirty_;
   std::vector<Relay*> kept_back_;  // have something to pass on, and no lease
   std::vector<std::unique_ptr<Relay>> buried_;

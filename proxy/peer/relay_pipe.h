@@ -38,6 +38,8 @@ class Pipe : public StreamUser {
 
   // The socket is the pipe's from now on. It is read when there is a stream, too.
   void attach_connecting(int fd, const TlsTarget& tls);
+  // Until then, what the stream brings waits.
+  void await_socket() { connecting_ = true; }
   void attach_accepted(int fd, std::shared_ptr<const TlsContext> tls);
   void join(Stream& stream);
   void queue(const BlockRef& block, std::string_view bytes);
