@@ -10,8 +10,13 @@
 namespace azimuth {
 namespace {
 
-constexpr std::uint64_t kMarkedBit = std::uint64_t{1} << 52U;
-constexpr CursorMark kMarkMax = (1U << 20U) - 1;
+constexpr std::uint64_t kOwnCursors = std::uint64_t{1} << 29U;
+constexpr std::uint64_t kLowestMarked = std::uint64_t{3} << 43U;
+constexpr std::uint64_t kLookalikeShift = std::uint64_t{1} << 52U;
+// A scan's state is restarts * kMarks + mark, or kUnchecked.
+constexpr std::uint32_t kMarks = 1U << 14U;
+constexpr std::uint32_t kUnchecked = 8 * kMarks;
+constexpr std::uint32_t kDistinctEpochs = 64;
 constexpr std::string_view kPair = "*2\r\n";
 // "*2\r\n$20\r\n", the digits of the largest cursor, and "\r\n".
 constexpr std::size_t kScanHeadBytesMax = 31;
@@ -21,10 +26,19 @@ bool read_cursor(std::string_view text, std::uint64_t& cursor) {
   return error == std::errc() && end == text.data() + text.size();
 }
 
+bool looks_marked(std::uint64_t cursor) {
+  return cursor - kLowestMarked < kUnchecked * kOwnCursors;
+}
+
 }  // namespace
 
 CursorMark mark_of_server(std::string_view name) {
-  return name.empty() ? 0 : static_cast<CursorMark>(fnv1a(name) % kMarkMax) + 1;
+  return name.empty() ? 0 : static_cast<CursorMark>(fnv1a(name) % (kMarks - 1)) + 1;
+}
+
+CursorMark mark_of_primary(std::string_view replid, std::uint64_t epoch) {
+  const std::uint64_t hash = fnv1a(replid) % (kMarks / kDistinctEpochs - 1) + 1;
+  return static_cast<CursorMark>(hash * kDistinctEpochs + epoch % kDistinctEpochs);
 }
 
 ScanRequest read_scan_request(std::string_view request, bool keyed) {
@@ -32,10 +46,14 @@ ScanRequest read_scan_request(std::string_view request, bool keyed) {
   collect_args(request.data(), request.data() + request.size(), args);
   const std::size_t at = keyed ? 2 : 1;
   std::uint64_t cursor = 0;
-  if (args.size() <= at || !read_cursor(args[at], cursor) || cursor / kMarkedBit != 1) return {};
-  const std::string own = std::to_string(cursor & UINT32_MAX);
+  if (args.size() <= at || !read_cursor(args[at], cursor) || cursor == 0) return {};
+  const bool marked = looks_marked(cursor);
+  if (!marked && !looks_marked(cursor - kLookalikeShift)) return {kUnchecked};
+  const std::string own = std::to_string(marked ? cursor % kOwnCursors : cursor - kLookalikeShift);
   args[at] = own;
-  return {static_cast<CursorMark>(cursor >> 32U) & kMarkMax, own == "0", encode_request(args)};
+  auto state = static_cast<std::uint32_t>((cursor - kLowestMarked) / kOwnCursors);
+  if (own == "0") state -= state % kMarks;  // which is valid at every server
+  return {marked ? state : kUnchecked, encode_request(args)};
 }
 
 ScanHead read_scan_head(std::string_view reply) {
@@ -50,11 +68,13 @@ ScanHead read_scan_head(std::string_view reply) {
   return found;
 }
 
-std::string ScanHead::marked(CursorMark needed, CursorMark server) const {
-  const std::uint64_t mark = server != 0 ? server : needed;
+std::string ScanHead::marked(std::uint32_t state, CursorMark server) const {
+  const CursorMark needed = state % kMarks, mark = server != 0 ? server : needed;
   const bool again = needed != 0 && needed != mark;
-  std::uint64_t shown = again ? 0 : cursor;
-  if (again || (mark != 0 && cursor != 0 && !wide())) shown |= kMarkedBit | mark << 32U;
+  const std::uint32_t next = state - needed + (again ? kMarks : 0) + mark;
+  std::uint64_t shown = looks_marked(cursor) ? cursor + kLookalikeShift : cursor;
+  if (mark != 0 && next < kUnchecked && (again || (cursor != 0 && cursor < kOwnCursors)))
+    shown = kLowestMarked + next * kOwnCursors + (again ? 0 : cursor);
   std::string head(kPair);
   append_bulk(head, std::to_string(shown));
   return head;

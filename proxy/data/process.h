@@ -48,9 +48,6 @@ struct Process {
   // The local Redis's connections to its tunnel. Only a new one can replace its data.
   std::atomic<uint64_t> syncs_begun{0};
   std::atomic<uint64_t> synced_epoch{0};  // of the primary that has last begun to feed it
-  // The mark of a server whose own cursors may look like marked ones; 0: none was met. Only this
-  // mark is taken off a client's cursor then (session/scan_cursor.h).
-  std::atomic<uint32_t> wide_cursors_mark{0};
   DirectoryBoard directory;
   PingBoard pings;
   Scopes scopes;

@@ -14,20 +14,29 @@ bool is_named(Backend& backend) {
   return backend.worker().process().link && !backend.topology().source;
 }
 
+// Whether a command of azimuth's may run on this client's own connection.
+bool allows_question(const Client& client, bool resp3) {
+  return !client.opaque && !client.nameless && !client.session.monitoring &&
+         (resp3 || !client.session.subscribed);
+}
+
 }  // namespace
 
 void Upstream::send_scan(Entry entry, const BlockRef& block, std::string_view bytes) {
-  // A client's own state, such as CLIENT CACHING, allows no command in front.
-  if (!is_named(backend_) && !server_mark_ && !entry.pinned) {
+  Client* const client = owner();
+  if (!is_named(backend_) && !server_mark_ &&
+      (client == nullptr || !entry.pinned || allows_question(*client, protocol_ == 3))) {
     server_mark_ = 0;
     send(own_entry(Topic::kProcess, worker_.now_us()), {},
          own_request(std::vector<std::string_view>{"INFO", "server"}));
+    // INFO may have used up the client's CLIENT CACHING, and one more key is tracked at no harm.
+    if (client != nullptr && client->session.tracking && client->session.extra().tracking.optin)
+      send(own_entry(), {}, own_request(std::vector<std::string_view>{"CLIENT", "CACHING", "YES"}));
   }
+  if (entry.scan_state() != 0) return send(entry, block, bytes);  // it is sent again
   const ScanRequest request = read_scan_request(bytes, !entry.is(CommandId::kScan));
-  const CursorMark wide = worker_.process().wide_cursors_mark;
-  if (request.mark == 0 || (wide != 0 && request.mark != wide)) return send(entry, block, bytes);
-  entry.set_cursor_mark(request.needs());
-  send(entry, {}, request.bytes);
+  entry.set_scan_state(request.state);
+  request.bytes.empty() ? send(entry, block, bytes) : send(entry, {}, request.bytes);
 }
 
 void Upstream::take_process(const std::string& info) {
@@ -37,19 +46,16 @@ void Upstream::take_process(const std::string& info) {
 
 std::string Upstream::mark_cursor(const ScanHead& head) {
   const Topology& topology = backend_.topology();
-  const CursorMark needed = queue_.front().cursor_mark();
+  const uint32_t state = queue_.front().scan_state();
   // A connection may outlast its primary's lease, or be parked at a former primary. If it has not
   // noted the mark by then, it gives one that no later server has.
   if (is_named(backend_) && !topology.process.empty() && needs_lease_)
-    server_mark_ = mark_of_server(topology.process);
+    server_mark_ = mark_of_primary(topology.process, topology.epoch);
   CursorMark server = server_mark_.value_or(is_named(backend_) ? mark_of_server("former") : 0);
   // When a name moves, the watch reaches the new address first.
   if (server == 0 && !leads_past(backend_.redis_address()))
     server = mark_of_server(topology.process);
-  if (needed == 0 && !topology.marks_cursors) server = 0;
-  std::atomic<CursorMark>& wide = worker_.process().wide_cursors_mark;
-  if (server != 0 && (head.wide() || wide != 0)) wide = server;
-  return head.marked(needed, server);
+  return head.marked(state, state != 0 || topology.marks_cursors ? server : 0);
 }
 
 }  // namespace azimuth

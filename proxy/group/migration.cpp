@@ -429,7 +429,7 @@ void Migration::route(Topology& topology) {
   gateway_ = way != nullptr && way != &self ? way->id : "";
   if (way == nullptr && !abstains()) return;
   // The local Redis may hold other data or a part of a copy, and answers no read.
-  topology = {};
+  const bool marks_cursors = std::exchange(topology, {}).marks_cursors;
   topology.why = way == nullptr ? report_.text : "";
   if (way == nullptr) return;
   Member member{way->id, way->zone, way->region, {}, way->address};
@@ -442,6 +442,8 @@ void Migration::route(Topology& topology) {
   topology.members.push_back(std::move(member));
   topology.primary = 0;
   topology.source = true;
+  topology.process = "source";  // only the nodes that forward know its run_id
+  topology.marks_cursors = marks_cursors;
   topology.quorum_replicas = way->bootstrap_expect / 2;
 }
 

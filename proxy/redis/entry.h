@@ -127,9 +127,9 @@ struct Entry {
   }
   // UNSUBSCRIBE from all channels, however many confirmations that takes.
   bool uncounted() const { return replies == UINT32_MAX; }
-  // For kScan, `replies` holds the mark of the server that must answer (ScanRequest::needs).
-  uint32_t cursor_mark() const { return replies - 1; }
-  void set_cursor_mark(uint32_t mark) { replies = mark + 1; }
+  // For kScan, `replies` holds ScanRequest::state.
+  uint32_t scan_state() const { return replies - 1; }
+  void set_scan_state(uint32_t state) { replies = state + 1; }
   bool opens_transaction() const { return topic == Topic::kBegin && is(CommandId::kMulti); }
   // It may need SCRIPT LOAD in front.
   bool is_evalsha() const {

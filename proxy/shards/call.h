@@ -15,7 +15,6 @@
 #include "proxy/shards/joins.h"
 #include "router/route.h"
 #include "router/slots.h"
-#include "session/scan_cursor.h"
 
 namespace azimuth::shards {
 
@@ -44,7 +43,7 @@ struct CallTerms {
   Join join = nullptr;  // of a split command's last call
   uint32_t start_us = 0;
   uint32_t queued = 0;  // of a transaction: the replies in front of EXEC's
-  CursorMark cursor_mark = 0;  // of HSCAN and its kin: ScanRequest::needs()
+  uint32_t scan_state = 0;  // of HSCAN and its kin: ScanRequest::state
   uint16_t slot = kNoSlot;
   Via via = Via::kShared;
   bool last = true;     // the command has no further call

@@ -7,6 +7,7 @@
 #include "proxy/redis/client_wait.h"
 #include "proxy/shards/shards.h"
 #include "session/reply_writer.h"
+#include "session/scan_cursor.h"
 #include "session/words.h"
 
 namespace azimuth::shards {
@@ -22,8 +23,8 @@ void count_shared(const Command& command) {
 
 void take_mark(Call& call) {
   ScanRequest request = read_scan_request(call.request, true);
-  call.cursor_mark = request.needs();
-  if (request.mark != 0) call.request = std::move(request.bytes);
+  call.scan_state = request.state;
+  if (!request.bytes.empty()) call.request = std::move(request.bytes);
 }
 
 Step run_at_slot(const Command& command, uint16_t slot) {

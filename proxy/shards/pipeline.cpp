@@ -7,6 +7,7 @@
 #include "proxy/command/forwarding.h"
 #include "proxy/data/replies.h"
 #include "proxy/shards/shards.h"
+#include "session/scan_cursor.h"
 
 namespace azimuth::shards {
 namespace {
@@ -42,7 +43,7 @@ void mark_cursor(CallList& calls, Call& call) {
   if (call.row == nullptr || call.row->handling != Handling::kScan || !call.plain()) return;
   const ScanHead head = read_scan_head(call.reply);
   if (head.size == 0) return;
-  std::string reply = head.marked(call.cursor_mark, mark_of_server(call.server->id));
+  std::string reply = head.marked(call.scan_state, mark_of_server(call.server->id));
   calls.set_reply(call, reply.append(call.reply, head.size));
 }
 

@@ -2,6 +2,8 @@
 # load: 7 s, 40 % of a core
 # checks: dev --only single_redis service
 import itertools
+import os
+import re
 import socket
 from collections.abc import Callable, Sequence
 
@@ -119,14 +121,19 @@ def at_two_nodes_that_follow_a_failover(stage: Stage) -> None:
 
 @only_azimuth
 def after_a_restart_of_a_single_redis_for_which_azimuth_has_no_login(stage: Stage) -> None:
-    """In RESP3. The last pages are too large to be read at once."""
+    """In RESP3, and for a client that tracks keys. The last pages are too large to be read at once."""
     redis = stage.redis("--requirepass", "secret")
     fronts = [stage.azimuth(redis, settings=["cluster.hold_timeout_ms=60000"]) for _ in range(2)]
     clients = [logged_in(front.connect(), "secret") for front in fronts]
-    assert clients[1].cmd("HELLO", 3)
     fill(clients[0])
     clients[0].cmd("MSET", *(word for number in range(300) for word in (b"%01000d" % number, 1)))
     assert ask(redis, "SAVE") == "OK"
+    assert clients[1].cmd("HELLO", 3)
+    with logged_in(fronts[1].connect(), "secret") as tracker:
+        assert tracker.cmd("HELLO", 3) and tracker.cmd("CLIENT", "TRACKING", "ON", "OPTIN") == "OK"
+        assert tracker.cmd("CLIENT", "CACHING", "YES") == "OK"
+        assert int(tracker.cmd("SSCAN", "{k}set", 0)[0]) > 2**43, "the cursor has no mark"
+        assert info(redis, "stats")["tracking_total_keys"] == "1"
     scans = Scans().go_on(clients, 7)
     redis.kill()
     redis.restart()
@@ -167,10 +174,12 @@ def a_cursor_of_any_origin_leads_to_an_end(stage: Stage) -> None:
     """Made up, or passed between a plain command, a script and a transaction."""
     client = stage.azimuth(stage.redis()).connect()
     fill(client)
-    for made_up in (2**52, 2**52 + 2**40, 2**53 - 1, 2**53, 2**64 - 1):
+    for made_up in (3 * 2**43, 2**45 + 2**40, 11 * 2**43 - 1, 2**52 + 2**45, 2**53, 2**64 - 1):
         scans = Scans()
         scans.cursors = {scan: b"%d" % made_up for scan in SCANS}
         assert not scans.go_on([client], 200).cursors, made_up
+    cursor = client.cmd("SCAN", 0)[0]
+    assert client.cmd("EVAL", "return tostring(tonumber(ARGV[1]))", 0, cursor) == cursor
     ways = itertools.cycle([
         lambda words: client.cmd(*words),
         lambda words: client.cmd("EVAL", "return redis.call(unpack(ARGV))", 0, *words),
@@ -184,10 +193,19 @@ def a_cursor_of_any_origin_leads_to_an_end(stage: Stage) -> None:
     assert set(found) == NAMES
 
 
+def scan_at_two_nodes(stage: Stage, service: MockServer) -> None:
+    nodes = [Node(stage, service.endpoint) for _ in range(2)]
+    try:
+        Scans().finish([node.client() for node in nodes])
+    finally:
+        for node in nodes:
+            node.stop()
+
+
 class WideCursors(MockServer):
     """A service whose own cursors look like azimuth's. It sends the beginning of a page byte by byte."""
 
-    HIGH = 2**52 + 2**40
+    HIGH = 2**45 + 2**40
 
     def __init__(self, stage: Stage, target: RedisServer) -> None:
         self.target = target
@@ -212,11 +230,28 @@ class WideCursors(MockServer):
 def a_service_keeps_its_own_large_cursors(stage: Stage) -> None:
     redis = stage.redis()
     fill(redis.connect())
-    node = Node(stage, WideCursors(stage, redis).endpoint)
-    try:
-        Scans().finish([node.client()])
-    finally:
-        node.stop()
+    scan_at_two_nodes(stage, WideCursors(stage, redis))
+
+
+class Proxies(MockServer):
+    """A service that shows another run_id on each connection."""
+
+    def __init__(self, stage: Stage, target: RedisServer) -> None:
+        self.target = target
+        super().__init__(stage)
+
+    def serve(self, sock: socket.socket) -> None:
+        run_id = b"run_id:" + os.urandom(20).hex().encode()
+        with self.target.connect() as server:
+            for request in self.requests(sock):
+                sock.sendall(re.sub(rb"run_id:\w{40}", run_id, server.raw(*request)))
+
+
+@only_azimuth
+def a_scan_ends_at_a_service_with_many_run_ids(stage: Stage) -> None:
+    redis = stage.redis()
+    fill(redis.connect())
+    scan_at_two_nodes(stage, Proxies(stage, redis))
 
 
 if __name__ == "__main__":

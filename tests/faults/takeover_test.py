@@ -199,7 +199,7 @@ def what_stands_in_the_way_is_named_and_clients_go_on(stage: Stage) -> None:
 @only_azimuth
 def a_source_with_tls_and_users_that_restarts_is_taken_over(stage: Stage) -> None:
     identity = Authority(harness.directory()).issue(hosts=f"DNS:localhost,IP:127.0.0.1,IP:{netns.SUBNET}.2")
-    rule = ("--user", "app", "on", ">app-secret", "~app:*", "+@all")
+    rule = ("--user", "app", "on", ">app-secret", "~app:*", "+@all", "-info")
     with Moving(stage, "--requirepass", "old-secret", *rule, members=1, identity=identity) as cluster:
         node = cluster.nodes[0]
         tls = "\n".join(identity.redis_settings()[1:])
@@ -222,7 +222,11 @@ def a_source_with_tls_and_users_that_restarts_is_taken_over(stage: Stage) -> Non
         cluster.wait_refusal("default user")
         app = ("app", "app-secret")
         assert at(node, "SET", "app:new", "2", login=app) == "OK"
+        assert at(node, "MSET", *[f"app:{index // 2}" for index in range(400)], login=app) == "OK"
+        cursor = at(node, "SCAN", 0, login=app)[0]
         cluster.take_over("--force")
+        cursor = int(at(node, "SCAN", cursor, login=app)[0])
+        assert cursor != 0 and cursor % 2**29 == 0, "the scan does not start again"
         assert at(node, "MGET", "app:saved", "app:new", login=app) == [b"1", b"2"]
         assert at(node, "GET", "other", login=app).startswith("NOPERM")
 
