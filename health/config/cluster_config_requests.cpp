@@ -43,6 +43,14 @@ std::string why_closed(const LocalConfig& local, const Change& change, const Nam
 // --- at the client's node
 
 void ClusterConfig::request(Instant now, std::uint64_t id, Request request, Duration within) {
+  // A script that still waits for a leader must not arrive behind a later SCRIPT FLUSH.
+  if (request.change.names == std::vector<Name>{{Kind::kCommand, std::string(kScriptFlush)}}) {
+    std::erase_if(pending_, [&](const auto& each) {
+      if (each.second.request.change.script.empty()) return false;
+      out_.verdicts.emplace_back(each.first, Verdict{Verdict::Kind::kUncertain, "it was flushed"});
+      return true;
+    });
+  }
   pending_.emplace(id, Pending{std::move(request), now, now + within, now});
 }
 
@@ -264,7 +272,6 @@ void ClusterConfig::capture(Job& job, const LocalConfig::Values& values) {
 }
 
 void ClusterConfig::capture_script(const Name& name, const std::string& text) {
-  const bool in_use = name.kind == Kind::kScriptInUse;
   if (name.kind == Kind::kScript && !record().find(name)) {
     // To drop any, every member has to fetch the whole record. So a quarter goes at once.
     if (record().script_bytes() + text.size() > kScriptsBytesMax) {
@@ -277,10 +284,8 @@ void ClusterConfig::capture_script(const Name& name, const std::string& text) {
     order(name, text, false);
   }
   const Name script{Kind::kScript, name.text};
-  if ((name != script && name.kind != Kind::kScriptUsed && !in_use) || !record().find(script))
-    return;
-  Instant& used = script_used_[script];
-  used = std::max(used, in_use ? now_ + kScriptUseLasts : now_);
+  if ((name == script || name.kind == Kind::kScriptUsed) && record().find(script))
+    script_used_[script] = now_;
 }
 
 // The least recently used go first, and among those whose use is not known, the oldest.

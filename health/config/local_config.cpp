@@ -58,7 +58,6 @@ Command command_for(const Name& name, const Value& value, std::string_view versi
     case Kind::kUserFiles:
     case Kind::kForgotten:
     case Kind::kScriptUsed:
-    case Kind::kScriptInUse:
       break;
   }
   return {};

@@ -15,7 +15,6 @@
 #include <utility>
 #include <vector>
 
-#include "conf/instant.h"
 #include "conf/limits.h"
 #include "health/base/wire.h"
 
@@ -24,8 +23,6 @@ namespace azimuth::config {
 // Of names and values together. A whole record has to fit into one answer between nodes.
 inline constexpr std::size_t kRecordBytesMax = 16 * kMiB;
 inline constexpr std::size_t kScriptsBytesMax = 4 * kMiB;
-// A node reports a script's use no more often, so one that is in use counts as used until then.
-inline constexpr Duration kScriptUseLasts = seconds(60);
 
 // Stored and sent as a number: add at the end only.
 enum class Kind : std::uint8_t {
@@ -36,9 +33,8 @@ enum class Kind : std::uint8_t {
   kPassword,   // of azimuth's own user; it has no name
   kUserFiles,  // named as a user; value: the digests of its last files (user_files.h)
   kForgotten,  // it has no name; ordered whenever deleted users are dropped from the record
-  // Named as a script, and in a Change only, where an older leader ignores them:
-  kScriptUsed,   // a client has run it
-  kScriptInUse,  // ... more than once within kScriptUseLasts
+  // A client has run the script of this name. In a Change only, where an older leader ignores it.
+  kScriptUsed,
 };
 
 struct Name {

@@ -6,6 +6,7 @@
 #include <memory>
 #include <utility>
 
+#include "conf/letters.h"
 #include "health/config/local_config.h"
 #include "health/config/messages.h"
 #include "health/config/redis_conf.h"
@@ -41,7 +42,9 @@ using OnVerdict = std::function<void(const ChangeVerdict& verdict)>;
 
 // A script's client is answered in any case, and its own node can load the script again.
 constexpr Duration kScriptSharedWithin = seconds(1);
-constexpr uint64_t kUsesGatheredMs = 10;
+constexpr uint64_t kUsesGatheredMs = 1000;
+constexpr size_t kUsesGatheredMax = 1000;  // so many names fit into a change
+constexpr size_t kScriptNameBytes = 40;
 constexpr size_t kSharedScriptBytesMax = 60 * kKiB;
 constexpr size_t kBatchCommandsMax = 1000;
 
@@ -58,6 +61,15 @@ void ask_leader(Worker& worker, config::Request request, Duration within, OnVerd
   within = pings.round_trip.deadline(within, 16);
   worker.process().shared_config.ask(std::move(request), within,
                                      on_thread_of(worker, std::move(then)));
+}
+
+void report_uses(Worker& worker) {
+  config::Change change;
+  for (const std::string& sha : std::exchange(worker.backend().changes().uses().names, {}))
+    change.names.push_back({config::Kind::kScriptUsed, lower_case(sha)});
+  if (change.names.empty()) return;
+  ask_leader(worker, {ConfigStep::kCommit, std::move(change)}, kScriptSharedWithin,
+             [](const ChangeVerdict&) {});
 }
 
 // The reason may name azimuth's user, so it is only for those whom Redis allows the command (I9).
@@ -401,6 +413,7 @@ void share_script(Worker& worker, Client& client, const std::string& name, std::
                       body.size() <= kSharedScriptBytesMax &&
                       (flush || worker.backend().changes().share_script(name, worker.now_ms()));
   if (!shares) return answer(worker, client, reply);
+  report_uses(worker);  // the leader may have to make room
   config::Change change;
   change.names = {flush ? config::Name{config::Kind::kCommand, std::string(config::kScriptFlush)}
                         : config::Name{config::Kind::kScript, name}};
@@ -410,21 +423,23 @@ void share_script(Worker& worker, Client& client, const std::string& name, std::
       continuation(worker, client, [&worker, &client, reply] { answer(worker, client, reply); });
   ask_leader(worker, request, kScriptSharedWithin, [=, &worker](const ChangeVerdict& verdict) {
     // The primary may have died meanwhile, and its successor needs the script all the more.
-    if (!flush && verdict.kind == ChangeVerdict::Kind::kDown)
+    if (verdict.kind == ChangeVerdict::Kind::kDown && worker.backend().scripts().body(name))
       ask_leader(worker, request, patience(worker), [](const ChangeVerdict&) {});
     go_on();
   });
 }
 
-void share_use(Worker& worker, std::string_view sha) {
-  const uint64_t epoch = worker.backend().topology().epoch, now_ms = worker.now_ms();
-  if (!has_shared_config(worker) || !worker.backend().changes().note_use(sha, epoch, now_ms))
-    return;
-  worker.parking().call_at(now_ms + kUsesGatheredMs, [&worker] {
-    config::Change change;
-    change.names = worker.backend().changes().take_uses();
-    ask_leader(worker, {ConfigStep::kCommit, std::move(change)}, patience(worker),
-               [](const ChangeVerdict&) {});
+void note_script_use(Worker& worker, std::string_view sha) {
+  worker.backend().scripts().note_use(sha, worker.now_ms());
+  if (!worker.process().link || !has_shared_config(worker)) return;
+  SentChanges::Uses& uses = worker.backend().changes().uses();
+  if (sha.size() != kScriptNameBytes || uses.names.contains(sha)) return;
+  uses.names.emplace(sha);
+  if (uses.names.size() == kUsesGatheredMax) report_uses(worker);
+  if (std::exchange(uses.timer_set, true)) return;
+  worker.parking().call_at(worker.now_ms() + kUsesGatheredMs, [&worker, &uses] {
+    uses.timer_set = false;
+    report_uses(worker);
   });
 }
 

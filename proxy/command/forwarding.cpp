@@ -369,6 +369,7 @@ StreamDecision stream_decision(Worker& worker, Client& client, const RequestFram
   }
   Entry entry = entry_for(client, row);
   entry.repeatable = false;
+  if (entry.is_evalsha() && args.size() > 1) note_script_use(worker, args[1]);
   if (entry.runs_evalsha()) client.dedicated->load_lost_script(encode_request(args));
   worker.record_command(row, CommandRoute::kDedicated);
   client.dedicated->forward(client, entry, {}, {});

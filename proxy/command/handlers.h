@@ -121,8 +121,8 @@ bool joins_batch_or_wait(Client& client, const CommandRow* row);
 // stands for SCRIPT FLUSH.
 void share_script(Worker& worker, Client& client, const std::string& name, std::string_view body,
                   const std::string& reply);
-// EVALSHA names this script. The leader hears of it, and drops other scripts first.
-void share_use(Worker& worker, std::string_view sha);
+// A client runs this script. The node and the leader drop other scripts first.
+void note_script_use(Worker& worker, std::string_view sha);
 
 // --- scripts.cpp
 // EVAL, EVALSHA, SCRIPT LOAD and SCRIPT FLUSH.

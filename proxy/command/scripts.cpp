@@ -78,7 +78,8 @@ void remember_script(Worker& worker, const std::string& name, std::string_view b
 
 // Redis caches what EVAL runs, and libraries rely on it: they send EVAL once, then EVALSHA.
 void note_evaluated(Worker& worker, std::string_view body, ScriptCache::Origin origin) {
-  if (worker.backend().scripts().has_evaluated(body)) return;
+  if (const std::string* const known = worker.backend().scripts().evaluated_as(body))
+    return note_script_use(worker, *known);
   const std::string name = script_name(body);
   if (!name.empty()) remember_script(worker, name, body, origin);
 }
@@ -107,8 +108,7 @@ Step handle_script(Worker& worker, Client& client, const Request& request, const
       break;
     case Handling::kEvalsha:
       if (in_multi && !script_loaded_or_wait(worker, client, request.args()[1])) return Step::kWait;
-      worker.backend().scripts().note_use(request.args()[1], worker.now_ms());
-      if (worker.process().link) share_use(worker, request.args()[1]);
+      note_script_use(worker, request.args()[1]);
       break;
     case Handling::kScriptLoad:
       if (in_multi) break;

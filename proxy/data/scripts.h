@@ -10,7 +10,6 @@
 #include <string>
 #include <string_view>
 #include <unordered_map>
-#include <unordered_set>
 
 #include "conf/letters.h"
 #include "conf/limits.h"
@@ -53,8 +52,11 @@ class ScriptCache {
   // A connection was lost: Redis may be another process now, with no scripts.
   void doubt_all() { ++redis_run_; }
 
-  // True if this text is remembered from an earlier EVAL.
-  bool has_evaluated(std::string_view body) const { return evaluated_.bodies.contains(body); }
+  // The name of this text, if it is remembered from an earlier EVAL; else null.
+  const std::string* evaluated_as(std::string_view body) const {
+    const auto found = evaluated_.bodies.find(body);
+    return found != evaluated_.bodies.end() ? &found->second : nullptr;
+  }
 
   // Null for a script that is not remembered.
   Body body(std::string_view sha) const {
@@ -96,7 +98,7 @@ class ScriptCache {
         bodies.erase(*found->second.body);
         scripts.erase(found);
       }
-      bodies.insert(*script.body);
+      bodies.emplace(*script.body, sha);
       order.emplace(*script.used, sha);
       scripts.emplace(sha, std::move(script));
     }
@@ -105,8 +107,8 @@ class ScriptCache {
     static size_t cost(const std::string& body) { return body.size() + 256; }
 
     std::unordered_map<std::string, Script> scripts;
-    std::unordered_set<std::string_view> bodies;  // the texts of `scripts`
-    std::multimap<uint64_t, std::string> order;   // by a use that may not be the last
+    std::unordered_map<std::string_view, std::string> bodies;  // the names of `scripts`, by text
+    std::multimap<uint64_t, std::string> order;                // by a use that may not be the last
     size_t bytes = 0;
     size_t bytes_max;
   };

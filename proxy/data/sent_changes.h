@@ -5,15 +5,11 @@
 #include <algorithm>
 #include <cstdint>
 #include <functional>
-#include <map>
 #include <set>
 #include <string>
-#include <string_view>
 #include <utility>
 #include <vector>
 
-#include "conf/letters.h"
-#include "health/config/record.h"
 #include "proxy/redis/entry.h"
 
 namespace azimuth {
@@ -48,30 +44,14 @@ class SentChanges {
     scripts_since_ms_ = now_ms;
   }
 
-  // Counts an EVALSHA. The leader of `epoch` is to hear of a script's first and second in each
-  // config::kScriptUseLasts. True: this is the first news since take_uses().
-  bool note_use(std::string_view sha, uint64_t epoch, uint64_t now_ms) {
-    const auto age_ms = static_cast<int64_t>(now_ms - uses_since_ms_);
-    if (std::exchange(uses_epoch_, epoch) != epoch || age_ms > config::kScriptUseLasts.ms) {
-      used_again_.clear();
-      uses_since_ms_ = now_ms;
-    }
-    const auto found = used_again_.find(sha);
-    const bool again = found != used_again_.end();
-    if (again ? std::exchange(found->second, true)
-              : sha.size() != kShaBytes || used_again_.size() >= kUsesMax) {
-      return false;
-    }
-    if (!again) used_again_.emplace(sha, false);
-    uses_.push_back(
-        {again ? config::Kind::kScriptInUse : config::Kind::kScriptUsed, lower_case(sha)});
-    return uses_.size() == 1;
-  }
-  std::vector<config::Name> take_uses() { return std::exchange(uses_, {}); }
+  // The scripts that have run since the leader was last told.
+  struct Uses {
+    std::set<std::string, std::less<>> names;
+    bool timer_set = false;
+  };
+  Uses& uses() { return uses_; }
 
  private:
-  static constexpr size_t kShaBytes = 40;
-  static constexpr size_t kUsesMax = 300;  // four times as many names fit into a change
   static constexpr uint64_t kReplyMsMax = 600'000;
   static constexpr uint64_t kScriptsRememberedMs = 10'000;
   struct Sent {
@@ -83,9 +63,7 @@ class SentChanges {
   std::vector<Sent> sent_;
   std::set<std::string> scripts_;
   uint64_t scripts_since_ms_ = 0;
-  std::map<std::string, bool, std::less<>> used_again_;
-  uint64_t uses_epoch_ = 0, uses_since_ms_ = 0;
-  std::vector<config::Name> uses_;  // that the leader has not been told of
+  Uses uses_;
 };
 
 }  // namespace azimuth

@@ -243,7 +243,7 @@ std::string too_many_keys(size_t most) {
 void note_script(const Command& command, std::vector<ScriptCache::Body>& needed) {
   if (command.row.handling == Handling::kEval) note_evaluated(command.worker, command.args[1]);
   if (command.row.handling != Handling::kEvalsha) return;
-  command.worker.backend().scripts().note_use(command.args[1], command.worker.now_ms());
+  note_script_use(command.worker, command.args[1]);
   ScriptCache::Body body = command.worker.backend().scripts().body(command.args[1]);
   if (body && std::find(needed.begin(), needed.end(), body) == needed.end()) {
     needed.push_back(std::move(body));

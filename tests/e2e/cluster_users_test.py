@@ -359,7 +359,7 @@ def scripts_are_known_at_every_node_after_a_failover(stage: Stage) -> None:
 
 @only_azimuth
 def a_full_store_drops_the_scripts_that_were_least_recently_used(stage: Stage) -> None:
-    """The oldest is in use, at a node that has never seen its text. Each of the others runs once, or never."""
+    """The oldest is in use, at a node that has never seen its text. Each of the others runs twice, or never."""
     with reused(stage) as (cluster, primary, replicas), contextlib.ExitStack() as stack:
         clients = [stack.enter_context(cluster.by_id("s1").client()) for _ in range(10)]
         in_use, idle = (change(primary, ["SCRIPT", "LOAD", f"return '{name}'"]) for name in ("in use", "idle"))
@@ -368,7 +368,7 @@ def a_full_store_drops_the_scripts_that_were_least_recently_used(stage: Stage) -
                 assert client.cmd("EVALSHA", in_use, 0) == b"in use"
                 client.send("SCRIPT", "LOAD", f"return {number} --" + "-" * 60_000)
             for number, client in enumerate(clients, tens):
-                assert client.cmd("EVALSHA", client.reply(), 0) == number
+                assert client.pipeline(*[["EVALSHA", client.reply(), 0]] * 2) == [number] * 2
         newest = change(primary, ["SCRIPT", "LOAD", "return 'newest' --" + "-" * 60_000])
         restart_redis(cluster, replicas[0])
         wait_until(lambda: direct(replicas[0], ["SCRIPT", "EXISTS", newest]) == [1], what="the newest script")

@@ -398,18 +398,23 @@ def clients_wait_while_redis_loads(stage):
 
 @only_azimuth
 def a_script_in_use_outlives_many_others_and_a_restart(stage):
-    """Its EVALSHA is too large to buffer."""
+    """One is used by EVAL, one by EVALSHA, and one by an EVALSHA that is too large to buffer."""
     redis = stage.redis()
     with stage.azimuth(redis, settings=["cluster.hold_timeout_ms=60000"]).connect() as client:
-        sha = hashlib.sha1(b"return #ARGV[1]").hexdigest()
-        assert client.cmd("EVAL", "return #ARGV[1]", 0, "x") == 1
+        texts = [f"return #ARGV[1] --{way}" for way in ("eval", "evalsha", "large")]
+        shas = [hashlib.sha1(text.encode()).hexdigest() for text in texts]
+        for text in texts:
+            assert client.cmd("EVAL", text, 0, "x") == 1
         for number in range(100):
             assert client.cmd("EVAL", f"return {number} --" + "-" * 50_000, 0) == number
-            assert client.cmd("EVALSHA", sha, 0, "x") == 1
+            assert client.cmd("EVAL", texts[0], 0, "x") == client.cmd("EVALSHA", shas[1], 0, "x") == 1
+            if number == 60:
+                assert client.cmd("EVALSHA", shas[2], 0, "x" * 4_000_000) == 4_000_000
         redis.kill()
         redis.restart()
         assert client.cmd("PING") == "PONG"
-        assert client.cmd("EVALSHA", sha, 0, "x" * 4_000_000) == 4_000_000
+        for sha in shas:
+            assert client.cmd("EVALSHA", sha, 0, "x" * 4_000_000) == 4_000_000
 
 
 @only_azimuth

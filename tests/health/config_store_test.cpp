@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <random>
 
+#include "health/config/cluster_config.h"
 #include "health/config/store.h"
 #include "tests/catch.h"
 #include "tests/health/effort.h"
@@ -258,6 +259,27 @@ TEST_CASE("a file with altered bytes opens as one of its saved states, or not at
     const Result<Store> opened = Store::load(bytes, cipher('k'));
     if (opened.ok()) REQUIRE(std::ranges::count(states, bytes_of(opened->record)) == 1);
   }
+}
+
+TEST_CASE("SCRIPT FLUSH ends the node's requests that wait to store a script") {
+  config::Settings sidecar;
+  sidecar.has_redis = sidecar.keeps_record = false;
+  config::ClusterConfig node(sidecar, Store());
+  const auto commit = [&](std::uint64_t id, const Name& name, const std::string& script) {
+    config::Request request;
+    request.step = config::Request::Step::kCommit;
+    request.change = {.names = {name}, .script = script};
+    node.request(Instant(), id, request, seconds(10));
+  };
+  commit(1, {Kind::kScript, "before"}, "return 1");
+  commit(2, user("app"), "");
+  commit(3, {Kind::kCommand, std::string(config::kScriptFlush)}, "");
+  commit(4, {Kind::kScript, "after"}, "return 2");
+  const auto verdicts = node.turn(Instant(), {}).verdicts;
+  REQUIRE(!verdicts.empty());
+  CHECK(verdicts[0].first == 1);
+  CHECK(std::ranges::count(verdicts, config::Verdict::Kind::kUncertain,
+                           [](const auto& each) { return each.second.kind; }) == 1);
 }
 
 }  // namespace azimuth::config_store_test
