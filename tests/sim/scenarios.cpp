@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "tests/sim/disk_scenarios.h"
+#include "tests/sim/habit_scenarios.h"
 #include "tests/sim/lost_scenarios.h"
 #include "tests/sim/member_scenarios.h"
 #include "tests/sim/region_scenarios.h"
@@ -429,6 +430,10 @@ const std::vector<Scenario>& scenarios() {
       {"disk_is_lost_after_a_promise", 3, near, disk_is_lost_after_a_promise},
       {"two_join", 5, far_and_two_join_late, two_join},
       {"hand_overs", 3, near, hand_overs},
+      {"switchovers_go_unnoticed", 4, three_and_a_sidecar, switchovers_go_unnoticed},
+      {"subscribers_are_late", 4, three_and_a_sidecar, subscribers_are_late},
+      {"habits_outlive_a_failover", 4, three_and_a_sidecar, habits_outlive_a_failover},
+      {"writers_come_after_a_freeze", 4, three_and_a_sidecar, writers_come_after_a_freeze},
       {"one_is_taken_out", 4, near, one_is_taken_out},
       {"dead_one_is_taken_out", 4, near, dead_one_is_taken_out},
       {"leader_is_taken_out", 3, near, leader_is_taken_out},

@@ -17,6 +17,7 @@
 #include "tests/sim/redis_server.h"
 #include "tests/sim/traffic/item_store.h"
 #include "tests/sim/traffic/ledger.h"
+#include "tests/sim/traffic/wait_judge.h"
 
 namespace azimuth::sim {
 
@@ -42,6 +43,7 @@ class Simulation {
   Tcp tcp{scheduler, random, network};
   History history{*this};
   Ledger ledger{*this};
+  WaitJudge waits{*this};
   ItemStore items{*this};
   // The listeners have the default session scope. Else each connection is a session of its own.
   const bool shares_floors;

@@ -34,7 +34,7 @@ void Application::later(Time delay, std::function<void()> happen) {
 }
 
 void Application::connect() {
-  machine_ = simulation_.random.below(traffic_.proxies);
+  machine_ = promises_.machine.value_or(simulation_.random.below(traffic_.proxies));
   connection_ = std::make_shared<Connection>(simulation_.tcp.make_socket({machine_, 0}),
                                              LossJudge(simulation_, machine_, promises_));
   Socket& socket = *connection_->socket;
@@ -61,7 +61,7 @@ void Application::mind_patience() {
   if (!connection_ || connection_->unanswered.empty()) return;
   const Request& oldest = connection_->unanswered.front();
   if (simulation_.scheduler.now() - oldest.asked <= traffic_.patience) return;
-  if (traffic_.must_answer) {
+  if (traffic_.must_answer || promises_.stays) {
     simulation_.fail(machine_, "I7", name() + " never gets a reply to " + oldest.text());
   }
   reconnect();
@@ -71,9 +71,9 @@ void Application::mind_patience() {
 
 void Application::think() {
   Random& random = simulation_.random;
-  later(random.chance(0.4) ? random.between(us(50), ms(2))
-                           : random.mostly_little(ms(1), traffic_.think_max),
-        [this] { act(); });
+  later(
+      random.chance(0.4) ? random.between(us(50), ms(2)) : random.mostly_little(ms(1), think_max()),
+      [this] { traffic_.hushed ? think() : act(); });
 }
 
 void Application::send(std::vector<Request> batch) {
@@ -124,6 +124,12 @@ void Application::on_change() {
   take_replies();
   if (!connection_ || socket.why_no_input() == -EAGAIN) return;
   if (socket.was_accepted()) simulation_.trace(machine_, name() + " is disconnected");
+  if (promises_.stays) {
+    const std::deque<Request>& unanswered = connection_->unanswered;
+    simulation_.fail(machine_, "I16",
+                     name() + " is disconnected" +
+                         (unanswered.empty() ? "" : " in " + unanswered.front().text()));
+  }
   reconnect();
 }
 

@@ -18,6 +18,7 @@ struct Traffic {
   std::size_t proxies = 1;  // the machines from 0 on that run azimuth
   Time think_max = ms(300);
   bool writing = true;
+  bool hushed = false;   // nobody begins anything
   double moving = 0.03;  // the share of its turns in which a session goes on at another node
   // How many more times one reads late, and how many times one floods azimuth and does not read.
   unsigned slow_reads = 0, floods = 0;
@@ -54,6 +55,7 @@ class Application {
   virtual std::vector<Request> greet(Request first) = 0;
   // Sends something. All earlier requests are answered.
   virtual void act() = 0;
+  virtual Time think_max() const { return traffic_.think_max; }
   // `alone`: no earlier request is unanswered.
   virtual void on_request(const Request& request, bool alone) = 0;
   // False: the frame is a reply.

@@ -19,7 +19,7 @@ std::size_t ItemStore::push(Key key, WriteId id) {
 }
 
 std::size_t ItemStore::add(Key key, WriteId id) {
-  streams_[key].push_back(id);
+  streams_[key].push_back({id, simulation_.scheduler.now()});
   wake_blocked();
   return streams_[key].size();
 }
@@ -46,6 +46,7 @@ WriteId ItemStore::pop(Key key, WriteId by) {
 
 std::size_t ItemStore::publish(std::size_t machine, std::size_t channel, WriteId id) {
   channels_[id] = channel;
+  messages_[channel].push_back({id, simulation_.scheduler.now()});
   RedisServer& server = simulation_.server(machine);
   if (server.sharding == nullptr) {
     server.redis()->publish(id);

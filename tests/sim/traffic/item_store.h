@@ -38,9 +38,11 @@ class ItemStore {
   WriteId popped_by(WriteId id) { return popped_[id]; }
   // The id of a stream's first entry is 1-0, and so on. Returns the new entry's number.
   std::size_t add(Key key, WriteId id);
-  const std::vector<WriteId>& entries(Key key) { return streams_[key]; }
+  const std::vector<Version>& entries(Key key) { return streams_[key]; }
   // At that machine's Redis, which runs. Returns how many of its own connections have got it.
   std::size_t publish(std::size_t machine, std::size_t channel, WriteId id);
+  // All that were published, in their order.
+  const std::vector<Version>& messages(std::size_t channel) { return messages_[channel]; }
   // Nothing: that write is no message.
   std::optional<std::size_t> channel_of(WriteId id) const;
 
@@ -58,7 +60,8 @@ class ItemStore {
   Simulation& simulation_;
   std::map<Key, std::vector<Version>> strings_;
   std::map<Key, std::deque<WriteId>> lists_;
-  std::map<Key, std::vector<WriteId>> streams_;
+  std::map<Key, std::vector<Version>> streams_;
+  std::map<std::size_t, std::vector<Version>> messages_;
   std::map<WriteId, WriteId> popped_;
   std::map<WriteId, std::size_t> channels_;
 };

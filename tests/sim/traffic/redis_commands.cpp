@@ -141,11 +141,11 @@ std::string RedisSession::add(const Words& words) {
 }
 
 std::string RedisSession::entries(const std::string& key, std::size_t after) {
-  const std::vector<WriteId>& all = simulation_.items.entries(item(key));
+  const std::vector<ItemStore::Version>& all = simulation_.items.entries(item(key));
   std::string reply = resp::array_head(all.size() - after);
   for (std::size_t i = after; i < all.size(); ++i) {
     reply.append(resp::array_head(2)).append(resp::bulk(std::to_string(i + 1) + "-0"));
-    reply += resp::command({"v", value_of(all[i])});
+    reply += resp::command({"v", value_of(all[i].write)});
   }
   return reply;
 }
@@ -160,10 +160,13 @@ std::string RedisSession::block(const Words& words) {
   Words command = words;
   if (command.back() == "$")
     command.back() = std::to_string(simulation_.items.entries(item(words.at(6))).size());
+  const Time timeout = timeout_in(words);
+  simulation_.waits.on_command(machine_, number_in(words), timeout);
+  if (words[0] == "XREAD")
+    simulation_.waits.on_read(machine_, number_in(words), std::stoul(command.back()));
   std::string reply = try_now(command);
   if (!reply.empty()) return reply;
   if (transaction_) return nil('*');
-  const Time timeout = timeout_in(words);
   blocked_ = {std::move(command), timeout != 0 ? simulation_.scheduler.now() + timeout : INT64_MAX};
   return {};
 }

@@ -203,6 +203,8 @@ std::string RedisSession::poll() {
 
 void RedisSession::unblock() {
   if (!blocked_) return;
+  simulation_.waits.on_unblocked(number_in(blocked_->words),
+                                 blocked_->until - simulation_.scheduler.now());
   blocked_.reset();
   pushes_ += resp::error(
       "UNBLOCKED force unblock from blocking operation, instance state changed (master -> "

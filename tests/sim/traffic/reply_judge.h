@@ -3,6 +3,7 @@
 #pragma once
 
 #include <map>
+#include <optional>
 #include <string>
 
 #include "tests/sim/traffic/request.h"
@@ -17,6 +18,10 @@ struct Promises {
   bool quorum = false;
   bool strong = false;        // its reads, on top of `causal`
   bool order_by_key = false;  // its writes keep their order for each key, and not all together
+  // I16. It is not disconnected, and gets no error that a single Redis would not give.
+  bool stays = false;
+  bool hears_all = false;                   // while it stays subscribed, it misses no message
+  std::optional<std::size_t> machine = {};  // where all this holds; nothing: at any
 };
 
 // Whether an error that any command may get says that the command did not run.

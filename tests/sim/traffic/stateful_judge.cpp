@@ -26,6 +26,12 @@ const LuaScript* script_in(const Request& request) {
   return request.words[0].starts_with("EVAL") ? script_named(request.words[1]) : nullptr;
 }
 
+// A command that is denied ends its transaction.
+bool shows_trouble(std::string_view error) {
+  if (error.find("azimuth:") != std::string_view::npos) return true;
+  return says_not_run(error) && !error.ends_with("because of previous errors.");
+}
+
 }  // namespace
 
 void StatefulJudge::fail(std::string_view kind, const Request& request, const std::string& what) {
@@ -44,11 +50,19 @@ bool StatefulJudge::is_nil(const resp::Value& reply) const {
   return reply.type == '_' && reply.text == (state_.resp3 ? "" : "-1");
 }
 
+// Azimuth counts the rest of a timeout by a clock that is up to 1 % off, in whole milliseconds.
+bool StatefulJudge::has_timed_out(const Request& request) const {
+  return simulation_.scheduler.now() - request.asked >=
+         timeout_in(request.words) * 98 / 100 - ms(5);
+}
+
 // --- requests ------------------------------------------------------------------------------------
 
 void StatefulJudge::on_request(const Request& request, bool alone) {
   first_of_batch_ = first_of_batch_ || alone;
   if (changes_context(request)) unsettled_.push_back(0);
+  if (request.words[0] == "XREAD" && promises_.stays)
+    simulation_.waits.expect_every_entry(number_in(request.words));
   for (const Step& step : request.steps) {
     if (step.write == 0 || request.kind == Request::Kind::kExec) continue;
     unanswered_.push_back(step.write);
@@ -106,6 +120,10 @@ bool StatefulJudge::fits(const Request& request, const resp::Value& reply) {
 }
 
 bool StatefulJudge::take_error(const Request& request, std::string_view error) {
+  const bool forgot =
+      has_loaded_ && script_in(request) == &kSetScript && error.starts_with("NOSCRIPT ");
+  if (promises_.stays && (forgot || shows_trouble(error)))
+    fail("I16", request, "gets " + std::string(error));
   if (error.starts_with("UNCERTAIN azimuth:")) {
     for (const Step& step : request.steps) std::erase(unanswered_, step.write);
     if (request.words[0] == "UNWATCH") state_.watch.reset();  // it may have run
@@ -164,14 +182,15 @@ void StatefulJudge::check_watch(WriteId write) {
 
 bool StatefulJudge::take_data(const Request& request, const resp::Value& reply) {
   const Step& step = request.steps[0];
+  if (request.words[0] == "XREAD") return take_entries(request, reply);
   if (step.write == 0) return take_value(request, reply);
   const bool pops = request.words[0] == "BLPOP";
   if (pops && is_nil(reply)) {
     refuse(request);
-    return simulation_.scheduler.now() - request.asked >=
-           timeout_in(request.words) * 98 / 100 - ms(3);
+    return has_timed_out(request);
   }
   take_ack(step);
+  if (request.words[0] == "XADD") return reply.text.ends_with("-0");
   if (!pops) return request.words[0] == "SET" ? reply.is_status("OK") : reply.type == ':';
   return reply.elements.size() == 2 && reply.elements[0].text == request.words[1] &&
          reply.elements[1].text == value_of(simulation_.items.popped_by(step.write));
@@ -195,10 +214,30 @@ bool StatefulJudge::take_value(const Request& request, const resp::Value& reply)
   return true;
 }
 
+bool StatefulJudge::take_entries(const Request& request, const resp::Value& reply) {
+  if (is_nil(reply)) return has_timed_out(request);
+  if (reply.type != (state_.resp3 ? '%' : '*') || reply.elements.empty()) return false;
+  const std::vector<resp::Value>& stream = (state_.resp3 ? reply : reply.elements[0]).elements;
+  if (stream.size() != 2 || stream[0].text != request.words[6]) return false;
+  const std::vector<ItemStore::Version>& all =
+      simulation_.items.entries({state_.context.database, request.steps[0].key});
+  auto next = all.end();
+  for (const resp::Value& entry : stream[1].elements) {
+    const WriteId id = write_in(entry.elements.at(1).elements.at(1).text);
+    if (&entry == stream[1].elements.data())
+      next = std::ranges::find(all, id, &ItemStore::Version::write);
+    if (next == all.end() || next->write != id || next->since < request.asked) return false;
+    ++next;
+  }
+  return !stream[1].elements.empty();
+}
+
 bool StatefulJudge::take_setting(const Request& request, const resp::Value& reply) {
   const std::vector<std::string>& words = request.words;
   if (words[0] == "AUTH" || words[0] == "HELLO") return take_login(request, reply);
   if (words[0].ends_with("SUBSCRIBE")) return take_confirmation(request, reply);
+  if (words[0] == "SCAN") return reply.elements.size() == 2;
+  has_loaded_ = has_loaded_ || words[0] == "SCRIPT";
   if (words[0] == "SCRIPT") return reply.text == script_named(words[2])->sha;
   if (words[0] == "PING" && state_.channel && !state_.resp3)
     return reply.elements.size() == 2 && reply.elements[1].text == words[1];
@@ -232,8 +271,9 @@ bool StatefulJudge::take_login(const Request& request, const resp::Value& reply)
 
 bool StatefulJudge::take_confirmation(const Request& request, const resp::Value& reply) {
   const bool adds = request.words[0] == "SUBSCRIBE";
+  if (!adds) check_heard(request.asked);
   state_.channel = adds ? item_named(request.words[1]) : std::nullopt;
-  state_.last_message = 0;
+  if (state_.channel) next_message_ = simulation_.items.messages(*state_.channel).size();
   return reply.type == (state_.resp3 ? '>' : '*') && reply.elements.size() == 3 &&
          reply.elements[0].text == (adds ? "subscribe" : "unsubscribe") &&
          reply.elements[1].text == request.words[1] && reply.elements[2].text == (adds ? "1" : "0");
@@ -258,7 +298,7 @@ bool StatefulJudge::on_push(const resp::Value& frame) {
 
 void StatefulJudge::take_message(const resp::Value& frame) {
   const WriteId id = write_in(frame.elements.back().text);
-  const WriteId before = std::exchange(state_.last_message, id);
+  const WriteId before = std::exchange(last_message_, id);
   const auto wrong = [&](const std::string& what) {
     simulation_.fail(machine_, "I7", "message " + std::to_string(id) + " " + what);
   };
@@ -267,7 +307,23 @@ void StatefulJudge::take_message(const resp::Value& frame) {
     wrong("comes to a client that has not subscribed to it");
   } else if (!simulation_.ledger.ran_before(before, id)) {
     wrong("comes after " + std::to_string(before));
+  } else {
+    const std::vector<ItemStore::Version>& all = simulation_.items.messages(*state_.channel);
+    const auto found = std::ranges::find(all, id, &ItemStore::Version::write);
+    check_heard(found->since);
+    next_message_ = static_cast<std::size_t>(found - all.begin()) + 1;
   }
+}
+
+// It must have got all messages that were published before that time.
+void StatefulJudge::check_heard(Time until) {
+  if (!promises_.hears_all || !state_.channel) return;
+  const std::vector<ItemStore::Version>& all = simulation_.items.messages(*state_.channel);
+  if (next_message_ >= all.size() || all[next_message_].since >= until) return;
+  simulation_.fail(machine_, "I16",
+                   "session " + std::to_string(promises_.session) +
+                       " stays subscribed, and misses message " +
+                       std::to_string(all[next_message_].write));
 }
 
 }  // namespace azimuth::sim

@@ -12,6 +12,8 @@ Request plain_words(std::vector<std::string> words) {
   return {Request::Kind::kSetting, {}, std::move(words)};
 }
 
+Request load_script() { return plain_words({"SCRIPT", "LOAD", std::string(kSetScript.body)}); }
+
 Request about(std::string verb, std::size_t item, Request::Kind kind = Request::Kind::kSetting) {
   return {kind, {{item, 0}}, {std::move(verb), std::string(kItemNames[item])}};
 }
@@ -29,13 +31,32 @@ void start_stateful_sessions(Simulation& simulation, Traffic& traffic, bool shar
 
 StatefulSession::Batch StatefulSession::greet(Request first) {
   judge_.emplace(simulation_, machine_, promises_);
+  unsent_.clear();
   Batch greeting = {std::move(first)};
   if (random_.chance(0.7)) greeting.push_back(login());
-  if (random_.chance(0.5)) greeting.push_back(setting());
+  if (habit_ == Habit::kAll && random_.chance(0.5)) greeting.push_back(setting());
+  if (habit_ == Habit::kTransacts) greeting.push_back(load_script());
+  if (habit_ == Habit::kTracks) {
+    greeting.push_back(plain_words({"HELLO", "3"}));
+    greeting.push_back(plain_words({"CLIENT", "TRACKING", "ON"}));
+  }
   return greeting;
 }
 
+// A transaction may stay open for several turns.
 void StatefulSession::act() {
+  Batch batch = unsent_.empty() ? next_batch() : std::exchange(unsent_, {});
+  const auto cut = std::find_if(batch.begin() + 1, batch.end(), [this](const Request& each) {
+    const bool inside = each.kind == Request::Kind::kQueued || each.kind == Request::Kind::kExec;
+    return inside && random_.chance(habit_ == Habit::kAll ? 0.2 : 0.7);
+  });
+  unsent_.assign(cut, batch.end());
+  batch.erase(cut, batch.end());
+  send(std::move(batch));
+  sometimes_leave();
+}
+
+StatefulSession::Batch StatefulSession::next_batch() {
   const StatefulJudge::State& state = judge_->state();
   Batch batch;
   if (state.channel) {
@@ -44,13 +65,41 @@ void StatefulSession::act() {
     add_transaction(batch, state.watch->key.second);
   } else if (state.watch) {
     batch.push_back(plain_words({"UNWATCH"}));
+  } else if (habit_ != Habit::kAll) {
+    add_habit(batch);
   } else {
     for (auto left = random_.chance(0.5) ? 1 : random_.mostly_little(2, 10); left > 0; --left)
       add_any(batch);
     add_last(batch);
   }
-  send(std::move(batch));
-  sometimes_leave();
+  return batch;
+}
+
+void StatefulSession::add_habit(Batch& batch) {
+  const std::size_t slot = any_slot();
+  switch (habit_) {
+    case Habit::kAll:
+      return add_any(batch);
+    case Habit::kWrites:  // so seldom that the others mostly wait, or have what is current
+      batch.push_back(write("PUBLISH", kFirstChannel + slot));
+      if (random_.chance(0.03)) batch.push_back(write("SET", slot));
+      if (random_.chance(0.01)) batch.push_back(write("RPUSH", kFirstList + slot));
+      if (random_.chance(0.03)) batch.push_back(add_entry(slot));
+      return;
+    case Habit::kListens:
+      return batch.push_back(about("SUBSCRIBE", kFirstChannel + slot));
+    case Habit::kPops:
+      return batch.push_back(pop(slot));
+    case Habit::kReadsStream:
+      return batch.push_back(read_stream(slot));
+    case Habit::kTransacts:
+      if (random_.chance(0.3)) batch.push_back(about("WATCH", slot));
+      return add_transaction(batch, slot);
+    case Habit::kTracks:
+      return batch.push_back(about("GET", slot, Request::Kind::kSingle));
+    case Habit::kScans:
+      return batch.push_back(scan());
+  }
 }
 
 // It unsubscribes only after a message, so it is never served again if its subscription is lost.
@@ -58,7 +107,8 @@ void StatefulSession::act() {
 void StatefulSession::listen(Batch& batch) {
   const StatefulJudge::State& state = judge_->state();
   publish_directly(*state.channel);
-  const bool leaves = std::exchange(has_heard_, false) && random_.chance(0.3);
+  const bool leaves =
+      std::exchange(has_heard_, false) && random_.chance(habit_ == Habit::kAll ? 0.3 : 0.05);
   if (leaves)
     batch.push_back(plain_words({"UNSUBSCRIBE", std::string(kItemNames[*state.channel])}));
   batch.push_back(leaves || state.resp3 ? command(any_slot()) : ping());
@@ -87,7 +137,8 @@ void StatefulSession::add_any(Batch& batch) {
     if (random_.chance(0.3)) batch.push_back(about("WATCH", slot));
     add_transaction(batch, slot);
   } else {
-    batch.push_back(pop(any_slot()));
+    const std::size_t slot = any_slot();
+    batch.push_back(sharded() || random_.chance(0.7) ? pop(slot) : read_stream(slot));
   }
 }
 
@@ -98,6 +149,8 @@ void StatefulSession::add_last(Batch& batch) {
   } else if (random_.chance(0.05)) {
     batch.push_back(about("SUBSCRIBE", kFirstChannel + any_slot()));
     if (random_.chance(0.5)) batch.push_back(ping());
+  } else if (!sharded() && random_.chance(0.2)) {
+    batch.push_back(scan());
   }
 }
 
@@ -124,18 +177,19 @@ Request StatefulSession::login() {
   return plain_words(std::move(words));
 }
 
-// Databases from 64 on are not shared.
+// Databases from 64 on are not shared, and their clients are disconnected when the primary moves.
 Request StatefulSession::setting() {
   const std::uint64_t which = random_.below(100);
   if (which < 35) {
-    const std::uint64_t database = sharded() ? 0 : random_.chance(0.1) ? 64 : random_.below(3);
+    const bool high = !promises_.stays && random_.chance(0.1);
+    const std::uint64_t database = sharded() ? 0 : high ? 64 : random_.below(3);
     return plain_words({"SELECT", std::to_string(database)});
   }
   if (which < 45) return plain_words({"HELLO", random_.chance(0.7) ? "3" : "2"});
   if (which < 60) return plain_words({"CLIENT", "SETNAME", std::to_string(random_.below(100))});
   if (which < 70) return plain_words({"CLIENT", "TRACKING", random_.chance(0.7) ? "ON" : "OFF"});
   if (which < 90) return plain_words({"AZIMUTH", "SLOWLOG", "RESET"});
-  return plain_words({"SCRIPT", "LOAD", std::string(kSetScript.body)});
+  return load_script();
 }
 
 Request StatefulSession::command(std::size_t slot) {
@@ -144,7 +198,8 @@ Request StatefulSession::command(std::size_t slot) {
   if (which < 60) return write("SET", slot);
   if (which < 68) return write("RPUSH", kFirstList + slot);
   if (which < 76) return write("PUBLISH", kFirstChannel + slot);
-  return which < 80 ? ping() : script(slot);
+  if (which < 80 && !sharded()) return add_entry(slot);
+  return which < 83 ? ping() : script(slot);
 }
 
 Request StatefulSession::script(std::size_t slot) {
@@ -169,20 +224,44 @@ Request StatefulSession::write(std::string verb, std::size_t item) {
 Request StatefulSession::pop(std::size_t slot) {
   Request request = write("BLPOP", kFirstList + slot);
   request.words[2] = std::to_string(request.steps[0].write) + request.words[1];
-  request.words.push_back(
-      std::to_string(static_cast<double>(random_.mostly_little(10, 900)) / 1000));
+  request.words.push_back(std::to_string(static_cast<double>(any_timeout_ms()) / 1000));
   return request;
+}
+
+Request StatefulSession::read_stream(std::size_t slot) {
+  const std::size_t stream = kFirstStream + slot;
+  return {Request::Kind::kSingle,
+          {{stream, 0}},
+          {"XREAD", "COUNT", std::to_string(kLargeCount + new_write()), "BLOCK",
+           std::to_string(any_timeout_ms()), "STREAMS", std::string(kItemNames[stream]), "$"}};
+}
+
+Request StatefulSession::add_entry(std::size_t slot) {
+  Request request = write("XADD", kFirstStream + slot);
+  request.words.insert(request.words.begin() + 2, {"*", "v"});
+  return request;
+}
+
+Request StatefulSession::scan() {
+  return plain_words({"SCAN", cursor_, "COUNT", std::to_string(random_.between(2, 6))});
 }
 
 Request StatefulSession::ping() { return plain_words({"PING", std::to_string(random_.next())}); }
 
-// Its number decides the size of its value. Large ones take most of a run's time.
-WriteId StatefulSession::new_write() {
-  const WriteId id = simulation_.new_write();
-  return key_of(id) != kLargeKey || random_.chance(0.05) ? id : new_write();
+std::int64_t StatefulSession::any_timeout_ms() {
+  return habit_ == Habit::kAll ? random_.mostly_little(10, 900) : random_.between(10, 2000);
 }
 
+// Its number decides the size of its value. Large ones take most of a run's time, and a client is
+// disconnected if the primary moves while it sends one.
+WriteId StatefulSession::new_write() {
+  const WriteId id = simulation_.new_write();
+  return key_of(id) != kLargeKey || (!promises_.stays && random_.chance(0.05)) ? id : new_write();
+}
+
+// Sessions with one habit meet in two slots, which all users may use.
 std::size_t StatefulSession::any_slot() {
+  if (habit_ != Habit::kAll) return 1 + random_.below(2);
   if (random_.chance(0.5)) last_slot_ = random_.below(kKeySlots);
   return last_slot_;
 }
@@ -201,9 +280,25 @@ bool StatefulSession::take_push(const resp::Value& frame) {
 bool StatefulSession::goes_on(const Request& request, const resp::Value& reply) {
   if (reply.is_error())
     return request.kind != Request::Kind::kMulti && request.words[0] != "UNSUBSCRIBE";
-  if (request.kind == Request::Kind::kSingle && !judge_->state().channel)
-    served_at_ = simulation_.scheduler.now();
+  if (request.words[0] == "SCAN") take_scanned(reply);
+  const bool has_data = request.kind == Request::Kind::kSingle ||
+                        request.kind == Request::Kind::kExec || request.words[0] == "SCAN";
+  if (has_data && !judge_->state().channel) served_at_ = simulation_.scheduler.now();
   return true;
+}
+
+void StatefulSession::take_scanned(const resp::Value& reply) {
+  if (reply.elements.size() != 2) return;
+  for (const resp::Value& key : reply.elements[1].elements)
+    scanned_.set(std::stoul(std::string(key.text)));
+  cursor_ = reply.elements[0].text;
+  if (cursor_ != "0") return;
+  if (!scanned_.all()) {
+    simulation_.fail(machine_, "I16",
+                     name() + " ends a SCAN that has found " + std::to_string(scanned_.count()) +
+                         " of " + std::to_string(kScannedKeys) + " keys");
+  }
+  scanned_.reset();
 }
 
 }  // namespace azimuth::sim

@@ -1,8 +1,9 @@
 // An application whose connection has state in Redis. It logs in with right and wrong passwords,
-// selects databases, watches, tracks, subscribes, blocks and runs scripts. It uses the items of
-// catalog.h, whether its user may or not.
+// selects databases, watches, tracks, subscribes, blocks, scans and runs scripts. It uses the items
+// of catalog.h, whether its user may or not.
 #pragma once
 
+#include <bitset>
 #include <deque>
 #include <optional>
 #include <string>
@@ -13,15 +14,30 @@
 
 namespace azimuth::sim {
 
+// All of it, or one thing again and again.
+enum class Habit : std::uint8_t {
+  kAll,
+  kWrites,
+  kListens,
+  kPops,
+  kReadsStream,
+  kTransacts,
+  kTracks,
+  kScans
+};
+
 class StatefulSession final : public Application {
  public:
-  using Application::Application;
+  StatefulSession(Simulation& simulation, Traffic& traffic, Promises promises,
+                  Habit habit = Habit::kAll)
+      : Application(simulation, traffic, promises), habit_(habit) {}
 
  private:
   using Batch = std::vector<Request>;
 
   Batch greet(Request first) override;
   void act() override;
+  Time think_max() const override { return habit_ == Habit::kWrites ? ms(20) : traffic_.think_max; }
   void on_request(const Request& request, bool alone) override {
     judge_->on_request(request, alone);
   }
@@ -31,6 +47,8 @@ class StatefulSession final : public Application {
   }
   bool goes_on(const Request& request, const resp::Value& reply) override;
 
+  Batch next_batch();
+  void add_habit(Batch& batch);
   void listen(Batch& batch);
   void publish_directly(std::size_t channel);
   void add_any(Batch& batch);
@@ -42,13 +60,23 @@ class StatefulSession final : public Application {
   Request script(std::size_t slot);
   Request write(std::string verb, std::size_t item);
   Request pop(std::size_t slot);
+  Request read_stream(std::size_t slot);
+  Request add_entry(std::size_t slot);
+  Request scan();
   Request ping();
+  void take_scanned(const resp::Value& reply);
+  std::int64_t any_timeout_ms();
   WriteId new_write();
   std::size_t any_slot();
   bool sharded() const { return promises_.order_by_key; }
 
+  const Habit habit_;
   Random& random_ = simulation_.random;
   std::optional<StatefulJudge> judge_;  // of the present connection
+  Batch unsent_;                        // from the middle of a transaction on
+  // An iteration goes on over connections and nodes.
+  std::string cursor_ = "0";
+  std::bitset<kScannedKeys> scanned_;
   std::size_t last_slot_ = 0;
   bool has_heard_ = false;  // a message, since it last acted
 };
