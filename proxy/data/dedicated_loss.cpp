@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "conf/defects.h"
 #include "proxy/data/dedicated_upstream.h"
 #include "proxy/data/worker.h"
 
@@ -135,6 +136,7 @@ void DedicatedUpstream::end_replies() {
   for (size_t i = 0; i < queue_.size() && !blocked_.knows_start(); ++i) {
     if (queue_[i].topic == Topic::kBlocking) queue_[i].repeatable = false;
   }
+  if (defective(Defect::kLostPopRepeats) && blocks()) queue_.sent_only_to(queue_.begin());
   Upstream::end_replies();
   if (const auto counting = wait_.drop()) worker_.clients().cut(*counting, CutReason::kUpstream);
   own_confirmations_ = 0;
@@ -234,6 +236,7 @@ void DedicatedUpstream::carry_over(Client& client) {
     // If the new primary refuses MULTI, the commands behind it must not run.
     std::vector<Salvaged> again;
     for (const Reply& each : begun) again.push_back({each.entry, each.request});
+    if (defective(Defect::kQueuedForgotten) && again.size() > 1) again.pop_back();
     one_at_a_time_ = again.front().entry.refused = true;
     rest.insert(rest.begin(), again.begin(), again.end());
     client.owed.add(this, static_cast<uint32_t>(again.size()));
@@ -293,6 +296,7 @@ void DedicatedUpstream::repeat_subscriptions(bool subscribes) {
 void DedicatedUpstream::requeue_transactions(Client& client, std::vector<Salvaged> requests,
                                              bool open, uint64_t watches) {
   LostState lost = client.extra().lost;
+  if (defective(Defect::kWatchForgotten)) watches = 0;
   // If every WATCH is among the requests, none concerns a transaction in front of the first.
   bool watch_to_come =
       watches != 0 &&

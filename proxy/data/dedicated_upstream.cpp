@@ -228,7 +228,7 @@ void DedicatedUpstream::ask_last_entries(std::string_view xread) {
 }
 
 void DedicatedUpstream::on_last_entry(std::string_view reply) {
-  blocked_.on_answer(reply);
+  if (!defective(Defect::kDollarAnew)) blocked_.on_answer(reply);
   // The XREAD needs the same right to the key.
   if (reply.starts_with("-NOPERM") && reply.find("xrevrange'") != reply.npos)
     identity_->denies_xrevrange = true;
@@ -236,6 +236,7 @@ void DedicatedUpstream::on_last_entry(std::string_view reply) {
 
 void DedicatedUpstream::requeue(Salvaged request) {
   const Entry& entry = request.entry;
+  if (defective(Defect::kTimeoutAnew) && entry.write) begin_blocking();
   if (entry.topic == Topic::kBlocking && !entry.answered() && BlockedCommand::can_go_on(entry))
     request.bytes = blocked_.rest_of(entry, request.bytes, worker_.now_ms());
   Upstream::requeue(std::move(request));

@@ -93,7 +93,8 @@ void Standby::on_greeting(Greeting greeting, const std::string& reply) {
 void Standby::flush() {
   if (connector_.idle()) return dial();
   if (stage_ != Stage::kWaiting) return;
-  if (io_.stream() == nullptr && !worker_.backend().succession().elected()) return;
+  const bool may = worker_.backend().succession().elected() || defective(Defect::kSubscribedTooEarly);
+  if (io_.stream() == nullptr && !may) return;
   if (const int error = io_.backlogged() ? io_.flush() : 0) return on_socket_error(error);
   while (!unsent_.empty()) {
     iovec piece{unsent_.data(), unsent_.size()};

@@ -122,6 +122,8 @@ class Node {
   void on_tap_bytes(std::uint64_t offset);
   void on_tap_end();
   void on_redis_gone();
+  // The primary of that epoch begins to feed its Redis.
+  void on_synced(std::uint64_t epoch);
   std::string switch_over(const std::string& to);  // why not; empty: under way
   std::string force(const std::string& node);
   void change_members(const Wish& wish);  // the answer goes to the world's Members

@@ -50,6 +50,10 @@ void Node::work_later(Time delay, std::function<void()> happen) {
   });
 }
 
+void Node::on_synced(std::uint64_t epoch) {
+  if (process_) process_->workers.shared().synced_epoch = epoch;
+}
+
 void Node::publish_lease() {
   Lease& lease = process_->workers.shared().lease;
   const GroupView& seen = view();

@@ -188,6 +188,8 @@ void Tunnel::deliver(Hop hop, std::optional<StreamMessage> message) {
       return message ? push(kDownNet, std::move(message)) : cut_far();
     case kDownNet:
       if (near_closed_) return;
+      if (message && (message->text.starts_with("+CONTINUE") || message->text.starts_with("+FULLRESYNC")))
+        world_.node(near_).on_synced(epoch_);
       return message ? to_near_node(*message) : cut_near();
     case kDownNear:
       if (world_.server(near_).generation() != near_redis_) return;
