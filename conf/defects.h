@@ -86,6 +86,8 @@ enum class Defect : std::uint8_t {
   kDollarAnew,             // an XREAD is sent again with its `$`
   kQueuedForgotten,        // a transaction goes on at the next primary without its last command
   kWatchForgotten,         // a transaction runs at the next primary without its WATCH
+  kCursorBelieved,         // a scan goes on with the cursor of another process
+  kScriptNotReloaded,      // a script is not loaded again in front of its EVALSHA
 };
 
 #ifdef AZIMUTH_DEFECTS

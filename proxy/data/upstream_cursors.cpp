@@ -1,5 +1,6 @@
 // The marks in the cursors of SCAN and its kin (session/scan_cursor.h). A scan is judged at the
 // reply, because a request may wait or be sent again, and only then is its server certain.
+#include "conf/defects.h"
 #include "proxy/data/upstream.h"
 #include "proxy/data/worker.h"
 #include "session/info_fields.h"
@@ -55,6 +56,7 @@ std::string Upstream::mark_cursor(const ScanHead& head) {
   // When a name moves, the watch reaches the new address first.
   if (server == 0 && !leads_past(backend_.redis_address()))
     server = mark_of_server(topology.process);
+  if (defective(Defect::kCursorBelieved) && state != 0) server = 0;
   return head.marked(state, state != 0 || topology.marks_cursors ? server : 0);
 }
 

@@ -137,6 +137,12 @@ void AzimuthProcess::set_topology(std::shared_ptr<const Topology> topology) {
   }
 }
 
+void AzimuthProcess::name_redis(const std::string& run_id) {
+  Topology topology = *topology_;
+  topology.process = run_id;
+  set_topology(std::make_shared<const Topology>(std::move(topology)));
+}
+
 void AzimuthProcess::on_announced(Position position) {
   shared_.floor.raise(position);
   if (shared_.applied.of(position.epoch) >= position.offset) return;

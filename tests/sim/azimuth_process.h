@@ -32,6 +32,8 @@ class AzimuthProcess {
   azimuth::Process& shared() { return shared_; }
   void set_topology(std::shared_ptr<const Topology> topology);
   // As proxy/control does with an offset that the primary's node has announced.
+  // As the watch of a single Redis does when it has found that process.
+  void name_redis(const std::string& run_id);
   void on_announced(Position position);
   // A hand-over is under way, and no worker has anything in flight.
   bool quiet() const;

@@ -23,7 +23,7 @@ struct Row {
   bool stateful = false;
 };
 
-constexpr std::array<Row, 68> kRows = {{
+constexpr std::array<Row, 78> kRows = {{
     {Defect::kPromiseNotSaved, "promise_not_saved", "leader_dies", 1},
     {Defect::kLineagesCompared, "lineages_compared", "longer_history_of_an_old_epoch", 1},
     {Defect::kLeaseFromReply, "lease_from_reply", "grants_wait_in_the_socket", 1},
@@ -92,6 +92,16 @@ constexpr std::array<Row, 68> kRows = {{
     {Defect::kRepeatedAsAnother, "repeated_as_another", "single", 2, true},
     {Defect::kRunsBehindUncertain, "runs_behind_uncertain", "single", 12, true},
     {Defect::kQuestionRepeatedBare, "question_repeated_bare", "single", 1, true},
+    {Defect::kSubscribedTooLate, "subscribed_too_late", "subscribers_are_late", 1},
+    {Defect::kSubscribedTooEarly, "subscribed_too_early", "switchovers_go_unnoticed", 1},
+    {Defect::kTimeoutAnew, "timeout_anew", "switchovers_go_unnoticed", 1},
+    {Defect::kLostPopRepeats, "lost_pop_repeats", "cluster", 1, true},
+    {Defect::kDollarAnew, "dollar_anew", "habits_outlive_a_failover", 1},
+    {Defect::kQueuedForgotten, "queued_forgotten", "switchovers_go_unnoticed", 1},
+    {Defect::kWatchForgotten, "watch_forgotten", "switchovers_go_unnoticed", 1},
+    {Defect::kCacheKept, "cache_kept", "switchovers_go_unnoticed", 1},
+    {Defect::kCursorBelieved, "cursor_believed", "switchovers_go_unnoticed", 1},
+    {Defect::kScriptNotReloaded, "script_not_reloaded", "switchovers_go_unnoticed", 1},
 }};
 
 // A group that only hangs has not shown what the defect does.

@@ -38,6 +38,11 @@ void three_and_a_sidecar(Plan& plan, Random& random) {
   sidecar.member = sidecar.votes = false;
 }
 
+void three_and_a_sidecar_with_single_workers(Plan& plan, Random& random) {
+  three_and_a_sidecar(plan, random);
+  plan.has_single_workers = true;
+}
+
 // Some follow each other at once. Some are slow or abandoned, because the successor lags.
 void switchovers_go_unnoticed(Stage& stage) {
   World& world = stage.world;

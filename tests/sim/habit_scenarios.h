@@ -6,6 +6,8 @@
 namespace azimuth::sim {
 
 void three_and_a_sidecar(Plan& plan, Random& random);
+// Each worker has its own link, and finds a silence by itself.
+void three_and_a_sidecar_with_single_workers(Plan& plan, Random& random);
 
 void switchovers_go_unnoticed(Stage& stage);
 void subscribers_are_late(Stage& stage);

@@ -58,7 +58,7 @@ void Node::start() {
   record.boot = world_.random.next() | 1;
   record.member = setup_.member;
   record.wants_vote = setup_.votes;
-  record.knows_regions = true;
+  record.knows_regions = record.marks_cursors = true;
   if (setup_.member) record.lease_ms = static_cast<std::uint32_t>(setup_.lease.ms);
   record.shares_config = world_.plan.changes_users;
   record.bootstrap_expect = setup_.bootstrap_expect;

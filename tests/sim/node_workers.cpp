@@ -5,6 +5,7 @@ namespace azimuth::sim {
 
 Settings Node::worker_settings() {
   Settings settings = draw_settings(world_, index_);
+  if (world_.plan.has_single_workers) settings.node.workers = 1;
   settings.node.id = setup_.id;
   settings.node.zone = setup_.zone;
   settings.node.region = setup_.region;

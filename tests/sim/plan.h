@@ -52,6 +52,7 @@ struct Plan {
   bool leases_differ = false;
   bool has_strong_reads = false;
   bool has_stateful_sessions = false;
+  bool has_single_workers = false;
   const Scenario* scenario = nullptr;
 
   bool has_sides() const { return splits || loses_region; }

@@ -142,6 +142,7 @@ class FrontRun {
     world_.server(machine).kill();
     world_.pass(a_while());
     world_.shards[shard].rejoin(machine);
+    world_.watch_redis();
   }
 
   void reload(std::size_t machine) {

@@ -56,6 +56,14 @@ void FrontWorld::start_proxy(std::size_t machine) {
   const NodeClock clock{random.between(1'000, 1'000'000'000), random.between(-10'000, 10'000)};
   proxy.process =
       std::make_unique<AzimuthProcess>(*this, machine, clock, proxy.standstill, settings);
+  watch_redis();
+}
+
+void FrontWorld::watch_redis() {
+  const FakeRedis* const redis = server(shards[0].primary()).redis();
+  for (Proxy& each : proxies_) {
+    if (mode == Mode::kSingle && each.process) each.process->name_redis(redis->run_id());
+  }
 }
 
 void FrontWorld::fail_over(std::size_t shard, std::size_t to) {

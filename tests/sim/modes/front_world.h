@@ -32,6 +32,8 @@ class FrontWorld final : public Simulation {
   void start_proxy(std::size_t machine);
   void kill_proxy(std::size_t machine) { proxies_[machine].process.reset(); }
   void pause_proxy(std::size_t machine, Time until) { proxies_[machine].standstill.stop(until); }
+  // Tells the azimuths of the process of a single Redis.
+  void watch_redis();
   // Promotes a replica, and tells the judges. What only the old primary has is lost.
   void fail_over(std::size_t shard, std::size_t to);
   bool whole() const;
