@@ -60,8 +60,14 @@ void switchovers_go_unnoticed(Stage& stage) {
     if (round == 4) world.delay_stream(successor, world.random.between(ms(5), ms(300)));
     if (!begin_switchover(stage, cast->leader, successor)) continue;
     if (!stage.other_leads(cast->leader, ms(1500)) || world.random.chance(0.5)) continue;
-    const std::size_t next = world.leader().value_or(successor);
-    if (begin_switchover(stage, next, any_successor(stage, next))) stage.other_leads(next);
+    // A sidecar that misses a whole epoch cannot know that nothing was lost.
+    const auto is_heard = [&] {
+      return world.node(kSidecarMachine).view().leader == world.name_of(successor) &&
+             world.node(kSidecarMachine).view().leader_ready;
+    };
+    if (!stage.wait_for(seconds_of(1), is_heard, ms(1))) continue;
+    if (begin_switchover(stage, successor, any_successor(stage, successor)))
+      stage.other_leads(successor);
   }
 }
 
@@ -116,18 +122,21 @@ void habits_outlive_a_failover(Stage& stage) {
   stage.pass(seconds_of(1));
 }
 
-// The first writers find the silence, and may be disconnected. Those who come later only wait.
+// Those who write first after it find the silence, and may be disconnected. Later ones only wait.
 void writers_come_after_a_freeze(Stage& stage) {
   const auto cast = stage.cast();
   if (!cast) return;
-  for (const std::size_t machine : cast->others)
-    start_at(stage, machine, {}, {Habit::kWrites, Habit::kWrites});
-  stage.pass(ms(300));
-  stage.faults.pause_node(cast->leader, seconds_of(3));
-  stage.pass(ms(200));
-  for (const std::size_t machine : cast->others)
-    start_at(stage, machine, {.stays = true}, {Habit::kWrites});
-  stage.pass(seconds_of(3));
+  const auto start_writers = [&](Promises promises) {
+    for (const std::size_t machine : cast->others)
+      start_at(stage, machine, promises, {Habit::kWrites});
+    stage.pass(ms(350));
+  };
+  start_writers({});
+  stage.faults.pause_node(cast->leader, seconds_of(2));
+  stage.pass(ms(10));
+  start_writers({});
+  start_writers({.stays = true});
+  stage.pass(seconds_of(1));
 }
 
 }  // namespace azimuth::sim

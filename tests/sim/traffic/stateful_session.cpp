@@ -129,7 +129,7 @@ void StatefulSession::add_any(Batch& batch) {
   if (which < 58) {
     batch.push_back(command(any_slot()));
   } else if (which < 66) {
-    batch.push_back(login());
+    batch.push_back(may_change_user() ? login() : setting());
   } else if (which < 86) {
     batch.push_back(setting());
   } else if (which < 93) {
@@ -182,7 +182,7 @@ Request StatefulSession::setting() {
   const std::uint64_t which = random_.below(100);
   if (which < 35) {
     const bool high = !promises_.stays && random_.chance(0.1);
-    const std::uint64_t database = sharded() ? 0 : high ? 64 : random_.below(3);
+    const std::uint64_t database = sharded() || !may_select() ? 0 : high ? 64 : random_.below(3);
     return plain_words({"SELECT", std::to_string(database)});
   }
   if (which < 45) return plain_words({"HELLO", random_.chance(0.7) ? "3" : "2"});
@@ -252,11 +252,12 @@ std::int64_t StatefulSession::any_timeout_ms() {
   return habit_ == Habit::kAll ? random_.mostly_little(10, 900) : random_.between(10, 2000);
 }
 
-// Its number decides the size of its value. Large ones take most of a run's time, and a client is
-// disconnected if the primary moves while it sends one.
+// Its number decides the size of its value. Large ones take most of a run's time. Of a request
+// above 4 KiB azimuth keeps no copy that could move with its client.
 WriteId StatefulSession::new_write() {
   const WriteId id = simulation_.new_write();
-  return key_of(id) != kLargeKey || (!promises_.stays && random_.chance(0.05)) ? id : new_write();
+  if (promises_.stays && key_of(id) >= kMediumKey) return new_write();
+  return key_of(id) != kLargeKey || random_.chance(0.05) ? id : new_write();
 }
 
 // Sessions with one habit meet in two slots, which all users may use.
