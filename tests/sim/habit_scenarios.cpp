@@ -46,6 +46,8 @@ void three_and_a_sidecar_with_single_workers(Plan& plan, Random& random) {
 // Some follow each other at once. Some are slow or abandoned, because the successor lags.
 void switchovers_go_unnoticed(Stage& stage) {
   World& world = stage.world;
+  // A subscriber is disconnected if a socket takes only a part of its QUIT. No idle socket does so.
+  world.tcp.whole_bytes = 16;
   if (!stage.cast()) return;
   for (const Habit habit :
        {Habit::kAll, Habit::kAll, Habit::kWrites, Habit::kWrites, Habit::kListens, Habit::kListens,

@@ -89,7 +89,7 @@ ssize_t Socket::write(std::string_view bytes) {
   Random& random = tcp_.random;
   std::size_t size = std::min(bytes.size(), room());
   if (size == 0) return -EAGAIN;
-  if (random.chance(choppiness_ / 4)) size = 1 + random.below(size);
+  if (size > tcp_.whole_bytes && random.chance(choppiness_ / 4)) size = 1 + random.below(size);
   tcp_.scheduler.mix(size);
 
   const std::shared_ptr<Socket> reader = peer_.lock();

@@ -44,6 +44,8 @@ class Tcp {
   Random& random;
   Network& network;
   std::uint64_t cuts = 0;  // that have happened
+  // A write of more bytes may be taken in part although there is room.
+  std::size_t whole_bytes = 0;
 
  private:
   std::map<Address, Accept> listeners_;
