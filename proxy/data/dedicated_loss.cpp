@@ -223,7 +223,8 @@ void DedicatedUpstream::carry_over(Client& client) {
   std::vector<Salvaged> rest = salvage_outstanding(true);
   const auto unanswered = std::find_if(rest.begin(), rest.end(),
                                        [](const Salvaged& each) { return !each.entry.answered(); });
-  if (std::any_of(rest.begin(), unanswered, is_gap)) begun.clear();
+  // An EVALSHA may be waiting for a SCRIPT LOAD on another connection.
+  if (std::any_of(rest.begin(), unanswered, is_gap) || !client.owed.allows(this)) begun.clear();
   // An EXEC ends its WATCH, even if it is lost.
   for (auto each = rest.begin(); each != unanswered; ++each)
     watches = each->entry.topic == Topic::kExec ? 0 : watches;
