@@ -46,12 +46,16 @@ void three_and_a_sidecar_with_single_workers(Plan& plan, Random& random) {
 // Some follow each other at once. Some are slow or abandoned, because the successor lags.
 void switchovers_go_unnoticed(Stage& stage) {
   World& world = stage.world;
-  // A subscriber is disconnected if a socket takes only a part of its QUIT. No idle socket does so.
-  world.tcp.whole_bytes = 16;
+  // A subscriber is disconnected if a socket takes only a part of a handshake or of QUIT. No idle
+  // socket does so.
+  world.tcp.whole_bytes = 512;
   if (!stage.cast()) return;
+  // Some of what these do cannot be moved, such as a transaction with a command that was denied.
+  for (int i = 0; i < 2; ++i)
+    start_at(stage, world.random.below(world.size()), {.hears_all = true}, {Habit::kAll});
   for (const Habit habit :
-       {Habit::kAll, Habit::kAll, Habit::kWrites, Habit::kWrites, Habit::kListens, Habit::kListens,
-        Habit::kPops, Habit::kReadsStream, Habit::kTransacts, Habit::kTracks, Habit::kScans}) {
+       {Habit::kWrites, Habit::kWrites, Habit::kListens, Habit::kListens, Habit::kPops,
+        Habit::kReadsStream, Habit::kTransacts, Habit::kTracks, Habit::kScans}) {
     start_at(stage, world.random.below(world.size()), kNoticesNothing, {habit});
   }
   for (int round = 0; round < 6 && stage.going(); ++round) {

@@ -93,6 +93,7 @@ void StatefulSession::add_habit(Batch& batch) {
     case Habit::kReadsStream:
       return batch.push_back(read_stream(slot));
     case Habit::kTransacts:
+      if (random_.chance(0.5)) batch.push_back(script(slot));
       if (random_.chance(0.3)) batch.push_back(about("WATCH", slot));
       return add_transaction(batch, slot);
     case Habit::kTracks:
@@ -129,7 +130,7 @@ void StatefulSession::add_any(Batch& batch) {
   if (which < 58) {
     batch.push_back(command(any_slot()));
   } else if (which < 66) {
-    batch.push_back(may_change_user() ? login() : setting());
+    batch.push_back(login());
   } else if (which < 86) {
     batch.push_back(setting());
   } else if (which < 93) {
@@ -157,8 +158,10 @@ void StatefulSession::add_last(Batch& batch) {
 void StatefulSession::add_transaction(Batch& batch, std::size_t slot) {
   Request exec = {Request::Kind::kExec, {}, {"EXEC"}};
   batch.push_back({Request::Kind::kMulti, {}, {"MULTI"}});
-  for (Request each : {write("SET", slot),
-                       random_.chance(0.5) ? script(slot) : write("RPUSH", kFirstList + slot)}) {
+  // A transaction is not moved while its EVALSHA waits for the script to be loaded again.
+  const bool runs_script = !promises_.stays && random_.chance(0.5);
+  for (Request each :
+       {write("SET", slot), runs_script ? script(slot) : write("RPUSH", kFirstList + slot)}) {
     each.kind = Request::Kind::kQueued;
     exec.steps.push_back(each.steps[0]);
     batch.push_back(std::move(each));
@@ -177,12 +180,11 @@ Request StatefulSession::login() {
   return plain_words(std::move(words));
 }
 
-// Databases from 64 on are not shared, and their clients are disconnected when the primary moves.
+// Databases from 64 on are not shared.
 Request StatefulSession::setting() {
   const std::uint64_t which = random_.below(100);
   if (which < 35) {
-    const bool high = !promises_.stays && random_.chance(0.1);
-    const std::uint64_t database = sharded() || !may_select() ? 0 : high ? 64 : random_.below(3);
+    const std::uint64_t database = sharded() ? 0 : random_.chance(0.1) ? 64 : random_.below(3);
     return plain_words({"SELECT", std::to_string(database)});
   }
   if (which < 45) return plain_words({"HELLO", random_.chance(0.7) ? "3" : "2"});

@@ -68,9 +68,6 @@ class StatefulSession final : public Application {
   std::int64_t any_timeout_ms();
   WriteId new_write();
   std::size_t any_slot();
-  // A client that has changed its user outside database 0 is disconnected when the primary moves.
-  bool may_change_user() const { return !promises_.stays || promises_.session % 2 == 0; }
-  bool may_select() const { return !promises_.stays || !may_change_user(); }
   bool sharded() const { return promises_.order_by_key; }
 
   const Habit habit_;
