@@ -82,12 +82,10 @@ enum class Defect : std::uint8_t {
   kOvertakingReadKept,     // a read that has run before an earlier one of its slot is not repeated
   kSubscribedTooEarly,     // a subscriber listens to the successor while that is a replica
   kTimeoutAnew,            // a blocked pop is sent again with its whole timeout
-  kLostPopRepeats,         // a pop that may have taken an element is sent again
   kDollarAnew,             // an XREAD is sent again with its `$`
   kQueuedForgotten,        // a transaction goes on at the next primary without its last command
   kWatchForgotten,         // a transaction runs at the next primary without its WATCH
   kCursorBelieved,         // a scan goes on with the cursor of another process
-  kScriptNotReloaded,      // a script is not loaded again in front of its EVALSHA
 };
 
 #ifdef AZIMUTH_DEFECTS

@@ -136,7 +136,6 @@ void DedicatedUpstream::end_replies() {
   for (size_t i = 0; i < queue_.size() && !blocked_.knows_start(); ++i) {
     if (queue_[i].topic == Topic::kBlocking) queue_[i].repeatable = false;
   }
-  if (defective(Defect::kLostPopRepeats) && blocks()) queue_.sent_only_to(queue_.begin());
   Upstream::end_replies();
   if (const auto counting = wait_.drop()) worker_.clients().cut(*counting, CutReason::kUpstream);
   own_confirmations_ = 0;

@@ -146,7 +146,7 @@ void Upstream::send_preamble(const Entry& entry, std::string_view request) {
 
 void Upstream::load_lost_script(std::string_view evalsha) {
   const std::vector<std::string_view> args = args_of(evalsha);
-  if (args.size() < 2 || defective(Defect::kScriptNotReloaded)) return;
+  if (args.size() < 2) return;
   const ScriptCache::Body body = backend_.scripts().lost(args[1]);
   if (body && loaded_scripts_.emplace(args[1]).second) send_script(*body);
 }
