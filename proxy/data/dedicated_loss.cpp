@@ -217,12 +217,20 @@ void DedicatedUpstream::on_given_up() {
 // --- carrying state over to the next primary ---------------------------------------------------
 
 void DedicatedUpstream::carry_over(Client& client) {
+  // An EVALSHA may be waiting for a SCRIPT LOAD on another connection, whose reply comes first.
+  if (transaction_.complete() && !client.owed.allows(this) && !move_.standby &&
+      !client.redirected_to) {
+    TransactionLog log = std::exchange(transaction_, {});
+    salvage_outstanding(true);
+    transaction_ = std::move(log);
+    carries_later_ = true;
+    return;
+  }
   uint64_t watches = std::exchange(watches_, 0);
   std::vector<Reply> begun = transaction_.take();
   std::vector<Salvaged> rest = salvage_outstanding(true);
   const auto unanswered = std::find_if(rest.begin(), rest.end(),
                                        [](const Salvaged& each) { return !each.entry.answered(); });
-  // An EVALSHA may be waiting for a SCRIPT LOAD on another connection.
   if (std::any_of(rest.begin(), unanswered, is_gap) || !client.owed.allows(this)) begun.clear();
   // An EXEC ends its WATCH, even if it is lost.
   for (auto each = rest.begin(); each != unanswered; ++each)

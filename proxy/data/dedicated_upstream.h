@@ -49,6 +49,10 @@ class DedicatedUpstream final : public Upstream {
   bool has_unsent() const { return queue_.unsent_bytes() != 0; }
 
   // --- state in Redis
+  // The owner has had all its replies. It may be disconnected before this returns.
+  void on_owner_drained() {
+    if (std::exchange(carries_later_, false)) carry_over(*owner());
+  }
   // Gives the connection its owner's new name, which Redis shows in SLOWLOG and the like.
   void wear_name();
   // The owner's login is about to be queued. It leaves when all in front of it is answered, and
@@ -207,6 +211,7 @@ class DedicatedUpstream final : public Upstream {
   bool wrote_untagged_ = false;     // the owner has sent a write that no ROLE follows
   bool reported_quiet_ = false;     // to the far node that is handing over
   bool restoring_ = false;          // its state was lost, and its owner waits for pushes
+  bool carries_later_ = false;      // see on_owner_drained()
   bool awaits_target_ = false;      // of its REDIRECT, and sends nothing until then
   bool drop_due_ = false;           // see drop_cache()
   uint32_t greetings_ = 0;          // tells one socket from the next

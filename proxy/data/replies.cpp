@@ -228,7 +228,8 @@ void on_canned(Worker& worker, const Connector& connector, const Entry& entry) {
 void on_drained(Worker& worker, Client& client) {
   if (client.dedicated != nullptr) {
     if (client.no_multi) client.no_multi = client.session.in_multi = false;
-    if (!client.pinned() && !client.stream) worker.backend().pool().take_back(client);
+    client.pinned() || client.stream ? client.dedicated->on_owner_drained()
+                                     : worker.backend().pool().take_back(client);
   }
   worker.parking().wake(client, Wait::kDrain);
   if (client.close_after_flush || client.eof) worker.clients().close_if_done(client);

@@ -158,8 +158,7 @@ void StatefulSession::add_last(Batch& batch) {
 void StatefulSession::add_transaction(Batch& batch, std::size_t slot) {
   Request exec = {Request::Kind::kExec, {}, {"EXEC"}};
   batch.push_back({Request::Kind::kMulti, {}, {"MULTI"}});
-  // A transaction is not moved while its EVALSHA waits for the script to be loaded again.
-  const bool runs_script = !promises_.stays && random_.chance(0.5);
+  const bool runs_script = random_.chance(0.5);
   for (Request each :
        {write("SET", slot), runs_script ? script(slot) : write("RPUSH", kFirstList + slot)}) {
     each.kind = Request::Kind::kQueued;
