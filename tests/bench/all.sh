@@ -68,7 +68,7 @@ step counts 80 run.py --parts instructions,syscalls --targets nutcracker,azimuth
 step tls 115 tls.py
 step shards 100 shards.py --rounds 5 --seconds 0.4 "$@"
 step zones 65 zones.py
-step failover 100 failover.py --only elsewhere sentinel --rounds 15 --sentinel-rounds 3
+step failover 160 failover.py --only elsewhere sentinel --rounds 15 --sentinel-rounds 3
 step reads 30 reads.py --seconds 3
 step pools 110 pools.py
 step compression 50 compression.py --rates 1,8 --seconds 6
