@@ -218,7 +218,9 @@ void DedicatedUpstream::on_given_up() {
 
 void DedicatedUpstream::carry_over(Client& client) {
   // An EVALSHA may be waiting for a SCRIPT LOAD on another connection, whose reply comes first.
-  if (transaction_.complete() && !client.owed.allows(this) && !move_.standby &&
+  const bool loads = client.last_command == static_cast<uint16_t>(CommandId::kEvalsha) ||
+                     client.last_command == static_cast<uint16_t>(CommandId::kEvalshaRo);
+  if (loads && transaction_.complete() && !client.owed.allows(this) && !move_.standby &&
       !client.redirected_to) {
     TransactionLog log = std::exchange(transaction_, {});
     salvage_outstanding(true);

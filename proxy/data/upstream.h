@@ -358,6 +358,7 @@ class Upstream : public ServerConnection, protected StreamUser {
   uint64_t stuck_since_ms_ = 0;
   // The far relay has no lease, and gives Redis nothing behind this place until it is told to.
   uint64_t stopped_at_ = RequestQueue::kNoFence;
+  uint64_t ends_at_ms_ = UINT64_MAX;  // so that what waits there does not run
   bool waits_for_lease_ = false;
   bool retired_ = false;
   bool loss_logged_ = false;  // the log has warned of this outage, and is to report its end

@@ -123,9 +123,12 @@ void Upstream::on_stream_note(std::string_view payload) {
   if (positions_.takes_note(payload)) return;
   if (payload.starts_with(kStoppedNote))
     stopped_at_ = io_.place_after(leading_number(payload.substr(kStoppedNote.size())));
-  if (payload == kLeaseBackNote) {
-    // What waits at the relay can only be taken back as a whole.
-    if (first_abandoned(stopped_at_) != queue_.size()) return lost("writes were abandoned", true);
+  if (payload == kLeaseBackNote && first_abandoned(stopped_at_) != queue_.size()) {
+    // What waits at the relay can only be taken back as a whole. The replies that it has kept back
+    // are right behind this note.
+    ends_at_ms_ = worker_.now_ms() + kStragglersMsMax;
+    backend_.retry_in(kStragglersMsMax);
+  } else if (payload == kLeaseBackNote) {
     stopped_at_ = RequestQueue::kNoFence;
     io_.stream()->note(kAwaitsLeaseNote);
     mark_dirty();
@@ -388,6 +391,8 @@ void Upstream::tend_shared(uint64_t now_ms) {
 }
 
 void Upstream::on_tick(uint64_t now_ms) {
+  if (now_ms >= ends_at_ms_) lost("writes were abandoned", true);
+  if (closed()) return;
   if (traits_.shares_primary()) tend_shared(now_ms);
   if (io_.awaits_lease() && backend_.leads()) {
     io_.await_lease(false);
@@ -455,6 +460,7 @@ void Upstream::disconnect() {
   queue_.sent_only_to(std::exchange(stopped_at_, RequestQueue::kNoFence));
   connector_.on_disconnected();
   positions_.end_stamps();
+  ends_at_ms_ = UINT64_MAX;
   may_load_ = true;
   loading_ = awaits_end_ = limit_noted_ = waits_for_lease_ = false;
 }

@@ -215,24 +215,33 @@ class Relays::Relay final : public Pipe, private StampListener {
   }
   void on_kept_back() override { owner_.kept_back_.push_back(this); }
   void on_connected() override {
-    if (kind != StreamKind::kCommands || (owner_.lease_.any_process() && !has_turn_)) return open();
+    // A standby's connection ends with its process, so that is the one which will be promoted. Any
+    // answer shows that Redis has accepted it.
+    if (epoch == kNextEpoch) return ask("*1\r\n$4\r\npinG\r\n");
+    if (kind != StreamKind::kCommands || owner_.lease_.any_process()) {
+      end_turn();
+      return open();
+    }
     proof_ = std::make_unique<RedisProof>(owner_.username_, owner_.password_);
     ask(proof_->request());
   }
   void on_answer(std::string_view bytes) override {
     if (sync_) return on_history(bytes);
+    if (!proof_) return bytes.ends_with('\n') ? admit() : void();
     const std::size_t used = proof_->feed(bytes.data(), bytes.size());
     if (proof_->state() == RedisProof::State::kAsked) return;
-    end_turn();
-    // A standby's connection ends with its process, so that is the one which will be promoted.
     const bool promoted = proof_->state() == RedisProof::State::kAnswered && used == bytes.size() &&
-                          (epoch == kNextEpoch || owner_.lease_.is_promoted(proof_->process()));
+                          owner_.lease_.is_promoted(proof_->process());
     if (!promoted) {
       const std::string why = proof_->why().substr(0, kRedisSaysBytesMax);
       if (!why.empty() && stream() != nullptr) stream()->note(std::string(kRedisSaysNote) + why);
       return finish(StreamEnd::kRefused);
     }
     proof_.reset();
+    admit();
+  }
+  void admit() {
+    end_turn();
     open();
     let_pass();
   }
@@ -377,8 +386,8 @@ void Relays::on_tick() {
 void Relays::on_stream_offered(Stream& stream) {
   const bool taken = takes(stream);
   const bool full = taken && is_full_for(stream);
-  const bool waits =
-      stream.kind() == StreamKind::kCommands && !stream.shared() && !lease_.any_process();
+  const bool waits = stream.kind() == StreamKind::kCommands && !stream.shared() &&
+                     (!lease_.any_process() || stream.epoch() == kNextEpoch);
   const int fd = taken && !full && !waits ? connect_to(redis_) : -1;
   if (!taken || full || (!waits && fd < 0)) {
     metrics_.relays_refused.add();
