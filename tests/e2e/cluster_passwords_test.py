@@ -1,5 +1,6 @@
 """The password that azimuth itself logs in with is changed through azimuth, under clients that notice nothing."""
 # load: 25 s, 40 % of a core
+# checks: release --server redis-6.0 --only subscribers
 import contextlib
 import os
 import sys
@@ -228,6 +229,24 @@ def acl_load_does_not_lock_azimuth_out(stage: Stage) -> None:
             cluster.write(replicas[0], "k", "v")
             direct(primary, ["ACL", "SETUSER", *own.split()[1:]])
             assert_works(cluster, [])
+
+
+@only_azimuth
+def subscribers_move_to_a_successor_that_has_never_led(stage: Stage) -> None:
+    """Redis 6.0 has no RESET, so azimuth must not use its own login on their connections."""
+    password = "the-password"
+    with Cluster(stage, redis=("--requirepass", password), start=False) as cluster, contextlib.ExitStack() as stack:
+        for node in cluster.nodes:
+            node.redis_text = f'password = "{password}"'
+            node.start()
+        successor = prepare(cluster, [password])
+        subscribers = [stack.enter_context(logged_in(node.client(), [password])) for node in cluster.nodes]
+        for each in subscribers:
+            each.cmd("SUBSCRIBE", "news")
+        switch_over(cluster, successor)
+        harness.in_time(not any(node.events("subscriber_not_moved") for node in cluster.nodes), "all were moved")
+        change(successor, "PUBLISH news moved", [password])
+        assert [each.read() for each in subscribers] == [[b"message", b"news", b"moved"]] * len(subscribers)
 
 
 if __name__ == "__main__":
