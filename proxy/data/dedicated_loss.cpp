@@ -245,6 +245,7 @@ void DedicatedUpstream::carry_over(Client& client) {
   if (open && !begun.empty()) {
     // If the new primary refuses MULTI, the commands behind it must not run.
     std::vector<Salvaged> again;
+    again.reserve(begun.size());
     for (const Reply& each : begun) again.push_back({each.entry, each.request});
     if (defective(Defect::kQueuedForgotten) && again.size() > 1) again.pop_back();
     one_at_a_time_ = again.front().entry.refused = true;
