@@ -262,7 +262,7 @@ class Relays::Relay final : public Pipe, private StampListener {
   }
   void on_socket_bytes(std::string_view bytes) override {
     before_answer();
-    if (epoch != kNextEpoch) standby_.reset();
+    if (standby_ && epoch != kNextEpoch && standby_frames_.feed(bytes)) standby_.reset();
     if (sync_) sync_->on_primary(uv_now(owner_.loop_), bytes);
   }
   void on_passed(std::string_view bytes) override {
@@ -303,7 +303,8 @@ class Relays::Relay final : public Pipe, private StampListener {
   bool is_far_ = false;  // as of the last hold()
   Lapse lapse_ = Lapse::kRefuses;
   std::unique_ptr<RedisProof> proof_;
-  Standbys::Place standby_;  // until Redis has answered its subscriptions
+  Standbys::Place standby_;  // until Redis has answered the HELLO behind its subscriptions
+  FrameCount standby_frames_;
   // Of a stream of reads.
   std::uint64_t told_floor_ = 0;
   std::uint64_t answered_ms_ = 0;
