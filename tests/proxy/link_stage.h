@@ -192,7 +192,9 @@ class RedisServer {
   }
   ~RedisServer() {
     kill();
-    std::filesystem::remove_all(directory_);
+    // A child that saves a snapshot outlives Redis, and may make or rename its file meanwhile.
+    std::error_code error;
+    for (int tries = 0; tries < 3; ++tries) std::filesystem::remove_all(directory_, error);
   }
   void start() {
     pid_ = ::fork();
