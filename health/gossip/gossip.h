@@ -59,7 +59,7 @@ struct NodeRecord {
   bool direct_clients = false;  // are connected to its Redis (direct_clients.h)
   bool sentinels = false;       // likewise
   bool members_differ = false;  // it leads, and has found members with other users or settings
-  bool can_leave = false;       // its release knows `azimuth leave` (dissolution.h)
+  bool can_leave = false;       // its release knows `azimuth leave` (leave.h)
   bool has_left = false;        // its cluster was dissolved
   bool forwards = false;        // there is no cluster yet, and it passes requests on to the source
   std::uint32_t bootstrap_expect = 1;

@@ -169,7 +169,7 @@ class Leadership {
   void on_followed(Instant now, std::uint64_t epoch);
 
   // While it follows `epoch`, this node treats its grant as one that never runs out: it elects
-  // nobody, unless the leader itself gives its lease up (dissolution.h). 0 ends that.
+  // nobody, unless the leader itself gives its lease up (leave.h). 0 ends that.
   void set_pledge(std::uint64_t epoch);
 
   // This node is about to end: nobody is to hand over to it.

@@ -12,7 +12,8 @@
 namespace azimuth {
 namespace {
 
-// These follow from how often connections are tried: every two seconds (proxy/group/port_watch.h).
+// These follow from how often connections are tried: every two seconds
+// (proxy/group/network/port_watch.h).
 constexpr Duration kReportLasts = seconds(6);
 constexpr Duration kAllHaveTried = seconds(3);
 

@@ -7,6 +7,7 @@
 #include "conf/endpoint.h"
 #include "conf/limits.h"
 #include "health/leadership/choice.h"
+#include "health/redis/divergence.h"
 
 namespace azimuth {
 namespace {

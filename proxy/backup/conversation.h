@@ -10,7 +10,7 @@
 
 #include "conf/instant.h"
 #include "conf/limits.h"
-#include "proxy/group/blocking_socket.h"
+#include "proxy/group/redis/blocking_socket.h"
 #include "proxy/merge/redis.h"
 
 namespace azimuth::backup {

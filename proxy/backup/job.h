@@ -10,7 +10,7 @@
 #include <string>
 
 #include "proxy/backup/conversation.h"
-#include "proxy/group/redis_socket.h"
+#include "proxy/group/redis/redis_socket.h"
 #include "proxy/merge/redis.h"
 #include "proxy/net/tls_context.h"
 

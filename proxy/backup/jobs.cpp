@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "proxy/base/log.h"
-#include "proxy/group/blocking_socket.h"
+#include "proxy/group/redis/blocking_socket.h"
 #include "session/own_login.h"
 
 namespace azimuth::backup {

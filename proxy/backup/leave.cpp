@@ -1,5 +1,5 @@
 // `azimuth leave` at the node that was asked. It shares the guards and the conversation of a
-// restore. The primary's node does the work (health/operations/dissolution.h), whatever becomes of
+// restore. The primary's node does the work (health/operations/leave.h), whatever becomes of
 // this thread.
 #include <chrono>
 #include <future>
@@ -13,8 +13,8 @@
 namespace azimuth::backup {
 namespace {
 
-using dissolution::Answer;
-using dissolution::Question;
+using leave::Answer;
+using leave::Question;
 
 constexpr Duration kLeaveWithin = seconds(30);
 constexpr Duration kPrimarySilenceMax = seconds(5);

@@ -14,7 +14,7 @@
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/base/random.h"
-#include "proxy/group/blocking_socket.h"
+#include "proxy/group/redis/blocking_socket.h"
 #include "proxy/net/socket.h"
 
 namespace azimuth::backup {

@@ -7,7 +7,7 @@
 #include <memory>
 #include <utility>
 
-#include "health/operations/dissolution.h"
+#include "health/operations/leave.h"
 #include "proxy/base/log.h"
 #include "proxy/command/client_query.h"
 #include "proxy/command/handlers.h"
@@ -388,7 +388,7 @@ void share_clients_with_cluster(Process& process) {
     worker.peers().links()->answerer().set_handler([&worker](std::string_view question,
                                                              Answerer::Respond respond) {
       if (worker.monitors().answer(question, respond)) return true;
-      if (config::is_question(question) || dissolution::is_question(question)) {
+      if (config::is_question(question) || leave::is_question(question)) {
         worker.process().shared_config.answer(std::string(question), on_thread_of(worker, respond));
         return true;
       }

@@ -350,7 +350,7 @@ std::pair<size_t, size_t> Control::put_in_force(const Settings& wanted) {
   if (group_) group_->set_back_pressure(settings_->back_pressure);
   if (group_) group_->set_tunnel_tree(settings_->cluster->tunnel_tree);
   if (group_) group_->set_preference(*settings_->cluster);
-  if (group_) group_->migration().set_settings(*settings_);
+  if (group_) group_->takeover().set_settings(*settings_);
   if (group_) group_->set_merge_keys(settings_->merge.keys);
   if (admin_) admin_->set_settings(*settings_->admin);
   for (const SettingChange& change : changed) {
@@ -388,7 +388,7 @@ void Control::drain(int number) {
     log_info("draining", {{"signal", name_of_signal(number)},
                           {"clients", process_.clients.load(std::memory_order_relaxed)},
                           {"timeout_ms", settings_->limits.drain_timeout_ms}});
-    if (group_) group_->prepare_to_leave();
+    if (group_) group_->prepare_to_stop();
     // A primary hands over first, so that its clients continue at the successor without errors.
     if (group_ && group_->leading()) {
       step_down();
@@ -434,11 +434,11 @@ void Control::depart() {
   if (!group_) return finish();
   read_key_file();  // a key that was replaced just before a restart must be remembered too
   site_->leave();
-  group_->leave();
+  group_->stop();
   shutdown_.begin_departure(uv_now(&loop_));
   tick_.stop();
   departure_.open(&loop_, [this] {
-    if (group_->left() || shutdown_.departure_overdue(uv_now(&loop_))) finish();
+    if (group_->has_stopped() || shutdown_.departure_overdue(uv_now(&loop_))) finish();
   });
   departure_.start(0, kDepartTickMs);
 }

@@ -1,5 +1,5 @@
-// The control thread between the cluster's users and settings (group/config_keeper.h) and the
-// workers, who have the clients and the links.
+// The control thread between the cluster's users and settings (group/config/config_keeper.h) and
+// the workers, who have the clients and the links.
 #include <utility>
 
 #include "proxy/base/log.h"
@@ -72,7 +72,7 @@ void Control::use_password(const std::string& password) {
 
 void Control::align(const Wishes::Answer& answer) {
   if (!group_) return answer("this node is in no cluster");
-  if (group_->dissolved()) return answer("the cluster was dissolved");
+  if (group_->after_leave()) return answer("the cluster was dissolved");
   log_info("align", {});
   config::Request request{config::Request::Step::kCommit, {}};
   request.change.align = true;

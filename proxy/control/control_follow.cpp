@@ -3,8 +3,8 @@
 
 #include "proxy/control/control.h"
 #include "proxy/data/worker.h"
-#include "proxy/group/following.h"
-#include "proxy/group/shard_watch.h"
+#include "proxy/group/follow/following.h"
+#include "proxy/group/follow/shard_watch.h"
 
 namespace azimuth {
 

@@ -233,7 +233,7 @@ void Control::ask_group(Wish::Kind kind, const std::string& node, const Wishes::
     answer(why_not);
   };
   if (!group_) return told("this node is in no cluster");
-  if (group_->dissolved()) return told("the cluster was dissolved");
+  if (group_->after_leave()) return told("the cluster was dissolved");
   switch (kind) {
     case Wish::Kind::kSwitchOver:
       for (const config::Note& note : group_->config().notes()) {

@@ -17,7 +17,7 @@
 #include "conf/settings.h"
 #include "proxy/base/directory.h"
 #include "proxy/control/dns/dns_server.h"
-#include "proxy/group/report.h"
+#include "proxy/group/status/report.h"
 
 namespace azimuth {
 

@@ -2,7 +2,7 @@
 //
 //   signal -> [stepping down, on the primary] -> workers drain -> [leaving the group] -> exit
 //
-// A pod of a StatefulSet may put all of this off: proxy/group/stateful_set.h.
+// A pod of a StatefulSet may put all of this off: proxy/group/scale/stateful_set.h.
 //
 // Invariants: a shutdown is never cancelled, and its deadline only moves closer. Pure; times are
 // the loop's milliseconds. Owned by the control thread.

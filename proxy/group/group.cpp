@@ -6,7 +6,7 @@
 #include "conf/pod_name.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
-#include "proxy/group/stateful_set.h"
+#include "proxy/group/scale/stateful_set.h"
 
 namespace azimuth {
 namespace {
@@ -102,8 +102,8 @@ Group::Group(uv_loop_t* loop, const Settings& settings, Membership membership, L
                 hooks_.config.on_news = [this] { turns_.run(); };
                 return hooks_.config;
               }()),
-      dissolver_(settings, membership_, messenger_, config_.cipher(), hooks_.config.ask),
-      migration_(loop, settings, *membership_.file, messenger_, redis_, config_),
+      leave_(settings, membership_, messenger_, config_.cipher(), hooks_.config.ask),
+      takeover_(loop, settings, *membership_.file, messenger_, redis_, config_),
       stateful_set_(StatefulSet::of(loop, settings, now, [this] { turns_.run(); })) {
   topology_ = std::make_shared<const Topology>(topology_of(sight()));
 }
@@ -122,10 +122,10 @@ void Group::start(const TlsContexts& tls) {
   messenger_.start([this](Instant now, std::string_view from, const Envelope& envelope) {
     on_envelope(now, from, envelope);
   });
-  dissolver_.set_tls(tls);
-  follow_dissolution();
+  leave_.set_tls(tls);
+  follow_leave();
   if (!has_left()) {
-    migration_.start(turns_.loop(), tls, clock_now(), [this] { turns_.run(); });
+    takeover_.start(turns_.loop(), tls, clock_now(), [this] { turns_.run(); });
     start_redis(tls);
   }
   config_.start();
@@ -143,7 +143,7 @@ GroupSight Group::sight() const {
 // --- the turn ------------------------------------------------------------------------------------
 
 void Group::run_round(Instant now) {
-  topology_stale_ |= migration_.on_round(now, leadership_.state(), published_);
+  topology_stale_ |= takeover_.on_round(now, leadership_.state(), published_);
   share_facts(now);
   take_gossip(now);
   watch_ports(now);
@@ -151,7 +151,7 @@ void Group::run_round(Instant now) {
   participation_.watch_id(now, gossip_.self().id, gossip_.id_taken());
   scale(now);
   if (!has_left()) take_leadership(now);
-  take_dissolution(now);
+  take_leave(now);
   messenger_.send_merge_news(merges_.news().on_tick(now));
   messenger_.send_merge_news(merges_.origin_to_tell(now));
   topology_stale_ |= merges_.news().tails() != topology_->merged;
@@ -172,13 +172,13 @@ void Group::share_facts(Instant now) {
     if (changed.release) hooks_.on_release(facts.release);
     if (changed.followed_epoch) topology_stale_ = true;
     // Until a takeover the copy of a source is not whole, and no ballot may count on it.
-    const bool abstains = migration_.abstains();
+    const bool abstains = takeover_.abstains();
     if (std::exchange(abstained_, abstains) != abstains || changed.any) {
       LocalRedis told = facts;
       told.loading = told.loading || abstains;
       leadership_.on_redis(now, told);
     }
-    record.forwards = migration_.forwards();
+    record.forwards = takeover_.forwards();
     record.redis_ready = facts.alive && !facts.loading;
     record.redis_empty = facts.empty;
     record.redis_loading = facts.is_reading_data();
@@ -196,7 +196,7 @@ void Group::share_facts(Instant now) {
     // Only a Redis whose data is complete enough for it to be elected may be read.
     const bool intact = leadership_.state().intact_run_id == facts.run_id;
     record.readable = intact && is_readable(facts, published_);
-    if (participation_.will_leave() && !published_.leading) {
+    if (participation_.will_stop() && !published_.leading) {
       record.readable = record.redis_ready = false;
     } else if (intact && !published_.leading) {
       record.replica_port = record.readable ? redis_.tunnel_port(published_.epoch) : held_port();
@@ -286,8 +286,8 @@ void Group::take_leadership(Instant now) {
 // one that has a tail to merge, or is elected and lacks the cluster's users and settings (I12) or
 // the subscribers that are moving to it.
 void Group::order(Instant now, const RedisOrder& wanted) {
-  if (participation_.leaving()) return;
-  if (std::optional<RedisOrder> copy = migration_.order()) {
+  if (participation_.stopping()) return;
+  if (std::optional<RedisOrder> copy = takeover_.order()) {
     redis_.order(std::move(*copy));
     return;
   }
@@ -319,7 +319,7 @@ void Group::route_tunnel() {
 
 void Group::set_lease() {
   const GroupView& view = leadership_.view();
-  if (!migration_.forwards() && lease_.holds(0)) lease_.set_process(Lease::kNoProcess);
+  if (!takeover_.forwards() && lease_.holds(0)) lease_.set_process(Lease::kNoProcess);
   if (view.leading && has_say()) {
     lease_.quorum.set(view.epoch, std::max<std::size_t>(view.quorum_copies, 1) - 1, view.counted);
     copies_.lead(view, gossip_.self().id, redis_.reported_facts().offset);
@@ -327,7 +327,7 @@ void Group::set_lease() {
       if (each.in_sync) copies_.on_grant(each.id, each.offset);
     }
     lease_.set(view.epoch, view.lease_until);
-  } else if (migration_.forwards() && has_say()) {
+  } else if (takeover_.forwards() && has_say()) {
     // No cluster can be founded without this member, so nobody has to grant this one.
     lease_.set_process(Lease::kAnyProcess);
     lease_.set(0, clock_now() + seconds(3600));
@@ -371,7 +371,7 @@ void Group::publish(Instant now) {
   if (leadership_.state().restoring && topology.vacant() && topology.local >= 0) {
     topology.members[static_cast<std::size_t>(topology.local)].answers_alike = false;
   }
-  migration_.route(topology);
+  takeover_.route(topology);
   if (topology != *topology_) {
     topology_ = std::make_shared<const Topology>(std::move(topology));
     hooks_.on_topology(topology_);
@@ -415,21 +415,21 @@ void Group::on_tick() {
   if (!is_only_pod()) gossip_log_.warn_if_alone(now, seeds_);
   offer_wishes(now);
   if (!has_left()) proofs_.on_tick(now);
-  migration_.on_tick();
+  takeover_.on_tick();
   turns_.run();
 }
 
 Instant Group::next_wakeup(Instant now) const {
   constexpr Duration kSleepMax = seconds(1);
   Instant next = earlier_of(gossip_.next_wakeup(), now + kSleepMax);
-  next = earlier_of(next, dissolver_.machine().next_wakeup());
+  next = earlier_of(next, leave_.machine().next_wakeup());
   next = earlier_of(next, earlier_of(seeds_.next_wakeup(), wishes_.next_wakeup()));
   next = earlier_of(next, member_wishes_.next_wakeup());
   if (has_left()) return next;
   next = earlier_of(next, leadership_.next_wakeup());
   next = earlier_of(next, participation_.next_wakeup());
   next = earlier_of(next, earlier_of(ports_.next_wakeup(), proofs_.next_wakeup()));
-  next = earlier_of(next, earlier_of(migration_.next_wakeup(), lease_.standbys.next_wakeup(now)));
+  next = earlier_of(next, earlier_of(takeover_.next_wakeup(), lease_.standbys.next_wakeup(now)));
   next = earlier_of(next, merges_.next_wakeup(now));
   return earlier_of(next, back_pressure_.next_wakeup());
 }
@@ -437,7 +437,7 @@ Instant Group::next_wakeup(Instant now) const {
 // --- from outside --------------------------------------------------------------------------------
 
 void Group::set_redis_settings(const RedisSettings& settings) {
-  dissolver_.set_redis_settings(settings);
+  leave_.set_redis_settings(settings);
   if (redis_.started()) redis_.control().set_settings(settings);
 }
 
@@ -454,15 +454,15 @@ bool Group::would_found_otherwise(const Settings& wanted) const {
   return stateful_set_ || founding_members(wanted, *membership_.file) != self.bootstrap_expect;
 }
 
-void Group::prepare_to_leave() {
-  participation_.prepare_to_leave();
+void Group::prepare_to_stop() {
+  participation_.prepare_to_stop();
   leadership_.on_leaving(clock_now());
   turns_.run();
 }
 
-void Group::leave() {
-  if (participation_.leaving() || !turns_.started()) return;
-  participation_.leave();
+void Group::stop() {
+  if (participation_.stopping() || !turns_.started()) return;
+  participation_.stop();
   lease_.drop();
   gossip_.leave(clock_now(), random());
   wishes_.end("the node is leaving");
@@ -476,20 +476,20 @@ const RedisPilot* Group::pilot() const {
   return redis_.started() && !has_left() ? &redis_.control().pilot() : nullptr;
 }
 
-bool Group::left() const { return !redis_.started() || redis_.control().pilot().left(); }
+bool Group::has_stopped() const { return !redis_.started() || redis_.control().pilot().left(); }
 
 void Group::close() {
   if (turns_.closing()) return;
   turns_.close();
   announcer_timer_.close();
-  participation_.leave();
+  participation_.stop();
   lease_.drop();
   wishes_.end("the node stops");
   member_wishes_.end("the node stops");
-  dissolver_.close();
+  leave_.close();
   merges_.close();
   ports_.close();
-  migration_.close();
+  takeover_.close();
   if (stateful_set_) stateful_set_->close();
   config_.close();
   reach_.close();

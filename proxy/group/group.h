@@ -29,28 +29,28 @@
 #include "proxy/base/applied.h"
 #include "proxy/base/directory.h"
 #include "proxy/base/lease.h"
-#include "proxy/group/announcer.h"
-#include "proxy/group/config_keeper.h"
-#include "proxy/group/copies.h"
-#include "proxy/group/dissolver.h"
-#include "proxy/group/gossip_log.h"
-#include "proxy/group/key_change.h"
-#include "proxy/group/member_redis.h"
-#include "proxy/group/member_wishes.h"
+#include "proxy/group/config/config_keeper.h"
+#include "proxy/group/key/key_change.h"
+#include "proxy/group/leave/leave_driver.h"
 #include "proxy/group/membership.h"
-#include "proxy/group/merges.h"
-#include "proxy/group/messenger.h"
-#include "proxy/group/migration.h"
+#include "proxy/group/merge/merges.h"
+#include "proxy/group/network/gossip_log.h"
+#include "proxy/group/network/messenger.h"
+#include "proxy/group/network/port_watch.h"
+#include "proxy/group/network/reach_watch.h"
+#include "proxy/group/network/seeds.h"
+#include "proxy/group/operations/member_wishes.h"
+#include "proxy/group/operations/wishes.h"
 #include "proxy/group/participation.h"
-#include "proxy/group/port_watch.h"
-#include "proxy/group/proofs.h"
-#include "proxy/group/reach_watch.h"
-#include "proxy/group/report.h"
-#include "proxy/group/seeds.h"
+#include "proxy/group/redis/member_redis.h"
+#include "proxy/group/replication/announcer.h"
+#include "proxy/group/replication/copies.h"
+#include "proxy/group/replication/proofs.h"
 #include "proxy/group/sidecar.h"
+#include "proxy/group/status/report.h"
+#include "proxy/group/takeover/takeover_driver.h"
 #include "proxy/group/topology_of.h"
 #include "proxy/group/turn_runner.h"
-#include "proxy/group/wishes.h"
 #include "router/topology.h"
 
 namespace azimuth {
@@ -143,21 +143,22 @@ class Group {
   bool leading() const { return published_.leading && !has_left(); }
 
   // Passes a question of `azimuth leave` to the primary's node. `take` is called once.
-  void ask_to_leave(const dissolution::Question& wish, const Dissolver::TakeAnswer& take);
+  void ask_to_leave(const leave::Question& wish, const LeaveDriver::TakeAnswer& take);
   // Answers another node's question about users and settings, or of `azimuth leave`.
   std::string answer(std::string_view question);
-  bool dissolved() const { return participation_.dissolved(); }
+  bool after_leave() const { return participation_.after_leave(); }
 
   // Returns true if the node must not stop yet; `go_on` is then called once it may. See
   // stateful_set.h.
   bool delay_stop(std::function<void()> go_on);
   // Announces that this node is shutting down, so that no leader hands over to it.
-  void prepare_to_leave();
+  void prepare_to_stop();
   // Returns true if another node could become the primary, now or after catching up.
   bool has_successor() const;
-  // Says goodbye to the group and restores Redis's settings. left() is true once that is done.
-  void leave();
-  bool left() const;
+  // Says goodbye to the group and restores Redis's settings. has_stopped() is true once that is
+  // done.
+  void stop();
+  bool has_stopped() const;
   // Idempotent.
   void close();
 
@@ -168,7 +169,7 @@ class Group {
   Messenger& messenger() { return messenger_; }
   KeyChange& keys() { return keys_; }
   ConfigKeeper& config() { return config_; }
-  Migration& migration() { return migration_; }
+  TakeoverDriver& takeover() { return takeover_; }
   // Null before start(), and on a node without a Redis.
   const RedisPilot* pilot() const;
   void describe(NodeReport& report) const;
@@ -216,13 +217,13 @@ class Group {
   std::string why_not_counted() const;
 
   // group_leave.cpp
-  bool has_left() const { return dissolver_.machine().has_left(); }
+  bool has_left() const { return leave_.machine().has_left(); }
   bool is_pledged() const;
-  dissolution::Answer answer_leave(const dissolution::Question& question);
+  leave::Answer answer_leave(const leave::Question& question);
   std::string why_not_leave() const;
-  dissolution::Sight leave_sight() const;
-  void take_dissolution(Instant now);
-  void follow_dissolution();
+  leave::Sight leave_sight() const;
+  void take_leave(Instant now);
+  void follow_leave();
   GroupView view_after_leaving() const;
   void share_leaving(NodeRecord& record) const;
   void describe_leaving(NodeReport& report) const;
@@ -271,8 +272,8 @@ class Group {
   Timer announcer_timer_;
   Merges merges_;
   ConfigKeeper config_;
-  Dissolver dissolver_;
-  Migration migration_;
+  LeaveDriver leave_;
+  TakeoverDriver takeover_;
   std::unique_ptr<StatefulSet> stateful_set_;  // null unless this node is a pod of one
 
   // What was last published through the hooks, which are called only for changes.

@@ -4,7 +4,7 @@
 
 #include "proxy/base/clock.h"
 #include "proxy/group/group.h"
-#include "proxy/group/stateful_set.h"
+#include "proxy/group/scale/stateful_set.h"
 
 namespace azimuth {
 
@@ -33,9 +33,9 @@ void Group::start_redis(const TlsContexts& tls) {
     on_applied(replid, offset);
   };
   hooks.on_want_tunnel = hooks_.want_tunnel;
-  hooks.before_commands = [this] { dissolver_.found().add(redis_.control().pilot().found()); };
+  hooks.before_commands = [this] { leave_.found().add(redis_.control().pilot().found()); };
   redis_.start(turns_.loop(), membership_.clients, *membership_.file, tls, std::move(hooks));
-  if (redis_.started()) redis_.control().pilot().set_found(dissolver_.found().values());
+  if (redis_.started()) redis_.control().pilot().set_found(leave_.found().values());
 }
 
 // An offset means something in this epoch only if Redis follows this epoch's primary. Before it is
@@ -79,7 +79,7 @@ void Group::await_copies() {
 
 void Group::on_drained() {
   leadership_.on_drained(clock_now());
-  migration_.on_drained();
+  takeover_.on_drained();
   turns_.run();
 }
 
@@ -122,7 +122,7 @@ void Group::on_envelope(Instant now, std::string_view from, const Envelope& enve
       merges_.on_message(now, envelope.body);
       break;
     case DatagramKind::kTakeover:
-      migration_.on_datagram(envelope);
+      takeover_.on_datagram(envelope);
       break;
     case DatagramKind::kKeys:
       return keys_.on_notice(now, from, envelope);
@@ -268,12 +268,12 @@ Findings Group::findings() const {
 
 void Group::describe(NodeReport& report) const {
   azimuth::describe(sight(), report);
-  if (!has_say() && !participation_.leaving()) report.why = participation_.why_no_say();
+  if (!has_say() && !participation_.stopping()) report.why = participation_.why_no_say();
   report.cluster->switchover = wishes_.last();
   report.cluster->placing = leadership_.placing();
   report.cluster->change = member_wishes_.last();
   report.cluster->config = config_.notes();
-  if (!dissolved()) redis_.bypass().describe(clock_now(), gossip_, *report.cluster);
+  if (!after_leave()) redis_.bypass().describe(clock_now(), gossip_, *report.cluster);
   report.cluster->write_delay_us = back_pressure_.delay_us();
   if (const auto clock = gossip_.clock_of(published_.leader); clock && redis_.started()) {
     report.cluster->clock_ahead_ms = -clock->by.ms;
@@ -306,20 +306,20 @@ void Group::describe(NodeReport& report) const {
                                      replica.age.ms};
   }
   messenger_.describe(*report.cluster);
-  migration_.describe(report);
+  takeover_.describe(report);
   keys_.describe(report);
   describe_leaving(report);
 }
 
 std::string Group::why_not_ready() const {
   if (topology_->source && has_say()) return "";
-  if (migration_.abstains() && has_say() && !topology_->why.empty()) return topology_->why;
+  if (takeover_.abstains() && has_say() && !topology_->why.empty()) return topology_->why;
   // A primary that serves is ready, whatever else there is to say of it.
   const bool serves = published_.leader_ready && !published_.leader.empty() && has_say();
-  if (dissolved()) return published_.why;
+  if (after_leave()) return published_.why;
   if (published_.removed && has_say()) return published_.why;
   if (serves) return published_.leading ? "" : published_.why;
-  if (!has_say() && !participation_.leaving()) return participation_.why_no_say();
+  if (!has_say() && !participation_.stopping()) return participation_.why_no_say();
   return published_.why.empty() ? "the cluster has no primary" : published_.why;
 }
 

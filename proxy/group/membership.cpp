@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "proxy/base/random.h"
-#include "proxy/group/dissolver.h"
-#include "proxy/group/key_change.h"
+#include "proxy/group/key/key_change.h"
+#include "proxy/group/leave/leave_driver.h"
 #include "proxy/net/socket.h"
 #include "proxy/peer/datagram_socket.h"
 
@@ -42,9 +42,9 @@ Result<Membership> prepare_membership(const Settings& settings, const KeyList& k
   Result<std::unique_ptr<StateFile>> file = StateFile::open(settings.node.data_dir);
   if (!file.ok()) return file.error();
   membership.file = std::move(*file);
-  Result<dissolution::State> leaving = load_dissolution(*membership.file);
+  Result<leave::State> leaving = load_leave_state(*membership.file);
   if (!leaving.ok()) return leaving.error();
-  membership.dissolution = std::move(*leaving);
+  membership.leave = std::move(*leaving);
   membership.former_keys = load_former_keys(*membership.file, keys);
   Result<std::optional<GroupState>> saved =
       membership.file->load(settings.cluster->name, settings.node.id);

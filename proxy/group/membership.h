@@ -12,8 +12,8 @@
 #include "conf/result.h"
 #include "conf/settings.h"
 #include "health/leadership/group_state.h"
-#include "health/operations/dissolution.h"
-#include "proxy/group/state_file.h"
+#include "health/operations/leave.h"
+#include "proxy/group/data_dir/state_file.h"
 #include "proxy/peer/cluster_key.h"
 
 namespace azimuth {
@@ -22,7 +22,7 @@ struct Membership {
   KeyList keys, former_keys;  // of the key file; kept from before a change of it
   std::unique_ptr<StateFile> file;
   std::optional<GroupState> saved;
-  dissolution::State dissolution;
+  leave::State leave;
   std::string address;  // advertised, as a number
   Endpoint clients;     // where clients reach this node: so the primary's Redis names its replica
   std::uint64_t boot = 0;

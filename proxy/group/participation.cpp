@@ -11,8 +11,8 @@ constexpr Duration kIdTakenFor = seconds(5);
 }  // namespace
 
 std::string Participation::why_no_say() const {
-  if (leaving_) return "the node is leaving";
-  if (dissolved_) {
+  if (stopping_) return "the node is leaving";
+  if (after_leave_) {
     return "the cluster was dissolved by `azimuth leave`: this node only forwards to the primary";
   }
   if (id_taken_) return "the node id is taken: " + id_taken_by_;

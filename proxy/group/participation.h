@@ -1,6 +1,6 @@
 // Whether this node may take part in elections and lead: whether it "has a say". It has none while
-// its state cannot be saved, while another node uses its id, once it leaves, and
-// when its cluster was dissolved.
+// its state cannot be saved, while another node uses its id, once it stops, and
+// after `azimuth leave`.
 //
 // Invariant: has_say() is false as long as a state passed to save() is not on disk, so no vote or
 // lease can rest on a promise that a restart would forget (I1). Owned by the control thread.
@@ -12,7 +12,7 @@
 
 #include "conf/instant.h"
 #include "health/leadership/group_state.h"
-#include "proxy/group/state_file.h"
+#include "proxy/group/data_dir/state_file.h"
 
 namespace azimuth {
 
@@ -21,7 +21,7 @@ class Participation {
   // `file` must outlive this object.
   explicit Participation(StateFile& file) : file_(file) {}
 
-  bool has_say() const { return !unsaved_ && !id_taken_ && !leaving_ && !dissolved_; }
+  bool has_say() const { return !unsaved_ && !id_taken_ && !stopping_ && !after_leave_; }
   // For operators. Meaningful only while has_say() is false.
   std::string why_no_say() const;
 
@@ -37,14 +37,14 @@ class Participation {
   void set_id_taken_by(std::string text) { id_taken_by_ = std::move(text); }
 
   // Shutdown has begun. The node keeps its say, which it needs to hand over.
-  void prepare_to_leave() { will_leave_ = true; }
-  bool will_leave() const { return will_leave_; }
+  void prepare_to_stop() { will_stop_ = true; }
+  bool will_stop() const { return will_stop_; }
   // Gives up the say for good.
-  void leave() { leaving_ = true; }
-  bool leaving() const { return leaving_; }
+  void stop() { stopping_ = true; }
+  bool stopping() const { return stopping_; }
   // Returns true if that is a change.
-  bool set_dissolved(bool dissolved) { return std::exchange(dissolved_, dissolved) != dissolved; }
-  bool dissolved() const { return dissolved_; }
+  bool set_after_leave(bool after) { return std::exchange(after_leave_, after) != after; }
+  bool after_leave() const { return after_leave_; }
 
  private:
   StateFile& file_;
@@ -54,9 +54,9 @@ class Participation {
   bool id_taken_ = false;
   Instant id_taken_until_{};
   std::string id_taken_by_;
-  bool will_leave_ = false;
-  bool leaving_ = false;
-  bool dissolved_ = false;
+  bool will_stop_ = false;
+  bool stopping_ = false;
+  bool after_leave_ = false;
 };
 
 }  // namespace azimuth

@@ -14,7 +14,7 @@
 #include "health/leadership/leadership.h"
 #include "health/redis/local_redis.h"
 #include "proxy/base/directory.h"
-#include "proxy/group/report.h"
+#include "proxy/group/status/report.h"
 #include "proxy/peer/peer_node.h"
 #include "router/topology.h"
 

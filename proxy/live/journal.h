@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "proxy/group/report.h"
+#include "proxy/group/status/report.h"
 #include "proxy/live/load.h"
 #include "proxy/live/timeline.h"
 

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "proxy/group/report.h"
+#include "proxy/group/status/report.h"
 #include "proxy/live/collector.h"
 
 namespace azimuth::live {

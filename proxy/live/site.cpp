@@ -5,7 +5,7 @@
 
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
-#include "proxy/group/messenger.h"
+#include "proxy/group/network/messenger.h"
 
 namespace azimuth::live {
 namespace {

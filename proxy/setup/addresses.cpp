@@ -10,7 +10,7 @@
 #include <limits>
 #include <optional>
 
-#include "proxy/group/node_probe.h"
+#include "proxy/group/network/node_probe.h"
 #include "proxy/net/owned_fd.h"
 #include "proxy/net/socket.h"
 #include "proxy/peer/datagram_socket.h"

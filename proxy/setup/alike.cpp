@@ -6,9 +6,9 @@
 #include <cstdio>
 
 #include "conf/quoted.h"
-#include "proxy/group/blocking_socket.h"
-#include "proxy/group/config_keeper.h"
-#include "proxy/group/node_probe.h"
+#include "proxy/group/config/config_keeper.h"
+#include "proxy/group/network/node_probe.h"
+#include "proxy/group/redis/blocking_socket.h"
 #include "proxy/setup/refusal.h"
 #include "session/own_login.h"
 

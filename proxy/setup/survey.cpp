@@ -4,7 +4,7 @@
 #include <string>
 
 #include "conf/quoted.h"
-#include "proxy/group/node_probe.h"
+#include "proxy/group/network/node_probe.h"
 #include "proxy/setup/refusal.h"
 
 namespace azimuth::setup {

@@ -11,7 +11,7 @@
 #include "conf/pod_name.h"
 #include "proxy/control/admin/status_fields.h"
 #include "proxy/group/membership.h"
-#include "proxy/group/reach_watch.h"
+#include "proxy/group/network/reach_watch.h"
 #include "proxy/group/topology_of.h"
 #include "proxy/net/name_lookup.h"
 #include "proxy/tools/doctor_redis.h"

@@ -16,7 +16,7 @@
 #include "health/redis/redis_pilot_settings.h"
 #include "proxy/control/redis/redis_listener.h"
 #include "proxy/control/reload/listener_secrets.h"
-#include "proxy/group/blocking_socket.h"
+#include "proxy/group/redis/blocking_socket.h"
 #include "session/info_fields.h"
 #include "session/own_login.h"
 

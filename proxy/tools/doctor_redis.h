@@ -7,7 +7,7 @@
 #include "health/gossip/gossip.h"
 #include "health/operations/findings.h"
 #include "proxy/control/run.h"
-#include "proxy/group/node_probe.h"
+#include "proxy/group/network/node_probe.h"
 #include "proxy/merge/redis.h"
 
 namespace azimuth {

@@ -1,4 +1,4 @@
-#include "proxy/group/announcer.h"
+#include "proxy/group/replication/announcer.h"
 
 #include <string>
 #include <utility>

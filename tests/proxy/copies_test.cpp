@@ -1,4 +1,4 @@
-#include "proxy/group/copies.h"
+#include "proxy/group/replication/copies.h"
 
 #include <map>
 #include <string>

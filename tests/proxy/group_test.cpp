@@ -11,10 +11,10 @@
 #include <vector>
 
 #include "conf/limits.h"
-#include "proxy/group/seeds.h"
-#include "proxy/group/state_file.h"
+#include "proxy/group/network/seeds.h"
+#include "proxy/group/data_dir/state_file.h"
 #include "proxy/group/topology_of.h"
-#include "proxy/group/wishes.h"
+#include "proxy/group/operations/wishes.h"
 #include "router/read_sample.h"
 #include "tests/catch.h"
 

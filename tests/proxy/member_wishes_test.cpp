@@ -1,5 +1,5 @@
 // Operators that wait for a change of members, and what is shown of a node that was taken out.
-#include "proxy/group/member_wishes.h"
+#include "proxy/group/operations/member_wishes.h"
 
 #include <string>
 #include <vector>

@@ -1,5 +1,5 @@
 // Which nodes count as unreached, on real sockets and with a loop that gets no time to run.
-#include "proxy/group/port_watch.h"
+#include "proxy/group/network/port_watch.h"
 
 #include <poll.h>
 

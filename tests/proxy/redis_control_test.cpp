@@ -1,6 +1,6 @@
 // The pilot, its connection and its tap against real redis-servers: leading, following, the fence,
 // the dead man's switch, restarts, and that everything is put back.
-#include "proxy/group/redis_control.h"
+#include "proxy/group/redis/redis_control.h"
 
 #include <hiredis/hiredis.h>
 #include <signal.h>

@@ -1,5 +1,5 @@
 // A tap beside a Redis that answers when the test says so.
-#include "proxy/group/tap.h"
+#include "proxy/group/redis/tap.h"
 
 #include <sys/socket.h>
 #include <unistd.h>

@@ -1,8 +1,8 @@
 #include "tests/sim/azimuth_process.h"
 
 #include "proxy/front/resp.h"
-#include "proxy/group/following.h"
-#include "proxy/group/shard_watch.h"
+#include "proxy/group/follow/following.h"
+#include "proxy/group/follow/shard_watch.h"
 #include "proxy/shards/shards.h"
 #include "tests/sim/os/loop.h"
 #include "tests/sim/traffic/memory_watch.h"

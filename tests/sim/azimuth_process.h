@@ -10,7 +10,7 @@
 #include "proxy/base/event_loop.h"
 #include "proxy/control/quiet_workers.h"
 #include "proxy/data/worker.h"
-#include "proxy/group/followed.h"
+#include "proxy/group/follow/followed.h"
 #include "tests/sim/os/program.h"
 #include "tests/sim/simulation.h"
 

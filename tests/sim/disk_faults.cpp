@@ -17,7 +17,7 @@ void Faults::stop_in_order(const std::vector<std::size_t>& machines, Time down, 
     const auto done = [&](std::size_t each) { return (world_.node(each).*is_done)(); };
     world_.wait_for(within, [&] { return std::ranges::all_of(machines, done); });
   };
-  for (const std::size_t machine : machines) world_.node(machine).prepare_to_leave();
+  for (const std::size_t machine : machines) world_.node(machine).prepare_to_stop();
   wait_for_all(kStepDownWithin, &Node::has_stepped_down);
   for (const std::size_t machine : machines) world_.node(machine).depart();
   wait_for_all(kDepartWithin, &Node::has_departed);

@@ -1,4 +1,4 @@
-// Stands in for proxy/group/merges.h in worlds with `partition = "merge"`. The real Custody and
+// Stands in for proxy/group/merge/merges.h in worlds with `partition = "merge"`. The real Custody and
 // find_split() decide which writes a node merges. Each is then repeated at the primary as a new
 // write, its copy; the rules for values are not simulated.
 //

@@ -106,7 +106,7 @@ void Node::crash(Crash how) {
   world_.on_node_gone(index_, how == Crash::kMachine);
 }
 
-void Node::prepare_to_leave() {
+void Node::prepare_to_stop() {
   turn(generation_, [this] {
     world_.trace(index_, "stops in order");
     process_->leadership.on_leaving(now());
@@ -256,7 +256,7 @@ void Node::feed_record() {
   process_->gossip.update_self(record);
 }
 
-// As proxy/group/state_file.cpp: on a full disk, a file of members that is untrue is deleted.
+// As proxy/group/data_dir/state_file.cpp: on a full disk, a file of members that is untrue is deleted.
 bool Node::save(const GroupState& state) {
   const auto crashes = [this](CrashAtSave when) {
     if (crash_at_save_ == when) crash(Crash::kProcess);

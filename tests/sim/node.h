@@ -20,7 +20,7 @@
 #include "health/gossip/gossip.h"
 #include "health/leadership/leadership.h"
 #include "health/redis/redis_pilot.h"
-#include "proxy/group/announcer.h"
+#include "proxy/group/replication/announcer.h"
 #include "tests/sim/node_clock.h"
 #include "tests/sim/redis_server.h"
 #include "tests/sim/standstill.h"
@@ -63,7 +63,7 @@ class Node {
   enum class Crash : std::uint8_t { kProcess, kMachine };
   void crash(Crash how);
   // The steps of an orderly stop, as in proxy/control. A leader tries to hand over in the first.
-  void prepare_to_leave();
+  void prepare_to_stop();
   bool has_stepped_down() const { return !view().leading; }
   void depart();
   bool has_departed() const;
@@ -169,7 +169,7 @@ class Node {
   void ack_tap();
   void mind_tunnel();
   void mind_source();
-  // Its Redis still holds what it has applied of this epoch, as in proxy/group/member_redis.h.
+  // Its Redis still holds what it has applied of this epoch, as in proxy/group/redis/member_redis.h.
   bool holds_detached() const;
 
   void start_config();

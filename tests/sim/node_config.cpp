@@ -1,4 +1,4 @@
-// The node's part in users and settings: what proxy/group/config_keeper.cpp does with the real
+// The node's part in users and settings: what proxy/group/config/config_keeper.cpp does with the real
 // ClusterConfig. It runs only where the plan changes users.
 #include <memory>
 #include <utility>

@@ -5,14 +5,14 @@
 #include <memory>
 #include <string>
 
-#include "proxy/group/copies.h"
+#include "proxy/group/replication/copies.h"
 #include "tests/sim/azimuth_process.h"
 #include "tests/sim/node.h"
 #include "tests/sim/world.h"
 
 namespace azimuth::sim {
 
-// The stand-in for proxy/group/config_keeper.h.
+// The stand-in for proxy/group/config/config_keeper.h.
 struct Node::Keeper {
   Keeper(config::Settings settings, config::Store store)
       : machine(std::move(settings), std::move(store)) {}

@@ -384,7 +384,7 @@ def check_reference_of_events():
     events.update(in_source(r"event=(log_\w+)", "proxy/base/log.cpp"))
     events.update(in_source(r'Level::k\w+, "(\w+)"', "health/operations/scaling.cpp"))
     # Names that are put together. Only the giving side of a copy finds it slow.
-    steps = in_source(r'\(name \+ "(_\w+)"', "proxy/group/syncs.cpp")
+    steps = in_source(r'\(name \+ "(_\w+)"', "proxy/group/replication/syncs.cpp")
     events.update({side + step for side in ("sync", "feed") for step in steps} - {"sync_slow"})
     asked = in_source(r'case Wish::Kind::k\w+:\s+return "(\w+)";', "proxy/control/control_group.cpp")
     events.update(name + end for name in asked for end in ("", "_refused"))

@@ -1,5 +1,5 @@
-// The JSON document of /status, made from the node's report (proxy/group/report.h) and the sums of
-// the workers' counters. The functions are pure, except read_process_facts.
+// The JSON document of /status, made from the node's report (proxy/group/status/report.h) and the
+// sums of the workers' counters. The functions are pure, except read_process_facts.
 //
 // Large because CounterTotals is a flat record with one sum for each metric of WorkerMetrics.
 #pragma once
@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "proxy/base/metrics.h"
-#include "proxy/group/report.h"
+#include "proxy/group/status/report.h"
 
 namespace azimuth {
 

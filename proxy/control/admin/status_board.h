@@ -14,7 +14,7 @@
 
 #include "proxy/base/clock.h"
 #include "proxy/control/admin/status.h"
-#include "proxy/group/report.h"
+#include "proxy/group/status/report.h"
 
 namespace azimuth {
 

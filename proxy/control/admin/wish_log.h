@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "conf/limits.h"
-#include "proxy/group/report.h"
+#include "proxy/group/status/report.h"
 
 namespace azimuth {
 

@@ -8,7 +8,7 @@
 #include <fstream>
 #include <sstream>
 
-#include "proxy/group/node_probe.h"
+#include "proxy/group/network/node_probe.h"
 
 namespace azimuth {
 

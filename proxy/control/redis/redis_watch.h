@@ -24,8 +24,8 @@
 #include "health/operations/direct_clients.h"
 #include "health/redis/redis_probe.h"
 #include "proxy/control/redis/redis_machine.h"
-#include "proxy/group/redis_client.h"
-#include "proxy/group/redis_usage.h"
+#include "proxy/group/redis/redis_client.h"
+#include "proxy/group/redis/redis_usage.h"
 #include "router/extra_commands.h"
 
 namespace azimuth {

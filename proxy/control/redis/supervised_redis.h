@@ -20,7 +20,7 @@
 #include "health/config/redis_conf.h"
 #include "proxy/control/redis/redis_data.h"
 #include "proxy/control/system/child.h"
-#include "proxy/group/state_file.h"
+#include "proxy/group/data_dir/state_file.h"
 #include "proxy/net/owned_fd.h"
 
 namespace azimuth {

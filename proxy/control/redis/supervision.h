@@ -17,7 +17,7 @@
 #include "health/config/messages.h"
 #include "proxy/base/event_loop.h"
 #include "proxy/control/redis/supervised_redis.h"
-#include "proxy/group/polled_server.h"
+#include "proxy/group/redis/polled_server.h"
 
 namespace azimuth {
 

@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-#include "proxy/group/report.h"
+#include "proxy/group/status/report.h"
 #include "proxy/net/tls_context.h"
 #include "proxy/peer/certificates.h"
 

@@ -10,7 +10,7 @@
 #include <string>
 
 #include "conf/settings.h"
-#include "proxy/group/polled_server.h"
+#include "proxy/group/redis/polled_server.h"
 
 namespace azimuth {
 

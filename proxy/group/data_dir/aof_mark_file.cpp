@@ -1,0 +1,73 @@
+#include "proxy/group/data_dir/aof_mark_file.h"
+
+#include <string>
+#include <system_error>
+#include <utility>
+
+#include "proxy/base/log.h"
+
+namespace azimuth {
+namespace {
+
+constexpr const char* kAofMarkName = "aof.mark";
+constexpr const char* kAofReachedName = "aof.reached";
+constexpr const char* kAofSizeName = "aof.size";
+
+}  // namespace
+
+AofMarkFile::AofMarkFile(const StateFile& directory)
+    : directory_(directory),
+      mark_(decode_aof_mark(directory.read(kAofMarkName), directory.read(kAofReachedName),
+                            directory.read(kAofSizeName))) {}
+
+AofMarkFile::~AofMarkFile() {
+  {
+    const std::lock_guard lock(mutex_);
+    stopping_ = true;
+  }
+  wake_.notify_one();
+  if (writer_.joinable()) writer_.join();
+}
+
+void AofMarkFile::set(const std::optional<AofMark>& mark) {
+  if (mark == mark_) return;
+  {
+    const std::lock_guard lock(mutex_);
+    mark_ = mark;
+    changed_ = true;
+  }
+  wake_.notify_one();
+  if (writer_.joinable()) return;
+  try {
+    writer_ = std::thread([this] { write_changes(); });
+  } catch (const std::system_error& no_thread) {
+    log_warning("aof_mark_not_saved", {{"reason", no_thread.what()}});
+  }
+}
+
+void AofMarkFile::write_changes() {
+  bool failing = false;
+  const auto write = [this](const char* name, const std::string& text) -> Outcome {
+    return directory_.read(name) == text ? Done{} : directory_.replace(name, text);
+  };
+  for (;;) {
+    std::unique_lock lock(mutex_);
+    wake_.wait(lock, [this] { return changed_ || stopping_; });
+    if (!std::exchange(changed_, false)) return;
+    const std::string text = mark_ ? encode(*mark_) : std::string();
+    const std::string reached = mark_ && mark_->reached ? encode(*mark_->reached) : std::string();
+    const std::string size = mark_ ? encode_size(*mark_) : std::string();
+    lock.unlock();
+    if (!write(kAofSizeName, size).ok()) (void)write(kAofSizeName, {});
+    Outcome saved = write(kAofReachedName, reached);
+    // An outdated limit would count against this member, and an empty file needs no room.
+    if (!saved.ok()) (void)write(kAofReachedName, {});
+    if (saved.ok()) saved = write(kAofMarkName, text);
+    if (!saved.ok() && !failing) {
+      log_warning("aof_mark_not_saved", {{"reason", saved.error().message}});
+    }
+    failing = !saved.ok();
+  }
+}
+
+}  // namespace azimuth

@@ -1,0 +1,66 @@
+// Servers whose failover is not azimuth's, as the control thread sees them: a replicated group
+// (following.h) or a Redis Cluster (shard_watch.h).
+//
+// Invariant: nothing that it sends changes a server. Owned by the control thread; freed after
+// close(), once the loop has ended.
+#pragma once
+
+#include <functional>
+#include <memory>
+
+#include "conf/settings.h"
+#include "proxy/base/event_loop.h"
+#include "proxy/group/status/report.h"
+#include "proxy/net/tls_context.h"
+#include "router/topology.h"
+
+namespace azimuth {
+
+class Followed {
+ public:
+  // Called at each change, in the loop's check phase.
+  using OnTopology = std::function<void(const std::shared_ptr<const Topology>&)>;
+
+  virtual ~Followed() = default;
+
+  // Before start(), and after a reload. New logins are used from the next connect on.
+  virtual void set_settings(const Settings& settings) = 0;
+  virtual void start(const TlsContexts& tls) = 0;
+  virtual void close() {
+    timer_.close();
+    uv_close(reinterpret_cast<uv_handle_t*>(&turn_end_), nullptr);
+  }
+
+  const std::shared_ptr<const Topology>& topology() const { return topology_; }
+  virtual void describe(NodeReport& node) const = 0;
+
+ protected:
+  Followed(uv_loop_t* loop, OnTopology on_topology)
+      : loop_(loop), on_topology_(std::move(on_topology)), timer_(loop, [this] { on_timer(); }) {
+    uv_check_init(loop, &turn_end_);
+    turn_end_.data = this;
+  }
+  Instant now() const { return {static_cast<std::int64_t>(uv_now(loop_))}; }
+  // Calls decide() once, after all that this turn of the loop has received.
+  void decide_soon() {
+    uv_check_start(&turn_end_, [](uv_check_t* handle) {
+      uv_check_stop(handle);
+      static_cast<Followed*>(handle->data)->decide();
+    });
+  }
+
+  uv_loop_t* loop_;
+  const OnTopology on_topology_;
+  std::shared_ptr<const Topology> topology_;
+  UsageByServer usage_;
+  TlsContexts tls_;
+  Timer timer_;
+
+ private:
+  virtual void on_timer() = 0;
+  virtual void decide() = 0;
+
+  uv_check_t turn_end_{};
+};
+
+}  // namespace azimuth

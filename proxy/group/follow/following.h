@@ -1,0 +1,62 @@
+// Follows a group whose failover belongs to Sentinel or a managed service: polls its servers and
+// Sentinels, gives their answers to health/following/follower.h, and publishes what that decides.
+#pragma once
+
+#include <list>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "conf/settings.h"
+#include "health/following/follower.h"
+#include "proxy/base/lease.h"
+#include "proxy/group/follow/followed.h"
+#include "proxy/group/redis/polled_server.h"
+#include "proxy/group/status/follow_report.h"
+
+namespace azimuth {
+
+class Following final : public Followed {
+ public:
+  // `lease` gets what `quorum` writes are acknowledged by.
+  Following(uv_loop_t* loop, const FollowSettings& follow, Lease& lease, OnTopology on_topology);
+
+  void set_settings(const Settings& settings) override;
+  void start(const TlsContexts& tls) override;
+  void close() override;
+
+  // `quorum` writes are waiting: polls the replicas without pause for kTellCopiesMs.
+  void await_copies();
+
+  void describe(NodeReport& node) const override {
+    describe_followed(follower_, *topology_, name_, node);
+    node.usage = usage_;
+  }
+
+ private:
+  using Polls = std::list<PolledServer>;
+
+  void on_timer() override;
+  void poll_all();
+  void scout(PolledServer& lone);
+  template <typename Wanted>
+  void match(Polls& polls, const std::vector<Wanted>& wanted, const PolledServer::Access& access,
+             const PolledServer::Hooks& hooks);
+  PolledServer::Hooks server_hooks();
+  PolledServer::Hooks sentinel_hooks();
+  void decide() override;
+
+  Lease& lease_;
+  const std::string name_;
+  Follower follower_;
+  FollowLog log_;
+
+  PolledServer::Access server_access_, sentinel_access_;
+  Polls servers_, sentinels_;
+  std::optional<PolledServer> scout_;  // dials a lone address again and again
+  bool address_moved_ = false;         // the scout has reached a new primary
+  Duration interval_;
+  Instant poll_at_, scout_at_, hurry_until_;
+};
+
+}  // namespace azimuth

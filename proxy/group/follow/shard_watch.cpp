@@ -1,0 +1,144 @@
+#include "proxy/group/follow/shard_watch.h"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "conf/limits.h"
+#include "proxy/base/log.h"
+#include "proxy/group/status/shard_report.h"
+#include "session/own_command.h"
+
+namespace azimuth {
+namespace {
+
+constexpr std::uint64_t kShardTickMs = 25;
+constexpr Duration kShardRoundEvery = seconds(1);
+constexpr Duration kShardRoundGapLeast = milliseconds(50);
+// CLUSTER SLOTS repeats a shard's servers for each of up to 16,384 ranges.
+constexpr std::size_t kShardReplyBytesMax = 16 * kMiB;
+
+void log_shard_change(const Topology& before, const Topology& now) {
+  const ShardMap unread;
+  if (now.shards != before.shards)
+    log_map_change(before.shards ? *before.shards : unread, *now.shards);
+  if (now.why != before.why && !now.why.empty())
+    log_warning("shards_unread", {{"reason", now.why}});
+  if (!now.vacant() && (before.vacant() || before.members[0].peer != now.members[0].peer)) {
+    log_info("shards_home", {{"server", now.members[0].id}, {"addr", now.members[0].peer}});
+  }
+}
+
+}  // namespace
+
+ShardWatch::ShardWatch(uv_loop_t* loop, const ShardSettings& shards, ShardCounts& counts,
+                       OnTopology on_topology)
+    : Followed(loop, std::move(on_topology)), counts_(counts), survey_(shards) {
+  topology_ = std::make_shared<const Topology>(survey_.topology());
+}
+
+void ShardWatch::set_settings(const Settings& settings) {
+  if (!settings.redis) return;
+  const RedisSettings& redis = *settings.redis;
+  access_ = {redis.username, redis.password,
+             [this](const Endpoint& each) { return tls_.target(each); },
+             milliseconds(redis.connect_timeout_ms), kShardReplyBytesMax};
+}
+
+void ShardWatch::start(const TlsContexts& tls) {
+  tls_ = tls;
+  timer_.start(0, kShardTickMs);
+}
+
+void ShardWatch::close() {
+  polls_.clear();
+  Followed::close();
+}
+
+void ShardWatch::describe(NodeReport& node) const {
+  node.role = "follower";
+  node.usage = usage_;
+  const ShardMap unread;
+  node.shards =
+      report_shards(topology_->shards ? *topology_->shards : unread, troubles_, counts_.all());
+  node.why = topology_->vacant() ? topology_->why : node.shards->why;
+  if (const Member* const home = topology_->primary_member()) node.primary = home->id;
+  for (const auto& [server, why] : troubles_) {
+    if (why.ends_with(kDivergedText)) node.findings.push_back(replica_diverged(server));
+  }
+}
+
+// --- polling -----------------------------------------------------------------------------------
+
+void ShardWatch::on_timer() {
+  // What a round costs a server grows with the cluster.
+  const Duration gap = std::max(kShardRoundGapLeast,
+                                milliseconds(static_cast<std::int64_t>(survey_.server_count())));
+  const Duration waited = now() - round_at_;
+  const bool round = waited >= kShardRoundEvery || (waited >= gap && doubted_.exchange(false));
+  for (PolledServer& each : polls_) {
+    round || !each.idle() ? each.poll() : each.resolve();
+  }
+  if (!round) return;
+  round_at_ = now();
+  read_counts();
+  decide_soon();
+}
+
+// A server that the workers have lost may be down, or its name may have a new address.
+void ShardWatch::read_counts() {
+  ShardCounts::ByServer before = std::exchange(counted_, counts_.all());
+  for (const auto& [id, counts] : counted_) {
+    if (counts.losses != before[id].losses) survey_.suspect(id);
+    if (!survey_.knows(id)) counts_.forget(id);
+  }
+}
+
+void ShardWatch::match_polls() {
+  std::vector<Endpoint> missing = survey_.wanted(now());
+  polls_.remove_if(
+      [&missing](const PolledServer& each) { return std::erase(missing, each.endpoint()) == 0; });
+  for (const Endpoint& each : missing) polls_.emplace_back(loop_, each, access_, hooks()).poll();
+}
+
+PolledServer::Hooks ShardWatch::hooks() {
+  PolledServer::Hooks hooks;
+  hooks.questions = [this](const Endpoint& asked, bool thorough) {
+    std::vector<std::string> questions = shard_questions();
+    if (thorough) questions.push_back(own_request(survey_.info_question(asked)));
+    return questions;
+  };
+  hooks.on_round = [this](const PolledServer& from, const PolledServer::Round& round) {
+    if (round.thorough) note_usage(usage_, to_string(from.endpoint()), round.replies.back());
+    const std::span replies(round.replies.data(), round.replies.size() - (round.thorough ? 1 : 0));
+    survey_.on_replies(from.endpoint(), address_text(from.address(), false), replies, now());
+    if (round.thorough) survey_.on_info(from.endpoint(), round.replies.back(), now());
+    decide_soon();
+  };
+  hooks.on_trouble = [this](const PolledServer& from, Contact contact, const std::string& why) {
+    if (contact != Contact::kRefuses && from.has_untried_address()) return;
+    const bool reached = contact == Contact::kRefuses;
+    survey_.on_trouble(from.endpoint(), reached ? address_text(from.address(), false) : "", why,
+                       now());
+    decide_soon();
+  };
+  return hooks;
+}
+
+// --- publishing --------------------------------------------------------------------------------
+
+void ShardWatch::decide() {
+  survey_.decide(now());
+  match_polls();
+  auto logged = std::exchange(troubles_, survey_.troubles());
+  for (const auto& [server, why] : troubles_) {
+    if (logged[server] != why) log_warning("shards_trouble", {{"server", server}, {"reason", why}});
+  }
+  Topology topology = survey_.topology();
+  if (topology == *topology_) return;
+  log_shard_change(*topology_, topology);
+  topology_ = std::make_shared<const Topology>(std::move(topology));
+  on_topology_(topology_);
+}
+
+}  // namespace azimuth

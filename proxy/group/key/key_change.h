@@ -1,0 +1,64 @@
+// A change of the cluster key while the node runs: it feeds the ring (proxy/peer/key_ring.h), asks
+// other nodes for their keys, and tells whoever uses keys which are in force.
+//
+// Invariants: former keys survive a restart in data_dir, encrypted under a key of the key file; no
+// key is on that disk in plain text. Watchers hear of a retirement before the disk forgets the
+// key. Owned by the control thread.
+#pragma once
+
+#include <cstddef>
+#include <functional>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "conf/instant.h"
+#include "health/leadership/group_state.h"
+#include "proxy/group/data_dir/state_file.h"
+#include "proxy/group/network/messenger.h"
+#include "proxy/group/status/report.h"
+#include "proxy/peer/key_ring.h"
+
+namespace azimuth {
+
+// The former keys that `file` has kept, if one of `in_file` opens them.
+KeyList load_former_keys(const StateFile& file, const KeyList& in_file);
+
+class KeyChange {
+ public:
+  using Watcher = std::function<void(const std::shared_ptr<const KeysInForce>&)>;
+
+  // All must outlive this object. The ring is the messenger's.
+  KeyChange(Messenger& messenger, const StateFile& file, const Electorate& electorate);
+
+  const std::shared_ptr<const KeysInForce>& in_force() const { return in_force_; }
+  // `watcher` is called whenever in_force() has changed, also if only in `by_address`.
+  void watch(Watcher watcher) { watchers_.push_back(std::move(watcher)); }
+
+  // The key file holds these keys now. `limit`, here and below: cluster.old_key_ms.
+  void set_file(Instant now, KeyList in_file, Duration limit);
+  // Call once a second.
+  void on_tick(Instant now, Duration limit);
+  void on_notice(Instant now, std::string_view from, const Envelope& envelope);
+
+  // Fills in the keys' ids, and adds to `why` whom a change waits for.
+  void describe(NodeReport& report) const;
+
+ private:
+  std::vector<KeyRing::Node> nodes() const;
+  void send_notice(std::string_view address, bool asks);
+  void publish();
+  void save();
+
+  Messenger& messenger_;
+  KeyRing& ring_;
+  const StateFile& file_;
+  const Electorate& electorate_;
+  std::shared_ptr<const KeysInForce> in_force_;
+  std::vector<Watcher> watchers_;
+  std::size_t next_asked_ = 0;
+  bool unsaved_ = false;
+};
+
+}  // namespace azimuth

@@ -1,0 +1,161 @@
+// Group during and after `azimuth leave` (leave_driver.h). A node that has left keeps the last
+// epoch and its primary for good, so its clients keep their connections. Only gossip goes on, by
+// which the nodes find the primary's.
+#include <utility>
+
+#include "conf/split_epoch.h"
+#include "proxy/base/clock.h"
+#include "proxy/group/group.h"
+
+namespace azimuth {
+namespace {
+
+// Beyond every offset: no `quorum` write waits for copies any more.
+constexpr std::uint64_t kEveryOffset = UINT64_MAX / 2;
+
+}  // namespace
+
+std::string Group::answer(std::string_view question) {
+  if (!leave::is_question(question)) return config_.answer(question);
+  const std::optional<leave::Question> asked = leave::decode_question(question);
+  return asked && !turns_.closing() ? encode(answer_leave(*asked)) : std::string();
+}
+
+void Group::ask_to_leave(const leave::Question& wish, const LeaveDriver::TakeAnswer& take) {
+  if (turns_.closing()) return take(std::nullopt);
+  if (published_.leader == gossip_.self().id) return take(answer_leave(wish));
+  if (!published_.leader.empty()) return leave_.ask(published_.leader, wish, take);
+  take(std::nullopt);
+}
+
+leave::Answer Group::answer_leave(const leave::Question& question) {
+  leave::Answer given = leave_.machine().answer(clock_now(), question, leave_sight(), random());
+  follow_leave();
+  turns_.run();
+  return given;
+}
+
+// The primary's renewals end with its decision, which this node may hear of only later.
+bool Group::is_pledged() const {
+  const leave::State& state = leave_.machine().state();
+  return state.stage == leave::Stage::kPledged && state.plan.epoch == leadership_.state().promised;
+}
+
+std::string Group::why_not_leave() const {
+  const std::string& id = gossip_.self().id;
+  const GroupView& view = leadership_.view();
+  const GroupState& state = leadership_.state();
+  if (!has_say()) return id + ": " + participation_.why_no_say();
+  if (participation_.will_stop()) return id + " is stopping";
+  if (leave_.runs_redis()) {
+    return id + " runs its Redis itself (redis.command), so that Redis would end with azimuth. " +
+           "At one member after the other, start your own redis-server with the same " +
+           "requirepass, put its redis.address in place of redis.command, restart azimuth, wait " +
+           "until the member is in sync, and run `azimuth align`. An only member would lose its " +
+           "data that way: start your redis-server from a file of `azimuth backup` instead";
+  }
+  if (is_split_epoch(view.epoch)) return "the cluster is split";
+  if (!view.leader_ready || view.handing_over || state.promised != view.epoch) {
+    return "an election or a switchover is under way at " + id;
+  }
+  if (!redis_.started()) return {};
+  if (state.restoring) return id + " is restoring a backup";
+  if (merges_.pending()) return id + " has writes of its own that are not merged yet";
+  if (is_readable(redis_.reported_facts(), view)) return {};
+  return "the Redis of " + id + " is not in sync. Wait for it, or take it out by `azimuth member " +
+         "remove " + id + "`";
+}
+
+leave::Sight Group::leave_sight() const {
+  const GroupView& view = leadership_.view();
+  const Electorate& electorate = leadership_.state().electorate;
+  leave::Sight seen{view.epoch, view.leader, why_not_leave()};
+  std::vector<std::string> unseen = electorate.voters;
+  std::erase(unseen, gossip_.self().id);
+  for (const NodeRecord* each : gossip_.nodes()) {
+    const bool asked = each->member || each->wants_vote;
+    // The Redis of a node that has never joined is not the cluster's to hand back.
+    if (asked && each->founding != gossip_.self().founding) continue;
+    std::erase(unseen, each->id);
+    seen.others.push_back({each->id, each->lives(), each->can_leave, each->member, asked,
+                           electorate.removes(each->id), each->has_left});
+  }
+  for (std::string& id : unseen) seen.others.push_back({.id = std::move(id), .alive = false});
+  return seen;
+}
+
+void Group::take_leave(Instant now) {
+  if (now >= leave_.machine().next_wakeup()) {
+    leave_.turn(now, leave_sight(), redis_.started() && !redis_.control().pilot().left());
+  }
+  follow_leave();
+}
+
+// Brings the other parts into line with the state of `azimuth leave`.
+void Group::follow_leave() {
+  const leave::Machine& machine = leave_.machine();
+  const leave::Plan& plan = machine.state().plan;
+  leadership_.set_pledge(machine.state().stage == leave::Stage::kPledged ? plan.epoch : 0);
+  const NodeRecord* const leader = is_sidecar() ? gossip_.find(published_.leader) : nullptr;
+  if (is_sidecar() && leader == nullptr) return;
+  const bool after_leave = leader != nullptr ? leader->has_left : has_left();
+  if (participation_.set_after_leave(after_leave)) {
+    config_.set_alone(after_leave);
+    topology_stale_ = true;
+  }
+  if (!machine.is_final() || participation_.stopping()) return;
+  const bool primary = plan.primary == gossip_.self().id;
+  if (primary && !lease_.any_process()) lease_.set_process(Lease::kAnyProcess);
+  if (primary && lease_.safe.of(plan.epoch) != kEveryOffset) {
+    lease_.quorum.set(plan.epoch, 0, {});
+    lease_.safe.set({plan.epoch, kEveryOffset});
+    lease_.set(plan.epoch, kNever);
+  }
+  if (!redis_.started()) return;
+  // The primary's Redis needs the tap's acknowledgements until its fence is gone.
+  redis_.control().release();
+  if (redis_.control().pilot().left() && (!primary || machine.unfenced())) redis_.control().close();
+}
+
+GroupView Group::view_after_leaving() const {
+  const leave::Plan& plan = leave_.machine().state().plan;
+  GroupView view;
+  view.epoch = plan.epoch;
+  view.leader = plan.primary;
+  view.leading = plan.primary == gossip_.self().id;
+  view.electorate = leadership_.state().electorate;
+  const NodeRecord* const primary = gossip_.find(plan.primary);
+  view.leader_ready = view.leading || (primary != nullptr && primary->status != NodeStatus::kLeft);
+  if (!view.leader_ready && has_left()) {
+    view.why = "the cluster was dissolved, and the azimuth of " + plan.primary +
+               " is stopped: connect to its Redis, at " + plan.address();
+  }
+  return view;
+}
+
+// Sidecars go by the primary's record, as before. No replica is read.
+void Group::share_leaving(NodeRecord& record) const {
+  const std::vector<Fork>& forks = leadership_.state().forks;
+  record.has_left = leave_.machine().is_final();
+  record.readable = record.redis_ready = published_.leading;
+  record.replica_port = 0;
+  record.direct_clients = record.sentinels = false;
+  if (!forks.empty()) record.replid = forks.back().replid;
+}
+
+void Group::describe_leaving(NodeReport& report) const {
+  const leave::State& state = leave_.machine().state();
+  if (is_pledged()) {
+    report.why = "`azimuth leave` has begun: nobody is elected until " + state.plan.primary +
+                 " says how it ended. If that node is lost for good and its Redis is down, remove "
+                 "leave.state from each node's data_dir, and restart them";
+  }
+  if (!has_left()) return;
+  report.cluster->sources.clear();
+  report.cluster->config.clear();
+  if (!published_.why.empty()) report.why = published_.why;
+  const std::string unfinished = leave_.machine().unfinished();
+  if (!unfinished.empty()) report.why += "; " + unfinished;
+}
+
+}  // namespace azimuth

@@ -1,0 +1,117 @@
+#include "proxy/group/leave/leave_driver.h"
+
+#include <chrono>
+#include <filesystem>
+#include <system_error>
+#include <utility>
+
+#include "proxy/base/log.h"
+
+namespace azimuth {
+namespace {
+
+constexpr const char* kLeaveStateName = "leave.state";
+constexpr const char* kLeftName = "left";
+constexpr const char* kLeftText =
+    "This node's cluster was dissolved by `azimuth leave`. To make a new one, stop all its\n"
+    "azimuths, remove this file at each, and start them again.\n";
+
+}  // namespace
+
+Result<leave::State> load_leave_state(const StateFile& file) {
+  const Result<std::string> bytes = file.load_bytes(kLeaveStateName, 2 * kMiB);
+  if (!bytes.ok()) return bytes.error();
+  if (bytes->empty()) return leave::State{};
+  const std::filesystem::path folder = std::filesystem::path(file.path()).parent_path();
+  std::optional<leave::State> state = leave::decode_state(*bytes);
+  const Result<std::string> left = file.load_bytes(kLeftName, kMiB);
+  if (!left.ok()) return left.error();
+  if (!state) {
+    return system_fault((folder / kLeaveStateName).string() +
+                        " is damaged, so this node cannot tell whether its cluster was dissolved. "
+                        "If it was not, remove the file");
+  }
+  if (state->stage < leave::Stage::kLeft || !left->empty()) return std::move(*state);
+  // A Redis that was not handed back has azimuth's settings, not its own.
+  const bool finished = state->stage == leave::Stage::kDone;
+  for (const char* name :
+       {"group.state", "group.state.spare", "group.members", "group.members.spare",
+        "cluster.config", "aof.mark", "aof.reached", "aof.size", "merge.reign", "merge.past",
+        "redis.applied", FoundSettings::kFileName, kLeaveStateName}) {
+    std::error_code error;
+    if (finished || name != std::string_view(FoundSettings::kFileName)) {
+      std::filesystem::remove(folder / name, error);
+    }
+    if (error)
+      return system_fault("cannot remove " + (folder / name).string() + ": " + error.message());
+  }
+  return leave::State{};
+}
+
+LeaveDriver::LeaveDriver(const Settings& settings, const Membership& membership,
+                         const Messenger& messenger, config::Cipher cipher, Ask ask)
+    : node_(settings.node.id),
+      membership_(membership),
+      messenger_(messenger),
+      ask_(std::move(ask)),
+      redis_(settings.redis),
+      found_(*membership.file, std::move(cipher)),
+      machine_(node_, membership.leave, [this](const leave::State& state) { return save(state); }) {
+}
+
+Outcome LeaveDriver::save(const leave::State& state) const {
+  if (state.stage >= leave::Stage::kLeft) {
+    if (Outcome marked = membership_.file->replace(kLeftName, kLeftText); !marked.ok())
+      return marked;
+  }
+  Outcome saved = membership_.file->replace(kLeaveStateName, encode(state));
+  constexpr const char* kStageNames[] = {"given up", "pledged", "left", "done"};
+  if (saved.ok()) {
+    log_info("leave", {{"stage", kStageNames[static_cast<std::size_t>(state.stage)]},
+                       {"text", state.report}});
+  }
+  return saved;
+}
+
+void LeaveDriver::turn(Instant now, const leave::Sight& sight, bool piloted) {
+  if (thread_.valid() && thread_.wait_for(std::chrono::seconds(0)) == std::future_status::ready) {
+    const leave::Job job = thread_.get();
+    machine_.on_job(now, job);
+    if (job.failed) {
+      if (std::exchange(last_failure_, job.text) != job.text) {
+        log_warning("leave_failed", {{"reason", job.text}});
+      }
+      return;  // the machine waits before it tries again
+    }
+  }
+  leave::Outbox outbox = machine_.turn(now, sight);
+  for (const auto& each : outbox.questions) {
+    ask(each.first, each.second, [this, each](const std::optional<leave::Answer>& answer) {
+      machine_.on_answer(each.first, each.second, answer);
+    });
+  }
+  if (outbox.job) next_job_ = std::move(outbox.job);
+  if (!next_job_ || !redis_ || (piloted && next_job_->kind != leave::Job::Kind::kCheck)) return;
+  const LeaveContext with{node_, *redis_, tls_.target(redis_->address), membership_.clients,
+                          found_.values()};
+  try {
+    thread_ = std::async(std::launch::async, run_leave_job, *next_job_, with, stop_.get_token());
+    next_job_.reset();
+  } catch (const std::system_error& no_thread) {
+    log_warning("leave_failed", {{"reason", no_thread.what()}});
+  }
+}
+
+void LeaveDriver::ask(const std::string& node, const leave::Question& question, TakeAnswer take) {
+  const NodeRecord* const record = messenger_.gossip().find(node);
+  if (record == nullptr) return take(std::nullopt);
+  ask_({node, messenger_.address_of(node), record->boot}, encode(question),
+       [take = std::move(take)](const std::string& bytes) { take(leave::decode_answer(bytes)); });
+}
+
+void LeaveDriver::close() {
+  stop_.request_stop();
+  thread_ = {};
+}
+
+}  // namespace azimuth

@@ -1,0 +1,67 @@
+// Carries out what health/operations/leave.h decides about `azimuth leave`: its files in
+// data_dir, its questions to other nodes, and a thread for each job at the local Redis
+// (leave_job.h).
+//
+// `leave.state` has the state. `left` is for people: removing it makes the node forget its cluster
+// at the next start. Owned by the control thread, which waits for the other one only in close().
+#pragma once
+
+#include <functional>
+#include <future>
+#include <optional>
+#include <stop_token>
+#include <string>
+
+#include "conf/settings.h"
+#include "health/operations/leave.h"
+#include "proxy/group/config/config_keeper.h"
+#include "proxy/group/leave/leave_job.h"
+#include "proxy/group/membership.h"
+#include "proxy/group/network/messenger.h"
+
+namespace azimuth {
+
+// The saved state. If the node has left and the file `left` is gone, all that it knew of its
+// cluster is removed first. An error means that the node cannot start.
+Result<leave::State> load_leave_state(const StateFile& file);
+
+class LeaveDriver {
+ public:
+  using TakeAnswer = std::function<void(const std::optional<leave::Answer>&)>;
+  using Ask = std::function<void(PeerNode, std::string question, ConfigKeeper::TakeAnswer)>;
+
+  // `membership` and `messenger` must outlive this object.
+  LeaveDriver(const Settings& settings, const Membership& membership, const Messenger& messenger,
+              config::Cipher cipher, Ask ask);
+
+  void set_tls(const TlsContexts& tls) { tls_ = tls; }
+  void set_redis_settings(const RedisSettings& settings) { redis_ = settings; }
+  FoundSettings& found() { return found_; }
+  bool runs_redis() const { return redis_ && !redis_->command.empty(); }
+  leave::Machine& machine() { return machine_; }
+  const leave::Machine& machine() const { return machine_; }
+
+  // Call at the machine's next_wakeup(). A job that changes Redis waits while `piloted`.
+  void turn(Instant now, const leave::Sight& sight, bool piloted);
+  // `take` runs later, with nothing if `node` has not answered.
+  void ask(const std::string& node, const leave::Question& question, TakeAnswer take);
+  void close();
+
+ private:
+  Outcome save(const leave::State& state) const;
+
+  const std::string node_;
+  const Membership& membership_;
+  const Messenger& messenger_;
+  const Ask ask_;
+  std::optional<RedisSettings> redis_;
+  TlsContexts tls_;
+  FoundSettings found_;
+  leave::Machine machine_;
+  std::optional<leave::Job> next_job_;
+  std::string last_failure_;
+  std::stop_source stop_;
+  std::future<leave::Job> thread_;
+};
+
+}  // namespace azimuth

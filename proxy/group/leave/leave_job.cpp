@@ -1,0 +1,293 @@
+#include "proxy/group/leave/leave_job.h"
+
+#include <chrono>
+#include <thread>
+#include <utility>
+
+#include "health/base/numbers.h"
+#include "health/base/wire.h"
+#include "proxy/base/clock.h"
+#include "proxy/base/log.h"
+#include "proxy/group/redis/blocking_socket.h"
+
+namespace azimuth {
+namespace {
+
+using leave::Plan;
+
+constexpr const char* kFenceSetting = "min-replicas-to-write";
+constexpr const char* kSecretSetting = "masterauth";
+constexpr std::uint64_t kFenceCount = 999999;
+constexpr std::size_t kFoundTextBytesMax = 16 * kKiB;
+constexpr Duration kLeaveJobPatience = seconds(4);
+
+// One job. Whatever goes wrong is thrown.
+class LeaveJob {
+ public:
+  LeaveJob(LeaveContext with, Plan& plan, const std::stop_token& stop)
+      : with_(std::move(with)),
+        plan_(plan),
+        stop_(stop),
+        redis_(server_at("the Redis of " + with_.node, with_.redis.address, with_.tls)) {
+    RedisValues& found = with_.found;
+    // A release without redis.found has left its own values, if it was killed.
+    const bool taken_over = found["replica-announce-ip"] == with_.announced.host &&
+                            found["replica-announce-port"] == std::to_string(with_.announced.port);
+    if (taken_over) {
+      found["replica-announce-ip"] = "";
+      found["min-replicas-max-lag"] = "10";
+    }
+    if (taken_over || found["replica-announce-port"].empty()) found["replica-announce-port"] = "0";
+    found_fenced_ = leading_number(found[kFenceSetting]) >= kFenceCount;
+    if (taken_over || found_fenced_ || found[kFenceSetting].empty()) found[kFenceSetting] = "0";
+  }
+
+  void describe_primary() {
+    const merge::Info info = check_is_primary();
+    const Endpoint& address = with_.redis.address;
+    const bool tcp = address.kind == Endpoint::Kind::kTcp;
+    plan_.run_id = info.text("run_id");
+    plan_.tls = tcp && with_.redis.tls;
+    plan_.host = with_.found["replica-announce-ip"];
+    if (plan_.host.empty()) plan_.host = is_loopback(address) ? with_.announced.host : address.host;
+    std::uint64_t port = leading_number(with_.found["replica-announce-port"]);
+    if (port == 0) port = tcp ? address.port : info.number("tcp_port");
+    plan_.port = static_cast<std::uint16_t>(port);
+    if (port != 0 || plan_.replicas.empty()) return;
+    throw merge::Failure("the Redis of " + with_.node +
+                         " listens on no TCP port, so it can have no plain replicas. Give it one");
+  }
+
+  void check_way_to_primary() {
+    std::string why;
+    try {
+      if (merge::Redis(primary()).info().text("run_id") == plan_.run_id) return;
+      why = "another Redis answers there";
+    } catch (const merge::Failure& failure) {
+      why = failure.what();
+    }
+    const bool is_protected = why.find("DENIED") != std::string::npos;
+    const std::string way_out =
+        is_protected ? "Give that Redis a password, or run `CONFIG SET protected-mode no` at it"
+                     : "Let that Redis listen there (`CONFIG SET bind '127.0.0.1 " + plan_.host +
+                           "'` at it; before Redis 7, in redis.conf), and open the port";
+    throw merge::Failure(with_.node + " cannot reach the Redis of " + plan_.primary + " at " +
+                         plan_.address() + " (" + (is_protected ? "protected mode" : why) + "). " +
+                         way_out + ". Or do without this replica: `azimuth member remove " +
+                         with_.node + "`");
+  }
+
+  // An operator's own min-replicas-to-write would refuse writes while the replicas reconnect.
+  void unfence_primary() {
+    const merge::Info info = check_is_primary();
+    // Redis reports that field only while min-replicas-to-write is in force.
+    if (info.text("run_id") != plan_.run_id && !info.text("min_slaves_good_slaves").empty()) {
+      throw merge::Failure("the Redis of " + with_.node +
+                           " has restarted, and may lack data that its replicas have. If it does "
+                           "not, run `CONFIG SET min-replicas-to-write 0` at it");
+    }
+    set(kFenceSetting, "0");
+    restore(false);
+    rewrite();
+  }
+
+  void finish_primary() {
+    const std::string& wanted = with_.found[kFenceSetting];
+    if (leading_number(wanted) > plan_.replicas.size()) {
+      tell(std::string(kFenceSetting) + " stays 0 instead of " + wanted + ": too few replicas");
+      with_.found[kFenceSetting] = "0";
+    }
+    restore(true);
+    set(kFenceSetting, with_.found[kFenceSetting]);
+    rewrite();
+    const std::string at = plan_.port == 0 ? to_string(with_.redis.address) : plan_.address();
+    lines_ = with_.node + ": primary at " + at + "\n" + lines_;
+  }
+
+  void finish_replica() {
+    const merge::Info own = redis_.info();
+    const bool follows =
+        own.text("master_host") == plan_.host && own.number("master_port") == plan_.port;
+    if (!follows) check_history(own);
+    choose_login();
+    if (with_.found.contains("tls-replication") || plan_.tls) {
+      with_.found["tls-replication"] = plan_.tls ? "yes" : "no";
+    }
+    restore(false);
+    if (!follows) redis_.ask({"REPLICAOF", plan_.host, std::to_string(plan_.port)});
+    const Instant deadline = clock_now() + kLeaveJobPatience;
+    while (redis_.info().text("master_link_status") != "up") {
+      if (clock_now() > deadline) {
+        throw merge::Failure("the Redis of " + with_.node + " has no link to " + plan_.address());
+      }
+      std::this_thread::sleep_for(std::chrono::milliseconds(10));
+    }
+    restore(true);
+    set(kFenceSetting, with_.found[kFenceSetting]);
+    rewrite();
+    lines_ = with_.node + ": replica of " + plan_.address() + "\n" + lines_;
+  }
+
+  const std::string& lines() const { return lines_; }
+
+ private:
+  merge::Server server_at(const std::string& name, const Endpoint& at, const TlsTarget& tls) const {
+    const auto open = [at, tls](RedisSocket& socket) {
+      std::string error;
+      const std::optional<SocketAddress> address = resolve_address(at, error);
+      if (!address) throw merge::Failure(to_string(at) + ": " + error);
+      return socket.open(*address, tls);
+    };
+    const RedisSettings& login = with_.redis;
+    return blocking_server(name, stop_, open, kLeaveJobPatience, login.username, login.password);
+  }
+
+  merge::Server primary() const {
+    return server_at(plan_.address(), tcp_endpoint(plan_.host, plan_.port),
+                     plan_.tls ? with_.tls : TlsTarget{});
+  }
+
+  merge::Info check_is_primary() {
+    merge::Info info = redis_.info();
+    if (info.text("role") == "master") return info;
+    throw merge::Failure("the Redis of " + with_.node + " is a replica, of " +
+                         info.text("master_host") + ":" + info.text("master_port"));
+  }
+
+  // A primary that has restarted empty, or from an older snapshot, would wipe the replica.
+  void check_history(const merge::Info& own) {
+    const merge::Info other = merge::Redis(primary()).info();
+    const bool has_all = other.text("master_replid2") == own.text("master_replid") &&
+                         own.number("master_repl_offset") < other.number("second_repl_offset");
+    if (other.text("run_id") == plan_.run_id || has_all) return;
+    throw merge::Failure("the Redis of " + plan_.primary +
+                         " has restarted, and may lack data that " + with_.node +
+                         " has. If it does not, run `REPLICAOF " + plan_.host + " " +
+                         std::to_string(plan_.port) + "` at the Redis of " + with_.node);
+  }
+
+  // A Redis that was no replica before has no login of its own for the primary.
+  void choose_login() {
+    merge::Server server = primary();
+    server.username = with_.found["masteruser"];
+    server.password = with_.found[kSecretSetting];
+    try {
+      merge::Redis(server).ask({"REPLCONF", "capa", "eof"});
+      return;
+    } catch (const merge::Failure&) {
+      merge::Redis(primary()).ask({"REPLCONF", "capa", "eof"});  // throws if it is not the login
+    }
+    with_.found["masteruser"] = with_.redis.username;
+    with_.found[kSecretSetting] = with_.redis.password;
+    if (with_.redis.password.empty()) return;
+    tell("masteruser and masterauth keep azimuth's login, since it has no other for the primary");
+  }
+
+  void set(const std::string& name, const std::string& value) {
+    redis_.ask({"CONFIG", "SET", name, value});
+  }
+
+  // The backlog comes last, since partial syncs need it and Redis 6 empties it when it is resized.
+  void restore(bool backlog) {
+    for (const auto& [name, value] : with_.found) {
+      if (name == kFenceSetting || name.starts_with("repl-backlog-") != backlog) continue;
+      redis_.send({"CONFIG", "SET", name, value});
+      const merge::Reply reply = redis_.read();
+      if (reply.error) tell(name + " could not be restored: " + reply.text.value_or(""));
+    }
+  }
+
+  // Without this, a restart would bring the fence back, or make a primary of a replica.
+  void rewrite() {
+    const std::string file = redis_.info().text("config_file");
+    redis_.send({"CONFIG", "REWRITE"});
+    const merge::Reply reply = redis_.read();
+    const std::string fence = "`" + std::string(kFenceSetting) + " 999999`";
+    if (!reply.error) {
+      tell(file + " is rewritten");
+      if (found_fenced_) tell("remove " + fence + " if the command line or an include has it");
+      return;
+    }
+    const std::string role =
+        plan_.primary == with_.node
+            ? "leave out `replicaof`"
+            : "set `replicaof " + plan_.host + " " + std::to_string(plan_.port) + "`" +
+                  (with_.found[kSecretSetting].empty() ? "" : " and `masterauth`");
+    const std::string where = file.empty() ? "on its command line" : "in " + file;
+    if (!file.empty()) tell("CONFIG REWRITE failed: " + reply.text.value_or(""));
+    tell("before Redis restarts, " + (found_fenced_ ? "remove " + fence + " and " : "") + role +
+         " " + where);
+  }
+
+  void tell(const std::string& line) { lines_ += "  " + line + "\n"; }
+
+  LeaveContext with_;
+  Plan& plan_;
+  const std::stop_token stop_;
+  merge::Redis redis_;
+  bool found_fenced_ = false;
+  std::string lines_;
+};
+
+}  // namespace
+
+leave::Job run_leave_job(leave::Job job, LeaveContext with, const std::stop_token& stop) {
+  const bool primary = job.plan.primary == with.node;
+  try {
+    LeaveJob work(std::move(with), job.plan, stop);
+    switch (job.kind) {
+      case leave::Job::Kind::kCheck:
+        primary ? work.describe_primary() : work.check_way_to_primary();
+        break;
+      case leave::Job::Kind::kUnfence:
+        work.unfence_primary();
+        break;
+      case leave::Job::Kind::kFinish:
+        primary ? work.finish_primary() : work.finish_replica();
+        break;
+    }
+    job.text = work.lines();
+  } catch (const std::exception& failure) {
+    job.failed = true;
+    job.text = failure.what();
+  }
+  return job;
+}
+
+FoundSettings::FoundSettings(const StateFile& file, config::Cipher cipher)
+    : file_(file), cipher_(std::move(cipher)) {
+  const std::string bytes = file_.read(kFileName);
+  for (WireReader in(bytes); !in.at_end();) {
+    const std::string_view name = in.text(kFoundTextBytesMax);
+    const std::string_view value = in.text(kFoundTextBytesMax);
+    if (in.ok()) stored_.emplace(name, value);
+  }
+}
+
+void FoundSettings::add(const RedisValues& seen) {
+  const std::size_t before = stored_.size();
+  for (const auto& [name, value] : seen) {
+    if (!stored_.contains(name))
+      stored_[name] = name == kSecretSetting ? cipher_.seal(value) : value;
+  }
+  if (stored_.size() == before && !unsaved_) return;
+  WireWriter out;
+  for (const auto& [name, value] : stored_) {
+    out.text(name);
+    out.text(value);
+  }
+  const Outcome saved = file_.replace(kFileName, out.bytes());
+  if (!std::exchange(unsaved_, !saved.ok()) && unsaved_) {
+    log_warning("redis_settings_not_saved", {{"reason", saved.error().message}});
+  }
+}
+
+RedisValues FoundSettings::values() const {
+  RedisValues values = stored_;
+  if (const auto sealed = values.extract(kSecretSetting)) {
+    if (auto secret = cipher_.open(sealed.mapped())) values[kSecretSetting] = std::move(*secret);
+  }
+  return values;
+}
+
+}  // namespace azimuth

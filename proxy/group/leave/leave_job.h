@@ -1,0 +1,54 @@
+// What `azimuth leave` does at this node's Redis (health/operations/leave.h), and the file
+// `data_dir/redis.found`, which has the settings that this Redis had when azimuth first saw it.
+//
+// Invariants: a replica keeps its fence until it follows the primary, and follows it only if that
+// Redis still has the cluster's data. A job may be repeated at any point.
+#pragma once
+
+#include <map>
+#include <stop_token>
+#include <string>
+
+#include "conf/settings.h"
+#include "health/config/store.h"
+#include "health/operations/leave.h"
+#include "proxy/group/data_dir/state_file.h"
+#include "proxy/net/tls_context.h"
+
+namespace azimuth {
+
+using RedisValues = std::map<std::string, std::string>;
+
+// Owned by the control thread.
+class FoundSettings {
+ public:
+  static constexpr const char* kFileName = "redis.found";
+
+  // `file` must outlive this object. `cipher` keeps masterauth secret.
+  FoundSettings(const StateFile& file, config::Cipher cipher);
+
+  // Saves those of `seen` that the file lacks, and waits for the disk. Call before Redis is
+  // changed.
+  void add(const RedisValues& seen);
+  // Without a masterauth that was sealed under a cluster key which the node no longer has.
+  RedisValues values() const;
+
+ private:
+  const StateFile& file_;
+  const config::Cipher cipher_;
+  RedisValues stored_;
+  bool unsaved_ = false;
+};
+
+struct LeaveContext {
+  std::string node;
+  RedisSettings redis;
+  TlsTarget tls;
+  Endpoint announced;  // replica-announce-ip and -port, as azimuth sets them
+  RedisValues found;
+};
+
+// Carries `job` out, and returns it with its result. It blocks: for a thread of its own.
+leave::Job run_leave_job(leave::Job job, LeaveContext with, const std::stop_token& stop);
+
+}  // namespace azimuth

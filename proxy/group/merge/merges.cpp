@@ -1,0 +1,465 @@
+#include "proxy/group/merge/merges.h"
+
+#include <malloc.h>
+#include <sys/socket.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <chrono>
+#include <system_error>
+#include <utility>
+
+#include "conf/split_epoch.h"
+#include "health/leadership/split_history.h"
+#include "proxy/base/log.h"
+#include "proxy/group/redis/blocking_socket.h"
+#include "proxy/merge/snapshot.h"
+#include "proxy/merge/tail_file.h"
+
+namespace azimuth {
+namespace {
+
+// How long a member stays out: to save its tail; and for the merge, which can go on without it.
+constexpr Duration kSaveWithin = seconds(60);
+constexpr Duration kSaveWithinIfNeeded = seconds(5);
+constexpr Duration kMergeWithin = seconds(10);
+constexpr Duration kMergeWithinIfNeeded = seconds(1);
+
+// Nobody tells the origin of a fork table that an older release has begun.
+constexpr Duration kOriginWithin = seconds(3);
+constexpr Duration kSnapshotRetryMax = seconds(60);
+
+// Members look apart for a moment at each start and switchover, which needs no larger backlog.
+constexpr Duration kStretchAfter = seconds(1);
+
+constexpr Duration kMergePoll = milliseconds(20);
+// The n-th attempt in a row waits n steps, so the last one comes after about five minutes.
+constexpr Duration kMergeRetryStep = milliseconds(250);
+constexpr int kMergeAttemptsMax = 50;
+
+constexpr const char* kReignName = "merge.reign";
+constexpr const char* kPastName = "merge.past";
+
+merge::Reign load_reign(const StateFile& directory, const std::filesystem::path& data_dir) {
+  if (const auto reign = merge::reign_from(directory.read(kReignName))) return *reign;
+  const std::filesystem::path path = data_dir / kReignName;
+  if (std::error_code ignored; std::filesystem::exists(path, ignored)) {
+    log_warning("merge_state_damaged",
+                {{"file", path.string()},
+                 {"effect", "if this node led a side of a split, its writes may not be merged"}});
+    std::filesystem::rename(path, path.string() + ".damaged", ignored);
+  }
+  return {};
+}
+
+bool is_quorum_only(const Settings& settings) {
+  const auto has = [&](Durability durability) {
+    return std::any_of(settings.listen.begin(), settings.listen.end(), [&](const auto& listener) {
+      return listener.protocol != Protocol::kSentinel && listener.durability == durability;
+    });
+  };
+  return has(Durability::kQuorum) && !has(Durability::kAsync);
+}
+
+// Whether `quorum` writes wait for this member.
+bool is_needed(const Merges::Sight& sight) {
+  const std::vector<Member>& members = sight.topology.members;
+  const auto replicas = std::count_if(members.begin(), members.end(), [&](const Member& member) {
+    return member.alive && member.readiness == Readiness::kReady &&
+           member.id != sight.view.leader && sight.view.electorate.has(member.id);
+  });
+  return std::cmp_less(replicas + 1, sight.view.quorum_copies);
+}
+
+// Whether a voter with a Redis is not following this node's primary, and so may have another.
+bool is_apart(const Merges::Sight& sight) {
+  const std::vector<std::string>& voters = sight.view.electorate.voters;
+  return std::any_of(voters.begin(), voters.end(), [&](const std::string& id) {
+    if (id == sight.gossip.self().id) return false;
+    const NodeRecord* const node = sight.gossip.find(id);
+    if (node == nullptr) return true;
+    return node->member && (node->status != NodeStatus::kAlive || node->epoch != sight.view.epoch ||
+                            node->leader != sight.view.leader || node->replid != sight.view.replid);
+  });
+}
+
+std::vector<EpochStart> last_epochs(const merge::Split& split, const merge::Reign& reign) {
+  if (reign.forks.empty() || reign.forks.back().epoch != split.epoch) return {{split.epoch, 0}};
+  std::vector<EpochStart> starts;
+  for (const Fork& fork : reign.forks) {
+    if (starts.size() == merge::News::kEpochsMax) starts.erase(starts.begin());
+    starts.push_back({fork.epoch, fork.begin});
+  }
+  return starts;
+}
+
+merge::AofSize aof_of(const RedisPilot& pilot) {
+  const RedisNumbers numbers = pilot.numbers();
+  return {pilot.facts().replid, numbers.aof_offset, numbers.aof_bytes, numbers.aof_base_bytes};
+}
+
+bool has_ended(const auto& future) {
+  return future.wait_for(std::chrono::seconds(0)) != std::future_status::timeout;
+}
+
+merge::Server server_at(const char* name, const RedisSettings& login, const std::stop_token& stop,
+                        const Opener& open) {
+  return blocking_server(name, stop, open, seconds(15), login.username, login.password);
+}
+
+}  // namespace
+
+Merges::Merges(uv_loop_t* loop, const Settings& settings, const Membership& membership,
+               PipeToPrimary pipe)
+    : data_dir_(settings.node.data_dir),
+      directory_(*membership.file),
+      quorum_only_(is_quorum_only(settings)),
+      sides_go_on_(settings.cluster && settings.cluster->partition == Partition::kMerge),
+      pipe_(std::move(pipe)),
+      keys_(settings.merge.keys),
+      marks_(loop),
+      stored_(load_reign(directory_, data_dir_)),
+      custody_(membership.saved ? stored_ : merge::Reign{}),
+      pending_(settings.redis && !merge::pending_tails(data_dir_).empty()) {
+  const std::optional<GroupState>& saved = membership.saved;
+  if (saved && saved->leader == saved->node && !saved->forks.empty() &&
+      saved->forks.back().epoch == saved->accepted) {
+    custody_.on_lead(saved->forks);
+  }
+  if (saved) past_ = merge::past_from(directory_.read(kPastName)).value_or(past_);
+  if (saved && past_.history.empty()) past_.history = saved->forks;
+  if (pending_) progress_.update([](auto& report) { report.last.stage = merge::Stage::kWaiting; });
+}
+
+RedisOrder Merges::on_round(const RedisOrder& wanted, const Sight& sight) {
+  // A hand-over orders the old primary to follow an epoch that has yet to begin, and leaves no
+  // tail.
+  const bool has_begun = !sight.forks.empty() && sight.forks.back().epoch == wanted.epoch;
+  const LocalRedis& redis = sight.redis.pilot().facts();
+  collect(sight.now);
+  if (has_begun) keep_custody(wanted, sight);
+  note_past(wanted, has_begun, sight);
+  if (sides_go_on_ && !closed_) prepare_for_merge(sight);
+  // After a full copy, the spool should soon reach the new backlog, in case this member is elected.
+  const bool followed = std::exchange(rejoin_.follows, redis.done == OrderKind::kFollow);
+  if (rejoin_.follows && !followed) retry_at_ = sight.now;
+  const bool holding =
+      wanted.kind == OrderKind::kFollow && has_begun && !may_follow(wanted.epoch, sight);
+  if (!holding) rejoin_.stuck.clear();
+  // With `pause` the node's state tells enough until then, so an election need not wait for this.
+  if (sides_go_on_ || holding || !stored_.forks.empty()) store_reign();
+  if (thread_.valid() && (job_epoch_ != wanted.epoch || (job_ != Job::kApply && !holding))) {
+    stop_.request_stop();
+  }
+  const bool may_have_to_save = holding && rejoin_.saved == kNever && redis.alive;
+  if (may_have_to_save && job_ == Job::kApply) stop_.request_stop();
+  if (pending_ && has_begun && !may_have_to_save && may_start(sight.now)) start_applying(sight);
+  return holding ? RedisOrder{OrderKind::kFence, wanted.epoch, wanted.leader, {}} : wanted;
+}
+
+Instant Merges::next_wakeup(Instant now) const {
+  return thread_.valid() ? now + kMergePoll : marks_.next_wakeup(now);
+}
+
+void Merges::on_message(Instant now, std::string_view message) {
+  news_.on_message(now, message);
+  const std::optional<merge::Past> told = merge::past_from(message);
+  if (!told) return;
+  notes_.tells |= told->origin.epoch < past_.origin.epoch && !past_.history.empty();
+  if (told->origin.epoch > past_.origin.epoch) past_.origin = told->origin;
+}
+
+std::string Merges::origin_to_tell(Instant now) {
+  if (now < notes_.tell_at || !std::exchange(notes_.tells, false)) return {};
+  notes_.tell_at = now + milliseconds(100);
+  return to_text(merge::Past{{}, past_.origin, {}});
+}
+
+void Merges::add_findings(Findings& all) const {
+  if (const std::string id = report().last.id; !rejoin_.stuck.empty()) {
+    all.push_back({Finding::Level::kProblem, "data_not_kept", id,
+                   "this member keeps its data and does not follow: " + rejoin_.why +
+                       "; no snapshot: " + rejoin_.stuck,
+                   "make room, or give that data up by `azimuth losers --data-dir " +
+                       data_dir_.string() + " --merge " + id + " --discard`"});
+  }
+  for (const std::filesystem::path& file : merge::merge_files(data_dir_, ".rdb")) {
+    all.push_back({Finding::Level::kWarning, "data_kept", file,
+                   file.string() + " holds this member's data from before it was overwritten",
+                   "start a separate Redis with a copy as its dump.rdb, take what the cluster "
+                   "lacks, and delete the file"});
+  }
+}
+
+void Merges::close() {
+  closed_ = true;
+  marks_.close();
+  stop_.request_stop();
+  thread_ = {};
+}
+
+// --- before a merge ------------------------------------------------------------------------------
+
+void Merges::keep_custody(const RedisOrder& wanted, const Sight& sight) {
+  if (sight.view.epoch == wanted.epoch) {
+    custody_.observe(sight.forks, sight.view.leader, [&](const std::string& id) {
+      const NodeRecord& self = sight.gossip.self();
+      const NodeRecord* const node = id == self.id ? &self : sight.gossip.find(id);
+      return node == nullptr ? std::string_view() : std::string_view(node->replid);
+    });
+  }
+  if (sight.redis.pilot().facts().done == OrderKind::kFollow) custody_.on_follow();
+  if (wanted.kind == OrderKind::kLead) custody_.on_lead(sight.forks);
+}
+
+void Merges::store_reign() {
+  if (stored_ == custody_.reign()) return;
+  stored_ = custody_.reign();
+  const Outcome saved = directory_.replace(kReignName, to_text(stored_));
+  if (!saved.ok()) log_warning("merge_state_not_saved", {{"reason", saved.error().message}});
+}
+
+void Merges::note_past(const RedisOrder& wanted, bool has_begun, const Sight& sight) {
+  const LocalRedis& redis = sight.redis.pilot().facts();
+  const bool leads = redis.done == OrderKind::kLead;
+  if (wanted.kind == OrderKind::kLead && !leads)
+    notes_.claimed = merge::origin_of(wanted.epoch, past_.history, redis, sight.state);
+  if (has_begun) {
+    const std::uint64_t first = sight.forks.front().epoch;
+    if (past_.origin.epoch > first && past_.origin.epoch <= wanted.epoch) past_.origin = {};
+    if (leads && notes_.claimed.epoch == first && past_.origin.epoch < first) {
+      past_.origin = notes_.claimed;
+      notes_.tells = true;
+    }
+    if (redis.done != OrderKind::kFence && redis.done_epoch == wanted.epoch)
+      past_.history = sight.forks;
+  }
+  if (redis.replid == past_.aof.replid) notes_.seen = redis.offset;
+  if (std::exchange(notes_.asked, redis.asked.at) == redis.asked.at) return;
+  if (const auto aof = aof_of(sight.redis.pilot()); leads && aof.bytes != 0) past_.aof = aof;
+  if (notes_.writer.valid() && !has_ended(notes_.writer)) return;  // leases wait for no disk
+  if (notes_.writer.valid() && !notes_.writer.get().ok()) notes_.text.clear();
+  if (const std::string was = std::exchange(notes_.text, to_text(past_)); was == notes_.text)
+    return;
+  notes_.writer =
+      std::async([this, text = notes_.text] { return directory_.replace(kPastName, text); });
+}
+
+// Replicas keep their backlogs, too, since any of them may lead when the split ends.
+void Merges::prepare_for_merge(const Sight& sight) {
+  const bool apart = is_split_epoch(sight.view.epoch) || is_apart(sight);
+  apart_since_ = apart ? earlier_of(apart_since_, sight.now) : kNever;
+  sight.redis.pilot().stretch_backlog(apart && sight.now - apart_since_ >= kStretchAfter);
+  marks_.on_round(sight.now, apart, sight.view, sight.redis);
+}
+
+// --- when Redis may follow -----------------------------------------------------------------------
+
+bool Merges::may_follow(std::uint64_t epoch, const Sight& sight) {
+  const LocalRedis& redis = sight.redis.pilot().facts();
+  // The next process must be looked at before it is told to follow. A copy is not broken off.
+  if (!redis.alive && !redis.fenced && !redis.copying) return false;
+  if (rejoin_.epoch != epoch || rejoin_.run_id != redis.run_id) {
+    if (job_ != Job::kApply) stop_.request_stop();
+    rejoin_ = {epoch, redis.run_id};
+    failures_ = 0;
+    retry_at_ = sight.now;
+  }
+  if (!rejoin_.allowed) {
+    rejoin_.allowed =
+        rejoin_.saved == kNever ? has_nothing_to_save(sight) : has_waited_for_merge(sight);
+  }
+  return rejoin_.allowed;
+}
+
+// Asks the others what a table that has nothing in common with this node's went on from.
+bool Merges::awaits_origin(const Sight& sight) {
+  const auto is_shared = [&](const Fork& own) { return epoch_of(sight.forks, own.replid) != 0; };
+  if (past_.origin.follows(past_.history) || std::ranges::any_of(past_.history, is_shared))
+    return false;
+  rejoin_.asked = earlier_of(rejoin_.asked, sight.now);
+  notes_.tells = !past_.history.empty() && sight.now - rejoin_.asked < kOriginWithin;
+  return notes_.tells;
+}
+
+// Starts to save the tail if there is one.
+bool Merges::has_nothing_to_save(const Sight& sight) {
+  const RedisPilot& pilot = sight.redis.pilot();
+  const LocalRedis& redis = pilot.facts();
+  if (!redis.alive) return false;
+  if (sight.state.restoring || (redis.loading && !redis.copying)) return true;  // replaced by now
+  // Only an offset that was measured behind the fence shows where a primary's tail ends.
+  const bool fenced = redis.done == OrderKind::kFence && redis.done_epoch == rejoin_.epoch;
+  if (redis.master && !fenced) return false;
+  const bool is_placed = epoch_of(sight.forks, redis.replid) != 0;
+  if (!is_placed && (redis.loading || (!redis.empty && awaits_origin(sight)))) return false;
+  const merge::Reign& reign = custody_.reign();
+  // To ask for a snapshot may cost Redis its position, so what was found before stays.
+  std::optional<merge::Split>& split = rejoin_.split;
+  const bool intact = redis.run_id == sight.state.intact_run_id;
+  if (rejoin_.given_up == kNever) split = find_unshared(sight.forks, redis, intact, reign, past_);
+  if (!split && redis.empty && redis.offset == 0 && ends_in_split(reign.forks)) {
+    log_warning("merge_impossible", {{"epoch", reign.forks.back().epoch},
+                                     {"reason", "the data of this former primary is gone"}});
+  }
+  if (!split || is_discarded(*split)) return true;
+  if (redis.loading || !redis.fenced) return false;
+  if (aof_ends_by_fork(*split, past_.aof, notes_.seen, aof_of(pilot), pilot.numbers().expired))
+    return true;
+  rejoin_.found = earlier_of(rejoin_.found, sight.now);
+  const bool will_merge =
+      failures_ == 0 && !quorum_only_ && split->evidence != merge::Evidence::kNone;
+  const Duration within = !will_merge && is_needed(sight) ? kSaveWithinIfNeeded : kSaveWithin;
+  if (redis.master && split->evidence == merge::Evidence::kUnplaced) {
+    give_up_saving(sight.now, "the local Redis holds data that the primary may lack");
+  } else if (redis.master && sight.now - rejoin_.found > within) {
+    give_up_saving(sight.now,
+                   failures_ == 0 ? "saving the unreplicated writes took too long" : last_error_);
+  }
+  if (may_start(sight.now)) start_saving(*split, sight);
+  return false;
+}
+
+void Merges::give_up_saving(Instant now, const std::string& why) {
+  if (rejoin_.given_up != kNever) return;
+  rejoin_.given_up = retry_at_ = now;
+  rejoin_.why = why;
+  stop_.request_stop();
+}
+
+bool Merges::is_discarded(const merge::Split& split) {
+  if (rejoin_.given_up == kNever || directory_.read(merge::kDiscardName) != split.id())
+    return false;
+  std::error_code ignored;
+  std::filesystem::remove(data_dir_ / merge::kDiscardName, ignored);
+  merge::report_failure(progress_, split.id(), rejoin_.why + "; discarded by command", "nowhere");
+  custody_.on_saved(split.end);
+  return true;
+}
+
+bool Merges::has_waited_for_merge(const Sight& sight) const {
+  if (!pending_ || progress_.get().last.stage == merge::Stage::kConfirming) return true;
+  return sight.now - rejoin_.saved > (is_needed(sight) ? kMergeWithinIfNeeded : kMergeWithin);
+}
+
+// --- the thread ----------------------------------------------------------------------------------
+
+// A replica without its link gives neither its backlog nor a snapshot, so it is promoted first.
+// Behind the fence that changes neither its data nor its position.
+void Merges::start_saving(const merge::Split& split, const Sight& sight) {
+  stop_ = {};
+  job_end_ = split.end;
+  const merge::FormerPrimary loser{
+      server_at("the local Redis", sight.redis.settings(), stop_.get_token(), sight.redis.opener()),
+      sight.redis.pilot().facts().run_id,
+      split,
+      quorum_only_,
+      last_epochs(split, custody_.reign()),
+      {sight.forks.back().epoch, sight.forks.back().begin}};
+  if (!sight.redis.pilot().facts().master) {
+    retry_at_ = sight.now + kMergeRetryStep;  // until the facts show it
+    start(Job::kPromote, sight, [loser] {
+      merge::Redis(loser.server).ask({"REPLICAOF", "NO", "ONE"});
+    });
+  } else if (rejoin_.given_up != kNever) {
+    start(Job::kSnapshot, sight, [this, loser, why = rejoin_.why] {
+      merge::keep_snapshot(loser, data_dir_, why, progress_);
+    });
+  } else {
+    start(Job::kSave, sight, [this, loser] {
+      merge::save_tail(loser, data_dir_, progress_);
+      ::malloc_trim(0);  // the merge needs as much again, and its thread may get another arena
+    });
+  }
+}
+
+void Merges::start_applying(const Sight& sight) {
+  const std::uint64_t epoch = sight.forks.back().epoch;
+  if (sight.topology.vacant() || sight.topology.epoch != epoch) return;
+  if (is_split_epoch(epoch)) return;  // that side may lose in turn
+  const Member& leader = sight.topology.members[static_cast<std::size_t>(sight.topology.primary)];
+  const Result<Endpoint> endpoint = parse_endpoint(leader.peer);
+  const auto address = endpoint.ok() ? numeric_address(*endpoint) : std::nullopt;
+  if (!address || sight.view.removed) return;
+
+  const auto open = [this, to = *address, node = leader.id, epoch](RedisSocket& socket) {
+    std::array<int, 2> ends{};
+    if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, ends.data()) != 0) {
+      return -errno;
+    }
+    pipe_(ends[0], to, node, epoch);
+    socket.adopt(ends[1]);
+    return 0;
+  };
+  stop_ = {};
+  merge::Primary primary{server_at("the primary", sight.redis.settings(), stop_.get_token(), open),
+                         sight.forks, std::max<std::size_t>(sight.view.quorum_copies, 1) - 1,
+                         keys_};
+  start(Job::kApply, sight,
+        [this, primary = std::move(primary), last = failures_ >= kMergeAttemptsMax] {
+          for (const auto& file : merge::pending_tails(data_dir_)) {
+            merge::apply_tail(file, primary, last, progress_);
+          }
+        });
+}
+
+void Merges::start(Job job, const Sight& sight, std::function<void()> work) {
+  job_ = job;
+  job_epoch_ = sight.forks.back().epoch;
+  try {
+    thread_ = std::async(std::launch::async, [work = std::move(work)]() -> JobEnd {
+      try {
+        work();
+        return {Done{}};
+      } catch (const merge::LastingFailure& failure) {
+        return {system_fault(failure.what()), true};
+      } catch (const std::exception& failure) {
+        return {system_fault(failure.what())};
+      }
+    });
+  } catch (const std::system_error& no_thread) {
+    on_failure(sight.now, no_thread.what());
+  }
+}
+
+void Merges::collect(Instant now) {
+  if (!thread_.valid()) return;
+  const bool ended = has_ended(thread_);
+  news_.on_merged(now, progress_.get().merged);
+  if (!ended) return;
+  const JobEnd end = thread_.get();
+  const Outcome& outcome = end.outcome;
+  const bool saves = job_ == Job::kSave || job_ == Job::kSnapshot;
+  const bool is_for_rejoin = saves && job_epoch_ == rejoin_.epoch && rejoin_.found != kNever;
+  pending_ = !merge::pending_tails(data_dir_).empty();
+  if (outcome.ok()) {
+    failures_ = 0;
+    if (saves) custody_.on_saved(job_end_);
+    if (is_for_rejoin) rejoin_.saved = now;
+    return;
+  }
+  if (end.lasting && is_for_rejoin && job_ == Job::kSave && !rejoin_.allowed) {
+    return give_up_saving(now, outcome.error().message);
+  }
+  if (!stop_.stop_requested()) on_failure(now, outcome.error().message);
+  if (!stop_.stop_requested() && is_for_rejoin && job_ == Job::kSnapshot) {
+    rejoin_.stuck = last_error_;
+    retry_at_ = retry_at_ + std::min(now - rejoin_.given_up, kSnapshotRetryMax);
+  }
+  progress_.update([&](merge::MergeReport& report) {
+    if (!report.last.under_way()) return;
+    report.last.stage = pending_ ? merge::Stage::kWaiting : merge::Stage::kNone;
+    report.last.reason = outcome.error().message;
+  });
+}
+
+void Merges::on_failure(Instant now, const std::string& why) {
+  if (std::exchange(last_error_, why) != why || failures_ == 0) {
+    log_warning("merge_delayed", {{"reason", why}});
+  }
+  failures_ = std::min(failures_ + 1, kMergeAttemptsMax);
+  retry_at_ = now + Duration{kMergeRetryStep.ms * failures_};
+}
+
+}  // namespace azimuth

@@ -1,0 +1,47 @@
+// Adds time marks (health/merge/timeline.h) to the stream of the local Redis, while this node leads
+// and another side may be writable, too.
+//
+// Invariants: it writes only under a live lease (I2), and only behind other writes. While it is not
+// wanted it has no connection and does no work. Owned by the control thread.
+#pragma once
+
+#include <uv.h>
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "conf/instant.h"
+#include "health/leadership/leadership.h"
+#include "health/merge/timeline.h"
+#include "proxy/group/redis/redis_control.h"
+#include "proxy/group/redis/redis_socket.h"
+
+namespace azimuth {
+
+class TimeMarks {
+ public:
+  explicit TimeMarks(uv_loop_t* loop);
+
+  // `apart`: a member is missing that may lead another side.
+  void on_round(Instant now, bool apart, const GroupView& view, const RedisControl& redis);
+  // The tap has seen the stream reach `offset`.
+  void on_written(std::uint64_t offset);
+  Instant next_wakeup(Instant now) const;
+  void close();
+
+ private:
+  void send_if_due(Instant now);
+  void send(Instant now);
+  void on_replies(std::string_view bytes);
+
+  RedisSocket socket_;
+  std::optional<merge::MarkWriter> writer_;
+  std::string login_;  // the request that a new connection begins with
+  Instant lease_until_{}, send_at_{}, connect_at_{};
+  Instant wanted_until_{};
+  bool warned_ = false;
+};
+
+}  // namespace azimuth

@@ -1,0 +1,92 @@
+// The group's UDP endpoint. It seals and opens datagrams, finds the address of a node, and counts
+// what is dropped.
+//
+// Invariants: only datagrams sealed with an accepted key reach the receiver. At most
+// kCorrespondentsMax sender addresses are remembered. Owned by the control thread.
+#pragma once
+
+#include <uv.h>
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "conf/endpoint.h"
+#include "conf/result.h"
+#include "health/gossip/gossip.h"
+#include "health/leadership/leadership_messages.h"
+#include "proxy/group/status/report.h"
+#include "proxy/peer/datagram_socket.h"
+#include "proxy/peer/key_ring.h"
+#include "proxy/peer/sealed_datagram.h"
+
+namespace azimuth {
+
+class Messenger {
+ public:
+  // `from` is the sender's address. The views are valid during the call only.
+  using Receiver = std::function<void(Instant now, std::string_view from, const Envelope&)>;
+
+  // `gossip` supplies this node's id and the others' addresses, and must outlive this object.
+  Messenger(std::string cluster, Endpoint bind, KeyRing ring, const Gossip& gossip);
+
+  // Binds the socket. Datagrams are ignored until start() is called.
+  Outcome open(uv_loop_t* loop);
+  void start(Receiver receiver);
+  void close();
+
+  // Sending is allowed between open() and close(). A message to an unknown node is dropped.
+  void send(const GossipOutbox::Packet& packet);
+  void send(const std::string& node, const GroupMessage& message);
+  // Does nothing while the socket is closed, or if `address` is empty.
+  void send(DatagramKind kind, std::string_view address, std::string_view message);
+  // To every node of this group, unless `message` is empty.
+  void send_merge_news(std::string_view message);
+  // Counts a message that the caller dropped instead of sending it.
+  void count_unsent() { ++messages_unsent_; }
+  // Decodes a leadership message and notes its sender's address. Returns nothing if it is invalid.
+  std::optional<GroupMessage> accept(std::string_view from, const Envelope& envelope);
+
+  // The status page's datagrams (proxy/live) have a receiver of their own, and never reach the
+  // group.
+  void receive_journals(Receiver receiver);
+  const Gossip& gossip() const { return gossip_; }
+
+  // The cluster keys. Call take_keys() after the ring has gained or lost one.
+  KeyRing& ring() { return ring_; }
+  void take_keys();
+  // Whether a datagram under a key that this node lacks has arrived in the last few seconds.
+  bool hears_other_key() const;
+
+  // Returns the address that `node` advertises. If gossip does not know the node, or takes it for
+  // dead, sender_address() is preferred. Empty if neither is known.
+  std::string address_of(const std::string& node) const;
+  // Returns the address that `node` last sent from while gossip did not list it as alive.
+  std::optional<std::string> sender_address(const std::string& node) const;
+
+  // Fills in the cluster's name and the datagram counters.
+  void describe(ClusterReport& report) const;
+
+ private:
+  void seal_and_send(std::string_view address, std::string_view envelope);
+  void on_datagram(std::string_view from, std::string_view datagram);
+
+  const std::string cluster_;
+  const Endpoint bind_;
+  const Gossip& gossip_;
+  KeyRing ring_;
+  SealedDatagrams sealed_;
+  Instant other_key_until_{};
+  std::unique_ptr<DatagramSocket> socket_;
+  Receiver receiver_, journal_receiver_;
+  bool receiving_ = false;
+  std::map<std::string, std::string, std::less<>> sender_addresses_;  // by node id
+  std::uint64_t messages_refused_ = 0;
+  std::uint64_t messages_unsent_ = 0;
+};
+
+}  // namespace azimuth

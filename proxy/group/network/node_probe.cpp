@@ -1,0 +1,276 @@
+#include "proxy/group/network/node_probe.h"
+
+#include <netinet/in.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <cstring>
+#include <optional>
+#include <utility>
+
+#include "health/base/round_trip.h"
+#include "health/gossip/gossip_packet.h"
+#include "proxy/base/clock.h"
+#include "proxy/base/random.h"
+#include "proxy/group/redis/blocking_socket.h"
+#include "proxy/net/owned_fd.h"
+#include "proxy/peer/datagram_socket.h"
+#include "proxy/peer/frame_writer.h"
+#include "proxy/peer/sealed_datagram.h"
+
+namespace azimuth {
+namespace {
+
+constexpr std::uint64_t kProbeAgainMs = 200;
+constexpr std::size_t kProbeRepliesBytesMax = 4 * kMiB;
+
+// The UDP half of a probe: pulls the node's records page by page, then pings it for its clock. It
+// has a socket of its own, since a node may answer from another address than it is asked at.
+class DatagramProbe {
+ public:
+  DatagramProbe(uv_loop_t* loop, const std::string& address, const PeerAccess& access)
+      : keys_(access.keys),
+        sealed_(keys_.front().datagram, access.cluster, random_bytes(SealedDatagrams::kRandomBytes),
+                keys_.front().id),
+        answer_{address} {
+    for (const ClusterKeys& key : keys_) {
+      sealed_.add_key(key.datagram, random_bytes(SealedDatagrams::kRandomBytes), key.id);
+    }
+    auto opened = DatagramSocket::open(
+        loop, tcp_endpoint(address.starts_with('[') ? "::" : "0.0.0.0", 0),
+        [this](std::string_view, std::string_view datagram) { on_datagram(datagram); });
+    if (opened.ok()) socket_ = std::move(*opened);
+  }
+
+  // Returns true once all is known.
+  bool ask_again() {
+    if (!socket_ || done_) return true;
+    if (clock_now() >= asked_ + milliseconds(kProbeAgainMs)) ask();
+    return false;
+  }
+
+  void add_to(NodeAnswer& answer) const {
+    answer.records = answer_.records;
+    answer.clock = clock_.ahead();
+    answer.udp = !answer.records.empty();
+    if (!answer.udp) return;
+    answer.id = answer.records.front().id;
+    answer.boot = answer.records.front().boot;
+  }
+
+ private:
+  void ask() {
+    NodeRecord nobody;
+    nobody.id = nobody.address = "(probe)";  // no node can have this id
+    nobody.status = NodeStatus::kLeft;
+    const std::vector<NodeRecord>& records = answer_.records;
+    GossipHead head{GossipKind::kPull, ++number_, records.size() > 1 ? records.back().id : "", {}};
+    if (listed_) head = {GossipKind::kPing, number_, records.front().id, {}};
+    const std::string envelope = gossip_envelope(GossipPacketWriter(head, nobody).take());
+    asked_ = clock_now();
+    if (first_of_step_ == 0) first_of_step_ = number_;
+    if (first_of_step_ == number_) step_began_ = asked_;
+    for (const ClusterKeys& key : keys_) {
+      socket_->send(answer_.address, sealed_.seal(envelope, key.id));
+    }
+  }
+
+  void on_datagram(std::string_view datagram) {
+    const Instant now = clock_now();
+    const SealedDatagrams::Opened opened = sealed_.open(now, datagram);
+    const std::optional<Envelope> envelope = open_envelope(opened.text);
+    if (!envelope || envelope->kind != DatagramKind::kGossip) return;
+    const std::optional<GossipPacket> packet = decode_gossip_packet(envelope->body);
+    if (!packet || packet->head.number < first_of_step_) return;
+    if (packet->head.kind == GossipKind::kAck && listed_) {
+      done_ = true;
+      if (packet->head.day_ms == 0) return;
+      const Duration there = milliseconds(static_cast<std::int64_t>(packet->head.day_ms));
+      return clock_.on_answer(step_began_, now, there, now + clock_day() - Instant{});
+    }
+    if (packet->head.kind != GossipKind::kPage || listed_) return;
+    std::vector<NodeRecord>& records = answer_.records;
+    if (records.empty()) records.push_back(packet->sender);
+    for (const GossipItem& item : packet->items) records.push_back(item.record);
+    listed_ = packet->items.empty() || records.size() > kGossipNodesMax;
+    first_of_step_ = 0;
+    ask();
+  }
+
+  const KeyList keys_;
+  SealedDatagrams sealed_;
+  NodeAnswer answer_;
+  ClockSight clock_;
+  // A question is repeated under a new number, and the answer to any repetition counts.
+  std::uint64_t number_ = 0, first_of_step_ = 0;
+  Instant asked_{}, step_began_{};
+  bool listed_ = false, done_ = false;
+  std::unique_ptr<DatagramSocket> socket_;
+};
+
+}  // namespace
+
+std::vector<NodeAnswer> probe_nodes(const std::vector<Endpoint>& nodes, const PeerAccess& access,
+                                    Duration patience) {
+  BlockingLoop loop;
+  std::vector<NodeAnswer> answers;
+  for (const Endpoint& node : nodes) {
+    NodeAnswer& answer = answers.emplace_back(NodeAnswer{to_string(node)});
+    const std::optional<SocketAddress> address = resolve_address(node, answer.detail);
+    if (address) answer = {datagram_address_text(address->get())};
+  }
+  std::vector<std::optional<LinkProbe>> links(nodes.size());
+  std::vector<std::optional<DatagramProbe>> sockets(nodes.size());
+  for (std::size_t i = 0; i < nodes.size(); ++i) {
+    if (!answers[i].detail.empty()) continue;
+    links[i].emplace(loop.get(), answers[i].address, access, LinkProbe::Errand{});
+    sockets[i].emplace(loop.get(), answers[i].address, access);
+  }
+  const Instant soon = clock_now() + milliseconds(patience.ms / 4);
+  loop.run_until(RoundTrip::kDeadlineMost, [&] {
+    bool done = true;
+    for (std::size_t i = 0; i < nodes.size(); ++i) {
+      if (!links[i] || links[i]->overdue(clock_now(), patience)) continue;
+      // A machine that has refused TCP is there, and would not be slow to answer by UDP.
+      const NodeAnswer::Tcp tcp = links[i]->answer().tcp;
+      const bool hopeless = tcp == NodeAnswer::Tcp::kOtherKey ||
+                            (tcp == NodeAnswer::Tcp::kNotListening && clock_now() > soon);
+      done &= (hopeless || sockets[i]->ask_again()) && links[i]->done();
+    }
+    return done;
+  });
+  for (std::size_t i = 0; i < nodes.size(); ++i) {
+    if (!links[i]) continue;
+    answers[i] = links[i]->answer();
+    sockets[i]->add_to(answers[i]);
+  }
+  return answers;
+}
+
+std::string ask_primary(const std::string& address, std::uint64_t epoch, std::string commands,
+                        const PeerAccess& access) {
+  BlockingLoop loop;
+  const LinkProbe link(loop.get(), address, access, {epoch, std::move(commands)});
+  loop.run_until(RoundTrip::kDeadlineMost,
+                 [&] { return link.done() || link.overdue(clock_now(), kProbePatience); });
+  return link.replies();
+}
+
+bool is_local_address(const SocketAddress& address) {
+  SocketAddress any_port = address;
+  static_assert(offsetof(sockaddr_in, sin_port) == offsetof(sockaddr_in6, sin6_port));
+  reinterpret_cast<sockaddr_in*>(&any_port.storage)->sin_port = 0;
+  const OwnedFd socket(::socket(address.family(), SOCK_DGRAM | SOCK_CLOEXEC, 0));
+  return ::bind(socket.fd, any_port.get(), any_port.size) == 0 || errno != EADDRNOTAVAIL;
+}
+
+// --- TCP -----------------------------------------------------------------------------------------
+
+LinkProbe::LinkProbe(uv_loop_t* loop, std::string address, PeerAccess access, Errand errand)
+    : access_(std::move(access)),
+      errand_(std::move(errand)),
+      answer_{std::move(address)},
+      began_(clock_now()),
+      socket_(loop, {.on_open = [this] { on_open(); },
+                     .on_bytes = [this](std::string_view bytes) { on_bytes(bytes); },
+                     .on_lost = [this](std::string_view) { on_lost(); }}) {
+  connect();
+}
+
+bool LinkProbe::overdue(Instant now, Duration patience) const {
+  return now - began_ >= RoundTrip::of(connecting_took_).deadline(patience, 4);
+}
+
+void LinkProbe::connect() {
+  channel_.reset();
+  heard_ = false;
+  answer_.tcp = NodeAnswer::Tcp::kUnreachable;
+  answer_.detail = "no answer";
+  const Result<Endpoint> endpoint = parse_endpoint(answer_.address);
+  const auto address = endpoint.ok() ? numeric_address(*endpoint) : std::nullopt;
+  const int error = address ? socket_.open(*address) : -EINVAL;
+  if (error == -ECONNREFUSED) return end(NodeAnswer::Tcp::kNotListening, std::strerror(-error));
+  if (error != 0) end(NodeAnswer::Tcp::kUnreachable, std::strerror(-error));
+}
+
+void LinkProbe::on_open() {
+  if (key_ == 0) connecting_took_ = clock_now() - began_;
+  answer_.tcp = NodeAnswer::Tcp::kSilent;
+  const std::string_view psk = access_.keys[key_].link.view();
+  maker_ = access_.plaintext      ? make_plaintext(psk)
+           : access_.certificates ? make_certified_tls(access_.certificates, psk)
+                                  : make_tls(psk);
+  channel_ = maker_->make(true);
+  flush();
+}
+
+void LinkProbe::on_bytes(std::string_view bytes) {
+  heard_ = true;
+  channel_->receive(bytes);
+  std::array<char, 4 * kKiB> plain{};
+  while (const std::size_t size = channel_->read(plain.data(), plain.size())) {
+    flush();  // the last bytes of the handshake
+    for (const char *at = plain.data(), *const stop = at + size;;) {
+      FrameView frame{};
+      const FrameReader::Got got = frames_.next(at, stop, frame);
+      if (got == FrameReader::Got::kNothing) break;
+      if (got == FrameReader::Got::kBad) return end(NodeAnswer::Tcp::kRefuses, "a bad frame");
+      on_frame(frame);
+      if (done()) return;
+    }
+  }
+  flush();
+  if (channel_->state() != SecureChannel::State::kFailed) return;
+  const bool key = channel_->why().find("cluster key") != std::string::npos;
+  end(key ? NodeAnswer::Tcp::kOtherKey : NodeAnswer::Tcp::kRefuses, channel_->why());
+}
+
+void LinkProbe::on_frame(const FrameView& frame) {
+  FrameWriter frames;
+  if (frame.type == FrameType::kData) {
+    replies_ += frame.bytes;
+    frames.put(FrameType::kWindow, 1, encode_number(frame.bytes.size()));
+    channel_->write(frames.bytes());
+  }
+  if (frame.type == FrameType::kEnd || replies_.size() > kProbeRepliesBytesMax) socket_.close();
+  if (frame.type != FrameType::kHello) return;
+  const std::optional<HelloFrame> hello = decode_hello(frame.bytes);
+  if (!hello) return end(NodeAnswer::Tcp::kRefuses, "a bad HELLO");
+  answer_ = {answer_.address, NodeAnswer::Tcp::kAnswers};
+  answer_.id = hello->node;
+  answer_.cluster = hello->cluster;
+  answer_.boot = hello->boot;
+  if (errand_.commands.empty()) return socket_.close();
+  HelloFrame own = *hello;  // in the same zone, so that nothing is packed
+  own.node = "doctor";
+  own.packs = 0;
+  frames.put(FrameType::kHello, 0, encode(own));
+  frames.put(FrameType::kOpen, 1, encode(OpenFrame{StreamKind::kCommands, errand_.epoch, {}}));
+  frames.put(FrameType::kData, 1, errand_.commands);
+  channel_->write(frames.bytes());
+}
+
+void LinkProbe::on_lost() {
+  using Tcp = NodeAnswer::Tcp;
+  if (answer_.tcp == Tcp::kAnswers) return;
+  const int error = -socket_.error();
+  const std::string detail = error == 0 ? "it closed the connection" : std::strerror(error);
+  if (!channel_) return end(error == ECONNREFUSED ? Tcp::kNotListening : Tcp::kUnreachable, detail);
+  // In plain text a node greets, and closes without a word if the proof of the key is wrong.
+  end(heard_ && access_.plaintext ? Tcp::kOtherKey : Tcp::kRefuses, detail);
+}
+
+void LinkProbe::flush() {
+  socket_.send(channel_->wire());
+  channel_->sent(channel_->wire().size());
+}
+
+void LinkProbe::end(NodeAnswer::Tcp tcp, std::string detail) {
+  socket_.close();
+  if (tcp == NodeAnswer::Tcp::kOtherKey && ++key_ < access_.keys.size()) return connect();
+  answer_.tcp = tcp;
+  answer_.detail = std::move(detail);
+}
+
+}  // namespace azimuth

@@ -1,0 +1,91 @@
+// Tries other nodes by TCP and by UDP with the cluster key, to tell a node that is down from a
+// firewall and from a foreign key. health/operations/findings.h puts the answers into words.
+//
+// Invariants: a probe leaves no trace in the cluster. By TCP it ends before its own HELLO, unless
+// it has commands to send; by UDP it speaks as a node that has left, which gossip does not record.
+// Nodes of the last release answer, too. Owned by its loop's thread.
+#pragma once
+
+#include <uv.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "conf/endpoint.h"
+#include "conf/instant.h"
+#include "health/operations/node_answer.h"
+#include "proxy/group/redis/redis_socket.h"
+#include "proxy/peer/cluster_key.h"
+#include "proxy/peer/frame.h"
+#include "proxy/peer/tls.h"
+
+namespace azimuth {
+
+// What nodes must have in common to speak to each other.
+struct PeerAccess {
+  std::string cluster;  // its name. If it is wrong, TCP still answers, and tells the right one
+  KeyList keys;         // not empty; tried in this order
+  bool plaintext = false;
+  std::shared_ptr<const LinkCertificates> certificates = {};
+};
+
+inline constexpr Duration kProbePatience = seconds(3);
+
+// Tries all `nodes` at once, and returns their answers in the same order. Blocks for name lookups,
+// and then for at most `patience`, or a dozen round trips to a node that is far away.
+std::vector<NodeAnswer> probe_nodes(const std::vector<Endpoint>& nodes, const PeerAccess& access,
+                                    Duration patience = kProbePatience);
+
+// Sends RESP `commands`, which end with QUIT, to the Redis of the node that leads `epoch`, and
+// returns the replies that came in time, as above. Blocks.
+std::string ask_primary(const std::string& address, std::uint64_t epoch, std::string commands,
+                        const PeerAccess& access);
+
+// Whether `address` is one of this machine's.
+bool is_local_address(const SocketAddress& address);
+
+// The TCP half of a probe. It has no timer: answer() is at any moment what is known so far.
+class LinkProbe {
+ public:
+  struct Errand {
+    std::uint64_t epoch = 0;  // as for ask_primary()
+    std::string commands = {};
+  };
+
+  // `address` is numeric.
+  LinkProbe(uv_loop_t* loop, std::string address, PeerAccess access, Errand errand);
+
+  bool done() const { return socket_.closed(); }
+  // It has lasted for `patience`, and for as long as the round trip explains.
+  bool overdue(Instant now, Duration patience) const;
+  const NodeAnswer& answer() const { return answer_; }
+  const std::string& replies() const { return replies_; }
+
+ private:
+  void connect();
+  void on_open();
+  void on_bytes(std::string_view bytes);
+  void on_lost();
+  void on_frame(const FrameView& frame);
+  void flush();
+  void end(NodeAnswer::Tcp tcp, std::string detail);
+
+  const PeerAccess access_;
+  const Errand errand_;
+  NodeAnswer answer_;
+  std::size_t key_ = 0;  // of access_.keys
+  bool heard_ = false;
+  const Instant began_;
+  Duration connecting_took_;  // the first time: one round trip
+  std::unique_ptr<SecureChannelMaker> maker_;
+  std::unique_ptr<SecureChannel> channel_;
+  FrameReader frames_;
+  std::string replies_;
+  RedisSocket socket_;
+};
+
+}  // namespace azimuth

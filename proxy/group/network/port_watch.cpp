@@ -1,0 +1,106 @@
+#include "proxy/group/network/port_watch.h"
+
+#include <algorithm>
+#include <cerrno>
+#include <utility>
+
+#include "conf/endpoint.h"
+#include "conf/limits.h"
+
+namespace azimuth {
+namespace {
+
+constexpr Duration kReachAttempt = seconds(1);
+constexpr Duration kReachPause = seconds(2);
+constexpr int kReachFailures = 3;
+constexpr std::size_t kPortTargetsMax = 32;  // voting members have room beyond that
+
+// A reset comes only after a connection was made. The other errors are this machine's own want of
+// descriptors, memory or ports.
+bool blames_other_node(int error) {
+  return error != 0 && error != ECONNRESET && error != EPIPE && error != EMFILE &&
+         error != ENFILE && error != ENOMEM && error != ENOBUFS && error != EADDRNOTAVAIL;
+}
+
+}  // namespace
+
+void PortWatch::on_node(const NodeRecord& record) {
+  const bool wanted = record.lives() && (record.member || record.wants_vote) && record.tries_tcp;
+  const bool may_lead = record.member && record.wants_vote;
+  if (const auto known = targets_.find(record.id); known != targets_.end()) {
+    Target& target = known->second;
+    target.may_lead = may_lead;
+    if (wanted && target.address == record.address && target.boot == record.boot) return;
+    targets_.erase(known);
+    changed_ = true;
+  }
+  if (!wanted || targets_.size() >= kPortTargetsMax + (may_lead ? 2 * kVotersMax : 0)) return;
+  targets_.emplace(record.id, Target{record.address, record.boot, may_lead});
+  changed_ = true;
+}
+
+// An attempt that fails at once fails by its deadline, like any other.
+void PortWatch::begin_attempt(uv_loop_t* loop, Target& target) {
+  const Result<Endpoint> endpoint = parse_endpoint(target.address);
+  const auto address = endpoint.ok() ? numeric_address(*endpoint) : std::nullopt;
+  const auto end = [&target](int outcome) {
+    target.outcome = outcome;
+    target.socket->close();
+  };
+  target.socket = std::make_unique<RedisSocket>(
+      loop, RedisSocket::Hooks{[end] { end(0); }, [](std::string_view) {},
+                               [end, &target](std::string_view) { end(-target.socket->error()); }});
+  const int error = address ? -target.socket->open(*address) : EINVAL;
+  target.outcome = error != 0 ? error : ETIMEDOUT;
+}
+
+bool PortWatch::on_round(uv_loop_t* loop, Instant now, const Gossip& gossip) {
+  for (auto& [id, target] : targets_) {
+    // After a stall of this thread the deadline comes before the loop's news of the socket.
+    const bool overdue = now >= target.due && target.socket && !target.socket->closed();
+    if (overdue && peer_text(target.socket->fd()) != "?:0") target.outcome = 0;
+    if (target.socket && !blames_other_node(target.outcome)) {
+      target.socket.reset();
+      target.tried = changed_ = true;
+      target.failures = target.error = 0;
+      target.due = now + kReachPause;
+    }
+    if (now < target.due) continue;
+    if (target.socket) {
+      target.failures = std::min(target.failures + 1, kReachFailures);
+      target.tried = target.tried || target.failures == kReachFailures;
+      target.error = target.failures == kReachFailures ? target.outcome : 0;
+      changed_ = true;
+    }
+    // On a long line that leaves time for a lost SYN to be sent again.
+    target.due = now + gossip.pings_of(id).round_trip.deadline(kReachAttempt, 4);
+    begin_attempt(loop, target);
+  }
+  return std::exchange(changed_, false);
+}
+
+Instant PortWatch::next_wakeup() const {
+  Instant next = kNever;
+  for (const auto& [id, target] : targets_) next = earlier_of(next, target.due);
+  return next;
+}
+
+int PortWatch::error_of(const std::string& node) const {
+  const auto found = targets_.find(node);
+  return found == targets_.end() ? 0 : found->second.error;
+}
+
+std::vector<std::string> PortWatch::unreached() const {
+  std::vector<std::string> nodes;
+  for (const auto& [id, target] : targets_) {
+    if (target.error != 0) nodes.insert(target.may_lead ? nodes.begin() : nodes.end(), id);
+  }
+  return nodes;
+}
+
+bool PortWatch::all_tried() const {
+  const auto settled = [](const auto& each) { return each.second.tried || !each.second.may_lead; };
+  return std::ranges::all_of(targets_, settled);
+}
+
+}  // namespace azimuth

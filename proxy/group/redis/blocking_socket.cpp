@@ -1,0 +1,84 @@
+#include "proxy/group/redis/blocking_socket.h"
+
+#include <cstdint>
+#include <stdexcept>
+#include <utility>
+
+#include "proxy/base/clock.h"
+
+namespace azimuth {
+namespace {
+
+constexpr std::uint64_t kStopCheckMs = 20;
+
+}  // namespace
+
+BlockingLoop::BlockingLoop() {
+  if (const int error = uv_loop_init(&loop_); error != 0) throw merge::Failure(uv_strerror(error));
+  tick_.open(&loop_, [] {});
+  tick_.start(kStopCheckMs, kStopCheckMs);
+}
+
+BlockingLoop::~BlockingLoop() {
+  tick_.close();
+  uv_run(&loop_, UV_RUN_DEFAULT);
+  uv_loop_close(&loop_);
+}
+
+bool BlockingLoop::run_until(Duration patience, const std::function<bool()>& done) {
+  for (const Instant deadline = clock_now() + patience; !done(); uv_run(&loop_, UV_RUN_ONCE)) {
+    if (clock_now() > deadline) return false;
+  }
+  return true;
+}
+
+Opener adopter_of(int fd, const std::shared_ptr<const TlsContext>& tls) {
+  return [fd, tls](RedisSocket& socket) {
+    socket.adopt(fd, tls);
+    return 0;
+  };
+}
+
+merge::Server blocking_server(const std::string& peer, const std::stop_token& stop,
+                              const Opener& open, Duration patience, std::string username,
+                              std::string password) {
+  return {[=] { return std::make_unique<BlockingSocket>(peer, stop, open, patience); },
+          std::move(username), std::move(password)};
+}
+
+BlockingSocket::BlockingSocket(std::string peer, std::stop_token stop, const Opener& open,
+                               Duration patience)
+    : peer_(std::move(peer)),
+      stop_(std::move(stop)),
+      patience_(patience),
+      socket_(loop_.get(), {.on_open = [this] { connected_ = true; },
+                            .on_bytes = [this](std::string_view bytes) { received_ += bytes; },
+                            .on_lost = [this](std::string_view reason) { error_ = reason; }}) {
+  if (const int error = open(socket_); error != 0) error_ = uv_strerror(error);
+}
+
+void BlockingSocket::send(std::string_view bytes) {
+  wait_until([this] { return connected_; });
+  socket_.send(bytes);
+}
+
+std::string BlockingSocket::receive() {
+  wait_until([this] { return !received_.empty(); });
+  return std::exchange(received_, {});
+}
+
+void BlockingSocket::flush() {
+  uv_run(loop_.get(), UV_RUN_NOWAIT);
+  wait_until([this] { return has_received() || (error_.empty() && !socket_.has_unsent()); });
+}
+
+void BlockingSocket::wait_until(const std::function<bool()>& ready) {
+  loop_.run_until(patience_, [&] { return stop_.stop_requested() || ready() || !error_.empty(); });
+  // Not a merge::Failure, since it says nothing about whether the merge can succeed.
+  if (stop_.stop_requested()) throw std::runtime_error("interrupted by an election");
+  if (ready()) return;
+  if (!error_.empty()) throw merge::Failure("no connection to " + peer_ + ": " + error_);
+  throw merge::Failure(peer_ + " does not answer");
+}
+
+}  // namespace azimuth

@@ -1,0 +1,69 @@
+// A RedisSocket for a thread that may block: it has a loop of its own, and runs it while it waits.
+// Waiting ends with an exception when the peer is silent for long, or the thread is asked to stop.
+#pragma once
+
+#include <uv.h>
+
+#include <functional>
+#include <stop_token>
+#include <string>
+#include <string_view>
+
+#include "conf/instant.h"
+#include "proxy/base/event_loop.h"
+#include "proxy/group/redis/redis_socket.h"
+#include "proxy/merge/redis.h"
+
+namespace azimuth {
+
+// A loop for a caller that may block. Declare it before the owners of its handles.
+class BlockingLoop {
+ public:
+  BlockingLoop();
+  ~BlockingLoop();
+
+  uv_loop_t* get() { return &loop_; }
+  // Asks `done` after each event, and every 20 ms. False: it has not held within `patience`.
+  bool run_until(Duration patience, const std::function<bool()>& done);
+
+ private:
+  uv_loop_t loop_{};
+  Timer tick_;
+};
+
+// Starts to connect a socket, and returns 0 or -errno.
+using Opener = std::function<int(RedisSocket&)>;
+// For a connected `fd`, as in RedisSocket::adopt().
+Opener adopter_of(int fd, const std::shared_ptr<const TlsContext>& tls = {});
+
+// Each connection to it is a BlockingSocket with these arguments.
+merge::Server blocking_server(const std::string& peer, const std::stop_token& stop,
+                              const Opener& open, Duration patience, std::string username = {},
+                              std::string password = {});
+
+class BlockingSocket final : public merge::Channel {
+ public:
+  // `peer` names it in errors. `patience`: how long one call may wait.
+  BlockingSocket(std::string peer, std::stop_token stop, const Opener& open, Duration patience);
+
+  void send(std::string_view bytes) override;
+  std::string receive() override;
+  // Waits until the kernel has taken all that was sent, or until the peer has sent something. So a
+  // sender that calls this holds little in memory.
+  void flush();
+  // Whether receive() would return at once.
+  bool has_received() const { return !received_.empty(); }
+
+ private:
+  void wait_until(const std::function<bool()>& ready);
+
+  const std::string peer_;
+  const std::stop_token stop_;
+  const Duration patience_;
+  BlockingLoop loop_;
+  RedisSocket socket_;
+  bool connected_ = false;
+  std::string received_, error_;
+};
+
+}  // namespace azimuth

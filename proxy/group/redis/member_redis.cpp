@@ -1,0 +1,142 @@
+#include "proxy/group/redis/member_redis.h"
+
+#include <string_view>
+#include <utility>
+
+#include "proxy/base/clock.h"
+#include "proxy/base/log.h"
+#include "proxy/redis/handshake.h"
+
+namespace azimuth {
+namespace {
+
+constexpr std::string_view kKeepsNothingEvent = "redis_keeps_nothing";
+constexpr const char* kDivergenceName = "redis.applied";
+
+}  // namespace
+
+MemberRedis::MemberRedis(std::optional<RedisSettings> settings, const ClusterSettings& cluster,
+                         Lease& lease)
+    : settings_(std::move(settings)),
+      silence_(milliseconds(cluster.redis_silence_ms)),
+      backlog_{milliseconds(cluster.backlog_outage_ms), cluster.backlog_bytes_min,
+               cluster.backlog_bytes_max},
+      lease_(lease) {}
+
+void MemberRedis::start(uv_loop_t* loop, const Endpoint& announced, const StateFile& state,
+                        const TlsContexts& tls, RedisControl::Hooks hooks) {
+  if (!settings_) return;
+  hooks.on_event = [this](const PilotOutbox::Event& event) {
+    const bool warns = event.name == kKeepsNothingEvent || event.name == kRepointedEvent;
+    const LogLevel level = event.error ? LogLevel::kError
+                           : warns     ? LogLevel::kWarn
+                                       : LogLevel::kInfo;
+    if (event.name == kRepointedEvent) bypass_.on_repointed(clock_now(), event.text);
+    log_event(level, event.name, {{"text", event.text}});
+  };
+  hooks.on_want_tunnel = [this,
+                          want_tunnel = std::move(hooks.on_want_tunnel)](std::uint64_t epoch) {
+    tunnel_epoch_ = 0;
+    want_tunnel(epoch == kSourceEpoch ? 0 : epoch);
+  };
+  // The dead man's switch: a primary's Redis refuses writes when the tap stops acknowledging.
+  hooks.may_ack = [this] {
+    return ordered_.kind != OrderKind::kLead || lease_.holds(ordered_.epoch);
+  };
+  control_ = std::make_unique<RedisControl>(loop, *settings_, announced.host, announced.port,
+                                            std::move(hooks));
+  control_->set_silence(silence_);
+  control_->pilot().set_backlog(backlog_);
+  aof_mark_ = std::make_unique<AofMarkFile>(state);
+  control_->pilot().set_aof_mark(aof_mark_->mark());
+  directory_ = &state;
+  divergence_ = state.read(kDivergenceName);
+  control_->pilot().set_divergence(divergence_);
+  control_->set_tls(tls);
+  control_->start();
+  if (!is_loopback(settings_->address)) {
+    log_warning("redis_not_local",
+                {{"addr", to_string(settings_->address)},
+                 {"advice",
+                  "the Redis of a cluster's node is to listen on this machine's loopback "
+                  "or a UNIX socket alone: it replicates from a port on 127.0.0.1, and "
+                  "a client that reaches it directly bypasses azimuth's checks"}});
+  }
+}
+
+bool MemberRedis::set_waits(bool waits) { return std::exchange(waits_, waits) != waits; }
+
+LocalRedis MemberRedis::current_facts() const {
+  LocalRedis facts = control_->pilot().facts();
+  facts.waits = waits_;
+  return facts;
+}
+
+MemberRedis::Changes MemberRedis::refresh_facts(const LocalRedis& facts) {
+  if (facts == reported_ && facts.asked.at == reported_.asked.at) return {};
+  Changes changed{.any = true, .release = facts.release != reported_.release};
+  reported_ = facts;
+  aof_mark_->set(control_->pilot().aof_mark());
+  if (divergence_ != control_->pilot().divergence()) {
+    divergence_ = control_->pilot().divergence();
+    const Outcome saved = directory_->replace(kDivergenceName, divergence_);
+    if (!saved.ok()) log_warning("divergence_not_saved", {{"reason", saved.error().message}});
+  }
+  if (facts.done == OrderKind::kLead) {
+    const bool logs_in = !control_->settings().password.empty();
+    const bool can_prove = !logs_in || has_reset(facts.release);
+    lease_.set_process(can_prove ? process_of(facts.run_id) : Lease::kAnyProcess);
+  }
+  if (facts.done == OrderKind::kFollow) {
+    changed.followed_epoch = std::exchange(followed_epoch_, facts.done_epoch) != facts.done_epoch;
+    followed_replid_ = facts.replid;
+    followed_port_ = tunnel_port(facts.done_epoch);
+  }
+  return changed;
+}
+
+bool MemberRedis::order(RedisOrder wanted) {
+  if (wanted == ordered_ && ordered_once_) return false;
+  ordered_ = std::move(wanted);
+  ordered_once_ = true;
+  log_debug("order", {{"kind", to_string(ordered_.kind)},
+                      {"epoch", ordered_.epoch},
+                      {"leader", ordered_.leader},
+                      {"replid", ordered_.replid}});
+  control_->set_order(ordered_);
+  return true;
+}
+
+bool MemberRedis::follows(std::uint64_t epoch) const {
+  return ordered_.kind == OrderKind::kFollow && ordered_.epoch == epoch && followed_epoch_ == epoch;
+}
+
+std::uint16_t MemberRedis::held_port(std::uint64_t epoch) const {
+  const bool holds = followed_epoch_ == epoch && control_->tap_attached() && reported_.alive &&
+                     !reported_.loading && !reported_.master && !reported_.diverged &&
+                     reported_.replid == followed_replid_;
+  return holds ? followed_port_ : std::uint16_t{0};
+}
+
+void MemberRedis::on_tunnel_port(std::uint64_t epoch, std::uint16_t port) {
+  tunnel_epoch_ = epoch;
+  tunnel_port_ = port;
+  tunnel_source_ = {};
+  control_->on_tunnel_port({epoch, port});
+}
+
+void MemberRedis::route_tunnel(const GroupView& view, const Messenger& messenger,
+                               const SetTunnelSource& set_source) {
+  if (ordered_.kind != OrderKind::kFollow || ordered_.replid.empty()) return;
+  const bool named = ordered_.epoch == view.epoch && !view.source.empty();
+  const std::string& node = named ? view.source : ordered_.leader;
+  TunnelSource wanted{ordered_.epoch, node, messenger.address_of(node), ordered_.replid};
+  if (wanted == tunnel_source_ || wanted.address.empty() || wanted.epoch != tunnel_epoch_) return;
+  const Result<Endpoint> endpoint = parse_endpoint(wanted.address);
+  const auto address = endpoint.ok() ? numeric_address(*endpoint) : std::nullopt;
+  if (!address) return;
+  set_source(wanted.epoch, *address, wanted.node, wanted.replid);
+  tunnel_source_ = std::move(wanted);
+}
+
+}  // namespace azimuth

@@ -1,0 +1,119 @@
+// A member's Redis as leadership deals with it: the order that it was given, the facts last
+// reported about it, and the tunnel that it replicates through. RedisControl does the talking.
+//
+// Invariants: an order or a tunnel source is passed on only when it changes. A source is named only
+// for the epoch whose tunnel port is open, and again whenever a port is opened. A primary's tap
+// acknowledges only while the lease holds. Owned by the control thread.
+#pragma once
+
+#include <uv.h>
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "conf/settings.h"
+#include "health/leadership/leadership.h"
+#include "health/redis/backlog_size.h"
+#include "proxy/base/lease.h"
+#include "proxy/group/data_dir/aof_mark_file.h"
+#include "proxy/group/network/messenger.h"
+#include "proxy/group/redis/bypass.h"
+#include "proxy/group/redis/redis_control.h"
+#include "proxy/net/socket.h"
+
+namespace azimuth {
+
+class MemberRedis {
+ public:
+  using SetTunnelSource = std::function<void(std::uint64_t epoch, const SocketAddress& source,
+                                             const std::string& node, const std::string& replid)>;
+
+  // `lease` must outlive this object.
+  MemberRedis(std::optional<RedisSettings> settings, const ClusterSettings& cluster, Lease& lease);
+
+  // Connects to Redis, unless this node has none. The primary will list this replica as
+  // `announced`. The hooks `on_event` and `may_ack` are supplied here. The AOF mark and the pilot's
+  // divergence() are kept beside `state`, which must outlive this object.
+  void start(uv_loop_t* loop, const Endpoint& announced, const StateFile& state,
+             const TlsContexts& tls, RedisControl::Hooks hooks);
+  // False before start(), and always on a node without a Redis.
+  bool started() const { return control_ != nullptr; }
+  // Requires started(), as do current_facts(), order() and on_tunnel_port().
+  RedisControl& control() const { return *control_; }
+  Endpoint address() const { return settings_ ? settings_->address : Endpoint{}; }
+
+  // Whether Redis is queued at its source for a full copy. Returns true if that is a change.
+  bool set_waits(bool waits);
+  // The pilot's current facts, plus that flag.
+  LocalRedis current_facts() const;
+  struct Changes {
+    bool any = false;
+    bool release = false;         // Redis is a different server or version
+    bool followed_epoch = false;  // it has begun to follow another epoch's primary
+  };
+  // Updates reported_facts() and what is saved of them. Once Redis is promoted, also binds the
+  // lease to its process.
+  Changes refresh_facts(const LocalRedis& facts);
+  const LocalRedis& reported_facts() const { return reported_; }
+
+  // Gives Redis an order. Returns false if it has that order already.
+  bool order(RedisOrder wanted);
+  // Returns true if Redis is ordered to follow the primary of `epoch`, and has carried that out.
+  bool follows(std::uint64_t epoch) const;
+  // If `epoch` is the last that Redis has followed, and it still holds what it has applied of it:
+  // the tunnel port that it was given for that, even if the link is gone. Otherwise 0. The tap
+  // shows this: it ends with the process, and before a full copy replaces the data.
+  std::uint16_t held_port(std::uint64_t epoch) const;
+
+  void on_tunnel_port(std::uint64_t epoch, std::uint16_t port);
+  // Returns the open tunnel port of `epoch`, or 0.
+  std::uint16_t tunnel_port(std::uint64_t epoch) const {
+    return epoch == tunnel_epoch_ ? tunnel_port_ : std::uint16_t{0};
+  }
+  // Points the tunnel at the leader, or at the member that `view` names as the source, as soon as
+  // the replication id and that node's address are known.
+  void route_tunnel(const GroupView& view, const Messenger& messenger,
+                    const SetTunnelSource& set_source);
+  // The node that the tunnel was last pointed at; empty if none.
+  const std::string& source() const { return tunnel_source_.node; }
+  bool tunnel_leads_to(std::uint64_t epoch, const std::string& node) const {
+    return epoch == tunnel_epoch_ && node == source();
+  }
+
+  Bypass& bypass() { return bypass_; }
+  const Bypass& bypass() const { return bypass_; }
+
+ private:
+  struct TunnelSource {
+    std::uint64_t epoch = 0;
+    std::string node, address, replid;
+    friend bool operator==(const TunnelSource&, const TunnelSource&) = default;
+  };
+
+  const std::optional<RedisSettings> settings_;  // as of start-up
+  const Duration silence_;
+  const BacklogRules backlog_;
+  Lease& lease_;
+  Bypass bypass_;
+  std::unique_ptr<AofMarkFile> aof_mark_;
+  const StateFile* directory_ = nullptr;
+  std::string divergence_;  // as last saved
+  std::unique_ptr<RedisControl> control_;
+
+  LocalRedis reported_;
+  bool waits_ = false;
+  RedisOrder ordered_;
+  bool ordered_once_ = false;
+  std::uint64_t followed_epoch_ = 0;  // of the last order to follow that Redis carried out
+  std::string followed_replid_;
+  std::uint16_t followed_port_ = 0;
+
+  std::uint64_t tunnel_epoch_ = 0;  // 0 while no port is open
+  std::uint16_t tunnel_port_ = 0;
+  TunnelSource tunnel_source_;
+};
+
+}  // namespace azimuth

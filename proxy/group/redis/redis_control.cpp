@@ -1,0 +1,252 @@
+#include "proxy/group/redis/redis_control.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "conf/limits.h"
+#include "proxy/base/clock.h"
+#include "proxy/base/log.h"
+
+namespace azimuth {
+namespace {
+
+// CONFIG GET has two elements, ROLE three a replica.
+constexpr std::size_t kElementsMax = 3 * 1024;
+// A Redis at rest is asked every half a second, and answers at once.
+constexpr Duration kLookAfter = milliseconds(550);
+constexpr Duration kLookEvery = milliseconds(80);
+// A disk may take a moment, too.
+constexpr Duration kStandstillMost = milliseconds(700);
+
+}  // namespace
+
+RedisControl::RedisControl(uv_loop_t* loop, const RedisSettings& settings,
+                           std::string announce_host, std::uint16_t announce_port, Hooks hooks)
+    : settings_(settings),
+      hooks_(std::move(hooks)),
+      pilot_(std::move(announce_host), announce_port, clock_now()),
+      random_(std::random_device{}()),
+      client_(loop, client_hooks(), kControlReplyBytesMax, kElementsMax),
+      tap_(loop, tap_hooks()) {
+  pilot_.set_login(settings.username, settings.password);
+}
+
+RedisClient::Hooks RedisControl::client_hooks() {
+  const auto on_refused = [this](const std::string& error) {
+    hooks_.on_event({"redis_login_refused", error, true});
+  };
+  return {.on_open = [this] { on_open(); },
+          .on_lost = [this](std::string_view reason, int) { lost(reason); },
+          .on_reply = [this](const ParsedReply& reply) { on_reply(reply); },
+          .on_login_refused = on_refused,
+          .on_wake = [this] { on_timer(); },
+          .before_bytes = [this] { before_bytes(); }};
+}
+
+Tap::Hooks RedisControl::tap_hooks() {
+  Tap::Hooks hooks;
+  hooks.on_attached = [this](std::string_view replid) {
+    tap_replid_ = replid;
+    pilot_.on_tap(clock_now(), true, replid);
+    carry_out();
+  };
+  hooks.on_detached = [this] {
+    pilot_.on_tap(clock_now(), false);
+    tap_lost_ = true;
+    carry_out();
+  };
+  hooks.on_applied = [this](std::uint64_t offset) {
+    pilot_.on_applied(clock_now(), offset);
+    hooks_.on_applied(tap_replid_, offset);
+    carry_out(true);
+  };
+  hooks.may_ack = [this] {
+    // A primary that this node cannot command (any more) is not to be kept writable by it (I2).
+    const bool commanded = pilot_.facts().alive || !pilot_.facts().master;
+    return commanded && hooks_.may_ack();
+  };
+  hooks.random = [this] { return random_(); };
+  hooks.on_trouble = [this](std::string_view reason) {
+    pilot_.on_tap_trouble(clock_now(), reason);
+    carry_out();
+  };
+  return hooks;
+}
+
+void RedisControl::set_tls(const TlsContexts& tls) {
+  tls_ = tls.target(settings_.address);
+  tap_.set_tls(tls_);
+  if (!tls.redis) return;
+  pilot_.set_tls_replication(tls.tunnel != nullptr);
+  if (tls.tunnel) return;
+  log_warning(
+      "tunnel_plain",
+      {{"reason",
+        "Redis replicates from a plain port on 127.0.0.1. For TLS there, redis.tls_cert_file must "
+        "be valid for servers too, and come from a CA in redis.tls_ca_file"}});
+}
+
+void RedisControl::start() {
+  running_ = true;
+  on_timer();
+}
+
+void RedisControl::set_order(const RedisOrder& order) {
+  pilot_.set_order(clock_now(), order);
+  carry_out();
+}
+
+void RedisControl::on_tunnel_port(const TunnelPort& port) {
+  pilot_.on_tunnel_port(clock_now(), port);
+  carry_out();
+}
+
+void RedisControl::set_settings(const RedisSettings& settings) {
+  const bool other_login =
+      settings.username != settings_.username || settings.password != settings_.password;
+  settings_ = settings;
+  if (!other_login || !running_) return;
+  pilot_.set_login(settings.username, settings.password);
+  tap_.set_target(client_.address(), settings.username, settings.password);
+  // A connection that serves is logged in, and to lose it is to lose the lead.
+  const LocalRedis& facts = pilot_.facts();
+  if (!facts.alive || !facts.trouble.empty()) lost("the settings have a new login");
+}
+
+void RedisControl::on_login_works() {
+  const LocalRedis& facts = pilot_.facts();
+  if (!client_.connected() || client_.login_error().empty()) return;
+  if (!facts.alive || !facts.trouble.empty()) lost("Redis has azimuth's password again");
+}
+
+void RedisControl::rewrite_config(std::function<void(const std::string& error)> done) {
+  hooks_.on_rewritten = std::move(done);
+  pilot_.rewrite_config(clock_now());
+  carry_out();
+}
+
+void RedisControl::ask_offset(TakeOffset take) {
+  if (!running_ || !client_.connected() || !pilot_.facts().alive) return take(std::nullopt);
+  take_offset_ = std::move(take);
+  before_offset_ = pilot_.unanswered();
+  client_.send({{"ROLE"}});
+}
+
+void RedisControl::leave() {
+  pilot_.leave(clock_now());
+  carry_out();
+}
+
+void RedisControl::release() {
+  pilot_.release();
+  carry_out();
+}
+
+void RedisControl::close() {
+  running_ = false;
+  drop_connection();
+  client_.stop();
+  tap_.close();
+}
+
+// --- what the pilot wants ----------------------------------------------------------------------
+
+void RedisControl::on_timer() {
+  look_at_process();
+  pilot_.on_tick(clock_now(), random_());
+  carry_out();
+}
+
+// A busy Redis and a frozen one look the same from its socket, but not from its machine. (Only for
+// a primary is there no time to lose: a replica that stands still is one that lags.)
+void RedisControl::look_at_process() {
+  const Instant now = clock_now();
+  if (now < look_at_) return;
+  look_at_ = now + kLookEvery;
+  const bool leads = pilot_.facts().done == OrderKind::kLead;
+  if (stands_still_ || !leads || !process_.stands_still()) return;
+  stands_still_ = true;
+  pilot_.set_silence(std::min(silence_, kStandstillMost));
+  hooks_.on_event({"redis_stands_still",
+                   "process " + std::to_string(process_.id()) +
+                       " does not run at all: it was stopped, or waits for its disk",
+                   true});
+}
+
+void RedisControl::carry_out(bool only_offset) {
+  if (!running_) return;
+  // A hook that comes back here finds the loop below at work, which goes round again.
+  again_ = true;
+  if (carrying_out_) return;
+  carrying_out_ = true;
+  while (std::exchange(again_, false) && running_) {
+    const PilotOutbox outbox = pilot_.take_outbox();
+    again_ = outbox.close || outbox.connect || !outbox.commands.empty() || !outbox.events.empty() ||
+             outbox.facts_changed;
+    if (outbox.close) drop_connection();
+    if (outbox.connect) client_.connect(settings_.address, tls_);
+    if (!outbox.commands.empty() && hooks_.before_commands) hooks_.before_commands();
+    client_.send(outbox.commands);
+    const LocalRedis& facts = pilot_.facts();
+    if (outbox.facts_changed && !tap_.attached()) tap_.set_lineage(facts.replid, facts.offset);
+    tap_.set_wanted(outbox.want_tap);
+    if (outbox.want_tunnel_epoch != wanted_tunnel_) {
+      wanted_tunnel_ = outbox.want_tunnel_epoch;
+      hooks_.on_want_tunnel(wanted_tunnel_);
+    }
+    for (const PilotOutbox::Event& event : outbox.events) hooks_.on_event(event);
+    if (outbox.rewritten && hooks_.on_rewritten)
+      std::exchange(hooks_.on_rewritten, {})(*outbox.rewritten);
+    const bool news = std::exchange(tap_lost_, false) || outbox.facts_changed;
+    if (news && hooks_.on_facts) hooks_.on_facts(only_offset);
+    only_offset = false;
+  }
+  carrying_out_ = false;
+  const Instant next = earlier_of(pilot_.next_wakeup(), stands_still_ ? kNever : look_at_);
+  if (running_) client_.wake_in(ms_until(next, clock_now()));
+}
+
+// --- the connection ----------------------------------------------------------------------------
+
+void RedisControl::on_open() {
+  tap_.set_target(client_.address(), settings_.username, settings_.password);
+  client_.log_in(settings_.username, settings_.password);
+  pilot_.on_connected(clock_now());
+  carry_out();
+}
+
+void RedisControl::lost(std::string_view reason) {
+  drop_connection();
+  pilot_.on_disconnected(clock_now(), reason, random_());
+  carry_out();
+}
+
+void RedisControl::drop_connection() {
+  client_.close();
+  if (take_offset_) std::exchange(take_offset_, {})(std::nullopt);
+  process_.forget();
+  look_at_ = kNever;
+}
+
+void RedisControl::before_bytes() {
+  if (hooks_.on_woken) hooks_.on_woken();
+  if (!client_.connected()) return;  // that has ended the connection
+  process_.on_answer();
+  if (std::exchange(stands_still_, false)) pilot_.set_silence(silence_);
+  look_at_ = process_.is_known() ? clock_now() + kLookAfter : kNever;
+}
+
+void RedisControl::on_reply(const ParsedReply& reply) {
+  if (take_offset_ && before_offset_-- == 0) {
+    const std::vector<ParsedReply>& role = reply.elements;
+    std::optional<std::uint64_t> offset;
+    if (role.size() >= 2 && role[0].text == "master" && role[1].integer >= 0)
+      offset = static_cast<std::uint64_t>(role[1].integer);
+    return std::exchange(take_offset_, {})(offset);
+  }
+  if (reply.text.starts_with("# Server")) process_.on_info(reply.text);
+  pilot_.on_reply(clock_now(), flat_reply(reply));
+  carry_out();
+}
+
+}  // namespace azimuth

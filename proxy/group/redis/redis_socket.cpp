@@ -1,0 +1,103 @@
+#include "proxy/group/redis/redis_socket.h"
+
+#include <array>
+#include <cerrno>
+#include <utility>
+
+#include "conf/limits.h"
+
+namespace azimuth {
+namespace {
+
+constexpr std::size_t kReadBytes = 64 * kKiB;
+constexpr int kReadsPerTurn = 8;
+
+}  // namespace
+
+RedisSocket::RedisSocket(uv_loop_t* loop, Hooks hooks) : loop_(loop), hooks_(std::move(hooks)) {}
+
+int RedisSocket::open(const SocketAddress& address, const TlsTarget& tls) {
+  close();
+  if (const int error = socket_.dial(loop_, address, tls, this); error != 0) return error;
+  update_poll();
+  return 0;
+}
+
+void RedisSocket::adopt(int fd, std::shared_ptr<const TlsContext> tls) {
+  close();
+  socket_.open(loop_, fd, this);
+  socket_->accept_tls(std::move(tls), nullptr);
+  update_poll();
+}
+
+bool RedisSocket::handshaking() const {
+  return !closed() && !connected_ && socket_->tls() != nullptr && socket_->tls()->begun();
+}
+
+void RedisSocket::send(std::string_view bytes) {
+  if (!connected_ || bytes.empty()) return;
+  out_ += bytes;
+  flush();  // an error is left for the loop to find
+}
+
+void RedisSocket::pause(bool paused) {
+  if (connected_ && std::exchange(paused_, paused) != paused) update_poll();
+}
+
+void RedisSocket::close() {
+  socket_.close();
+  connected_ = paused_ = false;
+  out_.clear();
+}
+
+void RedisSocket::update_poll() {
+  const bool writes = !connected_ || !out_.empty() || socket_->backlog() != 0;
+  const int events =
+      (connected_ && !paused_ ? Wire::kReadable : 0) | (writes ? Wire::kWritable : 0);
+  socket_.watch(events, [](void* owner, int status, int ready) {
+    static_cast<RedisSocket*>(owner)->on_poll(status, ready);
+  });
+}
+
+void RedisSocket::on_poll(int status, int events) {
+  if (!connected_) {
+    if (const int error = socket_->take_error(status); error != 0) return lost(error);
+    connected_ = true;
+    update_poll();
+    return hooks_.on_open();
+  }
+  const ssize_t sent = (events & Wire::kWritable) != 0 ? flush() : 0;
+  if ((events & Wire::kWritable) != 0 && !has_unsent() && hooks_.on_sent) hooks_.on_sent();
+  // Redis's last words come first. A hook may close the connection, or open the next one.
+  if (status < 0 || (events & Wire::kReadable) != 0) on_readable();
+  if (connected_ && sent < 0) return lost(sent);
+  if (connected_ && status < 0) lost(socket_->take_error(status));
+}
+
+// Returns the bytes sent, or -errno.
+ssize_t RedisSocket::flush() {
+  const ssize_t n = out_.empty() ? socket_->flush() : socket_->write(out_);
+  if (n > 0) out_.erase(0, static_cast<std::size_t>(n));
+  update_poll();
+  return n;
+}
+
+void RedisSocket::on_readable() {
+  std::array<char, kReadBytes> bytes;
+  for (int i = 0; i < kReadsPerTurn && connected_ && !paused_; ++i) {
+    const ssize_t n = socket_->read(bytes.data(), bytes.size());
+    if (n == -EAGAIN) return;
+    if (n <= 0) return lost(n);
+    hooks_.on_bytes({bytes.data(), static_cast<std::size_t>(n)});
+    if (static_cast<std::size_t>(n) < bytes.size()) return;
+  }
+}
+
+void RedisSocket::lost(ssize_t error) {
+  error_ = static_cast<int>(error);
+  const std::string why = error == 0 ? "Redis closed the connection" : socket_->describe(error);
+  close();
+  hooks_.on_lost(why);
+}
+
+}  // namespace azimuth

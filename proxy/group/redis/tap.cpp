@@ -1,0 +1,212 @@
+#include "proxy/group/redis/tap.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "conf/letters.h"
+#include "conf/limits.h"
+#include "health/base/numbers.h"
+#include "health/redis/redis_pilot_settings.h"
+
+namespace azimuth {
+namespace {
+
+// A third of min-replicas-max-lag's second, and far below repl-timeout.
+constexpr Duration kAckInterval = milliseconds(300);
+constexpr Duration kStartInterval = milliseconds(20);
+
+// The n-th word of a line, counted from 0.
+std::string_view word(std::string_view line, int n) {
+  for (; n > 0; --n) take_until(line, ' ');
+  return take_until(line, ' ');
+}
+
+}  // namespace
+
+Tap::Tap(uv_loop_t* loop, Hooks hooks)
+    : hooks_(std::move(hooks)),
+      client_(loop, {.on_open = [this] { on_open(); },
+                     .on_lost = [this](std::string_view, int) { end(); },
+                     .on_stream = [this](std::string_view bytes) { on_bytes(bytes); },
+                     .on_wake = [this] { on_timer(); }}),
+      backoff_(milliseconds(10), milliseconds(500)) {}
+
+void Tap::set_target(const SocketAddress& address, std::string username, std::string password) {
+  address_ = address;
+  username_ = std::move(username);
+  password_ = std::move(password);
+}
+
+void Tap::set_lineage(std::string_view replid, std::uint64_t offset) {
+  known_replid_ = replid;
+  known_offset_ = offset;
+}
+
+void Tap::set_wanted(bool wanted) {
+  if (wanted == wanted_ || closing_) return;
+  wanted_ = wanted;
+  if (wanted) {
+    backoff_.reset();
+    arm_timer(milliseconds(0));
+  } else {
+    client_.close();
+    leave_stream();
+  }
+}
+
+void Tap::close() {
+  wanted_ = false;
+  closing_ = true;
+  client_.stop();
+  phase_ = Phase::kAway;
+}
+
+// --- connecting --------------------------------------------------------------------------------
+
+void Tap::on_timer() {
+  if (!wanted_) return;
+  if (phase_ == Phase::kAway) return connect();
+  if (phase_ != Phase::kStream) return;
+  settled_ = !awaiting_start_;
+  acknowledge();
+  arm_timer(awaiting_start_ ? kStartInterval : kAckInterval);
+}
+
+void Tap::connect() {
+  if (address_.size == 0) return arm_timer(backoff_.next(hooks_.random()));
+  phase_ = Phase::kConnecting;
+  client_.dial(address_, tls_);
+}
+
+void Tap::on_open() {
+  line_.clear();
+  phase_ = Phase::kGreeting;
+  greetings_ = password_.empty() ? 2 : 3;
+  client_.log_in(username_, password_);
+  command({"REPLCONF", "capa", "eof", "capa", "psync2"});
+  // A copy without any data. Redis 6 does not know it and sends them all.
+  command({"REPLCONF", "rdb-filter-only", ""});
+}
+
+// Refused, lost, or a reply that no Redis gives: again later.
+void Tap::end() {
+  // A promotion ends every stream, and a primary without its tap refuses writes: no time to lose.
+  const bool at_once = std::exchange(settled_, false);
+  if (at_once) backoff_.reset();
+  client_.close();
+  leave_stream();
+  if (wanted_) arm_timer(at_once ? milliseconds(0) : backoff_.next(hooks_.random()));
+}
+
+void Tap::leave_stream() {
+  const bool was_attached = phase_ == Phase::kStream;
+  phase_ = Phase::kAway;
+  if (was_attached) hooks_.on_detached();
+}
+
+// --- what Redis says ---------------------------------------------------------------------------
+
+void Tap::on_bytes(std::string_view bytes) {
+  while (!bytes.empty() && phase_ != Phase::kStream) {
+    if (phase_ == Phase::kCopy) {
+      skip_copy(bytes);
+      continue;
+    }
+    if (!take_line(bytes)) break;
+    const std::string line = std::exchange(line_, {});
+    if (!line.empty()) on_line(line);  // an empty one keeps a waiting replica patient
+    if (phase_ == Phase::kAway) return;
+  }
+  if (line_.size() > kSyncLineBytesMax) return end();
+  if (phase_ != Phase::kStream || bytes.empty()) return;
+  awaiting_start_ = false;
+  applied_ += bytes.size();
+  hooks_.on_applied(applied_);
+}
+
+bool Tap::take_line(std::string_view& bytes) {
+  const bool whole = bytes.find('\n') != std::string_view::npos;
+  line_ += take_until(bytes, '\n');
+  if (!whole) return false;
+  if (line_.ends_with('\r')) line_.pop_back();
+  return true;
+}
+
+void Tap::on_line(const std::string& line) {
+  if (phase_ == Phase::kAsking) return on_sync_reply(line);
+  if (phase_ == Phase::kCopyHead) return on_copy_head(line);
+  // Refusals show in what follows; which Redis takes only when nothing else is outstanding.
+  if (phase_ == Phase::kGreeting && --greetings_ == 0) ask_sync();
+}
+
+void Tap::ask_sync() {
+  phase_ = Phase::kAsking;
+  // What is known may change before the answer comes, and that goes by the question.
+  replid_ = known_replid_;
+  applied_ = known_offset_;
+  if (known_replid_.empty()) return command({"PSYNC", "?", "-1"});
+  command({"PSYNC", known_replid_, std::to_string(known_offset_ + 1)});
+}
+
+void Tap::on_sync_reply(const std::string& line) {
+  if (line.starts_with("+CONTINUE")) {
+    const std::string_view replid = word(line, 1);
+    if (!replid.empty()) replid_ = replid;
+    awaiting_start_ = false;
+    return start_stream();
+  }
+  if (line.starts_with("+FULLRESYNC")) {
+    replid_ = word(line, 1);
+    applied_ = leading_number(word(line, 2));
+    phase_ = Phase::kCopyHead;
+    return;
+  }
+  // What was known of the stream may have been the reason.
+  known_replid_.clear();
+  // A replica without its link, and one that loads, will take it later.
+  const bool passes = line.starts_with("-NOMASTERLINK") || line.starts_with("-LOADING");
+  const std::string why =
+      passes ? std::string() : explain_refusal("PSYNC", std::string_view(line).substr(1));
+  end();
+  if (!why.empty()) hooks_.on_trouble(why);
+}
+
+void Tap::on_copy_head(const std::string& line) {
+  awaiting_start_ = line.starts_with(CopyMark::kPrefix);
+  if (awaiting_start_) {
+    mark_.begin(line);
+    if (line.size() != CopyMark::kPrefix.size() + CopyMark::kBytes) return end();
+  } else if (line.starts_with('$')) {
+    copy_left_ = leading_number(std::string_view(line).substr(1));
+  } else {
+    return end();
+  }
+  phase_ = Phase::kCopy;
+  if (!awaiting_start_ && copy_left_ == 0) start_stream();
+}
+
+// Behind a copy with a mark nothing comes until it is ACKed.
+void Tap::skip_copy(std::string_view& bytes) {
+  if (!awaiting_start_) {
+    const std::size_t part = std::min<std::uint64_t>(copy_left_, bytes.size());
+    bytes.remove_prefix(part);
+    copy_left_ -= part;
+    if (copy_left_ == 0) start_stream();
+    return;
+  }
+  if (mark_.feed(std::exchange(bytes, {}))) start_stream();
+}
+
+void Tap::start_stream() {
+  phase_ = Phase::kStream;
+  acknowledge();
+  arm_timer(awaiting_start_ ? kStartInterval : kAckInterval);
+  hooks_.on_attached(replid_);
+  if (phase_ == Phase::kStream) hooks_.on_applied(applied_);
+}
+
+void Tap::acknowledge() {
+  if (hooks_.may_ack()) command({"REPLCONF", "ACK", "0"});
+}
+
+}  // namespace azimuth

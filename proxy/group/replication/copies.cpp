@@ -1,0 +1,62 @@
+#include "proxy/group/replication/copies.h"
+
+#include <variant>
+
+#include "conf/limits.h"
+
+namespace azimuth {
+
+void Copies::lead(const GroupView& view, const std::string& self, std::uint64_t offset) {
+  offset_.set_rules(view.epoch, view.quorum_copies, view.counted);
+  offset_.on_written(offset);
+  voters_ = view.counted;
+  std::erase(voters_, self);
+  publish();
+}
+
+void Copies::on_written(std::uint64_t offset) {
+  offset_.on_written(offset);
+  publish();
+}
+
+void Copies::on_grant(std::string_view node, std::uint64_t offset) {
+  offset_.on_applied(node, {offset_.epoch(), offset});
+  publish();
+}
+
+std::vector<std::string> Copies::await() {
+  std::vector<std::string> silent;
+  for (const std::string& voter : voters_) {
+    send_(voter, TellApplied{offset_.epoch()});
+    if (!talking_.contains(voter)) silent.push_back(voter);
+  }
+  return silent;
+}
+
+void Copies::on_applied(Instant now, const std::string& leader, Position applied) {
+  applied_ = applied;
+  if (now < asked_until_) send_(leader, HasApplied{applied_});
+}
+
+bool Copies::on_message(Instant now, const std::string& from, const GroupMessage& message) {
+  if (const auto* asked = std::get_if<TellApplied>(&message)) {
+    if (asked->epoch == applied_.epoch) {
+      asked_until_ = now + milliseconds(kTellCopiesMs);
+      send_(from, HasApplied{applied_});
+    }
+    return true;
+  }
+  const auto* told = std::get_if<HasApplied>(&message);
+  if (told == nullptr) return false;
+  talking_.insert(from);
+  offset_.on_applied(from, told->position);
+  publish();
+  return true;
+}
+
+void Copies::publish() {
+  const Position safe = offset_.get();
+  if (safe != safe_.get()) safe_.set(safe);
+}
+
+}  // namespace azimuth

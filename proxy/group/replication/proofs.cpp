@@ -1,0 +1,79 @@
+#include "proxy/group/replication/proofs.h"
+
+#include <variant>
+
+#include "conf/limits.h"
+#include "proxy/base/log.h"
+
+namespace azimuth {
+namespace {
+
+constexpr unsigned kUnansweredProofsTold = 50;
+// A primary of an older release counts each question as a refused message.
+constexpr Duration kAskOlderEvery = seconds(2);
+
+}  // namespace
+
+// --- as a replica's node -------------------------------------------------------------------------
+
+void Proofs::on_tick(Instant now) {
+  if (now < next_wakeup()) return;
+  const bool older = answered_epoch_ != view_.epoch && unanswered_ >= kUnansweredProofsTold;
+  ask_at_ = now + (older ? kAskOlderEvery : milliseconds(kProofEveryMs));
+  messenger_.send(view_.leader, AskOffset{static_cast<std::uint64_t>(now.ms)});
+  if (answered_epoch_ == view_.epoch || ++unanswered_ != kUnansweredProofsTold) return;
+  log_info("proofs_unanswered",
+           {{"node", view_.leader},
+            {"reason", "the primary's azimuth does not tell its offset, as older releases do not"},
+            {"effect", "the first reads after a quiet time go to the primary"}});
+}
+
+bool Proofs::on_message(Instant now, const std::string& from, const GroupMessage& message) {
+  if (const auto* question = std::get_if<AskOffset>(&message)) {
+    if (waiting_.size() < kMembersMax) waiting_[from] = question->asked_ms;
+    ask_redis();
+    return true;
+  }
+  const auto* told = std::get_if<HasOffset>(&message);
+  if (told == nullptr) return false;
+  const bool expected = from == view_.leader && told->position.epoch == view_.epoch &&
+                        told->asked_ms <= static_cast<std::uint64_t>(now.ms);
+  if (!expected) return true;
+  answered_epoch_ = view_.epoch;
+  unanswered_ = 0;
+  freshness_.add(told->asked_ms, told->position);
+  reached_ = reached();
+  take_(Instant{static_cast<std::int64_t>(told->asked_ms)}, told->position);
+  return true;
+}
+
+std::optional<Instant> Proofs::reached() const {
+  const std::optional<Freshness::Proof> proof = freshness_.reached(applied_.get());
+  return proof ? Instant{static_cast<std::int64_t>(proof->asked_ms)} : reached_;
+}
+
+std::optional<Duration> Proofs::lag(Instant now) const {
+  const std::optional<Instant> since = reached();
+  return since && !view_.leading ? std::optional(now - *since) : std::nullopt;
+}
+
+// --- as the primary's node -----------------------------------------------------------------------
+
+void Proofs::ask_redis() {
+  if (!view_.leading || !view_.leader_ready) waiting_.clear();
+  if (waiting_.empty() || !asked_.empty()) return;
+  asked_.swap(waiting_);
+  redis_.control().ask_offset(
+      [this, epoch = view_.epoch](std::optional<std::uint64_t> offset) { answer(epoch, offset); });
+}
+
+void Proofs::answer(std::uint64_t epoch, std::optional<std::uint64_t> offset) {
+  const auto asked = std::exchange(asked_, {});
+  if (!offset || !lease_.holds(epoch)) return;
+  for (const auto& [node, asked_ms] : asked) {
+    messenger_.send(node, HasOffset{asked_ms, {epoch, *offset}});
+  }
+  ask_redis();
+}
+
+}  // namespace azimuth

@@ -1,0 +1,53 @@
+// Asks the Kubernetes API for the `replicas` of one StatefulSet, as this pod's service account.
+// This GET is all that azimuth ever sends there.
+//
+// Invariants: one question is open at a time, and it is bounded in time and size. The token goes
+// only to a server that ca.crt vouches for, and into no text. Owned by the control thread.
+#pragma once
+
+#include <uv.h>
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "conf/settings.h"
+#include "health/operations/scaling.h"
+#include "proxy/group/redis/redis_socket.h"
+#include "proxy/net/name_lookup.h"
+
+namespace azimuth {
+
+class ScaleQuestion {
+ public:
+  // `on_ended` is called from the loop when a connection has ended: poll() then has the answer.
+  ScaleQuestion(uv_loop_t* loop, const ClusterSettings& cluster, std::function<void()> on_ended);
+
+  // Drops a question that is still open.
+  void ask(Instant now);
+  // Returns each question's answer once. Call it several times a second.
+  std::optional<ScaleAnswer> poll(Instant now);
+  void close();
+
+ private:
+  bool prepare();
+  void connect();
+  void read_reply(std::string_view why_closed);
+  void fail(std::string trouble, std::string advice);
+  void fail_to_reach(std::string_view why);
+
+  const std::string set_, directory_;
+  std::optional<Endpoint> server_;  // unset outside Kubernetes
+  NameLookup lookup_;
+  std::vector<SocketAddress> addresses_;   // the last one is tried, and dropped if it fails
+  std::shared_ptr<const TlsContext> tls_;  // ca.crt is read again after a failure
+  RedisSocket socket_;
+
+  std::optional<Instant> asked_;  // set while a question is open
+  std::string request_, reply_;
+  std::optional<ScaleAnswer> answer_;
+};
+
+}  // namespace azimuth

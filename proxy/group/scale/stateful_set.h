@@ -1,0 +1,47 @@
+// A pod's part in cluster.stateful_set: it carries out what health/operations/scaling.h decides.
+// Owned by the control thread.
+#pragma once
+
+#include <uv.h>
+
+#include <functional>
+#include <memory>
+
+#include "conf/settings.h"
+#include "health/leadership/leadership.h"
+#include "health/operations/scaling.h"
+#include "proxy/group/scale/scale_question.h"
+
+namespace azimuth {
+
+class StatefulSet {
+ public:
+  // Null unless the node is a pod of cluster.stateful_set. `on_news` asks for a round.
+  static std::unique_ptr<StatefulSet> of(uv_loop_t* loop, const Settings& settings, Instant now,
+                                         const std::function<void()>& on_news);
+  StatefulSet(uv_loop_t* loop, const ClusterSettings& cluster, std::uint32_t ordinal, Instant now,
+              std::function<void()> on_news);
+
+  Scaling& machine() { return scaling_; }
+  // Call in each round, before leadership's outbox is taken. `random`: 64 random bits.
+  void on_round(Instant now, Leadership& leadership, std::uint64_t random);
+  // At the first call: returns true, and a later round calls `go_on` when the node may stop. Any
+  // further call cancels that and returns false.
+  bool delay_stop(Instant now, std::function<void()> go_on);
+  // The node has left its cluster. Like close(), and a stop that was delayed goes on.
+  void resign();
+  void close();
+
+ private:
+  void log_findings(Instant now);
+  void check_stop(Instant now);
+
+  Scaling scaling_;
+  ScaleQuestion question_;
+  std::uint32_t logged_replicas_ = 0;
+  Findings logged_;
+  bool stopping_ = false, delay_logged_ = false, closed_ = false;
+  std::function<void()> go_on_;
+};
+
+}  // namespace azimuth

@@ -1,0 +1,189 @@
+// What a node reports about itself and its group: the facts behind /status, /metrics, /readyz and
+// the status page. Plain values, gathered by the control thread.
+//
+// Large because ClusterReport has a member for each field of /status.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "conf/position.h"
+#include "health/config/messages.h"
+#include "health/operations/direct_clients.h"
+#include "health/operations/findings.h"
+#include "proxy/group/redis/redis_usage.h"
+#include "proxy/group/status/peer_report.h"
+#include "proxy/group/status/shard_report.h"
+#include "proxy/group/status/sync_report.h"
+#include "proxy/merge/progress.h"
+
+namespace azimuth {
+
+// The primary's view of a replica for back-pressure: the lag that the replica reported, and how
+// much that delays writes (health/replication/back_pressure.h).
+struct MemberPressure {
+  std::string standing;  // to_string(ReplicaStanding)
+  uint64_t lag_bytes = 0;
+  int64_t lag_ms = 0;
+  double position = 0;  // on the ramp from no delay (0) to the full delay (1)
+  double weight = 1;
+  int64_t age_ms = 0;  // of the oldest write that it lacks
+};
+
+struct MemberStatus {
+  std::string id, zone, region;
+  std::string role;  // "primary", "replica"
+  bool alive = false;
+  bool ready = false;
+  Position position;
+  uint64_t lag_bytes = 0;                       // behind the primary
+  std::optional<MemberPressure> pressure = {};  // set for replicas, on the primary's node only
+  // Of the reporting node: why /readyz/synced fails even if its copy is whole.
+  std::string not_counted = {};
+  // From the reporting node. Unset for that node itself, and for one that is dead or not measured.
+  std::optional<int64_t> round_trip_ms = {};
+};
+
+// A witness: a node that votes but has no Redis.
+struct WitnessStatus {
+  std::string id, zone, region;
+  bool alive = false;
+  std::optional<int64_t> round_trip_ms = {};  // as of a member
+};
+
+// One counter of the datagrams or links between nodes; see proxy/peer.
+struct NamedCount {
+  std::string name;
+  uint64_t count = 0;
+};
+
+// The state of an operator's request (a "wish"). `how` is "under way", "done", or kWishRefused
+// followed by the reason.
+inline constexpr std::string_view kWishRefused = "refused: ";
+struct WishOutcome {
+  uint64_t id = 0;
+  std::string how;
+};
+
+// Of a member that copies from a source, or did (migration.h).
+struct SourceReport {
+  std::string address;
+  std::string stage;     // a TakeoverStage, or "over"
+  std::string text;      // for people
+  bool fails = false;    // the source stands in the way, as `text` says
+  std::string obstacle;  // why a takeover would be refused; empty: it may be tried
+  bool copied = false;   // this member's Redis has a whole copy, and the stage is not "over"
+
+  friend bool operator==(const SourceReport&, const SourceReport&) = default;
+};
+
+// The part of the report that only a node in a cluster has.
+struct ClusterReport {
+  std::string name;
+  std::vector<std::string> voters;
+  std::vector<std::string> removed;  // taken out by an operator
+  std::string primary_region;        // named by an operator; empty: none
+  std::vector<WitnessStatus> witnesses;
+  uint64_t sidecars = 0;            // known other nodes that do not vote
+  std::string switchover;           // outcome of the last switchover requested at this node
+  std::string change;               // outcome of the last membership change requested here
+  std::vector<WishOutcome> wishes;  // the most recent requests made by POST
+  std::string aligned;              // what the last align requested here has done, in lines
+  // How far this member's clock is ahead of the primary's. Unset if unknown, and on the primary.
+  std::optional<int64_t> clock_ahead_ms;
+  // How old the state of this member's replica is at most. Unset in the same cases.
+  std::optional<int64_t> lag_ms;
+  uint32_t write_delay_us = 0;  // on the primary: the delay of each write due to back-pressure
+  // Pairs of a member and the node that it replicates from. The primary lists all members, a
+  // replica only itself.
+  std::vector<std::pair<std::string, std::string>> sources;
+  uint64_t source_changes = 0;       // changes of source that this node ordered as the primary
+  std::vector<config::Note> config;  // where members differ, and what is not shared
+  DirectClients direct;              // at this node's Redis
+  std::vector<std::string> bypass;   // warnings of who goes past azimuth, at any member
+  std::optional<SourceReport> source;
+  std::vector<NamedCount> datagrams;
+  std::vector<NamedCount> links;                   // three gauges, then totals since the start
+  std::vector<PeerReport> peers;                   // link traffic by peer
+  std::optional<SyncsReport> syncs;                // set if this node has a Redis
+  std::optional<merge::MergeReport> merges;        // likewise
+  std::optional<int64_t> certificate_ends_unix_s;  // unset if links use only the cluster key
+  // The ids of the cluster keys in the key file, and of those that are still accepted beside them.
+  std::vector<std::string> keys, former_keys;
+  std::string placing;  // on the primary: what cluster.prefer is waiting for; empty: nothing
+};
+
+// The part of the report that only a node with [follow] has.
+struct FollowReport {
+  struct Polled {
+    std::string address;
+    bool answers = false;
+    std::string trouble;
+  };
+  std::string name;    // that the Sentinels know the group by
+  std::string replid;  // of the present history
+  bool holding = false;
+  unsigned quorum_replicas = 0;
+  std::vector<Polled> servers, sentinels;
+};
+
+// The local Redis, as of the last probe.
+struct RedisFacts {
+  std::string address;
+  std::string status;  // "up", "stuck", "down"
+  std::string reason;  // why it is not up, or why writes fail
+  bool loading = false;
+  bool writes_fail = false;  // Redis is out of disk or memory
+  std::string version, run_id, replid;
+  std::string server_name, valkey_version;  // Valkey only; its `version` is a Redis version
+  std::string role;                         // as Redis reports it: "master", "replica", "unknown"
+  int64_t offset = -1;
+  std::optional<RedisUsage> usage = {};
+};
+
+struct ProcessFacts {
+  uint64_t resident_bytes = 0;
+  double cpu_seconds = 0;
+  uint64_t open_files = 0;
+  int64_t start_unix_time_s = 0;
+};
+
+// A certificate that this node presents to clients or to Redis.
+struct CertificateExpiry {
+  std::string use;  // "listen.N" or "redis"
+  std::string file;
+  int64_t ends_unix_s = 0;
+};
+
+struct NodeReport {
+  std::string id, zone, region, version;
+  std::string role;  // "primary", "replica", "witness", "sidecar", "follower"
+  uint64_t epoch = 0;
+  std::optional<std::string> primary;  // a node id
+  bool isolated = false;
+  std::string why;  // why there is no primary, or another problem for operators
+  bool ready = false;
+  std::string not_ready_reason;  // for /readyz and people
+  bool ready_for_reads = false;  // it is ready, or cut off with a replica to read
+  bool draining = false;
+  uint32_t workers = 0;
+  std::string_view io;  // "epoll" or "io_uring"
+  uint64_t uptime_s = 0;
+  std::vector<std::string> listen;  // endpoints as text
+  std::optional<RedisFacts> redis;  // unset if this node has no Redis
+  std::vector<CertificateExpiry> certificates;
+  bool certificate_expired = false;  // one that is in use; `why` names it
+  std::vector<MemberStatus> members;
+  std::optional<ClusterReport> cluster;
+  std::optional<FollowReport> follow;
+  std::optional<ShardsReport> shards;
+  UsageByServer usage;  // of followed servers, or of those of a Redis Cluster
+  ProcessFacts process;
+  Findings findings;  // warnings and problems
+};
+
+}  // namespace azimuth

@@ -1,0 +1,96 @@
+// Asks the source what it is, gives its users to the local Redis, and fences it after a takeover.
+//
+// Invariants: the fence is the only change made at the source. Azimuth's own user is never changed
+// at the local Redis. Owned by the control thread, and not to be destroyed by one of its hooks.
+#pragma once
+
+#include <uv.h>
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "conf/settings.h"
+#include "health/config/startup.h"
+#include "health/operations/source_survey.h"
+#include "health/redis/redis_state.h"
+#include "proxy/base/reply_parser.h"
+#include "proxy/group/redis/polled_server.h"
+
+namespace azimuth {
+
+class SourceWatch {
+ public:
+  struct Hooks {
+    std::function<void()> on_news;
+    // Asked when a round begins. If it is not 0, the round also lists the source's clients, and
+    // ends in on_end() with that number and the reply to CLIENT LIST. `again`: it is not the first
+    // for that number.
+    std::function<std::uint64_t()> wants_end;
+    std::function<void(std::uint64_t attempt, const ParsedReply& clients, bool again)> on_end;
+  };
+
+  // Requires settings.source and settings.redis.
+  SourceWatch(uv_loop_t* loop, const Settings& settings, const TlsContexts& tls, Hooks hooks);
+  // Takes the logins.
+  void set_settings(const Settings& settings);
+  // Begins a round at the source unless one is open. With `copy_users`, one at the local Redis too.
+  void poll(bool copy_users);
+
+  // Why the source does not answer, and what to do; empty while it does.
+  const std::string& trouble() const { return trouble_; }
+  // As of its last answer. The address has size 0 before the first.
+  const RedisState& state() const { return state_; }
+  const SocketAddress& address() const { return address_; }
+  // Compares the local Redis with what the source has last told of its start.
+  void compare(const config::Startup& local);
+  const config::Differences& differences() const { return differences_; }
+  // It has the fence of a cluster's member, or of a source that was taken over from.
+  bool fenced() const { return fenced_; }
+  // The local ports of this process's connections to it.
+  std::vector<std::uint16_t> own_ports() const;
+
+  // Why clients that log in at the source could not at the local Redis; empty if they could.
+  std::string why_logins_fail() const;
+  const UserRules& copied_users() const { return copied_; }
+  // The source answers, and the local Redis has all of its users.
+  bool has_copied_users() const { return trouble_.empty() && copied_ == wanted_users(); }
+
+  // The next round fences the source. The result is its error, or empty; nothing until it answers.
+  void fence() { wants_fence_ = true; }
+  const std::optional<std::string>& fence_result() const { return fence_result_; }
+
+ private:
+  std::vector<std::string> source_questions(bool thorough);
+  void on_source(const PolledServer::Round& round);
+  void on_source_trouble(Contact contact, const std::string& why);
+  std::vector<std::string> local_questions();
+  void on_local(const PolledServer::Round& round);
+  UserRules wanted_users() const;
+
+  const Hooks hooks_;
+  const bool tls_;
+  PolledServer::Access source_access_, local_access_;
+  PolledServer source_, local_;
+
+  std::string trouble_ = "it has not answered yet";
+  RedisState state_, local_state_;
+  SocketAddress address_;
+  config::Startup startup_;
+  config::Differences differences_;
+  std::string startup_sign_;
+  bool wants_startup_ = true;
+  bool fenced_ = false;
+  std::uint64_t asked_for_ = 0;  // what wants_end() said for the open round
+  std::uint64_t listed_for_ = 0;
+  bool wants_fence_ = false, asks_fence_ = false;
+  std::optional<std::string> fence_result_;
+
+  UserRules users_;  // of the source; empty if it does not list them
+  UserRules sent_, copied_, local_users_;
+  std::string users_refusal_;  // of the local Redis
+};
+
+}  // namespace azimuth

@@ -1,0 +1,465 @@
+#include "proxy/group/takeover/takeover_driver.h"
+
+#include <algorithm>
+#include <set>
+#include <tuple>
+#include <utility>
+
+#include "health/leadership/choice.h"
+#include "proxy/base/log.h"
+
+namespace azimuth {
+namespace {
+
+using Weight = config::Difference::Weight;
+
+constexpr Duration kSourcePollEvery = milliseconds(200);
+constexpr Duration kFirstPrimaryWithin = seconds(10);
+constexpr Duration kSourceFencedWithin = seconds(2);
+constexpr Duration kUsersSharedWithin = seconds(30);
+
+}  // namespace
+
+TakeoverDriver::TakeoverDriver(uv_loop_t* loop, const Settings& settings, const StateFile& file,
+                               Messenger& messenger, MemberRedis& redis, ConfigKeeper& config)
+    : settings_(settings),
+      file_(file),
+      messenger_(messenger),
+      gossip_(messenger.gossip()),
+      redis_(redis),
+      config_(config),
+      takeover_(settings.node.id, gossip_.self().boot),
+      tunnel_(loop) {}
+
+void TakeoverDriver::start(uv_loop_t* loop, const TlsContexts& tls, Instant now,
+                           std::function<void()> on_news) {
+  if (!settings_.source || !settings_.redis || !votes(settings_)) return;
+  const std::uint32_t expected = gossip_.self().bootstrap_expect;
+  if (expected == 0) return;  // it founds no cluster
+  tls_ = tls;
+  report_.address = to_string(settings_.source->address);
+  mark_ = load_source_mark(file_);
+  over_ = mark_.over;
+  // A cluster of one first listens whether there is one already.
+  listen_until_ =
+      now + milliseconds(expected == 1 ? std::max(settings_.cluster->lease_ms, 1000U) : 0);
+  watch_ = std::make_unique<SourceWatch>(
+      loop, settings_, tls,
+      SourceWatch::Hooks{std::move(on_news), [this] { return takeover_.wants_end(); },
+                         [this](std::uint64_t attempt, const ParsedReply& clients, bool again) {
+                           on_end(attempt, clients, again);
+                         }});
+}
+
+void TakeoverDriver::set_settings(const Settings& settings) {
+  if (!watch_ || !settings.source) return;
+  settings_ = settings;
+  watch_->set_settings(settings);
+  if (copies_) redis_.control().set_replica_login(*settings.source);
+}
+
+void TakeoverDriver::close() {
+  settle("the node stops");
+  tunnel_.close();
+  watch_.reset();
+  retired_.reset();
+}
+
+// --- a round -------------------------------------------------------------------------------------
+
+bool TakeoverDriver::on_round(Instant now, const GroupState& state, const GroupView& view) {
+  if (!watch_ || !redis_.started()) return false;
+  const auto shown = [this] {
+    return std::tuple(report_, forwards(), abstains(), takeover_.holds(), watch_->address(),
+                      watch_->differences().size());
+  };
+  const auto before = shown();
+  watch_cluster(state);
+  if (over_) {
+    steer_redis(false);
+    finish(now, view);
+    return !watch_ || before != shown();
+  }
+  if (now >= poll_at_) watch_->compare(config_.startup());
+  if (!adopted_ && why_not_adopted(now).empty()) adopted_ = keep_mark();
+  const Takeover::Sight seen = sight(now);
+  synced_once_ = synced_once_ || seen.stage == TakeoverStage::kFollowing;
+  takeover_.on_sight(now, seen);
+  if (takeover_.committed()) keep_mark();
+  if (takeover_.holds() && ports_.empty()) ports_ = watch_->own_ports();
+  if (!takeover_.holds()) ports_.clear();
+  steer_redis(abstains() && adopted_);
+  if (const std::optional<TakeoverNotice> notice = takeover_.take_notice(now)) {
+    for (const std::string& node : seen.others)
+      messenger_.send(DatagramKind::kTakeover, messenger_.address_of(node), encode(*notice));
+  }
+  if (!takeover_.holds() && !takeover_.committed()) settle(takeover_.failure());
+  if (now >= answer_by_) settle("it has begun, and goes on by itself: " + view.why);
+
+  const std::string stage(to_string(takeover_.own().stage));
+  report_.obstacle = takeover_.obstacle({});
+  report_.fails = seen.why.starts_with(about_source(""));
+  report_.copied = takeover_.own().stage > TakeoverStage::kCopying;
+  const bool news = std::exchange(report_.stage, stage) != stage;
+  if (std::exchange(report_.text, text(seen)) != report_.text || news) {
+    const bool fails = synced_once_ ? !seen.why.empty() : adopted_ && report_.fails;
+    log_event(fails ? LogLevel::kWarn : LogLevel::kInfo, "source",
+              {{"stage", stage}, {"text", report_.text}});
+  }
+  if (now >= poll_at_ || takeover_.wants_end() != 0) {
+    poll_at_ = now + kSourcePollEvery;
+    watch_->poll(copies_ && !takeover_.holds());
+  }
+  return before != shown();
+}
+
+void TakeoverDriver::watch_cluster(const GroupState& state) {
+  // A promise alone proves no takeover: a member makes one in any start without [source]. And one
+  // that had committed and promised nothing may go back to the source.
+  if (!adopted_ && mark_.committed && state.promised > 0) {
+    voted_ = adopted_ = true;
+    TakeoverTerms terms = *mark_.committed;
+    terms.keep_source = terms.keep_source || !marked();  // nobody asked to fence another server
+    takeover_.resume(terms);
+  }
+  const std::vector<const NodeRecord*> nodes = gossip_.nodes();
+  over_ =
+      over_ || state.electorate.version > 0 || std::ranges::any_of(nodes, &NodeRecord::has_state);
+}
+
+// Whether data_dir says where this member stands.
+bool TakeoverDriver::keep_mark() {
+  SourceMark wanted{report_.address, gossip_.self().bootstrap_expect, std::nullopt, over_};
+  if (takeover_.committed()) wanted.committed = takeover_.own().terms;
+  if (wanted != mark_ && save_source_mark(file_, wanted).ok()) mark_ = wanted;
+  return wanted == mark_;
+}
+
+Instant TakeoverDriver::next_wakeup() const {
+  if (!watch_) return kNever;
+  return over_ ? poll_at_ : earlier_of(poll_at_, takeover_.next_wakeup());
+}
+
+void TakeoverDriver::steer_redis(bool copies) {
+  RedisControl& control = redis_.control();
+  if (std::exchange(copies_, copies) != copies) {
+    control.set_replica_login(copies ? *settings_.source : control.settings());
+  }
+  if (!copies) return tunnel_.close();
+  tunnel_.lead_to(why_not_loaded().empty() ? watch_->address() : SocketAddress{},
+                  tls_.target(settings_.source->address));
+  const std::uint16_t port = tunnel_.open(tls_.tunnel);
+  if (port != redis_.tunnel_port(kSourceEpoch)) redis_.on_tunnel_port(kSourceEpoch, port);
+}
+
+std::optional<RedisOrder> TakeoverDriver::order() const {
+  if (!copies_ || !watch_) return std::nullopt;
+  return RedisOrder{OrderKind::kFollow, kSourceEpoch, report_.address, watch_->state().replid};
+}
+
+// --- where this member stands --------------------------------------------------------------------
+
+std::string TakeoverDriver::about_source(const std::string& what) const {
+  return "the source " + report_.address + what;
+}
+
+// A member that has lost its disk must not take an old source for the present one. So it needs to
+// hear that there is no cluster: from all members, or from most if the copying is known to be on.
+std::string TakeoverDriver::why_not_begun(Instant now) const {
+  const std::vector<const NodeRecord*> nodes = gossip_.nodes();
+  const auto present = static_cast<std::size_t>(
+      1 + std::ranges::count_if(nodes, [](auto* each) { return each->member && each->lives(); }));
+  const bool on = marked() || std::ranges::any_of(takeover_.notices(), [](const auto& entry) {
+                    return entry.second.stage != TakeoverStage::kWaiting;
+                  });
+  const std::size_t expected = gossip_.self().bootstrap_expect;
+  if (present < (on ? expected / 2 + 1 : expected)) return why_no_ballot();
+  // The others could take over without one that is cut off, and it would go on forwarding.
+  if (!marked() && present > expected) return why_no_ballot();
+  return now < listen_until_ ? "waiting to hear from the other nodes" : "";
+}
+
+std::string TakeoverDriver::why_not_adopted(Instant now) const {
+  if (marked()) return why_not_begun(now);
+  if (!watch_->trouble().empty()) return about_source(" cannot be asked: " + watch_->trouble());
+  if (std::string why = why_not_begun(now); !why.empty()) return why;
+  if (watch_->fenced()) {
+    return about_source(
+        " refuses writes, as after a takeover: remove [source], or, to copy from it again, send it "
+        "CONFIG SET min-replicas-to-write 0");
+  }
+  const LocalRedis& local = redis_.control().pilot().facts();
+  if (!local.alive || local.loading) return "waiting for the Redis of " + settings_.node.id;
+  if (local.run_id == watch_->state().run_id) {
+    return about_source(" is this member's own Redis: remove [source]");
+  }
+  if (local.empty || local.replid == watch_->state().replid) return {};
+  return "the Redis of " + settings_.node.id +
+         " holds other data, which a copy of the source would wipe: start it empty";
+}
+
+// What health/leadership/membership.cpp asks of the first ballot, and that nobody who forwards is
+// left out.
+std::string TakeoverDriver::why_no_ballot() const {
+  std::vector<std::string> away, left;
+  const std::size_t expected = gossip_.self().bootstrap_expect;
+  std::size_t members = 1, voters = 1;
+  for (const NodeRecord* each : gossip_.nodes()) {
+    voters += each->lives() && each->wants_vote;
+    if (!each->member) continue;
+    members += each->lives();
+    if (!each->lives()) (each->status == NodeStatus::kLeft ? left : away).push_back(each->id);
+    if (each->lives() && !each->wants_vote && !each->redis_ready) away.push_back(each->id);
+    if (each->lives() && each->bootstrap_expect != expected) {
+      return "bootstrap_expect differs between " + settings_.node.id + " and " + each->id +
+             ": make them equal, the number of members";
+    }
+  }
+  if (members > expected) {
+    return "there are " + std::to_string(members) + " members, and bootstrap_expect is " +
+           std::to_string(expected) + ": make it the number of members, on each";
+  }
+  if (members < expected) away.insert(away.end(), left.begin(), left.end());
+  if (!away.empty()) return "no word from " + listed(away) + ", and every member is needed";
+  if (members < expected) {
+    return "waiting for " + std::to_string(expected - members) + " more of the " +
+           std::to_string(expected) + " members (bootstrap_expect)";
+  }
+  if (voters <= kVotersMax) return {};
+  return "more than " + std::to_string(kVotersMax) + " nodes vote: write voter = false at some";
+}
+
+std::string TakeoverDriver::why_not_loaded() const {
+  const std::string why = why_not_copied(watch_->state(), redis_.control().pilot().facts().release);
+  return why.empty() ? config::summary(settings_.node.id, watch_->differences(), Weight::kFatal)
+                     : why;
+}
+
+Takeover::Sight TakeoverDriver::sight(Instant now) const {
+  Takeover::Sight seen;
+  for (const NodeRecord* each : gossip_.nodes()) {
+    if (each->member && each->wants_vote && each->lives()) seen.others.push_back(each->id);
+  }
+  seen.absent = why_no_ballot();
+  if (!adopted_) seen.why = why_not_adopted(now);
+  if (!adopted_ && seen.why.empty()) seen.why = "node.data_dir cannot be written";
+  if (!adopted_ || voted_) return seen;
+
+  const LocalRedis& local = redis_.control().pilot().facts();
+  const RedisState& source = watch_->state();
+  const bool whole = local.alive && !local.loading && local.trouble.empty() &&
+                     (synced_once_ || local.link_up || !local.empty);
+  if (whole) seen.replid = local.replid;
+  seen.offset = local.offset;
+  seen.unlike = watch_->why_logins_fail();
+  if (seen.unlike.empty())
+    seen.unlike = config::summary(settings_.node.id, watch_->differences(), Weight::kLack);
+  const std::string unfit = why_not_loaded();
+  if (!watch_->trouble().empty()) {
+    seen.why = about_source(" cannot be asked: " + watch_->trouble());
+  } else if (!unfit.empty()) {
+    seen.why = about_source(" cannot be copied: " + unfit);
+  } else if (!local.alive || !local.trouble.empty()) {
+    seen.why = local.trouble.empty() ? "its Redis does not answer" : local.trouble;
+  } else if (!tunnel_.refusal().empty()) {
+    seen.why =
+        about_source(" refuses PSYNC (" + tunnel_.refusal() +
+                     "): allow it PSYNC and REPLCONF, or remove [source] and use azimuth restore");
+  } else if (local.diverged) {
+    seen.why = "its Redis has failed to apply a write: make it like the source, and start it empty";
+  } else if (local.done != OrderKind::kFollow || local.replid != source.replid) {
+    seen.why = "its Redis is not in sync with the source yet";
+  } else if (std::cmp_greater(source.offset, local.offset + kHandOverLagBytesMax)) {
+    seen.why = "its Redis is far behind the source";
+  }
+  seen.stage = !whole              ? TakeoverStage::kCopying
+               : !seen.why.empty() ? TakeoverStage::kCutOff
+                                   : TakeoverStage::kFollowing;
+  return seen;
+}
+
+std::string TakeoverDriver::text(const Takeover::Sight& seen) const {
+  if (takeover_.committed() && abstains()) return "node.data_dir cannot be written";
+  if (takeover_.committed()) return about_source(" is left, and the first primary is elected");
+  if (!forwards()) return seen.why;
+  const std::string serves = about_source(" serves the clients; ");
+  if (takeover_.holds()) return serves + "they are held for a takeover";
+  if (!seen.why.empty()) return seen.why;
+  return serves + (report_.obstacle.empty() ? "all members follow it: azimuth takeover may be run"
+                                            : "no takeover yet: " + report_.obstacle);
+}
+
+// --- the takeover --------------------------------------------------------------------------------
+
+void TakeoverDriver::take_over(Instant now, const TakeoverTerms& terms, Wishes::Answer answer) {
+  if (over_ || gossip_.self().epoch != 0) {
+    return answer("the cluster has its own data already, and no source to take over from");
+  }
+  if (!watch_) {
+    return answer(gateway_.empty()
+                      ? "this node copies from no source: see [source] in the settings"
+                      : "ask a member that copies from the source, such as " + gateway_);
+  }
+  std::string why = takeover_.obstacle(terms);
+  if (takeover_.own().stage == TakeoverStage::kCutOff && !watch_->trouble().empty() &&
+      !terms.without_source) {
+    why += "; if it is lost for good, --without-source takes the copies as they are";
+  }
+  if (!why.empty()) return answer(why);
+  answer_ = std::move(answer);
+  answer_by_ = now + kFirstPrimaryWithin;
+  takeover_.begin(now, terms);
+}
+
+void TakeoverDriver::on_datagram(const Envelope& envelope) {
+  std::optional<TakeoverNotice> notice = decode_takeover_notice(envelope.body);
+  if (!notice || !watch_ || over_) return;
+  takeover_.on_notice(std::string(envelope.sender), std::move(*notice));
+}
+
+// Other nodes' connections end with the hold, and the source may list them for a moment longer.
+void TakeoverDriver::on_drained() {
+  if (!watch_ || !takeover_.holds()) return;
+  std::set<std::uint16_t> ports(ports_.begin(), ports_.end());
+  for (const std::uint16_t port : watch_->own_ports()) ports.insert(port);
+  takeover_.on_drained({ports.begin(), ports.end()});
+}
+
+void TakeoverDriver::on_end(std::uint64_t attempt, const ParsedReply& clients, bool again) {
+  if (attempt != takeover_.wants_end()) return;
+  const TakeoverNotice& own = takeover_.own();
+  if (answer_ && !own.terms.force) {
+    std::set<std::uint16_t> ports(own.ports.begin(), own.ports.end());
+    bool complete = own.ports.size() < kTakeoverPortsMax;
+    for (const auto& [node, notice] : takeover_.notices()) {
+      ports.insert(notice.ports.begin(), notice.ports.end());
+      complete = complete && notice.ports.size() < kTakeoverPortsMax;
+    }
+    const std::string way = "; with --force, what they write there from now on is refused or lost";
+    if (clients.kind == ParsedReply::Kind::kError) {
+      return takeover_.give_up(
+          about_source(" refuses CLIENT LIST, so other clients cannot be "
+                       "named: make sure that there are none" +
+                       way));
+    }
+    if (const std::string names = source_writers(clients.text, ports, complete); !names.empty()) {
+      if (!again) return;  // it may have listed a connection that azimuth had just closed
+      return takeover_.give_up("these clients still go straight to " + about_source(": ") + names +
+                               "; point them at azimuth" + way);
+    }
+  }
+  const RedisState& source = watch_->state();
+  takeover_.on_end(attempt, source.replid, static_cast<std::uint64_t>(source.offset));
+}
+
+// The source is fenced only once the cluster serves, so a takeover that fails leaves it as it was.
+void TakeoverDriver::finish(Instant now, const GroupView& view) {
+  const TakeoverTerms& terms = takeover_.own().terms;
+  const bool took_part = takeover_.committed();
+  report_.stage = "over";
+  report_.obstacle.clear();
+  report_.fails = report_.copied = false;
+  report_.text = about_source(" is not used any more: [source] may be removed");
+  poll_at_ = now + kSourcePollEvery;
+  if (took_part && !view.leader_ready && fence_by_ == kNever) {
+    if (now >= answer_by_) settle("it has begun, and goes on by itself: " + view.why);
+    return;
+  }
+  if (took_part && fence_by_ == kNever) {
+    fence_by_ = now + kSourceFencedWithin;
+    if (!terms.keep_source) watch_->fence();
+  }
+  if (took_part) {
+    // A restart forgets which users were copied, and that of Redis forgets the users too.
+    const bool lacks_users = voted_ && view.leading && !watch_->has_copied_users();
+    const bool lacks_fence = !terms.keep_source && !watch_->fence_result();
+    if ((lacks_users || lacks_fence) && now < fence_by_) return watch_->poll(lacks_users);
+    if (lacks_users) {
+      log_warning("source_users_not_saved", {{"reason", "they could not be copied again"}});
+    }
+    if (view.leading) share_users();
+    const std::string why = watch_->fence_result().value_or("it does not answer");
+    report_.text = about_source(
+        terms.keep_source ? " still takes writes, which the cluster does not get"
+        : why.empty()
+            ? " refuses writes now (min-replicas-to-write 999999), and can be stopped"
+            : " could not be made to refuse writes (" + why.substr(0, why.find(", with args")) +
+                  "): stop it, since the cluster does not get its writes");
+  }
+  if (!mark_.over && !keep_mark()) {
+    log_warning("source_not_marked", {{"advice", "remove [source] from the settings"}});
+  }
+  log_info("source", {{"stage", report_.stage}, {"text", report_.text}});
+  settle(took_part ? "" : "a cluster has been founded without this member");
+  retired_ = std::move(watch_);
+}
+
+void TakeoverDriver::share_users() {
+  config::Request request{config::Request::Step::kCommit, {}};
+  for (const auto& [name, rules] : watch_->copied_users()) {
+    request.change.names.push_back({config::Kind::kUser, name});
+  }
+  if (request.change.names.empty()) return;
+  config_.request(std::move(request), kUsersSharedWithin, [](const config::Verdict& verdict) {
+    if (verdict.kind == config::Verdict::Kind::kDone) return;
+    log_warning("source_users_not_saved", {{"reason", verdict.why}});
+  });
+}
+
+void TakeoverDriver::settle(const std::string& why_not) {
+  answer_by_ = kNever;
+  if (answer_) std::exchange(answer_, {})(why_not);
+}
+
+// --- what the workers and people are told --------------------------------------------------------
+
+void TakeoverDriver::route(Topology& topology) {
+  const NodeRecord& self = gossip_.self();
+  // It stays with its member, since a change would cost the requests in flight.
+  const auto rank = [&](const NodeRecord* each) {
+    return std::tuple(each->id != gateway_, each->zone != self.zone, each->region != self.region,
+                      std::hash<std::string>{}(each->id + self.id));
+  };
+  const NodeRecord* way = forwards() ? &self : nullptr;
+  if (way == nullptr && topology.epoch == 0 && !over_ && !takeover_.committed()) {
+    for (const NodeRecord* each : gossip_.nodes()) {
+      if (each->forwards && each->lives() && (!way || rank(each) < rank(way))) way = each;
+    }
+  }
+  gateway_ = way != nullptr && way != &self ? way->id : "";
+  if (way == nullptr && !abstains()) return;
+  // The local Redis may hold other data or a part of a copy, and answers no read.
+  const bool marks_cursors = std::exchange(topology, {}).marks_cursors;
+  topology.why = way == nullptr ? report_.text : "";
+  if (way == nullptr) return;
+  Member member{way->id, way->zone, way->region, {}, way->address};
+  if (way == &self) {
+    member.redis = settings_.source->address;
+    member.peer = address_text(watch_->address(), false);
+    topology.local = 0;
+    topology.holding = takeover_.holds();
+  }
+  topology.members.push_back(std::move(member));
+  topology.primary = 0;
+  topology.source = true;
+  topology.process = "source";  // only the nodes that forward know its run_id
+  topology.marks_cursors = marks_cursors;
+  topology.quorum_replicas = way->bootstrap_expect / 2;
+}
+
+void TakeoverDriver::describe(NodeReport& report) const {
+  if (!report_.stage.empty()) report.cluster->source = report_;
+  if (abstains()) report.why = report_.text;
+  for (const config::Difference& each :
+       abstains() ? watch_->differences() : config::Differences()) {
+    config::Note note{config::Note::Kind::kSettings,
+                      config::summary(settings_.node.id, {each}, Weight::kExtra)};
+    if (note.text.empty()) note = {.text = "the Redis of " + settings_.node.id + ": " + each.text};
+    report.cluster->config.push_back(std::move(note));
+  }
+  if (gateway_.empty()) return;
+  const std::string way = "clients are served by the source, through " + gateway_;
+  report.why = abstains() ? report.why + "; " + way : way;
+}
+
+}  // namespace azimuth

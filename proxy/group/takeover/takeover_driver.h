@@ -1,0 +1,113 @@
+// A cluster that does not exist yet, and copies from a source ([source]). Each voting member has
+// its Redis replicate from the source and forwards its clients there; other nodes go through such a
+// member. A takeover (health/operations/takeover.h) ends that, and lets the first ballot be held.
+//
+// Invariants: a node that is of a cluster, or hears of one, never forwards to the source or copies
+// from it again. A Redis with other data is not made a replica (I5). Owned by the control thread.
+#pragma once
+
+#include <uv.h>
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "conf/settings.h"
+#include "health/operations/takeover.h"
+#include "proxy/group/config/config_keeper.h"
+#include "proxy/group/data_dir/state_file.h"
+#include "proxy/group/network/messenger.h"
+#include "proxy/group/operations/wishes.h"
+#include "proxy/group/redis/member_redis.h"
+#include "proxy/group/status/report.h"
+#include "proxy/group/takeover/source_mark.h"
+#include "proxy/group/takeover/source_tunnel.h"
+#include "proxy/group/takeover/source_watch.h"
+#include "router/topology.h"
+
+namespace azimuth {
+
+class TakeoverDriver {
+ public:
+  // All references must outlive this object.
+  TakeoverDriver(uv_loop_t* loop, const Settings& settings, const StateFile& file,
+                 Messenger& messenger, MemberRedis& redis, ConfigKeeper& config);
+
+  // Before the first round. `on_news` asks for one.
+  void start(uv_loop_t* loop, const TlsContexts& tls, Instant now, std::function<void()> on_news);
+  void set_settings(const Settings& settings);
+  // Idempotent. Not from within a round.
+  void close();
+
+  // Call first in each round. Returns true if route() or describe() may say something else now.
+  bool on_round(Instant now, const GroupState& state, const GroupView& view);
+  void on_datagram(const Envelope& envelope);
+  // No worker has a request on its way to the source any more.
+  void on_drained();
+  // Call from the group's timer, outside a round.
+  void on_tick() { retired_.reset(); }
+  Instant next_wakeup() const;
+  // `answer` is called once: when the cluster has a primary, or with the reason why not.
+  void take_over(Instant now, const TakeoverTerms& terms, Wishes::Answer answer);
+
+  // This member must have no part in a first ballot yet: not before its commit is on the disk.
+  bool abstains() const { return watch_ && !over_ && !(takeover_.committed() && mark_.committed); }
+  // This member sends requests to the source, its own clients' and other nodes'.
+  bool forwards() const {
+    return abstains() && adopted_ && !takeover_.committed() && watch_->address().size != 0;
+  }
+  // What the local Redis is to be, instead of what leadership says.
+  std::optional<RedisOrder> order() const;
+  // Makes the source the primary of `topology`, if this node has a way there.
+  void route(Topology& topology);
+  void describe(NodeReport& report) const;
+
+ private:
+  void watch_cluster(const GroupState& state);
+  bool keep_mark();
+  bool marked() const { return mark_.address == report_.address; }
+  std::string why_not_begun(Instant now) const;
+  std::string why_not_adopted(Instant now) const;
+  std::string why_no_ballot() const;
+  std::string why_not_loaded() const;
+  Takeover::Sight sight(Instant now) const;
+  void steer_redis(bool copies);
+  void on_end(std::uint64_t attempt, const ParsedReply& clients, bool again);
+  void finish(Instant now, const GroupView& view);
+  void share_users();
+  void settle(const std::string& why_not);
+  std::string text(const Takeover::Sight& seen) const;
+  std::string about_source(const std::string& what) const;
+
+  Settings settings_;
+  const StateFile& file_;
+  Messenger& messenger_;
+  const Gossip& gossip_;
+  MemberRedis& redis_;
+  ConfigKeeper& config_;
+  TlsContexts tls_;
+
+  Takeover takeover_;
+  SourceTunnel tunnel_;
+  std::unique_ptr<SourceWatch> watch_;    // null on a node that does not copy, or no longer
+  std::unique_ptr<SourceWatch> retired_;  // until the next tick: one of its hooks may be running
+  Instant listen_until_{}, poll_at_{};
+
+  SourceMark mark_;       // as it is on the disk
+  bool adopted_ = false;  // this process has found it right to copy from the source
+  bool copies_ = false, synced_once_ = false;
+  bool over_ = false;                 // there is a cluster
+  bool voted_ = false;                // in a takeover, before this process began
+  std::vector<std::uint16_t> ports_;  // of the connections to the source when the hold began
+  std::string gateway_;               // the member that this node goes through; empty: none
+
+  Wishes::Answer answer_;
+  Instant answer_by_ = kNever;
+  Instant fence_by_ = kNever;
+  SourceReport report_;
+};
+
+}  // namespace azimuth
