@@ -113,7 +113,7 @@ void ClusterConfig::save(Instant now, const Disk& disk) {
   const std::string trouble = saved.ok() ? std::string() : saved.error().message;
   if (!saved.ok()) save_at_ = now + kSaveRetryAfter;
   if (std::exchange(disk_trouble_, trouble) != trouble && !saved.ok()) {
-    out_.events.push_back({"config_not_saved", trouble, true});
+    out_.events.push_back({"config_not_saved", trouble, LogLevel::kWarn});
   }
 }
 

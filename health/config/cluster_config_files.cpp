@@ -62,7 +62,7 @@ void ClusterConfig::set_user_files(const Folder& folder) {
     if (each.first.kind == Kind::kUserFiles && each.second.filed != 0) (*files_)[each.first.text];
   }
   if (folder.empty() && !files_->empty()) {  // it may be a lost volume
-    out_.events.push_back({"user_files_refused", kFolderIsEmpty, true});
+    out_.events.push_back({"user_files_refused", kFolderIsEmpty, LogLevel::kWarn});
     files_->clear();
   }
   if (sending_ && !folder.empty()) (*files_)[sending_->user];
@@ -76,7 +76,7 @@ void ClusterConfig::set_user_files(const Folder& folder) {
 void ClusterConfig::refuse_files(const std::string& user, const std::string& fault) {
   (*files_)[user].fault = fault;
   unsent_.erase(user);
-  out_.events.push_back({"user_files_refused", fault, true});
+  out_.events.push_back({"user_files_refused", fault, LogLevel::kWarn});
 }
 
 void ClusterConfig::remember_files(const std::string& user, std::uint64_t digest) {

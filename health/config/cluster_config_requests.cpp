@@ -279,7 +279,7 @@ void ClusterConfig::capture_script(const Name& name, const std::string& text) {
       out_.events.push_back({"scripts_dropped",
                              "4 MiB of scripts were loaded. A Redis that starts or joins no longer "
                              "gets the least recently used",
-                             true});
+                             LogLevel::kWarn});
     }
     order(name, text, false);
   }

@@ -357,7 +357,7 @@ void LocalConfig::delete_forgotten(const Name& list, const Item& item) {
   send(std::move(command), [this, list, users, ordered = item.ordered](const Reply& reply) {
     for (const std::string& user : reply.error ? Command() : users) {
       note({Kind::kUser, user}, std::nullopt);
-      events_.push_back({"user_deleted_again", printable(user), true});
+      events_.push_back({"user_deleted_again", printable(user), LogLevel::kWarn});
     }
     on_applied(list, ordered, reply);
   });
@@ -408,7 +408,8 @@ void LocalConfig::refuse(const Name& name, const Reply& reply) {
   std::string error = reply.text.substr(0, std::min(reply.text.find('#'), kErrorBytesMax));
   error = error.substr(0, error.find(", with args"));
   if (refused_.insert_or_assign(name, error).second) {
-    events_.push_back({"config_refused", "Redis refuses " + name.text + ": " + error, true});
+    events_.push_back(
+        {"config_refused", "Redis refuses " + name.text + ": " + error, LogLevel::kWarn});
   }
 }
 

@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "conf/instant.h"
+#include "health/base/event.h"
 #include "health/config/change.h"
 #include "health/config/memory.h"
 #include "health/config/record.h"
@@ -31,11 +32,6 @@ using Command = std::vector<std::string>;
 inline constexpr const char* kTrialUser = "azimuth-trial";
 
 // A line for the log.
-struct Event {
-  std::string name, text;
-  bool warning = false;
-};
-
 class LocalConfig {
  public:
   // Whether a client may be changing a name at this Redis right now.

@@ -230,7 +230,7 @@ void LocalConfig::judge_restart(const Name& name, const Item& item) {
       entry.doubted = name.kind == Kind::kUser;
       events_.push_back({"config_kept",
                          described(name) + " was changed in Redis's files, and stays as they say",
-                         true});
+                         LogLevel::kWarn});
     }
   }
   memory_.set(name, entry);

@@ -84,7 +84,8 @@ bool Leadership::Machine::is_foreign(std::string_view from, std::uint32_t foundi
     if (const auto found = foreign.find(from); found != foreign.end()) foreign.erase(found);
     return false;
   }
-  if (foreign.emplace(from).second) event("other_group", other_group({std::string(from)}));
+  if (foreign.emplace(from).second)
+    event("other_group", other_group({std::string(from)}), LogLevel::kWarn);
   return true;
 }
 
@@ -113,8 +114,8 @@ void Leadership::Machine::send(std::string_view to, GroupMessage message) {
   sends.push_back({std::string(to), std::move(message)});
 }
 
-void Leadership::Machine::event(std::string name, std::string text) {
-  events.push_back({std::move(name), std::move(text)});
+void Leadership::Machine::event(std::string name, std::string text, LogLevel level) {
+  events.push_back({std::move(name), std::move(text), level});
 }
 
 Duration Leadership::Machine::jitter(Duration most) {
@@ -150,11 +151,13 @@ void Leadership::Machine::settle(Instant now) {
   order = wanted_order(now);
   const bool may_spare = order.kind == OrderKind::kFence || order.kind == OrderKind::kLead;
   order.spare = settings.has_redis && may_spare && spares_redis();
-  if (stays_out != told_stays_out && !stays_out.empty()) event("stays_out", stays_out);
+  if (stays_out != told_stays_out && !stays_out.empty())
+    event("stays_out", stays_out, LogLevel::kWarn);
   told_stays_out = stays_out;
   std::vector<std::string> older;
   if (lead) older = leading(now) && lead->ready ? too_old_for(settings.node) : too_old;
-  if (older != too_old && !older.empty()) event("too_old", why_too_old(older, settings.node));
+  if (older != too_old && !older.empty())
+    event("too_old", why_too_old(older, settings.node), LogLevel::kWarn);
   too_old = std::move(older);
   GroupView seen = present_view(now);
   if (seen == view) return;

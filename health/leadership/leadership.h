@@ -18,6 +18,7 @@
 
 #include "conf/instant.h"
 #include "conf/result.h"
+#include "health/base/event.h"
 #include "health/leadership/group_state.h"
 #include "health/leadership/leadership_messages.h"
 #include "health/leadership/placement.h"
@@ -112,10 +113,6 @@ struct LeadershipOutbox {
   std::vector<Send> sends;  // then
   RedisOrder order;         // what the local Redis is to be from now on; always filled
   bool view_changed = false;
-  struct Event {
-    std::string name;  // "elected", "lease_lost", "vacant" ...: a log event's name
-    std::string text;
-  };
   std::vector<Event> events;
   // Of changes of members that were asked for here; by their ids, perhaps more than once.
   std::vector<WishResult> results;

@@ -89,8 +89,8 @@ struct Leadership::Machine {
     Instant heard{};
     Instant in_sync_at{};              // it last said so
     std::optional<Instant> uncounted;  // since when the view leaves out its copies
-    RoundTrip round_trip;         // of its grants
-    Instant hastened = kLongAgo;  // was last written to out of turn
+    RoundTrip round_trip;              // of its grants
+    Instant hastened = kLongAgo;       // was last written to out of turn
     bool refuses = false;
     // A boot that has lost its state, and since when that is known here.
     std::uint64_t forgetful_boot = 0;
@@ -156,7 +156,7 @@ struct Leadership::Machine {
     std::uint64_t source_version = 0, source_boot = 0;
     std::deque<BootLeft> boots_left;
     TreeOrder told_source;
-  } news;  // of the last Renew
+  } news;              // of the last Renew
   Instant in_sync_at;  // last, or when this process started
   // Where this node's own tunnel leads, once it does.
   struct Carried {
@@ -360,7 +360,7 @@ struct Leadership::Machine {
   GroupView view;
   bool view_changed = true;
   std::vector<LeadershipOutbox::Send> sends;
-  std::vector<LeadershipOutbox::Event> events;
+  std::vector<Event> events;
   std::vector<WishResult> results;
   std::uint64_t next_wish = 0;
 
@@ -390,7 +390,7 @@ struct Leadership::Machine {
   std::vector<std::string> other_voters(const Electorate& electorate) const;
   std::vector<std::string> others_asked() const;  // by the ballot
   void send(std::string_view to, GroupMessage message);
-  void event(std::string name, std::string text);
+  void event(std::string name, std::string text, LogLevel level = LogLevel::kInfo);
   Duration jitter(Duration most);
   std::uint64_t era() const { return era_of(state.promised); }
   // Voters that were given up must not outbid those that have replaced them (I1).
@@ -446,7 +446,7 @@ struct Leadership::Machine {
   void memory_progress(Instant now);
   void watch_behind(Instant now);
   Position counted_to(std::string_view node) const;  // {}: not recorded as behind
-  bool is_behind(std::string_view node) const;  // its copies do not count
+  bool is_behind(std::string_view node) const;       // its copies do not count
   void note_committed();
   // Whether a node with that electorate (version 0: not told) has another history than this one.
   bool contradicts(const Electorate& electorate, const std::vector<VersionRange>& committed) const;

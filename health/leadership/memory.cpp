@@ -128,7 +128,7 @@ void Leadership::Machine::notice_put_back(Instant now, std::string_view from,
   if (defective(Defect::kAnyLeaderFollowed)) return;
   const std::string reason =
       "the data_dir of " + settings.node + " is from before " + std::string(from) + " had a vote";
-  event("put_back", reason);
+  event("put_back", reason, LogLevel::kWarn);
   end_lead(now, reason);
   ballot.reset();
   own.clear();
@@ -141,7 +141,7 @@ bool Leadership::Machine::admits_leader(Instant now, std::string_view from, cons
   if (!contradicts(renew.electorate, renew.committed)) return true;
   const bool is_new = now >= put_back.until;
   put_back = {std::string(from), now + times.patience};
-  if (is_new) event("other_group", put_back_in_words());
+  if (is_new) event("other_group", put_back_in_words(), LogLevel::kWarn);
   return false;
 }
 

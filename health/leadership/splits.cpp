@@ -124,8 +124,10 @@ void Leadership::Machine::accept(std::uint64_t epoch, std::string_view leader) {
     split.accepted = state.accepted;
     split.led = is_self(state.leader);
     split.wrote = split.wrote || split.led;
-    event("split_began", "no majority of the voters " + listed(state.electorate.voters) +
-                             " answers; " + std::string(leader) + " takes this side's writes");
+    event("split_began",
+          "no majority of the voters " + listed(state.electorate.voters) + " answers; " +
+              std::string(leader) + " takes this side's writes",
+          LogLevel::kWarn);
   } else if (!is_split_epoch(epoch) && in_split()) {
     split.accepted = 0;
     event("split_ended", std::string(leader) + " leads a majority");

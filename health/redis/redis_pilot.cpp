@@ -431,8 +431,8 @@ void RedisPilot::Machine::publish(const LocalRedis& next) {
   facts = next;
 }
 
-void RedisPilot::Machine::emit(std::string name, std::string text, bool error) {
-  out.events.push_back({std::move(name), std::move(text), error});
+void RedisPilot::Machine::emit(std::string name, std::string text, LogLevel level) {
+  out.events.push_back({std::move(name), std::move(text), level});
 }
 
 Duration RedisPilot::Machine::give_up_after() const {

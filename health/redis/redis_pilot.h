@@ -19,6 +19,7 @@
 #include <vector>
 
 #include "conf/instant.h"
+#include "health/base/event.h"
 #include "health/redis/backlog_size.h"
 #include "health/redis/local_redis.h"
 #include "health/redis/redis_state.h"
@@ -43,10 +44,6 @@ struct PilotOutbox {
   bool want_tap = false;
   // The tunnel that the Redis is to replicate through. Epoch 0: none, cut what there is.
   std::uint64_t want_tunnel_epoch = 0;
-  struct Event {
-    std::string name, text;
-    bool error = false;
-  };
   std::vector<Event> events;
   bool facts_changed = false;
   // The end of rewrite_config(): Redis's error, or an empty text.

@@ -53,7 +53,8 @@ void RedisPilot::Machine::watch_divergence(Instant now, LocalRedis& next) {
   divergence.observe(extras, next.done == OrderKind::kLead);
   next.diverged = divergence.found();
   if (!next.diverged || facts.diverged) return;
-  emit("redis_diverged", "it " + std::string(kDivergedText) + "; its log names the command", true);
+  emit("redis_diverged", "it " + std::string(kDivergedText) + "; its log names the command",
+       LogLevel::kError);
   if (now > copy_at + kCopyPauseMax) copy_pauses.reset();
   copy_at = now + copy_pauses.next(next.offset);
 }

@@ -94,7 +94,7 @@ struct RedisPilot::Machine {
   bool awaits_aof() const;
   bool prepares_aof() const;
   void disconnect(Instant now, std::string_view reason, std::uint64_t random);
-  void emit(std::string name, std::string text, bool error = false);
+  void emit(std::string name, std::string text, LogLevel level = LogLevel::kInfo);
   void publish(const LocalRedis& wanted);
   Duration give_up_after() const;
   Duration poll_interval(Instant now) const;

@@ -53,7 +53,8 @@ void RedisPilot::Machine::tell_trouble(Instant now) {
   std::erase_if(told_troubles,
                 [&](const auto& told) { return now >= told.second + kTellTroubleAgain; });
   if (!told_troubles.emplace(text, now).second) return;  // it comes and goes
-  emit(text.empty() ? "redis_trouble_over" : "redis_trouble", text, !text.empty());
+  emit(text.empty() ? "redis_trouble_over" : "redis_trouble", text,
+       text.empty() ? LogLevel::kInfo : LogLevel::kError);
 }
 
 void RedisPilot::Machine::tell_persistence() {
@@ -63,7 +64,8 @@ void RedisPilot::Machine::tell_persistence() {
   told_unsaved = known.run_id;
   emit("redis_keeps_nothing",
        "appendonly is no and save is empty: what this Redis holds is gone when its process ends; "
-       "if every Redis of the cluster ends at once, all data is lost");
+       "if every Redis of the cluster ends at once, all data is lost",
+       LogLevel::kWarn);
 }
 
 // An order that was carried out, and is undone in the same process, was undone by somebody else.
@@ -76,10 +78,10 @@ void RedisPilot::Machine::notice_other_hands() {
   if (!undone) return;
   const std::string words =
       replica ? known.master_host + " " + std::to_string(known.master_port) : "NO ONE";
-  emit(
-      std::string(kRepointedEvent),
-      "somebody else has sent REPLICAOF " + words +
-          ", and azimuth undoes it: stop any Sentinel, operator or script that manages this Redis");
+  emit(std::string(kRepointedEvent),
+       "somebody else has sent REPLICAOF " + words +
+           ", and azimuth undoes it: stop any Sentinel, operator or script that manages this Redis",
+       LogLevel::kWarn);
 }
 
 // Redis holds a failed snapshot against writes only where it saves by itself and is set to.

@@ -146,7 +146,7 @@ void BackPressure::hear(Instant now, const ReplicaProgress& told) {
     replica.current = false;
     replica.strain = Duration{};
     if (std::exchange(replica.hopeless, false)) {
-      event("replica_back", told.id, "is copied anew, and counts once it is up to date", false);
+      event("replica_back", told.id, "is copied anew, and counts once it is up to date");
     }
   }
   if (told.offset != replica.offset) replica.moved = now;
@@ -198,11 +198,11 @@ void BackPressure::give_up_or_take_back(Instant now, std::string_view id, Replic
           "counts as out of sync: " + size_in_words(replica.lag_bytes) +
               " behind, and no better after " + std::to_string(replica.strain.ms / 1000) +
               " s; writes do not wait for it any more",
-          true);
+          LogLevel::kWarn);
   } else if (replica.hopeless && replica.position <= 0 &&
              now >= replica.current_since + kCurrentFor) {
     replica.hopeless = false;
-    event("replica_back", id, "is up to date, and counts again", false);
+    event("replica_back", id, "is up to date, and counts again");
   }
   if (replica.hopeless) replica.strain = Duration{};
 }
@@ -239,20 +239,18 @@ void BackPressure::tell_slowness(Instant now) {
     if (worst == replicas_.end()) return;
     event("writes_slowed", worst->first,
           size_in_words(worst->second.lag_bytes) + " behind, which is " +
-              std::to_string(worst->second.behind.ms) + " ms of writing",
-          false);
+              std::to_string(worst->second.behind.ms) + " ms of writing");
   } else if (slow_told_ && now >= quick_since_ + kQuietBeforeNews) {
     slow_told_ = false;
-    event("writes_free", "", "after " + std::to_string((quick_since_ - slow_since_).ms) + " ms",
-          false);
+    event("writes_free", "", "after " + std::to_string((quick_since_ - slow_since_).ms) + " ms");
   }
 }
 
 void BackPressure::event(std::string name, std::string_view replica, std::string text,
-                         bool warning) {
-  events_.push_back({std::move(name), std::string(replica), std::move(text), warning});
+                         LogLevel level) {
+  events_.push_back({std::move(name), std::move(text), level, std::string(replica)});
 }
 
-std::vector<BackPressure::Event> BackPressure::take_events() { return std::exchange(events_, {}); }
+std::vector<Event> BackPressure::take_events() { return std::exchange(events_, {}); }
 
 }  // namespace azimuth

@@ -26,6 +26,7 @@
 
 #include "conf/instant.h"
 #include "conf/settings.h"
+#include "health/base/event.h"
 #include "health/replication/offset_trail.h"
 
 namespace azimuth {
@@ -81,12 +82,6 @@ class BackPressure {
     Instant current_since{};  // a hopeless one
     Instant asked_again{};
   };
-  struct Event {
-    std::string name;  // a log event's: "replica_hopeless", "replica_back", "writes_slowed" ...
-    std::string replica, text;
-    bool warning = false;
-  };
-
   explicit BackPressure(const BackPressureSettings& ramp) : ramp_(ramp) {}
   void set_ramp(const BackPressureSettings& ramp) { ramp_ = ramp; }
 
@@ -111,7 +106,8 @@ class BackPressure {
   void judge(Instant now, Duration passed, std::string_view id, Replica& replica);
   void give_up_or_take_back(Instant now, std::string_view id, Replica& replica);
   void tell_slowness(Instant now);
-  void event(std::string name, std::string_view replica, std::string text, bool warning);
+  void event(std::string name, std::string_view replica, std::string text,
+             LogLevel level = LogLevel::kInfo);
 
   BackPressureSettings ramp_;
   std::map<std::string, Replica, std::less<>> replicas_;

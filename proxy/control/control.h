@@ -108,6 +108,8 @@ class Control {
                          const std::string& replid);
   void on_worker_quiet(unsigned index, std::uint64_t hand_over);
   void step_down();
+
+  // control_operations.cpp
   void ask_group(Wish::Kind kind, const std::string& node, const Wishes::Answer& answer);
   void take_over(std::string_view query, const Wishes::Answer& answer);
   std::optional<AdminResponse> admin_action(std::string_view path, std::string_view query);

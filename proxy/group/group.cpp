@@ -14,12 +14,7 @@ namespace {
 // Names of leadership's events that need more than an info line in the log.
 constexpr std::string_view kWishRefusedEvent = "wish_refused";
 constexpr std::string_view kTunnelSourceEvent = "tunnel_source";
-constexpr std::string_view kStaysOutEvent = "stays_out";
-constexpr std::string_view kOtherGroupEvent = "other_group";
-constexpr std::string_view kPutBackEvent = "put_back";
 constexpr std::string_view kHandOverFailedEvent = "hand_over_failed";
-constexpr std::string_view kTooOldEvent = "too_old";
-constexpr std::string_view kSplitBeganEvent = "split_began";
 
 NodeRecord first_record(const Settings& settings, const Membership& membership) {
   NodeRecord self;
@@ -250,12 +245,8 @@ void Group::take_leadership(Instant now) {
   participation_.save(now, std::move(outbox.save));
   // A lease that was given up must be dropped before other nodes hear of that.
   set_lease();
-  for (const LeadershipOutbox::Event& event : outbox.events) {
-    const bool is_warning = event.name == kStaysOutEvent || event.name == kOtherGroupEvent ||
-                            event.name == kPutBackEvent || event.name == kTooOldEvent ||
-                            event.name == kSplitBeganEvent;
-    log_event(is_warning ? LogLevel::kWarn : LogLevel::kInfo, event.name,
-              {{"epoch", leadership_.view().epoch}, {"text", event.text}});
+  for (const Event& event : outbox.events) {
+    log_event(event.level, event.name, {{"epoch", leadership_.view().epoch}, {"text", event.text}});
     source_changes_ += event.name == kTunnelSourceEvent;
     if (event.name == kWishRefusedEvent || event.name == kHandOverFailedEvent)
       wishes_.refuse(now, event.text);
@@ -394,9 +385,8 @@ void Group::apply_back_pressure(Instant now) {
   } else {
     back_pressure_.on_rest(now);
   }
-  for (const BackPressure::Event& event : back_pressure_.take_events()) {
-    log_event(event.warning ? LogLevel::kWarn : LogLevel::kInfo, event.name,
-              {{"node", event.replica}, {"text", event.text}});
+  for (const Event& event : back_pressure_.take_events()) {
+    log_event(event.level, event.name, {{"node", event.node}, {"text", event.text}});
   }
   const std::uint32_t delay_us = back_pressure_.delay_us();
   if (std::exchange(write_delay_us_, delay_us) != delay_us && hooks_.on_write_delay) {

@@ -16,7 +16,7 @@ namespace {
 
 constexpr double kMs = 1000.0;  // microseconds
 
-std::vector<std::string> names(const std::vector<BackPressure::Event>& events) {
+std::vector<std::string> names(const std::vector<Event>& events) {
   std::vector<std::string> out;
   for (const auto& each : events) out.push_back(each.name);
   return out;
@@ -85,7 +85,7 @@ struct Loop {
   bool asked = false;
   ReplicaProgress told;
   std::vector<Point> points;
-  std::vector<BackPressure::Event> events;
+  std::vector<Event> events;
 };
 
 // Seconds of the loop's own time.
@@ -210,8 +210,8 @@ TEST_CASE(
   CHECK(loop.points.back().delay_ms == 0);
   REQUIRE(names(loop.events) ==
           std::vector<std::string>{"writes_slowed", "replica_hopeless", "writes_free"});
-  CHECK(loop.events[1].replica == "b1");
-  CHECK(loop.events[1].warning);
+  CHECK(loop.events[1].node == "b1");
+  CHECK(loop.events[1].level == LogLevel::kWarn);
   // For as long as was agreed, from when it was seen to lag.
   const auto first = std::find_if(loop.points.begin(), loop.points.end(), [](const auto& each) {
     return each.standing == ReplicaStanding::kHopeless;

@@ -143,7 +143,7 @@ class Primary {
 
   config::Record record_;
   config::Memory memory_;
-  std::vector<config::Event> events_;
+  std::vector<Event> events_;
   std::unique_ptr<LocalConfig> local_;
   Instant now_{};
   std::string run_id_ = "run", forgotten_;

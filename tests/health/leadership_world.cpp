@@ -120,7 +120,7 @@ void World::collect(const std::string& id) {
     letters_.emplace(now_ + delay + late, Letter{id, send.to, std::move(*message)});
   }
   node.results.insert(node.results.end(), out.results.begin(), out.results.end());
-  for (const LeadershipOutbox::Event& event : out.events) {
+  for (const Event& event : out.events) {
     ++events_[event.name];
     if (std::getenv("AZIMUTH_LEADERSHIP_LOG"))
       std::cerr << now_ << " " << id << " " << event.name << " " << event.text << "\n";

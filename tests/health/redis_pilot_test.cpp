@@ -22,7 +22,7 @@ struct Story {
   PilotOutbox out;
   Words commands;     // all but questions
   std::string first;  // of all that was sent on this connection
-  std::vector<PilotOutbox::Event> events;
+  std::vector<Event> events;
   bool connected = false;
   bool silent = false;  // Redis does not answer
   std::deque<Words> unanswered;

@@ -199,7 +199,7 @@ class Loop {
 struct Control {
   Loop& loop;
   std::unique_ptr<RedisControl> control;
-  std::vector<PilotOutbox::Event> events;
+  std::vector<Event> events;
   std::uint64_t wanted_tunnel = 0;
   std::uint16_t tunnel_port = 0;  // opened at once when it is asked for; 0: it is not
   std::uint64_t applied = 0;
@@ -208,7 +208,7 @@ struct Control {
   Control(Loop& on, const RedisServer& redis) : Control(on, redis.settings()) {}
   Control(Loop& on, const RedisSettings& settings) : loop(on) {
     RedisControl::Hooks hooks;
-    hooks.on_event = [this](const PilotOutbox::Event& event) { events.push_back(event); };
+    hooks.on_event = [this](const Event& event) { events.push_back(event); };
     hooks.on_want_tunnel = [this](std::uint64_t epoch) {
       wanted_tunnel = epoch;
       if (epoch != 0 && tunnel_port != 0) control->on_tunnel_port({epoch, tunnel_port});

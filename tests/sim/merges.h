@@ -1,5 +1,5 @@
-// Stands in for proxy/group/merge/merges.h in worlds with `partition = "merge"`. The real Custody and
-// find_split() decide which writes a node merges. Each is then repeated at the primary as a new
+// Stands in for proxy/group/merge/merges.h in worlds with `partition = "merge"`. The real Custody
+// and find_split() decide which writes a node merges. Each is then repeated at the primary as a new
 // write, its copy; the rules for values are not simulated.
 //
 // Invariants, checked by audit(): no write is there twice (I6), and one that was acknowledged is

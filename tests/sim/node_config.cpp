@@ -1,5 +1,5 @@
-// The node's part in users and settings: what proxy/group/config/config_keeper.cpp does with the real
-// ClusterConfig. It runs only where the plan changes users.
+// The node's part in users and settings: what proxy/group/config/config_keeper.cpp does with the
+// real ClusterConfig. It runs only where the plan changes users.
 #include <memory>
 #include <utility>
 
@@ -96,7 +96,7 @@ bool Node::carry_out_config() {
       static_cast<std::uint64_t>(keeper.reads_until.ms);
   keeper.outdated = setup_.member && view().leader != setup_.id && now() >= keeper.reads_until;
   keeper.wakeup = earlier_of(keeper.machine.next_wakeup(now()), dials ? keeper.connect_at : kNever);
-  for (const config::Event& event : out.events) {
+  for (const Event& event : out.events) {
     world_.trace(index_, "event " + event.name + ": " + event.text);
   }
   send_to_redis(out.commands);

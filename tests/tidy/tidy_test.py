@@ -386,7 +386,7 @@ def check_reference_of_events():
     # Names that are put together. Only the giving side of a copy finds it slow.
     steps = in_source(r'\(name \+ "(_\w+)"', "proxy/group/replication/syncs.cpp")
     events.update({side + step for side in ("sync", "feed") for step in steps} - {"sync_slow"})
-    asked = in_source(r'case Wish::Kind::k\w+:\s+return "(\w+)";', "proxy/control/control_group.cpp")
+    asked = in_source(r'case Wish::Kind::k\w+:\s+return "(\w+)";', "proxy/control/control_operations.cpp")
     events.update(name + end for name in asked for end in ("", "_refused"))
     compare("metrics.md", "event", events, listed(table_rows("metrics.md", "Events")), 200)
 

@@ -217,9 +217,8 @@ void ConfigKeeper::publish(Instant now) {
 
 void ConfigKeeper::carry_out(config::Outbox outbox) {
   if (turns_.closing()) return;
-  for (const config::Event& event : outbox.events) {
-    log_event(event.warning ? LogLevel::kWarn : LogLevel::kInfo, event.name,
-              {{"text", event.text}});
+  for (const Event& event : outbox.events) {
+    log_event(event.level, event.name, {{"text", event.text}});
   }
   send(outbox.commands);
   if (outbox.applied) hooks_.on_applied();

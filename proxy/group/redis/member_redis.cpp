@@ -10,7 +10,6 @@
 namespace azimuth {
 namespace {
 
-constexpr std::string_view kKeepsNothingEvent = "redis_keeps_nothing";
 constexpr const char* kDivergenceName = "redis.applied";
 
 }  // namespace
@@ -26,13 +25,9 @@ MemberRedis::MemberRedis(std::optional<RedisSettings> settings, const ClusterSet
 void MemberRedis::start(uv_loop_t* loop, const Endpoint& announced, const StateFile& state,
                         const TlsContexts& tls, RedisControl::Hooks hooks) {
   if (!settings_) return;
-  hooks.on_event = [this](const PilotOutbox::Event& event) {
-    const bool warns = event.name == kKeepsNothingEvent || event.name == kRepointedEvent;
-    const LogLevel level = event.error ? LogLevel::kError
-                           : warns     ? LogLevel::kWarn
-                                       : LogLevel::kInfo;
+  hooks.on_event = [this](const Event& event) {
     if (event.name == kRepointedEvent) bypass_.on_repointed(clock_now(), event.text);
-    log_event(level, event.name, {{"text", event.text}});
+    log_event(event.level, event.name, {{"text", event.text}});
   };
   hooks.on_want_tunnel = [this,
                           want_tunnel = std::move(hooks.on_want_tunnel)](std::uint64_t epoch) {

@@ -33,7 +33,7 @@ RedisControl::RedisControl(uv_loop_t* loop, const RedisSettings& settings,
 
 RedisClient::Hooks RedisControl::client_hooks() {
   const auto on_refused = [this](const std::string& error) {
-    hooks_.on_event({"redis_login_refused", error, true});
+    hooks_.on_event({"redis_login_refused", error, LogLevel::kError});
   };
   return {.on_open = [this] { on_open(); },
           .on_lost = [this](std::string_view reason, int) { lost(reason); },
@@ -170,7 +170,7 @@ void RedisControl::look_at_process() {
   hooks_.on_event({"redis_stands_still",
                    "process " + std::to_string(process_.id()) +
                        " does not run at all: it was stopped, or waits for its disk",
-                   true});
+                   LogLevel::kError});
 }
 
 void RedisControl::carry_out(bool only_offset) {
@@ -194,7 +194,7 @@ void RedisControl::carry_out(bool only_offset) {
       wanted_tunnel_ = outbox.want_tunnel_epoch;
       hooks_.on_want_tunnel(wanted_tunnel_);
     }
-    for (const PilotOutbox::Event& event : outbox.events) hooks_.on_event(event);
+    for (const Event& event : outbox.events) hooks_.on_event(event);
     if (outbox.rewritten && hooks_.on_rewritten)
       std::exchange(hooks_.on_rewritten, {})(*outbox.rewritten);
     const bool news = std::exchange(tap_lost_, false) || outbox.facts_changed;

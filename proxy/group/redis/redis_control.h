@@ -34,7 +34,7 @@ class RedisControl {
     // behind its sockets. An order that is over must be taken back first.
     std::function<void()> on_woken;
     // For the log.
-    std::function<void(const PilotOutbox::Event&)> on_event;
+    std::function<void(const Event&)> on_event;
     // Open the tunnel port of this epoch and cut every other; 0: cut all. Answered by
     // on_tunnel_port(), as soon as it listens.
     std::function<void(std::uint64_t epoch)> on_want_tunnel;
