@@ -118,11 +118,7 @@ bool Leadership::Machine::next_successor(Instant now) {
 Outcome Leadership::Machine::begin_hand_over(Instant now, std::string_view to) {
   if (to.size() > kNameBytesMax) return refused("no node has such a name");
   if (in_split()) return refused(std::string(kNotInSplit));
-  if (!lead) {
-    if (view.leader.empty()) return refused("there is no primary: " + view.why);
-    pass_on(view.leader, Wish::Kind::kSwitchOver, to);
-    return Done{};
-  }
+  if (!lead) return refused(not_the_primary());
   if (!leading(now) || !lead->ready) return refused("the primary is not ready yet");
   if (hand_over) return refused("a switchover to " + hand_over->to + " is under way");
   if (is_self(to)) return refused(settings.node + " is the primary already");
@@ -240,6 +236,10 @@ void Leadership::Machine::abandon_hand_over(Instant now, std::string_view reason
   const std::string failure = "to " + hand_over->to + ": " + std::string(reason);
   event("hand_over_failed", failure);
   const bool fenced = hand_over->stage != HandOver::Stage::kDraining;
+  if (const std::optional<Wished>& asked = hand_over->asked) {
+    answer_wish(asked->by, {asked->wish.id, false, failure.substr(0, kReasonBytesMax),
+                            WishStanding::kRefused});
+  }
   wished = std::move(hand_over->wished);
   hand_over.reset();
   if (wished) answer_wished(WishStanding::kRefused, "the switchover failed, " + failure);
@@ -248,7 +248,8 @@ void Leadership::Machine::abandon_hand_over(Instant now, std::string_view reason
   lead->promote_by = now + times.promotion;
 }
 
-Outcome Leadership::Machine::begin_force(Instant now, std::string_view node) {
+Outcome Leadership::Machine::begin_force(Instant now, const Wish& wish) {
+  const std::string& node = wish.node;
   if (!view.leader.empty() && !in_split()) {
     return refused(view.leader + " is the primary of epoch " + std::to_string(view.epoch) +
                    "; AZIMUTH SWITCHOVER moves it");
@@ -275,7 +276,7 @@ Outcome Leadership::Machine::begin_force(Instant now, std::string_view node) {
       bootstrap_forced = node;
       bootstrap_forced_until = now + times.patience;
     } else {
-      pass_on(first, Wish::Kind::kForce, node);
+      send(first, wish);
     }
     next_bootstrap = now;
     return Done{};
@@ -296,8 +297,11 @@ Outcome Leadership::Machine::begin_force(Instant now, std::string_view node) {
   return Done{};
 }
 
-void Leadership::Machine::pass_on(std::string_view to, Wish::Kind kind, std::string_view node) {
-  send(to, Wish{kind, ++next_wish, std::string(node)});
+// Sends a switchover to the leader, if this node follows one.
+bool Leadership::Machine::passes_on(const Wish& wish) {
+  if (lead || view.leader.empty() || in_split() || wish.node.size() > kNameBytesMax) return false;
+  send(view.leader, wish);
+  return true;
 }
 
 // To a node that took this one for the primary.
@@ -312,19 +316,23 @@ void Leadership::Machine::on_wish(Instant now, std::string_view from, const Wish
   WishResult result;
   result.id = wish.id;
   // Passed on once only, so that a wish does not wander.
-  const bool mine = wish.kind == Wish::Kind::kForce || lead.has_value();
+  const bool mine = wish.kind == Wish::Kind::kForce || lead.has_value() || is_self(from);
+  const bool is_repeated = hand_over && hand_over->asked && hand_over->asked->by == from &&
+                           hand_over->asked->wish == wish;
   Outcome outcome = Done{};
   if (!mine)
     outcome = refused(not_the_primary());
   else if (wish.kind == Wish::Kind::kForce)
-    outcome = begin_force(now, wish.node);
+    outcome = begin_force(now, wish);
   else if (wish.kind == Wish::Kind::kRestore)
     outcome = make_way_for_restore(now, std::string(from));
-  else
+  else if (!is_repeated)
     outcome = switch_by_hand(now, wish.node);
+  if (outcome.ok() && hand_over && wish.kind == Wish::Kind::kSwitchOver)
+    hand_over->asked = Wished{wish, std::string(from), false};
   result.accepted = outcome.ok();
   if (!outcome) result.text = outcome.error().message;
-  send(from, std::move(result));
+  answer_wish(from, std::move(result));
 }
 
 }  // namespace azimuth

@@ -437,12 +437,10 @@ void Leadership::on_message(Instant now, std::string_view from, const GroupMessa
     void operator()(const BallotOver& got) { m.on_ballot_over(now, from, got); }
     void operator()(const Wish& got) { m.on_wish(now, from, got); }
     void operator()(const WishResult& got) {
-      if (got.standing != WishStanding::kTaken)
-        m.results.push_back(got);
-      else if (m.restore && got.id == m.restore->wish)
-        m.restore->on_answer(got);
-      else
-        m.event(got.accepted ? "wish_accepted" : "wish_refused", got.text);
+      const bool is_first = got.standing == WishStanding::kTaken;
+      if (is_first && m.restore && got.id == m.restore->wish) return m.restore->on_answer(got);
+      if (is_first) m.event(got.accepted ? "wish_accepted" : "wish_refused", got.text);
+      m.results.push_back(got);
     }
     // Copies are counted beside this machine (safe_offset.h).
     void operator()(const TellApplied&) {}
@@ -520,14 +518,24 @@ void Leadership::on_rest(Instant now) {
   }
 }
 
+void Leadership::ask(Instant now, const Wish& wish) {
+  Machine& m = *machine_;
+  if (wish.kind != Wish::Kind::kSwitchOver && wish.kind != Wish::Kind::kForce)
+    return change_members(now, wish.kind, wish.node, wish.id);
+  if (wish.kind == Wish::Kind::kForce || !m.passes_on(wish)) m.on_wish(now, m.settings.node, wish);
+  m.settle(now);
+}
+
 Outcome Leadership::switch_over(Instant now, std::string_view to) {
-  Outcome outcome = machine_->switch_by_hand(now, to);
+  const Wish wish{Wish::Kind::kSwitchOver, ++machine_->next_wish, std::string(to)};
+  Outcome outcome = machine_->passes_on(wish) ? Done{} : machine_->switch_by_hand(now, to);
   machine_->settle(now);
   return outcome;
 }
 
 Outcome Leadership::force(Instant now, std::string_view node) {
-  Outcome outcome = machine_->begin_force(now, node);
+  const Wish wish{Wish::Kind::kForce, ++machine_->next_wish, std::string(node)};
+  Outcome outcome = machine_->begin_force(now, wish);
   machine_->settle(now);
   return outcome;
 }
@@ -621,6 +629,7 @@ std::vector<std::pair<std::string, std::string>> Leadership::sources() const {
   return told;
 }
 
+std::uint64_t Leadership::source_changes() const { return machine_->source_changes; }
 const GroupView& Leadership::view() const { return machine_->view; }
 const GroupState& Leadership::state() const { return machine_->state; }
 

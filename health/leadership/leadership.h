@@ -114,7 +114,7 @@ struct LeadershipOutbox {
   RedisOrder order;         // what the local Redis is to be from now on; always filled
   bool view_changed = false;
   std::vector<Event> events;
-  // Of changes of members that were asked for here; by their ids, perhaps more than once.
+  // The answers to Leadership::ask(), by the wishes' ids. An answer may come more than once.
   std::vector<WishResult> results;
 };
 
@@ -174,6 +174,14 @@ class Leadership {
   // It ends now, and no write will reach its Redis any more: the last state to save.
   void on_rest(Instant now);
 
+  // Takes a wish of any kind but kRestore, at any node. A node that does not lead passes the wish
+  // on under the same id, and the leader answers. Answers come in LeadershipOutbox::results, unless
+  // a datagram is lost; a wish that is still under way may be asked again under its id.
+  //
+  // A switchover or an election by force is answered with WishStanding::kTaken, accepted or not,
+  // and its success shows in view(). kRefused follows if an accepted switchover is abandoned.
+  void ask(Instant now, const Wish& wish);
+
   // An operator's, or the drain's, wish. The result says why not; that it succeeded shows in
   // view(). Asked of any node: a node that does not lead passes the wish on.
   Outcome switch_over(Instant now, std::string_view to);
@@ -205,6 +213,8 @@ class Leadership {
   std::vector<std::pair<std::string, std::string>> sources() const;
   // ... and asks one of them again, out of turn.
   void ask_again(Instant now, std::string_view node);
+  // How often this node has given a replica another source since it started.
+  std::uint64_t source_changes() const;
 
  private:
   struct Machine;

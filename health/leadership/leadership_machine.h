@@ -291,6 +291,7 @@ struct Leadership::Machine {
     bool by_hand = false;          // the successor is to stay, whatever cluster.prefer says
     bool restores = false;         // `to` holds a backup, not this node's data
     std::optional<Wished> wished;  // what it is a part of: the leader is to be taken out
+    std::optional<Wished> asked;   // an operator's switchover, whose failure is reported
   };
   std::optional<HandOver> hand_over;
   Placement placement;
@@ -363,6 +364,7 @@ struct Leadership::Machine {
   std::vector<Event> events;
   std::vector<WishResult> results;
   std::uint64_t next_wish = 0;
+  std::uint64_t source_changes = 0;
 
   // --- leadership.cpp ---
 
@@ -657,9 +659,9 @@ struct Leadership::Machine {
   void hand_over_progress(Instant now);
   std::string not_the_primary() const;
   void abandon_hand_over(Instant now, std::string_view reason);
-  Outcome begin_force(Instant now, std::string_view node);
+  Outcome begin_force(Instant now, const Wish& wish);
   void on_wish(Instant now, std::string_view from, const Wish& wish);
-  void pass_on(std::string_view to, Wish::Kind kind, std::string_view node);
+  bool passes_on(const Wish& wish);
 };
 
 }  // namespace azimuth

@@ -19,6 +19,7 @@ void Leadership::Machine::tree_progress(Instant now) {
     const auto name = [&](const std::string& node) { return node.empty() ? settings.node : node; };
     event("tunnel_source",
           moved.node + " from " + name(moved.from) + " to " + name(moved.to) + ": " + moved.why);
+    ++source_changes;
     send_renew(now, moved.node);
   }
 }
