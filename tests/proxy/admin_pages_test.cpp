@@ -7,6 +7,7 @@
 
 #include "proxy/base/slowlog.h"
 #include "proxy/control/admin/admin_server.h"
+#include "proxy/control/admin/info_section.h"
 #include "proxy/control/admin/metrics_text.h"
 #include "proxy/control/admin/status.h"
 #include "proxy/control/admin/status_page.h"
@@ -133,6 +134,66 @@ TEST_CASE("counts of all workers add up, unknown commands share a row") {
   CHECK(samples.at("azimuth_client_connections_ended_total{reason=\"idle\"}") == "1");
   CHECK(samples.at("azimuth_client_connections") == "7");
   CHECK(samples.count("azimuth_commands_total{command=\"set\",route=\"writes\"}") == 0);
+}
+
+TEST_CASE("each of the workers' figures has its released names in /status, INFO and /metrics") {
+  Node node;
+  int number = 100;
+  const auto check = [&](auto member, const char* path, const std::string& key,
+                         const std::string& metric) {
+    CAPTURE(path);
+    (*node.first.*member).add(++number);
+    (*node.second.*member).add(1000);
+    const std::string total = std::to_string(number + 1000);
+    const auto status = nlohmann::json::parse(status_json(node.status, node.workers));
+    CHECK(status.at("counters").at(nlohmann::json::json_pointer(path)).dump() == total);
+    const std::string info = info_section(node.status, node.workers);
+    CHECK((key.empty() || info.find("\nazimuth_" + key + ":" + total + "\r") != info.npos));
+    const std::string text = prometheus_text(node.status, node.workers);
+    CHECK(samples_of(text).at("azimuth_" + metric) == total);
+    const char* const type =
+        std::is_same_v<decltype(member), Gauge WorkerMetrics::*> ? " gauge" : " counter";
+    CHECK_THAT(text,
+               Catch::Contains("# TYPE azimuth_" + metric.substr(0, metric.find('{')) + type));
+  };
+  using W = WorkerMetrics;
+  check(&W::connections_current, "/clients/connected", "connected_clients", "client_connections");
+  check(&W::connections_accepted, "/clients/accepted", "total_connections_received",
+        "client_connections_accepted_total");
+  check(&W::client_bytes_in, "/clients/bytes_in", "client_bytes_in",
+        R"(client_bytes_total{direction="in"})");
+  check(&W::client_bytes_out, "/clients/bytes_out", "client_bytes_out",
+        R"(client_bytes_total{direction="out"})");
+  check(&W::buffered_bytes, "/clients/buffered_bytes", "buffered_bytes", "client_buffered_bytes");
+  check(&W::upstream_connections, "/upstream/connections", "upstream_connections",
+        "upstream_connections");
+  check(&W::upstream_connects, "/upstream/connects", "upstream_connects",
+        "upstream_connects_total");
+  check(&W::upstream_connect_failures, "/upstream/connect_failures", "upstream_connect_failures",
+        "upstream_connect_failures_total");
+  check(&W::upstream_in_flight, "/upstream/in_flight", "upstream_in_flight",
+        "upstream_in_flight_requests");
+  check(&W::upstream_queued, "/upstream/queued", "upstream_queued", "upstream_queued_requests");
+  check(&W::dedicated_in_use, "/upstream/dedicated_in_use", "dedicated_in_use",
+        R"(dedicated_connections{state="in_use"})");
+  check(&W::dedicated_idle, "/upstream/dedicated_idle", "dedicated_idle",
+        R"(dedicated_connections{state="idle"})");
+  check(&W::upstream_bytes_in, "/upstream/bytes_in", "", R"(upstream_bytes_total{direction="in"})");
+  check(&W::upstream_bytes_out, "/upstream/bytes_out", "",
+        R"(upstream_bytes_total{direction="out"})");
+  check(&W::writes_delayed, "/writes_delayed/count", "", "writes_delayed_total");
+  check(&W::commands_resent, "/commands_resent", "commands_resent", "commands_resent_total");
+  check(&W::scripts_reloaded, "/scripts_reloaded", "", "scripts_reloaded_total");
+  check(&W::floors_lost, "/floors_lost", "", "floors_lost_total");
+  check(&W::gates_closed, "/gates_closed", "", "gates_closed_total");
+
+  // The present delay is that of the slowest worker, not a sum.
+  node.first->write_delay_now_us.set(7);
+  node.second->write_delay_now_us.set(9);
+  node.second->write_delay_us.add(11);
+  CHECK(
+      nlohmann::json::parse(status_json(node.status, node.workers))["counters"]["writes_delayed"] ==
+      nlohmann::json({{"count", 1115}, {"us", 11}, {"now_us", 9}}));
 }
 
 TEST_CASE("the Prometheus text is well formed, every family once, histograms cumulative") {

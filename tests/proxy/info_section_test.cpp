@@ -2,6 +2,7 @@
 #include "proxy/control/admin/info_section.h"
 
 #include <map>
+#include <memory>
 #include <sstream>
 #include <string>
 
@@ -45,11 +46,15 @@ NodeReport some_node() {
 }  // namespace
 
 TEST_CASE("INFO's section names the node and what it counts") {
-  CounterTotals totals;
-  totals.commands = {10, 20, 3, 4};
-  totals.connections_current = 5;
-  totals.upstream_connections = 6;
-  const auto fields = fields_of(info_section(some_node(), totals));
+  const auto worker = std::make_unique<WorkerMetrics>();
+  worker->count_command(0, CommandRoute::kReads, 10);
+  worker->count_command(1, CommandRoute::kWrites, 20);
+  worker->count_command(1, CommandRoute::kDedicated, 3);
+  worker->count_command(2, CommandRoute::kLocal, 4);
+  worker->connections_current.set(5);
+  worker->upstream_connections.set(6);
+  const std::vector<const WorkerMetrics*> workers = {worker.get()};
+  const auto fields = fields_of(info_section(some_node(), workers));
   CHECK(fields.at("azimuth_version") == "0.1.0");
   CHECK(fields.at("azimuth_node") == "a1");
   CHECK(fields.at("azimuth_zone") == "z1");
@@ -61,6 +66,20 @@ TEST_CASE("INFO's section names the node and what it counts") {
   CHECK(fields.at("azimuth_connected_clients") == "5");
   CHECK(fields.at("azimuth_commands_processed") == "37");
   CHECK(fields.at("azimuth_upstream_connections") == "6");
+}
+
+TEST_CASE("INFO's figures keep their order") {
+  const std::string section = info_section(some_node(), {});
+  std::string expected;
+  for (const char* key :
+       {"connected_clients", "total_connections_received", "commands_processed", "commands_local",
+        "commands_resent", "errors_uncertain", "errors_clusterdown", "client_bytes_in",
+        "client_bytes_out", "buffered_bytes", "upstream_connections", "upstream_connects",
+        "upstream_connect_failures", "upstream_in_flight", "upstream_queued", "dedicated_in_use",
+        "dedicated_idle"}) {
+    expected.append("azimuth_").append(key).append(":0\r\n");
+  }
+  CHECK_THAT(section, Catch::Contains(expected));
 }
 
 TEST_CASE("no value of INFO's section makes a line of its own") {

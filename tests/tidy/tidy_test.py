@@ -367,7 +367,8 @@ def check_reference_of_commands_and_errors():
 
 
 def check_reference_of_metrics_and_routes():
-    metrics = in_source(r'"((?:azimuth|process)_\w+)"', "proxy/control/admin/metrics_text.cpp")
+    metrics = in_source(r'"((?:azimuth|process)_\w+)"', "proxy/control/admin/metrics_text.cpp",
+                        "proxy/control/admin/figures.h")
     compare("metrics.md", "metric", metrics, listed(table_rows("metrics.md", "Metrics")), 60)
     routes = in_source(r'path [=!]= "(/(?!live/)[\w/]*)"')
     compare("metrics.md", "route", routes, listed(table_rows("metrics.md", "HTTP routes"), "`(/.*?)`"), 10)

@@ -1,7 +1,8 @@
 #include "proxy/control/admin/info_section.h"
 
-#include <numeric>
 #include <string_view>
+
+#include "proxy/control/admin/figures.h"
 
 namespace azimuth {
 namespace {
@@ -22,14 +23,9 @@ class Lines {
   std::string text_ = "# Azimuth\r\n";
 };
 
-template <class Values>
-uint64_t sum(const Values& values) {
-  return std::accumulate(values.begin(), values.end(), uint64_t{0});
-}
-
 }  // namespace
 
-std::string info_section(const NodeReport& node, const CounterTotals& totals) {
+std::string info_section(const NodeReport& node, WorkerMetricsView workers) {
   Lines lines;
   lines.add("version", node.version);
   lines.add("node", node.id);
@@ -59,23 +55,9 @@ std::string info_section(const NodeReport& node, const CounterTotals& totals) {
     lines.add("redis_address", node.redis->address);
     lines.add("redis_status", node.redis->status);
   }
-  lines.add("connected_clients", totals.connections_current);
-  lines.add("total_connections_received", totals.connections_accepted);
-  lines.add("commands_processed", sum(totals.commands));
-  lines.add("commands_local", totals.commands[static_cast<size_t>(CommandRoute::kLocal)]);
-  lines.add("commands_resent", totals.commands_resent);
-  lines.add("errors_uncertain", totals.errors[static_cast<size_t>(ErrorKind::kUncertain)]);
-  lines.add("errors_clusterdown", totals.errors[static_cast<size_t>(ErrorKind::kClusterDown)]);
-  lines.add("client_bytes_in", totals.client_bytes_in);
-  lines.add("client_bytes_out", totals.client_bytes_out);
-  lines.add("buffered_bytes", totals.buffered_bytes);
-  lines.add("upstream_connections", totals.upstream_connections);
-  lines.add("upstream_connects", totals.upstream_connects);
-  lines.add("upstream_connect_failures", totals.upstream_connect_failures);
-  lines.add("upstream_in_flight", totals.upstream_in_flight);
-  lines.add("upstream_queued", totals.upstream_queued);
-  lines.add("dedicated_in_use", totals.dedicated_in_use);
-  lines.add("dedicated_idle", totals.dedicated_idle);
+  for (const WorkerFigure& figure : figures::kRows) {
+    if (!figure.info.empty()) lines.add(figure.info, figure.read(workers));
+  }
   return lines.take();
 }
 

@@ -7,6 +7,7 @@
 
 namespace azimuth {
 
-std::string info_section(const NodeReport& node, const CounterTotals& totals);
+std::string info_section(const NodeReport& node, WorkerMetricsView workers);
+inline WorkerMetricsView add_up(WorkerMetricsView workers) { return workers; }
 
 }  // namespace azimuth

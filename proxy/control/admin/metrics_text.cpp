@@ -2,8 +2,10 @@
 
 #include <algorithm>
 #include <charconv>
+#include <utility>
 
 #include "conf/split_epoch.h"
+#include "proxy/control/admin/figures.h"
 
 namespace azimuth {
 
@@ -17,100 +19,96 @@ void append_label_value(std::string& out, std::string_view text) {
   }
 }
 
-struct Label {
-  std::string_view name, value;
-};
+using Labels = std::vector<MetricLabel>;
+
+Labels labels_of(const MemberStatus& member) {
+  return {{"member", member.id}, {"zone", member.zone}};
+}
+Labels labels_of(const PeerReport& peer) { return {{"peer", peer.node}, {"zone", peer.zone}}; }
+Labels labels_of(const NamedCount& count) { return {{"kind", count.name}}; }
 
 // One metric family after another: its HELP and TYPE, then its samples.
 class Text {
  public:
-  void family(std::string_view name, std::string_view type, std::string_view help) {
+  // By Prometheus's convention, the name of a counter ends in "_total", and no other name does.
+  void family(std::string_view name, std::string_view help, std::string_view type = "gauge") {
     name_ = name;
     out_.append("# HELP ").append(name).append(" ").append(help);
-    out_.append("\n# TYPE ").append(name).append(" ").append(type).append("\n");
+    out_.append("\n# TYPE ").append(name).append(" ");
+    out_.append(name.ends_with("_total") ? "counter" : type).append("\n");
   }
 
   template <class Number>
-  void sample(Number value, std::initializer_list<Label> labels = {},
-              std::string_view suffix = "") {
+  void sample(Number value, const Labels& labels = {}, std::string_view suffix = "") {
     out_.append(name_).append(suffix);
-    if (labels.size() > 0) {
-      char open = '{';
-      for (const Label& label : labels) {
-        out_ += open;
-        out_.append(label.name).append("=\"");
-        append_label_value(out_, label.value);
-        out_ += '"';
-        open = ',';
-      }
-      out_ += '}';
+    char before = '{';
+    for (const MetricLabel& label : labels) {
+      out_ += std::exchange(before, ',');
+      out_.append(label.name).append("=\"");
+      append_label_value(out_, label.value);
+      out_ += '"';
     }
-    out_ += ' ';
-    number(value);
-    out_ += '\n';
+    out_ += labels.empty() ? " " : "} ";
+    char digits[40];
+    // The plus turns a bool into 0 or 1.
+    out_.append(digits, std::to_chars(digits, digits + sizeof digits, +value).ptr).append("\n");
   }
 
   template <class Number>
-  void counter(std::string_view name, std::string_view help, Number value) {
-    family(name, "counter", help);
+  void single(std::string_view name, std::string_view help, Number value) {
+    family(name, help);
     sample(value);
   }
-  template <class Number>
-  void gauge(std::string_view name, std::string_view help, Number value) {
-    family(name, "gauge", help);
-    sample(value);
+
+  // One sample for each of `items`.
+  template <class Items, class Field>
+  void each(std::string_view name, std::string_view help, const Items& items, Field field) {
+    family(name, help);
+    for (const auto& item : items) sample(item.*field, labels_of(item));
   }
 
   // One sample for each of `names`, as the value of `label`.
   template <class Names, class Counts>
   void counters(std::string_view name, std::string_view help, std::string_view label,
                 const Names& names, const Counts& counts) {
-    family(name, "counter", help);
+    family(name, help);
     for (size_t i = 0; i < counts.size(); ++i) sample(counts[i], {{label, names[i]}});
   }
 
   std::string take() { return std::move(out_); }
 
  private:
-  template <class Number>
-  void number(Number value) {
-    char digits[40];
-    const auto end = std::to_chars(digits, digits + sizeof digits, value).ptr;
-    out_.append(digits, end);
-  }
-
   std::string out_;
   std::string_view name_;
 };
 
 void append_node_facts(Text& text, const NodeReport& node) {
-  text.family("azimuth_info", "gauge", "This node; always 1.");
+  text.family("azimuth_info", "This node; always 1.");
   text.sample(1, {{"version", node.version},
                   {"node", node.id},
                   {"zone", node.zone},
                   {"region", node.region},
                   {"role", node.role}});
-  text.gauge("azimuth_uptime_seconds", "Seconds since the process began.", node.uptime_s);
-  text.gauge("azimuth_ready", "Whether the node can serve clients.", node.ready ? 1 : 0);
-  text.gauge("azimuth_epoch", "The leadership's number; 0 without a cluster.", node.epoch);
+  text.single("azimuth_uptime_seconds", "Seconds since the process began.", node.uptime_s);
+  text.single("azimuth_ready", "Whether the node can serve clients.", node.ready);
+  text.single("azimuth_epoch", "The leadership's number; 0 without a cluster.", node.epoch);
   if (node.redis) {
-    text.gauge("azimuth_redis_up", "Whether the local Redis answers.",
-               node.redis->status == "up" ? 1 : 0);
-    text.gauge("azimuth_redis_loading", "Whether the local Redis loads its data set.",
-               node.redis->loading ? 1 : 0);
-    text.gauge(
+    text.single("azimuth_redis_up", "Whether the local Redis answers.", node.redis->status == "up");
+    text.single("azimuth_redis_loading", "Whether the local Redis loads its data set.",
+                node.redis->loading);
+    text.single(
         "azimuth_redis_writes_fail",
         "Whether the local Redis takes no writes, or would take none as the primary, for want "
         "of disk or memory.",
-        node.redis->writes_fail ? 1 : 0);
+        node.redis->writes_fail);
   }
-  text.gauge("process_resident_memory_bytes", "Resident memory size in bytes.",
-             node.process.resident_bytes);
-  text.counter("process_cpu_seconds_total", "User and system CPU time spent in seconds.",
-               node.process.cpu_seconds);
-  text.gauge("process_open_fds", "Number of open file descriptors.", node.process.open_files);
-  text.gauge("process_start_time_seconds", "Start time of the process, in seconds since 1970.",
-             node.process.start_unix_time_s);
+  text.single("process_resident_memory_bytes", "Resident memory size in bytes.",
+              node.process.resident_bytes);
+  text.single("process_cpu_seconds_total", "User and system CPU time spent in seconds.",
+              node.process.cpu_seconds);
+  text.single("process_open_fds", "Number of open file descriptors.", node.process.open_files);
+  text.single("process_start_time_seconds", "Start time of the process, in seconds since 1970.",
+              node.process.start_unix_time_s);
 }
 
 // What the links have carried, by the peer at their other end.
@@ -122,7 +120,7 @@ void append_peers(Text& text, const std::vector<PeerReport>& peers) {
     }
   };
   const auto bytes = [&](std::string_view name, std::string_view help, auto member) {
-    text.family(name, "counter", help);
+    text.family(name, help);
     both_ways([&](const PeerReport& peer, const WayReport& way, std::string_view direction) {
       for (size_t i = 0; i < kLinkKinds; ++i) {
         if (way.plain[i] == 0 && way.wire[i] == 0) continue;
@@ -140,32 +138,25 @@ void append_peers(Text& text, const std::vector<PeerReport>& peers) {
         "Bytes between the nodes on the wire (without TCP's and IP's headers); what several kinds "
         "sent in one turn is shared out in proportion.",
         &WayReport::wire);
-  text.family("azimuth_peer_compression_seconds_total", "counter",
+  text.family("azimuth_peer_compression_seconds_total",
               "CPU time spent in zstd: compressing (out), decompressing (in).");
   both_ways([&](const PeerReport& peer, const WayReport& way, std::string_view direction) {
     text.sample(way.zstd_seconds,
                 {{"peer", peer.node}, {"zone", peer.zone}, {"direction", direction}});
   });
-  const auto of_peers = [&](std::string_view name, std::string_view type, std::string_view help,
-                            auto field) {
-    text.family(name, type, help);
-    for (const PeerReport& peer : peers) {
-      text.sample(peer.*field, {{"peer", peer.node}, {"zone", peer.zone}});
-    }
-  };
-  of_peers("azimuth_peer_compression_skipped_bytes_total", "counter",
-           "Bytes to another zone that were not compressed, since they do not shrink.",
-           &PeerReport::skipped);
-  of_peers("azimuth_peer_compression_without_memory_bytes_total", "counter",
-           "Bytes to another zone that were not compressed, since all memory for that was used.",
-           &PeerReport::passed);
-  of_peers("azimuth_peer_compression_level", "gauge",
-           "The level of zstd in use towards a peer; 0: nothing is compressed.",
-           &PeerReport::level);
+  text.each("azimuth_peer_compression_skipped_bytes_total",
+            "Bytes to another zone that were not compressed, since they do not shrink.", peers,
+            &PeerReport::skipped);
+  text.each("azimuth_peer_compression_without_memory_bytes_total",
+            "Bytes to another zone that were not compressed, since all memory for that was used.",
+            peers, &PeerReport::passed);
+  text.each("azimuth_peer_compression_level",
+            "The level of zstd in use towards a peer; 0: nothing is compressed.", peers,
+            &PeerReport::level);
 }
 
 void append_syncs(Text& text, const SyncsReport& syncs) {
-  text.family("azimuth_syncs_total", "counter",
+  text.family("azimuth_syncs_total",
               "How replicas have caught up: this node's Redis with the primary (got), others with "
               "it (given).");
   const auto samples = [&](std::string_view side, const SyncCounts& counts) {
@@ -175,88 +166,81 @@ void append_syncs(Text& text, const SyncsReport& syncs) {
   };
   samples("got", syncs.got);
   samples("given", syncs.given);
-  text.counter("azimuth_copies_waited_total",
-               "Full copies of this node's Redis that had to wait for another one.",
-               syncs.given.waited);
+  text.single("azimuth_copies_waited_total",
+              "Full copies of this node's Redis that had to wait for another one.",
+              syncs.given.waited);
   const auto waiting = static_cast<uint64_t>(
       std::count_if(syncs.copies.begin(), syncs.copies.end(),
                     [](const CopyReport& each) { return each.state == CopyState::kWaits; }));
-  text.family("azimuth_copies", "gauge", "Full copies of this node's Redis now.");
+  text.family("azimuth_copies", "Full copies of this node's Redis now.");
   text.sample(syncs.copies.size() - waiting, {{"state", "copying"}});
   text.sample(waiting, {{"state", "waiting"}});
-  text.family("azimuth_copy_bytes", "gauge", "How much of a full copy is out, by replica.");
+  text.family("azimuth_copy_bytes", "How much of a full copy is out, by replica.");
   for (const CopyReport& each : syncs.copies) {
     text.sample(each.progress.bytes(), {{"member", each.node}});
   }
   const bool goes_on = syncs.state >= CatchUpState::kAsking && syncs.state < CatchUpState::kDone;
-  text.gauge("azimuth_sync_in_progress", "Whether this node's Redis is catching up.",
-             goes_on ? 1 : 0);
-  text.gauge("azimuth_sync_bytes", "What the last, or present, catching up has brought.",
-             syncs.progress.bytes());
-  text.family("azimuth_sync_percent", "gauge", "Of it, where its size is known.");
+  text.single("azimuth_sync_in_progress", "Whether this node's Redis is catching up.", goes_on);
+  text.single("azimuth_sync_bytes", "What the last, or present, catching up has brought.",
+              syncs.progress.bytes());
+  text.family("azimuth_sync_percent", "Of it, where its size is known.");
   const auto percent = syncs.progress.percent();
-  if (percent && !syncs.progress.is_estimate()) text.sample(*percent, {});
-  text.gauge("azimuth_backlog_bytes", "The backlog of this node's Redis.",
-             syncs.redis.backlog_bytes);
-  text.gauge("azimuth_backlog_wanted_bytes", "What it is to be, by the measured rate of writes.",
-             syncs.redis.backlog_wanted);
-  text.gauge("azimuth_write_bytes_per_second", "The rate of writes that it is measured by.",
-             static_cast<uint64_t>(syncs.redis.write_bytes_per_s));
+  if (percent && !syncs.progress.is_estimate()) text.sample(*percent);
+  text.single("azimuth_backlog_bytes", "The backlog of this node's Redis.",
+              syncs.redis.backlog_bytes);
+  text.single("azimuth_backlog_wanted_bytes", "What it is to be, by the measured rate of writes.",
+              syncs.redis.backlog_wanted);
+  text.single("azimuth_write_bytes_per_second", "The rate of writes that it is measured by.",
+              static_cast<uint64_t>(syncs.redis.write_bytes_per_s));
 }
 
 void append_merges(Text& text, const merge::MergeReport& merges) {
-  text.gauge("azimuth_merge_in_progress", "Whether this node has writes of a split to merge.",
-             merges.last.under_way() ? 1 : 0);
-  text.gauge("azimuth_merge_keys_left", "Keys that wait to be merged.", merges.last.keys_left);
-  text.family("azimuth_merges_total", "counter", "Merges that have ended, by outcome.");
+  text.single("azimuth_merge_in_progress", "Whether this node has writes of a split to merge.",
+              merges.last.under_way());
+  text.single("azimuth_merge_keys_left", "Keys that wait to be merged.", merges.last.keys_left);
+  text.family("azimuth_merges_total", "Merges that have ended, by outcome.");
   text.sample(merges.done, {{"outcome", "done"}});
   text.sample(merges.failed, {{"outcome", "failed"}});
   text.counters("azimuth_merge_keys_total", "Their keys, by outcome.", "outcome",
                 merge::kVerdictNames, merges.counts);
-  text.counter("azimuth_merge_losers_total", "Lines added to the conflict log.", merges.losers);
+  text.single("azimuth_merge_losers_total", "Lines added to the conflict log.", merges.losers);
 }
 
 void append_member_facts(Text& text, const NodeReport& node) {
-  text.gauge("azimuth_vacant", "Whether the cluster has no primary, as far as the node knows.",
-             node.primary ? 0 : 1);
-  const auto of_members = [&](std::string_view name, std::string_view help, auto value) {
-    text.family(name, "gauge", help);
-    for (const MemberStatus& each : node.members) {
-      text.sample(value(each), {{"member", each.id}, {"zone", each.zone}});
-    }
-  };
-  of_members("azimuth_member_alive", "Whether a member lives, as this node sees it.",
-             [](const MemberStatus& each) { return each.alive ? 1 : 0; });
-  of_members("azimuth_member_ready", "Whether a member is the primary or in sync with it.",
-             [](const MemberStatus& each) { return each.ready ? 1 : 0; });
-  of_members("azimuth_member_lag_bytes", "How far a member is behind the primary.",
-             [](const MemberStatus& each) { return each.lag_bytes; });
+  text.single("azimuth_vacant", "Whether the cluster has no primary, as far as the node knows.",
+              !node.primary);
+  text.each("azimuth_member_alive", "Whether a member lives, as this node sees it.", node.members,
+            &MemberStatus::alive);
+  text.each("azimuth_member_ready", "Whether a member is the primary or in sync with it.",
+            node.members, &MemberStatus::ready);
+  text.each("azimuth_member_lag_bytes", "How far a member is behind the primary.", node.members,
+            &MemberStatus::lag_bytes);
 }
 
 void append_sentinels(Text& text, const FollowReport& follow) {
-  text.family("azimuth_sentinel_up", "gauge", "Whether a Sentinel answers for the master name.");
+  text.family("azimuth_sentinel_up", "Whether a Sentinel answers for the master name.");
   for (const FollowReport::Polled& each : follow.sentinels) {
-    text.sample(each.answers && each.trouble.empty() ? 1 : 0, {{"sentinel", each.address}});
+    text.sample(each.answers && each.trouble.empty(), {{"sentinel", each.address}});
   }
 }
 
 void append_shard_facts(Text& text, const ShardsReport& report) {
-  text.gauge("azimuth_shards_slots_served", "Slots whose primary is up, of 16384.",
-             report.slots_served);
-  text.family("azimuth_shard_slots", "gauge", "Slots that a shard has.");
+  text.single("azimuth_shards_slots_served", "Slots whose primary is up, of 16384.",
+              report.slots_served);
+  text.family("azimuth_shard_slots", "Slots that a shard has.");
   for (size_t i = 0; i < report.slots.size(); ++i) {
     text.sample(count_slots(report.slots[i]), {{"shard", std::to_string(i)}});
   }
-  text.family("azimuth_shard_server_up", "gauge", "Whether a server of a shard is up.");
+  text.family("azimuth_shard_server_up", "Whether a server of a shard is up.");
   for (const ShardsReport::Server& each : report.servers) {
-    text.sample(each.trouble.empty() ? 1 : 0, {{"shard", std::to_string(each.shard)},
-                                               {"server", each.endpoint},
-                                               {"role", each.role()},
-                                               {"zone", each.zone}});
+    text.sample(each.trouble.empty(), {{"shard", std::to_string(each.shard)},
+                                       {"server", each.endpoint},
+                                       {"role", each.role()},
+                                       {"zone", each.zone}});
   }
   using Counts = ShardCounts::Counts;
   const auto count = [&](std::string_view name, std::string_view help, uint64_t Counts::*field) {
-    text.family(name, "counter", help);
+    text.family(name, help);
     for (const ShardsReport::Server& each : report.servers) {
       text.sample(each.counts.*field,
                   {{"shard", std::to_string(each.shard)}, {"server", each.endpoint}});
@@ -269,19 +253,19 @@ void append_shard_facts(Text& text, const ShardsReport& report) {
 }
 
 void append_group_facts(Text& text, const NodeReport& node) {
-  text.gauge("azimuth_leading", "Whether this node's Redis takes the writes.",
-             node.role == "primary" ? 1 : 0);
-  text.gauge("azimuth_isolated", "Whether the node hears from no majority.", node.isolated ? 1 : 0);
-  text.gauge("azimuth_members_differ", "Whether members differ in users or Redis settings.",
-             std::ranges::all_of(node.cluster->config, &config::Note::is_limit) ? 0 : 1);
-  text.gauge("azimuth_split", "Whether the node is on a side that went on without a majority.",
-             is_split_epoch(node.epoch) ? 1 : 0);
+  text.single("azimuth_leading", "Whether this node's Redis takes the writes.",
+              node.role == "primary");
+  text.single("azimuth_isolated", "Whether the node hears from no majority.", node.isolated);
+  text.single("azimuth_members_differ", "Whether members differ in users or Redis settings.",
+              !std::ranges::all_of(node.cluster->config, &config::Note::is_limit));
+  text.single("azimuth_split", "Whether the node is on a side that went on without a majority.",
+              is_split_epoch(node.epoch));
   if (node.cluster->clock_ahead_ms) {
-    text.gauge("azimuth_clock_ahead_seconds",
-               "How far this machine's clock is ahead of the primary's.",
-               static_cast<double>(*node.cluster->clock_ahead_ms) / 1000);
+    text.single("azimuth_clock_ahead_seconds",
+                "How far this machine's clock is ahead of the primary's.",
+                static_cast<double>(*node.cluster->clock_ahead_ms) / 1000);
   }
-  text.family("azimuth_member_round_trip_seconds", "gauge",
+  text.family("azimuth_member_round_trip_seconds",
               "The round trip from this node to a member or witness, as gossip measures it.");
   const auto round_trip = [&](const auto& each) {
     if (!each.round_trip_ms) return;
@@ -291,36 +275,29 @@ void append_group_facts(Text& text, const NodeReport& node) {
   std::ranges::for_each(node.members, round_trip);
   std::ranges::for_each(node.cluster->witnesses, round_trip);
   if (node.role == "primary") {
-    text.family("azimuth_replica_counts", "gauge",
+    text.family("azimuth_replica_counts",
                 "As the primary has it: whether writes wait for that replica; 0 when it is "
                 "hopeless, drowned, away, without a vote or has yet to catch up.");
     for (const MemberStatus& each : node.members) {
-      if (!each.pressure) continue;
-      text.sample(each.pressure->standing == "counts" ? 1 : 0,
-                  {{"member", each.id}, {"zone", each.zone}});
+      if (each.pressure) text.sample(each.pressure->standing == "counts", labels_of(each));
     }
   }
-  text.family("azimuth_tunnel_source", "gauge",
+  text.family("azimuth_tunnel_source",
               "1 for the node from whose Redis a member's takes the stream; of all members at the "
               "primary, of itself elsewhere.");
   for (const auto& [member, source] : node.cluster->sources) {
     text.sample(1, {{"member", member}, {"source", source}});
   }
-  text.counter("azimuth_tunnel_source_changes_total",
-               "Members that this node, as the primary, has told to take the stream elsewhere.",
-               node.cluster->source_changes);
-  text.family("azimuth_datagrams_total", "counter",
-              "Datagrams between the nodes: sent, received, and dropped by reason.");
-  for (const NamedCount& each : node.cluster->datagrams) {
-    text.sample(each.count, {{"kind", each.name}});
-  }
-  text.family(
-      "azimuth_peer_links", "gauge",
-      "Links between the nodes, streams on them, relays to the local Redis; and counts since "
-      "the start.");
-  for (const NamedCount& each : node.cluster->links) {
-    text.sample(each.count, {{"kind", each.name}});
-  }
+  text.single("azimuth_tunnel_source_changes_total",
+              "Members that this node, as the primary, has told to take the stream elsewhere.",
+              node.cluster->source_changes);
+  text.each("azimuth_datagrams_total",
+            "Datagrams between the nodes: sent, received, and dropped by reason.",
+            node.cluster->datagrams, &NamedCount::count);
+  text.each("azimuth_peer_links",
+            "Links between the nodes, streams on them, relays to the local Redis; and counts since "
+            "the start.",
+            node.cluster->links, &NamedCount::count);
   append_peers(text, node.cluster->peers);
   if (node.cluster->syncs) append_syncs(text, *node.cluster->syncs);
   if (node.cluster->merges) append_merges(text, *node.cluster->merges);
@@ -329,47 +306,37 @@ void append_group_facts(Text& text, const NodeReport& node) {
 void append_certificates(Text& text, const NodeReport& node) {
   const auto of_links = node.cluster ? node.cluster->certificate_ends_unix_s : std::nullopt;
   if (!of_links && node.certificates.empty()) return;
-  text.family("azimuth_tls_certificate_expiry_timestamp_seconds", "gauge",
+  text.family("azimuth_tls_certificate_expiry_timestamp_seconds",
               "When a certificate of this node, or a CA above it, ends: seconds since 1970. "
               "Without a label, the one for links.");
-  if (of_links) text.sample(*of_links, {});
+  if (of_links) text.sample(*of_links);
   for (const CertificateExpiry& each : node.certificates) {
     text.sample(each.ends_unix_s, {{"use", each.use}});
   }
 }
 
+// All commands that the command table lacks share one name.
+MetricLabel command_label(size_t id) {
+  return {"command", id < all_commands().size() ? all_commands()[id].name : "(other)"};
+}
+
 void append_command_counts(Text& text, WorkerMetricsView workers) {
-  text.family("azimuth_commands_total", "counter",
+  text.family("azimuth_commands_total",
               "Commands by name and by the way they went: reads and writes on shared connections, "
               "on dedicated ones, or answered locally.");
-  const auto rows = all_commands();
   for (size_t id = 0; id < kCommandIdCount; ++id) {
     for (size_t route = 0; route < kCommandRouteNames.size(); ++route) {
       uint64_t count = 0;
       for (const WorkerMetrics* worker : workers) count += worker->commands[id][route].get();
-      if (count == 0) continue;
-      const std::string_view name = id < rows.size() ? rows[id].name : "(other)";
-      text.sample(count, {{"command", name}, {"route", kCommandRouteNames[route]}});
+      if (count > 0) text.sample(count, {command_label(id), {"route", kCommandRouteNames[route]}});
     }
   }
 }
 
-void append_reads(Text& text, const CounterTotals& totals) {
-  text.family("azimuth_reads_total", "counter", "Reads by the reason for where they went.");
-  for (size_t i = 0; i < totals.reads.size(); ++i) {
-    text.sample(totals.reads[i], {{"reason", to_string(static_cast<Reason>(i))}});
-  }
-  text.counter("azimuth_floors_lost_total",
-               "Sessions of which a failover has lost something that they had written or read.",
-               totals.floors_lost);
-  text.counter("azimuth_gates_closed_total",
-               "Times that a replica was not to be believed, and its reads went to the primary.",
-               totals.gates_closed);
-}
-
 // Buckets below `first` and above `last` are merged into the next one shown.
-void append_histogram(Text& text, Label label, std::span<const uint64_t> buckets, uint64_t sum_us,
+void append_histogram(Text& text, MetricLabel label, const HistogramTotal& histogram,
                       size_t first = 0, size_t last = Histogram::kBuckets) {
+  const auto& [buckets, sum_us] = histogram;
   uint64_t count = 0;
   for (size_t i = 0; i < buckets.size(); ++i) {
     count += buckets[i];
@@ -387,80 +354,57 @@ void append_histogram(Text& text, Label label, std::span<const uint64_t> buckets
   text.sample(count, {label}, "_count");
 }
 
-// Only commands that were used have series, and all that the table lacks share one name.
-void append_command_latency(Text& text, WorkerMetricsView workers) {
-  text.family("azimuth_command_latency_seconds", "histogram",
-              "From a request framed to its reply framed, by command.");
-  const auto rows = all_commands();
+void append_latency(Text& text, WorkerMetricsView workers) {
+  text.family("azimuth_command_duration_seconds", "From a request framed to its reply framed.",
+              "histogram");
+  append_histogram(text, {"route", "reads"}, total_of(workers, &WorkerMetrics::read_latency));
+  append_histogram(text, {"route", "writes"}, total_of(workers, &WorkerMetrics::write_latency));
+  text.family("azimuth_command_latency_seconds",
+              "From a request framed to its reply framed, by command.", "histogram");
   for (size_t id = 0; id < kCommandIdCount; ++id) {
-    std::array<uint64_t, Histogram::kBuckets> buckets{};
-    uint64_t sum_us = 0;
-    for (const WorkerMetrics* worker : workers) {
-      for (size_t i = 0; i < buckets.size(); ++i)
-        buckets[i] += worker->command_latency[id].bucket(i);
-      sum_us += worker->command_latency[id].sum_us();
-    }
-    if (buckets == decltype(buckets){}) continue;
-    append_histogram(text, {"command", id < rows.size() ? rows[id].name : "(other)"}, buckets,
-                     sum_us, Histogram::bucket_of(64), Histogram::bucket_of(4'000'000));
+    HistogramTotal sum;
+    for (const WorkerMetrics* worker : workers) sum.add(worker->command_latency[id]);
+    if (sum.buckets == HistogramTotal().buckets) continue;  // the command has never run
+    append_histogram(text, command_label(id), sum, Histogram::bucket_of(64),
+                     Histogram::bucket_of(4'000'000));
   }
 }
 
-void append_clients(Text& text, const CounterTotals& totals) {
-  text.counter("azimuth_client_connections_accepted_total", "Client connections accepted.",
-               totals.connections_accepted);
-  text.gauge("azimuth_client_connections", "Client connections open now.",
-             totals.connections_current);
+void append_counts_by_kind(Text& text, WorkerMetricsView workers) {
+  text.family("azimuth_reads_total", "Reads by the reason for where they went.");
+  const auto reads = total_of(workers, &WorkerMetrics::reads_by_reason);
+  for (size_t i = 0; i < reads.size(); ++i) {
+    text.sample(reads[i], {{"reason", to_string(static_cast<Reason>(i))}});
+  }
+  text.counters("azimuth_refusals_total",
+                "Logins, commands and connections that were refused, by cause.", "cause",
+                kRefusalCauseNames, total_of(workers, &WorkerMetrics::refusals));
   text.counters("azimuth_client_connections_ended_total",
-                "Client connections that ended, by reason.", "reason", kCutReasonNames, totals.cut);
-  text.family("azimuth_client_bytes_total", "counter", "Bytes from and to clients.");
-  text.sample(totals.client_bytes_in, {{"direction", "in"}});
-  text.sample(totals.client_bytes_out, {{"direction", "out"}});
-  text.gauge("azimuth_client_buffered_bytes",
-             "Requests held and replies not yet taken, of all clients.", totals.buffered_bytes);
+                "Client connections that ended, by reason.", "reason", kCutReasonNames,
+                total_of(workers, &WorkerMetrics::connections_cut));
   text.counters("azimuth_errors_total", "Error replies that clients got, by kind.", "kind",
-                kErrorKindNames, totals.errors);
-  text.family("azimuth_rest_responses_total", "counter", "Responses of REST listeners, by status.");
-  for (size_t i = 0; i < kRestStatuses.size(); ++i) {
-    text.sample(totals.rest_responses[i], {{"status", std::to_string(kRestStatuses[i])}});
+                kErrorKindNames, total_of(workers, &WorkerMetrics::errors));
+  text.family("azimuth_rest_responses_total", "Responses of REST listeners, by status.");
+  const auto responses = total_of(workers, &WorkerMetrics::rest_responses);
+  for (size_t i = 0; i < responses.size(); ++i) {
+    text.sample(responses[i], {{"status", std::to_string(kRestStatuses[i])}});
   }
 }
 
-void append_upstream(Text& text, const CounterTotals& totals) {
-  text.family("azimuth_upstream_bytes_total", "counter", "Bytes from (in) and to (out) Redis.");
-  text.sample(totals.upstream_bytes_in, {{"direction", "in"}});
-  text.sample(totals.upstream_bytes_out, {{"direction", "out"}});
-  text.counter("azimuth_upstream_connects_total", "Connections made to Redis.",
-               totals.upstream_connects);
-  text.counter("azimuth_upstream_connect_failures_total",
-               "Connections to Redis that could not be made.", totals.upstream_connect_failures);
-  text.gauge("azimuth_upstream_connections", "Connections to Redis open now.",
-             totals.upstream_connections);
-  text.gauge("azimuth_upstream_queued_requests", "Requests that wait for a connection.",
-             totals.upstream_queued);
-  text.gauge("azimuth_upstream_in_flight_requests", "Requests sent and not yet answered.",
-             totals.upstream_in_flight);
-  text.family("azimuth_dedicated_connections", "gauge",
-              "Connections to Redis kept for one client at a time.");
-  text.sample(totals.dedicated_in_use, {{"state", "in_use"}});
-  text.sample(totals.dedicated_idle, {{"state", "idle"}});
-  text.gauge("azimuth_write_delay_seconds",
-             "How long each write waits now, since a replica does not keep up.",
-             static_cast<double>(totals.write_delay_now_us) / 1e6);
-  text.counter("azimuth_writes_delayed_total", "Times that a client's writes were made to wait so.",
-               totals.writes_delayed);
-  text.counter("azimuth_write_delay_seconds_total", "How long they have waited so, in all.",
-               static_cast<double>(totals.write_delay_us) / 1e6);
-  text.counter("azimuth_commands_resent_total",
-               "Commands sent again: known not to have run, or reads.", totals.commands_resent);
-  text.counter("azimuth_scripts_reloaded_total", "Scripts loaded again after NOSCRIPT.",
-               totals.scripts_reloaded);
+void append_figures(Text& text, WorkerMetricsView workers) {
+  for (const WorkerFigure& figure : figures::kRows) {
+    if (figure.metric.empty()) continue;
+    if (!figure.help.empty()) text.family(figure.metric, figure.help);
+    const Labels labels = figure.label.name.empty() ? Labels() : Labels{figure.label};
+    const int64_t value = figure.read(workers);
+    figure.is_us ? text.sample(static_cast<double>(value) / 1e6, labels)
+                 : text.sample(value, labels);
+  }
 }
 
 }  // namespace
 
 std::string prometheus_text(const NodeReport& node, WorkerMetricsView workers) {
-  const CounterTotals totals = add_up(workers);
   Text text;
   append_node_facts(text, node);
   if (node.cluster || node.follow) append_member_facts(text, node);
@@ -469,17 +413,9 @@ std::string prometheus_text(const NodeReport& node, WorkerMetricsView workers) {
   if (node.cluster) append_group_facts(text, node);
   append_certificates(text, node);
   append_command_counts(text, workers);
-  append_reads(text, totals);
-  text.family("azimuth_command_duration_seconds", "histogram",
-              "From a request framed to its reply framed.");
-  append_histogram(text, {"route", "reads"}, totals.read_latency, totals.read_latency_sum_us);
-  append_histogram(text, {"route", "writes"}, totals.write_latency, totals.write_latency_sum_us);
-  append_command_latency(text, workers);
-  text.counters("azimuth_refusals_total",
-                "Logins, commands and connections that were refused, by cause.", "cause",
-                kRefusalCauseNames, totals.refusals);
-  append_clients(text, totals);
-  append_upstream(text, totals);
+  append_latency(text, workers);
+  append_counts_by_kind(text, workers);
+  append_figures(text, workers);
   return text.take();
 }
 

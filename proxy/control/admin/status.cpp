@@ -8,6 +8,7 @@
 #include <nlohmann/json.hpp>
 
 #include "conf/split_epoch.h"
+#include "proxy/control/admin/figures.h"
 #include "proxy/control/admin/status_fields.h"
 #include "proxy/control/system/free_memory.h"
 
@@ -37,10 +38,10 @@ Json reads_json(const std::array<uint64_t, kReasonCount>& reads) {
   return object;
 }
 
-Json latency_json(std::span<const uint64_t> buckets) {
-  return {{"p50", quantile_us(buckets, 0.5)},
-          {"p99", quantile_us(buckets, 0.99)},
-          {"p999", quantile_us(buckets, 0.999)}};
+Json latency_json(const HistogramTotal& latency) {
+  return {{"p50", quantile_us(latency.buckets, 0.5)},
+          {"p99", quantile_us(latency.buckets, 0.99)},
+          {"p999", quantile_us(latency.buckets, 0.999)}};
 }
 
 template <class T>
@@ -262,40 +263,20 @@ Json redis_json(const RedisFacts& redis) {
   return object;
 }
 
-Json counters_json(const CounterTotals& totals) {
-  return {
-      {"commands", by_name(kCommandRouteNames, totals.commands)},
-      {"reads", reads_json(totals.reads)},
-      {"errors", by_name(kErrorKindNames, totals.errors)},
-      {"latency_us",
-       {{"reads", latency_json(totals.read_latency)},
-        {"writes", latency_json(totals.write_latency)}}},
-      {"clients",
-       {{"connected", totals.connections_current},
-        {"accepted", totals.connections_accepted},
-        {"ended", by_name(kCutReasonNames, totals.cut)},
-        {"bytes_in", totals.client_bytes_in},
-        {"bytes_out", totals.client_bytes_out},
-        {"buffered_bytes", totals.buffered_bytes}}},
-      {"upstream",
-       {{"connections", totals.upstream_connections},
-        {"connects", totals.upstream_connects},
-        {"connect_failures", totals.upstream_connect_failures},
-        {"queued", totals.upstream_queued},
-        {"in_flight", totals.upstream_in_flight},
-        {"dedicated_in_use", totals.dedicated_in_use},
-        {"dedicated_idle", totals.dedicated_idle},
-        {"bytes_in", totals.upstream_bytes_in},
-        {"bytes_out", totals.upstream_bytes_out}}},
-      {"writes_delayed",
-       {{"count", totals.writes_delayed},
-        {"us", totals.write_delay_us},
-        {"now_us", totals.write_delay_now_us}}},
-      {"commands_resent", totals.commands_resent},
-      {"scripts_reloaded", totals.scripts_reloaded},
-      {"floors_lost", totals.floors_lost},
-      {"gates_closed", totals.gates_closed},
-  };
+Json counters_json(WorkerMetricsView workers) {
+  Json counters = {{"commands", by_name(kCommandRouteNames, commands_by_route(workers))},
+                   {"reads", reads_json(total_of(workers, &WorkerMetrics::reads_by_reason))},
+                   {"errors", by_name(kErrorKindNames, total_of(workers, &WorkerMetrics::errors))}};
+  counters["latency_us"] = {
+      {"reads", latency_json(total_of(workers, &WorkerMetrics::read_latency))},
+      {"writes", latency_json(total_of(workers, &WorkerMetrics::write_latency))}};
+  counters["clients"]["ended"] =
+      by_name(kCutReasonNames, total_of(workers, &WorkerMetrics::connections_cut));
+  for (const WorkerFigure& figure : figures::kRows) {
+    if (figure.json.empty()) continue;
+    counters[Json::json_pointer(std::string(figure.json))] = figure.read(workers);
+  }
+  return counters;
 }
 
 }  // namespace
@@ -316,49 +297,6 @@ ProcessFacts read_process_facts() {
                                    .count();
   facts.start_unix_time_s = start;
   return facts;
-}
-
-CounterTotals add_up(WorkerMetricsView workers) {
-  CounterTotals sum;
-  const auto add = [](auto& sums, const auto& counters) {
-    for (size_t i = 0; i < sums.size(); ++i) sums[i] += counters[i].get();
-  };
-  for (const WorkerMetrics* worker : workers) {
-    for (const auto& row : worker->commands) add(sum.commands, row);
-    add(sum.reads, worker->reads_by_reason);
-    add(sum.cut, worker->connections_cut);
-    add(sum.errors, worker->errors);
-    add(sum.rest_responses, worker->rest_responses);
-    add(sum.refusals, worker->refusals);
-    for (size_t i = 0; i < Histogram::kBuckets; ++i) {
-      sum.read_latency[i] += worker->read_latency.bucket(i);
-      sum.write_latency[i] += worker->write_latency.bucket(i);
-    }
-    sum.read_latency_sum_us += worker->read_latency.sum_us();
-    sum.write_latency_sum_us += worker->write_latency.sum_us();
-    sum.writes_delayed += worker->writes_delayed.get();
-    sum.write_delay_us += worker->write_delay_us.get();
-    sum.write_delay_now_us = std::max(sum.write_delay_now_us, worker->write_delay_now_us.get());
-    sum.client_bytes_in += worker->client_bytes_in.get();
-    sum.client_bytes_out += worker->client_bytes_out.get();
-    sum.upstream_bytes_in += worker->upstream_bytes_in.get();
-    sum.upstream_bytes_out += worker->upstream_bytes_out.get();
-    sum.connections_accepted += worker->connections_accepted.get();
-    sum.connections_current += worker->connections_current.get();
-    sum.upstream_connects += worker->upstream_connects.get();
-    sum.upstream_connect_failures += worker->upstream_connect_failures.get();
-    sum.upstream_connections += worker->upstream_connections.get();
-    sum.upstream_queued += worker->upstream_queued.get();
-    sum.upstream_in_flight += worker->upstream_in_flight.get();
-    sum.commands_resent += worker->commands_resent.get();
-    sum.scripts_reloaded += worker->scripts_reloaded.get();
-    sum.floors_lost += worker->floors_lost.get();
-    sum.gates_closed += worker->gates_closed.get();
-    sum.dedicated_in_use += worker->dedicated_in_use.get();
-    sum.dedicated_idle += worker->dedicated_idle.get();
-    sum.buffered_bytes += worker->buffered_bytes.get();
-  }
-  return sum;
 }
 
 uint64_t quantile_us(std::span<const uint64_t> buckets, double share) {
@@ -421,7 +359,7 @@ std::string status_json(const NodeReport& node, WorkerMetricsView workers) {
   if (node.cluster) document["cluster"]["back_pressure"] = back_pressure_json(node);
   if (node.follow) document["follow"] = follow_json(*node.follow);
   if (node.shards) document["shards"] = shards_json(*node.shards, node.primary.value_or(""));
-  document["counters"] = counters_json(add_up(workers));
+  document["counters"] = counters_json(workers);
   document["process"] = {{"resident_bytes", node.process.resident_bytes},
                          {"cpu_seconds", node.process.cpu_seconds},
                          {"open_files", node.process.open_files}};

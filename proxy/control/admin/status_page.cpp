@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "conf/text.h"
+#include "proxy/control/admin/figures.h"
 
 namespace azimuth {
 
@@ -151,26 +152,28 @@ void append_shards(std::string& out, const ShardsReport& report) {
   close_table(out);
 }
 
-void append_traffic(std::string& out, const CounterTotals& totals) {
+void append_traffic(std::string& out, WorkerMetricsView workers) {
   open_table(out, "Traffic since the start");
-  for (size_t i = 0; i < totals.commands.size(); ++i) {
-    row(out, "commands, " + std::string(kCommandRouteNames[i]), grouped(totals.commands[i]));
+  const auto commands = commands_by_route(workers);
+  for (size_t i = 0; i < commands.size(); ++i) {
+    row(out, "commands, " + std::string(kCommandRouteNames[i]), grouped(commands[i]));
   }
-  const auto latency = [](std::span<const uint64_t> buckets) {
+  const auto latency = [&](Histogram WorkerMetrics::*histogram) {
+    const auto buckets = total_of(workers, histogram).buckets;
     return "p50 up to " + grouped(quantile_us(buckets, 0.5)) + " us, p99 up to " +
            grouped(quantile_us(buckets, 0.99)) + " us";
   };
-  row(out, "latency, reads", latency(totals.read_latency));
-  row(out, "latency, writes", latency(totals.write_latency));
-  row(out, "clients now", grouped(totals.connections_current));
-  row(out, "clients accepted", grouped(totals.connections_accepted));
-  row(out, "connections to Redis", grouped(totals.upstream_connections));
-  row(out, "requests in flight", grouped(totals.upstream_in_flight));
-  row(out, "buffered", grouped(totals.buffered_bytes) + " bytes");
-  for (size_t i = 0; i < totals.errors.size(); ++i) {
-    if (totals.errors[i] > 0) {
-      row(out, "errors, " + std::string(kErrorKindNames[i]), grouped(totals.errors[i]));
-    }
+  const auto total = [&](auto metric) { return grouped(total_of(workers, metric)); };
+  row(out, "latency, reads", latency(&WorkerMetrics::read_latency));
+  row(out, "latency, writes", latency(&WorkerMetrics::write_latency));
+  row(out, "clients now", total(&WorkerMetrics::connections_current));
+  row(out, "clients accepted", total(&WorkerMetrics::connections_accepted));
+  row(out, "connections to Redis", total(&WorkerMetrics::upstream_connections));
+  row(out, "requests in flight", total(&WorkerMetrics::upstream_in_flight));
+  row(out, "buffered", total(&WorkerMetrics::buffered_bytes) + " bytes");
+  const auto errors = total_of(workers, &WorkerMetrics::errors);
+  for (size_t i = 0; i < errors.size(); ++i) {
+    if (errors[i] > 0) row(out, "errors, " + std::string(kErrorKindNames[i]), grouped(errors[i]));
   }
   close_table(out);
 }
@@ -185,7 +188,7 @@ std::string status_page(const NodeReport& node, WorkerMetricsView workers) {
   if (node.redis) append_redis(out, *node.redis);
   node.shards ? append_shards(out, *node.shards) : append_members(out, node);
   if (node.cluster) append_cluster(out, *node.cluster);
-  append_traffic(out, add_up(workers));
+  append_traffic(out, workers);
   out.append("<footer><a href=\"./\">overview</a>, ");
   out.append("<a href=\"status\">status</a> as JSON, <a href=\"metrics\">metrics</a> for ");
   out.append("Prometheus</footer>\n</body>\n</html>\n");
