@@ -358,8 +358,7 @@ void describe(const GroupSight& sight, NodeReport& report) {
     member.role = "unknown";
     report.members.push_back(std::move(member));
   }
-  std::sort(report.members.begin(), report.members.end(),
-            [](const MemberStatus& a, const MemberStatus& b) { return a.id < b.id; });
+  std::ranges::sort(report.members, {}, &MemberStatus::id);
   uint64_t head = 0;
   for (const MemberStatus& each : report.members) {
     if (each.role == "primary") head = each.position.offset;

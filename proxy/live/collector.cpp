@@ -59,7 +59,7 @@ void Collector::poll(Instant now, Roster roster, bool watched) {
   std::vector<Source*> members, sidecars;
   size_t sidecars_seen = 0;
   for (const NodeRecord* node : roster) {
-    if (!is_running(*node)) continue;
+    if (!node->lives()) continue;
     if (is_sidecar(*node) && (!watched || ++sidecars_seen > kSidecarsAskedMax)) continue;
     Source& source = source_for(*node);
     Duration pause = watched ? Duration{} : kSlot;

@@ -30,9 +30,6 @@ inline constexpr size_t kSidecarsAskedMax = 10 * kQueriesMax;
 using Roster = std::span<const NodeRecord* const>;
 
 inline bool is_sidecar(const NodeRecord& node) { return !node.member && !node.wants_vote; }
-inline bool is_running(const NodeRecord& node) {
-  return node.status == NodeStatus::kAlive || node.status == NodeStatus::kSuspect;
-}
 
 class Collector {
  public:

@@ -6,6 +6,8 @@
 #include <tuple>
 #include <utility>
 
+#include "conf/text.h"
+
 namespace azimuth::live {
 namespace {
 
@@ -238,8 +240,7 @@ class Painter {
       }
       // A sidecar does not know who votes, only who wants to.
       const bool votes = cluster.voters.empty() ? seen != nullptr && seen->wants_vote
-                                                : std::count(cluster.voters.begin(),
-                                                             cluster.voters.end(), card.id) > 0;
+                                                : std::ranges::count(cluster.voters, card.id) > 0;
       card.may_lead = votes && card.role == "replica" && card.tone == Tone::kGood;
     }
     for (const WitnessStatus& witness : cluster.witnesses) {
@@ -275,7 +276,7 @@ class Painter {
   void add_sidecars() {
     std::map<std::pair<std::string_view, std::string_view>, std::vector<const NodeRecord*>> zones;
     for (const NodeRecord* each : roster_) {
-      if (is_sidecar(*each) && is_running(*each)) zones[{each->region, each->zone}].push_back(each);
+      if (is_sidecar(*each) && each->lives()) zones[{each->region, each->zone}].push_back(each);
     }
     for (const auto& [place, sidecars] : zones) {
       Card& card = picture_.cards.emplace_back(card_for(*sidecars.front(), "sidecar", "ready"));
@@ -376,7 +377,7 @@ class Painter {
     std::vector<std::pair<std::string, const Vitals*>> nodes = {{node_.id, vitals_of(node_.id)}};
     for (const NodeRecord* each : roster_) {
       const Vitals* const vitals = vitals_of(each->id);
-      if (each->id == node_.id || !is_running(*each) || vitals == nullptr) continue;
+      if (each->id == node_.id || !each->lives() || vitals == nullptr) continue;
       nodes.emplace_back(each->id, vitals);
       if (!vitals->ranks) picture_.unranked.push_back(each->id);
     }
@@ -409,12 +410,9 @@ class Painter {
 }  // namespace
 
 std::string some_of(std::span<const std::string> ids) {
-  std::string text;
-  for (size_t i = 0; i < std::min(ids.size(), kTroublesNamedMax); ++i) {
-    text.append(i == 0 ? "" : ", ").append(ids[i]);
-  }
-  if (ids.size() <= kTroublesNamedMax) return text;
-  return text + " and " + std::to_string(ids.size() - kTroublesNamedMax) + " more";
+  if (ids.size() <= kTroublesNamedMax) return joined(ids);
+  return joined(ids.first(kTroublesNamedMax)) + " and " +
+         std::to_string(ids.size() - kTroublesNamedMax) + " more";
 }
 
 Picture picture_of(Instant now, const NodeReport& node, Roster roster, const Collector& collector) {

@@ -11,6 +11,7 @@
 #include "conf/quoted.h"
 #include "conf/secret.h"
 #include "health/leadership/group_state.h"
+#include "health/replication/catch_up.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/random.h"
 #include "proxy/control/admin/status_fields.h"
@@ -127,12 +128,13 @@ bool is_member(const Json& status, const Plan& plan) {
 // Empty unless the node is getting a full copy, or waits for its turn to.
 std::string copy_progress(const Json& status) {
   const Json& source = member(member(status, "cluster"), "source");
-  if (text_of(source, "stage") == "copying" && !is_true(source, "fails")) return "Copying the data";
+  if (says(source, "stage", TakeoverStage::kCopying) && !is_true(source, "fails"))
+    return "Copying the data";
   const Json& sync = member(member(status, "cluster"), "sync");
-  const std::string state = text_of(sync, "state");
-  if (state == "waiting") return "Waiting to copy the data: " + text_of(sync, "reason");
-  if (state == "loading") return "Loading the data";
-  if (state != "copying") return {};
+  if (says(sync, "state", CatchUpState::kWaiting))
+    return "Waiting to copy the data: " + text_of(sync, "reason");
+  if (says(sync, "state", CatchUpState::kLoading)) return "Loading the data";
+  if (!says(sync, "state", CatchUpState::kCopying)) return {};
   return "Copying the data: " +
          std::to_string(static_cast<std::int64_t>(number_of(sync, "bytes") / 1e6)) + " MB";
 }
@@ -157,7 +159,7 @@ Result<Json> await_member(const Plan& plan, const Endpoint& redis, Launch& node)
     if (status.is_null()) continue;
     compared = compared || warn_of_differences(plan, redis);
     const Json& source = member(member(status, "cluster"), "source");
-    if (is_member(status, plan) || text_of(source, "stage") == "following") return status;
+    if (is_member(status, plan) || says(source, "stage", TakeoverStage::kFollowing)) return status;
     why = text_of(status, member(status, "why").is_string() ? "why" : "not_ready_reason");
     gives_up =
         is_true(source, "fails") ? earlier_of(gives_up, clock_now() + kSourcePatience) : kNever;
@@ -299,7 +301,7 @@ Token given_token(const std::string& argument) {
 
 // A dead node's name may be taken over, which replaces that node; but only on purpose.
 void check_unique(const Plan& plan, const NodeRecord& other, bool named) {
-  const bool lives = other.status <= NodeStatus::kSuspect;
+  const bool lives = other.lives();
   if (other.id == plan.id && (lives || !named)) {
     throw Refusal("the cluster has a node called " + plan.id + " already, at " + other.address +
                   ": choose another name with --name NAME" +

@@ -14,7 +14,7 @@ namespace {
 const NodeRecord* primary_in(const NodeAnswer& answer) {
   const NodeRecord* primary = nullptr;
   for (const NodeRecord& node : answer.records) {
-    const bool leads = node.leader == node.id && node.status <= NodeStatus::kSuspect;
+    const bool leads = node.leader == node.id && node.lives();
     if (leads && (primary == nullptr || node.epoch > primary->epoch)) primary = &node;
   }
   return primary;

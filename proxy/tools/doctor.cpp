@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cstdio>
-#include <iterator>
 #include <map>
 #include <set>
 #include <utility>
@@ -20,14 +19,9 @@
 namespace azimuth {
 namespace {
 
-const NodeRecord* record_in(const NodeAnswer& answer, const std::string& id) {
-  const auto found = std::ranges::find(answer.records, id, &NodeRecord::id);
-  return found == answer.records.end() ? nullptr : &*found;
-}
-
 bool knows_alive(const NodeAnswer& answer, const std::string& id) {
-  const NodeRecord* const record = record_in(answer, id);
-  return record != nullptr && record->status <= NodeStatus::kSuspect;
+  const auto record = std::ranges::find(answer.records, id, &NodeRecord::id);
+  return record != answer.records.end() && record->lives();
 }
 
 // Tries this node, its seeds, and the members and witnesses that any of them knows.
@@ -53,9 +47,8 @@ class NetworkExam {
       if (runs && own_.udp && !knows_alive(own_, each.id)) each.udp = false;
     }
     Findings all = {running_finding(sight_.id, runs)};
-    for (const Findings& more : {network_findings(sight_), differences(redis)}) {
-      all.insert(all.end(), more.begin(), more.end());
-    }
+    append_findings(all, network_findings(sight_));
+    append_findings(all, differences(redis));
     return all;
   }
 
@@ -151,8 +144,7 @@ class NetworkExam {
       }
     }
     if (primary == nullptr || !redis.logged_in) return all;
-    const Findings more = compare_with_primary(*settings_.redis, redis, *primary, access_);
-    all.insert(all.end(), more.begin(), more.end());
+    append_findings(all, compare_with_primary(*settings_.redis, redis, *primary, access_));
     return all;
   }
 
@@ -169,7 +161,7 @@ class NetworkExam {
 void add_findings_of_node(const Json& status, Findings& all) {
   Findings told;
   for (const Json& each : member(status, "findings")) {
-    const bool warning = text_of(each, "level") == to_string(Finding::Level::kWarning);
+    const bool warning = says(each, "level", Finding::Level::kWarning);
     told.push_back({warning ? Finding::Level::kWarning : Finding::Level::kProblem,
                     text_of(each, "name"), text_of(each, "subject"), text_of(each, "text"),
                     text_of(each, "advice")});
@@ -242,12 +234,11 @@ int run_doctor(const RunOptions* options, const std::string& admin, bool as_json
     const RedisExam redis = examine_redis(*options);
     all = redis.findings;
     if (const auto& own = options->settings.admin; own && own->password.empty()) {
-      std::ranges::move(admin_findings(options->settings), std::back_inserter(all));
+      append_findings(all, admin_findings(options->settings));
     }
     if (options->settings.cluster) {
       const std::vector<std::string> removed = texts_of(member(status, "cluster"), "removed");
-      const Findings more = NetworkExam(*options, {removed.begin(), removed.end()}).findings(redis);
-      all.insert(all.end(), more.begin(), more.end());
+      append_findings(all, NetworkExam(*options, {removed.begin(), removed.end()}).findings(redis));
     }
   }
   if (runs) add_findings_of_node(status, all);

@@ -56,10 +56,6 @@ std::optional<std::string> refusal_for(merge::Redis& redis, const std::string& u
   return queued.starts_with("NOPERM") || queued.starts_with("ERR unknown command") ? queued : "";
 }
 
-void append_findings(Findings& all, const Findings& more) {
-  all.insert(all.end(), more.begin(), more.end());
-}
-
 void ask_server(merge::Redis& redis, const Settings& settings, const std::string& address,
                 RedisExam& exam) {
   const RedisSettings& login = *settings.redis;

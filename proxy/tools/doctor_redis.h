@@ -32,4 +32,8 @@ Findings compare_with_primary(const RedisSettings& login, const RedisExam& own,
 // Whether `program` is an executable file, by its path or in the PATH.
 bool can_be_run(const std::string& program);
 
+inline void append_findings(Findings& all, const Findings& more) {
+  all.insert(all.end(), more.begin(), more.end());
+}
+
 }  // namespace azimuth

@@ -6,6 +6,8 @@
 #include <iterator>
 #include <vector>
 
+#include "health/replication/back_pressure.h"
+#include "health/replication/catch_up.h"
 #include "proxy/control/admin/status_fields.h"
 
 namespace azimuth {
@@ -74,10 +76,9 @@ std::string slowness_of(const Json& back_pressure) {
     out = text;
   }
   for (const auto& [id, replica] : member(back_pressure, "replicas").items()) {
-    const std::string standing = text_of(replica, "standing");
-    if (standing != "hopeless" && standing != "drowned") continue;
-    const char* const what =
-        standing == "hopeless" ? " is left behind" : " is too far behind to be waited for";
+    const bool hopeless = says(replica, "standing", ReplicaStanding::kHopeless);
+    if (!hopeless && !says(replica, "standing", ReplicaStanding::kDrowned)) continue;
+    const char* const what = hopeless ? " is left behind" : " is too far behind to be waited for";
     add_item(out, without_controls(id) + what, "; ");
   }
   return out;
@@ -160,9 +161,10 @@ std::string progress_text(const Json& copy) {
 
 // How the node's own Redis catches up, while it does, and why; empty: it has.
 std::string sync_line(const Json& sync) {
-  const std::string state = text_of(sync, "state");
-  if (state == "-" || state == "none" || state == "done") return "";
-  std::string out = state;
+  if (says(sync, "state", CatchUpState::kNone) || says(sync, "state", CatchUpState::kDone))
+    return "";
+  std::string out = text_of(sync, "state");
+  if (out == "-") return "";
   if (text_of(sync, "how") != "-") out = text_of(sync, "how") + " sync, " + out;
   if (text_of(sync, "from") != "-") out += " from " + text_of(sync, "from");
   if (number_of(sync, "bytes") > 0) out += ": " + progress_text(sync);

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <chrono>
 #include <nlohmann/json.hpp>
+#include <numeric>
 
 #include "conf/split_epoch.h"
 #include "proxy/control/admin/figures.h"
@@ -67,8 +68,8 @@ Json way_json(const WayReport& way) {
     if (way.plain[i] == 0 && way.wire[i] == 0) continue;
     object[std::string(kLinkKindNames[i])] = {{"bytes", way.plain[i]}, {"wire", way.wire[i]}};
   }
-  object["bytes"] = sum_of(way.plain);
-  object["wire"] = sum_of(way.wire);
+  object["bytes"] = std::reduce(way.plain.begin(), way.plain.end());
+  object["wire"] = std::reduce(way.wire.begin(), way.wire.end());
   object["zstd_seconds"] = way.zstd_seconds;
   return object;
 }
@@ -97,6 +98,14 @@ Json progress_json(const CopyProgress& progress, double seconds) {
   return object;
 }
 
+// The length of an outage that the backlog covers at the measured rate. Null if nothing is written.
+Json backlog_seconds(const RedisNumbers& numbers) {
+  constexpr double kYearSeconds = 86'400.0 * 365;
+  if (numbers.write_bytes_per_s < 1) return nullptr;
+  const double seconds = static_cast<double>(numbers.backlog_bytes) / numbers.write_bytes_per_s;
+  return static_cast<std::int64_t>(std::min(seconds, kYearSeconds));
+}
+
 void add_syncs(Json& cluster, const SyncsReport& syncs) {
   Json sync = progress_json(syncs.progress, syncs.seconds);
   sync["state"] = to_string(syncs.state);
@@ -111,21 +120,17 @@ void add_syncs(Json& cluster, const SyncsReport& syncs) {
     copy["reason"] = each.reason;
     return copy;
   });
-  cluster["syncs"] = {
-      {"got",
-       {{"partial", syncs.got.partial}, {"full", syncs.got.full}, {"broken", syncs.got.broken}}},
-      {"given",
-       {{"partial", syncs.given.partial},
-        {"full", syncs.given.full},
-        {"broken", syncs.given.broken},
-        {"waited", syncs.given.waited}}}};
-  const std::int64_t covers_s = backlog_seconds(syncs.redis);
+  const auto counts_json = [](const SyncCounts& counts) -> Json {
+    return {{"partial", counts.partial}, {"full", counts.full}, {"broken", counts.broken}};
+  };
+  cluster["syncs"] = {{"got", counts_json(syncs.got)}, {"given", counts_json(syncs.given)}};
+  cluster["syncs"]["given"]["waited"] = syncs.given.waited;
   cluster["backlog"] = {{"bytes", syncs.redis.backlog_bytes},
                         {"wanted_bytes", syncs.redis.backlog_wanted},
                         {"held_bytes", syncs.redis.backlog_held},
                         {"first_offset", syncs.redis.backlog_first},
                         {"write_bytes_per_s", static_cast<uint64_t>(syncs.redis.write_bytes_per_s)},
-                        {"covers_s", covers_s < 0 ? Json(nullptr) : Json(covers_s)}};
+                        {"covers_s", backlog_seconds(syncs.redis)}};
 }
 
 Json merge_json(const merge::MergeStatus& status) {

@@ -1,7 +1,6 @@
 #include "proxy/group/status/peer_report.h"
 
 #include <algorithm>
-#include <numeric>
 
 namespace azimuth {
 
@@ -37,10 +36,6 @@ void add_traffic(std::vector<PeerReport>& peers, const LinkTraffic& traffic) {
     add_direction(to->out, each.out);
     add_direction(to->in, each.in);
   }
-}
-
-uint64_t sum_of(const std::array<uint64_t, kLinkKinds>& bytes) {
-  return std::accumulate(bytes.begin(), bytes.end(), uint64_t{0});
 }
 
 }  // namespace azimuth

@@ -30,6 +30,4 @@ struct PeerReport {
 // Adds one worker's counters to `peers`. New peers are appended in the order of first contact.
 void add_traffic(std::vector<PeerReport>& peers, const LinkTraffic& traffic);
 
-uint64_t sum_of(const std::array<uint64_t, kLinkKinds>& bytes);
-
 }  // namespace azimuth

@@ -2,7 +2,6 @@
 // received, and the replication backlog that lets a replica avoid a full copy. Pure.
 #pragma once
 
-#include <cstdint>
 #include <string>
 #include <vector>
 
@@ -25,9 +24,5 @@ struct SyncsReport {
   SyncCounts got;  // totals of all syncs received
   RedisNumbers redis;
 };
-
-// Returns how long an outage the backlog covers at the measured write rate, or -1 (unlimited) if
-// nothing is being written.
-std::int64_t backlog_seconds(const RedisNumbers& numbers);
 
 }  // namespace azimuth
