@@ -28,8 +28,8 @@ PodLife life_of(const PodLives& pods, std::uint32_t ordinal) {
   return found == pods.end() ? PodLife{} : found->second;
 }
 
-// The dead first, since each of them weakens the majority. The primary goes when it is the last, so
-// that its successor is a member that stays.
+// Dead pods go first: a dead voter weakens the majority, and a region move waits for the vote of a
+// dead member. The primary goes last, so that its successor is a member that stays.
 std::vector<std::string> pods_to_remove(std::string_view set, const ScaleAnswer& answer,
                                         PodLives pods, const GroupView& view) {
   bool one_votes = false, one_stays = false;
@@ -45,7 +45,6 @@ std::vector<std::string> pods_to_remove(std::string_view set, const ScaleAnswer&
     const std::string node = pod_name(set, ordinal);
     if (ordinal < answer.replicas || view.electorate.removes(node)) continue;
     if (life.since >= answer.asked) return {};  // `replicas` may have been raised for this pod
-    if (!life.alive && !view.electorate.has(node)) continue;
     surplus.insert(life.alive ? surplus.end() : surplus.begin(), node);
   }
   if (surplus.size() > 1) std::erase(surplus, view.leader);
@@ -93,6 +92,10 @@ void Scaling::on_view(Instant now, const GroupView& view) {
   // An earlier primary may have acted on a later answer than this pod has.
   if (view.epoch != view_.epoch) epoch_since_ = now;
   view_ = view;
+  // The group may forget such a pod to make room, and must then not remove the pod again.
+  std::erase_if(pods_, [this](const auto& pod) {
+    return !pod.second.alive && view_.electorate.removes(pod_name(set_, pod.first));
+  });
   due_.clear();
   if (answer_ && answer_->asked >= epoch_since_) due_ = changes_due(set_, *answer_, pods_, view_);
   // A pod that leads lets the others in by itself. If it is of an older release it has allowed
@@ -158,26 +161,18 @@ PodCount Scaling::count(Instant now) const {
 
 // --- changes of members --------------------------------------------------------------------------
 
-std::optional<Wish> Scaling::take_wish(Instant now, std::uint64_t random) {
+std::optional<Wish> Scaling::wish(Instant now) const {
   if (due_.empty() || view_.leader.empty() || now < next_wish_) return std::nullopt;
   const Instant overdue = later_of(unsettled_since_, epoch_since_) + kScaleOverdue;
   if (!view_.leading && now < overdue) return std::nullopt;
-  const Wish& next = due_[failures_ % due_.size()];
-  if (!wish_ || wish_->kind != next.kind || wish_->node != next.node) {
-    wish_ = Wish{next.kind, random | 1U, next.node};
-  }
-  next_wish_ = now + kScaleWishAgain;
-  return wish_;
+  return due_[failures_ % due_.size()];
 }
 
-void Scaling::on_result(Instant now, const WishResult& result) {
-  if (!wish_ || wish_->id != result.id) return;
-  wish_.reset();
-  const bool done = result.standing == WishStanding::kDone;
-  failures_ = done ? 0 : failures_ + 1;
+void Scaling::on_result(Instant now, const OperationResult& result) {
+  failures_ = result.done() ? 0 : failures_ + 1;
   obstacle_ = result.text;
-  if (done) next_wish_ = now;
-  if (result.standing == WishStanding::kRefused) next_wish_ = now + kScaleRefusedAgain;
+  const bool refused = result.kind == OperationResult::Kind::kRefused;
+  if (!result.done()) next_wish_ = now + (refused ? kScaleRefusedAgain : kScaleWishAgain);
 }
 
 // --- stopping ------------------------------------------------------------------------------------

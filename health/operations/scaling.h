@@ -15,6 +15,7 @@
 #include "conf/instant.h"
 #include "health/leadership/leadership.h"
 #include "health/operations/findings.h"
+#include "health/operations/operations.h"
 
 namespace azimuth {
 
@@ -52,9 +53,9 @@ class Scaling {
   void on_answer(ScaleAnswer answer);
   PodCount count(Instant now) const;
 
-  // The change to put to leadership now, if any. `random`: 64 random bits.
-  std::optional<Wish> take_wish(Instant now, std::uint64_t random);
-  void on_result(Instant now, const WishResult& result);
+  // The change of members that this pod should request now, if any. Its id is 0.
+  std::optional<Wish> wish(Instant now) const;
+  void on_result(Instant now, const OperationResult& result);
 
   // The node was told to stop. It goes on voting until may_stop().
   void on_stop(Instant now);
@@ -85,7 +86,6 @@ class Scaling {
 
   std::vector<Wish> due_;
   Instant unsettled_since_ = kNever;  // since then the members differ from `replicas`
-  std::optional<Wish> wish_;          // has no result yet
   Instant next_wish_{};
   std::size_t failures_ = 0;  // in a row; selects one of due_
   std::string obstacle_;      // the last failure

@@ -9,6 +9,7 @@
 #include <stop_token>
 #include <string>
 
+#include "health/operations/operations.h"
 #include "proxy/backup/conversation.h"
 #include "proxy/group/redis/redis_socket.h"
 #include "proxy/merge/redis.h"
@@ -58,6 +59,10 @@ struct Job {
   void check_operator(const Way& way, const char* what) const;
   // Sleeps for a few milliseconds, between two looks at something. Throws if the node is stopping.
   void pause() const;
+  // Starts an operation on the control thread, and waits for its result. Meanwhile it reports
+  // `step`, if there is one, and so throws when the client leaves.
+  OperationResult operate(const std::function<void(Group&, const Operations::Answer&)>& start,
+                          const char* step = nullptr) const;
 };
 
 // Throws if `error`, a reply of Redis, says that the operator's login may not do `what`. `right`

@@ -91,6 +91,19 @@ void Job::pause() const {
   std::this_thread::sleep_for(std::chrono::milliseconds(10));
 }
 
+OperationResult Job::operate(const std::function<void(Group&, const Operations::Answer&)>& start,
+                             const char* step) const {
+  const auto promise = std::make_shared<std::promise<OperationResult>>();
+  std::future<OperationResult> result = promise->get_future();
+  around.post([start, promise](Group& group) {
+    start(group, [promise](const OperationResult& given) { promise->set_value(given); });
+  });
+  for (; result.wait_for(std::chrono::milliseconds(10)) != std::future_status::ready; pause()) {
+    if (step != nullptr) client.report(step, 0);
+  }
+  return result.get();
+}
+
 void check_permission(const std::string& error, const char* what, const char* right) {
   if (error.find("NOAUTH") != std::string::npos) {
     throw Failure(std::string("Redis asks for a login: ") + kLoginAdvice);

@@ -30,12 +30,6 @@ constexpr const char* kNoSpareCopy =
     "only the primary has the old data while this node loads the file. If the primary loses it "
     "meanwhile, it is gone: take a backup first. `quorum` writes wait or fail until the end";
 
-template <class T>
-T await_answer(const Job& job, std::future<T> answer) {
-  while (answer.wait_for(std::chrono::milliseconds(10)) != std::future_status::ready) job.pause();
-  return answer.get();
-}
-
 // Runs `task` on the control thread. It may outlive the job, and so must capture by value.
 template <class Task>
 auto ask_group(const Job& job, Task task) {
@@ -43,7 +37,8 @@ auto ask_group(const Job& job, Task task) {
   const auto packaged = std::make_shared<std::packaged_task<Answer(Group&)>>(std::move(task));
   std::future<Answer> answer = packaged->get_future();
   job.around.post([packaged](Group& group) { (*packaged)(group); });
-  return await_answer(job, std::move(answer));
+  while (answer.wait_for(std::chrono::milliseconds(10)) != std::future_status::ready) job.pause();
+  return answer.get();
 }
 
 RestoreProgress look_at_group(const Job& job) {
@@ -103,27 +98,20 @@ std::uint64_t receive_file(const Job& job, const merge::Info& info, DraftFile& f
 
 // Another member keeps the old data and takes the writes while this one loads.
 void step_down(const Job& job) {
-  const auto answer = std::make_shared<std::promise<std::string>>();
-  std::future<std::string> answered = answer->get_future();
-  job.around.post([answer](Group& group) {
-    if (!group.leading()) return answer->set_value({});
-    group.switch_over("", [answer](const std::string& why_not) { answer->set_value(why_not); });
+  const OperationResult result = job.operate([](Group& group, const Operations::Answer& answer) {
+    group.leading() ? group.step_down(answer) : answer({});
   });
-  const std::string why_not = await_answer(job, std::move(answered));
-  if (why_not.empty()) return;
+  if (result.done()) return;
   throw Failure(job.around.node +
-                " must be a replica to load the file, and cannot hand over: " + why_not);
+                " must be a replica to load the file, and cannot hand over: " + result.text);
 }
 
 // Keeps the local Redis out of the group for its lifetime.
 class Reservation {
  public:
   explicit Reservation(const Job& job) : job_(job) {
-    for (const Instant deadline = clock_now() + kReadyWithin;; job.pause()) {
-      const Outcome begun = ask_group(job, [](Group& group) { return group.begin_restore(); });
-      if (begun.ok()) return;
-      if (clock_now() > deadline) throw Failure(begun.error().message);
-    }
+    const OperationResult begun = job.operate(&Group::reserve_for_restore);
+    if (!begun.done()) throw Failure(begun.text);
   }
   ~Reservation() {
     job_.around.post([](Group& group) { group.end_restore(); });

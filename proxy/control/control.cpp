@@ -346,12 +346,7 @@ std::pair<size_t, size_t> Control::put_in_force(const Settings& wanted) {
   if (watch_) watch_->set_settings(*watched_redis());
   if (supervision_) supervision_->set_login(*settings_->redis);
   if (following_) following_->set_settings(*settings_);
-  if (group_ && settings_->redis) group_->set_redis_settings(*settings_->redis);
-  if (group_) group_->set_back_pressure(settings_->back_pressure);
-  if (group_) group_->set_tunnel_tree(settings_->cluster->tunnel_tree);
-  if (group_) group_->set_preference(*settings_->cluster);
-  if (group_) group_->takeover().set_settings(*settings_);
-  if (group_) group_->set_merge_keys(settings_->merge.keys);
+  if (group_) group_->apply(*settings_);
   if (admin_) admin_->set_settings(*settings_->admin);
   for (const SettingChange& change : changed) {
     log_info("setting_changed",

@@ -13,6 +13,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -26,7 +27,6 @@
 #include "proxy/control/admin/admin_server.h"
 #include "proxy/control/admin/status.h"
 #include "proxy/control/admin/status_board.h"
-#include "proxy/control/admin/wish_log.h"
 #include "proxy/control/front_door.h"
 #include "proxy/control/quiet_workers.h"
 #include "proxy/control/redis/moving_redis.h"
@@ -51,6 +51,11 @@ namespace azimuth {
 
 struct Process;
 class Worker;
+
+struct Wishes {
+  // As in Process::ask_group: the reason of a failure, or an empty string.
+  using Answer = std::function<void(const std::string& why_not)>;
+};
 
 class Control {
  public:
@@ -111,14 +116,15 @@ class Control {
 
   // control_operations.cpp
   void ask_group(Wish::Kind kind, const std::string& node, const Wishes::Answer& answer);
-  void take_over(std::string_view query, const Wishes::Answer& answer);
+  void ask(const Wish& wish, const Operations::Answer& answer);
+  void take_over(std::string_view query, const Operations::Answer& answer);
   std::optional<AdminResponse> admin_action(std::string_view path, std::string_view query);
 
   // control_config.cpp
   ConfigKeeper::Hooks config_hooks();
   Settings with_supervised_login(Settings wanted);
   void use_password(const std::string& password);
-  void align(const Wishes::Answer& answer);
+  void align(const Operations::Answer& answer);
 
   // control_follow.cpp
   void make_following(const FollowSettings& follow);
@@ -210,7 +216,8 @@ class Control {
   FreeMemory free_memory_;
   Shutdown shutdown_;
   std::unique_ptr<live::Site> site_;  // null if there is neither an admin listener nor a cluster
-  WishLog wishes_;
+  // The last kWishesMax requests by POST, under the numbers that their callers look for in /status.
+  std::map<std::uint64_t, std::optional<OperationResult>> wishes_;
   std::string aligned_;  // ClusterReport::aligned
   StatusBoard board_;
   FrontDoor front_door_;

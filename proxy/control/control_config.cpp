@@ -70,9 +70,9 @@ void Control::use_password(const std::string& password) {
   put_in_force(wanted);
 }
 
-void Control::align(const Wishes::Answer& answer) {
-  if (!group_) return answer("this node is in no cluster");
-  if (group_->after_leave()) return answer("the cluster was dissolved");
+void Control::align(const Operations::Answer& answer) {
+  if (!group_) return answer(OperationResult::refused("this node is in no cluster"));
+  if (group_->after_leave()) return answer(OperationResult::refused("the cluster was dissolved"));
   log_info("align", {});
   config::Request request{config::Request::Step::kCommit, {}};
   request.change.align = true;
@@ -80,7 +80,7 @@ void Control::align(const Wishes::Answer& answer) {
   group_->config().request(std::move(request), within, [this, answer](const auto& verdict) {
     const bool done = verdict.kind == config::Verdict::Kind::kDone;
     if (done) aligned_ = verdict.why;
-    answer(done ? "" : verdict.why);
+    answer(done ? OperationResult{} : OperationResult::refused(verdict.why));
   });
 }
 

@@ -1,13 +1,7 @@
 // Operators' requests, from clients and from the admin listener, on their way to the group.
-#include <unistd.h>
-
-#include <algorithm>
 #include <utility>
 
-#include "proxy/base/clock.h"
-#include "proxy/base/log.h"
 #include "proxy/control/control.h"
-#include "proxy/data/worker.h"
 
 namespace azimuth {
 namespace {
@@ -19,77 +13,21 @@ AdminResponse text_page(int status, std::string text) {
   return page;
 }
 
-const char* name_of(Wish::Kind kind) {
-  switch (kind) {
-    case Wish::Kind::kSwitchOver:
-      return "switchover";
-    case Wish::Kind::kForce:
-      return "elect_force";
-    case Wish::Kind::kRemove:
-      return "member_remove";
-    case Wish::Kind::kAdd:
-      return "member_add";
-    case Wish::Kind::kMove:
-    case Wish::Kind::kMoveToFewer:
-    case Wish::Kind::kAwaitMove:
-      return "region_move";
-    case Wish::Kind::kResetRegion:
-      return "region_reset";
-    case Wish::Kind::kLose:
-    case Wish::Kind::kLoseConfirmed:
-      return "region_lost";
-    case Wish::Kind::kRestore:
-      break;
-  }
-  return "wish";
-}
-
 }  // namespace
 
 void Control::ask_group(Wish::Kind kind, const std::string& node, const Wishes::Answer& answer) {
-  const char* const what = name_of(kind);
-  const bool members = kind == Wish::Kind::kRemove || kind == Wish::Kind::kAdd;
-  const char* const key = members || Wish{kind, 0, {}}.gives_up_voters() ? "node" : "to";
-  log_info(what, {{key, node}});
-  const auto told = [what, key, node, answer](const std::string& why_not) {
-    if (!why_not.empty()) {
-      log_warning(std::string(what) + "_refused", {{key, node}, {"reason", why_not}});
-    }
-    answer(why_not);
-  };
-  if (!group_) return told("this node is in no cluster");
-  if (group_->after_leave()) return told("the cluster was dissolved");
-  switch (kind) {
-    case Wish::Kind::kSwitchOver:
-      for (const config::Note& note : group_->config().notes()) {
-        if (!note.is_limit()) log_warning("members_differ", {{"text", note.text}});
-      }
-      return group_->switch_over(node, told);
-    case Wish::Kind::kForce:
-      return group_->force(node, told);
-    case Wish::Kind::kRemove:
-    case Wish::Kind::kAdd:
-    case Wish::Kind::kMove:
-    case Wish::Kind::kMoveToFewer:
-    case Wish::Kind::kAwaitMove:
-    case Wish::Kind::kResetRegion:
-    case Wish::Kind::kLose:
-    case Wish::Kind::kLoseConfirmed:
-      return group_->change_members(kind, node, told);
-    case Wish::Kind::kRestore:
-      return told("a restore needs a file");
-  }
+  ask({kind, 0, node}, [answer](const OperationResult& result) { answer(result.text); });
 }
 
-void Control::take_over(std::string_view query, const Wishes::Answer& answer) {
-  if (!group_) return answer("this node is in no cluster");
+void Control::ask(const Wish& wish, const Operations::Answer& answer) {
+  if (group_) return group_->ask(wish, answer);
+  logged_wish(wish, answer)(OperationResult::refused("this node is in no cluster"));
+}
+
+void Control::take_over(std::string_view query, const Operations::Answer& answer) {
+  if (!group_) return answer(OperationResult::refused("this node is in no cluster"));
   const auto is_set = [query](const char* name) { return query_value(query, name) == "yes"; };
-  log_info("takeover", {});
-  group_->take_over({is_set("force"), is_set("without_source"), is_set("keep_source")},
-                    [answer](const std::string& why_not) {
-                      if (!why_not.empty()) log_warning("takeover_refused", {{"reason", why_not}});
-                      answer(why_not);
-                    });
+  group_->take_over({is_set("force"), is_set("without_source"), is_set("keep_source")}, answer);
 }
 
 // What POST asks for: /switchover[?to=NODE], /elect?force=NODE, /member?remove=NODE or ?add=NODE,
@@ -123,16 +61,19 @@ std::optional<AdminResponse> Control::admin_action(std::string_view path, std::s
     return std::nullopt;
   }
   // The caller polls /status for the outcome. Only an immediate refusal is in this response.
-  const uint64_t wish = wishes_.add();
-  const auto finish = [this, wish](const std::string& why_not) { wishes_.finish(wish, why_not); };
+  const uint64_t number = wishes_.empty() ? 1 : wishes_.rbegin()->first + 1;
+  if (wishes_.size() >= kWishesMax) wishes_.erase(wishes_.begin());
+  const std::optional<OperationResult>& result = wishes_[number];
+  const auto finish = [this, number](const OperationResult& given) {
+    if (wishes_.contains(number)) wishes_[number] = given;
+  };
   if (path == "/takeover") {
     take_over(query, finish);
   } else {
-    path == "/align" ? align(finish) : ask_group(kind, node, finish);
+    path == "/align" ? align(finish) : ask({kind, 0, node}, finish);
   }
-  const std::string& how = wishes_.outcomes().back().how;
-  if (how.starts_with(kWishRefused)) return text_page(409, how.substr(kWishRefused.size()));
-  return text_page(202, "asked: wish " + std::to_string(wish));
+  if (result && !result->done()) return text_page(409, result->text);
+  return text_page(202, "asked: wish " + std::to_string(number));
 }
 
 }  // namespace azimuth

@@ -124,7 +124,9 @@ NodeReport Control::status_without_secrets() {
   }
   if (group_) {
     group_->describe(node);
-    node.cluster->wishes = wishes_.outcomes();
+    for (const auto& [number, result] : wishes_) {
+      node.cluster->wishes.push_back({number, progress_text(result)});
+    }
     node.cluster->aligned = aligned_;
     syncs_->describe(clock_now(), group_->pilot(), *node.cluster);
     append_links(*node.cluster);

@@ -11,11 +11,6 @@
 namespace azimuth {
 namespace {
 
-// Names of leadership's events that need more than an info line in the log.
-constexpr std::string_view kWishRefusedEvent = "wish_refused";
-constexpr std::string_view kTunnelSourceEvent = "tunnel_source";
-constexpr std::string_view kHandOverFailedEvent = "hand_over_failed";
-
 NodeRecord first_record(const Settings& settings, const Membership& membership) {
   NodeRecord self;
   self.id = settings.node.id;
@@ -138,6 +133,7 @@ GroupSight Group::sight() const {
 // --- the turn ------------------------------------------------------------------------------------
 
 void Group::run_round(Instant now) {
+  operations_.ask_due(now, published_);
   topology_stale_ |= takeover_.on_round(now, leadership_.state(), published_);
   share_facts(now);
   take_gossip(now);
@@ -247,15 +243,9 @@ void Group::take_leadership(Instant now) {
   set_lease();
   for (const Event& event : outbox.events) {
     log_event(event.level, event.name, {{"epoch", leadership_.view().epoch}, {"text", event.text}});
-    source_changes_ += event.name == kTunnelSourceEvent;
-    if (event.name == kWishRefusedEvent || event.name == kHandOverFailedEvent)
-      wishes_.refuse(now, event.text);
   }
-  if (has_say()) {
-    for (const WishResult& result : outbox.results) {
-      member_wishes_.on_result(now, result);
-      if (stateful_set_) stateful_set_->machine().on_result(now, result);
-    }
+  for (const WishResult& result : outbox.results) {
+    if (has_say()) operations_.on_reply(now, result);
   }
   for (const LeadershipOutbox::Send& each : outbox.sends) {
     if (has_say()) {
@@ -340,7 +330,7 @@ void Group::publish(Instant now) {
     fresh.leading = fresh.leader_ready = false;
     fresh.why = participation_.why_no_say();
   }
-  wishes_.on_view(now, fresh);
+  operations_.on_view(now, fresh);
   // The lease is renewed constantly, so a new expiry does not count as a change.
   published_.lease_until = fresh.lease_until;
   const bool news = fresh != published_;
@@ -403,7 +393,6 @@ void Group::on_tick() {
   }
   if (seeds_.on_tick(now, gossip_.nodes().empty())) gossip_.set_seeds(seeds_.addresses());
   if (!is_only_pod()) gossip_log_.warn_if_alone(now, seeds_);
-  offer_wishes(now);
   if (!has_left()) proofs_.on_tick(now);
   takeover_.on_tick();
   turns_.run();
@@ -413,8 +402,7 @@ Instant Group::next_wakeup(Instant now) const {
   constexpr Duration kSleepMax = seconds(1);
   Instant next = earlier_of(gossip_.next_wakeup(), now + kSleepMax);
   next = earlier_of(next, leave_.machine().next_wakeup());
-  next = earlier_of(next, earlier_of(seeds_.next_wakeup(), wishes_.next_wakeup()));
-  next = earlier_of(next, member_wishes_.next_wakeup());
+  next = earlier_of(next, earlier_of(seeds_.next_wakeup(), operations_.next_wakeup()));
   if (has_left()) return next;
   next = earlier_of(next, leadership_.next_wakeup());
   next = earlier_of(next, participation_.next_wakeup());
@@ -426,16 +414,16 @@ Instant Group::next_wakeup(Instant now) const {
 
 // --- from outside --------------------------------------------------------------------------------
 
-void Group::set_redis_settings(const RedisSettings& settings) {
-  leave_.set_redis_settings(settings);
-  if (redis_.started()) redis_.control().set_settings(settings);
+void Group::apply(const Settings& settings) {
+  const ClusterSettings& cluster = *settings.cluster;
+  if (settings.redis) leave_.set_redis_settings(*settings.redis);
+  if (redis_.started()) redis_.control().set_settings(*settings.redis);
+  back_pressure_.set_ramp(settings.back_pressure);
+  leadership_.set_tunnel_tree(clock_now(), cluster.tunnel_tree);
+  leadership_.set_preference(clock_now(), {cluster.prefer, milliseconds(cluster.prefer_after_ms)});
+  takeover_.set_settings(settings);
+  merges_.set_keys(settings.merge.keys);
 }
-
-void Group::set_back_pressure(const BackPressureSettings& settings) {
-  back_pressure_.set_ramp(settings);
-}
-
-void Group::set_tunnel_tree(bool wanted) { leadership_.set_tunnel_tree(clock_now(), wanted); }
 
 bool Group::would_found_otherwise(const Settings& wanted) const {
   const NodeRecord& self = gossip_.self();
@@ -455,8 +443,7 @@ void Group::stop() {
   participation_.stop();
   lease_.drop();
   gossip_.leave(clock_now(), random());
-  wishes_.end("the node is leaving");
-  member_wishes_.end("the node is leaving");
+  operations_.end("the node is leaving");
   leadership_.on_rest(clock_now());
   turns_.run();  // sends the goodbyes at once
   if (redis_.started()) redis_.control().leave();
@@ -474,8 +461,7 @@ void Group::close() {
   announcer_timer_.close();
   participation_.stop();
   lease_.drop();
-  wishes_.end("the node stops");
-  member_wishes_.end("the node stops");
+  operations_.end("the node stops");
   leave_.close();
   merges_.close();
   ports_.close();

@@ -25,6 +25,7 @@
 #include "conf/settings.h"
 #include "health/gossip/gossip.h"
 #include "health/leadership/leadership.h"
+#include "health/operations/operations.h"
 #include "health/replication/back_pressure.h"
 #include "proxy/base/applied.h"
 #include "proxy/base/directory.h"
@@ -39,8 +40,6 @@
 #include "proxy/group/network/port_watch.h"
 #include "proxy/group/network/reach_watch.h"
 #include "proxy/group/network/seeds.h"
-#include "proxy/group/operations/member_wishes.h"
-#include "proxy/group/operations/wishes.h"
 #include "proxy/group/participation.h"
 #include "proxy/group/redis/member_redis.h"
 #include "proxy/group/replication/announcer.h"
@@ -56,6 +55,11 @@
 namespace azimuth {
 
 class StatefulSet;
+
+// Logs an operator's request, and returns an answer that logs a failure before it calls `answer`.
+Operations::Answer logged_wish(const Wish& wish, Operations::Answer answer);
+// The state of an operation as /status shows it. Without a result, the operation is under way.
+std::string progress_text(const std::optional<OperationResult>& result);
 
 class Group {
  public:
@@ -113,26 +117,32 @@ class Group {
   // Call during a hand-over (the topology says `holding`) once no worker has a write in flight.
   void on_drained();
   void on_direct_clients(DirectClients found);
-  void set_redis_settings(const RedisSettings& settings);
-  void set_back_pressure(const BackPressureSettings& settings);
-  void set_tunnel_tree(bool wanted);
-  void set_preference(const ClusterSettings& cluster);
-  void set_merge_keys(const std::vector<std::string>& keys) { merges_.set_keys(keys); }
+  // Takes the settings that need no restart.
+  void apply(const Settings& settings);
   // True if a restart with `wanted`, which has a [cluster], might wait for another number of
   // members. Once the cluster exists, bootstrap_expect has no effect.
   bool would_found_otherwise(const Settings& wanted) const;
 
-  // An operator's requests for a new primary. `answer` is called once: with an empty string when
-  // the new primary is ready, otherwise with the reason for the failure. `to` is a node, a
-  // zone or a region; it is success if the primary is there already.
-  void switch_over(const std::string& to, Wishes::Answer answer,
-                   Duration within = Wishes::kOfferWithin);
-  void force(const std::string& node, Wishes::Answer answer);
-  // Removes a node from the group or readmits it. It has succeeded once a majority knows. A move of
-  // the primary region has once the votes and the primary are there.
-  void change_members(Wish::Kind kind, const std::string& node, MemberWishes::Answer answer);
+  // Operations (health/operations/operations.h). Each `answer` is called once, perhaps at once.
+  //
+  // An operator's request, of any kind but kRestore and kAwaitMove. Its id is chosen here. A
+  // switchover names a node, a zone or a region, and succeeds if the primary is there already.
+  void ask(Wish wish, const Operations::Answer& answer);
+  // This node's own request for another primary. Refusals are retried for `retry_for`.
+  void step_down(Operations::Answer answer, std::optional<Duration> retry_for = {});
+  // step_down() for a caller that takes the reason of a failure, or an empty string.
+  void switch_over(const std::string&, const std::function<void(const std::string&)>& answer,
+                   Duration retry_for) {
+    step_down([answer](const OperationResult& result) { answer(result.text); }, retry_for);
+  }
   // Ends the copying from a source, and founds the cluster with those copies.
-  void take_over(const TakeoverTerms& terms, Wishes::Answer answer);
+  void take_over(const TakeoverTerms& terms, const Operations::Answer& answer);
+  // Repeats begin_restore() until it succeeds.
+  void reserve_for_restore(Operations::Answer answer);
+  // Repeats ask_to_leave() until the answer is yes or no. The operation has the id of the plan.
+  void leave_cluster(const leave::Question& wish, Operations::Answer answer);
+  void cancel(std::uint64_t id) { operations_.cancel(id); }
+
   // The steps of a restore, as in health/leadership/leadership.h.
   Outcome begin_restore();
   void commit_restore(const std::string& replid);
@@ -169,7 +179,6 @@ class Group {
   Messenger& messenger() { return messenger_; }
   KeyChange& keys() { return keys_; }
   ConfigKeeper& config() { return config_; }
-  TakeoverDriver& takeover() { return takeover_; }
   // Null before start(), and on a node without a Redis.
   const RedisPilot* pilot() const;
   void describe(NodeReport& report) const;
@@ -206,10 +215,10 @@ class Group {
 
   // group_wishes.cpp
   std::string member_at(const std::string& place) const;
-  Outcome pass_on(const Wish& wish);
-  void ask(Wish::Kind kind, const std::string& node, Wishes::Answer answer,
-           Duration within = Wishes::kOfferWithin);
-  void offer_wishes(Instant now);
+  std::string conflict(OperationKind kind) const;
+  std::string why_not_pursued(const Wish& wish) const;
+  void pursue(Wish wish, Operations::Answer answer, std::optional<Duration> retry_for = {});
+  std::string send_wish(const Wish& wish);
 
   // group_scaling.cpp
   void scale(Instant now);
@@ -253,6 +262,7 @@ class Group {
   Gossip gossip_;
   Leadership leadership_;
   BackPressure back_pressure_;
+  Operations operations_;
 
   // The parts that feed them and act for them.
   Participation participation_;
@@ -264,8 +274,6 @@ class Group {
   MemberRedis redis_;
   Sidecar sidecar_;
   Seeds seeds_;
-  Wishes wishes_;
-  MemberWishes member_wishes_;
   Copies copies_;
   Proofs proofs_;
   Announcer announcer_;
@@ -292,7 +300,7 @@ class Group {
     std::set<std::string> voters;  // whose disks have passed the last trial
   } savers_;
 
-  std::uint64_t source_changes_ = 0;  // for /status
+  std::string last_switchover_, last_change_;  // as in ClusterReport
 };
 
 }  // namespace azimuth

@@ -269,9 +269,9 @@ Findings Group::findings() const {
 void Group::describe(NodeReport& report) const {
   azimuth::describe(sight(), report);
   if (!has_say() && !participation_.stopping()) report.why = participation_.why_no_say();
-  report.cluster->switchover = wishes_.last();
+  report.cluster->switchover = last_switchover_;
   report.cluster->placing = leadership_.placing();
-  report.cluster->change = member_wishes_.last();
+  report.cluster->change = last_change_;
   report.cluster->config = config_.notes();
   if (!after_leave()) redis_.bypass().describe(clock_now(), gossip_, *report.cluster);
   report.cluster->write_delay_us = back_pressure_.delay_us();
@@ -285,7 +285,7 @@ void Group::describe(NodeReport& report) const {
       redis_.control().pilot().facts().link_up) {
     report.cluster->sources.emplace_back(gossip_.self().id, redis_.source());
   }
-  report.cluster->source_changes = source_changes_;
+  report.cluster->source_changes = leadership_.source_changes();
   if (redis_.started()) report.cluster->merges = merges_.report();
   const auto round_trip_ms = [this](const std::string& node) {
     const PingRecord pings = gossip_.pings_of(node);

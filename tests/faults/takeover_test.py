@@ -312,6 +312,37 @@ def a_member_that_restarts_before_the_fence_keeps_to_the_terms(stage: Stage) -> 
 
 
 @only_azimuth
+def a_later_primary_records_the_users_of_a_lost_source(stage: Stage) -> None:
+    with Moving(stage) as cluster:
+        cluster.at_source("ACL", "SETUSER", "app", "on", ">app-secret", "~app:*", "+@all")
+        cluster.begin()
+        cluster.wait_following()
+        cluster.source.kill()
+        cluster.wait_refusal("--without-source")
+        # While the record cannot be written, no primary can finish its duty.
+        records = [pathlib.Path(node.data_dir, "cluster.config") for node in cluster.nodes]
+        for record in records:
+            record.unlink(missing_ok=True)
+            record.mkdir()
+        cluster.take_over("--without-source")
+        for node in cluster.nodes:
+            node.end()
+        for node, record in zip(cluster.nodes, records):
+            record.rmdir()
+            with node.redis.connect() as client:
+                assert client.cmd("ACL", "DELUSER", "app") == 1  # as a restart of Redis does
+            node.more_text = ""
+        cluster.begin()
+
+        def has_user(node: PlacedNode) -> bool:
+            with node.redis.connect() as client:
+                return bool(client.cmd("AUTH", "app", "app-secret") == "OK")
+        wait_until(lambda: all(map(has_user, cluster.nodes)), 30, "every Redis has the user")
+        owed = [pathlib.Path(node.data_dir, "source.users") for node in cluster.nodes]
+        wait_until(lambda: not any(path.read_text() for path in owed), 30, "no member owes a user")
+
+
+@only_azimuth
 def more_members_than_expected_are_named(stage: Stage) -> None:
     with Moving(stage) as cluster:
         cluster.bootstrap = 2

@@ -74,6 +74,24 @@ TEST_CASE("surplus pods go, the dead first and the primary last") {
   CHECK(due(3, living(4), view_of(3, "o-0")) == Words{"-o-3"});  // it would soon vote
 }
 
+TEST_CASE("a dead pod without a vote goes too, because a region move would wait for its vote") {
+  PodLives pods = living(5);
+  pods[3].alive = false;
+  CHECK(due(3, pods, view_of(3, "o-0")) == Words{"-o-3", "-o-4"});
+  CHECK(due(4, pods, view_of(3, "o-0", {"o-4"})).empty());
+}
+
+TEST_CASE("a dead pod that was removed and then forgotten is not removed again") {
+  Scaling scaling = seeing(0, 4, view_of(3, "o-0"), {at(50), 3});
+  scaling.on_node(at(150), "o-3", 1, false);
+  GroupView view = view_of(3, "o-0", {"o-3"});
+  view.leading = true;
+  scaling.on_view(at(200), view);
+  view.electorate.removed.clear();
+  scaling.on_view(at(300), view);
+  CHECK_FALSE(scaling.wish(at(300)));
+}
+
 TEST_CASE("removed pods below replicas are let in, and other names are left alone") {
   GroupView view = view_of(1, "o-0", {"far-1", "o-1", "o-2", "o-3"});
   view.electorate.voters.emplace_back("o-witness");
@@ -103,12 +121,12 @@ TEST_CASE("a full list of removed nodes forgets a pod that is gone") {
 }
 
 TEST_CASE("the primary changes members at once, and another pod when it has not") {
-  CHECK(seeing(0, 5, view_of(5, "o-0"), {at(50), 3}).take_wish(at(100), 2));
+  CHECK(seeing(0, 5, view_of(5, "o-0"), {at(50), 3}).wish(at(100)));
   Scaling replica = seeing(1, 5, view_of(5, "o-0"), {at(50), 3});
-  CHECK_FALSE(replica.take_wish(at(100), 2));
-  CHECK(replica.take_wish(at(5000), 2));
-  CHECK_FALSE(seeing(1, 3, view_of(2, "o-0", {"o-2"}), {at(50), 3}).take_wish(at(5000), 2));
-  CHECK(seeing(1, 3, view_of(2, "far", {"o-2"}), {at(50), 3}).take_wish(at(5000), 2));
+  CHECK_FALSE(replica.wish(at(100)));
+  CHECK(replica.wish(at(5000)));
+  CHECK_FALSE(seeing(1, 3, view_of(2, "o-0", {"o-2"}), {at(50), 3}).wish(at(5000)));
+  CHECK(seeing(1, 3, view_of(2, "far", {"o-2"}), {at(50), 3}).wish(at(5000)));
 }
 
 TEST_CASE("a new primary asks before it changes members") {
@@ -117,7 +135,7 @@ TEST_CASE("a new primary asks before it changes members") {
   view.epoch = 2;
   view.leading = true;
   scaling.on_view(at(200), view);
-  CHECK_FALSE(scaling.take_wish(at(200), 2));
+  CHECK_FALSE(scaling.wish(at(200)));
   CHECK(scaling.take_question(at(200)));
 }
 
@@ -131,9 +149,9 @@ TEST_CASE("the primary asks at once when it sees a pod beyond replicas") {
 TEST_CASE("a removal that has to wait makes way for the next, and status says why") {
   Scaling scaling = seeing(0, 3, view_of(3, "o-0"), {at(50), 1});
   CHECK(scaling.findings(at(5000)).at(0).text.ends_with("a removal is under way"));
-  const Wish first = scaling.take_wish(at(100), 2).value_or(Wish{});
-  scaling.on_result(at(100), {first.id, false, "o-2 is not in sync", WishStanding::kNotYet});
-  CHECK(scaling.take_wish(at(400), 4).value_or(Wish{}).node == "o-2");
+  CHECK(scaling.wish(at(100)).value_or(Wish{}).node == "o-1");
+  scaling.on_result(at(100), {OperationResult::Kind::kUnfinished, "o-2 is not in sync"});
+  CHECK(scaling.wish(at(400)).value_or(Wish{}).node == "o-2");
   CHECK(scaling.findings(at(400)).empty());
   CHECK(scaling.findings(at(5000)).at(0).text.ends_with("replicas is 1: o-2 is not in sync"));
 }

@@ -21,6 +21,26 @@ std::string Group::answer(std::string_view question) {
   return asked && !turns_.closing() ? encode(answer_leave(*asked)) : std::string();
 }
 
+void Group::leave_cluster(const leave::Question& wish, Operations::Answer answer) {
+  const auto take = [this, id = wish.plan.id](const std::optional<leave::Answer>& given) {
+    WishResult reply{id, false, {}};
+    if (given) {
+      const bool waits = given->kind == leave::Answer::Kind::kWait;
+      reply = {id, given->kind == leave::Answer::Kind::kYes, given->text,
+               waits ? WishStanding::kNotYet : WishStanding::kDone};
+    }
+    operations_.on_reply(clock_now(), reply);
+    turns_.run();
+  };
+  const auto send = [this, wish, take](const Wish&) {
+    ask_to_leave(wish, take);
+    return std::string();
+  };
+  operations_.add(clock_now(), OperationKind::kLeave, {{}, wish.plan.id, {}}, send,
+                  std::move(answer));
+  turns_.run();
+}
+
 void Group::ask_to_leave(const leave::Question& wish, const LeaveDriver::TakeAnswer& take) {
   if (turns_.closing()) return take(std::nullopt);
   if (published_.leader == gossip_.self().id) return take(answer_leave(wish));
@@ -44,7 +64,6 @@ bool Group::is_pledged() const {
 std::string Group::why_not_leave() const {
   const std::string& id = gossip_.self().id;
   const GroupView& view = leadership_.view();
-  const GroupState& state = leadership_.state();
   if (!has_say()) return id + ": " + participation_.why_no_say();
   if (participation_.will_stop()) return id + " is stopping";
   if (leave_.runs_redis()) {
@@ -55,11 +74,8 @@ std::string Group::why_not_leave() const {
            "data that way: start your redis-server from a file of `azimuth backup` instead";
   }
   if (is_split_epoch(view.epoch)) return "the cluster is split";
-  if (!view.leader_ready || view.handing_over || state.promised != view.epoch) {
-    return "an election or a switchover is under way at " + id;
-  }
+  if (std::string why = conflict(OperationKind::kLeave); !why.empty()) return why;
   if (!redis_.started()) return {};
-  if (state.restoring) return id + " is restoring a backup";
   if (merges_.pending()) return id + " has writes of its own that are not merged yet";
   if (is_readable(redis_.reported_facts(), view)) return {};
   return "the Redis of " + id + " is not in sync. Wait for it, or take it out by `azimuth member " +

@@ -1,17 +1,132 @@
-// Operators' requests ("wishes"): they go to this node's leadership or, on a sidecar, to the
-// leader.
+// Group's entries for operations, and how each kind sends its request.
 #include <algorithm>
+#include <array>
 #include <tuple>
 #include <utility>
 
 #include "conf/split_epoch.h"
 #include "proxy/base/clock.h"
+#include "proxy/base/log.h"
 #include "proxy/group/group.h"
 
 namespace azimuth {
+namespace {
 
-void Group::switch_over(const std::string& to, Wishes::Answer answer, Duration within) {
-  ask(Wish::Kind::kSwitchOver, to.empty() ? to : member_at(to), std::move(answer), within);
+struct WishRow {
+  Wish::Kind wish;
+  OperationKind kind;
+  const char *asked, *refused;  // events of the log
+};
+
+constexpr auto kWishEventNames = std::to_array<WishRow>({
+    {Wish::Kind::kSwitchOver, OperationKind::kSwitchOver, "switchover", "switchover_refused"},
+    {Wish::Kind::kForce, OperationKind::kForce, "elect_force", "elect_force_refused"},
+    {Wish::Kind::kRemove, OperationKind::kMemberChange, "member_remove", "member_remove_refused"},
+    {Wish::Kind::kAdd, OperationKind::kMemberChange, "member_add", "member_add_refused"},
+    {Wish::Kind::kLose, OperationKind::kMemberChange, "region_lost", "region_lost_refused"},
+    {Wish::Kind::kLoseConfirmed, OperationKind::kMemberChange, "region_lost",
+     "region_lost_refused"},
+    {Wish::Kind::kMove, OperationKind::kRegionMove, "region_move", "region_move_refused"},
+    {Wish::Kind::kMoveToFewer, OperationKind::kRegionMove, "region_move", "region_move_refused"},
+    {Wish::Kind::kResetRegion, OperationKind::kRegionMove, "region_reset", "region_reset_refused"},
+});
+
+const WishRow& row_of(Wish::Kind kind) {
+  const auto* const row = std::ranges::find(kWishEventNames, kind, &WishRow::wish);
+  AZIMUTH_CHECK(row != kWishEventNames.end());
+  return *row;
+}
+
+}  // namespace
+
+Operations::Answer logged_wish(const Wish& wish, Operations::Answer answer) {
+  const WishRow& row = row_of(wish.kind);
+  const char* const key = row.kind == OperationKind::kMemberChange ? "node" : "to";
+  log_info(row.asked, {{key, wish.node}});
+  return [&row, key, node = wish.node, answer = std::move(answer)](const OperationResult& result) {
+    if (!result.done()) log_warning(row.refused, {{key, node}, {"reason", result.text}});
+    answer(result);
+  };
+}
+
+std::string progress_text(const std::optional<OperationResult>& result) {
+  if (!result) return "under way";
+  return result->done() ? "done" : std::string(kWishRefused) + result->text;
+}
+
+std::string Group::conflict(OperationKind kind) const {
+  const GroupView& view = leadership_.view();
+  const GroupState& state = leadership_.state();
+  return conflict_of(
+      kind, {.node = gossip_.self().id,
+             .takeover = topology_->source,
+             .switchover = !view.leader_ready || view.handing_over || state.promised != view.epoch,
+             .restore = redis_.started() && state.restoring,
+             .leave = is_pledged(),
+             .dissolved = after_leave()});
+}
+
+// --- wishes, which leadership carries out --------------------------------------------------------
+
+void Group::ask(Wish wish, const Operations::Answer& answer) {
+  Operations::Answer logged = logged_wish(wish, answer);
+  if (wish.kind == Wish::Kind::kSwitchOver && !after_leave()) {
+    for (const config::Note& note : config_.notes()) {
+      if (!note.is_limit()) log_warning("members_differ", {{"text", note.text}});
+    }
+    if (!wish.node.empty()) wish.node = member_at(wish.node);
+  }
+  pursue(std::move(wish), std::move(logged));
+}
+
+void Group::step_down(Operations::Answer answer, std::optional<Duration> retry_for) {
+  pursue({Wish::Kind::kSwitchOver, 0, {}}, std::move(answer), retry_for);
+}
+
+std::string Group::why_not_pursued(const Wish& wish) const {
+  if (std::string why = conflict(row_of(wish.kind).kind); !why.empty()) return why;
+  if (wish.gives_up_voters() && is_sidecar()) {
+    return "this node is a sidecar: ask a member that has survived";
+  }
+  // An older primary would not even answer.
+  const NodeRecord* const primary = gossip_.find(published_.leader);
+  if (!wish.is_about_region() || primary == nullptr || primary->knows_regions) return {};
+  return "the primary " + primary->id + " runs an older azimuth: upgrade all members first";
+}
+
+void Group::pursue(Wish wish, Operations::Answer answer, std::optional<Duration> retry_for) {
+  if (const std::string why = why_not_pursued(wish); !why.empty()) {
+    return answer(OperationResult::refused(why));
+  }
+  const OperationKind kind = row_of(wish.kind).kind;
+  std::string* const last = kind <= OperationKind::kForce ? &last_switchover_ : &last_change_;
+  *last = progress_text({});
+  wish.id = random() | 1;
+  operations_.add(
+      clock_now(), kind, std::move(wish), [this](const Wish& due) { return send_wish(due); },
+      [last, answer = std::move(answer)](const OperationResult& result) {
+        *last = progress_text(result);
+        answer(result);
+      },
+      retry_for);
+  turns_.run();
+}
+
+// A sidecar takes no part in leadership, so it forwards the wish to the leader or, if there is
+// none, to any live voter.
+std::string Group::send_wish(const Wish& wish) {
+  if (!has_say()) return participation_.why_no_say();
+  if (!is_sidecar()) {
+    leadership_.ask(clock_now(), wish);
+    return {};
+  }
+  std::string to = published_.leader;
+  for (const NodeRecord* each : gossip_.nodes()) {
+    if (to.empty() && each->wants_vote && each->status == NodeStatus::kAlive) to = each->id;
+  }
+  if (to.empty()) return "no node that votes answers";
+  messenger_.send(to, wish);
+  return {};
 }
 
 // The member that a switchover to a zone or a region means: the primary if it is there, else the
@@ -40,40 +155,40 @@ bool Group::has_successor() const {
   });
 }
 
-void Group::set_preference(const ClusterSettings& cluster) {
-  leadership_.set_preference(clock_now(), {cluster.prefer, milliseconds(cluster.prefer_after_ms)});
-}
+// --- takeover and restore ------------------------------------------------------------------------
 
-void Group::force(const std::string& node, Wishes::Answer answer) {
-  ask(Wish::Kind::kForce, node, std::move(answer));
-}
-
-void Group::change_members(Wish::Kind kind, const std::string& node, MemberWishes::Answer answer) {
-  const Instant now = clock_now();
-  const Wish wish{kind, random() | 1, node};
-  if (wish.gives_up_voters() && is_sidecar())
-    return answer("this node is a sidecar: ask a member that has survived");
-  // An older primary would not even answer.
-  const NodeRecord* const primary = gossip_.find(published_.leader);
-  if (wish.is_about_region() && primary != nullptr && !primary->knows_regions) {
-    return answer("the primary " + primary->id +
-                  " runs an older azimuth: upgrade all members first");
-  }
-  member_wishes_.add(now, wish, std::move(answer));
-  offer_wishes(now);
+void Group::take_over(const TakeoverTerms& terms, const Operations::Answer& answer) {
+  log_info("takeover", {});
+  const auto begin = [this, terms](const Wish& wish) {
+    if (!has_say()) return participation_.why_no_say();
+    topology_stale_ = true;
+    return takeover_.take_over(clock_now(), terms,
+                               [this, id = wish.id](const std::string& why_not) {
+                                 operations_.on_reply(clock_now(), {id, why_not.empty(), why_not});
+                               });
+  };
+  const auto logged = [answer](const OperationResult& result) {
+    if (!result.done()) log_warning("takeover_refused", {{"reason", result.text}});
+    answer(result);
+  };
+  operations_.add(clock_now(), OperationKind::kTakeover, {{}, random() | 1, {}}, begin, logged);
   turns_.run();
 }
 
-void Group::take_over(const TakeoverTerms& terms, Wishes::Answer answer) {
-  if (!has_say()) return answer(participation_.why_no_say());
-  takeover_.take_over(clock_now(), terms, std::move(answer));
-  topology_stale_ = true;
+void Group::reserve_for_restore(Operations::Answer answer) {
+  const auto begin = [this](const Wish& wish) {
+    const Outcome begun = begin_restore();
+    if (begun.ok()) operations_.on_reply(clock_now(), {wish.id, true, {}});
+    return begun.ok() ? std::string() : begun.error().message;
+  };
+  operations_.add(clock_now(), OperationKind::kRestore, {{}, random() | 1, {}}, begin,
+                  std::move(answer));
   turns_.run();
 }
 
 Outcome Group::begin_restore() {
   if (!has_say()) return system_fault(participation_.why_no_say());
-  if (is_pledged()) return system_fault("`azimuth leave` is under way");
+  if (std::string why = conflict(OperationKind::kRestore); !why.empty()) return system_fault(why);
   Outcome begun = leadership_.begin_restore(clock_now());
   turns_.run();
   return begun;
@@ -94,48 +209,6 @@ RestoreProgress Group::restore_progress() const {
   // Redis is given no file before GroupState::restoring is on the disk.
   if (progress.stage != RestoreProgress::Stage::kFenced || has_say()) return progress;
   return {RestoreProgress::Stage::kFailed, participation_.why_no_say()};
-}
-
-void Group::ask(Wish::Kind kind, const std::string& node, Wishes::Answer answer, Duration within) {
-  if (topology_->source) return answer("the source is the primary until azimuth takeover");
-  const Instant now = clock_now();
-  wishes_.add(now, kind, node, std::move(answer), within);
-  offer_wishes(now);
-  turns_.run();
-}
-
-void Group::offer_wishes(Instant now) {
-  wishes_.offer(now, published_, [&](Wish::Kind kind, const std::string& node) {
-    if (!has_say()) return participation_.why_no_say();
-    Outcome taken = is_sidecar()                      ? pass_on({kind, random(), node})
-                    : kind == Wish::Kind::kSwitchOver ? leadership_.switch_over(now, node)
-                                                      : leadership_.force(now, node);
-    return taken.ok() ? std::string() : taken.error().message;
-  });
-  member_wishes_.offer(now, [&](const Wish& wish) {
-    if (!has_say()) return participation_.why_no_say();
-    Outcome taken = Done{};
-    if (is_sidecar())
-      taken = pass_on(wish);
-    else
-      leadership_.change_members(now, wish.kind, wish.node, wish.id);
-    return taken.ok() ? std::string() : taken.error().message;
-  });
-}
-
-// A sidecar takes no part in leadership, so it forwards the wish to the leader or, if there is
-// none, to any live voter.
-Outcome Group::pass_on(const Wish& wish) {
-  std::string whom = published_.leader;
-  for (const NodeRecord* each : gossip_.nodes()) {
-    if (!whom.empty()) break;
-    if (each->wants_vote && each->status == NodeStatus::kAlive) whom = each->id;
-  }
-  if (whom.empty()) {
-    return make_error(ErrorCode::kUnavailable, Fault::kPeer, "no node that votes answers");
-  }
-  messenger_.send(whom, wish);
-  return Done{};
 }
 
 }  // namespace azimuth

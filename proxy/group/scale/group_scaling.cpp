@@ -11,9 +11,20 @@ namespace azimuth {
 void Group::scale(Instant now) {
   if (!stateful_set_) return;
   if (has_left() || participation_.stopping()) return stateful_set_->resign();
-  stateful_set_->on_round(now, leadership_, random());
+  stateful_set_->on_round(now, leadership_);
+  Scaling& scaling = stateful_set_->machine();
+  if (const auto due = scaling.wish(now); due && !operations_.has(OperationKind::kScaling)) {
+    const auto send = [this, &scaling, due](const Wish& wish) {
+      if (scaling.wish(clock_now()) == due) return send_wish(wish);
+      operations_.cancel(wish.id);  // `replicas` or the primary has changed
+      return std::string();
+    };
+    operations_.add(
+        now, OperationKind::kScaling, {due->kind, random() | 1, due->node}, send,
+        [&scaling](const OperationResult& end) { scaling.on_result(clock_now(), end); });
+  }
   // Members that copy from a source compare this number before they take over.
-  const std::uint32_t founders = stateful_set_->machine().count(now).founders;
+  const std::uint32_t founders = scaling.count(now).founders;
   if (founders == 0 || gossip_.self().has_state || founders == gossip_.self().bootstrap_expect) {
     return;
   }

@@ -26,7 +26,7 @@ StatefulSet::StatefulSet(uv_loop_t* loop, const ClusterSettings& cluster, std::u
     : scaling_(cluster.stateful_set, ordinal, cluster.bootstrap_expect, now),
       question_(loop, cluster, std::move(on_news)) {}
 
-void StatefulSet::on_round(Instant now, Leadership& leadership, std::uint64_t random) {
+void StatefulSet::on_round(Instant now, Leadership& leadership) {
   if (closed_) return;
   if (scaling_.take_question(now)) question_.ask(now);
   if (std::optional<ScaleAnswer> answer = question_.poll(now)) {
@@ -38,9 +38,6 @@ void StatefulSet::on_round(Instant now, Leadership& leadership, std::uint64_t ra
   }
   leadership.on_pods(now, scaling_.count(now));
   scaling_.on_view(now, leadership.view());
-  if (const std::optional<Wish> wish = scaling_.take_wish(now, random)) {
-    leadership.change_members(now, wish->kind, wish->node, wish->id);
-  }
   log_findings(now);
   if (go_on_) check_stop(now);
 }

@@ -23,8 +23,8 @@ class StatefulSet {
               std::function<void()> on_news);
 
   Scaling& machine() { return scaling_; }
-  // Call in each round, before leadership's outbox is taken. `random`: 64 random bits.
-  void on_round(Instant now, Leadership& leadership, std::uint64_t random);
+  // Call in each round, before leadership's outbox is taken.
+  void on_round(Instant now, Leadership& leadership);
   // At the first call: returns true, and a later round calls `go_on` when the node may stop. Any
   // further call cancels that and returns false.
   bool delay_stop(Instant now, std::function<void()> go_on);

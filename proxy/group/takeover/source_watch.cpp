@@ -11,21 +11,9 @@
 namespace azimuth {
 namespace {
 
-constexpr std::size_t kSourceReplyBytesMax = 64 * kMiB;  // CLIENT LIST
 constexpr std::size_t kSourceUsersMax = std::size_t{16} * 1024;
-constexpr std::size_t kUsersRefusalBytesMax = 160;
 constexpr const char* kSourceFenceName = "min-replicas-to-write";
 constexpr const char* kSourceFence = "999999";
-
-std::string question_of(const std::vector<std::string>& words) {
-  return own_request(std::vector<std::string_view>(words.begin(), words.end()));
-}
-
-ParsedReply parsed_reply(std::string_view bytes) {
-  ReplyParser parser(kSourceUsersMax);
-  parser.feed(bytes);
-  return parser.next().value_or(ParsedReply{});
-}
 
 // The replies about the source's start are large, so they are asked for only when this changes.
 std::string sign_of_startup(std::string_view info) {
@@ -38,45 +26,43 @@ std::string sign_of_startup(std::string_view info) {
   return sign + std::to_string(used.empty() ? 0 : used.rbegin()->first);
 }
 
-UserRules users_in(std::string_view reply) {
-  return read_users(flattened(parsed_reply(reply), kSourceUsersMax));
-}
-
 }  // namespace
 
-SourceWatch::SourceWatch(uv_loop_t* loop, const Settings& settings, const TlsContexts& tls,
+PolledServer::Access takeover_access(const RedisSettings& login, const TlsContexts& tls) {
+  return {login.username, login.password, [tls](const Endpoint& each) { return tls.target(each); },
+          seconds(2), kSourceReplyBytesMax};
+}
+
+std::string question_of(const std::vector<std::string>& words) {
+  return own_request(std::vector<std::string_view>(words.begin(), words.end()));
+}
+
+ParsedReply parsed_reply(std::string_view bytes) {
+  ReplyParser parser(kSourceUsersMax);
+  parser.feed(bytes);
+  return parser.next().value_or(ParsedReply{});
+}
+
+UserRules users_in(std::string_view acl_list) {
+  return read_users(flattened(parsed_reply(acl_list), kSourceUsersMax));
+}
+
+SourceWatch::SourceWatch(uv_loop_t* loop, const RedisSettings& source, const TlsContexts& tls,
                          Hooks hooks)
     : hooks_(std::move(hooks)),
-      tls_(settings.source->tls),
-      source_access_{"", "", [tls](const Endpoint& each) { return tls.target(each); }, seconds(2),
-                     kSourceReplyBytesMax},
-      local_access_(source_access_),
-      source_(loop, settings.source->address, source_access_,
+      tls_(source.tls),
+      access_(takeover_access(source, tls)),
+      source_(loop, source.address, access_,
               {[this](const Endpoint&, bool thorough) { return source_questions(thorough); },
                [this](const PolledServer&, const PolledServer::Round& round) { on_source(round); },
                [this](const PolledServer&, Contact contact, const std::string& why) {
                  on_source_trouble(contact, why);
-               }}),
-      local_(loop, settings.redis->address, local_access_,
-             {[this](const Endpoint&, bool) { return local_questions(); },
-              [this](const PolledServer&, const PolledServer::Round& round) { on_local(round); },
-              [](const PolledServer&, Contact, const std::string&) {}}) {
-  set_settings(settings);
-}
+               }}) {}
 
-void SourceWatch::set_settings(const Settings& settings) {
-  source_access_.username = settings.source->username;
-  source_access_.password = settings.source->password;
-  local_access_.username = settings.redis->username;
-  local_access_.password = settings.redis->password;
+void SourceWatch::set_login(const RedisSettings& source) {
+  access_.username = source.username;
+  access_.password = source.password;
 }
-
-void SourceWatch::poll(bool copy_users) {
-  source_.poll();
-  if (copy_users) local_.poll();
-}
-
-// --- the source ----------------------------------------------------------------------------------
 
 std::vector<std::string> SourceWatch::source_questions(bool thorough) {
   asked_for_ = hooks_.wants_end();
@@ -152,53 +138,6 @@ std::vector<std::uint16_t> SourceWatch::own_ports() const {
     if (const Result<Endpoint> own = parse_endpoint(each)) ports.push_back(own->port);
   }
   return ports;
-}
-
-// --- users ---------------------------------------------------------------------------------------
-
-UserRules SourceWatch::wanted_users() const {
-  UserRules wanted = users_;
-  wanted.erase(local_access_.username.empty() ? "default" : local_access_.username);
-  return wanted;
-}
-
-std::vector<std::string> SourceWatch::local_questions() {
-  std::vector questions{question_of({"INFO", "server"})};
-  sent_ = local_state_.run_id.empty() ? copied_ : wanted_users();
-  for (const auto& command : commands_for_users(copied_, sent_, local_state_.release())) {
-    questions.push_back(question_of(command));
-  }
-  questions.push_back(question_of({"ACL", "LIST"}));
-  return questions;
-}
-
-void SourceWatch::on_local(const PolledServer::Round& round) {
-  const std::string run_id = local_state_.run_id;
-  apply_info(local_state_, round.replies.front());
-  local_users_ = users_in(round.replies.back());
-  users_refusal_.clear();
-  for (std::size_t i = 1; i + 1 < round.replies.size(); ++i) {
-    if (!round.replies[i].starts_with('-')) continue;
-    users_refusal_ = parsed_reply(round.replies[i]).text.substr(0, kUsersRefusalBytesMax);
-  }
-  if (users_refusal_.empty()) copied_ = sent_;
-  if (run_id != local_state_.run_id) copied_.clear();
-  hooks_.on_news();
-}
-
-std::string SourceWatch::why_logins_fail() const {
-  if (!users_refusal_.empty()) return "its Redis refuses a user of the source: " + users_refusal_;
-  if (copied_ != wanted_users()) return "the source's users are still being copied";
-  const auto is_default = [](const std::string& user) { return user.empty() || user == "default"; };
-  if (!is_default(local_access_.username)) return {};
-  const auto source = users_.find("default"), own = local_users_.find("default");
-  const bool alike = source != users_.end() && own != local_users_.end()
-                         ? accepts_logins(own->second, source->second)
-                         : !is_default(source_access_.username) ||
-                               source_access_.password == local_access_.password;
-  if (alike) return {};
-  return "the default user has another password here than at the source, so its clients would be "
-         "refused: give the members' Redis the source's requirepass";
 }
 
 }  // namespace azimuth

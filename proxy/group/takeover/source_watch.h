@@ -1,7 +1,7 @@
-// Asks the source what it is, gives its users to the local Redis, and fences it after a takeover.
+// Asks the source for its state and its users, and fences it after a takeover.
 //
-// Invariants: the fence is the only change made at the source. Azimuth's own user is never changed
-// at the local Redis. Owned by the control thread, and not to be destroyed by one of its hooks.
+// Invariants: the fence is the only change made at the source. Owned by the control thread, and not
+// to be destroyed by one of its hooks.
 #pragma once
 
 #include <uv.h>
@@ -21,6 +21,14 @@
 
 namespace azimuth {
 
+inline constexpr std::size_t kSourceReplyBytesMax = 64 * kMiB;  // CLIENT LIST
+
+// For the rounds at the source, and at the local Redis (source_users.h).
+PolledServer::Access takeover_access(const RedisSettings& login, const TlsContexts& tls);
+std::string question_of(const std::vector<std::string>& words);
+ParsedReply parsed_reply(std::string_view bytes);
+UserRules users_in(std::string_view acl_list);
+
 class SourceWatch {
  public:
   struct Hooks {
@@ -32,12 +40,10 @@ class SourceWatch {
     std::function<void(std::uint64_t attempt, const ParsedReply& clients, bool again)> on_end;
   };
 
-  // Requires settings.source and settings.redis.
-  SourceWatch(uv_loop_t* loop, const Settings& settings, const TlsContexts& tls, Hooks hooks);
-  // Takes the logins.
-  void set_settings(const Settings& settings);
-  // Begins a round at the source unless one is open. With `copy_users`, one at the local Redis too.
-  void poll(bool copy_users);
+  SourceWatch(uv_loop_t* loop, const RedisSettings& source, const TlsContexts& tls, Hooks hooks);
+  void set_login(const RedisSettings& source);
+  // Begins a round at the source unless one is open.
+  void poll() { source_.poll(); }
 
   // Why the source does not answer, and what to do; empty while it does.
   const std::string& trouble() const { return trouble_; }
@@ -51,12 +57,8 @@ class SourceWatch {
   bool fenced() const { return fenced_; }
   // The local ports of this process's connections to it.
   std::vector<std::uint16_t> own_ports() const;
-
-  // Why clients that log in at the source could not at the local Redis; empty if they could.
-  std::string why_logins_fail() const;
-  const UserRules& copied_users() const { return copied_; }
-  // The source answers, and the local Redis has all of its users.
-  bool has_copied_users() const { return trouble_.empty() && copied_ == wanted_users(); }
+  // Empty until the source has listed them.
+  const UserRules& users() const { return users_; }
 
   // The next round fences the source. The result is its error, or empty; nothing until it answers.
   void fence() { wants_fence_ = true; }
@@ -66,17 +68,14 @@ class SourceWatch {
   std::vector<std::string> source_questions(bool thorough);
   void on_source(const PolledServer::Round& round);
   void on_source_trouble(Contact contact, const std::string& why);
-  std::vector<std::string> local_questions();
-  void on_local(const PolledServer::Round& round);
-  UserRules wanted_users() const;
 
   const Hooks hooks_;
   const bool tls_;
-  PolledServer::Access source_access_, local_access_;
-  PolledServer source_, local_;
+  PolledServer::Access access_;
+  PolledServer source_;
 
   std::string trouble_ = "it has not answered yet";
-  RedisState state_, local_state_;
+  RedisState state_;
   SocketAddress address_;
   config::Startup startup_;
   config::Differences differences_;
@@ -87,10 +86,7 @@ class SourceWatch {
   std::uint64_t listed_for_ = 0;
   bool wants_fence_ = false, asks_fence_ = false;
   std::optional<std::string> fence_result_;
-
-  UserRules users_;  // of the source; empty if it does not list them
-  UserRules sent_, copied_, local_users_;
-  std::string users_refusal_;  // of the local Redis
+  UserRules users_;
 };
 
 }  // namespace azimuth

@@ -14,9 +14,7 @@ namespace {
 using Weight = config::Difference::Weight;
 
 constexpr Duration kSourcePollEvery = milliseconds(200);
-constexpr Duration kFirstPrimaryWithin = seconds(10);
 constexpr Duration kSourceFencedWithin = seconds(2);
-constexpr Duration kUsersSharedWithin = seconds(30);
 
 }  // namespace
 
@@ -33,7 +31,9 @@ TakeoverDriver::TakeoverDriver(uv_loop_t* loop, const Settings& settings, const 
 
 void TakeoverDriver::start(uv_loop_t* loop, const TlsContexts& tls, Instant now,
                            std::function<void()> on_news) {
-  if (!settings_.source || !settings_.redis || !votes(settings_)) return;
+  if (!settings_.redis) return;
+  users_ = std::make_unique<SourceUsers>(loop, settings_, tls, file_, config_, on_news);
+  if (!settings_.source || !votes(settings_)) return;
   const std::uint32_t expected = gossip_.self().bootstrap_expect;
   if (expected == 0) return;  // it founds no cluster
   tls_ = tls;
@@ -44,7 +44,7 @@ void TakeoverDriver::start(uv_loop_t* loop, const TlsContexts& tls, Instant now,
   listen_until_ =
       now + milliseconds(expected == 1 ? std::max(settings_.cluster->lease_ms, 1000U) : 0);
   watch_ = std::make_unique<SourceWatch>(
-      loop, settings_, tls,
+      loop, *settings_.source, tls,
       SourceWatch::Hooks{std::move(on_news), [this] { return takeover_.wants_end(); },
                          [this](std::uint64_t attempt, const ParsedReply& clients, bool again) {
                            on_end(attempt, clients, again);
@@ -52,22 +52,29 @@ void TakeoverDriver::start(uv_loop_t* loop, const TlsContexts& tls, Instant now,
 }
 
 void TakeoverDriver::set_settings(const Settings& settings) {
+  if (users_) users_->set_login(*settings.redis);
   if (!watch_ || !settings.source) return;
   settings_ = settings;
-  watch_->set_settings(settings);
+  watch_->set_login(*settings.source);
   if (copies_) redis_.control().set_replica_login(*settings.source);
 }
 
 void TakeoverDriver::close() {
-  settle("the node stops");
   tunnel_.close();
   watch_.reset();
   retired_.reset();
+  users_.reset();
+}
+
+void TakeoverDriver::on_tick() {
+  retired_.reset();
+  if (!watch_ && users_ && !users_->owes()) users_.reset();
 }
 
 // --- a round -------------------------------------------------------------------------------------
 
 bool TakeoverDriver::on_round(Instant now, const GroupState& state, const GroupView& view) {
+  if (users_) users_->on_round(now, view);
   if (!watch_ || !redis_.started()) return false;
   const auto shown = [this] {
     return std::tuple(report_, forwards(), abstains(), takeover_.holds(), watch_->address(),
@@ -81,8 +88,9 @@ bool TakeoverDriver::on_round(Instant now, const GroupState& state, const GroupV
     return !watch_ || before != shown();
   }
   if (now >= poll_at_) watch_->compare(config_.startup());
-  if (!adopted_ && why_not_adopted(now).empty()) adopted_ = keep_mark();
-  const Takeover::Sight seen = sight(now);
+  if (!adopted_ && why_not_adopted(now).text.empty()) adopted_ = keep_mark();
+  const Hindrance hindrance = why_not_following(now);
+  const Takeover::Sight seen = sight(hindrance.text);
   synced_once_ = synced_once_ || seen.stage == TakeoverStage::kFollowing;
   takeover_.on_sight(now, seen);
   if (takeover_.committed()) keep_mark();
@@ -93,12 +101,13 @@ bool TakeoverDriver::on_round(Instant now, const GroupState& state, const GroupV
     for (const std::string& node : seen.others)
       messenger_.send(DatagramKind::kTakeover, messenger_.address_of(node), encode(*notice));
   }
-  if (!takeover_.holds() && !takeover_.committed()) settle(takeover_.failure());
-  if (now >= answer_by_) settle("it has begun, and goes on by itself: " + view.why);
+  if (reply_ && !takeover_.holds() && !takeover_.committed()) {
+    std::exchange(reply_, {})(takeover_.failure());
+  }
 
   const std::string stage(to_string(takeover_.own().stage));
   report_.obstacle = takeover_.obstacle({});
-  report_.fails = seen.why.starts_with(about_source(""));
+  report_.fails = hindrance.at_source;
   report_.copied = takeover_.own().stage > TakeoverStage::kCopying;
   const bool news = std::exchange(report_.stage, stage) != stage;
   if (std::exchange(report_.text, text(seen)) != report_.text || news) {
@@ -108,7 +117,8 @@ bool TakeoverDriver::on_round(Instant now, const GroupState& state, const GroupV
   }
   if (now >= poll_at_ || takeover_.wants_end() != 0) {
     poll_at_ = now + kSourcePollEvery;
-    watch_->poll(copies_ && !takeover_.holds());
+    watch_->poll();
+    if (copies_ && !takeover_.holds()) users_->copy(watch_->users());
   }
   return before != shown();
 }
@@ -127,10 +137,15 @@ void TakeoverDriver::watch_cluster(const GroupState& state) {
       over_ || state.electorate.version > 0 || std::ranges::any_of(nodes, &NodeRecord::has_state);
 }
 
-// Whether data_dir says where this member stands.
+// Returns true if data_dir says where this member stands. A commit is saved only after the users.
 bool TakeoverDriver::keep_mark() {
   SourceMark wanted{report_.address, gossip_.self().bootstrap_expect, std::nullopt, over_};
   if (takeover_.committed()) wanted.committed = takeover_.own().terms;
+  const bool commits = wanted.committed.has_value();
+  if (commits != mark_.committed.has_value() &&
+      !users_->owe(commits ? watch_->users() : UserRules{})) {
+    return false;
+  }
   if (wanted != mark_ && save_source_mark(file_, wanted).ok()) mark_ = wanted;
   return wanted == mark_;
 }
@@ -179,23 +194,56 @@ std::string TakeoverDriver::why_not_begun(Instant now) const {
   return now < listen_until_ ? "waiting to hear from the other nodes" : "";
 }
 
-std::string TakeoverDriver::why_not_adopted(Instant now) const {
-  if (marked()) return why_not_begun(now);
-  if (!watch_->trouble().empty()) return about_source(" cannot be asked: " + watch_->trouble());
-  if (std::string why = why_not_begun(now); !why.empty()) return why;
+TakeoverDriver::Hindrance TakeoverDriver::why_not_adopted(Instant now) const {
+  if (marked()) return {why_not_begun(now)};
+  if (!watch_->trouble().empty()) {
+    return {about_source(" cannot be asked: " + watch_->trouble()), true};
+  }
+  if (std::string why = why_not_begun(now); !why.empty()) return {why};
   if (watch_->fenced()) {
-    return about_source(
-        " refuses writes, as after a takeover: remove [source], or, to copy from it again, send it "
-        "CONFIG SET min-replicas-to-write 0");
+    return {about_source(" refuses writes, as after a takeover: remove [source], or, to copy from "
+                         "it again, send it CONFIG SET min-replicas-to-write 0"),
+            true};
   }
   const LocalRedis& local = redis_.control().pilot().facts();
-  if (!local.alive || local.loading) return "waiting for the Redis of " + settings_.node.id;
+  if (!local.alive || local.loading) return {"waiting for the Redis of " + settings_.node.id};
   if (local.run_id == watch_->state().run_id) {
-    return about_source(" is this member's own Redis: remove [source]");
+    return {about_source(" is this member's own Redis: remove [source]"), true};
   }
   if (local.empty || local.replid == watch_->state().replid) return {};
-  return "the Redis of " + settings_.node.id +
-         " holds other data, which a copy of the source would wipe: start it empty";
+  return {"the Redis of " + settings_.node.id +
+          " holds other data, which a copy of the source would wipe: start it empty"};
+}
+
+TakeoverDriver::Hindrance TakeoverDriver::why_not_following(Instant now) const {
+  if (!adopted_) {
+    const Hindrance found = why_not_adopted(now);
+    return found.text.empty() ? Hindrance{"node.data_dir cannot be written"} : found;
+  }
+  if (voted_) return {};
+  const LocalRedis& local = redis_.control().pilot().facts();
+  const RedisState& source = watch_->state();
+  if (!watch_->trouble().empty()) {
+    return {about_source(" cannot be asked: " + watch_->trouble()), true};
+  }
+  if (const std::string unfit = why_not_loaded(); !unfit.empty()) {
+    return {about_source(" cannot be copied: " + unfit), true};
+  }
+  if (!local.trouble.empty()) return {local.trouble};
+  if (!local.alive) return {"its Redis does not answer"};
+  if (!tunnel_.refusal().empty()) {
+    const char* const advice =
+        "allow it PSYNC and REPLCONF, or remove [source] and use azimuth restore";
+    return {about_source(" refuses PSYNC (" + tunnel_.refusal() + "): " + advice), true};
+  }
+  if (local.diverged) {
+    return {"its Redis has failed to apply a write: make it like the source, and start it empty"};
+  }
+  if (local.done != OrderKind::kFollow || local.replid != source.replid) {
+    return {"its Redis is not in sync with the source yet"};
+  }
+  const bool lags = std::cmp_greater(source.offset, local.offset + kHandOverLagBytesMax);
+  return {lags ? "its Redis is far behind the source" : ""};
 }
 
 // What health/leadership/membership.cpp asks of the first ballot, and that nobody who forwards is
@@ -235,43 +283,23 @@ std::string TakeoverDriver::why_not_loaded() const {
                      : why;
 }
 
-Takeover::Sight TakeoverDriver::sight(Instant now) const {
+Takeover::Sight TakeoverDriver::sight(const std::string& why) const {
   Takeover::Sight seen;
   for (const NodeRecord* each : gossip_.nodes()) {
     if (each->member && each->wants_vote && each->lives()) seen.others.push_back(each->id);
   }
   seen.absent = why_no_ballot();
-  if (!adopted_) seen.why = why_not_adopted(now);
-  if (!adopted_ && seen.why.empty()) seen.why = "node.data_dir cannot be written";
+  seen.why = why;
   if (!adopted_ || voted_) return seen;
 
   const LocalRedis& local = redis_.control().pilot().facts();
-  const RedisState& source = watch_->state();
   const bool whole = local.alive && !local.loading && local.trouble.empty() &&
                      (synced_once_ || local.link_up || !local.empty);
   if (whole) seen.replid = local.replid;
   seen.offset = local.offset;
-  seen.unlike = watch_->why_logins_fail();
+  seen.unlike = users_->why_logins_fail(watch_->users(), *settings_.source);
   if (seen.unlike.empty())
     seen.unlike = config::summary(settings_.node.id, watch_->differences(), Weight::kLack);
-  const std::string unfit = why_not_loaded();
-  if (!watch_->trouble().empty()) {
-    seen.why = about_source(" cannot be asked: " + watch_->trouble());
-  } else if (!unfit.empty()) {
-    seen.why = about_source(" cannot be copied: " + unfit);
-  } else if (!local.alive || !local.trouble.empty()) {
-    seen.why = local.trouble.empty() ? "its Redis does not answer" : local.trouble;
-  } else if (!tunnel_.refusal().empty()) {
-    seen.why =
-        about_source(" refuses PSYNC (" + tunnel_.refusal() +
-                     "): allow it PSYNC and REPLCONF, or remove [source] and use azimuth restore");
-  } else if (local.diverged) {
-    seen.why = "its Redis has failed to apply a write: make it like the source, and start it empty";
-  } else if (local.done != OrderKind::kFollow || local.replid != source.replid) {
-    seen.why = "its Redis is not in sync with the source yet";
-  } else if (std::cmp_greater(source.offset, local.offset + kHandOverLagBytesMax)) {
-    seen.why = "its Redis is far behind the source";
-  }
   seen.stage = !whole              ? TakeoverStage::kCopying
                : !seen.why.empty() ? TakeoverStage::kCutOff
                                    : TakeoverStage::kFollowing;
@@ -291,24 +319,23 @@ std::string TakeoverDriver::text(const Takeover::Sight& seen) const {
 
 // --- the takeover --------------------------------------------------------------------------------
 
-void TakeoverDriver::take_over(Instant now, const TakeoverTerms& terms, Wishes::Answer answer) {
+std::string TakeoverDriver::take_over(Instant now, const TakeoverTerms& terms, Reply reply) {
   if (over_ || gossip_.self().epoch != 0) {
-    return answer("the cluster has its own data already, and no source to take over from");
+    return "the cluster has its own data already, and no source to take over from";
   }
   if (!watch_) {
-    return answer(gateway_.empty()
-                      ? "this node copies from no source: see [source] in the settings"
-                      : "ask a member that copies from the source, such as " + gateway_);
+    return gateway_.empty() ? "this node copies from no source: see [source] in the settings"
+                            : "ask a member that copies from the source, such as " + gateway_;
   }
   std::string why = takeover_.obstacle(terms);
   if (takeover_.own().stage == TakeoverStage::kCutOff && !watch_->trouble().empty() &&
       !terms.without_source) {
     why += "; if it is lost for good, --without-source takes the copies as they are";
   }
-  if (!why.empty()) return answer(why);
-  answer_ = std::move(answer);
-  answer_by_ = now + kFirstPrimaryWithin;
+  if (!why.empty()) return why;
+  reply_ = std::move(reply);
   takeover_.begin(now, terms);
+  return {};
 }
 
 void TakeoverDriver::on_datagram(const Envelope& envelope) {
@@ -328,7 +355,7 @@ void TakeoverDriver::on_drained() {
 void TakeoverDriver::on_end(std::uint64_t attempt, const ParsedReply& clients, bool again) {
   if (attempt != takeover_.wants_end()) return;
   const TakeoverNotice& own = takeover_.own();
-  if (answer_ && !own.terms.force) {
+  if (reply_ && !own.terms.force) {
     std::set<std::uint16_t> ports(own.ports.begin(), own.ports.end());
     bool complete = own.ports.size() < kTakeoverPortsMax;
     for (const auto& [node, notice] : takeover_.notices()) {
@@ -353,6 +380,7 @@ void TakeoverDriver::on_end(std::uint64_t attempt, const ParsedReply& clients, b
 }
 
 // The source is fenced only once the cluster serves, so a takeover that fails leaves it as it was.
+// Each member sends the fence, and one that restarts before it has marked the end sends it again.
 void TakeoverDriver::finish(Instant now, const GroupView& view) {
   const TakeoverTerms& terms = takeover_.own().terms;
   const bool took_part = takeover_.committed();
@@ -361,23 +389,17 @@ void TakeoverDriver::finish(Instant now, const GroupView& view) {
   report_.fails = report_.copied = false;
   report_.text = about_source(" is not used any more: [source] may be removed");
   poll_at_ = now + kSourcePollEvery;
-  if (took_part && !view.leader_ready && fence_by_ == kNever) {
-    if (now >= answer_by_) settle("it has begun, and goes on by itself: " + view.why);
-    return;
-  }
   if (took_part && fence_by_ == kNever) {
+    if (!view.leader_ready) return;
     fence_by_ = now + kSourceFencedWithin;
     if (!terms.keep_source) watch_->fence();
   }
   if (took_part) {
-    // A restart forgets which users were copied, and that of Redis forgets the users too.
-    const bool lacks_users = voted_ && view.leading && !watch_->has_copied_users();
+    // An older release has saved no users with its commit, so a restart asks the source again.
+    const bool lacks_users = voted_ && watch_->users().empty();
     const bool lacks_fence = !terms.keep_source && !watch_->fence_result();
-    if ((lacks_users || lacks_fence) && now < fence_by_) return watch_->poll(lacks_users);
-    if (lacks_users) {
-      log_warning("source_users_not_saved", {{"reason", "they could not be copied again"}});
-    }
-    if (view.leading) share_users();
+    if ((lacks_users || lacks_fence) && now < fence_by_) return watch_->poll();
+    if (voted_ && !lacks_users) users_->owe(watch_->users());
     const std::string why = watch_->fence_result().value_or("it does not answer");
     report_.text = about_source(
         terms.keep_source ? " still takes writes, which the cluster does not get"
@@ -390,25 +412,9 @@ void TakeoverDriver::finish(Instant now, const GroupView& view) {
     log_warning("source_not_marked", {{"advice", "remove [source] from the settings"}});
   }
   log_info("source", {{"stage", report_.stage}, {"text", report_.text}});
-  settle(took_part ? "" : "a cluster has been founded without this member");
+  if (reply_)
+    std::exchange(reply_, {})(took_part ? "" : "a cluster has been founded without this member");
   retired_ = std::move(watch_);
-}
-
-void TakeoverDriver::share_users() {
-  config::Request request{config::Request::Step::kCommit, {}};
-  for (const auto& [name, rules] : watch_->copied_users()) {
-    request.change.names.push_back({config::Kind::kUser, name});
-  }
-  if (request.change.names.empty()) return;
-  config_.request(std::move(request), kUsersSharedWithin, [](const config::Verdict& verdict) {
-    if (verdict.kind == config::Verdict::Kind::kDone) return;
-    log_warning("source_users_not_saved", {{"reason", verdict.why}});
-  });
-}
-
-void TakeoverDriver::settle(const std::string& why_not) {
-  answer_by_ = kNever;
-  if (answer_) std::exchange(answer_, {})(why_not);
 }
 
 // --- what the workers and people are told --------------------------------------------------------

@@ -20,11 +20,11 @@
 #include "proxy/group/config/config_keeper.h"
 #include "proxy/group/data_dir/state_file.h"
 #include "proxy/group/network/messenger.h"
-#include "proxy/group/operations/wishes.h"
 #include "proxy/group/redis/member_redis.h"
 #include "proxy/group/status/report.h"
 #include "proxy/group/takeover/source_mark.h"
 #include "proxy/group/takeover/source_tunnel.h"
+#include "proxy/group/takeover/source_users.h"
 #include "proxy/group/takeover/source_watch.h"
 #include "router/topology.h"
 
@@ -32,6 +32,9 @@ namespace azimuth {
 
 class TakeoverDriver {
  public:
+  // Takes the reason why a takeover has failed, or an empty string.
+  using Reply = std::function<void(const std::string& why_not)>;
+
   // All references must outlive this object.
   TakeoverDriver(uv_loop_t* loop, const Settings& settings, const StateFile& file,
                  Messenger& messenger, MemberRedis& redis, ConfigKeeper& config);
@@ -48,10 +51,11 @@ class TakeoverDriver {
   // No worker has a request on its way to the source any more.
   void on_drained();
   // Call from the group's timer, outside a round.
-  void on_tick() { retired_.reset(); }
+  void on_tick();
   Instant next_wakeup() const;
-  // `answer` is called once: when the cluster has a primary, or with the reason why not.
-  void take_over(Instant now, const TakeoverTerms& terms, Wishes::Answer answer);
+  // Returns why a takeover cannot begin. Otherwise the string is empty, and `reply` is called when
+  // the cluster has a primary or the attempt has failed.
+  std::string take_over(Instant now, const TakeoverTerms& terms, Reply reply);
 
   // This member must have no part in a first ballot yet: not before its commit is on the disk.
   bool abstains() const { return watch_ && !over_ && !(takeover_.committed() && mark_.committed); }
@@ -66,19 +70,24 @@ class TakeoverDriver {
   void describe(NodeReport& report) const;
 
  private:
+  // Why this member does not follow the source; the text is empty if it does.
+  struct Hindrance {
+    std::string text = {};
+    bool at_source = false;  // the cause lies at the source, not at a member
+  };
+
   void watch_cluster(const GroupState& state);
   bool keep_mark();
   bool marked() const { return mark_.address == report_.address; }
   std::string why_not_begun(Instant now) const;
-  std::string why_not_adopted(Instant now) const;
+  Hindrance why_not_adopted(Instant now) const;
+  Hindrance why_not_following(Instant now) const;
   std::string why_no_ballot() const;
   std::string why_not_loaded() const;
-  Takeover::Sight sight(Instant now) const;
+  Takeover::Sight sight(const std::string& why) const;
   void steer_redis(bool copies);
   void on_end(std::uint64_t attempt, const ParsedReply& clients, bool again);
   void finish(Instant now, const GroupView& view);
-  void share_users();
-  void settle(const std::string& why_not);
   std::string text(const Takeover::Sight& seen) const;
   std::string about_source(const std::string& what) const;
 
@@ -94,6 +103,7 @@ class TakeoverDriver {
   SourceTunnel tunnel_;
   std::unique_ptr<SourceWatch> watch_;    // null on a node that does not copy, or no longer
   std::unique_ptr<SourceWatch> retired_;  // until the next tick: one of its hooks may be running
+  std::unique_ptr<SourceUsers> users_;    // null once watch_ is, and no user is owed
   Instant listen_until_{}, poll_at_{};
 
   SourceMark mark_;       // as it is on the disk
@@ -104,8 +114,7 @@ class TakeoverDriver {
   std::vector<std::uint16_t> ports_;  // of the connections to the source when the hold began
   std::string gateway_;               // the member that this node goes through; empty: none
 
-  Wishes::Answer answer_;
-  Instant answer_by_ = kNever;
+  Reply reply_;  // set during a takeover that was requested at this node
   Instant fence_by_ = kNever;
   SourceReport report_;
 };

@@ -1,0 +1,258 @@
+#include "health/operations/operations.h"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "conf/limits.h"
+
+namespace azimuth {
+namespace {
+
+using Ending = OperationResult::Kind;
+
+struct OperationTimes {
+  Duration ask_every;
+  Duration retry_for;  // obstacles are retried for this long
+  Duration patience;
+  bool repeats = false;  // the request is sent again without a reply, since the primary may change
+};
+
+constexpr Duration kNoTimeLimit{kNever.ms};
+// For a region move that has begun: ten changes of voters and a hand-over, over long round trips.
+constexpr Duration kMovePatience = seconds(60);
+
+OperationTimes times_of(OperationKind kind) {
+  switch (kind) {
+    // A new member is known to be in sync within a few renewals of the lease. The patience counts
+    // from the last request, and outlasts a hand-over and an election together.
+    case OperationKind::kSwitchOver:
+    case OperationKind::kForce:
+      return {milliseconds(50), milliseconds(1500), seconds(10)};
+    // The retries outlast an election. The patience adds a hand-over and the wait for copies.
+    case OperationKind::kMemberChange:
+    case OperationKind::kRegionMove:
+      return {milliseconds(200), seconds(6), seconds(12), true};
+    case OperationKind::kScaling:
+      return {milliseconds(200), {}, kNoTimeLimit, true};
+    case OperationKind::kRestore:
+      return {milliseconds(10), seconds(15), kNoTimeLimit};
+    // The obstacle is silence, and the retries count from the last reply of the primary's node.
+    case OperationKind::kLeave:
+      return {milliseconds(10), seconds(5), seconds(30)};
+    case OperationKind::kTakeover:
+      break;
+  }
+  return {{}, {}, seconds(10)};
+}
+
+bool names_primary(OperationKind kind) {
+  return kind == OperationKind::kSwitchOver || kind == OperationKind::kForce;
+}
+
+}  // namespace
+
+std::string conflict_of(OperationKind kind, const UnderWay& under_way) {
+  using enum OperationKind;
+  struct Row {
+    bool holds;
+    std::vector<OperationKind> refuses;
+    std::string why;
+  };
+  const std::string& node = under_way.node;
+  const Row rows[] = {
+      {under_way.dissolved,
+       {kSwitchOver, kForce, kMemberChange, kRegionMove},
+       "the cluster was dissolved"},
+      {under_way.takeover,
+       {kSwitchOver, kForce},
+       "the source is the primary until azimuth takeover"},
+      {under_way.leave, {kRestore}, "`azimuth leave` is under way"},
+      {under_way.switchover, {kLeave}, "an election or a switchover is under way at " + node},
+      {under_way.restore, {kLeave}, node + " is restoring a backup"},
+  };
+  for (const Row& row : rows) {
+    if (row.holds && std::ranges::count(row.refuses, kind) != 0) return row.why;
+  }
+  return {};
+}
+
+// --- the loop ------------------------------------------------------------------------------------
+
+void Operations::add(Instant now, OperationKind kind, Wish wish, Ask ask, Answer answer,
+                     std::optional<Duration> retry_for) {
+  if (std::cmp_greater_equal(std::ranges::count(pending_, kind, &Pending::kind), kWishesMax)) {
+    return answer(OperationResult::refused("too many wait for one already"));
+  }
+  const OperationTimes times = times_of(kind);
+  pending_.push_back({kind, std::move(wish), std::move(ask), std::move(answer), now,
+                      now + retry_for.value_or(times.retry_for), now + times.patience});
+}
+
+void Operations::ask_due(Instant now, const GroupView& view) {
+  for (Pending& each : pending_) {
+    if (each.first_leader.empty()) each.first_leader = view.leader;
+    if (each.result || now < each.ask_at || now >= each.deadline) continue;
+    const OperationTimes times = times_of(each.kind);
+    each.ask_at = now + times.ask_every;
+    if (each.has_other_leader(view)) continue;
+    if (!times.repeats) each.ask_at = kNever;
+    if (names_primary(each.kind)) each.deadline = now + times.patience;
+    each.epoch = view.epoch;
+    std::string obstacle = each.ask(each.wish);
+    if (obstacle.empty()) {
+      ++each.unanswered;
+    } else if (times.repeats) {
+      each.obstacle = std::move(obstacle);
+    } else {
+      each.put_off(now, obstacle);
+    }
+  }
+}
+
+void Operations::on_reply(Instant now, const WishResult& reply) {
+  for (Pending& each : pending_) {
+    if (each.wish.id == reply.id && !each.result) each.on_reply(now, reply);
+  }
+}
+
+void Operations::on_view(Instant now, const GroupView& view) {
+  for (auto each = pending_.begin(); each != pending_.end();) {
+    if (!each->result) each->on_view(now, view);
+    if (!each->result && now >= each->deadline) each->time_out(view);
+    const Pending& ended = *each;
+    if (ended.result && ended.answer) ended.answer(*ended.result);
+    each = ended.result ? pending_.erase(each) : std::next(each);
+  }
+}
+
+void Operations::cancel(std::uint64_t id) {
+  for (Pending& each : pending_) {
+    if (each.wish.id != id) continue;
+    each.answer = nullptr;
+    each.result = {Ending::kUnknown};
+  }
+}
+
+void Operations::end(const std::string& why) {
+  for (const Pending& each : std::exchange(pending_, {})) {
+    if (each.answer) each.answer({Ending::kUnknown, why});
+  }
+}
+
+bool Operations::has(OperationKind kind) const {
+  return std::ranges::count(pending_, kind, &Pending::kind) != 0;
+}
+
+Instant Operations::next_wakeup() const {
+  Instant next = kNever;
+  for (const Pending& each : pending_) next = std::min({next, each.ask_at, each.deadline});
+  return next;
+}
+
+void Operations::Pending::put_off(Instant now, const std::string& why) {
+  if (now >= retry_until) return give_up(why);
+  obstacle = why;
+  ask_at = earlier_of(ask_at, now + times_of(kind).ask_every);
+  if (names_primary(kind)) deadline = kNever;
+}
+
+// --- when each kind has ended --------------------------------------------------------------------
+
+void Operations::Pending::on_reply(Instant now, const WishResult& reply) {
+  const bool not_yet = reply.standing == WishStanding::kNotYet;
+  switch (kind) {
+    case OperationKind::kSwitchOver:
+    case OperationKind::kForce:  // success shows in the view
+      if (!reply.accepted && is_asked()) put_off(now, reply.text);
+      return;
+    case OperationKind::kMemberChange:
+    case OperationKind::kRegionMove:
+      return on_member_reply(now, reply);
+    case OperationKind::kLeave:  // kTaken stands for silence
+      if (reply.standing == WishStanding::kTaken) return put_off(now, obstacle);
+      if (!not_yet) break;
+      unanswered = 0;
+      retry_until = now + times_of(kind).retry_for;
+      return put_off(now, reply.text);
+    case OperationKind::kScaling:
+    case OperationKind::kRestore:
+    case OperationKind::kTakeover:
+      break;
+  }
+  const Ending failure = not_yet ? Ending::kUnfinished : Ending::kRefused;
+  result = {reply.accepted ? Ending::kDone : failure, reply.text};
+}
+
+void Operations::Pending::on_member_reply(Instant now, const WishResult& reply) {
+  if (reply.standing == WishStanding::kTaken) return;
+  if (reply.standing == WishStanding::kNotYet) {
+    if (unanswered < 2) unanswered = 0;
+    return put_off(now, reply.text);
+  }
+  // "Already" is success if an unanswered request of this operation may be the cause.
+  const bool may_be_own = unanswered > 1 || kind == OperationKind::kRegionMove;
+  if (reply.standing != WishStanding::kDone &&
+      (reply.standing != WishStanding::kAlready || !may_be_own)) {
+    result = OperationResult::refused(reply.text);
+  } else if (wish.kind == Wish::Kind::kMove || wish.kind == Wish::Kind::kMoveToFewer) {
+    // The move has begun. Waiting for its end takes a new id, since the primary repeats its
+    // replies.
+    wish = {Wish::Kind::kAwaitMove, (reply.id + 2) | 1, wish.node};
+    retry_until = kNever;
+    deadline = now + kMovePatience;
+    obstacle = "the primary does not answer";
+  } else {
+    result = OperationResult{};
+  }
+}
+
+// A switchover to any other member must not move a primary that has moved meanwhile.
+bool Operations::Pending::has_other_leader(const GroupView& view) const {
+  return kind == OperationKind::kSwitchOver && wish.node.empty() && !first_leader.empty() &&
+         !view.leader.empty() && view.leader != first_leader;
+}
+
+void Operations::Pending::on_view(Instant now, const GroupView& view) {
+  if (!view.leader_ready) return;
+  // With a primary, a takeover waits only for the source's fence, which has a limit of its own.
+  if (kind == OperationKind::kTakeover) deadline = now + times_of(kind).patience;
+  if (!names_primary(kind)) return;
+  const bool elected = is_asked() && view.epoch > epoch;
+  const bool stays = is_asked() && kind == OperationKind::kSwitchOver && !view.handing_over;
+  if (has_other_leader(view) || ((elected || stays) && view.leader == wish.node)) {
+    result = OperationResult{};
+  } else if (elected && wish.node.empty()) {
+    put_off(now, "node " + view.leader + " is the primary again");
+  } else if (elected) {
+    result = OperationResult::refused("node " + view.leader + " has become the primary instead");
+  }
+}
+
+void Operations::Pending::time_out(const GroupView& view) {
+  const auto within = [this](const std::string& why) {
+    const std::string limit = " within " + std::to_string(times_of(kind).patience.ms / 1000) + " s";
+    return why.empty() ? limit : limit + ": " + why;
+  };
+  if (names_primary(kind)) {
+    result = {Ending::kUnknown, "it was not done" + within(view.why)};
+  } else if (kind == OperationKind::kTakeover) {
+    result = {Ending::kUnfinished, "it has begun, and goes on by itself: " + view.why};
+  } else if (kind == OperationKind::kLeave) {
+    result = {unanswered > 1 ? Ending::kUnknown : Ending::kUnfinished, obstacle};
+  } else if (wish.kind == Wish::Kind::kAwaitMove) {
+    result = {Ending::kUnfinished,
+              "the move is not complete yet, and goes on by itself: " + obstacle};
+  } else {
+    give_up((unanswered > 1 ? "no answer" : "it was not done") + within(obstacle));
+  }
+}
+
+void Operations::Pending::give_up(const std::string& why) {
+  result = {kind == OperationKind::kLeave ? Ending::kUnknown : Ending::kRefused, why};
+  if (!times_of(kind).repeats || unanswered < 2) return;
+  result = {Ending::kUnknown,
+            "it is not known whether it was done, azimuth status shows it: " + why};
+}
+
+}  // namespace azimuth

@@ -1,0 +1,110 @@
+// The operations that were requested at this node and have not ended yet. One loop asks for each,
+// retries and times out. operations.cpp has the times and the test of "done" for each kind, and the
+// table of the kinds that must not overlap.
+//
+// Invariants: each operation is answered once, unless it is cancelled. At most kWishesMax of a kind
+// wait. Pure; owned by the control thread.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <list>
+#include <optional>
+#include <string>
+
+#include "conf/instant.h"
+#include "health/leadership/leadership.h"
+
+namespace azimuth {
+
+enum class OperationKind : std::uint8_t {
+  kSwitchOver,
+  kForce,
+  kMemberChange,
+  kRegionMove,
+  kScaling,  // a change of members that a StatefulSet calls for
+  kRestore,  // its first step, which reserves the local Redis
+  kLeave,
+  kTakeover,
+};
+
+struct OperationResult {
+  enum class Kind : std::uint8_t {
+    kDone,
+    kRefused,
+    kUnfinished,  // the cluster is still working towards the goal
+    kUnknown,     // no final reply came, so the operation may have taken effect or not
+  };
+  Kind kind = Kind::kDone;
+  std::string text = {};  // for people: the reason, or the report of a leave that is done
+
+  static OperationResult refused(std::string why) { return {Kind::kRefused, std::move(why)}; }
+  bool done() const { return kind == Kind::kDone; }
+};
+
+// The procedures that a node is in the middle of.
+struct UnderWay {
+  std::string node;
+  bool takeover = false;    // the source is still the primary
+  bool switchover = false;  // or an election
+  bool restore = false;
+  bool leave = false;  // the node has pledged to leave
+  bool dissolved = false;
+};
+// Why an operation of this kind must not begin now; empty if it may. The primary's Leadership also
+// refuses a second hand-over or change of members, since only the primary knows of the first.
+std::string conflict_of(OperationKind kind, const UnderWay& under_way);
+
+class Operations {
+ public:
+  using Answer = std::function<void(const OperationResult&)>;
+  // Sends the request once. Returns why that is impossible now, or else an empty string. Replies go
+  // to on_reply() under the wish's id, during this call or later.
+  using Ask = std::function<std::string(const Wish&)>;
+
+  // `retry_for` replaces the kind's usual time for asking again after an obstacle.
+  void add(Instant now, OperationKind kind, Wish wish, Ask ask, Answer answer,
+           std::optional<Duration> retry_for = {});
+  // Sends the requests that are due.
+  void ask_due(Instant now, const GroupView& view);
+  void on_reply(Instant now, const WishResult& reply);
+  // Answers the operations that have ended, by a reply, by `view` or by their deadline.
+  void on_view(Instant now, const GroupView& view);
+  // Stops asking, and gives no answer. A request that was sent already may still take effect.
+  void cancel(std::uint64_t id);
+  // Answers all operations with kUnknown.
+  void end(const std::string& why);
+
+  bool has(OperationKind kind) const;
+  Instant next_wakeup() const;
+
+ private:
+  struct Pending {
+    OperationKind kind;
+    Wish wish;
+    Ask ask;
+    Answer answer;
+    Instant ask_at;       // kNever while a request is open that is not repeated
+    Instant retry_until;  // a later obstacle is final
+    Instant deadline;
+    // Requests in a row without a reply. At 2, a primary may have acted and died before it replied.
+    unsigned unanswered = 0;
+    std::string obstacle = {};      // the last one
+    std::string first_leader = {};  // the first that was seen after add()
+    std::uint64_t epoch = 0;        // at the last request
+    std::optional<OperationResult> result = {};
+
+    bool is_asked() const { return ask_at == kNever; }
+    bool has_other_leader(const GroupView& view) const;
+    void put_off(Instant now, const std::string& why);
+    void give_up(const std::string& why);
+    void on_reply(Instant now, const WishResult& reply);
+    void on_member_reply(Instant now, const WishResult& reply);
+    void on_view(Instant now, const GroupView& view);
+    void time_out(const GroupView& view);
+  };
+
+  std::list<Pending> pending_;  // a list, because an Ask or an Answer may add to it
+};
+
+}  // namespace azimuth

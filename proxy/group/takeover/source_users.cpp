@@ -1,0 +1,159 @@
+#include "proxy/group/takeover/source_users.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "proxy/base/log.h"
+#include "proxy/group/takeover/source_watch.h"
+
+namespace azimuth {
+namespace {
+
+// One user a line, as in ACL LIST.
+constexpr const char* kOwedUsersName = "source.users";
+constexpr std::size_t kUsersRefusalBytesMax = 160;
+constexpr Duration kRecordPauseMin = milliseconds(100);
+constexpr Duration kRecordPauseMax = seconds(30);
+constexpr Duration kUsersRecordedWithin = seconds(2);
+
+void warn_of_unsaved_users(const std::string& why) {
+  log_warning("source_users_not_saved", {{"reason", why}});
+}
+
+}  // namespace
+
+SourceUsers::SourceUsers(uv_loop_t* loop, const Settings& settings, const TlsContexts& tls,
+                         const StateFile& file, ConfigKeeper& config, std::function<void()> on_news)
+    : node_(settings.node.id),
+      file_(file),
+      config_(config),
+      on_news_(std::move(on_news)),
+      access_(takeover_access(*settings.redis, tls)),
+      redis_(loop, settings.redis->address, access_,
+             {[this](const Endpoint&, bool) { return questions(); },
+              [this](const PolledServer&, const PolledServer::Round& round) { on_replies(round); },
+              [](const PolledServer&, Contact, const std::string&) {}}) {
+  const std::string text = file.load_bytes(kOwedUsersName, kSourceReplyBytesMax).value_or("");
+  owed_ = read_users(config::split(text, '\n'));
+}
+
+void SourceUsers::set_login(const RedisSettings& redis) {
+  access_.username = redis.username;
+  access_.password = redis.password;
+}
+
+UserRules SourceUsers::without_own(UserRules users) const {
+  users.erase(access_.username.empty() ? "default" : access_.username);
+  return users;
+}
+
+// --- the local Redis -----------------------------------------------------------------------------
+
+void SourceUsers::copy(const UserRules& users) {
+  wanted_ = without_own(users);
+  redis_.poll();
+}
+
+std::vector<std::string> SourceUsers::questions() {
+  std::vector all{question_of({"INFO", "server"})};
+  sent_ = state_.run_id.empty() ? copied_ : wanted_;
+  for (const auto& command : commands_for_users(copied_, sent_, state_.release())) {
+    all.push_back(question_of(command));
+  }
+  all.push_back(question_of({"ACL", "LIST"}));
+  return all;
+}
+
+void SourceUsers::on_replies(const PolledServer::Round& round) {
+  const std::string run_id = state_.run_id;
+  apply_info(state_, round.replies.front());
+  listed_ = users_in(round.replies.back());
+  refusal_.clear();
+  for (std::size_t i = 1; i + 1 < round.replies.size(); ++i) {
+    if (!round.replies[i].starts_with('-')) continue;
+    refusal_ = parsed_reply(round.replies[i]).text.substr(0, kUsersRefusalBytesMax);
+  }
+  if (refusal_.empty()) copied_ = sent_;
+  if (run_id != state_.run_id) copied_.clear();
+  if (std::exchange(recording_, false) && (copied_ == owed_ || !refusal_.empty())) record();
+  on_news_();
+}
+
+std::string SourceUsers::why_logins_fail(const UserRules& users,
+                                         const RedisSettings& source) const {
+  if (!refusal_.empty()) return "its Redis refuses a user of the source: " + refusal_;
+  if (copied_ != without_own(users)) return "the source's users are still being copied";
+  const auto is_default = [](const std::string& user) { return user.empty() || user == "default"; };
+  if (!is_default(access_.username)) return {};
+  const auto theirs = users.find("default"), own = listed_.find("default");
+  const bool alike = theirs != users.end() && own != listed_.end()
+                         ? accepts_logins(own->second, theirs->second)
+                         : !is_default(source.username) || source.password == access_.password;
+  if (alike) return {};
+  return "the default user has another password here than at the source, so its clients would be "
+         "refused: give the members' Redis the source's requirepass";
+}
+
+// --- the cluster's record ------------------------------------------------------------------------
+
+bool SourceUsers::owe(const UserRules& users) {
+  UserRules owed = without_own(users);
+  std::string text;
+  for (const auto& [name, rules] : owed) {
+    text += "user " + name;
+    for (const std::string& rule : rules) text += " " + rule;
+    text += '\n';
+  }
+  if (owed != owed_ && !file_.replace(kOwedUsersName, text).ok()) return false;
+  owed_ = std::move(owed);
+  return true;
+}
+
+void SourceUsers::on_round(Instant now, const GroupView& view) {
+  if (!owes() || !view.leader_ready) return;
+  if (std::exchange(epoch_, view.epoch) != view.epoch) {
+    pause_ = kRecordPauseMin;
+  } else if (now < try_at_) {
+    return;
+  }
+  try_at_ = now + pause_;
+  pause_ = std::min(pause_ + pause_, kRecordPauseMax);
+  drop_recorded();
+  if (view.leading && owes()) take_up_duty();
+}
+
+// The record also lists deleted users, so a user that an operator has deleted does not return.
+void SourceUsers::drop_recorded() {
+  const auto bytes = file_.load_bytes("cluster.config", 16 * config::kRecordBytesMax);
+  const Result<config::Store> saved = config::Store::load(bytes.value_or(""), config_.cipher());
+  if (!saved.ok()) return;
+  UserRules left = owed_;
+  std::erase_if(left, [&](const auto& user) {
+    return saved->record.find({config::Kind::kUser, user.first}) != nullptr;
+  });
+  owe(left);
+}
+
+// The record takes each user from the primary's Redis, which loses its users when it restarts. So
+// the users are copied once more first.
+void SourceUsers::take_up_duty() {
+  // copy() would delete the users that are no longer owed.
+  std::erase_if(copied_, [this](const auto& user) { return !owed_.contains(user.first); });
+  recording_ = true;
+  copy(owed_);
+}
+
+void SourceUsers::record() {
+  config::Request request{config::Request::Step::kCommit, {}, node_};
+  UserRules left = owed_;
+  // A user that Redis lacks would be recorded as deleted.
+  std::erase_if(left, [this](const auto& user) { return !listed_.contains(user.first); });
+  if (left != owed_) warn_of_unsaved_users("the primary's Redis refuses a user: " + refusal_);
+  if (!owe(left) || left.empty()) return;
+  for (const auto& user : left) request.change.names.push_back({config::Kind::kUser, user.first});
+  config_.request(std::move(request), kUsersRecordedWithin, [](const config::Verdict& verdict) {
+    if (verdict.kind != config::Verdict::Kind::kDone) warn_of_unsaved_users(verdict.why);
+  });
+}
+
+}  // namespace azimuth
