@@ -254,32 +254,6 @@ bool may_name_login(std::string_view pattern) {
          std::ranges::any_of(kLogin, [&](auto name) { return matches_pattern(lower, name); });
 }
 
-void write(WireWriter& out, const Change& change) {
-  out.number(change.names.size());
-  for (const Name& name : change.names) write(out, name);
-  out.number(change.rules.size());
-  for (const std::string& rule : change.rules) out.text(rule);
-  out.text(change.script);
-  out.boolean(change.requirepass);
-  out.boolean(change.all_users);
-  out.boolean(change.align);
-}
-
-Change read_change(WireReader& in) {
-  Change change;
-  for (auto count = in.number(); count > 0 && in.ok(); --count) {
-    change.names.push_back(read_name(in));
-  }
-  for (auto count = in.number(); count > 0 && in.ok(); --count) {
-    if (change.rules.emplace_back(in.text(kChangeBytesMax)).empty()) in.fail();
-  }
-  change.script = in.text(kChangeBytesMax);
-  change.requirepass = in.boolean();
-  change.all_users = in.boolean();
-  change.align = in.boolean();
-  return change;
-}
-
 std::vector<std::string> passwords_in(const std::vector<std::string>& rules) {
   std::vector<std::string> passwords;
   for (const std::string& rule : rules) {

@@ -32,7 +32,7 @@ struct Change {
   bool all_users = false;    // ACL LOAD
   bool align = false;        // whatever differs between the members
   // By user: the arguments of its commands in their order, without passwords. A deletion is
-  // `reset`. write() leaves them out.
+  // `reset`. fields() leaves them out.
   std::map<std::string, std::vector<std::string>> given = {};
 };
 
@@ -56,8 +56,14 @@ bool defeats_protection(std::string_view command, std::span<const std::string_vi
 // Whether CONFIG GET with this pattern may name a part of the login for replication.
 bool may_name_login(std::string_view pattern);
 
-void write(WireWriter& out, const Change& change);
-Change read_change(WireReader& in);
+void fields(auto& codec, MaybeConst<Change> auto& m) {
+  codec.list(m.names, kAnyCount, codec);
+  codec.list(m.rules, kAnyCount, [&](auto& rule) {
+    codec.text(rule, kChangeBytesMax);
+    if constexpr (kDecodes<decltype(codec)>) codec.check(!rule.empty());
+  });
+  codec.text(m.script, kChangeBytesMax), codec(m.requirepass, m.all_users, m.align);
+}
 
 // Whether a setting describes one machine, such as a path or an address. `word` is in any case.
 bool is_machine_setting(std::string_view word);

@@ -1,5 +1,7 @@
 #include "health/config/memory.h"
 
+#include <utility>
+
 namespace azimuth::config {
 
 void Memory::set_process(const std::string& run_id, const std::string& version) {
@@ -29,37 +31,28 @@ void Memory::set(const Name& name, const Entry& entry) {
   }
 }
 
+// The fields of one frame of the file, for both directions.
+void Memory::transfer(auto& codec, std::map<Name, Entry>& changes) {
+  codec.text(run_id_, kKiB), codec.text(version_, kKiB), codec(saves_.users, saves_.settings);
+  codec.list(changes, kAnyCount, [&](auto& each) {
+    auto& [name, entry] = each;
+    codec(name, entry.applied, entry.seen, entry.filed, entry.kept, entry.doubted);
+  });
+}
+
 void Memory::write(WireWriter& out, bool whole) {
-  if (whole) {
-    changed_names_.clear();
-    for (const auto& each : entries_) changed_names_.insert(each.first);
-  }
-  out.text(run_id_);
-  out.text(version_);
-  out.number(saves_.users);
-  out.number(saves_.settings);
-  out.number(changed_names_.size());
-  for (const Name& name : changed_names_) {
-    const Entry entry = get(name);
-    config::write(out, name);
-    config::write(out, entry.applied);
-    out.number(entry.seen);
-    out.number(entry.filed);
-    out.boolean(entry.kept);
-    out.boolean(entry.doubted);
-  }
-  changed_names_.clear();
+  std::map<Name, Entry> changes;
+  for (const Name& name : std::exchange(changed_names_, {})) changes.emplace(name, get(name));
+  Encoder encoder{out};
+  transfer(encoder, whole ? entries_ : changes);
   changed_ = false;
 }
 
 void Memory::read(WireReader& in) {
-  run_id_ = in.text(kKiB);
-  version_ = in.text(kKiB);
-  saves_ = {in.number(), in.number()};
-  for (std::uint64_t count = in.number(); count > 0 && in.ok(); --count) {
-    const Name name = read_name(in);
-    set(name, {read_stamp(in), in.number(), in.number(), in.boolean(), in.boolean()});
-  }
+  std::map<Name, Entry> changes;
+  Decoder decoder{in};
+  transfer(decoder, changes);
+  for (const auto& [name, entry] : changes) set(name, entry);
   changed_names_.clear();
   changed_ = false;
 }

@@ -52,6 +52,8 @@ class Memory {
   void read(WireReader& in);
 
  private:
+  void transfer(auto& codec, std::map<Name, Entry>& changes);
+
   std::string run_id_, version_;
   Saves saves_;
   std::map<Name, Entry> entries_;

@@ -1,7 +1,5 @@
 #include "health/config/messages.h"
 
-#include <utility>
-
 namespace azimuth::config {
 namespace {
 
@@ -9,194 +7,110 @@ constexpr std::string_view kQuestionPrefix = "config 1\n";
 constexpr std::size_t kNotesBytesMax = 900;
 static_assert(kNotesBytesMax + 128 <= kGroupMessageBytesMax, "the other fields take up to 128");
 
-template <class Enum>
-void write_choice(WireWriter& out, Enum value) {
-  out.number(static_cast<std::uint64_t>(value));
+void note_fields(auto codec, auto& note) {
+  codec.number(note.kind, Note::Kind::kLimit), codec.text(note.text, kNotesBytesMax);
 }
 
-template <class Enum>
-Enum read_choice(WireReader& in, Enum last) {
-  return static_cast<Enum>(in.number(static_cast<std::uint64_t>(last)));
-}
-
-template <class T>
-std::optional<T> if_read(const WireReader& in, T value) {
-  return in.ok() ? std::optional(std::move(value)) : std::nullopt;
-}
-
-void write_notes(WireWriter& out, const std::vector<Note>& notes) {
+// The notes form one block. The encoder leaves out notes that do not fit, and the decoder stops at
+// a note that it cannot read.
+void notes_block(Encoder& codec, const std::vector<Note>& notes) {
   WireWriter block;
   for (const Note& note : notes) {
-    if (block.size() + note.text.size() + 3 > kNotesBytesMax) continue;
-    write_choice(block, note.kind);
-    block.text(note.text);
+    if (block.size() + note.text.size() + 3 <= kNotesBytesMax) note_fields(Encoder{block}, note);
   }
-  out.text(block.bytes());
+  codec.out.text(block.bytes());
 }
 
-std::vector<Note> read_notes(WireReader& in) {
-  std::vector<Note> notes;
-  WireReader block = in.block(kNotesBytesMax);
-  while (!block.at_end()) {
-    Note note{read_choice(block, Note::Kind::kLimit), std::string(block.text(kNotesBytesMax))};
-    if (block.ok()) notes.push_back(std::move(note));
+void notes_block(Decoder& codec, std::vector<Note>& notes) {
+  for (WireReader block = codec.in.block(kNotesBytesMax); !block.at_end();) {
+    note_fields(Decoder{block}, notes.emplace_back());
+    if (!block.ok()) notes.pop_back();
   }
-  return notes;
+}
+
+// Change::given is left out if the question would grow too large. The leader then goes by Redis's
+// description of the users.
+void given_block(Encoder& codec, const Change& change) {
+  WireWriter block;
+  for (const auto& [user, rules] : change.given) {
+    for (const std::string& rule : rules) block.text(user), block.text(rule);
+  }
+  codec.out.text(codec.out.size() + block.size() <= kChangeBytesMax ? block.take() : "");
+}
+
+void given_block(Decoder& codec, Change& change) {
+  for (WireReader block = codec.in.block(kChangeBytesMax); !block.at_end();) {
+    auto& rules = change.given[std::string(block.text(kChangeBytesMax))];
+    rules.emplace_back(block.text(kChangeBytesMax));
+  }
 }
 
 }  // namespace
 
+void fields(auto& codec, MaybeConst<Report> auto& m) {
+  codec(m.epoch, m.asked_ms, m.version, m.digest, m.saved, m.applied, m.present);
+  notes_block(codec, m.notes), codec(m.informed);
+  if (codec.more(m.lease_ms != 0)) codec(m.lease_ms);
+}
+
+void fields(auto& codec, MaybeConst<Notice> auto& m) {
+  codec(m.epoch, m.asked_ms, m.ready, m.version, m.digest, m.may_read), notes_block(codec, m.notes);
+  if (codec.more(m.users_alike)) codec(m.users_alike);
+}
+
+void fields(auto& codec, MaybeConst<Question> auto& m) {
+  auto& request = m.request;
+  codec.number(m.kind, Question::Kind::kRequest), codec(m.epoch, m.since, m.id);
+  codec.number(request.step, Request::Step::kCommit), codec(request.change, request.generation);
+  if (codec.more() && codec.has(request.files)) codec(request.files->from, request.files->to);
+  if (codec.more()) given_block(codec, request.change);
+}
+
+void fields(auto& codec, MaybeConst<Survey> auto& m) {
+  codec.text(m.version, kKiB), codec(m.has_users, m.applied);
+  codec.list(m.present, kAnyCount, [&](auto& each) { codec(each.first, each.second); });
+  if (!codec.more()) return;
+  codec.list(m.startup, kAnyCount,
+             [&](auto& fact) { codec.text(fact.first, kKiB), codec.text(fact.second, kKiB); });
+  if (!codec.more(m.filed.has_value())) return;
+  if constexpr (kDecodes<decltype(codec)>) m.filed.emplace();
+  codec.list(*m.filed, kAnyCount, codec);
+}
+
+void fields(auto& codec, MaybeConst<Verdict> auto& m) {
+  codec.number(m.kind, Verdict::Kind::kUncertain), codec.text(m.why, kChangeBytesMax);
+  codec.text(m.leader, kNameBytesMax), codec(m.epoch, m.generation);
+  codec.text(m.own_user, kChangeBytesMax);
+  if (codec.more()) codec(m.takes_files);
+}
+
 std::string encode(const Datagram& datagram) {
   WireWriter out;
   out.number(datagram.index());
-  if (const auto* const report = std::get_if<Report>(&datagram)) {
-    out.number(report->epoch);
-    out.number(report->asked_ms);
-    write(out, report->version);
-    out.number(report->digest);
-    write(out, report->saved);
-    write(out, report->applied);
-    out.number(report->present);
-    write_notes(out, report->notes);
-    out.boolean(report->informed);
-    if (report->lease_ms != 0) out.number(report->lease_ms);
-  } else if (const auto* const notice = std::get_if<Notice>(&datagram)) {
-    out.number(notice->epoch);
-    out.number(notice->asked_ms);
-    out.boolean(notice->ready);
-    write(out, notice->version);
-    out.number(notice->digest);
-    out.boolean(notice->may_read);
-    write_notes(out, notice->notes);
-    if (notice->users_alike) out.boolean(true);
-  }
+  std::visit(Encoder{out}, datagram);
   return out.take();
 }
 
 std::optional<Datagram> decode_datagram(std::string_view bytes) {
   WireReader in(bytes);
-  if (in.number(1) == 0) {
-    return if_read<Datagram>(
-        in, Report{in.number(), in.number(), read_stamp(in), in.number(), read_stamp(in),
-                   read_stamp(in), in.number(), read_notes(in), in.boolean(),
-                   in.at_end() ? 0 : static_cast<std::uint32_t>(in.number(UINT32_MAX))});
-  }
-  return if_read<Datagram>(
-      in, Notice{in.number(), in.number(), in.boolean(), read_stamp(in), in.number(), in.boolean(),
-                 read_notes(in), !in.at_end() && in.boolean()});
+  if (in.number(1) == 0) return from_wire<Report>(in);
+  return from_wire<Notice>(in);
 }
 
 bool is_question(std::string_view bytes) { return bytes.starts_with(kQuestionPrefix); }
 
-std::string encode(const Question& question) {
-  WireWriter out;
-  out.raw(kQuestionPrefix);
-  write_choice(out, question.kind);
-  out.number(question.epoch);
-  write(out, question.since);
-  out.number(question.id);
-  write_choice(out, question.request.step);
-  write(out, question.request.change);
-  out.number(question.request.generation);
-  out.boolean(question.request.files.has_value());
-  if (question.request.files) out.number(question.request.files->from);
-  if (question.request.files) out.number(question.request.files->to);
-  // Without these the leader goes by Redis's description.
-  WireWriter given;
-  for (const auto& [user, rules] : question.request.change.given) {
-    for (const std::string& rule : rules) {
-      given.text(user);
-      given.text(rule);
-    }
-  }
-  out.text(out.size() + given.size() <= kChangeBytesMax ? given.bytes() : std::string());
-  return out.take();
-}
+std::string encode(const Question& question) { return to_wire(question, kQuestionPrefix); }
+std::string encode(const Delta& delta) { return to_wire(delta); }
+std::string encode(const Survey& survey) { return to_wire(survey); }
+std::string encode(const Verdict& verdict) { return to_wire(verdict); }
 
 std::optional<Question> decode_question(std::string_view bytes) {
-  if (!is_question(bytes)) return std::nullopt;
-  WireReader in(bytes.substr(kQuestionPrefix.size()));
-  Question question{read_choice(in, Question::Kind::kRequest),
-                    in.number(),
-                    read_stamp(in),
-                    in.number(),
-                    {read_choice(in, Request::Step::kCommit), read_change(in), {}, in.number()}};
-  if (!in.at_end() && in.boolean()) question.request.files = FilesChange{in.number(), in.number()};
-  for (WireReader given(in.at_end() ? "" : in.text(kChangeBytesMax)); !given.at_end();) {
-    auto& rules = question.request.change.given[std::string(given.text(kChangeBytesMax))];
-    rules.emplace_back(given.text(kChangeBytesMax));
-  }
-  return if_read(in, std::move(question));
+  return from_wire<Question>(bytes, kQuestionPrefix);
 }
-
-std::string encode(const Delta& delta) {
-  WireWriter out;
-  write(out, delta);
-  return out.take();
-}
-
-std::optional<Delta> decode_delta(std::string_view bytes) {
-  WireReader in(bytes);
-  return if_read(in, read_delta(in));
-}
-
-std::string encode(const Survey& survey) {
-  WireWriter out;
-  out.text(survey.version);
-  out.boolean(survey.has_users);
-  write(out, survey.applied);
-  out.number(survey.present.size());
-  for (const auto& [name, hash] : survey.present) {
-    write(out, name);
-    out.number(hash);
-  }
-  out.number(survey.startup.size());
-  for (const auto& [key, value] : survey.startup) {
-    out.text(key);
-    out.text(value);
-  }
-  if (!survey.filed) return out.take();
-  out.number(survey.filed->size());
-  for (const Name& name : *survey.filed) write(out, name);
-  return out.take();
-}
-
-std::optional<Survey> decode_survey(std::string_view bytes) {
-  WireReader in(bytes);
-  Survey survey{std::string(in.text(kKiB)), in.boolean(), read_stamp(in), {}};
-  for (std::uint64_t count = in.number(); count > 0 && in.ok(); --count) {
-    Name name = read_name(in);
-    survey.present.emplace(std::move(name), in.number());
-  }
-  for (std::uint64_t count = in.at_end() ? 0 : in.number(); count > 0 && in.ok(); --count) {
-    std::string key(in.text(kKiB));
-    survey.startup.emplace(std::move(key), in.text(kKiB));
-  }
-  if (in.at_end()) return if_read(in, std::move(survey));
-  std::set<Name>& filed = survey.filed.emplace();
-  for (std::uint64_t count = in.number(); count > 0 && in.ok(); --count)
-    filed.insert(read_name(in));
-  return if_read(in, std::move(survey));
-}
-
-std::string encode(const Verdict& verdict) {
-  WireWriter out;
-  write_choice(out, verdict.kind);
-  out.text(verdict.why);
-  out.text(verdict.leader);
-  out.number(verdict.epoch);
-  out.number(verdict.generation);
-  out.text(verdict.own_user);
-  out.boolean(verdict.takes_files);
-  return out.take();
-}
-
+std::optional<Delta> decode_delta(std::string_view bytes) { return from_wire<Delta>(bytes); }
+std::optional<Survey> decode_survey(std::string_view bytes) { return from_wire<Survey>(bytes); }
 std::optional<Verdict> decode_verdict(std::string_view bytes) {
-  WireReader in(bytes);
-  return if_read(
-      in, Verdict{read_choice(in, Verdict::Kind::kUncertain), std::string(in.text(kChangeBytesMax)),
-                  std::string(in.text(kNameBytesMax)), in.number(), in.number(),
-                  std::string(in.text(kChangeBytesMax)), !in.at_end() && in.boolean()});
+  return from_wire(WireReader(bytes), Verdict{.takes_files = false});
 }
 
 }  // namespace azimuth::config

@@ -12,9 +12,7 @@ constexpr std::size_t kItemOverheadBytes = 32;
 
 std::uint64_t digest_of(const Name& name, const Item& item) {
   WireWriter out;
-  write(out, name);
-  write(out, item.ordered);
-  write(out, item.revised);
+  Encoder{out}(name, item.ordered, item.revised);
   return hash_of(out.take());
 }
 
@@ -95,50 +93,6 @@ bool Record::take(const Delta& delta) {
   for (const auto& [name, item] : delta.items) put(name, item);
   version_ = delta.version;
   return true;
-}
-
-void write(WireWriter& out, const Name& name) {
-  out.number(static_cast<std::uint64_t>(name.kind));
-  out.text(name.text);
-}
-
-void write(WireWriter& out, Stamp stamp) {
-  out.number(stamp.epoch);
-  out.number(stamp.number);
-}
-
-void write(WireWriter& out, const Delta& delta) {
-  write(out, delta.version);
-  out.number(delta.digest);
-  out.boolean(delta.whole);
-  out.number(delta.items.size());
-  for (const auto& [name, item] : delta.items) {
-    write(out, name);
-    write(out, item.ordered);
-    write(out, item.revised);
-    out.boolean(item.value.has_value());
-    if (item.value) out.text(*item.value);
-  }
-}
-
-// A kind that a later release has added is kept and passed on, and never applied.
-Name read_name(WireReader& in) {
-  const auto kind = static_cast<Kind>(in.number(UINT8_MAX));
-  return {kind, std::string(in.text(kRecordBytesMax))};
-}
-
-Stamp read_stamp(WireReader& in) { return {in.number(), in.number()}; }
-
-Delta read_delta(WireReader& in) {
-  Delta delta{read_stamp(in), in.number(), in.boolean()};
-  for (std::uint64_t count = in.number(); count > 0 && in.ok(); --count) {
-    auto& [name, item] = delta.items.emplace_back();
-    name = read_name(in);
-    item.ordered = read_stamp(in);
-    item.revised = read_stamp(in);
-    if (in.boolean()) item.value = in.text(kRecordBytesMax);
-  }
-  return delta;
 }
 
 }  // namespace azimuth::config

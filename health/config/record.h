@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "conf/limits.h"
-#include "health/base/wire.h"
+#include "health/base/codec.h"
 
 namespace azimuth::config {
 
@@ -108,12 +108,21 @@ class Record {
   std::size_t bytes_ = 0, deleted_bytes_ = 0, script_bytes_ = 0;
 };
 
-// The encoding on disk and between nodes. A reader fails where the bytes do not fit.
-void write(WireWriter& out, const Name& name);
-void write(WireWriter& out, Stamp stamp);
-void write(WireWriter& out, const Delta& delta);
-Name read_name(WireReader& in);
-Stamp read_stamp(WireReader& in);
-Delta read_delta(WireReader& in);
+// The encoding on disk and between nodes.
+void fields(auto& codec, MaybeConst<Stamp> auto& m) { codec(m.epoch, m.number); }
+
+// A kind that a later release has added is kept and passed on, and never applied.
+void fields(auto& codec, MaybeConst<Name> auto& m) {
+  codec.number(m.kind, UINT8_MAX), codec.text(m.text, kRecordBytesMax);
+}
+
+void fields(auto& codec, MaybeConst<Delta> auto& m) {
+  codec(m.version, m.digest, m.whole);
+  codec.list(m.items, kAnyCount, [&](auto& each) {
+    auto& [name, item] = each;
+    codec(name, item.ordered, item.revised);
+    if (codec.has(item.value)) codec.text(*item.value, kRecordBytesMax);
+  });
+}
 
 }  // namespace azimuth::config

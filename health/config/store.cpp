@@ -34,7 +34,8 @@ Result<Store> Store::load(std::string_view bytes, const Cipher& cipher) {
 
 bool Store::read_frame(std::string_view payload, const Cipher& cipher) {
   WireReader in(payload);
-  Delta delta = read_delta(in);
+  Delta delta;
+  Decoder{in}(delta);
   for (auto& [name, item] : delta.items) {
     if (name.kind == Kind::kPassword && item.value) item.value = cipher.open(*item.value);
   }
@@ -54,7 +55,7 @@ Outcome Store::save(const Disk& disk, const Cipher& cipher) {
     if (name.kind == Kind::kPassword && item.value) item.value = cipher.seal(*item.value);
   }
   WireWriter payload;
-  write(payload, delta);
+  Encoder{payload}(delta);
   memory.write(payload, whole);
   payload.number(passwords.size());
   for (const std::string& each : passwords) payload.text(cipher.seal(each));

@@ -2,10 +2,9 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <limits>
 
 #include "conf/limits.h"
-#include "health/base/wire.h"
+#include "health/base/codec.h"
 
 namespace azimuth {
 namespace {
@@ -42,146 +41,98 @@ constexpr Flag kFlags[] = {
     {67108864, &NodeRecord::marks_cursors},
 };
 
-std::string encode_record(const NodeRecord& record) {
-  WireWriter out;
-  for (const std::string* text : {&record.id, &record.zone, &record.region, &record.address,
-                                  &record.leader, &record.replid}) {
-    out.text(*text);
-  }
-  out.number(record.boot);
-  out.number(record.incarnation);
-  out.number(record.version);
-  out.u8(static_cast<std::uint8_t>(record.status));
+// A text that the receiver accepts only as printable ASCII without spaces.
+void printable_text(auto& codec, auto& text, std::size_t bytes_max) {
+  codec.text(text, bytes_max);
+  if constexpr (kDecodes<decltype(codec)>)
+    codec.check(std::ranges::all_of(text, [](char c) { return c > 0x20 && c < 0x7F; }));
+}
+
+void item_fields(auto& codec, auto& record, auto& accusers) {
+  codec.check(codec.block(record, kGossipPacketBytesMax));
+  codec.list(accusers, kGossipAccusersMax,
+             [&](auto& id) { printable_text(codec, id, kNameBytesMax); });
+}
+
+}  // namespace
+
+void fields(auto& codec, MaybeConst<NodeRecord> auto& m) {
+  for (auto* name : {&m.id, &m.zone, &m.region}) printable_text(codec, *name, kNameBytesMax);
+  printable_text(codec, m.address, kGossipAddressBytesMax);
+  printable_text(codec, m.leader, kNameBytesMax);
+  printable_text(codec, m.replid, kGossipReplidBytesMax);
+  codec(m.boot, m.incarnation, m.version), codec.byte(m.status, NodeStatus::kLeft);
   std::uint64_t flags = 0;
-  for (const Flag& flag : kFlags) flags |= record.*flag.field ? flag.bit : 0;
-  out.number(flags);
-  out.number(record.bootstrap_expect);
-  out.number(record.epoch);
-  out.number(record.offset);
-  out.number(record.replica_port);
-  out.number(record.begin);
-  out.number(record.after);
-  out.number(record.founding);
-  out.number(record.release);
-  out.text(record.listing);
-  const CopyNeeds& needs = record.needs;
-  if (record.lease_ms != 0 || needs != CopyNeeds{}) out.number(record.lease_ms);
-  if (needs == CopyNeeds{}) return out.take();
-  out.number(needs.databases);
-  out.number(needs.format);
-  out.number(needs.modules);
-  return out.take();
-}
-
-std::string printable(WireReader& in, std::size_t bytes_max) {
-  const std::string_view text = in.text(bytes_max);
-  if (!std::all_of(text.begin(), text.end(), [](char c) { return c > 0x20 && c < 0x7F; })) {
-    in.fail();
-    return {};
+  for (const Flag& flag : kFlags) flags |= m.*flag.field ? flag.bit : 0;
+  codec(flags, m.bootstrap_expect, m.epoch, m.offset);
+  if constexpr (kDecodes<decltype(codec)>) {
+    for (const Flag& flag : kFlags) m.*flag.field = (flags & flag.bit) != 0;
+    codec.check(!m.id.empty() && !m.address.empty());
   }
-  return std::string(text);
+  if (codec.more()) codec(m.replica_port);
+  if (codec.more()) codec(m.begin);
+  if (codec.more()) codec(m.after);
+  if (codec.more()) codec(m.founding);
+  if (codec.more()) codec(m.release);
+  if (codec.more()) codec.text(m.listing, kGossipAddressBytesMax - m.address.size());
+  if (codec.more(m.lease_ms != 0 || m.needs != CopyNeeds{})) codec(m.lease_ms);
+  if (codec.more(m.needs != CopyNeeds{})) codec(m.needs.databases, m.needs.format, m.needs.modules);
 }
 
-std::uint32_t number32(WireReader& in) {
-  return static_cast<std::uint32_t>(in.number(std::numeric_limits<std::uint32_t>::max()));
+// The head's kind stands in front of this block.
+void fields(auto& codec, MaybeConst<GossipHead> auto& m) {
+  codec(m.number), printable_text(codec, m.target, kNameBytesMax);
+  printable_text(codec, m.address, kGossipAddressBytesMax);
+  if (codec.more()) codec(m.day_ms);
 }
 
-bool decode_record(WireReader in, NodeRecord& record) {
-  record.id = printable(in, kNameBytesMax);
-  record.zone = printable(in, kNameBytesMax);
-  record.region = printable(in, kNameBytesMax);
-  record.address = printable(in, kGossipAddressBytesMax);
-  record.leader = printable(in, kNameBytesMax);
-  record.replid = printable(in, kGossipReplidBytesMax);
-  record.boot = in.number();
-  record.incarnation = number32(in);
-  record.version = number32(in);
-  const std::uint8_t status = in.u8();
-  if (status > static_cast<std::uint8_t>(NodeStatus::kLeft)) return false;
-  record.status = static_cast<NodeStatus>(status);
-  const std::uint64_t flags = in.number();
-  for (const Flag& flag : kFlags) record.*flag.field = (flags & flag.bit) != 0;
-  record.bootstrap_expect = number32(in);
-  record.epoch = in.number();
-  record.offset = in.number();
-  // (Releases that knew less end here, or behind this.)
-  record.replica_port = in.at_end() ? 0 : static_cast<std::uint16_t>(in.number(UINT16_MAX));
-  record.begin = in.at_end() ? 0 : in.number();
-  record.after = in.at_end() ? 0 : in.number();
-  record.founding = in.at_end() ? 0 : number32(in);
-  record.release = in.at_end() ? 0 : number32(in);
-  if (!in.at_end()) record.listing = in.text(kGossipAddressBytesMax - record.address.size());
-  record.lease_ms = in.at_end() ? 0 : number32(in);
-  if (!in.at_end()) record.needs = {number32(in), number32(in), in.number()};
-  return in.ok() && !record.id.empty() && !record.address.empty();
+void fields(Decoder& codec, GossipItem& m) { item_fields(codec, m.record, m.accusers); }
+
+namespace {
+
+// Takes the parts of a GossipItem, so that the record is not copied.
+std::string item_block(const NodeRecord& record, const std::vector<std::string>& accusers) {
+  WireWriter item, block;
+  Encoder encoder{item};
+  item_fields(encoder, record, accusers);
+  block.text(item.bytes());
+  return block.take();
 }
 
-bool decode_item(WireReader in, GossipItem& item) {
-  if (!decode_record(in.block(kGossipPacketBytesMax), item.record)) return false;
-  const std::uint64_t count = in.number(kGossipAccusersMax);
-  for (std::uint64_t i = 0; i < count; ++i) item.accusers.push_back(printable(in, kNameBytesMax));
-  return in.ok();
-}
-
-std::string encode_item(const std::string& record, const std::vector<std::string>& accusers) {
-  WireWriter out;
-  out.text(record);
-  out.number(accusers.size());
-  for (const std::string& accuser : accusers) out.text(accuser);
-  return out.take();
+void packet_start(auto& codec, auto& head, auto& sender) {
+  std::uint8_t version = kFormatVersion;
+  codec.byte(version, UINT8_MAX), codec.byte(head.kind, GossipKind::kNews);
+  codec.check(version == kFormatVersion && head.kind >= GossipKind::kPing);
+  codec.check(codec.block(head, kGossipPacketBytesMax));
+  codec.check(codec.block(sender, kGossipPacketBytesMax));
 }
 
 }  // namespace
 
 GossipPacketWriter::GossipPacketWriter(const GossipHead& head, const NodeRecord& sender) {
-  WireWriter inner;
-  inner.number(head.number);
-  inner.text(head.target);
-  inner.text(head.address);
-  inner.number(head.day_ms);
   WireWriter out;
-  out.u8(kFormatVersion);
-  out.u8(static_cast<std::uint8_t>(head.kind));
-  out.text(inner.bytes());
-  out.text(encode_record(sender));
+  Encoder encoder{out};
+  packet_start(encoder, head, sender);
   bytes_ = out.take();
 }
 
 bool GossipPacketWriter::add(const NodeRecord& record, const std::vector<std::string>& accusers) {
-  const std::string encoded = encode_record(record);
-  WireWriter block;
-  block.text(encode_item(encoded, accusers));
-  if (bytes_.size() + block.size() > kGossipPacketBytesMax && !accusers.empty()) {
-    block = WireWriter();
-    block.text(encode_item(encoded, {}));
-  }
+  std::string block = item_block(record, accusers);
+  if (bytes_.size() + block.size() > kGossipPacketBytesMax && !accusers.empty())
+    block = item_block(record, {});
   if (bytes_.size() + block.size() > kGossipPacketBytesMax) return false;
-  bytes_ += block.bytes();
+  bytes_ += block;
   return true;
 }
 
 std::optional<GossipPacket> decode_gossip_packet(std::string_view bytes) {
   if (bytes.size() > kGossipPacketBytesMax) return std::nullopt;
   WireReader in(bytes);
-  if (in.u8() != kFormatVersion) return std::nullopt;
-  const std::uint8_t kind = in.u8();
-  if (kind < static_cast<std::uint8_t>(GossipKind::kPing) ||
-      kind > static_cast<std::uint8_t>(GossipKind::kNews)) {
-    return std::nullopt;
-  }
+  Decoder decoder{in};
   GossipPacket packet;
-  packet.head.kind = static_cast<GossipKind>(kind);
-  WireReader head = in.block(kGossipPacketBytesMax);
-  packet.head.number = head.number();
-  packet.head.target = printable(head, kNameBytesMax);
-  packet.head.address = printable(head, kGossipAddressBytesMax);
-  packet.head.day_ms = head.at_end() ? 0 : head.number();
-  if (!head.ok()) return std::nullopt;
-  if (!decode_record(in.block(kGossipPacketBytesMax), packet.sender)) return std::nullopt;
-  while (in.ok() && !in.at_end()) {
-    packet.items.emplace_back();
-    if (!decode_item(in.block(kGossipPacketBytesMax), packet.items.back())) return std::nullopt;
-  }
+  packet_start(decoder, packet.head, packet.sender);
+  while (decoder.more())
+    decoder.check(decoder.block(packet.items.emplace_back(), kGossipPacketBytesMax));
   if (!in.ok()) return std::nullopt;
   return packet;
 }

@@ -1,10 +1,9 @@
 #include "health/leadership/leadership_messages.h"
 
-#include <type_traits>
 #include <utility>
 
 #include "conf/limits.h"
-#include "health/base/wire.h"
+#include "health/base/codec.h"
 
 namespace azimuth {
 namespace {
@@ -12,213 +11,152 @@ namespace {
 // The first byte. A kind is its place in the variant, and stays what it is for good.
 constexpr std::uint8_t kFirstKind = 0x40;
 
-// One function a type, `fields(codec, value)`, is both its encoder and its decoder.
-struct Encoder {
-  WireWriter& out;
+template <class M, class T>
+constexpr bool kIs = MaybeConst<M, T>;
 
-  // What a newer release appended may be missing.
-  bool more(bool needed = true) const { return needed; }
-  void check(bool right) { AZIMUTH_CHECK(right); }
-  void judge(const Electorate&) {}
-  void operator()(std::uint64_t value) { out.number(value); }
-  void operator()(std::uint32_t value) { out.number(value); }
-  void operator()(bool value) { out.boolean(value); }
-  void name(std::string_view value, std::size_t most) { out.text(value.substr(0, most)); }
-  template <class T, class Each>
-  void list(const std::vector<T>& values, std::size_t, Each each) {
-    out.number(values.size());
-    for (const T& value : values) each(*this, value);
-  }
-  template <class E>
-  void choice(E value, E) {
-    out.u8(static_cast<std::uint8_t>(value));
-  }
-};
-
-struct Decoder {
-  WireReader& in;
-
-  bool more(bool = true) const { return in.ok() && !in.at_end(); }
-  void check(bool right) {
-    if (!right) in.fail();
-  }
-  // It is saved, and a file that holds nonsense is not read again.
-  void judge(const Electorate& electorate) { check(electorate.well_formed()); }
-  void operator()(std::uint64_t& value) { value = in.number(); }
-  void operator()(std::uint32_t& value) {
-    value = static_cast<std::uint32_t>(in.number(UINT32_MAX));
-  }
-  void operator()(bool& value) { value = in.boolean(); }
-  void name(std::string& value, std::size_t most) { value = in.text(most); }
-  template <class T, class Each>
-  void list(std::vector<T>& values, std::size_t most, Each each) {
-    values.resize(in.number(most));
-    for (T& value : values) each(*this, value);
-  }
-  template <class E>
-  void choice(E& value, E last) {
-    const std::uint8_t read = in.u8();
-    if (read > static_cast<std::uint8_t>(last)) return in.fail();
-    value = static_cast<E>(read);
-  }
-};
-
-template <class Codec, class T>
-constexpr bool kIs = std::is_same_v<std::remove_const_t<Codec>, T>;
-
-template <class Codec, class M>
-void electorate_fields(Codec& codec, M& electorate) {
-  codec(electorate.epoch);
-  codec(electorate.version);
-  codec.list(electorate.voters, kVotersMax,
-             [](auto& inner, auto& voter) { inner.name(voter, kNameBytesMax); });
-  codec.judge(electorate);
+void node_names(auto& codec, auto& nodes, std::size_t most) {
+  codec.list(nodes, most, [&](auto& node) { codec.clipped(node, kNameBytesMax); });
 }
 
-// Always last, but for what came later still.
-template <class Codec, class M>
-void removed_fields(Codec& codec, M& electorate) {
+// The receiver saves the electorate, and could not load a malformed one again.
+void judge(Decoder& codec, const Electorate& electorate) { codec.check(electorate.well_formed()); }
+void judge(Encoder&, const Electorate&) {}
+
+// Electorate::removed and the region came with a later release, so they stand apart.
+void removed_fields(auto& codec, auto& electorate) {
   if (!codec.more()) return;
   std::vector<std::string> names = electorate.removed_and_region();
-  codec.list(names, kRemovedMax, [](auto& inner, auto& node) { inner.name(node, kNameBytesMax); });
+  node_names(codec, names, kRemovedMax);
   std::size_t bytes = 0;
   for (const std::string& node : names) bytes += node.size();
   codec.check(bytes <= kRemovedBytesMax);
-  if constexpr (!std::is_const_v<M>) electorate.set_removed_and_region(std::move(names));
-  codec.judge(electorate);
+  if constexpr (kDecodes<decltype(codec)>) electorate.set_removed_and_region(std::move(names));
+  judge(codec, electorate);
 }
 
-template <class Codec, class M>
-void fork_fields(Codec& codec, M& forks) {
-  codec.list(forks, kForksMax, [](auto& inner, auto& fork) {
-    inner(fork.epoch);
-    inner.name(fork.replid, kReplidBytesMax);
-    inner(fork.begin);
-  });
+}  // namespace
+
+void fields(auto& codec, MaybeConst<Electorate> auto& m) {
+  codec(m.epoch, m.version), node_names(codec, m.voters, kVotersMax), judge(codec, m);
 }
 
-template <class Codec, class M>
-void range_fields(Codec& codec, M& ranges) {
-  codec.list(ranges, kVersionRangesMax, [](auto& inner, auto& range) {
-    inner(range.first), inner(range.last), inner(range.digest);
-  });
+void fields(auto& codec, MaybeConst<Fork> auto& m) {
+  codec(m.epoch), codec.clipped(m.replid, kReplidBytesMax), codec(m.begin);
 }
 
-// Older releases refuse an empty replid, so one that is not told has a stand-in.
-template <class Codec, class M>
-void provenance_fields(Codec& codec, M& from) {
-  std::string replid = from.replid.empty() ? "-" : from.replid;
-  codec.name(replid, kReplidBytesMax), codec(from.offset);
+void fields(auto& codec, MaybeConst<VersionRange> auto& m) { codec(m.first, m.last, m.digest); }
+
+void fields(auto& codec, MaybeConst<Behind> auto& m) {
+  codec.clipped(m.node, kNameBytesMax), codec(m.counted_to);
+}
+
+// Older releases refuse an empty replid, so "-" stands for an unknown one.
+void fields(auto& codec, MaybeConst<Provenance> auto& m) {
+  std::string replid = m.replid.empty() ? "-" : m.replid;
+  codec.clipped(replid, kReplidBytesMax), codec(m.offset);
   codec.check(!replid.empty());
-  if constexpr (!std::is_const_v<M>) from.replid = replid == "-" ? "" : replid;
-  codec.name(from.primary, kReasonBytesMax / 2), codec(from.linked);
-  codec.choice(from.use, Provenance::Use::kWritten);
+  if constexpr (kDecodes<decltype(codec)>) m.replid = replid == "-" ? "" : replid;
+  codec.clipped(m.primary, kReasonBytesMax / 2), codec(m.linked);
+  codec.byte(m.use, Provenance::Use::kWritten);
 }
 
+namespace {
+
 template <class Codec, class M>
-void fields(Codec& codec, M& m) {
+void message_fields(Codec& codec, M& m) {
   if constexpr (kIs<M, Renew>) {
-    codec(m.epoch), codec(m.boot), codec(m.asked_ms), codec(m.offset), codec(m.ready);
-    codec(m.readmitted), electorate_fields(codec, m.electorate), fork_fields(codec, m.forks);
+    codec(m.epoch, m.boot, m.asked_ms, m.offset, m.ready);
+    codec(m.readmitted, m.electorate), codec.list(m.forks, kForksMax, codec);
     codec(m.quorum_copies), removed_fields(codec, m.electorate);
-    if (codec.more()) codec(m.source_version), codec.name(m.source, kNameBytesMax);
+    if (codec.more()) codec(m.source_version), codec.clipped(m.source, kNameBytesMax);
     if (codec.more()) codec(m.founding);
     if (codec.more()) codec(m.restored);
     if (codec.more(m.counted_to != Position{} || !m.committed.empty()))
-      codec(m.counted_to.epoch), codec(m.counted_to.offset), range_fields(codec, m.committed);
+      codec(m.counted_to), codec.list(m.committed, kVersionRangesMax, codec);
   } else if constexpr (kIs<M, Grant>) {
-    codec(m.epoch), codec(m.leader_boot), codec(m.asked_ms), codec(m.granted), codec(m.forgetful);
-    codec(m.boot), codec(m.has_redis), codec(m.in_sync), codec(m.intact), codec(m.offset);
-    codec(m.electorate_epoch), codec(m.electorate_version), codec(m.forks_digest);
-    codec(m.leaving);
-    bool detached = false;  // until quorum counted voters alone
+    codec(m.epoch, m.leader_boot, m.asked_ms, m.granted, m.forgetful);
+    codec(m.boot, m.has_redis, m.in_sync, m.intact, m.offset);
+    codec(m.electorate_epoch, m.electorate_version, m.forks_digest, m.leaving);
+    bool detached = false;  // only older releases use this field
     if (codec.more()) codec(detached);
     if (codec.more()) {
-      codec(m.knows_sources), codec(m.copying), codec(m.source_version);
-      codec.name(m.source, kNameBytesMax);
+      codec(m.knows_sources, m.copying, m.source_version);
+      codec.clipped(m.source, kNameBytesMax);
     }
-    if (codec.more()) codec(m.waits), codec(m.copies_broken);
+    if (codec.more()) codec(m.waits, m.copies_broken);
     if (codec.more()) codec(m.copy_format);
-    if (codec.more()) codec(m.prefer_digest), codec(m.reluctant);
+    if (codec.more()) codec(m.prefer_digest, m.reluctant);
     if (codec.more()) codec(m.lease_ms);
     if (codec.more()) codec(m.priority_zero);
   } else if constexpr (kIs<M, Refuse>) {
-    codec(m.epoch), codec(m.promised);
+    codec(m.epoch, m.promised);
   } else if constexpr (kIs<M, Probe>) {
-    codec(m.epoch), codec(m.released);
+    codec(m.epoch, m.released);
   } else if constexpr (kIs<M, ProbeReply>) {
-    codec(m.epoch), codec(m.accepted), codec(m.promised), codec(m.busy_ms);
-    if (codec.more()) codec(m.position.epoch), codec(m.position.offset);
+    codec(m.epoch, m.accepted, m.promised, m.busy_ms);
+    if (codec.more()) codec(m.position);
     if (codec.more()) codec(m.unplaced);
-    if (codec.more()) codec.name(m.why, kReasonBytesMax);
+    if (codec.more()) codec.clipped(m.why, kReasonBytesMax);
     if (codec.more()) codec(m.forgetful);
     if (codec.more()) codec(m.founding);
     if (codec.more()) codec(m.restarted);
-    if (codec.more()) codec(m.leader_at.epoch), codec(m.leader_at.offset), codec(m.leader_heard_ms);
-    if (codec.more()) codec(m.at_least.epoch), codec(m.at_least.offset);
+    if (codec.more()) codec(m.leader_at, m.leader_heard_ms);
+    if (codec.more()) codec(m.at_least);
   } else if constexpr (kIs<M, Prepare>) {
-    codec(m.epoch), codec(m.released), codec(m.forced), codec(m.bootstrap);
-    electorate_fields(codec, m.electorate), removed_fields(codec, m.electorate);
+    codec(m.epoch, m.released, m.forced, m.bootstrap);
+    codec(m.electorate), removed_fields(codec, m.electorate);
     if (codec.more()) codec(m.founding);
   } else if constexpr (kIs<M, Promise>) {
-    codec(m.epoch), codec(m.has_redis), codec(m.alive), codec(m.empty), codec(m.intact);
-    codec(m.known), codec(m.position.epoch), codec(m.position.offset), codec(m.led);
-    codec(m.leader_at.epoch), codec(m.leader_at.offset), electorate_fields(codec, m.electorate);
-    codec(m.accepted), codec.name(m.trouble, kReasonBytesMax), codec(m.reluctant), codec(m.rested);
+    codec(m.epoch, m.has_redis, m.alive, m.empty, m.intact);
+    codec(m.known, m.position, m.led, m.leader_at, m.electorate, m.accepted);
+    codec.clipped(m.trouble, kReasonBytesMax), codec(m.reluctant, m.rested);
     removed_fields(codec, m.electorate);
     if (codec.more()) codec(m.copy_format);
     if (codec.more()) codec(m.restarted);
-    if (codec.more()) codec(m.marked), codec(m.appended.epoch), codec(m.appended.offset);
+    if (codec.more()) codec(m.marked, m.appended);
     if (codec.more()) codec(m.apart);
     if (codec.more()) codec(m.restored);
-    if (codec.more()) provenance_fields(codec, m.provenance);
+    if (codec.more()) codec(m.provenance);
     if (!codec.more()) return;
-    codec(m.reached.epoch), codec(m.reached.offset);
-    codec(m.counted_to.epoch), codec(m.counted_to.offset), range_fields(codec, m.committed);
-    codec.list(m.behind, kVotersMax, [](auto& inner, auto& one) {
-      inner.name(one.node, kNameBytesMax), inner(one.counted_to.epoch),
-          inner(one.counted_to.offset);
-    });
+    codec(m.reached, m.counted_to), codec.list(m.committed, kVersionRangesMax, codec);
+    codec.list(m.behind, kVotersMax, codec);
     if (!codec.more(m.diverged_at != Position{} || m.aof_end != Position{} || m.keyless ||
                     m.priority_zero))
       return;
-    codec(m.diverged_at.epoch), codec(m.diverged_at.offset), codec(m.priority_zero);
-    codec(m.keyless), codec(m.aof_end.epoch), codec(m.aof_end.offset);
+    codec(m.diverged_at, m.priority_zero, m.keyless, m.aof_end);
   } else if constexpr (kIs<M, Reject>) {
-    codec(m.epoch), codec(m.promised), codec.name(m.promised_to, kNameBytesMax);
-    codec.choice(m.reason, RejectReason::kNotReady);
+    codec(m.epoch, m.promised), codec.clipped(m.promised_to, kNameBytesMax);
+    codec.byte(m.reason, RejectReason::kNotReady);
     codec(m.wait_ms);
   } else if constexpr (kIs<M, Elected>) {
-    codec(m.epoch), codec.name(m.winner, kNameBytesMax), codec(m.forced);
-    electorate_fields(codec, m.electorate), removed_fields(codec, m.electorate);
+    codec(m.epoch), codec.clipped(m.winner, kNameBytesMax), codec(m.forced);
+    codec(m.electorate), removed_fields(codec, m.electorate);
     if (codec.more()) codec(m.founding);
     if (codec.more()) codec(m.by_hand);
   } else if constexpr (kIs<M, Wish>) {
-    codec.choice(m.kind, Wish::Kind::kResetRegion), codec(m.id), codec.name(m.node, kNameBytesMax);
+    codec.byte(m.kind, Wish::Kind::kResetRegion), codec(m.id), codec.clipped(m.node, kNameBytesMax);
   } else if constexpr (kIs<M, BallotOver>) {
-    codec(m.epoch), codec.name(m.why, kReasonBytesMax);
+    codec(m.epoch), codec.clipped(m.why, kReasonBytesMax);
   } else if constexpr (kIs<M, TellApplied>) {
     codec(m.epoch);
   } else if constexpr (kIs<M, HasApplied>) {
-    codec(m.position.epoch), codec(m.position.offset);
+    codec(m.position);
   } else if constexpr (kIs<M, AskOffset>) {
     codec(m.asked_ms);
   } else if constexpr (kIs<M, HasOffset>) {
-    codec(m.asked_ms), codec(m.position.epoch), codec(m.position.offset);
+    codec(m.asked_ms, m.position);
   } else if constexpr (kIs<M, Claim>) {
-    codec(m.promised), codec(m.base.epoch), codec(m.base.offset), codec(m.offset);
-    codec(m.primary), codec(m.founding);
+    codec(m.promised, m.base, m.offset, m.primary, m.founding);
   } else if constexpr (kIs<M, SplitRenew>) {
-    fields(codec, m.renew);
+    message_fields(codec, m.renew);
   } else if constexpr (kIs<M, NewEra>) {
-    codec(m.founding), electorate_fields(codec, m.electorate), removed_fields(codec, m.electorate);
+    codec(m.founding, m.electorate), removed_fields(codec, m.electorate);
   } else if constexpr (kIs<M, Unreached>) {
-    codec.list(m.nodes, kVotersMax,
-               [](auto& inner, auto& node) { inner.name(node, kNameBytesMax); });
+    node_names(codec, m.nodes, kVotersMax);
   } else {
     static_assert(kIs<M, WishResult>);
-    codec(m.id), codec(m.accepted), codec.name(m.text, kReasonBytesMax);
-    if (codec.more()) codec.choice(m.standing, WishStanding::kNotYet);
+    codec(m.id, m.accepted), codec.clipped(m.text, kReasonBytesMax);
+    if (codec.more()) codec.byte(m.standing, WishStanding::kNotYet);
   }
 }
 
@@ -228,7 +166,7 @@ Result<GroupMessage> decode_kind(std::size_t kind, WireReader& in) {
     if (kind != I) return decode_kind<I + 1>(kind, in);
     std::variant_alternative_t<I, GroupMessage> message;
     Decoder decoder{in};
-    fields(decoder, message);
+    message_fields(decoder, message);
     if (!in.ok())
       return make_error(ErrorCode::kInvalid, Fault::kPeer, "a group message is cut short or lies");
     return GroupMessage(std::move(message));
@@ -241,12 +179,8 @@ Result<GroupMessage> decode_kind(std::size_t kind, WireReader& in) {
 std::string written(const GroupMessage& message) {
   WireWriter out;
   out.u8(static_cast<std::uint8_t>(kFirstKind + message.index()));
-  std::visit(
-      [&](const auto& alternative) {
-        Encoder encoder{out};
-        fields(encoder, alternative);
-      },
-      message);
+  Encoder encoder{out};
+  std::visit([&](const auto& each) { message_fields(encoder, each); }, message);
   return out.take();
 }
 

@@ -1,7 +1,7 @@
 // The questions, the answers and the file of leave.h as bytes.
 #include "conf/endpoint.h"
 #include "conf/limits.h"
-#include "health/base/wire.h"
+#include "health/base/codec.h"
 #include "health/operations/leave.h"
 
 namespace azimuth::leave {
@@ -12,83 +12,41 @@ constexpr std::string_view kLeaveStatePrefix = "azimuth leave.state 1\n";
 constexpr std::size_t kPlanTextBytesMax = 1 * kKiB;
 constexpr std::size_t kReportBytesMax = 1 * kMiB;
 
-void write_plan(WireWriter& out, const Plan& plan) {
-  out.number(plan.id);
-  out.number(plan.epoch);
-  for (const std::string* text : {&plan.primary, &plan.run_id, &plan.host}) out.text(*text);
-  out.number(plan.port);
-  out.boolean(plan.tls);
-  out.number(plan.replicas.size());
-  for (const std::string& replica : plan.replicas) out.text(replica);
-}
-
-Plan read_plan(WireReader& in) {
-  Plan plan;
-  plan.id = in.number();
-  plan.epoch = in.number();
-  for (std::string* text : {&plan.primary, &plan.run_id, &plan.host}) {
-    *text = in.text(kPlanTextBytesMax);
-  }
-  plan.port = static_cast<std::uint16_t>(in.number(UINT16_MAX));
-  plan.tls = in.boolean();
-  plan.replicas.resize(in.number(kGossipNodesMax));
-  for (std::string& replica : plan.replicas) replica = in.text(kNameBytesMax);
-  return plan;
-}
-
-template <class Kind>
-Kind read_kind(WireReader& in, Kind last) {
-  return static_cast<Kind>(in.number(static_cast<std::uint64_t>(last)));
-}
-
 }  // namespace
+
+void fields(auto& codec, MaybeConst<Plan> auto& m) {
+  codec(m.id, m.epoch);
+  for (auto* text : {&m.primary, &m.run_id, &m.host}) codec.text(*text, kPlanTextBytesMax);
+  codec(m.port, m.tls);
+  codec.list(m.replicas, kGossipNodesMax, [&](auto& node) { codec.text(node, kNameBytesMax); });
+}
+
+void fields(auto& codec, MaybeConst<State> auto& m) {
+  codec.number(m.stage, Stage::kDone), codec(m.plan), codec.text(m.report, kReportBytesMax);
+}
+
+void fields(auto& codec, MaybeConst<Question> auto& m) {
+  codec.number(m.kind, Question::Kind::kLeave), codec(m.plan);
+}
+
+void fields(auto& codec, MaybeConst<Answer> auto& m) {
+  codec.number(m.kind, Answer::Kind::kNo), codec.text(m.text, kReportBytesMax);
+}
 
 std::string Plan::address() const { return to_string(tcp_endpoint(host, port)); }
 
-std::string encode(const State& state) {
-  WireWriter out;
-  out.raw(kLeaveStatePrefix);
-  out.number(static_cast<std::uint64_t>(state.stage));
-  write_plan(out, state.plan);
-  out.text(state.report);
-  return out.take();
-}
-
-std::string encode(const Question& question) {
-  WireWriter out;
-  out.raw(kLeaveQuestionPrefix);
-  out.number(static_cast<std::uint64_t>(question.kind));
-  write_plan(out, question.plan);
-  return out.take();
-}
-
-std::string encode(const Answer& answer) {
-  WireWriter out;
-  out.number(static_cast<std::uint64_t>(answer.kind));
-  out.text(answer.text);
-  return out.take();
-}
+std::string encode(const State& state) { return to_wire(state, kLeaveStatePrefix); }
+std::string encode(const Question& question) { return to_wire(question, kLeaveQuestionPrefix); }
+std::string encode(const Answer& answer) { return to_wire(answer); }
 
 bool is_question(std::string_view bytes) { return bytes.starts_with(kLeaveQuestionPrefix); }
 
 std::optional<State> decode_state(std::string_view bytes) {
-  if (!bytes.starts_with(kLeaveStatePrefix)) return std::nullopt;
-  WireReader in(bytes.substr(kLeaveStatePrefix.size()));
-  State state{read_kind(in, Stage::kDone), read_plan(in), std::string(in.text(kReportBytesMax))};
-  return in.ok() ? std::optional(std::move(state)) : std::nullopt;
+  return from_wire<State>(bytes, kLeaveStatePrefix);
 }
-
 std::optional<Question> decode_question(std::string_view bytes) {
-  if (!is_question(bytes)) return std::nullopt;
-  WireReader in(bytes.substr(kLeaveQuestionPrefix.size()));
-  Question question{read_kind(in, Question::Kind::kLeave), read_plan(in)};
-  return in.ok() ? std::optional(std::move(question)) : std::nullopt;
+  return from_wire<Question>(bytes, kLeaveQuestionPrefix);
 }
-
-std::optional<Answer> decode_answer(std::string_view bytes) {
-  WireReader in(bytes);
-  Answer answer{read_kind(in, Answer::Kind::kNo), std::string(in.text(kReportBytesMax))};
-  return in.ok() ? std::optional(std::move(answer)) : std::nullopt;
-}
+std::optional<Answer> decode_answer(std::string_view bytes) { return from_wire<Answer>(bytes); }
 
 }  // namespace azimuth::leave

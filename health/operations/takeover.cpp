@@ -6,7 +6,7 @@
 
 #include "conf/limits.h"
 #include "conf/names.h"
-#include "health/base/wire.h"
+#include "health/base/codec.h"
 #include "health/leadership/choice.h"
 
 namespace azimuth {
@@ -36,29 +36,16 @@ std::string why_unfit(const std::string& node, TakeoverStage stage, const std::s
 
 std::string_view to_string(TakeoverStage stage) { return name_of(kTakeoverStageNames, stage); }
 
-std::string encode(const TakeoverNotice& notice) {
-  WireWriter out;
-  for (const std::uint64_t each : {notice.boot, notice.number, notice.attempt}) out.number(each);
-  out.number(static_cast<std::uint64_t>(notice.stage));
-  out.boolean(notice.terms.force);
-  out.boolean(notice.terms.without_source);
-  out.boolean(notice.terms.keep_source);
-  out.text(notice.why);
-  out.number(notice.ports.size());
-  for (const std::uint16_t port : notice.ports) out.number(port);
-  return out.take();
+void fields(auto& codec, MaybeConst<TakeoverNotice> auto& m) {
+  codec(m.boot, m.number, m.attempt), codec.number(m.stage, TakeoverStage::kCommitted);
+  codec(m.terms.force, m.terms.without_source, m.terms.keep_source);
+  codec.text(m.why, kReasonBytesMax), codec.list(m.ports, kTakeoverPortsMax, codec);
 }
 
+std::string encode(const TakeoverNotice& notice) { return to_wire(notice); }
+
 std::optional<TakeoverNotice> decode_takeover_notice(std::string_view bytes) {
-  WireReader in(bytes);
-  TakeoverNotice notice;
-  for (std::uint64_t* each : {&notice.boot, &notice.number, &notice.attempt}) *each = in.number();
-  notice.stage = static_cast<TakeoverStage>(in.number(kTakeoverStageNames.size() - 1));
-  notice.terms = {in.boolean(), in.boolean(), in.boolean()};
-  notice.why = in.text(kReasonBytesMax);
-  notice.ports.resize(in.number(kTakeoverPortsMax));
-  for (std::uint16_t& port : notice.ports) port = static_cast<std::uint16_t>(in.number(UINT16_MAX));
-  return in.ok() ? std::optional(std::move(notice)) : std::nullopt;
+  return from_wire<TakeoverNotice>(bytes);
 }
 
 Takeover::Takeover(std::string node, std::uint64_t boot) : node_(std::move(node)) {

@@ -230,9 +230,7 @@ Step prepare(Worker& worker, Client& client, const Request& request, config::Cha
 }
 
 bool is_too_large(const config::Change& change) {
-  WireWriter out;
-  write(out, change);
-  return out.size() > config::kChangeBytesMax;
+  return to_wire(change).size() > config::kChangeBytesMax;
 }
 
 // Whether other machines may reach this node or, in a cluster, another member.

@@ -2,8 +2,9 @@
 
 #include <algorithm>
 #include <cmath>
+#include <utility>
 
-#include "health/base/wire.h"
+#include "health/base/codec.h"
 
 namespace azimuth::live {
 namespace {
@@ -20,161 +21,129 @@ enum class Tag : uint8_t {
   kRank
 };
 
+using Sample = std::pair<int64_t, Load>;  // one slot of a History
+
 constexpr size_t kTroubleBytesMax = 200;
 constexpr size_t kEventRecordBytesMax = kNameBytesMax + kTitleBytesMax + kDetailBytesMax + 32;
 constexpr size_t kMoreRecordBytes = 2;
 constexpr uint64_t kWireTimeMax = uint64_t{1} << 50U;  // leaves room for sums
 
-void put_text(WireWriter& out, std::string_view text, size_t bytes_max) {
-  out.text(text.substr(0, bytes_max));
+void time_field(auto& codec, auto& time) { codec.number(time, kWireTimeMax); }
+
+// The sender cuts the text to `sent_max`. A later release may send a longer text.
+void short_text(Encoder& codec, std::string_view text, size_t sent_max) {
+  codec.clipped(text, sent_max);
 }
-void put_time(WireWriter& out, int64_t time) { out.number(static_cast<uint64_t>(time)); }
-int64_t get_time(WireReader& in) { return static_cast<int64_t>(in.number(kWireTimeMax)); }
-void put_tenths(WireWriter& out, float value) {
-  out.number(static_cast<uint64_t>(std::llround(std::clamp(value, 0.0F, 1e15F) * 10)));
+void short_text(Decoder& codec, std::string& text, size_t) { codec.text(text, kMessageBytesMax); }
+
+void tenths(Encoder& codec, float value) {
+  codec(static_cast<uint64_t>(std::llround(std::clamp(value, 0.0F, 1e15F) * 10)));
 }
-float get_tenths(WireReader& in) { return static_cast<float>(in.number()) / 10; }
+void tenths(Decoder& codec, float& value) { value = static_cast<float>(codec.in.number()) / 10; }
 
 // An enumerator of a later release reads as the first one.
-template <class Enum>
-Enum get_choice(WireReader& in, Enum last) {
-  const uint8_t value = in.u8();
-  return value <= static_cast<uint8_t>(last) ? static_cast<Enum>(value) : Enum{};
+void open_choice(auto& codec, auto& value, auto last) {
+  codec.byte(value, UINT8_MAX);
+  if constexpr (kDecodes<decltype(codec)>) value = value <= last ? value : decltype(last){};
 }
 
-void put_load(WireWriter& out, const Load& load) {
-  WireWriter block;
-  for (const Figure& figure : kFigures) put_tenths(block, load.*figure.field);
-  out.text(block.bytes());
+// Each message begins with its tag and the query.
+void message_head(auto& codec, Tag tag, auto& query) {
+  Tag found = tag;
+  codec.byte(found, UINT8_MAX), codec.check(found == tag);
+  codec(query.boot), time_field(codec, query.sent.ms);
+  time_field(codec, query.after.slot), codec(query.after.event);
 }
-Load get_load(WireReader& in) {
-  WireReader block = in.block(kMessageBytesMax);
-  Load load;
-  for (const Figure& figure : kFigures) load.*figure.field = get_tenths(block);
-  return load;
+
+Query read_head(WireReader& in, Tag tag) {
+  Query query;
+  Decoder decoder{in};
+  message_head(decoder, tag, query);
+  return query;
 }
 
 WireWriter start_message(Tag tag, const Query& query) {
   WireWriter out;
-  out.u8(static_cast<uint8_t>(tag));
-  out.number(query.boot);
-  put_time(out, query.sent.ms);
-  put_time(out, query.after.slot);
-  out.number(query.after.event);
+  Encoder encoder{out};
+  message_head(encoder, tag, query);
   return out;
 }
-Query get_query(WireReader& in, Tag tag) {
-  if (in.u8() != static_cast<uint8_t>(tag)) in.fail();
-  return {in.number(), {get_time(in)}, {get_time(in), in.number()}};
+
+}  // namespace
+
+// An older release sends fewer figures, so a Load that is cut short does not spoil its record.
+void fields(auto& codec, MaybeConst<Load> auto& m) {
+  for (const Figure& figure : kFigures) tenths(codec, m.*figure.field);
 }
 
-WireWriter vitals_record(const Vitals& vitals) {
-  WireWriter out;
-  out.number(vitals.epoch);
-  put_load(out, vitals.load);
-  put_tenths(out, vitals.cpu_percent);
-  put_text(out, vitals.server, kNameBytesMax);
-  out.u8(static_cast<uint8_t>(vitals.activity));
-  put_tenths(out, vitals.copy_percent);
-  put_text(out, vitals.trouble, kTroubleBytesMax);
-  put_text(out, vitals.source, kNameBytesMax);
-  put_tenths(out, vitals.stream_rate);
-  put_tenths(out, vitals.stream_wire_rate);
-  out.number(vitals.write_delay_us);
-  for (const uint64_t count : vitals.refusals) out.number(count);
-  out.number(vitals.pause.epoch);
-  out.number(vitals.pause.ms);
-  const RedisUsage usage = vitals.usage.value_or(RedisUsage{});
-  for (const uint64_t each :
-       {usage.memory_bytes, usage.memory_bytes_max, usage.keys, usage.evicted_keys}) {
-    out.number(each);
+void fields(auto& codec, MaybeConst<Vitals> auto& m) {
+  codec(m.epoch), codec.block(m.load, kMessageBytesMax), tenths(codec, m.cpu_percent);
+  short_text(codec, m.server, kNameBytesMax);
+  open_choice(codec, m.activity, Activity::kTakingCopy), tenths(codec, m.copy_percent);
+  short_text(codec, m.trouble, kTroubleBytesMax), short_text(codec, m.source, kNameBytesMax);
+  tenths(codec, m.stream_rate), tenths(codec, m.stream_wire_rate), codec(m.write_delay_us);
+  if constexpr (kDecodes<decltype(codec)>) m.ranks = codec.more();
+  if (!codec.more()) return;
+  for (auto& count : m.refusals) codec(count);
+  RedisUsage usage = m.usage.value_or(RedisUsage{});
+  codec(m.pause.epoch, m.pause.ms);
+  codec(usage.memory_bytes, usage.memory_bytes_max, usage.keys, usage.evicted_keys);
+  if constexpr (kDecodes<decltype(codec)>) {
+    if (usage.memory_bytes != 0) m.usage = usage;
   }
-  return out;
-}
-void get_vitals(WireReader& in, Vitals& vitals) {
-  vitals.epoch = in.number();
-  vitals.load = get_load(in);
-  vitals.cpu_percent = get_tenths(in);
-  vitals.server = in.text(kMessageBytesMax);
-  vitals.activity = get_choice(in, Activity::kTakingCopy);
-  vitals.copy_percent = get_tenths(in);
-  vitals.trouble = in.text(kMessageBytesMax);
-  vitals.source = in.text(kMessageBytesMax);
-  vitals.stream_rate = get_tenths(in);
-  vitals.stream_wire_rate = get_tenths(in);
-  vitals.write_delay_us = in.number();
-  vitals.ranks = !in.at_end();
-  if (!vitals.ranks) return;
-  for (uint64_t& count : vitals.refusals) count = in.number();
-  vitals.pause = {in.number(), in.number()};
-  const RedisUsage usage{in.number(), in.number(), in.number(), in.number()};
-  if (usage.memory_bytes != 0) vitals.usage = usage;
 }
 
-WireWriter lag_record(const ReplicaLag& lag) {
-  WireWriter out;
-  put_text(out, lag.id, kNameBytesMax);
-  out.number(lag.bytes);
-  out.number(lag.ms);
-  out.boolean(lag.too_far);
-  return out;
-}
-ReplicaLag get_lag(WireReader& in) {
-  return {std::string(in.text(kMessageBytesMax)), in.number(), in.number(), in.boolean()};
+void fields(auto& codec, MaybeConst<ReplicaLag> auto& m) {
+  short_text(codec, m.id, kNameBytesMax), codec(m.bytes, m.ms, m.too_far);
 }
 
-WireWriter event_record(const Event& event) {
-  WireWriter out;
-  out.number(event.number);
-  put_time(out, event.at.ms);
-  out.u8(static_cast<uint8_t>(event.tone));
-  put_text(out, event.name, kNameBytesMax);
-  put_text(out, event.title, kTitleBytesMax);
-  put_text(out, event.detail, kDetailBytesMax);
-  return out;
-}
-Event get_event(WireReader& in) {
-  const auto text = [&in] { return std::string(in.text(kMessageBytesMax)); };
-  return {in.number(), {get_time(in)}, get_choice(in, Tone::kBad), text(), text(), text()};
+void fields(auto& codec, MaybeConst<Event> auto& m) {
+  codec(m.number), time_field(codec, m.at.ms), open_choice(codec, m.tone, Tone::kBad);
+  short_text(codec, m.name, kNameBytesMax), short_text(codec, m.title, kTitleBytesMax);
+  short_text(codec, m.detail, kDetailBytesMax);
 }
 
-WireWriter rank_record(size_t list, const Rank& rank) {
-  WireWriter out;
-  out.u8(static_cast<uint8_t>(list));
-  out.text(rank.name);
-  out.text(rank.detail);
-  put_tenths(out, rank.rate);
-  out.number(rank.reply_bytes);
-  out.boolean(rank.guarded);
-  return out;
+void fields(auto& codec, MaybeConst<Sample> auto& m) {
+  time_field(codec, m.first), codec.block(m.second, kMessageBytesMax);
 }
-Rank get_rank(WireReader& in, const std::string& node) {
-  const auto text = [&in] { return std::string(in.text(kMessageBytesMax)); };
-  return {text(), text(), node, get_tenths(in), in.number(), in.boolean()};
+
+void fields(auto& codec, MaybeConst<Rank> auto& m) {
+  codec.text(m.name, kMessageBytesMax), codec.text(m.detail, kMessageBytesMax);
+  tenths(codec, m.rate), codec(m.reply_bytes, m.guarded);
 }
+
+namespace {
 
 // Returns false if the record would leave fewer than `spare` bytes in the message.
-bool put_record(WireWriter& out, Tag tag, const WireWriter& record, size_t spare) {
+bool put_record(WireWriter& out, Tag tag, std::string_view record, size_t spare) {
   WireWriter framed;
   framed.u8(static_cast<uint8_t>(tag));
-  framed.text(record.bytes());
+  framed.text(record);
   if (out.size() + framed.size() + spare > kMessageBytesMax) return false;
   out.raw(framed.bytes());
   return true;
+}
+
+// Gives each remaining record to `take(tag, decoder)`. Returns false if the message is malformed.
+bool take_records(WireReader& in, auto take) {
+  while (!in.at_end()) {
+    const auto tag = static_cast<Tag>(in.u8());
+    WireReader record = in.block(kMessageBytesMax);
+    take(tag, Decoder{record});
+    if (!record.ok()) in.fail();
+  }
+  return in.ok();
 }
 
 // Returns false if some did not fit.
 bool put_news(WireWriter& out, const Journal& journal, Cursor after) {
   for (const Event& each : journal.timeline().events()) {
     if (each.number <= after.event) continue;
-    if (!put_record(out, Tag::kEvent, event_record(each), kMoreRecordBytes)) return false;
+    if (!put_record(out, Tag::kEvent, to_wire(each), kMoreRecordBytes)) return false;
   }
   const History& history = journal.history();
   for (auto sample = history.upper_bound(after.slot); sample != history.end(); ++sample) {
-    WireWriter record;
-    put_time(record, sample->first);
-    put_load(record, sample->second);
-    if (!put_record(out, Tag::kSample, record, kMoreRecordBytes)) return false;
+    if (!put_record(out, Tag::kSample, to_wire(Sample(*sample)), kMoreRecordBytes)) return false;
   }
   return true;
 }
@@ -192,7 +161,8 @@ std::string encode_rankings(const Query& query, const Rankings& rankings) {
   for (size_t place = 0; place < kRanksMax; ++place) {
     for (size_t list = 0; list < rankings.size(); ++list) {
       if (place >= rankings[list].size()) continue;
-      if (!put_record(out, Tag::kRank, rank_record(list, rankings[list][place]), 0))
+      const std::string prefix(1, static_cast<char>(list));
+      if (!put_record(out, Tag::kRank, to_wire(rankings[list][place], prefix), 0))
         return out.take();
     }
   }
@@ -201,11 +171,10 @@ std::string encode_rankings(const Query& query, const Rankings& rankings) {
 
 std::string encode_excerpt(const Query& query, Instant now, const Journal& journal) {
   WireWriter out = start_message(Tag::kExcerpt, query);
-  put_time(out, now.ms);
-  put_record(out, Tag::kVitals, vitals_record(journal.vitals()), 0);
+  out.number(static_cast<uint64_t>(now.ms));
+  put_record(out, Tag::kVitals, to_wire(journal.vitals()), 0);
   for (const ReplicaLag& lag : journal.vitals().lags) {
-    if (!put_record(out, Tag::kLag, lag_record(lag), kEventRecordBytesMax + kMoreRecordBytes))
-      break;
+    if (!put_record(out, Tag::kLag, to_wire(lag), kEventRecordBytesMax + kMoreRecordBytes)) break;
   }
   if (!put_news(out, journal, query.after)) put_record(out, Tag::kMore, {}, 0);
   return out.take();
@@ -213,7 +182,7 @@ std::string encode_excerpt(const Query& query, Instant now, const Journal& journ
 
 std::optional<Query> decode_query(std::string_view bytes) {
   WireReader in(bytes);
-  Query query = get_query(in, Tag::kQuery);
+  Query query = read_head(in, Tag::kQuery);
   query.wants_rankings = !in.at_end() && in.boolean();
   return in.ok() ? std::optional(query) : std::nullopt;
 }
@@ -221,37 +190,32 @@ std::optional<Query> decode_query(std::string_view bytes) {
 std::optional<Excerpt> decode_excerpt(std::string_view bytes) {
   WireReader in(bytes);
   Excerpt excerpt;
-  excerpt.query = get_query(in, Tag::kExcerpt);
-  excerpt.sent.ms = get_time(in);
-  while (!in.at_end()) {
-    const auto tag = static_cast<Tag>(in.u8());
-    WireReader record = in.block(kMessageBytesMax);
-    if (tag == Tag::kVitals) get_vitals(record, excerpt.vitals);
-    if (tag == Tag::kLag) excerpt.vitals.lags.push_back(get_lag(record));
-    if (tag == Tag::kEvent) excerpt.events.push_back(get_event(record));
-    if (tag == Tag::kSample) excerpt.history.insert({get_time(record), get_load(record)});
+  excerpt.query = read_head(in, Tag::kExcerpt);
+  Decoder{in}.number(excerpt.sent.ms, kWireTimeMax);
+  const auto take = [&](Tag tag, Decoder record) {
+    if (tag == Tag::kVitals) record(excerpt.vitals);
+    if (tag == Tag::kLag) record(excerpt.vitals.lags.emplace_back());
+    if (tag == Tag::kEvent) record(excerpt.events.emplace_back());
     if (tag == Tag::kMore) excerpt.more = true;
-    if (!record.ok()) in.fail();
-  }
-  if (!in.ok()) return std::nullopt;
-  return excerpt;
+    if (tag != Tag::kSample) return;
+    Sample sample;
+    record(sample);
+    excerpt.history.insert(sample);
+  };
+  return take_records(in, take) ? std::optional(std::move(excerpt)) : std::nullopt;
 }
 
 std::optional<Rankings> decode_rankings(std::string_view bytes, const std::string& node,
                                         uint64_t boot) {
   WireReader in(bytes);
-  if (get_query(in, Tag::kRankings).boot != boot) return std::nullopt;
+  if (read_head(in, Tag::kRankings).boot != boot) return std::nullopt;
   Rankings rankings;
-  while (!in.at_end()) {
-    const auto tag = static_cast<Tag>(in.u8());
-    WireReader record = in.block(kMessageBytesMax);
-    if (tag != Tag::kRank) continue;
-    const size_t list = record.u8();
-    if (list < rankings.size()) rankings[list].push_back(get_rank(record, node));
-    if (!record.ok()) in.fail();
-  }
-  if (!in.ok()) return std::nullopt;
-  return rankings;
+  const auto take = [&](Tag tag, Decoder record) {
+    if (tag != Tag::kRank) return;
+    const size_t list = record.in.u8();
+    if (list < rankings.size()) record(rankings[list].emplace_back(Rank{{}, {}, node}));
+  };
+  return take_records(in, take) ? std::optional(std::move(rankings)) : std::nullopt;
 }
 
 }  // namespace azimuth::live

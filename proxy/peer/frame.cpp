@@ -2,10 +2,9 @@
 
 #include <algorithm>
 #include <cstring>
-#include <limits>
 
 #include "conf/result.h"
-#include "health/base/wire.h"
+#include "health/base/codec.h"
 #include "proxy/peer/stream_window.h"
 
 namespace azimuth {
@@ -16,126 +15,67 @@ bool known(std::uint8_t type) {
          type <= static_cast<std::uint8_t>(FrameType::kUnused);
 }
 
-// One that is above `most` makes no sense.
-template <typename Number>
-std::optional<Number> decode_number(std::string_view payload,
-                                    Number most = std::numeric_limits<Number>::max()) {
-  WireReader in(payload);
-  const std::uint64_t value = in.number(most);
-  if (!in.ok()) return std::nullopt;
-  return static_cast<Number>(value);
-}
-
 }  // namespace
 
-std::string encode(const HelloFrame& frame) {
-  WireWriter out;
-  out.number(frame.version_least);
-  out.number(frame.version_most);
-  out.number(frame.boot);
-  out.text(frame.cluster);
-  out.text(frame.node);
-  out.text(frame.zone);
-  out.number(frame.packs);
-  out.text(frame.region);
-  out.number(frame.window_bytes_max);
-  return out.take();
+void fields(auto& codec, MaybeConst<HelloFrame> auto& m) {
+  codec(m.version_least, m.version_most, m.boot);
+  for (auto* name : {&m.cluster, &m.node, &m.zone}) codec.text(*name, kNameBytesMax);
+  if (codec.more()) codec(m.packs), codec.text(m.region, kNameBytesMax);
+  if (codec.more()) codec(m.window_bytes_max);
 }
+
+void fields(auto& codec, MaybeConst<OpenFrame> auto& m) {
+  codec.byte(m.kind, UINT8_MAX), codec(m.epoch), codec.text(m.node, kNameBytesMax);
+  if (codec.more()) codec.byte(m.shared, UINT8_MAX);
+}
+
+void fields(auto& codec, MaybeConst<EndFrame> auto& m) {
+  codec.byte(m.end, UINT8_MAX), codec(m.delivered);
+}
+
+std::string encode(const HelloFrame& frame) { return to_wire(frame); }
+std::string encode(const OpenFrame& frame) { return to_wire(frame); }
+std::string encode(const EndFrame& frame) { return to_wire(frame); }
+std::string encode_number(std::uint64_t value) { return to_wire(value); }
+std::string encode_safe(Position safe) { return to_wire(safe); }
 
 std::optional<HelloFrame> decode_hello(std::string_view payload) {
-  WireReader in(payload);
-  HelloFrame frame;
-  frame.version_least = static_cast<std::uint32_t>(in.number(UINT32_MAX));
-  frame.version_most = static_cast<std::uint32_t>(in.number(UINT32_MAX));
-  frame.boot = in.number();
-  frame.cluster = in.text(kNameBytesMax);
-  frame.node = in.text(kNameBytesMax);
-  frame.zone = in.text(kNameBytesMax);
-  if (!in.ok()) return std::nullopt;
-  if (in.at_end()) return frame;  // of a release that does not pack
-  frame.packs = static_cast<std::uint32_t>(in.number(UINT32_MAX));
-  frame.region = in.text(kNameBytesMax);
-  if (in.ok() && !in.at_end()) frame.window_bytes_max = in.number();
-  if (!in.ok()) return std::nullopt;
-  return frame;
-}
-
-std::string encode(const OpenFrame& frame) {
-  WireWriter out;
-  out.u8(static_cast<std::uint8_t>(frame.kind));
-  out.number(frame.epoch);
-  out.text(frame.node);
-  out.u8(frame.shared ? 1 : 0);
-  return out.take();
+  return from_wire<HelloFrame>(payload);
 }
 
 std::optional<OpenFrame> decode_open(std::string_view payload) {
-  WireReader in(payload);
-  OpenFrame frame;
-  frame.kind = static_cast<StreamKind>(in.u8());
-  frame.epoch = in.number();
-  frame.node = in.text(kNameBytesMax);
-  if (!in.ok()) return std::nullopt;
-  if (!in.at_end()) frame.shared = in.u8() != 0;
-  return frame;
-}
-
-std::string encode(const EndFrame& frame) {
-  WireWriter out;
-  out.u8(static_cast<std::uint8_t>(frame.end));
-  out.number(frame.delivered);
-  return out.take();
+  return from_wire<OpenFrame>(payload);
 }
 
 std::optional<EndFrame> decode_end(std::string_view payload) {
-  WireReader in(payload);
-  EndFrame frame;
-  const std::uint8_t end = in.u8();
-  frame.delivered = in.number();
-  if (!in.ok()) return std::nullopt;
+  std::optional<EndFrame> frame = from_wire<EndFrame>(payload);
   // A reason of a newer release is no promise that anything did not run.
-  frame.end = end == 1 || end == 2 ? static_cast<StreamEnd>(end) : StreamEnd::kLost;
+  if (frame && frame->end != StreamEnd::kDone && frame->end != StreamEnd::kRefused)
+    frame->end = StreamEnd::kLost;
   return frame;
 }
 
-std::string encode_number(std::uint64_t value) {
-  WireWriter out;
-  out.number(value);
-  return out.take();
-}
-
-std::string encode_safe(Position safe) {
-  WireWriter out;
-  out.number(safe.epoch);
-  out.number(safe.offset);
-  return out.take();
-}
-
 std::optional<std::uint64_t> decode_window(std::string_view payload) {
-  return decode_number<std::uint64_t>(payload, kTunnelWindowBytesMax);
+  const auto credit = from_wire<std::uint64_t>(payload);
+  return credit && *credit <= kTunnelWindowBytesMax ? credit : std::nullopt;
 }
 
 std::optional<std::uint32_t> decode_packed(std::string_view payload) {
-  return decode_number<std::uint32_t>(payload);
+  return from_wire<std::uint32_t>(payload);
 }
 
 std::optional<std::uint32_t> decode_pace(std::string_view payload) {
-  const auto delay_us = decode_number<std::uint64_t>(payload);
+  const auto delay_us = from_wire<std::uint64_t>(payload);
   if (!delay_us) return std::nullopt;
   return static_cast<std::uint32_t>(std::min<std::uint64_t>(*delay_us, kWriteDelayUsMax));
 }
 
 std::optional<std::uint16_t> decode_quorum(std::string_view payload) {
-  return decode_number<std::uint16_t>(payload);
+  return from_wire<std::uint16_t>(payload);
 }
 
 std::optional<Position> decode_safe(std::string_view payload) {
-  WireReader in(payload);
-  Position safe;
-  safe.epoch = in.number();
-  safe.offset = in.number();
-  if (!in.ok()) return std::nullopt;
-  return safe;
+  return from_wire<Position>(payload);
 }
 
 void write_frame_header(char* to, FrameType type, std::uint32_t stream, std::size_t size) {

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "conf/limits.h"
-#include "health/base/wire.h"
+#include "health/base/codec.h"
 
 namespace azimuth {
 namespace {
@@ -16,24 +16,15 @@ constexpr std::size_t kKeyIdBytesMax = 16;
 
 }  // namespace
 
-std::string encode(const KeyNotice& notice) {
-  WireWriter out;
-  out.boolean(notice.asks);
-  out.number(notice.boot);
-  out.number(notice.in_file.size());
-  for (const std::string& id : notice.in_file) out.text(id);
-  return out.take();
+void fields(auto& codec, MaybeConst<KeyNotice> auto& m) {
+  codec(m.asks, m.boot);
+  codec.list(m.in_file, kKeysInFileMax, [&](auto& id) { codec.text(id, kKeyIdBytesMax); });
 }
 
+std::string encode(const KeyNotice& notice) { return to_wire(notice); }
+
 std::optional<KeyNotice> decode_key_notice(std::string_view bytes) {
-  WireReader in(bytes);
-  KeyNotice notice;
-  notice.asks = in.boolean();
-  notice.boot = in.number();
-  notice.in_file.resize(in.number(kKeysInFileMax));
-  for (std::string& id : notice.in_file) id = in.text(kKeyIdBytesMax);
-  if (!in.ok()) return std::nullopt;
-  return notice;
+  return from_wire<KeyNotice>(bytes);
 }
 
 KeyRing::KeyRing(KeyList in_file, const KeyList& former, Instant now)

@@ -26,7 +26,7 @@ void put(Record& record, const Name& name, config::Value value, std::uint64_t ep
 
 std::string bytes_of(const Record& record) {
   WireWriter out;
-  write(out, record.whole());
+  Encoder{out}(record.whole());
   return out.take();
 }
 
