@@ -32,9 +32,6 @@ struct TunnelPort {
   std::uint16_t port = 0;  // on 127.0.0.1
 };
 
-// The event by which the pilot says that somebody else has sent REPLICAOF.
-inline constexpr std::string_view kRepointedEvent = "redis_repointed";
-
 struct PilotOutbox {
   bool connect = false;  // (after a loss, backed off)
   bool close = false;
@@ -48,6 +45,8 @@ struct PilotOutbox {
   bool facts_changed = false;
   // The end of rewrite_config(): Redis's error, or an empty text.
   std::optional<std::string> rewritten;
+  // A warning for the operator: another client has sent REPLICAOF.
+  std::optional<std::string> repointed;
 };
 
 // What its Redis has measured, as it was last asked: for people, and for what is shown of syncs.

@@ -78,10 +78,10 @@ void RedisPilot::Machine::notice_other_hands() {
   if (!undone) return;
   const std::string words =
       replica ? known.master_host + " " + std::to_string(known.master_port) : "NO ONE";
-  emit(std::string(kRepointedEvent),
-       "somebody else has sent REPLICAOF " + words +
-           ", and azimuth undoes it: stop any Sentinel, operator or script that manages this Redis",
-       LogLevel::kWarn);
+  out.repointed =
+      "somebody else has sent REPLICAOF " + words +
+      ", and azimuth undoes it: stop any Sentinel, operator or script that manages this Redis";
+  emit("redis_repointed", *out.repointed, LogLevel::kWarn);
 }
 
 // Redis holds a failed snapshot against writes only where it saves by itself and is set to.

@@ -16,6 +16,7 @@ namespace {
 constexpr size_t kArrayElementsMax = 65536;  // COMMAND of Redis 7.0 has 240 entries
 // Stands for the run_id of a Redis that does not say who it is: INFO may be forbidden.
 constexpr std::string_view kNameless = "nameless";
+constexpr Duration kLoginAgainAfter = seconds(2);
 
 int small_int(const ParsedReply& reply) {
   constexpr int64_t kMost = 1 << 20;
@@ -78,6 +79,7 @@ RedisWatch::RedisWatch(uv_loop_t* loop, const RedisSettings& settings, const Soc
       tls_(std::move(tls)),
       client_(loop, client_hooks(), kReplyBytesMax, kArrayElementsMax) {
   if (address.size != 0) client_.try_first(address);
+  client_.set_login(settings.username, settings.password);
 }
 
 RedisClient::Hooks RedisWatch::client_hooks() {
@@ -87,7 +89,7 @@ RedisClient::Hooks RedisWatch::client_hooks() {
   };
   return {.on_open = [this] { on_connected(); },
           .on_lost = [this](std::string_view reason, int error) { on_lost(reason, error); },
-          .on_reply = [this](ParsedReply reply) { on_reply(std::move(reply)); },
+          .on_reply = [this](const ParsedReply&) { lost("a reply to no question"); },
           .on_login_refused = on_refused,
           .on_wake = [this] { on_timer(); },
           .before_bytes = [this] { ever_heard_ = true; }};
@@ -102,6 +104,7 @@ void RedisWatch::set_settings(const RedisSettings& settings) {
   const bool other_login =
       settings.username != settings_.username || settings.password != settings_.password;
   settings_ = settings;
+  client_.set_login(settings.username, settings.password);
   if (!other_login || !running_) return;
   commands_of_.clear();
   replace("the settings have a new login");
@@ -137,8 +140,8 @@ void RedisWatch::carry_out() {
     if (!outbox.events.empty()) hooks_.on_news();
     if (outbox.connect) client_.connect(settings_.address, tls_);
     if (outbox.ask && client_.connected()) {
-      client_.send(probe_commands());
-      questions_.insert(questions_.end(), kProbeCommands.size(), Question::kProbe);
+      probe_replies_due_ += kProbeCommands.size();
+      client_.ask(probe_commands(), [this](const ParsedReply& reply) { on_probe_reply(reply); });
     }
     if (!outbox.close && !outbox.connect && !outbox.ask && outbox.events.empty()) break;
   }
@@ -147,25 +150,19 @@ void RedisWatch::carry_out() {
 
 // --- connecting --------------------------------------------------------------------------------
 
-void RedisWatch::log_in() {
-  client_.log_in(settings_.username, settings_.password);
-  login_again_at_ = now() + seconds(2);
-}
-
 void RedisWatch::on_connected() {
   machine_.on_connected(client_.socket().fd(), client_.address());
   if (commands_of_ == kNameless) commands_of_.clear();
   if (std::exchange(found_, client_.address()) != client_.address()) hooks_.on_address(found_);
-  log_in();
+  login_again_at_ = now() + kLoginAgainAfter;
   probe_.on_connected(now());
   carry_out();
 }
 
 void RedisWatch::on_lost(std::string_view reason, int error) {
   if (error == RedisClient::kUnreadable) {
-    // Its list of commands, if it is that, would be so again.
-    const Question open = questions_.empty() ? Question::kProbe : questions_.front();
-    if (open == Question::kStartup || open == Question::kCommands) questions_.clear();
+    // An unreadable list of commands would be unreadable again, so it is not asked for twice.
+    commands_due_ = false;
     return lost(reason);
   }
   machine_.on_lost(error == -ECONNREFUSED);
@@ -201,34 +198,14 @@ void RedisWatch::give_up_machine(std::string_view reason) {
 
 void RedisWatch::drop_connection() {
   machine_.on_lost(false);
-  if (std::ranges::count(questions_, Question::kCommands) != 0) commands_of_.clear();
+  if (std::exchange(commands_due_, false)) commands_of_.clear();
   client_.close();
   answered_ = false;
-  questions_.clear();
+  probe_replies_due_ = 0;
   startup_.clear();
 }
 
 // --- asking and answers ------------------------------------------------------------------------
-
-void RedisWatch::send(std::vector<std::string> command, Question question) {
-  if (!client_.connected()) return;
-  client_.send({std::move(command)});
-  questions_.push_back(question);
-}
-
-void RedisWatch::on_reply(ParsedReply reply) {
-  if (questions_.empty()) return lost("a reply to no question");
-  const Question question = questions_.front();
-  questions_.pop_front();
-  if (question == Question::kProbe) on_probe_reply(reply);
-  if (question == Question::kClients) on_clients_reply(reply);
-  if (question == Question::kUsage) on_usage_reply(reply.text);
-  if (question == Question::kStartup) return startup_.push_back(std::move(reply));
-  if (question != Question::kCommands) return;
-  if (hooks_.on_startup) hooks_.on_startup(std::exchange(startup_, {}));
-  on_commands_reply(std::exchange(reply, {}));
-  ::malloc_trim(0);  // megabytes in small pieces, once a connection
-}
 
 // After MODULE LOAD or UNLOAD, the commands are asked for again.
 void RedisWatch::on_usage_reply(std::string_view info) {
@@ -242,17 +219,21 @@ void RedisWatch::on_usage_reply(std::string_view info) {
 
 void RedisWatch::on_probe_reply(const ParsedReply& reply) {
   probe_.on_reply(now(), flat_reply(reply), random_());
-  const bool round_over = std::ranges::count(questions_, Question::kProbe) == 0;
+  const bool round_over = --probe_replies_due_ == 0;
   carry_out();
   if (!round_over || !client_.connected()) return;
   answered_ = true;
   judge_release();
   hooks_.on_news();
   // Redis may have been given the password since.
-  if (!login_error().empty() && now() >= login_again_at_) log_in();
+  if (!login_error().empty() && now() >= login_again_at_) {
+    login_again_at_ = now() + kLoginAgainAfter;
+    client_.log_in();
+  }
   ask_commands();
   ask_clients();
-  if (probe_.state().refusal == RedisRefusal::kNone) send({"INFO"}, Question::kUsage);
+  if (probe_.state().refusal != RedisRefusal::kNone) return;
+  client_.ask({{"INFO"}}, [this](const ParsedReply& info) { on_usage_reply(info.text); });
 }
 
 void RedisWatch::judge_release() {
@@ -272,9 +253,16 @@ void RedisWatch::ask_commands() {
   if (name == commands_of_) return;
   commands_of_ = name;
   if (hooks_.on_startup) {
-    for (auto& each : config::startup_questions()) send(std::move(each), Question::kStartup);
+    client_.ask(config::startup_questions(),
+                [this](ParsedReply reply) { startup_.push_back(std::move(reply)); });
   }
-  send({"COMMAND"}, Question::kCommands);
+  commands_due_ = true;
+  client_.ask({{"COMMAND"}}, [this](ParsedReply reply) {
+    commands_due_ = false;
+    if (hooks_.on_startup) hooks_.on_startup(std::exchange(startup_, {}));
+    on_commands_reply(std::exchange(reply, {}));
+    ::malloc_trim(0);  // the reply was megabytes in small pieces
+  });
 }
 
 void RedisWatch::ask_clients() {
@@ -285,7 +273,7 @@ void RedisWatch::ask_clients() {
   std::optional<std::set<std::string>> own = own_connections_to(found_);
   if (!own) return;
   client_list_.own = std::move(*own);
-  send({"CLIENT", "LIST"}, Question::kClients);
+  client_.ask({{"CLIENT", "LIST"}}, [this](const ParsedReply& reply) { on_clients_reply(reply); });
 }
 
 void RedisWatch::on_clients_reply(const ParsedReply& reply) {

@@ -10,7 +10,6 @@
 #include <uv.h>
 
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -71,15 +70,12 @@ class RedisWatch {
   // connection and for another one; 0: it answers, or nobody knows. To be called about once a
   // second.
   uint64_t machine_silent_ms();
-  // It is taken for gone, and looked for anew.
+  // Treats Redis's host as down, and reconnects.
   void give_up_machine(std::string_view reason);
   // Why it is not up, or that azimuth does not work with such a server, as a phrase; or empty.
   const std::string& trouble() const { return trouble_.empty() ? unsupported_ : trouble_; }
 
  private:
-  // What the next reply answers.
-  enum class Question : uint8_t { kProbe, kStartup, kCommands, kUsage, kClients };
-
   Instant now() const { return {static_cast<int64_t>(uv_now(loop_))}; }
   void on_timer();
   // Does what the probe wants, until it wants nothing more.
@@ -87,16 +83,13 @@ class RedisWatch {
   RedisClient::Hooks client_hooks();
   void on_connected();
   void on_lost(std::string_view reason, int error);
-  void on_reply(ParsedReply reply);
   void on_probe_reply(const ParsedReply& reply);
-  void log_in();
   void on_commands_reply(const ParsedReply& reply);
   void on_usage_reply(std::string_view info);
   void judge_release();
   void ask_commands();
   void ask_clients();
   void on_clients_reply(const ParsedReply& reply);
-  void send(std::vector<std::string> command, Question question);
   void lost(std::string_view reason);
   // As lost(), but Redis stays up if the next connection works.
   void replace(std::string_view reason);
@@ -118,9 +111,10 @@ class RedisWatch {
   RedisClient client_;
   bool ever_heard_ = false;
   bool answered_ = false;
-  std::deque<Question> questions_;
-  std::string commands_of_;  // the run_id whose commands are known, or were asked for
-  std::string modules_;      // that section of INFO
+  size_t probe_replies_due_ = 0;
+  bool commands_due_ = false;  // COMMAND has been sent, and not answered
+  std::string commands_of_;    // the run_id whose commands are known, or were asked for
+  std::string modules_;        // that section of INFO
   std::vector<ParsedReply> startup_;
   Instant login_again_at_{};
   struct {

@@ -184,7 +184,10 @@ std::vector<config::Note> ConfigKeeper::notes() const {
 
 void ConfigKeeper::run_round(Instant now) {
   if (alone_) return;
-  if (settings_.has_redis && !connected_ && now >= connect_at_) connect(now);
+  if (settings_.has_redis && !connected_ && now >= connect_at_) {
+    connect_at_ = now + kConfigConnectTimeout;
+    redis_.control().dial(client_);
+  }
   config::Outbox outbox = machine_->turn(now, [this](const config::Save& save) {
     return save.replaces ? file_.replace(kConfigName, save.bytes)
                          : file_.append(kConfigName, save.bytes, save.durable);
@@ -239,11 +242,6 @@ void ConfigKeeper::carry_out(config::Outbox outbox) {
 }
 
 // --- the connection to Redis
-
-void ConfigKeeper::connect(Instant now) {
-  const bool opening = redis_.control().opener()(client_.socket()) == 0;
-  connect_at_ = now + (opening ? kConfigConnectTimeout : kConfigReconnectAfter);
-}
 
 void ConfigKeeper::disconnect() {
   client_.close();

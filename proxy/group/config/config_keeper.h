@@ -89,7 +89,6 @@ class ConfigKeeper {
   void run_round(Instant now);
   void publish(Instant now);
   void carry_out(config::Outbox outbox);
-  void connect(Instant now);
   void send(const std::vector<config::Command>& commands);
   RedisClient::Hooks client_hooks();
   void disconnect();

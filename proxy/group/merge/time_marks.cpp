@@ -3,7 +3,6 @@
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/merge/redis.h"
-#include "session/own_login.h"
 
 namespace azimuth {
 namespace {
@@ -18,9 +17,9 @@ std::uint64_t mark_time() { return static_cast<std::uint64_t>(merge::unix_ms());
 }  // namespace
 
 TimeMarks::TimeMarks(uv_loop_t* loop)
-    : socket_(loop, {.on_open = [this] { socket_.send(login_); },
-                     .on_bytes = [this](std::string_view bytes) { on_replies(bytes); },
-                     .on_lost = [](std::string_view) {}}) {}
+    : client_(loop, {.on_open = [] {},
+                     .on_lost = [](std::string_view, int) {},
+                     .on_stream = [this](std::string_view bytes) { on_replies(bytes); }}) {}
 
 void TimeMarks::on_round(Instant now, bool apart, const GroupView& view,
                          const RedisControl& redis) {
@@ -33,10 +32,10 @@ void TimeMarks::on_round(Instant now, bool apart, const GroupView& view,
     return close();
   }
   if (!writer_) writer_.emplace(facts.offset);
-  if (socket_.closed() && now >= connect_at_) {
+  if (client_.socket().closed() && now >= connect_at_) {
     connect_at_ = now + kMarkReconnect;
-    login_ = login_request(redis.settings().username, redis.settings().password);
-    redis.opener()(socket_);
+    client_.set_login(redis.settings().username, redis.settings().password);
+    redis.dial(client_);
   }
   send_if_due(now);
 }
@@ -52,7 +51,7 @@ Instant TimeMarks::next_wakeup(Instant now) const { return writer_ ? now + kMark
 void TimeMarks::close() {
   if (!writer_) return;
   writer_.reset();
-  socket_.close();
+  client_.close();
   connect_at_ = {};
   warned_ = false;
 }
@@ -62,8 +61,8 @@ void TimeMarks::send_if_due(Instant now) {
 }
 
 void TimeMarks::send(Instant now) {
-  if (!writer_ || !socket_.connected() || now >= lease_until_) return;
-  socket_.send(writer_->take(mark_time()));
+  if (!writer_ || !client_.connected() || now >= lease_until_) return;
+  client_.send_bytes(writer_->take(mark_time()));
   send_at_ = now + kMarkInterval;
 }
 

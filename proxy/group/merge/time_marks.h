@@ -9,14 +9,13 @@
 
 #include <cstdint>
 #include <optional>
-#include <string>
 #include <string_view>
 
 #include "conf/instant.h"
 #include "health/leadership/leadership.h"
 #include "health/merge/timeline.h"
+#include "proxy/group/redis/redis_client.h"
 #include "proxy/group/redis/redis_control.h"
-#include "proxy/group/redis/redis_socket.h"
 
 namespace azimuth {
 
@@ -36,9 +35,8 @@ class TimeMarks {
   void send(Instant now);
   void on_replies(std::string_view bytes);
 
-  RedisSocket socket_;
+  RedisClient client_;
   std::optional<merge::MarkWriter> writer_;
-  std::string login_;  // the request that a new connection begins with
   Instant lease_until_{}, send_at_{}, connect_at_{};
   Instant wanted_until_{};
   bool warned_ = false;

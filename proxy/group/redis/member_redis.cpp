@@ -25,10 +25,10 @@ MemberRedis::MemberRedis(std::optional<RedisSettings> settings, const ClusterSet
 void MemberRedis::start(uv_loop_t* loop, const Endpoint& announced, const StateFile& state,
                         const TlsContexts& tls, RedisControl::Hooks hooks) {
   if (!settings_) return;
-  hooks.on_event = [this](const Event& event) {
-    if (event.name == kRepointedEvent) bypass_.on_repointed(clock_now(), event.text);
+  hooks.on_event = [](const Event& event) {
     log_event(event.level, event.name, {{"text", event.text}});
   };
+  hooks.on_repointed = [this](const std::string& text) { bypass_.on_repointed(clock_now(), text); };
   hooks.on_want_tunnel = [this,
                           want_tunnel = std::move(hooks.on_want_tunnel)](std::uint64_t epoch) {
     tunnel_epoch_ = 0;

@@ -92,7 +92,7 @@ void PolledServer::on_open() {
 }
 
 void PolledServer::log_in(Phase phase) {
-  client_.socket().send(auth_request(access_.username, access_.password));
+  client_.send_bytes(auth_request(access_.username, access_.password));
   enter(phase);
 }
 
@@ -120,7 +120,7 @@ void PolledServer::ask() {
   const std::vector<std::string> requests = hooks_.questions(endpoint_, round_.thorough);
   std::string bytes;
   for (const std::string& each : requests) bytes += each;
-  client_.socket().send(bytes);
+  client_.send_bytes(bytes);
   asked_ = requests.size();
   enter(Phase::kAsking);
 }

@@ -74,6 +74,7 @@ void RedisClient::on_timer() {
 void RedisClient::on_open() {
   untried_.clear();
   if (hooks_.on_reply) parser_.emplace(elements_max_);
+  log_in();
   hooks_.on_open();
 }
 
@@ -84,7 +85,7 @@ void RedisClient::close() {
   cursor_.reset();
   raw_reply_.clear();
   reply_bytes_ = 0;
-  login_due_ = false;
+  takers_.clear();
 }
 
 void RedisClient::stop() {
@@ -97,12 +98,28 @@ void RedisClient::lost(std::string_view reason, int error) {
   hooks_.on_lost(reason, error);
 }
 
-void RedisClient::log_in(std::string_view user, std::string_view secret) {
-  login_due_ = connected() && !secret.empty();
-  socket_.send(login_request(user, secret));
+void RedisClient::set_login(const std::string& user, const std::string& secret) {
+  login_ = login_request(user, secret);
 }
 
-void RedisClient::send(const std::vector<std::vector<std::string>>& commands) {
+void RedisClient::log_in() {
+  if (parser_ && has_login())
+    takers_.emplace_back([this](const ParsedReply& reply) { on_login_reply(reply); });
+  socket_.send(login_);
+}
+
+void RedisClient::on_login_reply(const ParsedReply& reply) {
+  const bool refused = reply.kind == ParsedReply::Kind::kError;
+  const std::string error = refused ? reply.text.substr(0, kLoginErrorBytesMax) : "";
+  if (std::exchange(login_error_, error) != error && refused) hooks_.on_login_refused(error);
+}
+
+void RedisClient::ask(const Commands& commands, const TakeReply& take) {
+  if (connected()) takers_.insert(takers_.end(), commands.size(), take);
+  send(commands);
+}
+
+void RedisClient::send(const Commands& commands) {
   std::string bytes;
   for (const std::vector<std::string>& words : commands) {
     append_own_request(bytes, std::vector<std::string_view>(words.begin(), words.end()));
@@ -127,13 +144,13 @@ void RedisClient::parse(std::string_view bytes) {
   parser_->feed(bytes);
   while (std::optional<ParsedReply> reply = parser_ ? parser_->next() : std::nullopt) {
     reply_bytes_ = 0;
-    if (!std::exchange(login_due_, false)) {
+    if (takers_.empty()) {
       hooks_.on_reply(std::move(*reply));
       continue;
     }
-    const bool refused = reply->kind == ParsedReply::Kind::kError;
-    const std::string error = refused ? reply->text.substr(0, kLoginErrorBytesMax) : "";
-    if (std::exchange(login_error_, error) != error && refused) hooks_.on_login_refused(error);
+    const TakeReply take = std::move(takers_.front());
+    takers_.pop_front();
+    take(std::move(*reply));
   }
   if (!parser_ || parser_->error().empty()) return;
   lost("no RESP: " + std::string(parser_->error()), kUnreadable);

@@ -1,15 +1,16 @@
-// The connection over which the control thread asks a Redis its own questions: it finds the
-// address, connects, logs in and hands over whole replies. Its owner decides when to connect, what
-// to ask and how long to wait.
+// The control thread's session with a Redis: it finds the address, connects, logs in, and gives
+// each reply to the question that it answers. Each user has a client of its own, so that a fence
+// never queues behind a long survey. The user decides when to connect and how long to wait.
 //
-// Invariants: it never blocks; replies are bounded, and come in order. on_lost comes once for each
-// attempt or connection that fails, perhaps from within connect() or dial(), and never after
-// close(). A hook may call close(), but not destroy this object. Owned by its loop's thread.
+// Invariants: the client never blocks; replies are bounded, and come in order. on_lost comes once
+// for each attempt or connection that fails, perhaps from within connect() or dial(), and never
+// after close(). A hook may call close(), but not destroy this object. Owned by its loop's thread.
 #pragma once
 
 #include <uv.h>
 
 #include <cerrno>
+#include <deque>
 #include <functional>
 #include <optional>
 #include <string>
@@ -33,15 +34,20 @@ class RedisClient {
   // on_lost's `error` for a reply that is no RESP or too large.
   static constexpr int kUnreadable = -EBADMSG;
 
+  using Commands = std::vector<std::vector<std::string>>;
+  using TakeReply = std::function<void(ParsedReply)>;
+
   struct Hooks {
+    // The login, if there is one, has been sent.
     std::function<void()> on_open;
     // `error`: -errno, or 0 if Redis has closed the connection.
     std::function<void(std::string_view reason, int error)> on_lost;
-    // One of these three takes what comes: replies parsed, replies as their bytes, or any bytes.
-    std::function<void(ParsedReply)> on_reply = {};
+    // Set one of these three: for parsed replies that no ask() awaits, for the bytes of each reply,
+    // or for the whole stream. Only with on_reply does the client keep AUTH's reply to itself.
+    TakeReply on_reply = {};
     std::function<void(std::string)> on_raw_reply = {};
     std::function<void(std::string_view)> on_stream = {};
-    // For log_in(), unless login_error() has said the same before.
+    // Redis has refused the login, with another error than the last time.
     std::function<void(const std::string& error)> on_login_refused = {};
     std::function<void()> on_wake = {};  // see wake_in()
     // Around each bite that is read. Both may be unset.
@@ -67,22 +73,30 @@ class RedisClient {
   // Also ends the timer, which the loop frees in its next turn.
   void stop();
 
-  // While no reply is due. Does nothing without a secret. on_reply does not get AUTH's reply.
-  void log_in(std::string_view user, std::string_view secret);
-  // In one write, in azimuth's own spelling. Nothing is sent while it is not connected.
-  void send(const std::vector<std::vector<std::string>>& commands);
+  // Each new connection begins with this login. Without a secret it begins with none.
+  void set_login(const std::string& user, const std::string& secret);
+  bool has_login() const { return !login_.empty(); }
+  // Repeats the login. No reply to a send() may be due.
+  void log_in();
+  // Sends in one write, in azimuth's own spelling. Without a connection nothing is sent.
+  void send(const Commands& commands);
+  void send_bytes(std::string_view requests) { socket_.send(requests); }
+  // As send(), but `take` gets the replies, unless the connection ends first. No reply to a send()
+  // may be due.
+  void ask(const Commands& commands, const TakeReply& take);
 
   bool connected() const { return socket_.connected(); }
-  RedisSocket& socket() { return socket_; }
+  const RedisSocket& socket() const { return socket_; }
   // What was dialed last.
   const SocketAddress& address() const { return address_; }
-  // What Redis said to the last log_in(), if it refused that; else empty.
+  // Redis's error for the last login; empty if that login worked.
   const std::string& login_error() const { return login_error_; }
 
  private:
   void on_timer();
   void dial_next();
   void on_open();
+  void on_login_reply(const ParsedReply& reply);
   void on_bytes(std::string_view bytes);
   void parse(std::string_view bytes);
   void frame(std::string_view bytes);
@@ -103,8 +117,9 @@ class RedisClient {
   std::optional<ReplyParser> parser_;
   ReplyCursor cursor_;
   std::string raw_reply_;
-  std::size_t reply_bytes_ = 0;  // received since the last whole reply
-  bool login_due_ = false;       // the next reply is AUTH's
+  std::size_t reply_bytes_ = 0;   // received since the last whole reply
+  std::deque<TakeReply> takers_;  // one for each reply that ask() awaits
+  std::string login_;             // the request
   std::string login_error_;
 };
 

@@ -29,6 +29,7 @@ RedisControl::RedisControl(uv_loop_t* loop, const RedisSettings& settings,
       client_(loop, client_hooks(), kControlReplyBytesMax, kElementsMax),
       tap_(loop, tap_hooks()) {
   pilot_.set_login(settings.username, settings.password);
+  client_.set_login(settings.username, settings.password);
 }
 
 RedisClient::Hooks RedisControl::client_hooks() {
@@ -105,6 +106,7 @@ void RedisControl::set_settings(const RedisSettings& settings) {
   const bool other_login =
       settings.username != settings_.username || settings.password != settings_.password;
   settings_ = settings;
+  client_.set_login(settings.username, settings.password);
   if (!other_login || !running_) return;
   pilot_.set_login(settings.username, settings.password);
   tap_.set_target(client_.address(), settings.username, settings.password);
@@ -125,6 +127,7 @@ void RedisControl::rewrite_config(std::function<void(const std::string& error)> 
   carry_out();
 }
 
+// The pilot counts the replies that are due, since one of its commands (REPLCONF GETACK) has none.
 void RedisControl::ask_offset(TakeOffset take) {
   if (!running_ || !client_.connected() || !pilot_.facts().alive) return take(std::nullopt);
   take_offset_ = std::move(take);
@@ -194,6 +197,7 @@ void RedisControl::carry_out(bool only_offset) {
       wanted_tunnel_ = outbox.want_tunnel_epoch;
       hooks_.on_want_tunnel(wanted_tunnel_);
     }
+    if (outbox.repointed && hooks_.on_repointed) hooks_.on_repointed(*outbox.repointed);
     for (const Event& event : outbox.events) hooks_.on_event(event);
     if (outbox.rewritten && hooks_.on_rewritten)
       std::exchange(hooks_.on_rewritten, {})(*outbox.rewritten);
@@ -210,7 +214,6 @@ void RedisControl::carry_out(bool only_offset) {
 
 void RedisControl::on_open() {
   tap_.set_target(client_.address(), settings_.username, settings_.password);
-  client_.log_in(settings_.username, settings_.password);
   pilot_.on_connected(clock_now());
   carry_out();
 }

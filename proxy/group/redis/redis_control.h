@@ -1,10 +1,11 @@
-// The control thread's hands on the local Redis: carries out what health's RedisPilot decides, over
-// one command connection and one tap.
+// Carries out what health's RedisPilot decides for the local Redis, over one command connection and
+// one tap.
 //
 // Invariants: it never blocks; commands and replies keep their order; a reply is bounded; a command
-// that was not answered when its connection was lost is forgotten, and the pilot asks anew. Nothing
-// else in this process sends the local Redis REPLICAOF or CONFIG SET, except a restore while the
-// order is a fence (proxy/backup/load.h). Owned by the control thread.
+// that was not answered when its connection was lost is forgotten, and the pilot asks anew.
+// Other connections change that Redis too: ConfigKeeper's (users and settings), Supervision's (the
+// AOF), TimeMarks's, and those of a merge, a restore, a takeover and `azimuth leave`. Owned by the
+// control thread.
 #pragma once
 
 #include <uv.h>
@@ -48,6 +49,8 @@ class RedisControl {
     std::function<void()> before_commands;
     // Set by rewrite_config(), and called once.
     std::function<void(const std::string& error)> on_rewritten;
+    // Takes PilotOutbox::repointed. May be unset.
+    std::function<void(const std::string& warning)> on_repointed = {};
   };
 
   // `announce_*`: how this node's replica is listed by the primary.
@@ -90,6 +93,8 @@ class RedisControl {
   const RedisPilot& pilot() const { return pilot_; }
   RedisPilot& pilot() { return pilot_; }  // only for what leaves its outbox empty
   const RedisSettings& settings() const { return settings_; }
+  // Connects `client` to the same Redis.
+  void dial(RedisClient& client) const { client.dial(client_.address(), tls_); }
   // Returns a function that opens another socket to the same Redis, on any thread.
   std::function<int(RedisSocket&)> opener() const {
     return [address = client_.address(), tls = tls_](RedisSocket& socket) {

@@ -31,10 +31,10 @@ Tap::Tap(uv_loop_t* loop, Hooks hooks)
                      .on_wake = [this] { on_timer(); }}),
       backoff_(milliseconds(10), milliseconds(500)) {}
 
-void Tap::set_target(const SocketAddress& address, std::string username, std::string password) {
+void Tap::set_target(const SocketAddress& address, const std::string& username,
+                     const std::string& password) {
   address_ = address;
-  username_ = std::move(username);
-  password_ = std::move(password);
+  client_.set_login(username, password);
 }
 
 void Tap::set_lineage(std::string_view replid, std::uint64_t offset) {
@@ -81,8 +81,7 @@ void Tap::connect() {
 void Tap::on_open() {
   line_.clear();
   phase_ = Phase::kGreeting;
-  greetings_ = password_.empty() ? 2 : 3;
-  client_.log_in(username_, password_);
+  greetings_ = client_.has_login() ? 3 : 2;
   command({"REPLCONF", "capa", "eof", "capa", "psync2"});
   // A copy without any data. Redis 6 does not know it and sends them all.
   command({"REPLCONF", "rdb-filter-only", ""});

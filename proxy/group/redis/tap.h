@@ -44,7 +44,8 @@ class Tap {
   Tap(uv_loop_t* loop, Hooks hooks);
 
   // For the next connection.
-  void set_target(const SocketAddress& address, std::string username, std::string password);
+  void set_target(const SocketAddress& address, const std::string& username,
+                  const std::string& password);
   void set_tls(const TlsTarget& tls) { tls_ = tls; }
   // Where the stream is known to be, so that a partial sync will do; for the next connection.
   void set_lineage(std::string_view replid, std::uint64_t offset);
@@ -94,7 +95,6 @@ class Tap {
   Backoff backoff_;
 
   SocketAddress address_;
-  std::string username_, password_;
   std::string known_replid_;
   std::uint64_t known_offset_ = 0;
 
