@@ -189,10 +189,10 @@ Differences differences(const Startup& own, const Startup& model, const std::str
 std::string summary(const std::string& node, const Differences& all, Weight least) {
   std::string text;
   for (const Difference& each : all) {
-    if (each.weight < least || text.ends_with("; and more")) break;
-    text += text.empty()                  ? each.text
-            : text.size() < kSummaryBytes ? "; " + each.text
-                                          : "; and more";
+    if (each.weight < least) break;
+    const bool full = text.size() >= kSummaryBytes;
+    text += (text.empty() ? "" : "; ") + (full ? "and more" : each.text);
+    if (full) break;
   }
   if (text.empty()) return text;
   return "the Redis of " + node + " differs: " + text + ": run it with a changed redis.conf";

@@ -332,4 +332,12 @@ std::map<std::string, std::string> ShardSurvey::troubles() const {
   return all;
 }
 
+std::vector<std::string> ShardSurvey::diverged() const {
+  std::vector<std::string> names;
+  for (const auto& [name, server] : servers_) {
+    if (server.divergence.found()) names.push_back(name);
+  }
+  return names;
+}
+
 }  // namespace azimuth

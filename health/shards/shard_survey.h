@@ -48,6 +48,8 @@ class ShardSurvey {
   Topology topology() const;
   // What is wrong with servers of the cluster or of the settings, by endpoint.
   std::map<std::string, std::string> troubles() const;
+  // The endpoints of the replicas that have failed to apply a write.
+  std::vector<std::string> diverged() const;
   bool knows(std::string_view id) const { return view_.find(id) != nullptr; }
   std::size_t server_count() const { return servers_.size(); }
 

@@ -29,6 +29,11 @@ void SecureChannel::fail(std::string_view why) {
   why_ = why;
 }
 
+void SecureChannel::fail_over_key(std::string_view why) {
+  fail(why);
+  failed_over_key_ = true;
+}
+
 std::string SecureChannel::proof(const std::string& prefix, bool of_opener) const {
   return link_mac(key(), prefix + (of_opener ? "opener" : "acceptor") + binding());
 }

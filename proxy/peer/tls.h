@@ -57,11 +57,14 @@ class SecureChannel {
 
   State state() const { return state_; }
   const std::string& why() const { return why_; }
+  // Whether the channel has failed because the two sides could not agree on a cluster key.
+  bool failed_over_key() const { return failed_over_key_; }
 
  protected:
   static constexpr std::size_t kProofBytes = 32;
 
   void fail(std::string_view why);
+  void fail_over_key(std::string_view why);
   // A side proves that it knows key() by a MAC of `prefix`, its role and binding().
   std::string proof(const std::string& prefix, bool of_opener) const;
   // Whether `heard`, of kProofBytes, is the other side's proof. An acceptor tries all its keys.
@@ -73,6 +76,7 @@ class SecureChannel {
   std::string wire_;
   std::size_t wire_sent_ = 0;
   State state_ = State::kHandshake;
+  bool failed_over_key_ = false;
   std::string why_;
   std::string later_proofs_;
 };

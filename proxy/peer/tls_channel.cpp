@@ -151,7 +151,7 @@ class TlsChannel final : public SecureChannel {
     AZIMUTH_CHECK(SSL_version(ssl) == TLS1_3_VERSION);
     const bool by_key = SSL_session_reused(ssl) != 0;
     if (trust_ == LinkTrust::kKey) {
-      if (!by_key) return fail("the peer has not used the cluster key");
+      if (!by_key) return fail_over_key("the peer has not used the cluster key");
       state_ = State::kOpen;
       return;
     }
@@ -166,13 +166,13 @@ class TlsChannel final : public SecureChannel {
     char bytes[kProofBytes];
     heard_proof_.append(bytes, engine_.read(bytes, kProofBytes - heard_proof_.size(), wire_));
     if (engine_.end() == TlsEngine::End::kGoodbye) {
-      return fail(
+      return fail_over_key(
           "the peer did not take the proof of the cluster key: every node needs the same key_file");
     }
     if (heard_proof_.size() < kProofBytes) return;
     if (!accept_proof(kProofPrefix, heard_proof_)) {
       engine_.say_goodbye(wire_);
-      return fail(
+      return fail_over_key(
           "the peer has a good certificate and another cluster key: every node needs the same "
           "key_file");
     }
@@ -182,10 +182,10 @@ class TlsChannel final : public SecureChannel {
 
   void fail_with_engine() {
     if (engine_.end() == TlsEngine::End::kNone || state_ == State::kFailed) return;
-    fail(engine_.end() == TlsEngine::End::kGoodbye ? "closed by the peer"
-                                                   : reason_text(engine_.cause()));
+    if (engine_.end() == TlsEngine::End::kGoodbye) return fail("closed by the peer");
+    fail_with_code(engine_.cause());
   }
-  std::string reason_text(unsigned long code) const;
+  void fail_with_code(unsigned long code);
 
   TlsEngine engine_;
   const LinkTrust trust_;
@@ -197,44 +197,47 @@ class TlsChannel final : public SecureChannel {
   std::uint64_t records_ = 0;
 };
 
-std::string TlsChannel::reason_text(unsigned long code) const {
+void TlsChannel::fail_with_code(unsigned long code) {
   constexpr const char* kEverywhere =
       ": the tls_ settings of [peer] are for every node or for none (and SIGHUP puts them in "
       "force)";
   const bool certified = trust_ == LinkTrust::kCertificates;
   const char* const plain = ERR_reason_error_string(code);
   const std::string otherwise = plain != nullptr ? plain : "TLS failed";
-  if (ERR_GET_LIB(code) != ERR_LIB_SSL) return otherwise;
+  if (ERR_GET_LIB(code) != ERR_LIB_SSL) return fail(otherwise);
   switch (ERR_GET_REASON(code)) {
     case SSL_R_CALLBACK_FAILED:  // check_hello() of certificates.cpp here, and the others there
     case SSL_R_TLSV1_ALERT_INSUFFICIENT_SECURITY:
     case SSL_R_TLSV1_ALERT_UNKNOWN_PSK_IDENTITY:
-      return (certified ? "this node links by certificates, the peer by the cluster key alone"
-                        : "this node links by the cluster key alone, the peer by certificates") +
-             std::string(kEverywhere);
+      return fail_over_key(
+          (certified ? "this node links by certificates, the peer by the cluster key alone"
+                     : "this node links by the cluster key alone, the peer by certificates") +
+          std::string(kEverywhere));
     case SSL_R_CERTIFICATE_VERIFY_FAILED:
       if (!certified)
-        return "the peer answers with a certificate: it is no azimuth of this cluster";
-      return trust_fault(SSL_get_verify_result(engine_.ssl()), "the peer's certificate");
+        return fail("the peer answers with a certificate: it is no azimuth of this cluster");
+      return fail(trust_fault(SSL_get_verify_result(engine_.ssl()), "the peer's certificate"));
     case SSL_R_PEER_DID_NOT_RETURN_A_CERTIFICATE:
-      return "the peer has no certificate" + std::string(kEverywhere);
+      return fail("the peer has no certificate" + std::string(kEverywhere));
     case SSL_R_SSLV3_ALERT_CERTIFICATE_EXPIRED:
-      return "the peer says that this node's certificate, or a CA above it, has expired: renew it, "
-             "or compare the clocks";
+      return fail(
+          "the peer says that this node's certificate, or a CA above it, has expired: renew it, "
+          "or compare the clocks");
     case SSL_R_TLSV1_ALERT_UNKNOWN_CA:
-      return certified ? "the peer knows no CA of this node's certificate: its tls_ca_file lacks it"
-                       : otherwise;
+      return fail(certified
+                      ? "the peer knows no CA of this node's certificate: its tls_ca_file lacks it"
+                      : otherwise);
     case SSL_R_SSLV3_ALERT_BAD_CERTIFICATE:
     case SSL_R_SSLV3_ALERT_CERTIFICATE_UNKNOWN:
     case SSL_R_SSLV3_ALERT_UNSUPPORTED_CERTIFICATE:
-      return "the peer does not accept this node's certificate: its own log says why";
+      return fail("the peer does not accept this node's certificate: its own log says why");
     case SSL_R_BINDER_DOES_NOT_VERIFY:
     case SSL_R_TLSV1_ALERT_DECRYPT_ERROR:      // the same, as the opener hears it
     case SSL_R_SSLV3_ALERT_ILLEGAL_PARAMETER:  // and from a peer with an older OpenSSL
-      if (certified) return otherwise;
-      return "the peer has another cluster key: every node needs the same key_file";
+      if (certified) return fail(otherwise);
+      return fail_over_key("the peer has another cluster key: every node needs the same key_file");
     default:
-      return otherwise;
+      return fail(otherwise);
   }
 }
 

@@ -72,7 +72,8 @@ class PlainChannel final : public SecureChannel {
         greet();
       }
     } else {
-      if (!accept_proof("", gathered_)) return fail("the peer does not know the cluster key");
+      if (!accept_proof("", gathered_))
+        return fail_over_key("the peer does not know the cluster key");
       if (!opener_) wire_ += proof("", false);
       state_ = State::kOpen;
     }

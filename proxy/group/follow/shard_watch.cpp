@@ -63,9 +63,8 @@ void ShardWatch::describe(NodeReport& node) const {
       report_shards(topology_->shards ? *topology_->shards : unread, troubles_, counts_.all());
   node.why = topology_->vacant() ? topology_->why : node.shards->why;
   if (const Member* const home = topology_->primary_member()) node.primary = home->id;
-  for (const auto& [server, why] : troubles_) {
-    if (why.ends_with(kDivergedText)) node.findings.push_back(replica_diverged(server));
-  }
+  for (const std::string& server : survey_.diverged())
+    node.findings.push_back(replica_diverged(server));
 }
 
 // --- polling -----------------------------------------------------------------------------------

@@ -222,7 +222,7 @@ void LinkProbe::on_bytes(std::string_view bytes) {
   }
   flush();
   if (channel_->state() != SecureChannel::State::kFailed) return;
-  const bool key = channel_->why().find("cluster key") != std::string::npos;
+  const bool key = channel_->failed_over_key();
   end(key ? NodeAnswer::Tcp::kOtherKey : NodeAnswer::Tcp::kRefuses, channel_->why());
 }
 
