@@ -113,6 +113,7 @@ void pin_value(const std::string& name, Make make, Decode decode) {
       });
 }
 
+// clang-format off
 std::vector<GroupMessage> group_messages(Values v) {
   const Values fresh = v;
   std::vector<GroupMessage> all;
@@ -121,20 +122,8 @@ std::vector<GroupMessage> group_messages(Values v) {
     v = fresh;
   };
   const auto renew = [&v] {
-    return Renew{v.n(),
-                 v.n(),
-                 v.n(),
-                 v.n(),
-                 v.flag(),
-                 v.n(),
-                 v.electorate(),
-                 {{v.n(), v.text(), v.n()}},
-                 v.n(),
-                 v.n(),
-                 v.text(),
-                 v.n(),
-                 v.flag(),
-                 v.position(),
+    return Renew{v.n(), v.n(), v.n(), v.n(), v.flag(), v.n(), v.electorate(),
+                 {{v.n(), v.text(), v.n()}}, v.n(), v.n(), v.text(), v.n(), v.flag(), v.position(),
                  {{v.n(), v.n(), v.n()}}};
   };
   add(renew());
@@ -147,35 +136,12 @@ std::vector<GroupMessage> group_messages(Values v) {
   add(ProbeReply{v.n(), v.n(), v.n(), v.n(), v.position(), v.flag(), v.text(), v.flag(), v.n(),
                  v.flag(), v.position(), v.n(), v.position()});
   add(Prepare{v.n(), v.n(), v.flag(), v.flag(), v.electorate(), v.n()});
-  add(Promise{v.n(),
-              v.flag(),
-              v.flag(),
-              v.flag(),
-              v.flag(),
-              v.flag(),
-              v.position(),
-              v.n(),
-              v.n(),
-              v.text(),
-              v.flag(),
-              v.flag(),
-              v.position(),
-              v.electorate(),
-              v.n(),
-              v.flag(),
-              v.flag(),
-              v.position(),
-              v.n(),
-              v.flag(),
-              {v.text(), v.n(), v.text(), v.flag(), Provenance::Use::kWritten},
-              v.position(),
-              v.position(),
-              {{v.text(), v.position()}},
-              {{v.n(), v.n(), v.n()}},
-              v.position(),
-              v.flag(),
-              v.flag(),
-              v.position()});
+  add(Promise{v.n(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.position(), v.n(), v.n(),
+              v.text(), v.flag(), v.flag(), v.position(), v.electorate(), v.n(), v.flag(), v.flag(),
+              v.position(), v.n(), v.flag(),
+              {v.text(), v.n(), v.text(), v.flag(), Provenance::Use::kWritten}, v.position(),
+              v.position(), {{v.text(), v.position()}}, {{v.n(), v.n(), v.n()}}, v.position(),
+              v.flag(), v.flag(), v.position()});
   add(Reject{v.n(), v.n(), v.text(), RejectReason::kNotReady, v.n()});
   add(Elected{v.n(), v.text(), v.flag(), v.electorate(), v.n(), v.flag()});
   add(Wish{Wish::Kind::kResetRegion, v.n(), v.text()});
@@ -192,50 +158,13 @@ std::vector<GroupMessage> group_messages(Values v) {
 }
 
 NodeRecord node_record(Values& v) {
-  return {v.text(),
-          v.text(),
-          v.text(),
-          v.text(),
-          v.n(),
-          v.n(),
-          v.n(),
-          NodeStatus::kSuspect,
-          v.flag(),
-          v.flag(),
-          v.flag(),
-          v.flag(),
-          v.flag(),
-          v.flag(),
-          v.flag(),
-          v.flag(),
-          v.flag(),
-          v.flag(),
-          v.flag(),
-          v.flag(),
-          v.flag(),
-          v.flag(),
-          v.flag(),
-          v.flag(),
-          v.flag(),
-          v.n(),
-          v.flag(),
-          v.flag(),
-          v.flag(),
-          v.flag(),
-          v.n(),
-          v.text(),
-          v.text(),
-          v.n(),
-          v.n(),
-          v.n(),
-          v.n(),
-          v.n(),
-          v.n(),
-          v.text(),
-          v.n(),
-          v.flag(),
-          {v.n(), v.n(), v.n()}};
+  return {v.text(), v.text(), v.text(), v.text(), v.n(), v.n(), v.n(), NodeStatus::kSuspect,
+          v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(),
+          v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.n(),
+          v.flag(), v.flag(), v.flag(), v.flag(), v.n(), v.text(), v.text(), v.n(), v.n(), v.n(),
+          v.n(), v.n(), v.n(), v.text(), v.n(), v.flag(), {v.n(), v.n(), v.n()}};
 }
+// clang-format on
 
 std::string bytes_of(const GossipPacket& packet) {
   GossipPacketWriter writer(packet.head, packet.sender);
