@@ -130,7 +130,7 @@ void Operations::cancel(std::uint64_t id) {
   for (Pending& each : pending_) {
     if (each.wish.id != id) continue;
     each.answer = nullptr;
-    each.result = {Ending::kUnknown};
+    each.result = OperationResult{Ending::kUnknown};
   }
 }
 

@@ -23,7 +23,7 @@ enum class OperationKind : std::uint8_t {
   kMemberChange,
   kRegionMove,
   kScaling,  // a change of members that a StatefulSet calls for
-  kRestore,  // its first step, which reserves the local Redis
+  kRestore,  // only the first step, which reserves the local Redis
   kLeave,
   kTakeover,
 };
@@ -89,8 +89,8 @@ class Operations {
     Instant deadline;
     // Requests in a row without a reply. At 2, a primary may have acted and died before it replied.
     unsigned unanswered = 0;
-    std::string obstacle = {};      // the last one
-    std::string first_leader = {};  // the first that was seen after add()
+    std::string obstacle = {};      // the last reason to wait
+    std::string first_leader = {};  // the first primary that was seen after add()
     std::uint64_t epoch = 0;        // at the last request
     std::optional<OperationResult> result = {};
 
@@ -104,7 +104,7 @@ class Operations {
     void time_out(const GroupView& view);
   };
 
-  std::list<Pending> pending_;  // a list, because an Ask or an Answer may add to it
+  std::list<Pending> pending_;  // a list, because an Ask or an Answer may add an operation
 };
 
 }  // namespace azimuth

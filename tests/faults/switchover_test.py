@@ -723,6 +723,24 @@ def a_primary_that_stops_waits_for_replicas_that_are_behind(stage):
 
 
 @only_azimuth
+def an_abandoned_switchover_gives_its_reason_at_any_node(stage):
+    """The primary waits a lease for the heir. With a long lease, no time is left for a second attempt."""
+    for at_sidecar in (False, True):
+        with Cluster(stage, sidecars=1, text="lease_ms = 2000") as cluster:
+            primary = cluster.wait_whole()
+            heir = next(node for node in cluster.members() if node is not primary)
+            asked = cluster.nodes[-1] if at_sidecar else heir
+            cluster.write(primary, "key", "old")
+            cluster.wait_same_data()
+            with heir.redis.connect() as redis, asked.client(timeout=60) as client:
+                assert redis.cmd("CLIENT", "PAUSE", 120_000, "WRITE") == "OK"  # it applies nothing
+                cluster.write(primary, "key", "value")
+                reply = str(client.cmd("AZIMUTH", "SWITCHOVER", heir.id))
+                assert f"{heir.id} did not catch up in time" in reply, reply
+                assert redis.cmd("CLIENT", "UNPAUSE") == "OK"
+
+
+@only_azimuth
 def a_member_with_priority_zero_votes_and_gives_way(stage):
     with Cluster(stage) as cluster:
         a, b, c = cluster.nodes

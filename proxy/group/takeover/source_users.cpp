@@ -56,6 +56,9 @@ void SourceUsers::copy(const UserRules& users) {
 
 std::vector<std::string> SourceUsers::questions() {
   std::vector all{question_of({"INFO", "server"})};
+  // Once the cluster exists, no user is deleted: one that is no longer owed is the cluster's.
+  std::erase_if(copied_,
+                [this](auto& user) { return epoch_ != 0 && !wanted_.contains(user.first); });
   sent_ = state_.run_id.empty() ? copied_ : wanted_;
   for (const auto& command : commands_for_users(copied_, sent_, state_.release())) {
     all.push_back(question_of(command));
@@ -137,8 +140,6 @@ void SourceUsers::drop_recorded() {
 // The record takes each user from the primary's Redis, which loses its users when it restarts. So
 // the users are copied once more first.
 void SourceUsers::take_up_duty() {
-  // copy() would delete the users that are no longer owed.
-  std::erase_if(copied_, [this](const auto& user) { return !owed_.contains(user.first); });
   recording_ = true;
   copy(owed_);
 }

@@ -59,7 +59,7 @@ class SourceUsers {
 
   UserRules owed_;           // as on the disk
   bool recording_ = false;   // the next round at Redis ends with record()
-  std::uint64_t epoch_ = 0;  // in which the pauses between tries began
+  std::uint64_t epoch_ = 0;  // of the last try; 0 before the first primary
   Instant try_at_{};
   Duration pause_{};
 };
