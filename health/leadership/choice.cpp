@@ -314,22 +314,24 @@ std::string with_most_writes(const Question& q, std::string best) {
 // --- what speaks against it ----------------------------------------------------------------------
 // Each gives a reason for people, or nothing.
 
+Choice nobody(std::string fact) { return {{}, {std::move(fact)}}; }
+
 std::string force_advice(const std::string& node) {
   return std::string(kForceCommand) + " " + node;
 }
 
 // Who holds as much could lead in its place, and ranks higher.
-std::string cannot_lead(const Question& q, const std::string& best) {
+Why cannot_lead(const Question& q, const std::string& best) {
   if (promise_of(q, best).trouble.empty()) return {};
-  return "the Redis of " + with_troubles(q, {best}) +
-         " holds more than the others, and cannot be controlled: fix that; " +
-         force_advice("<node>") + " goes on without what it alone holds";
+  return {"the Redis of " + with_troubles(q, {best}) +
+              " holds more than the others, and cannot be controlled: fix that",
+          "; " + force_advice("<node>") + " goes on without what it alone holds"};
 }
 
 // I3: AOFs may hold a `quorum` write that `best` lacks, and nothing tells. Marks can be compared
 // only among Redises that went down together. The last leader's AOF is enough for doubt if `best`
 // has lost what it once acknowledged.
-std::string held_by_files(const Question& q, const std::string& best, const Names& uncertain) {
+Why held_by_files(const Question& q, const std::string& best, const Names& uncertain) {
   const Promise& its = promise_of(q, best);
   if (has_all_until_stop(q, its) || (led_last(q, its) && is_unplaced(&its))) return {};
   if (holds(its) == Position{}) return {};  // nothing is known of any, so the epochs have decided
@@ -347,9 +349,9 @@ std::string held_by_files(const Question& q, const std::string& best, const Name
   if (files.empty() || (files.size() < copies_for(q.electorate, members_of(q)) && !leader_alone))
     return {};
   const bool stopped_first = leader != nullptr && its.restarted && holds(its) < seen;
-  return "the Redis of " + listed(files) +
-         " have restarted with data of unknown age, which may be more than that of " + best + ": " +
-         force_advice(stopped_first ? leader->first : best) + " goes on from there";
+  return {"the Redis of " + listed(files) +
+              " have restarted with data of unknown age, which may be more than that of " + best,
+          ": " + force_advice(stopped_first ? leader->first : best) + " goes on from there"};
 }
 
 // Of q.others, those that are known to hold more than `best` (which may be empty), the fullest
@@ -371,7 +373,7 @@ Names others_with_more(const Question& q, const std::string& best) {
 }
 
 // I5: the members without a vote would be made copies of `best`.
-std::string held_by_others(const Question& q, const std::string& best) {
+Why held_by_others(const Question& q, const std::string& best) {
   const Promise& its = promise_of(q, best);
   const bool rested = has_all_until_stop(q, its) && has_data(its);
   const Names holders = others_with_more(q, best);
@@ -385,35 +387,39 @@ std::string held_by_others(const Question& q, const std::string& best) {
                                          : "the Redises of all voters are empty; ";
   const std::string without = has_data(its) ? force_advice(best) + " goes on without that" : "";
   if (!holders.empty()) {
-    return lost + listed(holders) +
-           (holders.size() == 1 ? ", which has no vote, holds" : ", which have no vote, hold") +
-           " more: " + force_advice(holders.back()) + " goes on from there" +
-           (without.empty() ? "" : ", " + without);
+    return {
+        lost + listed(holders) +
+            (holders.size() == 1 ? ", which has no vote, holds" : ", which have no vote, hold") +
+            " more",
+        ": " + force_advice(holders.back()) + " goes on from there" +
+            (without.empty() ? "" : ", " + without)};
   }
   if (!unknown.empty()) {
-    return lost + "the Redis of " + listed(unknown) +
-           ", without a vote, may hold more, since it does not answer yet, or has restarted with "
-           "data of unknown age: " +
-           (without.empty() ? "" : without + ", ") + force_advice(unknown.front()) +
-           " goes on from there";
+    return {
+        lost + "the Redis of " + listed(unknown) +
+            ", without a vote, may hold more, since it does not answer yet, or has restarted with "
+            "data of unknown age",
+        ": " + (without.empty() ? "" : without + ", ") + force_advice(unknown.front()) +
+            " goes on from there"};
   }
   // A snapshot may be from long before the stop, if Redis did not save then.
   if (q.awaited.empty() || (rested && !(its.known && its.restarted))) return {};
-  return lost + listed(q.awaited) +
-         ", without a vote, may hold more, and is waited for up to a minute: " +
-         force_advice(best) + " goes on without";
+  return {lost + listed(q.awaited) +
+              ", without a vote, may hold more, and is waited for up to a minute",
+          ": " + force_advice(best) + " goes on without"};
 }
 
 // Where nobody is known to hold each `quorum` write.
-std::string doubt_about(const Question& q, const std::string& best, const Names& uncertain) {
-  std::string why = cannot_lead(q, best);
+Why doubt_about(const Question& q, const std::string& best, const Names& uncertain) {
+  Why why = cannot_lead(q, best);
   if (why.empty()) why = held_by_files(q, best, uncertain);
   return why.empty() ? held_by_others(q, best) : why;
 }
 
 // Nobody by the rules; `why` says whom an operator may choose. `without`: Choice::without_absent.
-Choice only_by_force(std::string why, std::string without = {}) {
-  return {{}, std::move(why.append(kForceCosts)), false, std::move(without)};
+Choice only_by_force(Why why, std::string without = {}) {
+  why.force_advice += kForceCosts;
+  return {{}, std::move(why), false, std::move(without)};
 }
 
 // `best` would win if `missing`, and the Redises of `unseen`, had lost all.
@@ -431,9 +437,10 @@ Choice await(const Question& q, std::string best, const Names& uncertain, const 
   if (const Names more = others_with_more(q, best); !more.empty()) advised = more.back();
   const std::string force = "; " + force_advice(advised) + " goes on without";
   if (missing.empty()) {
-    return only_by_force("waiting for the Redis of " + listed(unseen) +
-                             ", which may hold writes that no other has" + force,
-                         without);
+    return only_by_force(
+        {"waiting for the Redis of " + listed(unseen) + ", which may hold writes that no other has",
+         force},
+        without);
   }
   const Names broken =
       voters_where(q, [](const Promise* promise) { return obeys(promise) && !is_whole(promise); });
@@ -442,13 +449,13 @@ Choice await(const Question& q, std::string best, const Names& uncertain, const 
   if (!unseen.empty()) why += "; the Redis of " + listed(unseen) + " does not answer";
   if (!disobedient.empty())
     why += "; the Redis of " + with_troubles(q, disobedient) + " cannot be controlled";
-  return only_by_force(why + force, without);
+  return only_by_force({why, force}, without);
 }
 
 Choice nobody_can_lead(const Question& q) {
   const Names disobedient = voters_where(q, disobeys);
-  if (disobedient.empty()) return {{}, "no voter has a Redis that answers"};
-  return {{}, "no Redis can be controlled: " + with_troubles(q, disobedient)};
+  if (disobedient.empty()) return nobody("no voter has a Redis that answers");
+  return nobody("no Redis can be controlled: " + with_troubles(q, disobedient));
 }
 
 // --- the two exceptions --------------------------------------------------------------------------
@@ -465,20 +472,19 @@ bool is_copy(const Question& q, const std::string& voter) {
 
 // There is no history to go by: the one Redis that holds anything wins.
 Choice choose_first(const Question& q, const Names& missing) {
-  if (!missing.empty()) return {{}, "waiting for the vote of " + listed(missing)};
+  if (!missing.empty()) return nobody("waiting for the vote of " + listed(missing));
   Names full =
       voters_where(q, [](const Promise* promise) { return answers(promise) && !promise->empty; });
   std::erase_if(full, [&](const std::string& voter) { return is_copy(q, voter); });
   if (full.size() > 1) {
     return only_by_force(
-        "the Redis of " + listed(full) +
-        " hold data of unknown origin; the cluster takes one and the others become its copies: "
-        "choose it by AZIMUTH ELECT FORCE <node>, or empty all but one");
+        {"the Redis of " + listed(full) +
+             " hold data of unknown origin; the cluster takes one and the others become its copies",
+         ": choose it by " + force_advice("<node>") + ", or empty all but one"});
   }
   if (!full.empty() && disobeys(&promise_of(q, full.front()))) {
-    return {{},
-            "the Redis of " + with_troubles(q, full) +
-                " alone holds data, and cannot be controlled: fix that"};
+    return nobody("the Redis of " + with_troubles(q, full) +
+                  " alone holds data, and cannot be controlled: fix that");
   }
   const Names able = full.empty() ? voters_where(q, obeys) : full;
   if (able.empty()) return nobody_can_lead(q);
@@ -492,22 +498,21 @@ Choice choose_first(const Question& q, const Names& missing) {
   // To promote a replica whose primary lives elsewhere would make two primaries of one data set.
   const Provenance& from = promise_of(q, winner).provenance;
   if (!from.linked) return {winner, {}};
-  return {{},
-          "the Redis of " + winner + " is a replica of " + from.primary +
-              ", which is no member: start azimuth beside that primary, too"};
+  return nobody("the Redis of " + winner + " is a replica of " + from.primary +
+                ", which is no member: start azimuth beside that primary, too");
 }
 
 Choice choose_forced(const Question& q) {
   const Names missing = silent(q);
   const std::size_t promised = q.electorate.voters.size() - missing.size();
   if (promised < q.electorate.majority() || (q.bootstrap && !missing.empty()))
-    return {{}, "an election by force needs the votes of more voters: " + listed(missing)};
+    return nobody("an election by force needs the votes of more voters: " + listed(missing));
   const auto found = q.promises.find(q.forced);
   if (found == q.promises.end() || !found->second.has_redis || !found->second.alive)
-    return {{}, std::string(q.forced) + " has no Redis that answers"};
+    return nobody(std::string(q.forced) + " has no Redis that answers");
   if (!found->second.trouble.empty())
-    return {{},
-            "the Redis of " + with_troubles(q, {std::string(q.forced)}) + " cannot be controlled"};
+    return nobody("the Redis of " + with_troubles(q, {std::string(q.forced)}) +
+                  " cannot be controlled");
   return {std::string(q.forced), {}};
 }
 
@@ -522,9 +527,10 @@ std::string listed(const std::vector<std::string>& names) {
   return text;
 }
 
-std::string without_force(const std::string& why) {
-  const std::size_t advice = why.find(kForceCommand);
-  return advice == std::string::npos ? why : why.substr(0, why.find_last_of(";:", advice));
+Why Why::from_text(const std::string& text) {
+  const std::size_t command = text.find(kForceCommand);
+  const std::size_t cut = command == std::string::npos ? command : text.find_last_of(";:", command);
+  return cut == std::string::npos ? Why{text} : Why{text.substr(0, cut), text.substr(cut)};
 }
 
 std::size_t copies_for(const Electorate& electorate, std::size_t members) {
@@ -557,13 +563,13 @@ Choice choose(const Question& q) {
 
   const Promise& its = promise_of(q, best);
   if (!has_data(its) && !obeys(&its)) return nobody_can_lead(q);
-  const std::string doubt = whole ? cannot_lead(q, best) : doubt_about(q, best, uncertain);
+  const Why doubt = whole ? cannot_lead(q, best) : doubt_about(q, best, uncertain);
   if (!doubt.empty()) return only_by_force(doubt);
   if (const std::uint64_t lag = behind(q, holds(its));
       lag > kElectionLagBytesMax && !away.empty()) {
-    return only_by_force(best + " is the most current and lacks " + std::to_string(lag) +
-                             " bytes of the last primary; waiting for " + listed(away) + "; " +
-                             force_advice(best) + " loses them",
+    return only_by_force({best + " is the most current and lacks " + std::to_string(lag) +
+                              " bytes of the last primary; waiting for " + listed(away),
+                          "; " + force_advice(best) + " loses them"},
                          best);
   }
   return {its.apart != 0 ? with_most_writes(q, best) : best, {}, whole};

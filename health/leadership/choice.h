@@ -51,9 +51,26 @@ struct Question {
   std::vector<std::string> awaited = {};
 };
 
+inline constexpr std::string_view kForceCommand = "AZIMUTH ELECT FORCE";
+// Stands behind each advice to elect by force: no rule of the group holds for that (I3).
+inline constexpr std::string_view kForceCosts =
+    "; force may lose acknowledged writes, even quorum ones";
+
+// Why there is no primary, for people.
+struct Why {
+  std::string fact = {};
+  // The advice to use kForceCommand, from its leading ";" or ":" on. Empty: force would not help.
+  std::string force_advice = {};
+
+  bool empty() const { return fact.empty(); }
+  std::string text() const { return fact + force_advice; }
+  // The inverse of text(), for a BallotOver, which has one field for both parts.
+  static Why from_text(const std::string& text);
+};
+
 struct Choice {
   std::string winner;  // empty: nobody yet
-  std::string why;     // why nobody, for people
+  Why why;             // nobody has won
   bool whole = false;  // it has each `quorum` write, so nobody else need be asked
   // Where only those that are away are waited for: who has all that is there. Empty: nobody has
   // anything, or somebody may hold more, or more promises are needed.
@@ -65,14 +82,6 @@ struct Choice {
 std::size_t copies_for(const Electorate& electorate, std::size_t members);
 
 Choice choose(const Question& question);
-
-// Stands behind each advice to elect by force: no rule of the group holds for that (I3).
-inline constexpr std::string_view kForceCosts =
-    "; force may lose acknowledged writes, even quorum ones";
-
-inline constexpr std::string_view kForceCommand = "AZIMUTH ELECT FORCE";
-// A reason for having no primary, up to the clause that advises kForceCommand.
-std::string without_force(const std::string& why);
 
 // "a1, b2 and c3"
 std::string listed(const std::vector<std::string>& names);

@@ -53,15 +53,28 @@ std::string Placement::on_tick(Instant now, const Preference& preference,
     why_ = "the primary is wanted at " + best.id + ", but " + best.obstacle;
     return {};
   }
-  if ((now - attempted_at_).ms > preference.after.ms << (kDoublingsMax + 1)) attempts_ = 0;
-  const Duration wait{preference.after.ms << attempts_};
+  const Duration wait = next_wait(now, preference.after);
   why_ = "the primary moves to " + best.id + " once that has been in sync for " +
          std::to_string((wait.ms + 999) / 1000) + " s";
   if (now - fit_since_[best.id] < wait) return {};
-  attempts_ = std::min(attempts_ + 1, kDoublingsMax);
-  attempted_at_ = now;
+  count_attempt(now);
   fit_since_.clear();
   return best.id;
+}
+
+void Placement::pause_after_attempt(Instant now, Duration first) {
+  paused_until_ = now + next_wait(now, first);
+  count_attempt(now);
+}
+
+Duration Placement::next_wait(Instant now, Duration first) {
+  if ((now - attempted_at_).ms > first.ms << (kDoublingsMax + 1)) attempts_ = 0;
+  return {first.ms << attempts_};
+}
+
+void Placement::count_attempt(Instant now) {
+  attempts_ = std::min(attempts_ + 1, kDoublingsMax);
+  attempted_at_ = now;
 }
 
 }  // namespace azimuth

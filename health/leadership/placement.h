@@ -1,36 +1,26 @@
-// Where the primary is wanted (cluster.prefer): how nodes rank, and when the primary is to move to
-// a better one.
+// When the primary may move by itself: the wait for a preferred member (cluster.prefer), and the
+// one back-off of all automatic moves.
 //
-// Invariants: a move goes to a node that ranks strictly better and has the same list, so moves
-// cannot form a cycle, whatever the nodes' settings. Each attempt doubles the wait for the next, so
-// a member that keeps failing costs ever fewer pauses. Pure; owned by Leadership.
+// Invariants: a move for cluster.prefer goes to a node that ranks strictly better and has the same
+// list, so such moves cannot form a cycle. Each attempt, for any cause, doubles the next wait, so a
+// member that keeps failing costs ever fewer pauses. Pure; owned by Leadership.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
 #include <map>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "conf/instant.h"
+#include "health/leadership/leadership_types.h"
 
 namespace azimuth {
 
-struct Preference {
-  std::vector<std::string> names;  // of nodes, zones or regions, the best first
-  Duration after = seconds(10);    // how long a member is fit before the primary moves to it
-
-  // The index of the first name that the node bears, or names.size(). Lower is better.
-  std::size_t rank(std::string_view node, std::string_view zone, std::string_view region) const;
-  // The same for equal lists, and 0 only for an empty one.
-  std::uint32_t digest() const;
-};
-
 class Placement {
  public:
-  // The wait grows to at most 2^kDoublingsMax times Preference::after, and is back at its start
-  // after twice that time without an attempt.
+  // A wait grows to at most 2^kDoublingsMax times its first length, and is back at that length
+  // after twice the longest wait without an attempt.
   static constexpr unsigned kDoublingsMax = 6;
 
   // A member that ranks better than the primary.
@@ -47,6 +37,11 @@ class Placement {
   // Call instead at all other times.
   void on_rest();
 
+  // A move for any other cause starts at once, and the wait comes after the attempt.
+  void pause_after_attempt(Instant now, Duration first);
+  bool is_paused(Instant now) const { return now < paused_until_; }
+  void reset_back_off() { attempts_ = 0, paused_until_ = {}; }
+
   // An operator has made this node the primary, or has confirmed it: it stays until release().
   void pin() { pinned_ = true; }
   void release() { pinned_ = false; }
@@ -54,9 +49,12 @@ class Placement {
   const std::string& why() const { return why_; }
 
  private:
+  Duration next_wait(Instant now, Duration first);
+  void count_attempt(Instant now);
+
   std::map<std::string, Instant> fit_since_;
   unsigned attempts_ = 0;
-  Instant attempted_at_{};
+  Instant attempted_at_{}, paused_until_{};
   bool pinned_ = false;
   std::string why_;
 };

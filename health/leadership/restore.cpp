@@ -2,9 +2,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "health/leadership/leadership_machine.h"
+#include "health/leadership/policies.h"
 
-namespace azimuth {
+namespace azimuth::policy {
 namespace {
 
 // The primary is asked for this many times `patience`, which outlasts an election.
@@ -12,142 +12,132 @@ constexpr std::int64_t kRestoreAsks = 2;
 
 }  // namespace
 
-// A Redis that has restarted or taken another copy has another replication id.
-bool Leadership::Machine::holds_backup() const {
-  return is_restoring() && ready_redis() && !restore->replid.empty() &&
-         redis.replid == restore->replid;
+std::string why_no_restore(const Core& core, Instant now) {
+  const std::string& node = core.settings.node;
+  if (core.restore) return "a restore is under way at " + node;
+  if (core.in_split()) return std::string(kNotInSplit);
+  if (core.lead) return node + " is the primary";
+  if (!core.follows(now)) return "there is no primary: " + core.view.why;
+  if (!core.votes()) return node + " does not vote";
+  if (!core.in_sync()) return node + " is not in sync with the primary";
+  return core.redis.trouble.empty() ? "" : node + ": " + core.redis.trouble;
 }
 
-void Leadership::Machine::restore_progress(Instant now) {
-  // The append-only file has the backup until the rewrite that follows a full copy has ended.
-  if (state.restoring && !is_restoring() && in_sync() && !redis.aof_uncertain) {
-    state.restoring = false;
-    dirty = true;
+std::string why_not_make_way(const Core& core, Instant now, const std::string& node) {
+  if (std::string busy = why_no_hand_over(core, now); !busy.empty()) return busy;
+  if (core.change) return "the voters are being changed";
+  const auto found = core.peers.find(node);
+  if (found == core.peers.end() || !found->second.grant || !core.state.electorate.has(node))
+    return node + " does not vote";
+  if (found->second.grant->in_sync) return node + " follows the primary";
+  // A forced ballot takes the promises of forgetful voters, which only a person may decide.
+  for (const auto& [voter, each] : core.peers) {
+    if (each.facts.alive && core.has_forgotten(voter, each, is_to_vote(core, voter)))
+      return voter + " has lost its state, and has not been admitted again";
   }
-  if (!is_restoring() || restore->replid.empty()) return;
-  if (lead && lead->ready) restore->epoch = lead->epoch;
-  if (lead || !follows(now) || !holds_backup()) return;
-  if (now < restore->next_ask || now >= restore->ask_until) return;
-  restore->next_ask = now + times.renew;
-  send(state.leader, Wish{Wish::Kind::kRestore, restore->wish, settings.node});
+  return why_too_old(too_old_for(core, node), node);
 }
 
-// At the primary. It is a planned hand-over, except that the successor has nothing to catch up.
-Outcome Leadership::Machine::make_way_for_restore(Instant now, const std::string& node) {
-  if (in_split()) return refused(std::string(kNotInSplit));
-  if (hand_over && hand_over->restores && hand_over->to == node) return Done{};
-  if (hand_over) return refused("a switchover to " + hand_over->to + " is under way");
-  if (!leading(now) || !lead->ready) return refused("the primary is not ready yet");
-  if (change) return refused("the voters are being changed");
-  const Peer* const known = peer(node);
-  if (known == nullptr || !known->grant || !state.electorate.has(node)) {
-    return refused(node + " does not vote");
-  }
-  if (known->grant->in_sync) return refused(node + " follows the primary");
-  // A forced ballot takes the promises of such voters, which only a person may decide.
-  for (const auto& [voter, each] : peers) {
-    if (each.facts.alive && has_forgotten(voter, each)) {
-      return refused(voter + " has lost its state, and has not been admitted again");
-    }
-  }
-  if (const std::vector<std::string> older = too_old_for(node); !older.empty()) {
-    return refused(why_too_old(older, node));
-  }
-  hand_over = HandOver{};
-  hand_over->named = hand_over->restores = true;
-  hand_over->to = node;
-  hand_over->since = hand_over->stage_since = now;
-  event("hand_over", "from " + settings.node + " to " + node + ", which has loaded a backup");
-  return Done{};
+void Restorer::on_loaded(Instant now) {
+  next_ask_ = now;
+  ask_until_ = now + Duration{core_.times.patience.ms * kRestoreAsks};
 }
 
-RestoreProgress Leadership::Machine::restore_asking(Instant now) const {
+bool Restorer::on_answer(const WishResult& answer) {
+  if (answer.id != wish_) return false;
+  agreed_ = agreed_ || answer.accepted;
+  refusal_ = answer.text;
+  return true;
+}
+
+void Restorer::on_reply(std::string_view from, const ProbeReply& reply) {
+  if (core_.has_redis(from))
+    positions_[std::string(from)] = std::max(reply.position, reply.at_least);
+}
+
+// First the primary is asked to make way. If another node leads after this one, no Grants arrive
+// here any more, so the members are asked what they hold.
+Sends Restorer::take_questions(Instant now) {
+  if (core_.lead || !core_.follows(now) || now < next_ask_) return {};
+  Sends sends;
+  if (!core_.is_restoring()) {
+    for (const auto& [node, known] : core_.peers)
+      if (known.facts.member) sends.push_back({node, Probe{core_.state.accepted, 0}});
+  } else if (core_.holds_backup() && now < ask_until_) {
+    sends.push_back({core_.state.leader, Wish{Wish::Kind::kRestore, wish_, core_.settings.node}});
+  }
+  if (!sends.empty()) next_ask_ = now + core_.times.renew;
+  return sends;
+}
+
+RestoreProgress Restorer::asking(Instant now) const {
   using Stage = RestoreProgress::Stage;
-  if (restore->replid.empty()) {
-    if (!view.leader_ready) return {Stage::kFailed, "there is no primary: " + view.why};
-    const bool fenced = redis.done == OrderKind::kFence && redis.done_epoch == order.epoch;
+  if (core_.restore->replid.empty()) {
+    if (!core_.view.leader_ready) return {Stage::kFailed, "there is no primary: " + core_.view.why};
+    const bool fenced =
+        core_.redis.done == OrderKind::kFence && core_.redis.done_epoch == core_.order.epoch;
     return {fenced ? Stage::kFenced : Stage::kFencing};
   }
-  if (lead) return {Stage::kAsking};
-  if (redis.run_id != restore->run_id || !redis.alive) {
-    return {Stage::kFailed, "the Redis of " + settings.node + " has stopped"};
+  if (core_.lead) return {Stage::kAsking};
+  if (core_.redis.run_id != run_id_ || !core_.redis.alive) {
+    return {Stage::kFailed, "the Redis of " + core_.settings.node + " has stopped"};
   }
   // A primary that has agreed at the last moment is given the time to step down.
-  const Duration grace = restore->agreed ? settings.hold + times.patience : times.lease;
-  if (now < restore->ask_until + grace) return {Stage::kAsking};
-  if (!restore->refusal.empty()) return {Stage::kFailed, restore->refusal};
-  if (restore->agreed) return {Stage::kFailed, "the primary did not step down in time"};
-  if (!view.leader_ready) return {Stage::kFailed, "there is no primary: " + view.why};
-  return {Stage::kFailed, view.leader + " does not answer; it may run an older azimuth"};
+  const Duration grace = agreed_ ? core_.settings.hold + core_.times.patience : core_.times.lease;
+  if (now < ask_until_ + grace) return {Stage::kAsking};
+  if (!refusal_.empty()) return {Stage::kFailed, refusal_};
+  if (agreed_) return {Stage::kFailed, "the primary did not step down in time"};
+  if (!core_.view.leader_ready) return {Stage::kFailed, "there is no primary: " + core_.view.why};
+  return {Stage::kFailed, core_.view.leader + " does not answer; it may run an older azimuth"};
 }
 
-RestoreProgress Leadership::Machine::restore_spreading(Instant now) const {
+RestoreProgress Restorer::spreading(Instant now) const {
   using Stage = RestoreProgress::Stage;
-  if (view.leader_ready && fork_of(restore->epoch) == nullptr) {
+  const GroupView& view = core_.view;
+  if (view.leader_ready && core_.fork_of(core_.restore->epoch) == nullptr) {
     return {Stage::kFailed, view.leader + " was elected meanwhile, and may have the old data"};
   }
-  RestoreProgress progress{Stage::kSpreading, {}, {settings.node}};
-  if (!leading(now)) {
-    // Only a leader hears how far the members are.
-    if (!view.leader_ready) return progress;
-    progress.holders.push_back(view.leader);
-    progress.stage = Stage::kDone;
-    progress.durable = true;
-    return progress;
-  }
+  RestoreProgress spread{Stage::kSpreading, {}, {core_.settings.node}};
+  const bool leads = core_.leading(now);
+  if (!leads && !view.leader_ready) return spread;
+  if (!holds(now, core_.settings.node)) std::swap(spread.holders, spread.lacking);
   bool awaited = false;
-  std::size_t voters = 1;
-  for (const auto& [node, known] : peers) {
-    if (!known.facts.member || state.electorate.removes(node)) continue;
-    const bool holds = known.grant && known.grant->in_sync && known.grant->intact;
-    (holds ? progress.holders : progress.lacking).push_back(node);
-    voters += holds && state.electorate.has(node) ? 1U : 0U;
-    if (holds || !known.facts.alive) continue;
+  for (const auto& [node, known] : core_.peers) {
+    if (!known.facts.member || core_.state.electorate.removes(node)) continue;
+    const bool has = holds(now, node);
+    (has ? spread.holders : spread.lacking).push_back(node);
+    if (has || !known.facts.alive) continue;
     awaited = true;
-    progress.copying |= known.grant && (known.grant->copying || known.grant->waits);
+    spread.copying |= leads ? known.grant && (known.grant->copying || known.grant->waits)
+                            : known.facts.redis_loading;
   }
-  std::ranges::sort(progress.holders);
-  progress.durable = voters >= quorum_copies();
-  if (!awaited && progress.durable) progress.stage = Stage::kDone;
-  return progress;
+  std::ranges::sort(spread.holders);
+  spread.durable = is_durable(spread.holders);
+  if (!awaited && spread.durable) spread.stage = Stage::kDone;
+  return spread;
 }
 
-Outcome Leadership::begin_restore(Instant now) {
-  Machine& m = *machine_;
-  const std::string& node = m.settings.node;
-  if (m.restore) return Machine::refused("a restore is under way at " + node);
-  if (m.in_split()) return Machine::refused(std::string(kNotInSplit));
-  if (m.lead) return Machine::refused(node + " is the primary");
-  if (!m.follows(now)) return Machine::refused("there is no primary: " + m.view.why);
-  if (!m.votes()) return Machine::refused(node + " does not vote");
-  if (!m.in_sync()) return Machine::refused(node + " is not in sync with the primary");
-  if (!m.redis.trouble.empty()) return Machine::refused(node + ": " + m.redis.trouble);
-  m.restore = Machine::Restore{};
-  m.restore->run_id = m.redis.run_id;
-  m.restore->wish = ++m.next_wish;
-  m.state.restoring = m.dirty = true;
-  m.settle(now);
-  return Done{};
+// Whether `node` is known to hold the backup. The fork table begins with the backup, so a position
+// in any of its epochs is enough.
+bool Restorer::holds(Instant now, const std::string& node) const {
+  if (node == core_.view.leader) return true;
+  if (core_.is_self(node))
+    return core_.ready_redis() &&
+           core_.fork_of(core_.own_position().value_or(Position{}).epoch) != nullptr;
+  if (core_.leading(now)) {
+    const std::optional<Grant>& grant = core_.peers.at(node).grant;
+    return grant && grant->in_sync && grant->intact;
+  }
+  const auto told = positions_.find(node);
+  return told != positions_.end() && core_.fork_of(told->second.epoch) != nullptr;
 }
 
-void Leadership::commit_restore(Instant now, std::string_view replid) {
-  Machine& m = *machine_;
-  if (!m.restore) return;
-  m.restore->replid = replid;
-  m.restore->next_ask = now;
-  m.restore->ask_until = now + Duration{m.times.patience.ms * kRestoreAsks};
-  m.settle(now);
+// quorum_copies() includes this leader's own copy, even if the leader has no vote.
+bool Restorer::is_durable(const Names& holders) const {
+  const auto counts = [&](const std::string& node) {
+    return core_.state.electorate.has(node) || (core_.lead && core_.is_self(node));
+  };
+  return std::cmp_greater_equal(std::ranges::count_if(holders, counts), core_.quorum_copies());
 }
 
-void Leadership::end_restore(Instant now) {
-  machine_->restore.reset();
-  machine_->settle(now);
-}
-
-RestoreProgress Leadership::restore_progress(Instant now) const {
-  const Machine& m = *machine_;
-  if (!m.restore) return {RestoreProgress::Stage::kFailed, "no restore is under way"};
-  return m.is_restoring() ? m.restore_asking(now) : m.restore_spreading(now);
-}
-
-}  // namespace azimuth
+}  // namespace azimuth::policy

@@ -69,7 +69,7 @@ TEST_CASE("I3: a diverged member that is passed over does not vouch for the winn
   Promise diverged = whole({5, 900}), older = restarted({5, 500});
   diverged.diverged_at = {5, 400};
   older.counted_to = {5, 850};
-  CHECK_THAT(choose_among({{"b2", diverged}, {"c3", older}}).why,
+  CHECK_THAT(choose_among({{"b2", diverged}, {"c3", older}}).why.text(),
              Catch::Contains("waiting for a1"));
 }
 
@@ -121,8 +121,8 @@ TEST_CASE(
   CHECK(choose_among({{"b2", whole({5, 310})}}).winner.empty());
   const Choice choice = choose_among({{"b2", whole({5, 310})}, {"c3", restarted({5, 100})}});
   CHECK(choice.winner.empty());
-  CHECK_THAT(choice.why, Catch::Contains("waiting for a1"));
-  CHECK_THAT(choice.why, Catch::Contains("c3 has restarted"));
+  CHECK_THAT(choice.why.text(), Catch::Contains("waiting for a1"));
+  CHECK_THAT(choice.why.text(), Catch::Contains("c3 has restarted"));
   // With all of them nothing more can be learnt.
   CHECK(choose_among(
             {{"a1", restarted({5, 200})}, {"b2", restarted({5, 310})}, {"c3", restarted({3, 400})}})
@@ -135,7 +135,7 @@ TEST_CASE(
   unplaced.alive = true;
   const Choice disks = choose_among({{"a1", unplaced}, {"b2", whole({5, 310})}, {"c3", unplaced}});
   CHECK(disks.winner.empty());
-  CHECK_THAT(disks.why, Catch::Contains("a1 and c3 have restarted with data of unknown age"));
+  CHECK_THAT(disks.why.text(), Catch::Contains("a1 and c3 have restarted with data of unknown age"));
   // Unless one of those led last, with an AOF, and ended in an orderly way.
   Promise leader = unplaced;
   leader.led = leader.accepted = 5;
@@ -201,7 +201,7 @@ TEST_CASE("a candidate that lacks much of what the last leader had waits for the
   far.leader_at = {5, 311 + kElectionLagBytesMax};
   const Choice choice = choose_among({{"b2", far}, {"c3", whole({3, 200})}});
   CHECK(choice.winner.empty());
-  CHECK_THAT(choice.why, Catch::Contains("b2 is the most current"));
+  CHECK_THAT(choice.why.text(), Catch::Contains("b2 is the most current"));
   CHECK(choose_among({{"a1", whole({1, 1})}, {"b2", far}, {"c3", whole({3, 200})}}).winner == "b2");
   far.leader_at = {5, 310 + kElectionLagBytesMax};
   CHECK(choose_among({{"b2", far}, {"c3", whole({3, 200})}}).winner == "b2");
@@ -223,7 +223,7 @@ TEST_CASE("without any lineage the one Redis that holds data wins, if all are se
   const Choice first = choose({kThree, two, {}, {}, {}, true});
   CHECK(first.winner.empty());
   CHECK(first.without_absent.empty());
-  CHECK_THAT(first.why, Catch::Contains("a1 and b2 hold data"));
+  CHECK_THAT(first.why.text(), Catch::Contains("a1 and b2 hold data"));
 }
 
 TEST_CASE("I5: all have restarted with append-only files: the disk of who led last has most") {
@@ -245,13 +245,13 @@ TEST_CASE("I5: all have restarted with append-only files: the disk of who led la
   const Choice early = choose_among({{"a1", kept(5, 0)}, {"b2", kept(5, 5)}});
   CHECK(early.winner.empty());
   CHECK(early.without_absent == "b2");
-  CHECK_THAT(early.why, Catch::Contains("waiting for c3"));
-  CHECK_THAT(early.why, Catch::Contains("AZIMUTH ELECT FORCE b2"));
+  CHECK_THAT(early.why.text(), Catch::Contains("waiting for c3"));
+  CHECK_THAT(early.why.text(), Catch::Contains("AZIMUTH ELECT FORCE b2"));
   Promise refusing = kept(5, 5);
   refusing.trouble = "Redis refuses CONFIG";
   const Choice stuck = choose_among({{"a1", kept(5, 0)}, {"b2", kept(5, 0)}, {"c3", refusing}});
   CHECK(stuck.winner.empty());
-  CHECK_THAT(stuck.why, Catch::Contains("c3 (Redis refuses CONFIG)"));
+  CHECK_THAT(stuck.why.text(), Catch::Contains("c3 (Redis refuses CONFIG)"));
 }
 
 TEST_CASE("I5: no older file wins over the append-only file of who led last") {
@@ -262,7 +262,7 @@ TEST_CASE("I5: no older file wins over the append-only file of who led last") {
   Promise file = restarted({5, 310});
   const Choice unsure = choose_among({{"a1", file}, {"b2", file}, {"c3", last}});
   CHECK(unsure.winner.empty());
-  CHECK_THAT(unsure.why, Catch::Contains("AZIMUTH ELECT FORCE a1"));  // it is known to hold most
+  CHECK_THAT(unsure.why.text(), Catch::Contains("AZIMUTH ELECT FORCE a1"));  // it is known to hold most
   // ... once it is certain that it is no more than a file.
   file.restarted = true;
   CHECK(choose_among({{"a1", file}, {"b2", file}, {"c3", last}}).winner == "c3");
@@ -386,7 +386,7 @@ TEST_CASE("I5: the last leader's file does not win over one that is known to hol
   SECTION("a Redis that ran all the time is advised") {
     const Choice choice = choose_among({{"a1", last}, {"b2", whole({5, 320})}});
     CHECK(choice.without_absent == "b2");
-    CHECK_THAT(choice.why, Catch::Contains("AZIMUTH ELECT FORCE b2"));
+    CHECK_THAT(choice.why.text(), Catch::Contains("AZIMUTH ELECT FORCE b2"));
   }
 }
 
@@ -432,7 +432,7 @@ TEST_CASE("a Redis that cannot be driven does not win; what it alone holds is no
   const Choice choice =
       choose_among({{"a1", refusing}, {"b2", whole({5, 309})}, {"c3", whole({5, 300})}});
   CHECK(choice.winner.empty());
-  CHECK_THAT(choice.why, Catch::Contains("a1 (Redis refuses CONFIG)"));
+  CHECK_THAT(choice.why.text(), Catch::Contains("a1 (Redis refuses CONFIG)"));
   refusing.position = {5, 100};
   CHECK(choose_among({{"a1", refusing}, {"c3", whole({5, 300})}}).winner == "c3");
 }
@@ -467,12 +467,12 @@ TEST_CASE("I5: where no majority is whole, who has no vote and holds more is for
   const Promises empty{{"a1", empty_one()}, {"b2", empty_one()}, {"c3", empty_one()}};
   CHECK(choose_among(empty).winner == "a1");
   CHECK(chosen(empty, {1, 1}).winner.empty());
-  CHECK_THAT(chosen(empty, {1, 1}).why, Catch::Contains("AZIMUTH ELECT FORCE d4"));
+  CHECK_THAT(chosen(empty, {1, 1}).why.text(), Catch::Contains("AZIMUTH ELECT FORCE d4"));
   const Promises older{
       {"a1", restarted({5, 310})}, {"b2", restarted({5, 305})}, {"c3", empty_one()}};
   CHECK(choose_among(older).winner == "a1");
   CHECK(chosen(older, {5, 311}).winner.empty());
-  CHECK_THAT(chosen(older, {5, 311}).why, Catch::Contains("AZIMUTH ELECT FORCE a1"));
+  CHECK_THAT(chosen(older, {5, 311}).why.text(), Catch::Contains("AZIMUTH ELECT FORCE a1"));
   CHECK(chosen(older, {5, 310}).winner == "a1");
   // Of no known lineage: its age is not known, unless it was ended in an orderly way.
   Promise unknown = empty_one();
@@ -494,11 +494,11 @@ TEST_CASE("I5: where no majority is whole, data that nobody can place are for pe
   };
   const Promises empty{{"a1", empty_one()}, {"b2", empty_one()}, {"c3", empty_one()}};
   CHECK(chosen(empty).winner.empty());
-  CHECK_THAT(chosen(empty).why, Catch::Contains("AZIMUTH ELECT FORCE d4"));
+  CHECK_THAT(chosen(empty).why.text(), Catch::Contains("AZIMUTH ELECT FORCE d4"));
   Promises older{{"a1", restarted({5, 310})}, {"b2", restarted({5, 305})}, {"c3", empty_one()}};
   CHECK(chosen(older).winner.empty());
-  CHECK_THAT(chosen(older).why, Catch::Contains("AZIMUTH ELECT FORCE d4"));
-  CHECK_THAT(chosen(older).why, Catch::Contains("AZIMUTH ELECT FORCE a1"));
+  CHECK_THAT(chosen(older).why.text(), Catch::Contains("AZIMUTH ELECT FORCE d4"));
+  CHECK_THAT(chosen(older).why.text(), Catch::Contains("AZIMUTH ELECT FORCE a1"));
   // All was ended in an orderly way, and its disk has all.
   older.at("a1").led = older.at("a1").accepted = 5;
   older.at("a1").rested = true;
@@ -518,7 +518,7 @@ TEST_CASE("whoever is advised to elect by force is told what that may cost") {
       {{"a1", unknown}, {"b2", unknown}, {"c3", whole({5, 300})}},
   };
   for (const Promises& promises : advised) {
-    const std::string why = choose_among(promises).why;
+    const std::string why = choose_among(promises).why.text();
     CHECK_THAT(why, Catch::Contains("ELECT FORCE"));
     CHECK_THAT(why, Catch::EndsWith("force may lose acknowledged writes, even quorum ones"));
   }
@@ -586,6 +586,14 @@ TEST_CASE("I3: no electorate of up to five elects without a quorum write that so
   }
   CHECK(elected > 0);
   CHECK(wrong == 0);
+}
+
+TEST_CASE("the advice to elect by force is found again in the text of a BallotOver") {
+  const Why sent = GENERATE(Why{"waiting for a1; b2 has restarted"},
+                            Why{"waiting for a1; b2 has restarted", "; AZIMUTH ELECT FORCE b2"},
+                            Why{"a1 and b2 hold data", ": choose by AZIMUTH ELECT FORCE; or not"});
+  CHECK(Why::from_text(sent.text()).fact == sent.fact);
+  CHECK(Why::from_text(sent.text()).force_advice == sent.force_advice);
 }
 
 }  // namespace azimuth::choice_test

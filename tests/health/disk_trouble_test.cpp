@@ -49,4 +49,14 @@ TEST_CASE("where all disks fail the primary stays who it is, until one works aga
   CHECK(world.run_until([&] { return world.leader() == next; }, 70'000));
 }
 
+TEST_CASE("a primary with two causes to move has one back-off for both") {
+  World world;
+  three(world);
+  world.handed_over_drains = false;
+  world.node("a1").redis.disk_trouble = kFull;
+  world.node("a1").redis.priority_zero = true;
+  world.run(70'000);
+  CHECK(world.count("hand_over") == 4);  // at once, and after 5, 10 and 20 s more
+}
+
 }  // namespace azimuth::disk_trouble_test

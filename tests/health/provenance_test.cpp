@@ -48,7 +48,7 @@ TEST_CASE("replicas whose primary is gone elect the one that has most") {
 TEST_CASE("no replica is promoted while its primary answers outside the cluster") {
   const Choice choice = first_ballot(replica("r", 90, true), replica("r", 95, true), unused("u"));
   CHECK(choice.winner.empty());
-  CHECK(choice.why.find("replica of 10.0.0.9:6379") != std::string::npos);
+  CHECK(choice.why.text().find("replica of 10.0.0.9:6379") != std::string::npos);
 }
 
 TEST_CASE("I5: two primaries, or a replica of another one, are left to an operator") {

@@ -153,4 +153,55 @@ TEST_CASE_METHOD(Restoring, "I5: if the file is lost after the switch, the newes
   check_all_hold({"old", "late"});
 }
 
+TEST_CASE("a restore is durable only once enough voters hold it, also after a switchover") {
+  World world;
+  const Words ids{"a1", "b2", "c3", "d4", "e5"};
+  for (const std::string& id : ids) world.add(id, true, 5);
+  for (const std::string& id : ids) world.start(id);
+  REQUIRE(world.run_until_settled());
+  REQUIRE(world.leader() == "a1");
+  Leadership& loader = *world.node("b2").machine;
+  const auto progress = [&] { return loader.restore_progress(Instant{world.now()}); };
+  REQUIRE(loader.begin_restore(Instant{world.now()}).ok());
+  REQUIRE(world.run_until([&] { return progress().stage == Stage::kFenced; }));
+  FakeRedis& redis = world.node("b2").redis;
+  redis.replid = "backup";
+  redis.replid2.clear();
+  redis.words = {"new"};
+  world.run(100);
+  loader.commit_restore(Instant{world.now()}, "backup");
+  // Three members obey each fence, and get no copy.
+  const auto run_without_copies = [&](std::int64_t ms) {
+    for (; ms > 0; --ms) {
+      for (const char* id : {"c3", "d4", "e5"})
+        world.slow_orders[id] = world.node(id).redis.order.kind == OrderKind::kFollow ? 100'000 : 3;
+      world.run(1);
+    }
+  };
+  run_without_copies(2000);
+  REQUIRE(world.switch_over("b2", "a1").ok());
+  run_without_copies(3000);
+  REQUIRE(world.leader() == "a1");
+  CHECK(progress().holders == Words{"a1", "b2"});
+  CHECK(progress().stage == Stage::kSpreading);
+  CHECK_FALSE(progress().durable);
+  world.slow_orders.erase("c3");
+  world.run(1000);
+  CHECK(progress().holders == Words{"a1", "b2", "c3"});
+  CHECK(progress().durable);
+  world.slow_orders.clear();
+  CHECK(world.run_until([&] { return progress().stage == Stage::kDone; }));
+}
+
+TEST_CASE_METHOD(Restoring, "a failing disk moves the primary only after its restore has ended") {
+  world.forgive();
+  load_and_commit();
+  REQUIRE(reaches(Stage::kDone));
+  world.node(loader).redis.disk_trouble = "its disk is full";
+  world.run(2000);
+  CHECK(world.leader() == loader);
+  machine().end_restore(now());
+  CHECK(world.run_until([&] { return !world.leader().empty() && world.leader() != loader; }));
+}
+
 }  // namespace azimuth::restore_test

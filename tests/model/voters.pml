@@ -1,4 +1,4 @@
-/* Voters come and go, leaders change, and the founder's disk is put back to its first day (membership.cpp, memory.cpp).
+/* Voters come and go, leaders change, and the founder's disk is put back to its first day (electorate.cpp, memory.cpp).
  * Asserted: without such a disk, no leader is refused, and two majorities never save one version in different ways.
  * With it, the two others never take an electorate that stems from the old disk.
  *

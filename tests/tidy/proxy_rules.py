@@ -15,6 +15,13 @@ LINES = {
 # The files that may lie in a parent itself. They are to the right of all its folders.
 ON_TOP = re.compile(r"proxy/(?:main\.cpp|cli\.h|cli\.cpp|control/[^/]+)")
 
+# The core of leadership, and the types that it builds on. They include no other file of leadership or replication.
+CORE = re.compile(r"health/leadership/(?:consensus/"
+                  r"|(?:choice|era|group_state|leadership_messages|leadership_types|split_history)\.)")
+# The header with the core's commands, and the files that may include it. All others can only read the core.
+COMMANDS = "health/leadership/consensus/consensus.h"
+FACADE = re.compile(r"health/leadership/(?:consensus/.+|leadership_machine\.h)")
+
 # proxy/redis is tested and simulated without sockets. <sys/uio.h> is allowed: iovec only describes memory.
 SOCKET_HEADER = re.compile(r"proxy/net/|uv[./]|hiredis/|openssl/|netinet/|arpa/|net/"
                            r"|(?:sys/)?(?:socket|un|e?poll|select|ioctl|netdb|unistd|fcntl)\.h")
@@ -76,6 +83,10 @@ def direction(path, text):
     for number, name in includes:
         if path.startswith("proxy/redis/") and SOCKET_HEADER.match(name):
             yield number, f"proxy/redis works without sockets and the event loop, but includes {name}"
+        if CORE.match(path) and name.startswith(("health/leadership/", "health/replication/")) and not CORE.match(name):
+            yield number, f"the core of leadership knows no policy, but includes {name}"
+        if name == COMMANDS and not FACADE.fullmatch(path):
+            yield number, "only Leadership gives the core commands: include consensus_state.h"
 
 
 def own_io(path, text):

@@ -59,6 +59,16 @@ class Rules(unittest.TestCase):
         self.assertIn("against the direction", str(findings("health/redis/a.h", '#include "health/leadership/a.h"')))
         self.assertIn("none of health's folders", str(findings("health/a.h", "")))
 
+    def test_the_core_of_leadership_stands_apart(self):
+        def found(path, name):
+            return str(findings("health/leadership/" + path, f'#include "health/{name}"'))
+        self.assertEqual(found("consensus/a.cpp", "leadership/choice.h"), "[]")
+        self.assertEqual(found("moves.cpp", "leadership/consensus/consensus_state.h"), "[]")
+        for name in ("leadership/policies.h", "leadership/leadership.h", "replication/tunnel_tree.h"):
+            self.assertIn("knows no policy", found("consensus/a.cpp", name))
+        self.assertIn("knows no policy", found("choice.h", "leadership/placement.h"))
+        self.assertIn("only Leadership", found("moves.cpp", "leadership/consensus/consensus.h"))
+
     def test_every_file_has_a_place(self):
         self.fails("none of proxy's folders", "", "misc/a.h")
         self.fails("none of proxy's folders", "", "a.h")

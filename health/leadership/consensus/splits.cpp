@@ -6,7 +6,7 @@
 
 #include "conf/limits.h"
 #include "conf/split_epoch.h"
-#include "health/leadership/leadership_machine.h"
+#include "health/leadership/consensus/consensus.h"
 #include "health/leadership/split_history.h"
 
 namespace azimuth {
@@ -25,41 +25,41 @@ std::uint64_t side_number(const Electorate& electorate, std::string_view node) {
 
 // --- the choice of a leader ----------------------------------------------------------------------
 
-bool Leadership::Machine::is_cut_off(Instant now) const {
+bool Consensus::is_cut_off(Instant now) const {
   if (!settings.splits || !in_group() || removed() || hears_majority()) return false;
-  return !ballot && busy(now, {}, 0).ms == 0;
+  return !ballot_ && busy(now, {}, 0).ms == 0;
 }
 
-void Leadership::Machine::split_progress(Instant now) {
+void Consensus::split_progress(Instant now) {
   if (!is_cut_off(now)) {
     if (in_split()) end_lead(now, "a majority of the voters answers again");
-    side.cut_off_since = side.claims_since = kNever;
+    side_.cut_off_since = side_.claims_since = kNever;
     return;
   }
-  side.cut_off_since = earlier_of(side.cut_off_since, now);
+  side_.cut_off_since = earlier_of(side_.cut_off_since, now);
   if (lead) return;
   const std::optional<Claim> claim = follows(now) ? std::nullopt : own_claim(now);
   if (!claim) {
-    side.claims_since = kNever;
+    side_.claims_since = kNever;
     return;
   }
-  side.claims_since = earlier_of(side.claims_since, now);
-  if (now >= side.next_claim) {
-    side.next_claim = now + times.renew;
+  side_.claims_since = earlier_of(side_.claims_since, now);
+  if (now >= side_.next_claim) {
+    side_.next_claim = now + times.renew;
     for (const std::string& voter : other_voters(state.electorate))
       if (alive(voter)) send(voter, *claim);
   }
-  if (now >= side.cut_off_since + times.split && now >= side.claims_since + times.claims &&
-      now >= side.outbid_until)
+  if (now >= side_.cut_off_since + times.split && now >= side_.claims_since + times.claims &&
+      now >= side_.outbid_until)
     lead_split(now);
 }
 
 // Nothing if this node cannot lead its side.
-std::optional<Claim> Leadership::Machine::own_claim(Instant now) const {
-  if (!votes() || !intact() || !redis.trouble.empty() || leaving || now < reluctant_until)
+std::optional<Claim> Consensus::own_claim(Instant now) const {
+  if (!votes() || !intact() || !redis.trouble.empty() || leaving || now < reluctant_until_)
     return std::nullopt;
   if (redis.diverged || (redis.priority_zero && !redis.master)) return std::nullopt;
-  if (is_beyond_era(highest + kEraReserve)) return std::nullopt;
+  if (is_beyond_era(highest_ + kEraReserve)) return std::nullopt;
   // A majority has replaced this primary, so its tail may be partly merged and must not grow.
   const std::uint64_t wrote = redis.master ? epoch_of(history(), redis.replid) : 0;
   if (wrote != 0 && wrote < majority_epoch()) return std::nullopt;
@@ -68,20 +68,20 @@ std::optional<Claim> Leadership::Machine::own_claim(Instant now) const {
   return Claim{state.promised, base_of(history(), *at), at->offset, redis.master, state.founding};
 }
 
-void Leadership::Machine::on_claim(Instant now, std::string_view from, const Claim& claim) {
+void Consensus::on_claim(Instant now, std::string_view from, const Claim& claim) {
   if (is_foreign(from, claim.founding)) return;
   see(claim.promised);
   const auto rank = [](const Claim& of) { return std::tie(of.base, of.offset, of.primary); };
   const std::optional<Claim> own = own_claim(now);
   if (!own || rank(claim) > rank(*own) || (rank(claim) == rank(*own) && from < settings.node))
-    side.outbid_until = now + times.lease;
+    side_.outbid_until = now + times.lease;
 }
 
 // The node first promises the epoch to itself, which shows behind a fence where its Redis ends.
-void Leadership::Machine::lead_split(Instant now) {
-  if (!pending || !is_split_epoch(pending->epoch)) {
+void Consensus::lead_split(Instant now) {
+  if (!pending_ || !is_split_epoch(pending_->epoch)) {
     Prepare own;
-    own.epoch = highest = next_split_epoch(highest, side_number(state.electorate, settings.node));
+    own.epoch = highest_ = next_split_epoch(highest_, side_number(state.electorate, settings.node));
     promise(now, settings.node, own);
   } else if (redis.done == OrderKind::kFence && redis.done_epoch == state.promised) {
     start_leading(now, state.promised, state.intact_run_id, false);
@@ -90,7 +90,7 @@ void Leadership::Machine::lead_split(Instant now) {
 
 // --- a follower ----------------------------------------------------------------------------------
 
-void Leadership::Machine::on_split_renew(Instant now, std::string_view from, const Renew& renew) {
+void Consensus::on_split_renew(Instant now, std::string_view from, const Renew& renew) {
   if (!is_cut_off(now)) return;
   // Of two leaders that meet, the later epoch stays. A refusal would make the other one outbid it.
   if (renew.epoch < state.promised && (lead || follows(now))) return;
@@ -101,8 +101,8 @@ void Leadership::Machine::on_split_renew(Instant now, std::string_view from, con
 }
 
 // A Redis that may not follow stays fenced until a majority leads. Its node still serves clients.
-bool Leadership::Machine::may_follow_split() {
-  if (side.joined == state.accepted || defective(Defect::kSplitOverwrites)) return true;
+bool Consensus::may_follow_split() {
+  if (side_.joined == state.accepted || defective(Defect::kSplitOverwrites)) return true;
   if (!ready_redis() || redis.done != OrderKind::kFence || redis.done_epoch != state.accepted)
     return false;
   const Position base = base_of(state.forks, {state.accepted, 0});
@@ -112,13 +112,13 @@ bool Leadership::Machine::may_follow_split() {
   } else if (!redis.empty) {
     return false;
   }
-  side.joined = state.accepted;
+  side_.joined = state.accepted;
   return true;
 }
 
 // --- what is remembered --------------------------------------------------------------------------
 
-void Leadership::Machine::accept(std::uint64_t epoch, std::string_view leader) {
+void Consensus::accept(std::uint64_t epoch, std::string_view leader) {
   SplitState& split = state.split;
   if (is_split_epoch(epoch) && !in_split()) {
     split.accepted = state.accepted;
@@ -136,34 +136,34 @@ void Leadership::Machine::accept(std::uint64_t epoch, std::string_view leader) {
   state.members.behind.clear();
   state.accepted = epoch;
   state.leader = leader;
-  dirty = true;
+  dirty_ = true;
 }
 
 // A restore, and a winner with an AOF, begin a new table. The old data keeps its position until it
 // is replaced, so that an election still finds the most current copy if the new data is lost first.
-void Leadership::Machine::take_forks(const std::vector<Fork>& forks, bool restored) {
+void Consensus::take_forks(const std::vector<Fork>& forks, bool restored) {
   const bool anew = !state.forks.empty() && forks.size() == 1 &&
                     forks.front().replid != state.forks.back().replid;
   const bool parts = restored || anew || state.split != SplitState{} ||
                      ends_in_split(state.forks) || ends_in_split(forks);
   if (parts && settings.has_redis) state.split.kept = history();
   state.forks = forks;
-  dirty = true;
+  dirty_ = true;
 }
 
 // Records the epoch that this node leads, once its Redis is promoted.
-void Leadership::Machine::add_fork(std::vector<Fork> forks, const std::optional<Position>& from) {
+void Consensus::add_fork(std::vector<Fork> forks, const std::optional<Position>& from) {
   if (in_split() && from) forks = with_room_for_split(forks, *from).value_or(forks);
   const Fork fork{state.accepted, redis.replid, from ? from->offset : 0};
   state.forks = forked(std::move(forks), from, fork);
   state.split.kept.clear();
   state.split.wrote = in_split();
   state.restoring = false;
-  dirty = true;
+  dirty_ = true;
 }
 
 // A Redis that is in sync holds its leader's history and nothing else.
-void Leadership::Machine::note_rejoined() {
+void Consensus::note_rejoined() {
   if (lead || !in_sync()) return;
   if (state.split.kept.empty() && !state.split.wrote) return;
   // Its AOF is still of the table before, until the rewrite has ended.
@@ -172,7 +172,7 @@ void Leadership::Machine::note_rejoined() {
     return;
   state.split.kept.clear();
   state.split.wrote = false;
-  dirty = true;
+  dirty_ = true;
 }
 
 }  // namespace azimuth

@@ -3,65 +3,65 @@
 #include <utility>
 
 #include "conf/limits.h"
-#include "health/leadership/leadership_machine.h"
+#include "health/leadership/consensus/consensus.h"
 #include "health/redis/parked.h"
 
 namespace azimuth {
 
-std::optional<Position> Leadership::Machine::own_position() const {
+std::optional<Position> ConsensusState::own_position() const {
   return position_of(history(), redis.replid, redis.offset, redis.replid2, redis.second_offset);
 }
 
-Position Leadership::Machine::place(const std::string& replid, std::uint64_t offset) const {
+Position Consensus::place(const std::string& replid, std::uint64_t offset) const {
   return base_of(history(), position_of(history(), replid, offset, {}, -1).value_or(Position{}));
 }
 
 // Redis has restarted with the data of an AOF that azimuth has watched.
-bool Leadership::Machine::has_mark() const {
+bool Consensus::has_mark() const {
   return redis.aof_mark && in_group() && restarted() && !state.restoring;
 }
 
 // Data that were the group's and have no place in its history, or none yet: Redis is silent, is
 // being loaded, or came back from a file without its lineage. (One that is `loading` and takes no
 // copy has thrown away what it held, for a copy that broke off.)
-bool Leadership::Machine::holds_unplaced() const {
+bool Consensus::holds_unplaced() const {
   if (!settings.has_redis || !state.adopted) return false;
   if (!redis.alive || redis.copying) return true;
   return !redis.loading && !redis.empty && !own_position() && !state.restoring;
 }
 
 // The very process that was last known to hold all that it ever acknowledged.
-bool Leadership::Machine::intact() const {
+bool Consensus::intact() const {
   return ready_redis() && !redis.run_id.empty() && redis.run_id == state.intact_run_id &&
          own_position();
 }
 
 // It has its data from its disk: it drew an id of its own when it started, and has got nothing from
 // anybody since, though it may have been told to follow. Or it is still parked.
-bool Leadership::Machine::restarted() const {
+bool Consensus::restarted() const {
   return ready_redis() && redis.run_id != state.intact_run_id &&
          (epoch_of(history(), redis.replid) == 0 || redis.primary == kParkedPrimary);
 }
 
-void Leadership::Machine::watch_intactness() {
+void Consensus::watch_intactness() {
   if (!redis.diverged)
-    diverged_at = {};
-  else if (diverged_at == Position{})
-    diverged_at = own_position().value_or(kNoLimit);
+    diverged_at_ = {};
+  else if (diverged_at_ == Position{})
+    diverged_at_ = own_position().value_or(kNoLimit);
   if (!settings.has_redis || lead) return;
   // A copy replaces what was there before it is whole itself. A whole one has the leader's data,
   // and so all that this process ever acknowledged, like one that was too quick to be seen. Only
   // who watched from its start to its end knows that; and that of a replica may be behind.
-  if (redis.alive && redis.loading && !carried_source().source.empty()) copied_nearby = true;
+  if (redis.alive && redis.loading && !carried_source().source.empty()) copied_nearby_ = true;
   if (redis.alive && redis.loading && !state.intact_run_id.empty()) {
-    copying_run_id = std::exchange(state.intact_run_id, {});
-    dirty = true;
-  } else if (ready_redis() && !copying_run_id.empty()) {
-    if (redis.run_id == copying_run_id && !copied_nearby) state.intact_run_id = copying_run_id;
-    copying_run_id.clear();
-    dirty = true;
+    copying_run_id_ = std::exchange(state.intact_run_id, {});
+    dirty_ = true;
+  } else if (ready_redis() && !copying_run_id_.empty()) {
+    if (redis.run_id == copying_run_id_ && !copied_nearby_) state.intact_run_id = copying_run_id_;
+    copying_run_id_.clear();
+    dirty_ = true;
   }
-  if (ready_redis()) copied_nearby = false;
+  if (ready_redis()) copied_nearby_ = false;
   if (!in_sync()) news.since_sync = 0;
   // The second Renew after the sync was certainly written after it: at its offset the Redis holds
   // what its former process had acknowledged.
@@ -69,11 +69,11 @@ void Leadership::Machine::watch_intactness() {
   // A split's leader may itself lack that.
   if (state.intact_run_id == redis.run_id || in_split()) return;
   state.intact_run_id = redis.run_id;
-  dirty = true;
+  dirty_ = true;
 }
 
 // A Redis that was never the group's is taken in only if nothing is lost by it.
-bool Leadership::Machine::may_adopt() {
+bool Consensus::may_adopt() {
   if (state.adopted) return true;
   if (!ready_redis()) return false;
   // That a Redis which takes writes is empty can be relied on only behind the fence.
@@ -83,36 +83,52 @@ bool Leadership::Machine::may_adopt() {
                            std::cmp_greater_equal(redis.offset, redis.second_offset) &&
                            !defective(Defect::kFormerIdAdopted);
   if (!redis.empty && (!own_position() || wrote_since)) {
-    stays_out = "the Redis of " + settings.node +
-                " holds data of unknown origin, and to join would wipe them: stop that "
-                "redis-server, move its dump and append-only files away and start it empty; or, if "
-                "the cluster has no primary, make it the primary with AZIMUTH ELECT FORCE " +
-                settings.node + std::string(kForceCosts);
+    stays_out = true;
     return false;
   }
   state.adopted = true;
-  dirty = true;
+  dirty_ = true;
   return true;
 }
 
 // I13: no other Redis can be the primary of what this one holds. Either the group has not taken
 // it yet, or this node led last and is the only voter.
-bool Leadership::Machine::spares_redis() const {
+bool Consensus::spares_redis() const {
   if (removed()) return false;
   const bool is_to_follow = redis.empty && !state.leader.empty() && !is_self(state.leader);
   if (!state.adopted) return !own_position() && !(ready_redis() && is_to_follow);
-  const bool makes_way = hand_over || (ballot && !ballot->forced.empty()) || is_restoring();
+  const bool makes_way = hand_over || (ballot_ && !ballot_->forced.empty()) || is_restoring();
   const std::vector<std::string>& voters = state.electorate.voters;
   return voters.size() == 1 && is_self(voters.front()) && is_self(state.leader) && !makes_way;
 }
 
+// A Redis that has restarted or taken another copy has another replication id.
+bool ConsensusState::holds_backup() const {
+  return is_restoring() && ready_redis() && !restore->replid.empty() &&
+         redis.replid == restore->replid;
+}
+
+void Consensus::begin_restore() {
+  restore = Restore{};
+  state.restoring = dirty_ = true;
+}
+
+void Consensus::restore_progress() {
+  // The append-only file has the backup until the rewrite that follows a full copy has ended.
+  if (state.restoring && !is_restoring() && in_sync() && !redis.aof_uncertain) {
+    state.restoring = false;
+    dirty_ = true;
+  }
+  if (is_restoring() && !restore->replid.empty() && lead && lead->ready)
+    restore->epoch = lead->epoch;
+}
+
 // For how long this voter will have no part in an election.
-Duration Leadership::Machine::busy(Instant now, std::string_view asker,
-                                   std::uint64_t released) const {
+Duration Consensus::busy(Instant now, std::string_view asker, std::uint64_t released) const {
   Instant until = now;
   const bool given_up = released != 0 && released == state.accepted && asker == state.leader;
   if (!given_up) {
-    if (!defective(Defect::kVoteDuringLease)) until = later_of(until, held.until);
+    if (!defective(Defect::kVoteDuringLease)) until = later_of(until, held_until_);
     if (is_pledged()) until = later_of(until, now + times.grant);
     until = later_of(until, resting_until);
     if (lead && !is_self(asker) && !in_split()) until = later_of(until, lead->lease_until);
@@ -120,18 +136,30 @@ Duration Leadership::Machine::busy(Instant now, std::string_view asker,
   return until - now;
 }
 
-void Leadership::Machine::on_probe(Instant now, std::string_view from, const Probe& probe) {
+void Consensus::on_probe(Instant now, std::string_view from, const Probe& probe) {
   see(probe.epoch);
-  send(from, reply_to(now, from, probe));
+  ProbeReply reply = reply_to(now, from, probe);
+  if (!state.electorate.has(from)) {
+    const GroupView seen = present_view(now);
+    if (seen.leader.empty()) reply.why = seen.why.substr(0, kReasonBytesMax);
+  }
+  send(from, std::move(reply));
 }
 
-ProbeReply Leadership::Machine::reply_to(Instant now, std::string_view from,
-                                         const Probe& probe) const {
+ProbeReply Consensus::probe_all(Instant now) {
+  const Probe probe{state.accepted, 0};
+  for (const std::string& voter : other_voters(state.electorate)) peer(voter);
+  for (const auto& [node, known] : peers)
+    if (!state.electorate.removes(node)) send(node, probe);
+  return reply_to(now, settings.node, probe);
+}
+
+ProbeReply Consensus::reply_to(Instant now, std::string_view from, const Probe& probe) const {
   ProbeReply reply;
   reply.epoch = probe.epoch;
   reply.accepted = state.accepted;
   reply.promised = state.promised;
-  Duration wait = std::max(busy(now, from, probe.released), quiet_until - now);
+  Duration wait = std::max(busy(now, from, probe.released), quiet_until_ - now);
   // Who has promised and heard of no leader since remembers all that it has to: the winner of the
   // first ballot may be the only one to know that there is a group.
   reply.forgetful = state.forgetful || (!in_group() && state.promised == 0);
@@ -146,18 +174,14 @@ ProbeReply Leadership::Machine::reply_to(Instant now, std::string_view from,
   if (state.forgetful && is_self(state.leader)) reply.position = reply.at_least = {};
   reply.unplaced = holds_unplaced();
   reply.restarted = settings.has_redis && restarted();
-  reply.leader_at = leader_at;
-  if (leader_at != Position{})
-    reply.leader_heard_ms = static_cast<std::uint64_t>((now - leader_heard).ms);
-  if (!state.electorate.has(from)) {
-    const GroupView seen = present_view(now);
-    if (seen.leader.empty()) reply.why = seen.why.substr(0, kReasonBytesMax);
-  }
+  reply.leader_at = leader_at_;
+  if (leader_at_ != Position{})
+    reply.leader_heard_ms = static_cast<std::uint64_t>((now - leader_heard_).ms);
   return reply;
 }
 
-std::optional<Reject> Leadership::Machine::objection(Instant now, std::string_view from,
-                                                     const Prepare& prepare) const {
+std::optional<Reject> Consensus::objection(Instant now, std::string_view from,
+                                           const Prepare& prepare) const {
   const auto reject = [&](RejectReason reason, Duration wait = {}) {
     return Reject{prepare.epoch, state.promised, state.promised_to, reason,
                   static_cast<std::uint64_t>(wait.ms)};
@@ -165,7 +189,7 @@ std::optional<Reject> Leadership::Machine::objection(Instant now, std::string_vi
   if (prepare.bootstrap) {
     if (in_group() || !prepare.electorate.has(settings.node))
       return reject(RejectReason::kOtherGroup);
-    if ((settings.has_redis && !ready_redis()) || !reach.all_tried)
+    if ((settings.has_redis && !ready_redis()) || !all_ports_tried_)
       return reject(RejectReason::kNotReady, times.again);
   } else if (!in_group()) {
     // The first winner of all may not have been heard, nor those after it. Each had this node's
@@ -185,15 +209,15 @@ std::optional<Reject> Leadership::Machine::objection(Instant now, std::string_vi
   // By an operator's word also who has forgotten promises; not while a lease that it granted before
   // may live.
   const bool forgot = !prepare.bootstrap && (!in_group() || state.forgetful);
-  if (forgot && now < started + times.grant)
-    return reject(RejectReason::kWaiting, started + times.grant - now);
+  if (forgot && now < started_ + times.grant)
+    return reject(RejectReason::kWaiting, started_ + times.grant - now);
   const Duration wait = busy(now, from, prepare.released);
   if (wait.ms > 0)
     return reject(now < resting_until ? RejectReason::kWaiting : RejectReason::kLease, wait);
   return std::nullopt;
 }
 
-void Leadership::Machine::on_prepare(Instant now, std::string_view from, const Prepare& prepare) {
+void Consensus::on_prepare(Instant now, std::string_view from, const Prepare& prepare) {
   if (is_foreign(from, prepare.founding)) return;
   see(prepare.epoch);
   if (!prepare.bootstrap) notice_put_back(now, from, prepare.electorate);
@@ -202,11 +226,11 @@ void Leadership::Machine::on_prepare(Instant now, std::string_view from, const P
     send(from, *reject);
     // It will come again with a later epoch, and is to find nobody in its way.
     const bool rival = prepare.epoch == state.promised && is_self(state.promised_to);
-    if (rival && from < settings.node && ballot && ballot->winner.empty()) {
+    if (rival && from < settings.node && ballot_ && ballot_->winner.empty()) {
       event("ballot_yielded",
-            "epoch " + std::to_string(ballot->epoch) + " to " + std::string(from));
-      ballot.reset();
-      quiet_until = now + times.ballot;
+            "epoch " + std::to_string(ballot_->epoch) + " to " + std::string(from));
+      ballot_.reset();
+      quiet_until_ = now + times.ballot;
     }
     return;
   }
@@ -215,68 +239,67 @@ void Leadership::Machine::on_prepare(Instant now, std::string_view from, const P
 
 // From here on nothing is taken from an older epoch; the Redis is fenced and its tunnel cut, and
 // answer_pending() says where it ended.
-void Leadership::Machine::promise(Instant now, std::string_view coordinator,
-                                  const Prepare& prepare) {
+void Consensus::promise(Instant now, std::string_view coordinator, const Prepare& prepare) {
   if (prepare.epoch > state.promised) {
     state.promised = prepare.epoch;
     state.promised_to = coordinator;
-    dirty = !defective(Defect::kPromiseNotSaved);
+    dirty_ = !defective(Defect::kPromiseNotSaved);
     end_lead(now, "promised epoch " + std::to_string(prepare.epoch));
-    if (ballot && ballot->epoch < prepare.epoch) ballot.reset();
-    held = {};
-    search = {};
-    pending.reset();
-    if (!is_self(coordinator)) quiet_until = now + times.ballot;
+    if (ballot_ && ballot_->epoch < prepare.epoch) ballot_.reset();
+    held_until_ = {};
+    search_ = {};
+    pending_.reset();
+    if (!is_self(coordinator)) quiet_until_ = now + times.ballot;
   }
   // Of a group that begins it has acknowledged nothing yet.
   if (prepare.bootstrap && ready_redis() && state.intact_run_id != redis.run_id) {
     state.intact_run_id = redis.run_id;
-    dirty = true;
+    dirty_ = true;
   }
   if (prepare.forced && state.forgetful) {
     state.forgetful = false;
-    dirty = true;
+    dirty_ = true;
   }
-  if (pending && pending->answer) {
-    send(coordinator, *pending->answer);
+  if (pending_ && pending_->answer) {
+    send(coordinator, *pending_->answer);
     return;
   }
-  if (pending) return;
-  pending = Pending{};
-  pending->epoch = prepare.epoch;
-  pending->coordinator = coordinator;
-  pending->since = now;
-  pending->forced = prepare.forced;
-  pending->electorate = prepare.electorate;
+  if (pending_) return;
+  pending_ = Pending{};
+  pending_->epoch = prepare.epoch;
+  pending_->coordinator = coordinator;
+  pending_->since = now;
+  pending_->forced = prepare.forced;
+  pending_->electorate = prepare.electorate;
 }
 
-void Leadership::Machine::answer_pending(Instant now) {
-  if (!pending || pending->shown) return;
-  const bool stands = redis.done == OrderKind::kFence && redis.done_epoch == pending->epoch &&
+void Consensus::answer_pending(Instant now) {
+  if (!pending_ || pending_->shown) return;
+  const bool stands = redis.done == OrderKind::kFence && redis.done_epoch == pending_->epoch &&
                       (!redis.link_up || redis.spared);
   const bool shown = !settings.has_redis || (ready_redis() && stands);
-  const bool may_show = settings.has_redis && (ready_redis() || !redis_seen);
-  if (pending->answer) {
+  const bool may_show = settings.has_redis && (ready_redis() || !redis_seen_);
+  if (pending_->answer) {
     // A Redis under load may need longer, and the ballot may still be open: what it has shown now
     // counts. But who may have won did so with the process that it told of.
-    if (!shown || (pending->answer->alive && redis.run_id != pending->run_id)) return;
-  } else if (may_show && !shown && now < pending->since + times.fence_wait) {
+    if (!shown || (pending_->answer->alive && redis.run_id != pending_->run_id)) return;
+  } else if (may_show && !shown && now < pending_->since + times.fence_wait) {
     return;
   }
-  pending->shown = shown;
-  pending->answer = stated(shown);
-  pending->run_id = redis.run_id;
-  const std::string coordinator = pending->coordinator;
-  const Promise answer = *pending->answer;
+  pending_->shown = shown;
+  pending_->answer = stated(shown);
+  pending_->run_id = redis.run_id;
+  const std::string coordinator = pending_->coordinator;
+  const Promise answer = *pending_->answer;
   if (is_self(coordinator))
     on_promise(now, coordinator, answer);
   else
     send(coordinator, answer);
 }
 
-Promise Leadership::Machine::stated(bool shown) const {
+Promise Consensus::stated(bool shown) const {
   Promise promise;
-  promise.epoch = pending->epoch;
+  promise.epoch = pending_->epoch;
   promise.has_redis = settings.has_redis;
   promise.alive = ready_redis();
   promise.marked = has_mark() && !(redis.empty && defective(Defect::kEmptyIsLost));
@@ -307,7 +330,7 @@ Promise Leadership::Machine::stated(bool shown) const {
         promise.appended = place(mark.reached->replid, 0);
     }
   }
-  promise.diverged_at = diverged_at;
+  promise.diverged_at = diverged_at_;
   promise.priority_zero = redis.priority_zero;
   promise.counted_to = news.counted_to;
   promise.behind = state.members.behind;
@@ -316,14 +339,14 @@ Promise Leadership::Machine::stated(bool shown) const {
   promise.rested = promise.led != 0 && state.rested == promise.led;
   promise.copy_format = copy_format(redis.release);
   promise.trouble = redis.trouble.substr(0, kReasonBytesMax);
-  promise.reluctant = leaving || last_now < reluctant_until || redis.refuses_users;
+  promise.reluctant = leaving || last_now < reluctant_until_ || redis.refuses_users;
   promise.restored = holds_backup();
-  if (holds_untaken() && !redis.empty && !pending->forced)
+  if (holds_untaken() && !redis.empty && !pending_->forced)
     promise.trouble = "it holds the file of a restore that has not completed";
   if (is_restoring() && !promise.restored) promise.trouble = "it is loading a backup";
-  promise.leader_at = leader_at;
+  promise.leader_at = leader_at_;
   if (!in_group() && promise.alive) promise.provenance = redis.provenance();
-  if (state.electorate.newer_than(pending->electorate)) {
+  if (state.electorate.newer_than(pending_->electorate)) {
     promise.electorate = state.electorate;
     promise.committed = state.members.committed;
   }

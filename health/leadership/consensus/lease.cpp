@@ -4,36 +4,37 @@
 #include <utility>
 
 #include "conf/limits.h"
-#include "health/leadership/leadership_machine.h"
+#include "health/leadership/consensus/consensus.h"
 
 namespace azimuth {
+namespace {
 
-void Leadership::Machine::start_leading(Instant now, std::uint64_t epoch, std::string run_id,
-                                        bool resumed) {
+// No datagram outlives so many restarts of a leader in one epoch.
+constexpr std::size_t kBootsLeftMost = 8;
+
+}  // namespace
+
+void Consensus::start_leading(Instant now, std::uint64_t epoch, std::string run_id, bool by_hand) {
   if (state.accepted != epoch || state.leader != settings.node) accept(epoch, settings.node);
   // Its own, so that a change which died with an older leader is overruled wherever it is known: by
   // a majority from its first lease on, since nobody grants one without the electorate.
   if (state.electorate.epoch != epoch && !in_split()) {
     state.electorate.epoch = epoch;
     ++state.electorate.version;
-    dirty = true;
+    dirty_ = true;
   }
-  pending.reset();
-  held = {};
+  pending_.reset();
+  held_until_ = {};
   news = {};
-  search = {};
+  search_ = {};
   change.reset();
-  why.clear();
+  why = {};
   lead = Lead{};
   lead->epoch = epoch;
   lead->since = lead->round = lead->next_round = now;
   lead->pace = times;
-  lead->lease_until = kLongAgo;
   lead->without_since = now;
-  lead->resumed = resumed;
   lead->run_id = std::move(run_id);
-  const auto leases = [&](std::int64_t tenths) { return Duration{times.lease.ms * tenths / 10}; };
-  lead->tree = TunnelTree(now, {leases(30), leases(5), leases(100), leases(600)});
   for (auto& [node, known] : peers) {
     known.grant.reset();
     known.granted = known.granted_until = known.heard = known.in_sync_at = kLongAgo;
@@ -41,23 +42,21 @@ void Leadership::Machine::start_leading(Instant now, std::uint64_t epoch, std::s
     known.refuses = false;
     known.hastened = kLongAgo;
   }
-  wished.reset();
-  answered.clear();
+  advisor_->on_elected(now, by_hand);
   event("elected", settings.node + " in epoch " + std::to_string(epoch));
 }
 
-void Leadership::Machine::end_lead(Instant now, std::string_view reason) {
+void Consensus::end_lead(Instant now, std::string_view reason) {
   if (!lead) return;
   event("stepped_down", "epoch " + std::to_string(lead->epoch) + ": " + std::string(reason));
   lead.reset();
   hand_over.reset();
   change.reset();
-  wished.reset();
-  search = {};
-  search.next = now;
+  search_ = {};
+  search_.next = now;
 }
 
-void Leadership::Machine::lead_progress(Instant now) {
+void Consensus::lead_progress(Instant now) {
   if (!lead) return;
   if (removed()) return end_lead(now, "it was taken out of the cluster");
   if (const std::string lost = redis_lost(); !lost.empty()) return re_elect(now, lost);
@@ -77,24 +76,22 @@ void Leadership::Machine::lead_progress(Instant now) {
     // The only Redis with data has no rival, and its tap may have to wait for a snapshot.
     const bool late = now >= lead->promote_by && (state.adopted || !redis.spared || redis.empty);
     if (!lead->ready && !hand_over && (late || !redis.trouble.empty())) {
-      reluctant_until = now + times.patience;
+      reluctant_until_ = now + times.patience;
       return re_elect(now, late ? "its Redis was not promoted in time" : redis.trouble);
     }
     if (lead->refused_since != kNever && !hand_over &&
         now >= lead->refused_since + times.fence_wait && now >= may_re_elect_at())
       return re_elect(now, "a voter has voted in a later epoch");
     // A new era overrules any other electorate, so it must carry one that a majority has.
-    const bool may_outrun = followed != era_end(followed) || (committed() && !in_split());
-    if (followed > lead->epoch && may_outrun && lead->ready && !hand_over &&
+    const bool may_outrun = followed_ != era_end(followed_) || (committed() && !in_split());
+    if (followed_ > lead->epoch && may_outrun && lead->ready && !hand_over &&
         now >= may_re_elect_at())
       return outrun_sidecars(now);
   }
-  tree_progress(now);
-  send_rounds(now);
 }
 
 // What ends this leadership for good: what it won with is gone.
-std::string Leadership::Machine::redis_lost() const {
+std::string Consensus::redis_lost() const {
   if (!lead->claimed) {
     const bool another = ready_redis() && redis.run_id != lead->run_id;
     return another ? "its Redis has restarted" : "";
@@ -110,7 +107,7 @@ std::string Leadership::Machine::redis_lost() const {
 }
 
 // The lease lasts for as long as the grants of a majority do.
-void Leadership::Machine::renew_lease(Instant now) {
+void Consensus::renew_lease(Instant now) {
   std::vector<Instant> ends;
   for (const std::string& voter : state.electorate.voters) {
     const auto found = peers.find(voter);
@@ -131,7 +128,7 @@ void Leadership::Machine::renew_lease(Instant now) {
   if (defective(Defect::kWriteAfterLease)) lead->lease_until = lead->lease_until + times.lease;
 }
 
-void Leadership::Machine::hold_or_lose(Instant now) {
+void Consensus::hold_or_lose(Instant now) {
   const bool leased = leading(now);
   if (leased != lead->leased) {
     lead->leased = leased;
@@ -140,13 +137,13 @@ void Leadership::Machine::hold_or_lose(Instant now) {
     lead->ready = false;
     if (!leased) {
       hand_over.reset();
-      why = "the lease of " + settings.node + " ran out: no majority of the voters answers";
+      why = {"the lease of " + settings.node + " ran out: no majority of the voters answers"};
     }
     event(leased ? "lease_held" : "lease_lost", "epoch " + std::to_string(lead->epoch));
   }
   if (leased && !in_split() && state.founding == 0 && state.electorate.version == 1) {
-    state.founding = std::max(1U, static_cast<std::uint32_t>(boot ^ (boot >> 32U)));
-    dirty = true;
+    state.founding = std::max(1U, static_cast<std::uint32_t>(boot_ ^ (boot_ >> 32U)));
+    dirty_ = true;
     lead->next_round = now;  // which says it
   }
   if (leased) return;
@@ -162,11 +159,11 @@ void Leadership::Machine::hold_or_lose(Instant now) {
 }
 
 // The first grants wait for the voters' disks.
-Instant Leadership::Machine::gives_up_at() const {
+Instant Consensus::gives_up_at() const {
   return lead->without_since + (lead->without_since == lead->since ? times.ballot : times.lease);
 }
 
-void Leadership::Machine::become_ready(Instant now) {
+void Consensus::become_ready(Instant now) {
   if (const Fork* fork = fork_of(lead->epoch)) {
     if (fork->replid != redis.replid)
       return re_elect(now, "its Redis has another replication id than before");
@@ -176,21 +173,22 @@ void Leadership::Machine::become_ready(Instant now) {
   if (state.intact_run_id != redis.run_id || !state.adopted) {
     state.intact_run_id = redis.run_id;
     state.adopted = true;
-    dirty = true;
+    dirty_ = true;
   }
-  if (state.rested != 0) dirty = true;
+  if (state.rested != 0) dirty_ = true;
   state.rested = 0;
   lead->ready = true;
-  absent_since.reset();
-  reluctant_until = kLongAgo;
+  absent_since_.reset();
+  reluctant_until_ = kLongAgo;
   lead->next_round = now;
-  ballots_failed = 0;
-  why.clear();
+  ballots_failed_ = 0;
+  why = {};
   event("leads", settings.node + " in epoch " + std::to_string(lead->epoch) + " from offset " +
                      std::to_string(redis.offset));
 }
 
-void Leadership::Machine::send_rounds(Instant now) {
+void Consensus::send_rounds(Instant now) {
+  if (!lead) return;
   if (now >= lead->next_round) {
     lead->round = now;
     lead->next_round = now + lead->pace.renew;
@@ -217,16 +215,20 @@ void Leadership::Machine::send_rounds(Instant now) {
   }
 }
 
-void Leadership::Machine::send_renew(Instant now, const std::string& node) {
+void Consensus::ask_again(Instant now, const std::string& node) {
+  if (leading(now) && peers.contains(node)) send_renew(now, node);
+}
+
+void Consensus::send_renew(Instant now, const std::string& node) {
   Renew renew;
   renew.epoch = lead->epoch;
-  renew.boot = boot;
+  renew.boot = boot_;
   renew.asked_ms = static_cast<std::uint64_t>(now.ms);
   renew.offset = redis.offset;
   renew.ready = lead->ready;
   renew.quorum_copies = quorum_copies();
   renew.founding = state.founding;
-  const TreeOrder source = lead->tree.order_of(node);
+  const SourceOrder source = advisor_->source_of(node);
   renew.source_version = source.version;
   renew.source = source.source;
   const Peer* known = peer(node);
@@ -253,7 +255,7 @@ void Leadership::Machine::send_renew(Instant now, const std::string& node) {
   send(node, std::move(renew));
 }
 
-void Leadership::Machine::on_renew(Instant now, std::string_view from, const Renew& renew) {
+void Consensus::on_renew(Instant now, std::string_view from, const Renew& renew) {
   if (is_foreign(from, renew.founding) || !admits_leader(now, from, renew)) return;
   see(renew.epoch);
   const bool rival = renew.epoch == state.accepted && state.leader != from;
@@ -273,17 +275,17 @@ void Leadership::Machine::on_renew(Instant now, std::string_view from, const Ren
   send_grant(from, renew.epoch, learned);
 }
 
-bool Leadership::Machine::in_sync() const {
+bool ConsensusState::in_sync() const {
   return settings.has_redis && ready_redis() && redis.done == OrderKind::kFollow &&
          redis.done_epoch == state.accepted && news.epoch == state.accepted && !redis.diverged;
 }
 
-void Leadership::Machine::send_grant(std::string_view leader, std::uint64_t epoch, bool learned) {
+void Consensus::send_grant(std::string_view leader, std::uint64_t epoch, bool learned) {
   Grant grant;
   grant.epoch = epoch;
   grant.leader_boot = news.leader_boot;
   grant.asked_ms = news.asked_ms;
-  grant.boot = boot;
+  grant.boot = boot_;
   grant.has_redis = settings.has_redis;
   grant.lease_ms = static_cast<std::uint32_t>(times.lease.ms);
   if (learned) {
@@ -298,7 +300,7 @@ void Leadership::Machine::send_grant(std::string_view leader, std::uint64_t epoc
     grant.copies_broken = redis.copies_broken;
     grant.copy_format = copy_format(redis.release);
     grant.prefer_digest = settings.prefer.digest();
-    grant.reluctant = last_now < reluctant_until || redis.refuses_users;
+    grant.reluctant = last_now < reluctant_until_ || redis.refuses_users;
     grant.priority_zero = redis.priority_zero;
     news.told_source = carried_source();
     grant.source_version = news.told_source.version;
@@ -313,7 +315,7 @@ void Leadership::Machine::send_grant(std::string_view leader, std::uint64_t epoc
 
 // A follower that has come into sync need not wait for the next round to say so. It grants no more
 // by it: the lease is counted from the same question.
-void Leadership::Machine::tell_sync() {
+void Consensus::tell_sync() {
   if (lead || news.epoch == 0 || news.epoch != state.accepted || state.promised != state.accepted)
     return;
   if (news.told_in_sync == in_sync() && news.told_intact == intact() &&
@@ -323,7 +325,7 @@ void Leadership::Machine::tell_sync() {
 }
 
 // Takes what the leader says for true; false where it cannot yet.
-bool Leadership::Machine::learn(Instant now, std::string_view from, const Renew& renew) {
+bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   if (!in_group()) {
     if (renew.electorate.version == 0) return false;
     // A voter that knows of no promise has lost its state.
@@ -331,15 +333,16 @@ bool Leadership::Machine::learn(Instant now, std::string_view from, const Renew&
     state.forgetful = state.promised == 0 && was && !defective(Defect::kAmnesiacVotes);
     // A voter took part in the first ballot and agreed to its outcome, or was the group's before.
     // But a Redis without a fence may have been written to since it promised as an empty one.
-    const bool agreed = pending && pending->answer && (!pending->answer->empty || pending->forced);
-    const bool open = settings.has_redis && state.promised != 0 && (!redis_seen || redis.spared);
+    const bool agreed =
+        pending_ && pending_->answer && (!pending_->answer->empty || pending_->forced);
+    const bool open = settings.has_redis && state.promised != 0 && (!redis_seen_ || redis.spared);
     state.adopted = renew.electorate.has(settings.node) && (agreed || !open);
   }
   if (renew.epoch > state.accepted) {
     end_lead(now, std::string(from) + " leads epoch " + std::to_string(renew.epoch));
-    if (ballot && ballot->epoch <= renew.epoch) ballot.reset();
-    pending.reset();
-    search = {};
+    if (ballot_ && ballot_->epoch <= renew.epoch) ballot_.reset();
+    pending_.reset();
+    search_ = {};
     if (renew.epoch > state.promised) {
       state.promised = renew.epoch;
       state.promised_to = from;
@@ -347,10 +350,10 @@ bool Leadership::Machine::learn(Instant now, std::string_view from, const Renew&
     accept(renew.epoch, from);
     news = {};
     news.epoch = renew.epoch;
-    quiet_until = earlier_of(quiet_until, now + times.lease);  // that ballot is over
-    ballots_failed = 0;
-    absent_since.reset();
-    why.clear();
+    quiet_until_ = earlier_of(quiet_until_, now + times.lease);  // that ballot is over
+    ballots_failed_ = 0;
+    absent_since_.reset();
+    why = {};
     event("follows", std::string(from) + " in epoch " + std::to_string(renew.epoch));
   }
   adopt(renew.electorate);
@@ -360,20 +363,20 @@ bool Leadership::Machine::learn(Instant now, std::string_view from, const Renew&
   if (!renew.committed.empty() && renew.committed.back().last <= state.electorate.version &&
       (committed.empty() || committed.back().last < renew.committed.back().last)) {
     committed = renew.committed;
-    dirty = true;
+    dirty_ = true;
   }
   // An earlier Renew may come late, from before this Redis's copies were counted again.
   const bool is_newest = renew.boot != news.leader_boot || renew.asked_ms >= news.asked_ms;
-  if (is_newest && now > in_sync_at + times.grace) news.counted_to = renew.counted_to;
-  if (state.forgetful && renew.readmitted == boot) {
+  if (is_newest && now > in_sync_at_ + times.grace) news.counted_to = renew.counted_to;
+  if (state.forgetful && renew.readmitted == boot_) {
     state.forgetful = false;
-    dirty = true;
+    dirty_ = true;
     event("readmitted", "votes again from epoch " + std::to_string(renew.epoch));
   }
-  if (!state.forgetful && !in_split()) held = {renew.epoch, now + times.grant};
+  if (!state.forgetful && !in_split()) held_until_ = now + times.grant;
   if (state.founding == 0 && renew.founding != 0) {
     state.founding = renew.founding;
-    dirty = true;
+    dirty_ = true;
   }
   news.epoch = renew.epoch;
   news.valid_until = now + times.grant;
@@ -382,15 +385,43 @@ bool Leadership::Machine::learn(Instant now, std::string_view from, const Renew&
   news.quorum_copies = renew.quorum_copies;
   take_source(now, renew);
   if (renew.ready && !in_split()) {
-    leader_at = {renew.epoch, renew.offset};
-    leader_heard = now;
+    leader_at_ = {renew.epoch, renew.offset};
+    leader_heard_ = now;
   }
   return true;
 }
 
-void Leadership::Machine::on_grant(Instant now, std::string_view from, const Grant& grant) {
+// Datagrams overtake each other, so an older order from the same process of the leader is void. So
+// is any order from a process that another has replaced, but only for as long as a datagram may be
+// under way: the first datagram that is heard from a process may itself be a late one.
+void Consensus::take_source(Instant now, const Renew& renew) {
+  if (renew.boot == news.source_boot) {
+    if (renew.source_version <= news.source_version) return;
+  } else {
+    std::deque<News::BootLeft>& left = news.boots_left;
+    std::erase_if(left, [&](const News::BootLeft& each) { return now >= each.until; });
+    const auto is_it = [&](const News::BootLeft& each) { return each.boot == renew.boot; };
+    if (std::any_of(left.begin(), left.end(), is_it)) return;
+    if (news.source_boot != 0) left.push_back({news.source_boot, now + times.patience});
+    if (left.size() > kBootsLeftMost) left.pop_front();
+    news.source_boot = renew.boot;
+  }
+  news.source_version = renew.source_version;
+  if (renew.source_version == 0) return;  // the leader has just started, and has no order yet
+  news.source = renew.source == settings.node ? std::string() : renew.source;
+}
+
+SourceOrder Consensus::carried_source() const {
+  if (carried_.epoch != state.accepted) return {};
+  SourceOrder told;
+  told.source = carried_.node == state.leader ? std::string() : carried_.node;
+  if (told.source == news.source) told.version = news.source_version;
+  return told;
+}
+
+void Consensus::on_grant(Instant now, std::string_view from, const Grant& grant) {
   const Instant asked{static_cast<std::int64_t>(grant.asked_ms)};
-  if (!lead || grant.epoch != lead->epoch || grant.leader_boot != boot || asked > now) return;
+  if (!lead || grant.epoch != lead->epoch || grant.leader_boot != boot_ || asked > now) return;
   Peer* known = peer(from);
   if (!known) return;
   if (known->heard > asked) return;  // an older answer came later
@@ -424,7 +455,7 @@ void Leadership::Machine::on_grant(Instant now, std::string_view from, const Gra
   if (!refused) lead->refused_since = kNever;
 }
 
-void Leadership::Machine::on_refuse(Instant now, std::string_view from, const Refuse& refuse) {
+void Consensus::on_refuse(Instant now, std::string_view from, const Refuse& refuse) {
   see(refuse.promised);
   if (!lead || refuse.epoch != lead->epoch) return;
   // Who does not vote, or does no more, could never follow this epoch, nor hear that it is out.
@@ -437,14 +468,14 @@ void Leadership::Machine::on_refuse(Instant now, std::string_view from, const Re
 
 // The group goes on to a new epoch, by a ballot of this leader's own: the fastest way, since it can
 // give up its lease where others would have to wait for it.
-void Leadership::Machine::re_elect(Instant now, std::string_view reason) {
-  last_re_election = now;
+void Consensus::re_elect(Instant now, std::string_view reason) {
+  last_re_election_ = now;
   event("re_election", std::string(reason));
-  why = std::string(reason);
+  why = {std::string(reason)};
   // Without a lease it may be the only one that does not know better: ask before disturbing.
   if (!leading(now) || in_split()) return end_lead(now, reason);
   Ballot asked;
-  if (now >= reluctant_until && !redis.priority_zero) asked.preferred = settings.node;
+  if (now >= reluctant_until_ && !redis.priority_zero) asked.preferred = settings.node;
   start_ballot(now, std::move(asked));
 }
 

@@ -4,21 +4,21 @@
 #include <utility>
 
 #include "conf/limits.h"
-#include "health/leadership/leadership_machine.h"
+#include "health/leadership/consensus/consensus.h"
 
 namespace azimuth {
 
-void Leadership::Machine::memory_progress(Instant now) {
-  if (!view.leader.empty()) awaits_since = now;
+void Consensus::memory_progress(Instant now) {
+  if (!view.leader.empty()) awaits_since_ = now;
   if (in_sync()) {
-    in_sync_at = now;
+    in_sync_at_ = now;
     news.counted_to = {};
   }
   // A longer lease is saved before it is granted, and a shorter one when the longer has run out.
   std::uint32_t& saved = state.members.lease_ms;
   if (saved < times.lease.ms || (saved > times.lease.ms && now >= resting_until)) {
     saved = static_cast<std::uint32_t>(times.lease.ms);
-    dirty |= in_group();
+    dirty_ |= in_group();
   }
   forget([&](const std::string& node) { return state.electorate.removes(node); });
   for (const auto& [node, known] : peers) {
@@ -34,7 +34,7 @@ void Leadership::Machine::memory_progress(Instant now) {
 
 // --- members and witnesses -----------------------------------------------------------------------
 
-void Leadership::Machine::remember(std::string_view node, bool has_redis) {
+void Consensus::remember(std::string_view node, bool has_redis) {
   MembersState& members = state.members;
   std::vector<std::string>& names = has_redis ? members.with_redis : members.witnesses;
   const auto at = std::ranges::lower_bound(names, node);
@@ -42,44 +42,44 @@ void Leadership::Machine::remember(std::string_view node, bool has_redis) {
   const bool was_other = std::erase(has_redis ? members.witnesses : members.with_redis, node) > 0;
   const bool has_room = names.size() < kRememberedMax;
   if (has_room) names.emplace(at, node);
-  dirty |= (has_room || was_other) && in_group();
+  dirty_ |= (has_room || was_other) && in_group();
 }
 
-void Leadership::Machine::forget(const std::function<bool(const std::string&)>& is_gone) {
-  dirty |= std::erase_if(state.members.with_redis, is_gone) > 0;
-  dirty |= std::erase_if(state.members.witnesses, is_gone) > 0;
+void Consensus::forget(const std::function<bool(const std::string&)>& is_gone) {
+  dirty_ |= std::erase_if(state.members.with_redis, is_gone) > 0;
+  dirty_ |= std::erase_if(state.members.witnesses, is_gone) > 0;
 }
 
 // --- voters that are behind ----------------------------------------------------------------------
 
 // The leader first stops counting a voter's copies, and then reads its own offset, which is beyond
 // all that it has counted. The record leaves the disk before the view counts that voter again (I3).
-void Leadership::Machine::watch_behind(Instant now) {
+void Consensus::watch_behind(Instant now) {
   std::vector<Behind>& behind = state.members.behind;
-  dirty |= std::erase_if(behind, [&](auto& one) { return !state.electorate.has(one.node); }) > 0;
+  dirty_ |= std::erase_if(behind, [&](auto& one) { return !state.electorate.has(one.node); }) > 0;
   for (const std::string& voter : other_voters(state.electorate)) {
     Peer& known = *peer(voter);
     const Duration wait = known.facts.alive ? times.ballot : times.grace;
     if (now < known.in_sync_at + wait) {
       known.uncounted.reset();
-      dirty |= std::erase_if(behind, [&](const Behind& one) { return one.node == voter; }) > 0;
+      dirty_ |= std::erase_if(behind, [&](const Behind& one) { return one.node == voter; }) > 0;
     } else if (!known.facts.member || now < lead->since + wait) {
       continue;
     } else if (!known.uncounted) {
       known.uncounted = now;
     } else if (redis.asked.at > *known.uncounted + times.again && counted_to(voter) == Position{}) {
       behind.push_back({voter, {lead->epoch, redis.offset}});
-      dirty = true;
+      dirty_ = true;
     }
   }
 }
 
-Position Leadership::Machine::counted_to(std::string_view node) const {
+Position Consensus::counted_to(std::string_view node) const {
   const auto found = std::ranges::find(state.members.behind, node, &Behind::node);
   return found == state.members.behind.end() ? Position{} : found->counted_to;
 }
 
-bool Leadership::Machine::is_behind(std::string_view node) const {
+bool Consensus::is_behind(std::string_view node) const {
   if (defective(Defect::kBehindStillCounted)) return false;
   const auto found = peers.find(node);
   return counted_to(node) != Position{} || (found != peers.end() && found->second.uncounted);
@@ -87,7 +87,7 @@ bool Leadership::Machine::is_behind(std::string_view node) const {
 
 // --- disks that were put back in time ------------------------------------------------------------
 
-void Leadership::Machine::note_committed() {
+void Consensus::note_committed() {
   std::vector<VersionRange>& ranges = state.members.committed;
   const std::uint64_t version = state.electorate.version;
   if (!ranges.empty() && ranges.back().last >= version) return;
@@ -100,13 +100,13 @@ void Leadership::Machine::note_committed() {
     if (ranges.size() == kVersionRangesMax) ranges.erase(ranges.begin());
     ranges.push_back({version, version, own});
   }
-  dirty = true;
+  dirty_ = true;
 }
 
 // Each leader goes on from every electorate that a majority has saved. One that does not was
 // elected by voters that have forgotten, and to follow it would erase what they forgot (I5).
-bool Leadership::Machine::contradicts(const Electorate& electorate,
-                                      const std::vector<VersionRange>& committed) const {
+bool Consensus::contradicts(const Electorate& electorate,
+                            const std::vector<VersionRange>& committed) const {
   if (defective(Defect::kAnyLeaderFollowed)) return false;
   const bool replaces = electorate.version != 0 && electorate.newer_than(state.electorate);
   return std::ranges::any_of(state.members.committed, [&](const VersionRange& own) {
@@ -119,8 +119,7 @@ bool Leadership::Machine::contradicts(const Electorate& electorate,
 
 // Only a sole voter can give others a vote. If it remembers no such thing, it is the one that has
 // forgotten, and goes on as a voter without its state.
-void Leadership::Machine::notice_put_back(Instant now, std::string_view from,
-                                          const Electorate& electorate) {
+void Consensus::notice_put_back(Instant now, std::string_view from, const Electorate& electorate) {
   std::vector<VersionRange>& own = state.members.committed;
   if (own.size() != 1 || electorate.version < own.front().first || !is_self(state.leader)) return;
   const std::vector<std::string> alone{settings.node};
@@ -130,13 +129,13 @@ void Leadership::Machine::notice_put_back(Instant now, std::string_view from,
       "the data_dir of " + settings.node + " is from before " + std::string(from) + " had a vote";
   event("put_back", reason, LogLevel::kWarn);
   end_lead(now, reason);
-  ballot.reset();
+  ballot_.reset();
   own.clear();
   state.electorate = electorate;
-  state.forgetful = dirty = true;
+  state.forgetful = dirty_ = true;
 }
 
-bool Leadership::Machine::admits_leader(Instant now, std::string_view from, const Renew& renew) {
+bool Consensus::admits_leader(Instant now, std::string_view from, const Renew& renew) {
   notice_put_back(now, from, renew.electorate);
   if (!contradicts(renew.electorate, renew.committed)) return true;
   const bool is_new = now >= put_back.until;
@@ -145,7 +144,7 @@ bool Leadership::Machine::admits_leader(Instant now, std::string_view from, cons
   return false;
 }
 
-std::string Leadership::Machine::put_back_in_words() const {
+std::string ConsensusState::put_back_in_words() const {
   return settings.node + " does not follow " + put_back.node +
          ", as they remember different elections: a data_dir was put back in time. Stop the nodes "
          "that are from the old copy, and start them without their group.state";

@@ -1,0 +1,348 @@
+// The inputs of Consensus, and its outputs: the order to Redis, the view, and when to wake.
+#include "health/leadership/consensus/consensus.h"
+
+#include <utility>
+
+#include "conf/limits.h"
+
+namespace azimuth {
+
+LeaseTimes::LeaseTimes(Duration length)
+    : lease(length),
+      grant{length.ms * 11 / 10},
+      renew{std::max<std::int64_t>(length.ms / 5, 1)},
+      again{std::max<std::int64_t>(length.ms * 6 / 100, 1)},
+      ballot(std::max(length, kTimesFloor)),
+      grace{length.ms * 4 / 10},
+      hearing{ballot.ms * 8 / 10},
+      fence_wait{ballot.ms * 3 / 10},
+      promotion{ballot.ms * 2},
+      rank_step{std::max<std::int64_t>(length.ms / 25, 1)},
+      readmission{ballot.ms * 13 / 10},
+      patience{ballot.ms * 5},
+      split{length.ms * 2},
+      claims{length.ms * 6 / 10} {}
+
+Consensus::Consensus(const LeadershipSettings& given, GroupState saved, std::uint64_t this_boot,
+                     Instant now)
+    : ConsensusState(given, std::move(saved), now),
+      boot_(this_boot),
+      started_(now),
+      highest_(state.promised),
+      in_sync_at_(now),
+      awaits_since_(now) {
+  // One that would be a group of its own first listens whether there is one already.
+  if (settings.bootstrap_expect == 1) next_bootstrap_ = now + times.ballot;
+  state.cluster = settings.cluster;
+  state.node = settings.node;
+  // A crash may have come between the saves of the two files.
+  std::erase_if(state.members.committed,
+                [&](const VersionRange& range) { return range.last > state.electorate.version; });
+  // To lead is to have granted no lease to anybody else: such an epoch may go on.
+  if (in_group() && state.leader != settings.node && !defective(Defect::kNoWaitAfterBoot))
+    resting_until = now + LeaseTimes(std::max(times.lease, {state.members.lease_ms})).grant;
+}
+
+void Consensus::start(Instant now, Advisor& policies) {
+  advisor_ = &policies;
+  if (in_group() && state.leader == settings.node && state.accepted == state.promised &&
+      settings.has_redis && !state.forgetful && !removed() && !state.intact_run_id.empty())
+    start_leading(now, state.accepted, state.intact_run_id, false);
+}
+
+// --- what is known -------------------------------------------------------------------------------
+
+const Fork* ConsensusState::fork_of(std::uint64_t epoch) const {
+  const auto found = std::find_if(state.forks.begin(), state.forks.end(),
+                                  [&](const Fork& fork) { return fork.epoch == epoch; });
+  return found == state.forks.end() ? nullptr : &*found;
+}
+
+// None for a stranger: only gossip and the electorate make peers.
+Consensus::Peer* Consensus::peer(std::string_view node) {
+  const auto found = peers.find(node);
+  if (found != peers.end()) return &found->second;
+  return state.electorate.has(node) ? &peers[std::string(node)] : nullptr;
+}
+
+bool ConsensusState::alive(std::string_view node) const {
+  const auto found = peers.find(node);
+  return is_self(node) || (found != peers.end() && found->second.facts.alive);
+}
+
+bool ConsensusState::has_redis(std::string_view node) const {
+  const auto found = peers.find(node);
+  return is_self(node) ? settings.has_redis : found != peers.end() && found->second.facts.member;
+}
+
+std::string_view ConsensusState::region_of(std::string_view node) const {
+  if (is_self(node)) return settings.region;
+  const auto found = peers.find(node);
+  return found == peers.end() ? std::string_view() : found->second.facts.region;
+}
+
+std::vector<std::string> ConsensusState::silent_voters() const {
+  std::vector<std::string> silent = state.electorate.voters;
+  std::erase_if(silent, [&](const std::string& voter) { return alive(voter); });
+  return silent;
+}
+
+bool ConsensusState::hears_majority() const {
+  return state.electorate.voters.size() - silent_voters().size() >= state.electorate.majority();
+}
+
+// Epochs say nothing between two groups: whichever went over to the other would lose its data (I5).
+// So neither takes anything from the other, until an operator has decided.
+bool Consensus::is_foreign(std::string_view from, std::uint32_t founding) {
+  if (founding == 0 || state.founding == 0 || founding == state.founding) {
+    if (const auto found = foreign.find(from); found != foreign.end()) foreign.erase(found);
+    return false;
+  }
+  if (foreign.emplace(from).second)
+    event("other_group", other_group({std::string(from)}), LogLevel::kWarn);
+  return true;
+}
+
+std::string ConsensusState::other_group(const std::vector<std::string>& nodes) const {
+  return listed(nodes) + (nodes.size() == 1 ? " is" : " are") + " of another cluster named " +
+         settings.cluster + ", founded apart from the one of " + settings.node +
+         ": keep one of them, stop all nodes of the other, and start those with an empty data_dir "
+         "and an empty Redis";
+}
+
+// --- inputs --------------------------------------------------------------------------------------
+
+bool Consensus::on_message(Instant now, std::string_view from, const GroupMessage& message) {
+  if (is_self(from) || !meets_era(now, from, message)) return false;
+  if (const auto* got = std::get_if<Renew>(&message); got && !is_split_epoch(got->epoch))
+    on_renew(now, from, *got);
+  if (const auto* got = std::get_if<SplitRenew>(&message); got && is_split_epoch(got->renew.epoch))
+    on_split_renew(now, from, got->renew);
+  if (const auto* got = std::get_if<Claim>(&message)) on_claim(now, from, *got);
+  if (const auto* got = std::get_if<Grant>(&message)) on_grant(now, from, *got);
+  if (const auto* got = std::get_if<Refuse>(&message)) on_refuse(now, from, *got);
+  if (const auto* got = std::get_if<Probe>(&message)) on_probe(now, from, *got);
+  if (const auto* got = std::get_if<ProbeReply>(&message)) on_probe_reply(now, from, *got);
+  if (const auto* got = std::get_if<Prepare>(&message)) on_prepare(now, from, *got);
+  if (const auto* got = std::get_if<Promise>(&message)) on_promise(now, from, *got);
+  if (const auto* got = std::get_if<Reject>(&message)) on_reject(now, from, *got);
+  if (const auto* got = std::get_if<Elected>(&message)) on_elected(now, from, *got);
+  if (const auto* got = std::get_if<BallotOver>(&message)) on_ballot_over(now, from, *got);
+  return true;
+}
+
+void Consensus::on_peer(Instant now, std::string_view node, const PeerFacts& facts) {
+  // A sidecar that has gone is forgotten.
+  if (!facts.alive && !facts.member && !state.electorate.has(node)) {
+    if (const auto found = peers.find(node); found != peers.end()) peers.erase(found);
+  } else {
+    PeerFacts& known = peers[std::string(node)].facts;
+    // A ballot that failed for want of this voter need not wait for its turn.
+    const bool back = facts.alive && (!known.alive || known.boot != facts.boot);
+    if (back && state.electorate.has(node)) {
+      search_.next = earlier_of(search_.next, now + times.renew);
+      absent_since_.reset();  // its Redis may need as long as any other's
+      awaits_since_ = now;
+    }
+    known = facts;
+    see(facts.epoch);
+  }
+}
+
+void Consensus::on_redis(Instant now, const LocalRedis& facts) {
+  const bool back = facts.alive && !facts.loading && !ready_redis();
+  redis = facts;
+  redis_seen_ |= facts.alive;
+  // A ballot that failed for want of this Redis need not wait for its turn.
+  if (back) search_.next = earlier_of(search_.next, now);
+}
+
+bool Consensus::on_followed(std::uint64_t epoch) {
+  const bool asks_for_era = epoch == era_end(epoch);
+  if (epoch <= followed_ || (is_beyond_era(epoch) && !asks_for_era)) return false;
+  // Two sides that one sidecar hears would outbid each other for ever.
+  const bool is_other_side = in_split() && is_split_epoch(epoch);
+  if (is_other_side || !asks_for_era) see(epoch);
+  if (!is_other_side) followed_ = epoch;
+  return !is_other_side;
+}
+
+void Consensus::on_rest(Instant now) {
+  const bool whole = ready_redis() && redis.run_id == state.intact_run_id && !redis.spared;
+  end_lead(now, "the node leaves");
+  if (whole && is_self(state.leader) && state.rested != state.accepted) {
+    state.rested = state.accepted;
+    dirty_ = true;
+  }
+}
+
+// --- steps ---------------------------------------------------------------------------------------
+
+void Consensus::lease_progress(Instant now) {
+  last_now = now;
+  if (is_pledged()) held_until_ = now + times.grant;
+  watch_intactness();
+  note_rejoined();
+  tell_sync();
+  answer_pending(now);
+  era_progress(now);
+  split_progress(now);
+  lead_progress(now);
+}
+
+void Consensus::election_progress(Instant now) {
+  memory_progress(now);
+  ballot_progress(now);
+  search_progress(now);
+}
+
+void Consensus::conclude(Instant now) {
+  answer_pending(now);  // one's own, if a ballot has just begun
+  ballot_progress(now);
+  order = wanted_order(now);
+  const bool may_spare = order.kind == OrderKind::kFence || order.kind == OrderKind::kLead;
+  order.spare = settings.has_redis && may_spare && spares_redis();
+}
+
+void Consensus::publish(Instant now) {
+  GroupView seen = present_view(now);
+  if (seen == view) return;
+  view = std::move(seen);
+  view_changed_ = true;
+}
+
+// --- outputs -------------------------------------------------------------------------------------
+
+void Consensus::send(std::string_view to, GroupMessage message) {
+  outbox_.sends.push_back({std::string(to), std::move(message)});
+}
+
+void Consensus::event(std::string name, std::string text, LogLevel level) {
+  outbox_.events.push_back({std::move(name), std::move(text), level});
+}
+
+Duration Consensus::jitter(Duration most) {
+  random_ = random_ * 6364136223846793005U + 1442695040888963407U;
+  return {most.ms <= 0 ? 0
+                       : static_cast<std::int64_t>((random_ >> 33U) %
+                                                   static_cast<std::uint64_t>(most.ms + 1))};
+}
+
+RedisOrder Consensus::wanted_order(Instant now) {
+  using Stage = HandOver::Stage;
+  if (!settings.has_redis) return {};
+  stays_out = false;
+  if (removed()) return {OrderKind::kFence, std::max(state.promised, state.accepted), {}, {}};
+  if (is_restoring() && !(lead && !restore->replid.empty()))
+    return {OrderKind::kFence, std::max(state.promised, state.accepted), {}, {}};
+  if (lead) {
+    if (hand_over && hand_over->stage == Stage::kStanding)
+      return {OrderKind::kStand, lead->epoch, {}, {}};
+    if (hand_over && hand_over->stage == Stage::kDemoting)
+      return {OrderKind::kFollow, highest_ + 1, hand_over->to, redis.replid};
+    if ((leading(now) && lead->claimed) || defective(Defect::kFenceLiftedEarly))
+      return {OrderKind::kLead, lead->epoch, {}, {}};
+    return {OrderKind::kFence, lead->epoch, {}, {}};
+  }
+  if (state.promised > state.accepted || state.leader.empty())
+    return {OrderKind::kFence, state.promised, {}, {}};
+  const Fork* fork = fork_of(state.accepted);
+  if (is_self(state.leader) || fork == nullptr || news.epoch != state.accepted || !may_adopt() ||
+      (in_split() && !may_follow_split()))
+    return {OrderKind::kFence, state.accepted, {}, {}};
+  return {OrderKind::kFollow, state.accepted, state.leader, fork->replid};
+}
+
+GroupView Consensus::present_view(Instant now) const {
+  GroupView seen;
+  seen.epoch = state.accepted;
+  seen.electorate = state.electorate;
+  if (lead) {
+    seen.leading = leading(now);
+    seen.lease_until = lead->lease_until;
+    if (seen.leading) seen.leader = settings.node;
+    seen.leader_ready = seen.leading && lead->ready;
+    seen.handing_over = hand_over.has_value();
+    if (hand_over && !hand_over->restores) seen.successor = hand_over->to;
+  } else if (follows(now)) {
+    seen.leader = state.leader;
+    seen.leader_ready = news.ready && fork_of(state.accepted) != nullptr;
+  }
+  if (!lead && news.epoch == state.accepted) seen.source = news.source;
+  if (!lead && defective(Defect::kOwnSource)) seen.source = neighbour();
+  if (const Fork* fork = fork_of(state.accepted)) seen.replid = fork->replid;
+
+  seen.quorum_copies = quorum_copies();
+  if (lead) seen.counted = counted();
+  std::erase_if(seen.counted, [&](const std::string& node) { return is_behind(node); });
+  // A split needs a second copy and counts nobody's, so it acknowledges no `quorum` write (I3).
+  if (in_split() && !defective(Defect::kQuorumInSplit)) {
+    seen.quorum_copies = std::max<std::size_t>(seen.quorum_copies, 2);
+    seen.counted.clear();
+  }
+  // The leader knows better what is being changed.
+  if (!lead && news.epoch == state.accepted)
+    seen.quorum_copies = std::max(seen.quorum_copies, news.quorum_copies);
+  seen.isolated = votes() && !hears_majority();
+  seen.removed = removed();
+  seen.why = advisor_->explain(now, seen);
+  return seen;
+}
+
+std::string Consensus::neighbour() const {
+  if (!in_sync()) return view.source;
+  for (const auto& [node, known] : peers) {
+    const bool near = known.facts.zone == settings.zone && node != state.leader;
+    if (near && known.facts.alive && known.facts.member) return node;
+  }
+  return {};
+}
+
+// Times up to `last_now` have been dealt with already.
+Instant Consensus::wakeup() const {
+  Instant due = kNever;
+  const auto at = [&](Instant when) {
+    if (when > last_now) due = earlier_of(due, when);
+  };
+  if (lead) {
+    due = later_of(lead->next_round, last_now);
+    at(lead->next_again);
+    at(lead->lease_until);
+    at(lead->promote_by);
+    at(gives_up_at());
+    if (lead->refused_since != kNever)
+      at(later_of(lead->refused_since + times.fence_wait, may_re_elect_at()));
+    if (followed_ > lead->epoch) at(may_re_elect_at());
+    if (change) at(last_now + times.renew);
+    if (hand_over) at(last_now + milliseconds(5));
+  }
+  at(news.valid_until);
+  at(next_era_news_);
+  at(put_back.until);
+  if (side_.claims_since != kNever && !lead) at(side_.next_claim);
+  if (pending_ && !pending_->answer) at(pending_->since + times.fence_wait);
+  if (ballot_) {
+    at(ballot_->next_send);
+    for (const auto& [node, when] : ballot_->ask_at) at(when);
+    at(ballot_->winner.empty() ? ballot_->since + times.ballot : ballot_->announced + times.ballot);
+    if (ballot_->winner.empty()) {
+      at(ballot_->since + times.grace);
+      at(ballot_->since + times.hearing);
+    }
+  } else if (!lead && votes()) {
+    const Instant free = later_of(later_of(held_until_, quiet_until_), resting_until);
+    at(later_of(earlier_of(search_.next, search_.ballot_at), free));
+  }
+  if (!in_group()) at(later_of(next_bootstrap_, last_now + times.renew));
+  return due;
+}
+
+LeadershipOutbox Consensus::take_outbox() {
+  if (std::exchange(dirty_, false)) outbox_.save = state;
+  outbox_.order = order;
+  outbox_.view_changed = std::exchange(view_changed_, false);
+  if (change && !change->told_at) change->told_at = last_now;
+  return std::exchange(outbox_, {});
+}
+
+}  // namespace azimuth

@@ -1,0 +1,330 @@
+// Promises, the lease and the electorate: the code on which safety rests (../README.md).
+//
+// Invariants: `state` is changed only together with `dirty_`, so it is saved before any message
+// that depends on it leaves. At most one of `lead`, `ballot_` and a lease granted to another node
+// exists at a time. A command that would be unsafe at that moment does nothing. Pure; owned by
+// Leadership.
+#pragma once
+
+#include <algorithm>
+#include <functional>
+
+#include "conf/defects.h"
+#include "health/leadership/consensus/consensus_state.h"
+
+namespace azimuth {
+
+// The questions that Consensus puts to the policies. A bad answer can cost time or choose a worse
+// primary among equals, but cannot make two leaders or lose a `quorum` write.
+class Advisor {
+ public:
+  virtual ~Advisor() = default;
+  // Both break ties in an election. Lower is better.
+  virtual std::size_t rank_of(const std::string& node) const = 0;
+  virtual std::size_t unreached_count(const std::string& node) const = 0;
+  virtual bool should_vote(std::string_view node) const = 0;
+  virtual std::string next_successor(Instant now) const = 0;  // empty: none is fit
+  virtual SourceOrder source_of(std::string_view node) const = 0;
+  virtual std::string worded(const Why& why) const = 0;
+  virtual std::string explain(Instant now, const GroupView& seen) const = 0;  // GroupView::why
+  // This node begins to lead an epoch. `by_hand`: as in Transfer.
+  virtual void on_elected(Instant now, bool by_hand) = 0;
+};
+
+class Consensus : private ConsensusState {
+ public:
+  // `given` must outlive this object.
+  Consensus(const LeadershipSettings& given, GroupState saved, std::uint64_t this_boot,
+            Instant now);
+  // Must be the first call. Resumes the epoch that this node led before its restart, if any.
+  void start(Instant now, Advisor& policies);
+  const ConsensusState& read() const { return *this; }
+
+  // --- inputs, as in leadership.h. After `false` there is nothing to settle. ---
+
+  void on_random(std::uint64_t bits) { random_ ^= bits; }
+  bool on_message(Instant now, std::string_view from, const GroupMessage& message);
+  void on_peer(Instant now, std::string_view node, const PeerFacts& facts);
+  void on_redis(Instant now, const LocalRedis& facts);
+  void on_drained(Instant now);
+  bool on_followed(std::uint64_t epoch);
+  void on_source(std::uint64_t epoch, std::string_view to) { carried_ = {epoch, std::string(to)}; }
+  void on_reach(bool all_tried) { all_ports_tried_ = all_tried; }
+  void set_pledge(std::uint64_t epoch) { pledged_epoch = epoch; }
+  void on_leaving() { leaving = true; }
+  void on_rest(Instant now);
+
+  // --- commands ---
+
+  // Begins to change the electorate to `next`, which may differ by one voter at most.
+  void propose(Instant now, Electorate next);
+  // Saves the proposed electorate once its voters hold enough copies. False: not yet.
+  bool complete_change(Instant now);
+  void withdraw_change() { change.reset(); }
+  void transfer(Instant now, const Transfer& plan);
+  // Stops leading, and leaves the next election to the others.
+  void stand_aside(Instant now, std::string_view reason);
+  // Begins to elect `node` by force, or else returns how long a lease may still live.
+  Duration force(Instant now, const std::string& node);
+  // Replaces the voters on an operator's word (../lost_voters.md).
+  void enter_era(Instant now, const Electorate& electorate);
+  void begin_restore();
+  void commit_restore(std::string_view replid) { restore->replid = replid; }
+  void end_restore() { restore.reset(); }
+  void ask_again(Instant now, const std::string& node);
+  // Sends a Probe to every node, and returns this node's own reply.
+  ProbeReply probe_all(Instant now);
+
+  // --- the steps that follow each input, in this order ---
+
+  void lease_progress(Instant now);
+  void send_rounds(Instant now);
+  std::string hand_over_progress(Instant now);  // why the hand-over was abandoned, if it was
+  void restore_progress();
+  void readmit(Instant now);
+  void election_progress(Instant now);
+  // `plan` is asked only while there is no group. It fills in the first ballot, or says why not.
+  void bootstrap_progress(
+      Instant now,
+      const std::function<Why(std::vector<std::string>& voters, std::string& forced)>& plan);
+  void conclude(Instant now);  // decides the order to Redis
+  void publish(Instant now);   // renews `view`
+
+  // --- outputs ---
+
+  void send(std::string_view to, GroupMessage message);
+  void event(std::string name, std::string text, LogLevel level = LogLevel::kInfo);
+  Instant wakeup() const;
+  [[nodiscard]] LeadershipOutbox take_outbox();
+
+ private:
+  Advisor* advisor_ = nullptr;
+  const std::uint64_t boot_;
+  const Instant started_;
+  std::uint64_t random_ = 0;
+  bool dirty_ = false, view_changed_ = true;
+  LeadershipOutbox outbox_;
+  std::uint64_t highest_ = 0;   // the highest epoch seen anywhere
+  std::uint64_t followed_ = 0;  // the highest epoch that a node without a vote has followed
+  bool all_ports_tried_ = true;
+  Instant next_era_news_ = kLongAgo;
+
+  // --- the local Redis ---
+
+  bool redis_seen_ = false;
+  std::string copying_run_id_;  // of a Redis that was intact until a copy began
+  bool copied_nearby_ = false;  // that copy comes from another replica
+  Position diverged_at_;        // as in a Promise
+  Instant in_sync_at_;          // when Redis was last in sync, or when this process started
+
+  // --- a follower ---
+
+  Instant held_until_{};    // the end of the lease granted to state.leader
+  Position leader_at_;      // the last offset that a leader told of, and that leader's epoch
+  Instant leader_heard_{};  // when `leader_at_` was told
+  struct Carried {          // where this node's own tunnel leads
+    std::uint64_t epoch = 0;
+    std::string node;
+  } carried_;
+
+  // --- a voter that has promised ---
+
+  struct Pending {
+    std::uint64_t epoch = 0;
+    std::string coordinator;
+    Instant since{};
+    Electorate electorate;  // the coordinator's
+    std::optional<Promise> answer;
+    bool forced = false;
+    bool shown = false;  // the answer was measured behind the fence
+    std::string run_id;  // of the Redis that the answer is about
+  };
+  std::optional<Pending> pending_;
+  Instant quiet_until_{};  // another coordinator's ballot has until then
+
+  // --- a coordinator ---
+
+  Instant last_re_election_ = kLongAgo;
+  Instant reluctant_until_ = kLongAgo;  // after a promotion that failed
+  Instant awaits_since_;  // for members without a vote: since the last leader, or a voter's return
+  struct Search {
+    Instant next{};
+    std::map<std::string, Instant, std::less<>> free_at;
+    Instant ballot_at = kNever;
+  } search_;
+
+  struct Ballot {
+    std::uint64_t epoch = 0;
+    std::uint64_t released = 0;
+    bool bootstrap = false;
+    std::string preferred, forced;
+    bool by_hand = false;   // an operator has asked for the hand-over to `preferred`
+    bool restores = false;  // `forced` wins only if it still holds the backup
+    Electorate electorate;
+    Instant since{};
+    Instant next_send{};
+    // An operator may name a member that does not vote.
+    bool asks(std::string_view node) const { return electorate.has(node) || node == forced; }
+    // A voter that has lost its state has no vote.
+    bool has_vote(std::string_view node) const {
+      const auto refuser = refusers.find(node);
+      return electorate.has(node) && (refuser == refusers.end() || !refuser->second.empty());
+    }
+    Promises promises;
+    Holdings others;                                           // of members without a vote
+    std::map<std::string, std::string, std::less<>> refusers;  // and whom each has promised
+    std::set<std::string, std::less<>> expected;  // answered before the ballot; none: not asked
+    unsigned attempt = 0;                         // in a row, against rivals
+    std::map<std::string, Instant, std::less<>> ask_at;
+    std::string winner;
+    Instant announced{};
+  };
+  std::optional<Ballot> ballot_;
+  unsigned ballots_failed_ = 0;
+  std::optional<Instant> absent_since_;  // since when only absent voters hold up the ballots
+  Instant next_bootstrap_{};
+
+  // --- a node on a side without a majority ---
+
+  struct Side {
+    Instant cut_off_since = kNever, claims_since = kNever;
+    Instant next_claim = kLongAgo;
+    Instant outbid_until = kLongAgo;  // a better Claim was heard
+    std::uint64_t joined = 0;         // the split's epoch that its Redis may follow
+  } side_;
+
+  // --- consensus.cpp ---
+
+  Peer* peer(std::string_view node);
+  // Whether the sender is of another group with the same name (GroupState::founding).
+  bool is_foreign(std::string_view from, std::uint32_t founding);
+  Duration jitter(Duration most);
+  // Voters that were given up must not outbid those that have replaced them (I1).
+  bool is_beyond_era(std::uint64_t epoch) const { return in_group() && era_of(epoch) > era(); }
+  void see(std::uint64_t epoch) {
+    if (!is_beyond_era(epoch)) highest_ = std::max(highest_, epoch);
+  }
+  RedisOrder wanted_order(Instant now);
+  GroupView present_view(Instant now) const;
+  std::string neighbour() const;  // for a defect
+
+  // --- lease.cpp ---
+
+  void start_leading(Instant now, std::uint64_t epoch, std::string run_id, bool by_hand);
+  void end_lead(Instant now, std::string_view reason);
+  void lead_progress(Instant now);
+  void renew_lease(Instant now);
+  void hold_or_lose(Instant now);
+  Instant gives_up_at() const;
+  std::string redis_lost() const;
+  void become_ready(Instant now);
+  void send_renew(Instant now, const std::string& node);
+  void on_renew(Instant now, std::string_view from, const Renew& renew);
+  bool learn(Instant now, std::string_view from, const Renew& renew);
+  void send_grant(std::string_view leader, std::uint64_t epoch, bool learned);
+  void tell_sync();
+  void take_source(Instant now, const Renew& renew);
+  SourceOrder carried_source() const;
+  void on_grant(Instant now, std::string_view from, const Grant& grant);
+  void on_refuse(Instant now, std::string_view from, const Refuse& refuse);
+  void re_elect(Instant now, std::string_view reason);
+  Instant may_re_elect_at() const { return last_re_election_ + times.lease + times.lease; }
+
+  // --- memory.cpp ---
+
+  void remember(std::string_view node, bool has_redis);
+  void forget(const std::function<bool(const std::string&)>& is_gone);
+  void memory_progress(Instant now);
+  void watch_behind(Instant now);
+  Position counted_to(std::string_view node) const;  // {}: not recorded as behind
+  bool is_behind(std::string_view node) const;       // its copies do not count
+  void note_committed();
+  // Whether a node with that electorate (version 0: not told) has another history than this one.
+  bool contradicts(const Electorate& electorate, const std::vector<VersionRange>& committed) const;
+  void notice_put_back(Instant now, std::string_view from, const Electorate& electorate);
+  bool admits_leader(Instant now, std::string_view from, const Renew& renew);
+
+  // --- splits.cpp ---
+
+  // The last epoch that this node has accepted of a majority.
+  std::uint64_t majority_epoch() const {
+    return in_split() ? state.split.accepted : state.accepted;
+  }
+  bool is_cut_off(Instant now) const;
+  void split_progress(Instant now);
+  std::optional<Claim> own_claim(Instant now) const;
+  void on_claim(Instant now, std::string_view from, const Claim& claim);
+  void lead_split(Instant now);
+  void on_split_renew(Instant now, std::string_view from, const Renew& renew);
+  bool may_follow_split();
+  void accept(std::uint64_t epoch, std::string_view leader);
+  void take_forks(const std::vector<Fork>& forks, bool restored);
+  void add_fork(std::vector<Fork> forks, const std::optional<Position>& from);
+  void note_rejoined();
+
+  // --- promise.cpp ---
+
+  // Where an offset lies in the history of a majority; {}: nowhere.
+  Position place(const std::string& replid, std::uint64_t offset) const;
+  bool has_mark() const;
+  bool holds_untaken() const { return state.restoring && !own_position(); }
+  bool holds_unplaced() const;
+  bool intact() const;
+  bool restarted() const;
+  // A follower whose Redis has caught up holds all that it ever acknowledged.
+  void watch_intactness();
+  bool may_adopt();
+  bool spares_redis() const;
+  ProbeReply reply_to(Instant now, std::string_view from, const Probe& probe) const;
+  void on_probe(Instant now, std::string_view from, const Probe& probe);
+  void on_prepare(Instant now, std::string_view from, const Prepare& prepare);
+  std::optional<Reject> objection(Instant now, std::string_view from, const Prepare& prepare) const;
+  void promise(Instant now, std::string_view coordinator, const Prepare& prepare);
+  void answer_pending(Instant now);
+  Promise stated(bool shown) const;
+  Duration busy(Instant now, std::string_view asker, std::uint64_t released) const;
+
+  // --- election.cpp ---
+
+  bool may_search(Instant now) const;
+  void search_progress(Instant now);
+  void on_probe_reply(Instant now, std::string_view from, const ProbeReply& reply);
+  void start_ballot(Instant now, Ballot asked);
+  void ballot_progress(Instant now);
+  void send_prepares(Instant now);
+  std::vector<std::string> others_asked() const;  // by the ballot
+  Choice choose_winner(std::vector<std::string> awaited) const;
+  std::vector<std::string> others_to_hear(Instant now) const;
+  bool may_show_more(const Promise& promise) const;
+  bool all_heard() const;
+  bool hopeless() const;
+  bool is_first() const;
+  bool has_rival() const;
+  bool rival_may_know(bool whole) const;
+  void try_again_or_yield(Instant now);
+  void on_promise(Instant now, std::string_view from, const Promise& promise);
+  void on_reject(Instant now, std::string_view from, const Reject& reject);
+  Elected result_of_ballot() const;
+  void announce(Instant now, const std::string& winner);
+  void take_over(Instant now, const Elected& elected, std::string run_id);
+  void fail_ballot(Instant now, Why reason);
+  bool gives_up_absent(Instant now, const Choice& choice);
+  void on_elected(Instant now, std::string_view from, const Elected& elected);
+  void on_ballot_over(Instant now, std::string_view from, const BallotOver& over);
+  bool adopt(const Electorate& electorate);
+
+  // --- electorate.cpp ---
+
+  bool copies_are_there(Instant now);
+  void outrun_sidecars(Instant now);
+  // Enters the era that `message` tells of, if that is a later one. False: drop the message.
+  bool meets_era(Instant now, std::string_view from, const GroupMessage& message);
+  void era_progress(Instant now);
+
+  // --- hand_over.cpp ---
+
+  bool next_successor(Instant now);
+  std::string abandon_hand_over(Instant now, std::string_view reason);
+};
+
+}  // namespace azimuth

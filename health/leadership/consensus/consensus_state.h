@@ -1,0 +1,242 @@
+// The part of Consensus that others may read. They get only a const reference, so nothing outside
+// this folder can change a promise, the lease or the electorate. Pure.
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <limits>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "conf/split_epoch.h"
+#include "health/base/round_trip.h"
+#include "health/leadership/choice.h"
+#include "health/leadership/era.h"
+#include "health/leadership/leadership_types.h"
+#include "health/leadership/split_history.h"
+
+namespace azimuth {
+
+inline constexpr Instant kLongAgo{std::numeric_limits<std::int64_t>::min() / 2};
+
+// Times that follow from the length of the lease. Waits for disks and for Redis do not shrink with
+// a lease below kTimesFloor.
+struct LeaseTimes {
+  static constexpr Duration kTimesFloor = seconds(1);
+  explicit LeaseTimes(Duration lease);
+
+  Duration lease;
+  Duration grant;        // how long a voter keeps a grant: the lease, plus clock drift
+  Duration renew;        // between two rounds
+  Duration again;        // an unanswered message is sent again
+  Duration ballot;       // a ballot ends by then, so that no old promise is ever used
+  Duration grace;        // a majority waits this long for the others' positions
+  Duration hearing;      // ... and this long for non-voters, if it may lack a `quorum` write
+  Duration fence_wait;   // for a Redis to show where it ended
+  Duration promotion;    // for the winner's Redis to take writes
+  Duration rank_step;    // between the coordinators' turns
+  Duration readmission;  // a forgetful voter's old promises are void after this time
+  Duration patience;     // how long a wish lasts, and how long a failed leader is passed over
+  Duration split;        // a side waits this long for a majority before it goes on
+  Duration claims;       // ... and at least this long for a better Claim than its own
+};
+
+// From which node a replica is to take the stream.
+struct SourceOrder {
+  std::uint64_t version = 0;  // counts the leader's orders; 0: no order
+  std::string source = {};    // empty: the leader
+
+  friend bool operator==(const SourceOrder&, const SourceOrder&) = default;
+};
+
+// A planned hand-over, as the leader is asked for it.
+struct Transfer {
+  std::string to = {};
+  bool named = false;     // no other successor will do
+  bool by_hand = false;   // the successor is to stay, whatever cluster.prefer says
+  bool restores = false;  // the successor holds a backup, and not this node's data
+};
+
+struct ConsensusState {
+  ConsensusState(const LeadershipSettings& given, GroupState saved, Instant now)
+      : settings(given),
+        times(given.lease),
+        state(std::move(saved)),
+        last_now(now),
+        resting_until(now) {}
+
+  struct Peer {
+    PeerFacts facts;
+    // From here to `refuses`: of the epoch that this node leads.
+    std::optional<Grant> grant;
+    Instant granted{};                 // when the last grant was asked for
+    Instant granted_until = kLongAgo;  // until when the leader may rely on that grant
+    Instant heard{};                   // when the last answered Renew was sent
+    Instant in_sync_at{};              // when the peer last said that it was in sync
+    std::optional<Instant> uncounted;  // since when the view leaves out the peer's copies
+    RoundTrip round_trip;
+    Instant hastened = kLongAgo;  // when the peer last got a Renew out of turn
+    bool refuses = false;
+    // A boot that has lost its state, and since when this node knows of the loss.
+    std::uint64_t forgetful_boot = 0;
+    Instant forgetful_since{};
+    std::uint64_t readmitted = 0;  // the boot that may vote again
+    bool forgetful = false;        // as in the peer's last ProbeReply
+  };
+
+  struct Lead {
+    std::uint64_t epoch = 0;
+    Instant since{};
+    Instant balloted = kLongAgo;  // when the winning ballot began, if this node held it
+    Instant lease_until = kLongAgo;
+    Instant without_since = kNever;  // since when this leader has had no lease
+    bool leased = false;
+    bool ready = false;
+    std::string run_id;  // of the Redis that won
+    bool claimed = false;
+    std::optional<Position> from;  // where that Redis's history ended when it won
+    std::vector<Fork> history;     // the table that `from` refers to
+    Instant promote_by = kNever;
+    LeaseTimes pace{Duration{}};  // of the shortest lease that any node has told of
+    Instant round{}, next_round{}, next_again{};
+    Instant refused_since = kNever;
+    std::optional<Electorate> before;  // the electorate before this leader's last change
+    Why forced_while;                  // after an election by force: why there had been no primary
+  };
+
+  // A proposed electorate that is not saved yet.
+  struct Change {
+    Electorate next = {};
+    std::string node = {};  // the voter that comes or goes; empty: the voters stay
+    Instant since{};
+    // When the view that asks for the next electorate's copies was given out. Writes acknowledged
+    // later have that many copies, and earlier ones were in Redis by then.
+    std::optional<Instant> told_at = {};
+    std::optional<std::uint64_t> copied_at = {};  // copies are counted from this offset on
+    Instant counted_from{};
+  };
+
+  struct HandOver : Transfer {
+    enum class Stage : std::uint8_t { kDraining, kStanding, kDemoting };
+    Stage stage = Stage::kDraining;
+    Instant since{}, stage_since{}, next_ask{};
+    std::uint64_t target = 0;  // the offset that the successor must reach
+  };
+
+  // The leader's last Renew, and this follower's answer.
+  struct News {
+    struct BootLeft {  // a former life of this epoch's leader
+      std::uint64_t boot = 0;
+      Instant until{};
+    };
+    std::uint64_t epoch = 0;
+    Instant valid_until{};
+    bool ready = false;
+    std::uint64_t offset = 0;
+    unsigned since_sync = 0;  // Renews heard since the first sync of this epoch was over
+    std::uint64_t whole_at = 0;
+    Position counted_to;  // as in Renew, while this Redis has not been in sync since
+    std::uint64_t leader_boot = 0, asked_ms = 0;
+    std::size_t quorum_copies = 0;
+    bool told_in_sync = false, told_intact = false, told_leaving = false;
+    // This node's source, by the newest order of that life of the leader.
+    std::string source;
+    std::uint64_t source_version = 0, source_boot = 0;
+    std::deque<BootLeft> boots_left;
+    SourceOrder told_source;
+  };
+
+  struct Restore {
+    std::string replid;       // of the backup; empty until Redis has loaded it
+    std::uint64_t epoch = 0;  // for which this node was elected; 0: not yet
+  };
+
+  struct PutBack {  // a leader that is not followed, since its history contradicts this node's
+    std::string node;
+    Instant until = kLongAgo;
+  };
+
+  const LeadershipSettings& settings;
+  const LeaseTimes times;
+  GroupState state;
+  Instant last_now;
+  Instant resting_until;  // this node helps to elect nobody before then
+  std::map<std::string, Peer, std::less<>> peers;
+  std::set<std::string, std::less<>> foreign;  // nodes of another group that have been heard
+  PutBack put_back;
+  LocalRedis redis;
+  std::optional<Lead> lead;
+  std::optional<Change> change;
+  std::optional<HandOver> hand_over;
+  News news;
+  std::optional<Restore> restore;
+  std::uint64_t pledged_epoch = 0;  // Leadership::set_pledge()
+  bool leaving = false;
+  bool stays_out = false;  // the local Redis holds unknown data, which following would erase
+  Why why;                 // of the last failure, or of waiting
+  RedisOrder order;
+  GroupView view;  // as last published
+
+  // --- this node ---
+
+  bool is_self(std::string_view node) const { return node == settings.node; }
+  bool in_group() const { return state.electorate.version > 0; }
+  bool removed() const { return state.electorate.removes(settings.node); }
+  bool votes() const {
+    return in_group() && !state.forgetful && state.electorate.has(settings.node);
+  }
+  bool ready_redis() const { return redis.alive && !redis.loading; }
+  bool leading(Instant now) const { return lead && lead->lease_until > now; }
+  // Whether this node leads and may begin a hand-over or a change of the electorate.
+  bool leads_undisturbed(Instant now) const {
+    return leading(now) && lead->ready && !hand_over && !in_split();
+  }
+  // Whether another node leads, and has been heard within a lease.
+  bool follows(Instant now) const {
+    return state.promised == state.accepted && news.epoch == state.accepted &&
+           now < news.valid_until;
+  }
+  bool in_sync() const;
+  bool in_split() const { return is_split_epoch(state.accepted); }
+  bool is_pledged() const { return pledged_epoch != 0 && pledged_epoch == state.promised; }
+  bool is_restoring() const { return restore && restore->epoch == 0; }
+  bool holds_backup() const;
+  const std::vector<Fork>& history() const { return history_of(state, redis); }
+  std::optional<Position> own_position() const;
+  const Fork* fork_of(std::uint64_t epoch) const;
+  std::uint64_t era() const { return era_of(state.promised); }
+  std::uint64_t draw_era(std::uint64_t after) const;  // later than the epoch `after`
+
+  // --- the others ---
+
+  bool alive(std::string_view node) const;
+  bool has_redis(std::string_view node) const;              // false for a stranger
+  std::string_view region_of(std::string_view node) const;  // empty: none, or not known
+  std::vector<std::string> silent_voters() const;
+  bool hears_majority() const;
+  // Whether a voter, or a node that is to become one, has lost its state.
+  bool has_forgotten(std::string_view node, const Peer& known, bool is_to_vote) const;
+  std::string other_group(const std::vector<std::string>& nodes) const;
+  std::string put_back_in_words() const;
+
+  // --- the electorate ---
+
+  std::vector<std::string> other_voters(const Electorate& electorate) const;
+  // Voters without a Redis, as far as is known, and the number of voters with one.
+  std::vector<std::string> witnesses_of(const Electorate& electorate) const;
+  std::size_t members_of(const Electorate& electorate) const;
+  std::size_t copies_for(const Electorate& electorate) const;
+  std::size_t copies_beside(const Electorate& electorate) const;
+  std::pair<const Electorate&, const Electorate&> electorates() const;
+  std::size_t quorum_copies() const;
+  std::vector<std::string> counted() const;
+  bool committed() const;  // a majority of the voters has saved the present electorate
+  bool may_propose() const;
+};
+
+}  // namespace azimuth

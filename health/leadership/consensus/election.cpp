@@ -1,0 +1,477 @@
+// The loss of a leader is confirmed by a majority before anybody's promise is asked for; then one
+// coordinator at a time holds a ballot.
+#include <algorithm>
+#include <utility>
+
+#include "conf/limits.h"
+#include "health/leadership/consensus/consensus.h"
+
+namespace azimuth {
+namespace {
+
+// Ballots that fail in a row wait longer and longer, up to a lease; after a few the group is said
+// to be vacant.
+constexpr unsigned kBackoffSteps = 10;
+constexpr unsigned kVacantAfter = 5;
+// Against rivals, before it waits as if it had none.
+constexpr unsigned kAttempts = 3;
+// With the disks of a majority, epochs and versions of the electorate may have been forgotten. An
+// election by force goes this far beyond them.
+constexpr std::uint64_t kForcedStep = 100;
+// How long an absent member without a vote may hold up an election.
+constexpr Duration kAwaitNonVoters = seconds(60);
+
+}  // namespace
+
+bool Consensus::may_search(Instant now) const {
+  return votes() && !lead && !ballot_ &&
+         now >= later_of(later_of(held_until_, quiet_until_), resting_until);
+}
+
+// Asks the others whether they too have lost the leader. It changes nothing, so that one node that
+// hears badly does not unseat anybody.
+void Consensus::search_progress(Instant now) {
+  if (!may_search(now)) {
+    // What the others said is of another moment by the time it matters.
+    search_.free_at.clear();
+    search_.ballot_at = kNever;
+    return;
+  }
+  if (now >= search_.ballot_at) {
+    Ballot asked;
+    for (const auto& [voter, when] : search_.free_at)
+      if (when <= now) asked.expected.insert(voter);
+    return start_ballot(now, std::move(asked));
+  }
+  if (now < search_.next) return;
+  search_.next = now + times.renew;
+  const std::vector<std::string> others = other_voters(state.electorate);
+  if (others.empty()) return start_ballot(now, {});
+  const std::uint64_t released = is_self(state.leader) ? state.accepted : 0;
+  for (const std::string& voter : others) send(voter, Probe{state.accepted, released});
+}
+
+void Consensus::on_probe_reply(Instant now, std::string_view from, const ProbeReply& reply) {
+  const bool is_stranger = is_foreign(from, reply.founding);
+  if (!is_stranger) see(std::max(reply.promised, reply.accepted));
+  if (Peer* const known = peer(from)) known->forgetful = reply.forgetful;
+  if (ballot_ && reply.epoch == ballot_->epoch && !ballot_->has_vote(from)) {
+    // (Where another group is says nothing here.)
+    const Holding holding{reply.position, reply.unplaced, reply.restarted, reply.at_least};
+    ballot_->others.insert_or_assign(std::string(from), is_stranger ? Holding{} : holding);
+    return;
+  }
+  if (is_stranger) return;
+  if (!may_search(now) || reply.epoch != state.accepted || !state.electorate.has(from)) return;
+  search_.free_at.insert_or_assign(
+      std::string(from), now + Duration{static_cast<std::int64_t>(std::min<std::uint64_t>(
+                                   reply.busy_ms, static_cast<std::uint64_t>(times.grant.ms)))});
+  const std::size_t needed = state.electorate.majority() - 1;
+  if (search_.free_at.size() < needed || search_.ballot_at != kNever) return;
+  std::vector<Instant> free;
+  for (const auto& [voter, when] : search_.free_at) free.push_back(when);
+  std::sort(free.begin(), free.end());
+  const Instant majority = needed == 0 ? now : free[needed - 1];
+  if (majority > now) {
+    // They will be free then, if nobody renews: ask again at that moment.
+    search_.next = earlier_of(search_.next, majority);
+    return;
+  }
+  const auto rank = std::count_if(search_.free_at.begin(), search_.free_at.end(), [&](auto& entry) {
+    return entry.second <= now && entry.first < settings.node;
+  });
+  search_.ballot_at = now + Duration{times.rank_step.ms * rank} + jitter({times.rank_step.ms / 4});
+}
+
+void Consensus::bootstrap_progress(
+    Instant now,
+    const std::function<Why(std::vector<std::string>& voters, std::string& forced)>& plan) {
+  if (in_group() || ballot_) return;
+  Ballot asked;
+  asked.bootstrap = true;
+  asked.electorate.version = 1;
+  if (Why obstacle = plan(asked.electorate.voters, asked.forced); !obstacle.empty())
+    why = std::move(obstacle);
+  else if (now >= next_bootstrap_ && now >= quiet_until_ && all_ports_tried_)
+    start_ballot(now, std::move(asked));
+}
+
+Duration Consensus::force(Instant now, const std::string& node) {
+  if (!in_group()) {
+    next_bootstrap_ = now;  // bootstrap_progress() is told of `node`
+    return {};
+  }
+  if (const Duration wait = busy(now, settings.node, state.accepted); wait.ms > 0) return wait;
+  Ballot asked;
+  asked.forced = node;
+  start_ballot(now, std::move(asked));
+  return {};
+}
+
+// `asked` says what kind of ballot. A leader gives up its lease by holding one.
+void Consensus::start_ballot(Instant now, Ballot asked) {
+  const bool primary_is_silent =
+      !asked.bootstrap && !state.leader.empty() && !is_self(state.leader);
+  const std::string cause = !asked.forced.empty() ? ", by force: " + asked.forced
+                            : primary_is_silent
+                                ? ", as " + state.leader + " has not renewed its lease"
+                                : "";
+  end_lead(now, "holds a ballot");
+  search_ = {};
+  ballot_ = std::move(asked);
+  highest_ += ballot_->forced.empty() ? 1 : kForcedStep;
+  if (is_split_epoch(highest_)) ++highest_;
+  ballot_->epoch = highest_;
+  ballot_->since = ballot_->next_send = now;
+  if (!ballot_->bootstrap) {
+    ballot_->electorate = state.electorate;
+    ballot_->released = is_self(state.leader) ? state.accepted : 0;
+  }
+  event("ballot", "for epoch " + std::to_string(ballot_->epoch) + cause);
+  Prepare own;
+  own.epoch = ballot_->epoch;
+  own.electorate = ballot_->electorate;
+  own.forced = !ballot_->forced.empty();
+  promise(now, settings.node, own);
+  send_prepares(now);
+}
+
+std::vector<std::string> Consensus::others_asked() const {
+  std::vector<std::string> others = other_voters(ballot_->electorate);
+  const std::string& forced = ballot_->forced;
+  if (!forced.empty() && !is_self(forced) && !ballot_->electorate.has(forced))
+    others.push_back(forced);
+  return others;
+}
+
+void Consensus::send_prepares(Instant now) {
+  Prepare prepare;
+  prepare.epoch = ballot_->epoch;
+  prepare.released = ballot_->released;
+  prepare.forced = !ballot_->forced.empty();
+  prepare.bootstrap = ballot_->bootstrap;
+  prepare.electorate = ballot_->electorate;
+  prepare.founding = state.founding;
+  const bool all = now >= ballot_->next_send;
+  if (all) ballot_->next_send = now + times.again;
+  for (const std::string& voter : others_asked()) {
+    const auto promised = ballot_->promises.find(voter);
+    // What a Redis shows late is told once, and may be lost.
+    const bool told_all = promised != ballot_->promises.end() && !may_show_more(promised->second);
+    if (told_all || ballot_->refusers.count(voter) != 0) continue;
+    const auto later = ballot_->ask_at.find(voter);
+    if (later == ballot_->ask_at.end() ? !all : now < later->second) continue;
+    if (later != ballot_->ask_at.end()) ballot_->ask_at.erase(later);
+    send(voter, prepare);
+  }
+  if (!all) return;
+  for (const std::string& node : others_to_hear(now))
+    send(node, Probe{ballot_->epoch, ballot_->released});
+}
+
+// Members without a vote, or without their state: what they hold matters where the voters have lost
+// theirs, and nothing but what they say of it. (Of the first ballot it is known that no history is
+// the group's.)
+std::vector<std::string> Consensus::others_to_hear(Instant now) const {
+  if (ballot_->bootstrap || !ballot_->forced.empty()) return {};
+  std::set<std::string> members;
+  if (now < awaits_since_ + kAwaitNonVoters && !defective(Defect::kReadersForgotten))
+    members.insert(state.members.with_redis.begin(), state.members.with_redis.end());
+  for (const auto& [node, known] : peers)
+    if (known.facts.alive && known.facts.member) members.insert(node);
+  std::erase_if(members, [&](const std::string& node) {
+    return ballot_->has_vote(node) || ballot_->electorate.removes(node) ||
+           ballot_->others.contains(node);
+  });
+  return {members.begin(), members.end()};
+}
+
+Choice Consensus::choose_winner(std::vector<std::string> awaited) const {
+  Question question{
+      ballot_->electorate, ballot_->promises,  state.forks,     ballot_->preferred,
+      ballot_->forced,     ballot_->bootstrap, ballot_->others, witnesses_of(ballot_->electorate)};
+  for (const std::string& voter : ballot_->electorate.voters) {
+    question.places[voter] = advisor_->rank_of(voter);
+    question.unreached[voter] = advisor_->unreached_count(voter);
+  }
+  question.awaited = std::move(awaited);
+  return choose(question);
+}
+
+void Consensus::ballot_progress(Instant now) {
+  if (!ballot_) return;
+  if (!ballot_->winner.empty()) {
+    // The winner's first Renew ends the ballot; without one it is taken for dead.
+    if (now >= ballot_->announced + times.ballot)
+      return fail_ballot(now, {ballot_->winner + " was elected and has not taken over"});
+    if (now < ballot_->next_send) return;
+    ballot_->next_send = now + times.again;
+    send(ballot_->winner, result_of_ballot());
+    return;
+  }
+  const Electorate& electorate = ballot_->electorate;
+  if (electorate.removes(ballot_->forced))
+    return fail_ballot(now, {ballot_->forced + " was taken out of the cluster"});
+  std::vector<std::string> unheard = others_to_hear(now);
+  const bool any_unheard = !unheard.empty();
+  // After an orderly stop a loss is unlikely, so only those that run are given the time to answer.
+  const bool rested = std::ranges::any_of(ballot_->promises, [&](const auto& entry) {
+    return entry.second.rested && entry.second.known && entry.second.led >= state.accepted;
+  });
+  if (now >= awaits_since_ + (rested ? times.patience : kAwaitNonVoters)) unheard.clear();
+  const Choice choice = choose_winner(std::move(unheard));
+  // Members without a vote have a say where the voters have lost what they held.
+  const bool waits = !choice.whole && any_unheard;
+  // So has the successor of a hand-over, whose promise may have to cross an ocean.
+  const bool far = !ballot_->preferred.empty() &&
+                   region_of(ballot_->preferred) != settings.region &&
+                   !ballot_->promises.contains(ballot_->preferred);
+  const Duration wait = far ? times.ballot - times.again : waits ? times.hearing : times.grace;
+  const Instant latest = ballot_->since + wait;
+  if (!choice.winner.empty()) {
+    if (ballot_->restores && !ballot_->promises.at(choice.winner).restored)
+      return fail_ballot(now, {choice.winner + " no longer holds the backup"});
+    if (rival_may_know(choice.whole)) return try_again_or_yield(now);
+    if ((all_heard() && !waits) || now >= latest) return announce(now, choice.winner);
+  } else if (hopeless()) {
+    return try_again_or_yield(now);
+  }
+  const bool one_more = !ballot_->forced.empty() && !electorate.has(ballot_->forced);
+  const bool complete = ballot_->promises.size() == electorate.voters.size() + one_more;
+  const bool more = waits || std::any_of(ballot_->promises.begin(), ballot_->promises.end(),
+                                         [&](auto& one) { return may_show_more(one.second); });
+  const bool over =
+      complete && choice.winner.empty() && (!more || now >= ballot_->since + times.hearing);
+  if (over || now >= ballot_->since + times.ballot) {
+    if (gives_up_absent(now, choice)) {
+      why = choice.why;
+      ballot_->forced = choice.without_absent;
+      event("elect_force", "given in advance: " + why.text());
+      return announce(now, choice.without_absent);
+    }
+    // A voter that has promised a rival is not away and may hold most, so there is no new advice.
+    if (has_rival()) return fail_ballot(now, why.force_advice.empty() ? Why{choice.why.fact} : why);
+    return fail_ballot(now, choice.why);
+  }
+  send_prepares(now);
+}
+
+// An operator's word, given in advance (`force_after`), for what this very ballot has found.
+// Whoever lives is still to say what it has.
+bool Consensus::gives_up_absent(Instant now, const Choice& choice) {
+  if (choice.without_absent.empty()) {
+    absent_since_.reset();
+    return false;
+  }
+  if (!absent_since_) absent_since_ = now;
+  return settings.force_after.ms > 0 && now >= *absent_since_ + settings.force_after &&
+         !has_rival() && all_heard();
+}
+
+// A Redis under load may take longer to show where it ended than its node waits to promise. (One
+// that has restarted never will; nobody can tell from here.)
+bool Consensus::may_show_more(const Promise& promise) const {
+  return !ballot_->bootstrap && ballot_->forced.empty() && promise.alive && !promise.intact;
+}
+
+// Those who live may know of more than a majority does.
+bool Consensus::all_heard() const {
+  const auto& voters = ballot_->electorate.voters;
+  return std::all_of(voters.begin(), voters.end(), [&](const std::string& voter) {
+    return ballot_->promises.count(voter) != 0 || ballot_->refusers.count(voter) != 0 ||
+           !alive(voter);
+  });
+}
+
+// Somebody has refused, and those who are known to be there make no majority.
+bool Consensus::hopeless() const {
+  if (ballot_->refusers.empty()) return false;
+  const auto& voters = ballot_->electorate.voters;
+  const auto possible = std::count_if(voters.begin(), voters.end(), [&](const std::string& voter) {
+    if (ballot_->refusers.count(voter) != 0) return false;
+    if (is_self(voter) || ballot_->promises.count(voter) != 0) return true;
+    return ballot_->expected.empty() ? alive(voter) : ballot_->expected.count(voter) != 0;
+  });
+  return static_cast<std::size_t>(possible) < ballot_->electorate.majority();
+}
+
+// Whether this coordinator goes in front of all who hold, or have promised, another ballot. (Others
+// refuse for another reason, and are no rivals.)
+bool Consensus::is_first() const {
+  return std::all_of(ballot_->refusers.begin(), ballot_->refusers.end(), [&](const auto& refuser) {
+    return refuser.second.empty() || refuser.second > settings.node;
+  });
+}
+
+bool Consensus::has_rival() const {
+  return std::any_of(ballot_->refusers.begin(), ballot_->refusers.end(),
+                     [](const auto& refuser) { return !refuser.second.empty(); });
+}
+
+// There is a majority without those who have promised a rival; but one of them may have what nobody
+// else has, and says so when it is asked in a later epoch: once, where a majority is `whole` and it
+// can only be what no quorum has. An operator's word waits for nobody.
+bool Consensus::rival_may_know(bool whole) const {
+  const bool there = std::any_of(
+      ballot_->refusers.begin(), ballot_->refusers.end(),
+      [&](const auto& refuser) { return !refuser.second.empty() && alive(refuser.first); });
+  return there && ballot_->forced.empty() && is_first() &&
+         ballot_->attempt < (whole ? 1 : kAttempts);
+}
+
+// Two coordinators that began at one moment refuse each other: the lower id goes on at once, with a
+// later epoch, and the other leaves it the time.
+void Consensus::try_again_or_yield(Instant now) {
+  const bool first = !ballot_->forced.empty() || (has_rival() && is_first());
+  if (!first || ballot_->attempt >= kAttempts) {
+    if (!first) quiet_until_ = now + times.ballot;
+    return fail_ballot(now, {"another ballot is under way"});
+  }
+  Ballot again;
+  again.bootstrap = ballot_->bootstrap;
+  if (again.bootstrap) again.electorate = ballot_->electorate;
+  again.preferred = ballot_->preferred;
+  again.forced = ballot_->forced;
+  again.restores = ballot_->restores;
+  again.by_hand = ballot_->by_hand;
+  again.expected = ballot_->expected;
+  again.attempt = ballot_->attempt + 1;
+  start_ballot(now, std::move(again));
+}
+
+void Consensus::on_promise(Instant now, std::string_view from, const Promise& promise) {
+  if (!ballot_ || promise.epoch != ballot_->epoch || !ballot_->winner.empty()) return;
+  // Late answers are to a ballot that may have been taken for dead.
+  if (now >= ballot_->since + times.ballot) return;
+  // Its disk was put back in time, so it knows neither the voters nor its own promises.
+  if (contradicts(promise.electorate, promise.committed)) {
+    if (!ballot_->asks(from)) return;
+    ballot_->refusers.insert_or_assign(std::string(from), "");
+    ballot_->others.insert_or_assign(std::string(from), Holding{});  // its position says nothing
+    return;
+  }
+  if (!ballot_->bootstrap && adopt(promise.electorate)) {
+    ballot_->electorate = state.electorate;
+    ballot_->next_send = now;
+    std::erase_if(ballot_->promises, [&](const auto& one) { return !ballot_->asks(one.first); });
+  }
+  if (!ballot_->asks(from)) return;
+  ballot_->ask_at.erase(std::string(from));
+  ballot_->refusers.erase(std::string(from));
+  ballot_->promises.insert_or_assign(std::string(from), promise);
+}
+
+void Consensus::on_reject(Instant now, std::string_view from, const Reject& reject) {
+  see(reject.promised);
+  if (!ballot_ || reject.epoch != ballot_->epoch || !ballot_->winner.empty()) return;
+  if (!ballot_->asks(from)) return;
+  switch (reject.reason) {
+    case RejectReason::kPromised:
+    case RejectReason::kForgetful:
+    case RejectReason::kOtherGroup:
+      ballot_->refusers.insert_or_assign(
+          std::string(from), reject.reason == RejectReason::kPromised ? reject.promised_to : "");
+      break;
+    case RejectReason::kLease:
+    case RejectReason::kWaiting:
+    case RejectReason::kNotReady:
+      ballot_->ask_at.insert_or_assign(
+          std::string(from),
+          now + Duration{static_cast<std::int64_t>(std::min<std::uint64_t>(
+                    reject.wait_ms, static_cast<std::uint64_t>(times.ballot.ms)))});
+      break;
+  }
+}
+
+// The choice of an epoch is made once.
+Elected Consensus::result_of_ballot() const {
+  return {ballot_->epoch,           ballot_->winner,
+          !ballot_->forced.empty(), ballot_->electorate,
+          state.founding,           ballot_->by_hand && ballot_->winner == ballot_->preferred};
+}
+
+void Consensus::announce(Instant now, const std::string& winner) {
+  ballot_->winner = winner;
+  ballot_->announced = now;
+  ballot_->next_send = now + times.again;
+  if (ballot_->bootstrap) ballot_->electorate.epoch = ballot_->epoch;
+  const Elected elected = result_of_ballot();
+  for (const std::string& voter : others_asked()) send(voter, elected);
+  if (!is_self(winner)) return;
+  adopt(elected.electorate);
+  const std::string run_id = pending_ ? pending_->run_id : redis.run_id;
+  const Instant balloted = ballot_->since;
+  ballot_.reset();
+  take_over(now, elected, run_id);
+  lead->balloted = balloted;
+  lead_progress(now);
+  send_rounds(now);
+}
+
+void Consensus::take_over(Instant now, const Elected& elected, std::string run_id) {
+  Why awaited = elected.forced ? why : Why{};
+  if (elected.forced && state.electorate.epoch != elected.epoch) {
+    state.electorate.version += kForcedStep;
+    state.members.committed.clear();
+  }
+  start_leading(now, elected.epoch, std::move(run_id), elected.by_hand);
+  lead->forced_while = std::move(awaited);
+}
+
+void Consensus::fail_ballot(Instant now, Why reason) {
+  event("ballot_failed",
+        "epoch " + std::to_string(ballot_->epoch) + ": " + advisor_->worded(reason));
+  for (const std::string& voter : others_asked())
+    send(voter, BallotOver{ballot_->epoch, reason.text().substr(0, kReasonBytesMax)});
+  why = std::move(reason);
+  const bool bootstrap = ballot_->bootstrap;
+  ballot_.reset();
+  ballots_failed_ = std::min(ballots_failed_ + 1, kBackoffSteps);
+  if (ballots_failed_ == kVacantAfter) event("vacant", advisor_->worded(why));
+  const Duration step{times.lease.ms / 10};
+  const Instant next = now + Duration{step.ms * ballots_failed_} + jitter(step + step);
+  search_ = {};
+  search_.next = next;
+  if (bootstrap) next_bootstrap_ = next;
+}
+
+void Consensus::on_elected(Instant now, std::string_view from, const Elected& elected) {
+  if (is_foreign(from, elected.founding)) return;
+  see(elected.epoch);
+  if (elected.epoch != state.promised || state.promised_to != from) return;
+  if (elected.epoch == state.accepted) return;  // led, or followed, already
+  if (!is_self(elected.winner)) {
+    quiet_until_ = later_of(quiet_until_, now + times.ballot);
+    return;
+  }
+  adopt(elected.electorate);
+  if (!in_group() || !settings.has_redis) return;
+  const std::string run_id = pending_ && pending_->answer ? pending_->run_id : std::string();
+  if (run_id.empty()) return;  // this process has shown nothing that it could have won with
+  take_over(now, elected, run_id);
+}
+
+void Consensus::on_ballot_over(Instant now, std::string_view from, const BallotOver& over) {
+  if (over.epoch != state.promised || state.promised_to != from || state.accepted == over.epoch)
+    return;
+  why = Why::from_text(over.why);
+  // The same coordinator tries again first, unless it has gone.
+  quiet_until_ = earlier_of(quiet_until_, now + times.renew + times.renew);
+}
+
+bool Consensus::adopt(const Electorate& electorate) {
+  if (electorate.version == 0 || !electorate.newer_than(state.electorate)) return false;
+  // Until it is in a group, a node goes by all that it hears, of whatever era.
+  const std::uint64_t own = std::max(state.promised, electorate.epoch);
+  if (!in_group() && era_of(highest_) > era_of(own)) highest_ = own, followed_ = 0;
+  const bool is_pod = !settings.stateful_set.empty();
+  // A pod may have been removed before it had that setting.
+  if (is_pod && removed() && !state.intact_run_id.empty()) state.adopted = true;
+  state.electorate = electorate;
+  // Its Redis may be put to another use meanwhile. A pod's volume only waits for that pod.
+  if (removed() && !is_pod) state.adopted = false;
+  dirty_ = true;
+  return true;
+}
+
+}  // namespace azimuth

@@ -1,0 +1,241 @@
+// The electorate: how many copies its voters need, how it changes by one voter at a time, and how a
+// new era replaces it (../lost_voters.md).
+#include <algorithm>
+#include <iterator>
+#include <type_traits>
+#include <utility>
+
+#include "health/leadership/consensus/consensus.h"
+
+namespace azimuth {
+
+std::vector<std::string> ConsensusState::other_voters(const Electorate& electorate) const {
+  std::vector<std::string> others = electorate.voters;
+  std::erase(others, settings.node);
+  return others;
+}
+
+std::vector<std::string> ConsensusState::witnesses_of(const Electorate& electorate) const {
+  std::vector<std::string> witnesses = electorate.voters;
+  std::erase_if(witnesses, [&](const std::string& voter) {
+    if (is_self(voter)) return settings.has_redis;
+    const auto found = peers.find(voter);
+    return !std::ranges::binary_search(state.members.witnesses, voter) &&
+           (found == peers.end() || found->second.facts.member);
+  });
+  return witnesses;
+}
+
+std::size_t ConsensusState::members_of(const Electorate& electorate) const {
+  return electorate.voters.size() - witnesses_of(electorate).size();
+}
+
+// The primary's own copy included.
+std::size_t ConsensusState::copies_for(const Electorate& electorate) const {
+  return azimuth::copies_for(electorate, members_of(electorate));
+}
+
+// The electorates that a later election may go by. The two differ only while the voters change.
+std::pair<const Electorate&, const Electorate&> ConsensusState::electorates() const {
+  if (change) return {state.electorate, change->next};
+  if (lead && lead->before && !committed()) return {*lead->before, state.electorate};
+  return {state.electorate, state.electorate};
+}
+
+// A leader that was elected by force may have no vote, and then its own copy is no voter's.
+std::size_t ConsensusState::copies_beside(const Electorate& electorate) const {
+  return copies_for(electorate) + (lead && !electorate.has(settings.node));
+}
+
+std::size_t ConsensusState::quorum_copies() const {
+  const auto& [before, next] = electorates();
+  return std::max(copies_beside(before), copies_beside(next));
+}
+
+// Only voters of both electorates count. A new voter counts once a majority knows of it. A leaving
+// voter stops counting when the change begins, and the others must then get all that it has
+// acknowledged (copies_are_there). Where one copy is enough, a new voter counts at once: if the
+// change is abandoned, no write needs that voter's copy.
+std::vector<std::string> ConsensusState::counted() const {
+  const auto& [before, next] = electorates();
+  std::vector<std::string> nodes = next.voters;
+  if (copies_beside(before) > 1)
+    std::erase_if(nodes, [&, &old = before](const std::string& node) { return !old.has(node); });
+  return nodes;
+}
+
+// --- changes -------------------------------------------------------------------------------------
+
+bool ConsensusState::committed() const {
+  const auto knows = std::count_if(
+      state.electorate.voters.begin(), state.electorate.voters.end(), [&](const auto& voter) {
+        const auto found = peers.find(voter);
+        if (is_self(voter)) return true;
+        return found != peers.end() && found->second.grant && found->second.grant->granted &&
+               found->second.grant->electorate_epoch == state.electorate.epoch &&
+               found->second.grant->electorate_version == state.electorate.version;
+      });
+  return static_cast<std::size_t>(knows) >= state.electorate.majority();
+}
+
+bool ConsensusState::may_propose() const {
+  return lead && (committed() || defective(Defect::kTwoVotersAtOnce));
+}
+
+void Consensus::propose(Instant now, Electorate next) {
+  std::vector<std::string> differing;
+  std::ranges::set_symmetric_difference(next.voters, state.electorate.voters,
+                                        std::back_inserter(differing));
+  if (!leads_undisturbed(now) || !may_propose() || change || differing.size() > 1) return;
+  next.epoch = lead->epoch;
+  next.version = state.electorate.version + 1;
+  change = Change{std::move(next), differing.empty() ? std::string() : differing.front(), now};
+}
+
+bool Consensus::complete_change(Instant now) {
+  if (!change || !leads_undisturbed(now) || !may_propose()) return false;
+  if (!change->node.empty()) {
+    if (!copies_are_there(now)) return false;
+    event("voters", listed(change->next.voters));
+  }
+  lead->before = std::exchange(state.electorate, change->next);
+  dirty_ = true;
+  change.reset();
+  lead->next_round = now;
+  return true;
+}
+
+// From the proposal on, view.quorum_copies asks for as many copies as the next electorate needs.
+// Earlier `quorum` writes must reach that many too. Every node acknowledges by the view that was in
+// force when it read Redis's answer (proxy/base/quorum_count.h), so an offset that Redis gave after
+// the new view lies beyond all those writes.
+bool Consensus::copies_are_there(Instant now) {
+  if (!change->copied_at) {
+    if (!change->told_at || redis.asked.at <= *change->told_at) return false;
+    change->copied_at = redis.offset;
+    change->counted_from = now;
+  }
+  std::size_t copies = change->next.has(settings.node) ? 1 : 0;
+  std::size_t live = copies;
+  bool fit = true;
+  for (const auto& [node, known] : peers) {
+    // An earlier word may be a dead node's last.
+    const bool answers = known.grant && known.grant->granted && known.heard > change->counted_from;
+    const bool copied = answers && known.grant->has_redis && known.grant->in_sync &&
+                        known.grant->offset >= *change->copied_at;
+    if (answers && change->next.has(node)) ++live;
+    if (copied && change->next.has(node)) ++copies;
+    // A new voter has what the others have, or it would make a majority that lacks it.
+    if (node == change->node && known.facts.member && change->next.has(node)) fit = copied;
+  }
+  return fit && copies >= copies_for(change->next) && live >= change->next.majority();
+}
+
+bool ConsensusState::has_forgotten(std::string_view node, const Peer& known,
+                                   bool is_to_vote) const {
+  if (!known.grant || !known.grant->forgetful) return false;
+  return state.electorate.has(node) ||
+         (known.facts.alive && is_to_vote && !state.electorate.removes(node));
+}
+
+// A forgetful voter may have promised what nobody but the coordinator of that ballot knows. A
+// majority without it promises a later epoch, once such ballots are over: then it may vote again.
+void Consensus::readmit(Instant now) {
+  if (!leads_undisturbed(now)) return;
+  Duration longest = times.lease;  // any voter may have held such a ballot
+  for (const auto& [node, known] : peers)
+    if (known.grant) longest = std::max(longest, {known.grant->lease_ms});
+  const Duration readmission = LeaseTimes(longest).readmission;
+  std::vector<Peer*> due;
+  for (auto& [node, known] : peers) {
+    if (!has_forgotten(node, known, advisor_->should_vote(node))) continue;
+    if (known.readmitted == known.forgetful_boot) continue;
+    if (now - known.heard > times.lease || now < known.forgetful_since + readmission) continue;
+    due.push_back(&known);
+  }
+  if (due.empty()) return;
+  // Was this epoch's ballot begun late enough? It excluded those who had forgotten.
+  if (std::all_of(due.begin(), due.end(), [&](const Peer* known) {
+        return lead->balloted >= known->forgetful_since + readmission;
+      })) {
+    for (Peer* known : due) known->readmitted = known->forgetful_boot;
+    lead->next_round = now;
+    return;
+  }
+  if (now >= may_re_elect_at()) re_elect(now, "a voter has lost its state, and is admitted anew");
+}
+
+// --- eras ----------------------------------------------------------------------------------------
+
+// Differs between the nodes of one group; by the digest, also where they know of different ones.
+std::uint64_t ConsensusState::draw_era(std::uint64_t after) const {
+  std::vector<std::string> everybody{settings.node};
+  for (const auto& [node, known] : peers) everybody.push_back(node);
+  std::ranges::sort(everybody);
+  const auto place = std::ranges::find(everybody, settings.node) - everybody.begin();
+  return next_era(after, digest(everybody) + static_cast<std::uint64_t>(place));
+}
+
+// Sidecars never go back to an earlier epoch, and may have followed a group before this one. To
+// pass an era of that group, the same voters begin a new one.
+void Consensus::outrun_sidecars(Instant now) {
+  const std::string_view reason =
+      "sidecars have followed a later epoch, of a cluster before this one";
+  if (followed_ != era_end(followed_)) return re_elect(now, reason);
+  Electorate same = state.electorate;
+  same.epoch = same.version = draw_era(followed_);
+  end_lead(now, reason);
+  enter_era(now, same);
+}
+
+// Nothing of an earlier era is taken from here on. A grant still runs out first, so two eras with
+// the same voters follow each other like any two epochs.
+void Consensus::enter_era(Instant now, const Electorate& electorate) {
+  end_lead(now, "an operator has given up the voters");
+  ballot_.reset();
+  pending_.reset();
+  search_ = {};
+  search_.next = now;
+  ballots_failed_ = 0;
+  absent_since_.reset();
+  why = {};
+  adopt(electorate);
+  forget([&](const std::string& node) { return !alive(node); });
+  state.promised = std::max(state.promised, era_of(electorate.version));
+  state.promised_to.clear();
+  dirty_ = true;
+  see(state.promised);
+  event("voters_replaced", "the voters are " + listed(electorate.voters));
+}
+
+// An electorate's era is that of its version. Its epoch would not do: an older release counts on
+// from any epoch that it hears of, but never from another electorate's version.
+bool Consensus::meets_era(Instant now, std::string_view from, const GroupMessage& message) {
+  if (!in_group()) return true;
+  const auto check = [&](const auto& got) {
+    if constexpr (requires { got.electorate, got.founding; }) {
+      if (is_foreign(from, got.founding)) return true;
+      const std::uint64_t its = era_of(got.electorate.version);
+      if (got.electorate.version != 0 && its < era_of(state.electorate.version)) return false;
+      if (its > era()) enter_era(now, got.electorate);
+      if constexpr (requires { got.epoch; }) return era_of(got.epoch) <= era();
+    } else if constexpr (std::is_same_v<decltype(got), const SplitRenew&>) {
+      return era_of(got.renew.epoch) <= era();
+    }
+    return true;
+  };
+  return std::visit(check, message);
+}
+
+// Every node of an era tells those that gossip shows behind it: survivors, and whoever returns.
+void Consensus::era_progress(Instant now) {
+  const std::uint64_t own = era_of(state.electorate.version);
+  if (own == 0 || now < next_era_news_) return;
+  for (const auto& [node, known] : peers) {
+    if (!known.facts.alive || !known.facts.has_state || known.facts.epoch >= own) continue;
+    send(node, NewEra{state.electorate, state.founding});
+    next_era_news_ = now + times.renew;
+  }
+}
+
+}  // namespace azimuth

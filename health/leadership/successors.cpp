@@ -1,0 +1,161 @@
+// Which members could take over from this primary, and the one ranking among them.
+//
+// A member that others hear by UDP and cannot reach by TCP could lead, but the others could neither
+// write to it nor replicate from it. Every rule compares two members by how many nodes miss them.
+// So a node that reaches nobody counts against nobody, and the primary's moves cannot form a cycle.
+#include <algorithm>
+#include <tuple>
+#include <utility>
+
+#include "conf/limits.h"
+#include "health/leadership/policies.h"
+
+namespace azimuth::policy {
+namespace {
+
+// Connections are tried every two seconds (proxy/group/network/port_watch.h).
+constexpr Duration kReportLasts = seconds(6);
+
+}  // namespace
+
+Names too_old_for(const Core& core, const std::string& node) {
+  std::map<std::string, unsigned> formats{{core.settings.node, copy_format(core.redis.release)}};
+  for (const auto& [name, known] : core.peers) {
+    const bool counts = known.facts.alive && known.grant && !core.state.electorate.removes(name);
+    if (counts && known.grant->has_redis) formats[name] = known.grant->copy_format;
+  }
+  const unsigned own = formats[node];
+  Names older;
+  for (const auto& [name, format] : formats)
+    if (!can_copy(own, format)) older.push_back(name);
+  return older;
+}
+
+std::string why_too_old(const Names& older, const std::string& node) {
+  return older.empty() ? std::string()
+                       : "the Redis of " + listed(older) + " is older than that of " + node +
+                             ", and cannot load a full copy of it: upgrade " + listed(older);
+}
+
+std::string why_no_hand_over(const Core& core, Instant now) {
+  if (core.in_split()) return std::string(kNotInSplit);
+  if (!core.lead) return not_the_primary(core);
+  if (!core.leading(now) || !core.lead->ready) return "the primary is not ready yet";
+  return core.hand_over ? "a switchover to " + core.hand_over->to + " is under way" : "";
+}
+
+Sends Successors::on_reach(Names unreached) {
+  unreached.resize(std::min(unreached.size(), kVotersMax));
+  const Names before = std::exchange(unreached_, std::move(unreached));
+  Sends sends;
+  if (unreached_.empty() && before.empty()) return sends;
+  for (const auto& [node, known] : core_.peers) {
+    // A node cannot notice by itself that it is unreached, so it is told even if it has no vote.
+    const bool named = std::ranges::count(unreached_, node) + std::ranges::count(before, node) != 0;
+    const bool listens = known.facts.alive && known.facts.tries_tcp;
+    if (listens && (known.facts.wants_vote || named))
+      sends.push_back({node, Unreached{unreached_}});
+  }
+  return sends;
+}
+
+void Successors::on_unreached(Instant now, std::string_view from, const Unreached& told) {
+  std::erase_if(reports_, [&](const auto& entry) { return now >= entry.second.until; });
+  if (core_.peers.contains(from) || core_.state.electorate.has(from))
+    reports_[std::string(from)] = {told.nodes, now + kReportLasts};
+}
+
+void Successors::note_offset(Instant now) {
+  if (!core_.lead) return offsets_.clear();
+  if (const auto* last = offsets_.last(); !last || now >= last->at + core_.times.again)
+    offsets_.add(now, core_.redis.offset, core_.times.lease + core_.times.renew);
+}
+
+Names Successors::unreached_by(std::string_view node) const {
+  Names nodes;
+  if (!core_.leaving && std::ranges::count(unreached_, node) != 0)
+    nodes.push_back(core_.settings.node);
+  for (const auto& [other, report] : reports_) {
+    if (std::ranges::count(report.unreached, node) == 0 || core_.last_now >= report.until) continue;
+    if (core_.alive(other) && !core_.state.electorate.removes(other)) nodes.push_back(other);
+  }
+  std::ranges::sort(nodes);
+  return nodes;
+}
+
+std::string Successors::unfit(Instant now, const std::string& node, Need need) const {
+  const auto found = core_.peers.find(node);
+  if (found == core_.peers.end()) return node + " is not known";
+  const Peer& known = found->second;
+  if (!known.facts.member) return node + " has no Redis";
+  if (core_.state.electorate.removes(node)) return node + " was taken out of the cluster";
+  const bool must_go = need == Need::kMustGo || core_.leaving ||
+                       is_outside(core_, core_.settings.node) || !core_.redis.disk_trouble.empty();
+  if (known.grant && known.grant->priority_zero && !core_.redis.priority_zero && !must_go)
+    return "the Redis of " + node + " has replica-priority 0";
+  if (core_.state.electorate.has(node)) return unready(now, node);
+  if (!is_outside(core_, node)) return node + " does not vote";
+  return node + " does not vote, as the primary region is " + core_.state.electorate.region +
+         "; azimuth region move changes that";
+}
+
+std::string Successors::unready(Instant now, const std::string& node) const {
+  const Peer& known = core_.peers.at(node);
+  if (!known.facts.alive) return node + " has left, or does not answer";
+  if (!known.grant || now - known.heard > core_.times.lease) return node + " does not answer";
+  if (known.grant->leaving) return node + " is about to leave";
+  if (known.grant->forgetful) return node + " has lost its state";
+  // A primary that shuts down hands over all the same, and best() ranks such a member last.
+  const Names missing = unreached_by(node);
+  if (!core_.leaving && missing.size() > unreached_by(core_.settings.node).size()) {
+    return listed(missing) + " cannot reach " + node +
+           " by TCP, and could not write if it led: open its peer port for TCP";
+  }
+  if (!known.grant->in_sync || !known.grant->intact) return node + " is not in sync yet";
+  // Writes made while the question and its answer crossed an ocean are no lag.
+  const std::uint64_t due = core_.region_of(node) == core_.settings.region
+                                ? core_.redis.offset
+                                : offsets_.at(known.heard);
+  const std::uint64_t behind = due > known.grant->offset ? due - known.grant->offset : 0;
+  if (behind > kHandOverLagBytesMax)
+    return node + " is " + std::to_string(behind) + " bytes behind";
+  return {};
+}
+
+Successors::Pick Successors::best(Instant now, Need need) const {
+  const auto rank = [&](const std::string& node) {
+    const Grant& its = *core_.peers.at(node).grant;
+    return std::tuple(!its.priority_zero, -std::ssize(unreached_by(node)),
+                      -std::ssize(too_old_for(core_, node)), SIZE_MAX - place_rank(core_, node),
+                      its.offset);
+  };
+  const Electorate& electorate = core_.state.electorate;
+  const bool inside = need == Need::kInside;
+  Pick pick{{},
+            inside ? "no member is in the region " + electorate.region : "no other member votes"};
+  for (const std::string& node :
+       inside ? members_in(core_, electorate.region) : core_.other_voters(electorate)) {
+    std::string flaw = unfit(now, node, need);
+    if (inside && flaw.empty() && core_.peers.at(node).grant->reluctant)
+      flaw = node + " has failed to lead, lacks users, or its disk fails";
+    if (flaw.empty() && (pick.node.empty() || rank(node) > rank(pick.node))) pick.node = node;
+    if (!flaw.empty() && !core_.is_self(node) && core_.has_redis(node))
+      pick.obstacle = std::move(flaw);
+  }
+  return pick;
+}
+
+Successors::Pick Successors::choose(Instant now, const std::string& to, Need need) const {
+  if (to.size() > kNameBytesMax) return {{}, "no node has such a name"};
+  if (std::string busy = why_no_hand_over(core_, now); !busy.empty()) return {{}, std::move(busy)};
+  if (to.empty()) return best(now, need);
+  if (core_.is_self(to)) return {{}, to + " is the primary already"};
+  if (std::string flaw = unfit(now, to, need); !flaw.empty()) return {{}, std::move(flaw)};
+  // This member may be the one that is upgraded next, but the others must be upgraded first.
+  Names older = too_old_for(core_, to);
+  std::erase(older, core_.settings.node);
+  if (!older.empty()) return {{}, why_too_old(older, to) + " first, or switch over to it"};
+  return {to};
+}
+
+}  // namespace azimuth::policy
