@@ -135,17 +135,13 @@ void Control::on_tick() {
   if (!listener_secrets_.runs_command())
     reap_orphans(supervised_ != nullptr ? supervised_->pid() : 0);
   take_pulses();
-  if (group_) {
-    syncs_->on_tick(clock_now(), group_->pilot());
-    group_->set_waits(syncs_->waits(clock_now()));
-  }
+  if (wiring_) wiring_->on_tick();
   if (!shutdown_.begun()) watch_secrets();
   if (!shutdown_.begun()) gather_findings();
   refresh_board();
   certificates_.warn_of_expiry(*settings_);
   if (site_) site_->on_tick(board_.read(), metrics());
   watch_machine();
-  if (tunnel_to_retry_ != 0) want_tunnel(tunnel_to_retry_);
   check_drain();
 }
 

@@ -28,7 +28,7 @@
 #include "proxy/control/admin/status.h"
 #include "proxy/control/admin/status_board.h"
 #include "proxy/control/front_door.h"
-#include "proxy/control/quiet_workers.h"
+#include "proxy/control/group_wiring.h"
 #include "proxy/control/redis/moving_redis.h"
 #include "proxy/control/redis/redis_watch.h"
 #include "proxy/control/redis/supervision.h"
@@ -41,8 +41,6 @@
 #include "proxy/control/system/free_memory.h"
 #include "proxy/control/worker_pulses.h"
 #include "proxy/group/follow/followed.h"
-#include "proxy/group/group.h"
-#include "proxy/group/replication/syncs.h"
 #include "proxy/live/site.h"
 #include "proxy/net/socket.h"
 #include "router/topology.h"
@@ -108,10 +106,6 @@ class Control {
   // control_group.cpp
   void make_group(Membership membership);
   void set_topology(const std::shared_ptr<const Topology>& topology);
-  void want_tunnel(std::uint64_t epoch);
-  void set_tunnel_source(std::uint64_t epoch, const SocketAddress& source, const std::string& node,
-                         const std::string& replid);
-  void on_worker_quiet(unsigned index, std::uint64_t hand_over);
   void step_down();
 
   // control_operations.cpp
@@ -121,7 +115,6 @@ class Control {
   std::optional<AdminResponse> admin_action(std::string_view path, std::string_view query);
 
   // control_config.cpp
-  ConfigKeeper::Hooks config_hooks();
   Settings with_supervised_login(Settings wanted);
   void use_password(const std::string& password);
   void align(const Operations::Answer& answer);
@@ -156,10 +149,6 @@ class Control {
   std::optional<backup::Way> way_to(const Member* member);
   backup::Surroundings surroundings();
 
-  // control_syncs.cpp
-  void make_syncs();
-  void on_sync(SyncNews news);
-
   // control_findings.cpp
   void gather_findings();
   Findings findings() const;
@@ -192,15 +181,11 @@ class Control {
   std::unique_ptr<MovingRedis> moving_;       // null unless a single Redis is known by a host name
   SocketAddress redis_address_;               // as last sent to the workers
   std::string redis_listens_at_;              // while Redis is down: see redis_listener.h
-  std::unique_ptr<Group> group_;              // null in front of a single Redis
-  std::unique_ptr<Syncs> syncs_;              // null if group_ is
+  std::unique_ptr<GroupWiring> wiring_;       // null without a cluster
+  Group* group_ = nullptr;                    // the one of wiring_
   std::unique_ptr<Followed> following_;       // null without [follow] or [shards]
   SupervisedRedis* supervised_ = nullptr;     // null without redis.command
   std::unique_ptr<Supervision> supervision_;  // null if supervised_ is
-  QuietWorkers quiet_;
-  std::uint64_t tunnel_wanted_ = 0;    // the epoch of the last tunnel requested
-  std::uint64_t tunnel_to_retry_ = 0;  // that epoch if its port failed to open, else 0
-
   CertificateWatch certificates_;
   FileWatch files_;
   std::string file_password_;                      // as last given to apply(), or at the start

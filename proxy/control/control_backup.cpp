@@ -80,7 +80,7 @@ backup::Surroundings Control::surroundings() {
   backup::Surroundings around;
   around.node = settings_->node.id;
   around.single = !group_ && !following_;
-  around.why_no_restore = why_no_restore(*settings_, *topology_, group_.get());
+  around.why_no_restore = why_no_restore(*settings_, *topology_, group_);
   if (settings_->shards) {
     around.why_no_backup = around.why_no_restore =
         "a Redis Cluster has one RDB file for each shard: use redis-cli --cluster backup, and put "

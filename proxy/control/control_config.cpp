@@ -8,38 +8,6 @@
 
 namespace azimuth {
 
-ConfigKeeper::Hooks Control::config_hooks() {
-  process_.shared_config.ask = [this](config::Request request, Duration within,
-                                      ConfigKeeper::TakeVerdict take) {
-    post([this, request = std::move(request), within, take = std::move(take)] {
-      group_->config().request(request, within, take);
-    });
-  };
-  process_.shared_config.answer = [this](std::string question, ConfigKeeper::TakeAnswer take) {
-    post([this, question = std::move(question), take = std::move(take)] {
-      take(group_->answer(question));
-    });
-  };
-  ConfigKeeper::Hooks hooks;
-  hooks.ask = [this](PeerNode node, std::string question, ConfigKeeper::TakeAnswer take) {
-    const auto finished = [this, take = std::move(take)](NodeAnswers answers) {
-      post([take, text = answers.given.empty() ? "" : std::move(answers.given[0].text)] {
-        take(text);
-      });
-    };
-    if (pulses_.ended(0)) return;
-    process_.workers[0]->post(
-        [node = std::move(node), question = std::move(question), finished](Worker& worker) {
-          worker.peers().links()->asker().ask({node}, question, finished);
-        });
-  };
-  hooks.on_applied = [] { LoginRule::on_change(); };
-  hooks.on_password = [this](const std::string& password) {
-    post([this, password] { use_password(password); });
-  };
-  return hooks;
-}
-
 void Control::supervise(SupervisedRedis& redis) {
   supervised_ = &redis;
   supervision_ = std::make_unique<Supervision>(&loop_, redis, *settings_->redis);

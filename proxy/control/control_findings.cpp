@@ -9,8 +9,8 @@ namespace azimuth {
 
 Findings Control::findings() const {
   Findings all = group_ ? group_->findings() : Findings{};
-  if (syncs_) {
-    if (auto refused = syncs_->login_refusal(clock_now())) all.push_back(std::move(*refused));
+  if (wiring_) {
+    if (auto refused = wiring_->syncs().login_refusal(clock_now())) all.push_back(std::move(*refused));
   }
   const RedisPilot* const pilot = group_ ? group_->pilot() : nullptr;
   const std::optional<RedisSettings> redis = watched_redis();

@@ -128,7 +128,7 @@ NodeReport Control::status_without_secrets() {
       node.cluster->wishes.push_back({number, progress_text(result)});
     }
     node.cluster->aligned = aligned_;
-    syncs_->describe(clock_now(), group_->pilot(), *node.cluster);
+    wiring_->syncs().describe(clock_now(), group_->pilot(), *node.cluster);
     append_links(*node.cluster);
     add_reason(node.why, trouble_with_login());
     node.ready_for_reads |=
@@ -248,7 +248,7 @@ void Control::append_links(ClusterReport& report) const {
 void Control::refresh_board() {
   board_.refresh_facts(kBoardFactsAgeMsMax);
   NodeReport report = node_status();
-  front_door_.refresh(clock_now(), report, group_.get());
+  front_door_.refresh(clock_now(), report, group_);
   board_.publish(std::move(report));
 }
 

@@ -76,23 +76,6 @@ SocketAddress redis_address(const RedisSettings& redis) {
   return {};
 }
 
-LinkSettings link_settings(const RunOptions& options, const Membership& membership) {
-  const Settings& settings = options.settings;
-  LinkSettings link;
-  link.cluster = settings.cluster->name;
-  link.node = settings.node.id;
-  link.zone = settings.node.zone;
-  link.region = settings.node.region;
-  link.boot = membership.boot;
-  link.plaintext = settings.peer->plaintext;
-  link.compression = settings.peer->compression;
-  link.level_min = settings.peer->compression_level_min;
-  link.level_max = settings.peer->compression_level_max;
-  link.delay_ms = settings.peer->compression_delay_ms;
-  link.certificates = options.certificates;
-  return link;
-}
-
 // Opens the client endpoints in the order of the settings and then, in a cluster, the peer port.
 Result<std::vector<Listening>> open_listeners(const Settings& settings) {
   std::vector<ListenSettings> wanted = settings.listen;
@@ -165,7 +148,8 @@ int run_node(const RunOptions& options, const std::shared_ptr<const Settings>& s
     Result<Membership> prepared = prepare_membership(*settings, *options.keys);
     if (!prepared.ok()) return fail_start(prepared.error().message);
     membership = std::move(*prepared);
-    process.link = link_settings(options, *membership);
+    process.link = link_settings(*settings, *membership);
+    process.link->certificates = options.certificates;
   } else {
     process.lease.grant_for_ever();
   }

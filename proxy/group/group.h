@@ -148,6 +148,8 @@ class Group {
   void commit_restore(const std::string& replid);
   void end_restore();
   RestoreProgress restore_progress() const;
+  const GroupView& view() const { return published_; }
+  const GroupState& state() const { return leadership_.state(); }
   bool is_voter() const { return published_.electorate.has(gossip_.self().id); }
   // This node's Redis takes the writes, or is about to, and could hand over.
   bool leading() const { return published_.leading && !has_left(); }

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "conf/defects.h"
 #include "conf/limits.h"
 
 namespace azimuth {
@@ -47,7 +48,7 @@ RelaySync::Answer RelaySync::on_answer(std::string_view bytes) {
   answer_.clear();
   if (history) choice_ = judge_sync(asks_.ask(), *history);
   // By whatever name it knows the history: offsets run on over a change of epochs.
-  if (follows_ && history && choice_.asked > history->end + 1) {
+  if (follows_ && history && choice_.asked > history->end + 1 && !defective(Defect::kBehindFeeds)) {
     step_ = Step::kBehind;
     return Answer::kBehind;
   }

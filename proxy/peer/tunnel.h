@@ -60,6 +60,8 @@ class TunnelListener {
   void cut();
 
   std::uint64_t epoch() const { return epoch_; }
+  // As last given to set_source(); empty before.
+  const std::string& source() const { return node_; }
   std::size_t connections() const { return tunnels_.size(); }
 
  private:

@@ -1,5 +1,6 @@
 #include "tests/sim/azimuth_process.h"
 
+#include "proxy/command/handlers.h"
 #include "proxy/front/resp.h"
 #include "proxy/group/follow/following.h"
 #include "proxy/group/follow/shard_watch.h"
@@ -24,38 +25,31 @@ AzimuthProcess::AzimuthProcess(Simulation& simulation, std::size_t machine, Node
                                Standstill& standstill, const Settings& settings)
     : program_(simulation.tcp, machine, clock, standstill),
       settings_(std::make_shared<const Settings>(settings)) {
-  const Program::Running running(program_);
   program_.on_spin = [&simulation, machine] {
     simulation.fail(machine, "restless", "a loop turns and turns, and never sleeps");
   };
+  const auto write = [this, &simulation](std::string_view line) {
+    line.remove_suffix(1);
+    if (!program_.killed()) simulation.on_log(program_.machine, line);
+    return true;
+  };
+  program_.log = std::make_unique<EventLog>(write, [&simulation] {
+    return EventLog::Clock::time_point(std::chrono::microseconds(simulation.scheduler.now()));
+  });
+  const LogLevel least = settings.cluster ? LogLevel::kInfo : LogLevel::kError;
+  program_.log->set_level(simulation.verbose() ? LogLevel::kDebug : least);
   const auto wake = [this](unsigned worker) { shared_.workers[worker]->wake(); };
   shared_.applied.set_workers(settings.node.workers, wake);
-  shared_.lease.safe.set_workers(settings.node.workers, wake);
+  if (!settings.cluster) shared_.lease.safe.set_workers(settings.node.workers, wake);
   shared_.await_copies = [] {};
-  shared_.worker_quiet = [this](unsigned worker, std::uint64_t hand_over) {
-    if (!quiet_.say(worker, hand_over)) return;
-    if (!quiet_.announces()) return on_quiet();
-    if (!all_reported()) return;
-    quiet_.begin(shared_.workers.size());
-    set_topology(topology_);
-  };
   if (has_own_redis(settings)) redis_ = *numeric_address(settings.redis->address);
-
-  settings.peer ? join_cluster() : shared_.lease.grant_for_ever();
-  if (settings.follow || settings.shards) {
-    watch_servers();
-  } else if (!settings.peer) {
-    const NodeSettings& node = settings.node;
-    topology_ = std::make_shared<const Topology>(
-        single_redis(node.id, node.zone, node.region, settings.redis->address));
-  }
-  start_workers();
 }
 
 // The others have seen its end already. Then it stops in order, so that all its memory is freed.
 AzimuthProcess::~AzimuthProcess() {
   const Program::Running running(program_);
   program_.kill(false);
+  if (wiring_) wiring_->group().close();
   for (const std::unique_ptr<Worker>& worker : shared_.workers) {
     worker->post([](Worker& each) {
       each.drain();
@@ -65,30 +59,71 @@ AzimuthProcess::~AzimuthProcess() {
     for (int turn = 0; turn < 4; ++turn) Loop::of(worker->loop()).turn();
   }
   shared_.workers.clear();
-  if (!followed_) return;
-  followed_->close();
+  if (!control_) return;
+  if (followed_) followed_->close();
+  tick_.close();
   control_mail_.close();
   control_->finish();
+  Loop::of(control_.get()).turn();
+  wiring_.reset();
   control_.reset();
 }
 
-void AzimuthProcess::join_cluster() {
-  static const auto keys = std::make_shared<const KeysInForce>(KeysInForce{{keys_of({})}, {}, {}});
-  LinkSettings& link = shared_.link.emplace();
-  link.cluster = settings_->cluster->name;
-  link.node = settings_->node.id;
-  link.zone = settings_->node.zone;
-  link.region = settings_->node.region;
-  link.boot = program_.tcp.random.next() | 1;
-  link.plaintext = settings_->peer->plaintext;
-  link.compression = settings_->peer->compression;
-  shared_.keys = keys;
-  use_keys(link, *keys);
+void AzimuthProcess::start() {
+  const Program::Running running(program_);
+  shared_.lease.grant_for_ever();
+  if (settings_->follow || settings_->shards) {
+    watch_servers();
+  } else {
+    const NodeSettings& node = settings_->node;
+    topology_ = std::make_shared<const Topology>(
+        single_redis(node.id, node.zone, node.region, settings_->redis->address));
+  }
+  start_workers();
+}
+
+Outcome AzimuthProcess::start_node(const KeyList& keys, std::function<void()> on_turn) {
+  const Program::Running running(program_);
+  Result<Membership> membership = prepare_membership(*settings_, keys);
+  if (!membership.ok()) return membership.error();
+  shared_.link = link_settings(*settings_, *membership);
+  open_control();
+  Loop::of(control_.get()).timers_per_second_max = 800;
+  shared_.post_to_control = [this](auto task) { control_mail_.post(std::move(task)); };
+  wiring_ = std::make_unique<GroupWiring>(
+      control_.get(), shared_, *settings_, std::move(*membership),
+      GroupWiring::Hooks{[this](const auto&) { wiring_->mail_topology(redis_); }, [] {},
+                         [](const std::string&) {}});
+  if (Outcome opened = group()->open(); !opened.ok()) return opened;
+  topology_ = group()->topology();
+  start_workers();
+  share_clients_with_cluster(shared_);
+  tick_.open(control_.get(), [this] {
+    wiring_->on_tick();
+    group()->keys().on_tick(clock_now(), {});
+  });
+  tick_.start(0, 1000);
+  group()->start(shared_.tls);
+  if (settings_->redis) group()->config().set_login(*settings_->redis);
+  control_->run(std::move(on_turn));
+  return Done{};
+}
+
+void AzimuthProcess::call(const std::function<void()>& task) {
+  const Program::Running running(program_);
+  Loop& loop = Loop::of(control_.get());
+  loop.update_time();
+  task();
+  loop.wake();
+}
+
+void AzimuthProcess::open_control() {
+  control_ = std::make_unique<EventLoop>(this);
+  control_mail_.open(control_.get(), [this] { control_mail_.run(); });
 }
 
 void AzimuthProcess::watch_servers() {
-  control_ = std::make_unique<EventLoop>(this);
-  control_mail_.open(control_.get(), [this] { control_mail_.run(); });
+  open_control();
   const auto publish = [this](const std::shared_ptr<const Topology>& topology) {
     redis_ = target_of(*topology).address;
     set_topology(topology);
@@ -128,12 +163,11 @@ void AzimuthProcess::start_workers() {
 }
 
 void AzimuthProcess::set_topology(std::shared_ptr<const Topology> topology) {
-  if (topology->holding && !topology_->holding)
-    quiet_.begin(shared_.workers.size(), !topology->successor.empty());
   topology_ = std::move(topology);
   for (const std::unique_ptr<Worker>& worker : shared_.workers) {
-    worker->post([fresh = quiet_.shown(topology_), redis = redis_, hand_over = quiet_.hand_over()](
-                     Worker& each) { each.backend().set_topology(fresh, redis, hand_over); });
+    worker->post([fresh = topology_, redis = redis_](Worker& each) {
+      each.backend().set_topology(fresh, redis, 0);
+    });
   }
 }
 
@@ -141,22 +175,6 @@ void AzimuthProcess::name_redis(const std::string& run_id) {
   Topology topology = *topology_;
   topology.process = run_id;
   set_topology(std::make_shared<const Topology>(std::move(topology)));
-}
-
-void AzimuthProcess::on_announced(Position position) {
-  shared_.floor.raise(position);
-  if (shared_.applied.of(position.epoch) >= position.offset) return;
-  for (const std::unique_ptr<Worker>& worker : shared_.workers)
-    worker->post([position](Worker& each) { each.peers().pass_on_floor(position); });
-}
-
-bool AzimuthProcess::quiet() const { return !quiet_.announces() && all_reported(); }
-
-bool AzimuthProcess::all_reported() const {
-  for (std::size_t i = 0; i < shared_.workers.size(); ++i) {
-    if (!topology_->holding || !quiet_.is_quiet(i)) return false;
-  }
-  return true;
 }
 
 }  // namespace azimuth::sim

@@ -8,8 +8,7 @@
 
 namespace azimuth::sim {
 
-WriteId Checker::new_write(bool quorum) {
-  (void)quorum;
+WriteId Checker::new_write() {
   writes_.emplace_back();
   return static_cast<WriteId>(writes_.size() - 1);
 }
@@ -138,7 +137,7 @@ void Checker::on_turn(std::size_t index) {
     server.forgot = false;
   }
   check_ring(index);
-  if (node.lease_holds(view.epoch)) check_lead(index);
+  if (view.leading && node.lease_holds(view.epoch)) check_lead(index);
 }
 
 void Checker::check_lead(std::size_t index) {
@@ -161,9 +160,9 @@ void Checker::check_lead(std::size_t index) {
   }
   for (std::size_t other = 0; other < world_.size(); ++other) {
     if (other == index || !world_.node(other).running() || strays_.contains(other)) continue;
-    if (is_split_epoch(world_.node(other).view().epoch)) continue;
-    if (era_of(world_.node(other).view().epoch) != era_of(view.epoch)) continue;
-    if (world_.node(other).lease_holds(world_.node(other).view().epoch)) {
+    const std::uint64_t its_epoch = world_.node(other).led_epoch();
+    if (is_split_epoch(its_epoch) || era_of(its_epoch) != era_of(view.epoch)) continue;
+    if (world_.node(other).lease_holds(its_epoch)) {
       world_.fail(index, "I2", "its lease lives beside that of " + world_.node(other).setup().id);
     }
   }
@@ -240,7 +239,11 @@ void Checker::on_ready(std::size_t index, std::uint64_t epoch) {
   if (redis == nullptr) return;  // it has died a moment ago
   const std::uint64_t before = ready_.empty() ? 0 : *ready_.rbegin();
   ready_.insert(epoch);
-  ++elections_;
+  if (++elections_ == 1) {
+    first_ = redis->data();
+    for (const WriteId id : of_source_) check_source(index, id);
+  }
+  mind_backup(index, epoch, redis->data());
   world_.history.on_leader(epoch, redis->data());
   // All that older epochs ever acknowledge must be in here.
   if (epoch == *ready_.rbegin()) newest_ = redis->data();
@@ -297,14 +300,32 @@ void Checker::on_fence_lifted(std::size_t machine) {
   }
 }
 
-void Checker::on_flush(std::size_t node, std::uint64_t epoch) {
-  if (!world_.node(node).lease_holds(epoch)) {
-    world_.fail(node, "I2", "a write goes to Redis without the lease");
+void Checker::on_acked_by_source(WriteId id) {
+  of_source_.push_back(id);
+  if (elections_ > 0) check_source(last_leader_, id);
+}
+
+void Checker::check_source(std::size_t node, WriteId id) {
+  if (!expects_source_ || first_.holds(id)) return;
+  world_.fail(node, "loss", "the cluster lacks write " + std::to_string(id) + " of the source");
+}
+
+// Until enough members have the backup, a failover may bring the old data back.
+void Checker::mind_backup(std::size_t node, std::uint64_t epoch, const DataSet& data) {
+  if (backup_.empty()) return;
+  if (!data.holds(backup_.values[0])) {
+    if (restorer_) world_.history.give_up();
+    return;
   }
-  const auto leader = leader_of_.find(epoch);
-  if (leader != leader_of_.end() && leader->second != world_.node(node).setup().id) {
-    world_.fail(node, "I1", "takes a write for an epoch that another leads");
-  }
+  if (restorer_) return;
+  restorer_ = node;
+  for (Write& write : writes_) write.forgiven = write.forgiven || write.epoch != 0;
+  for (const WriteId id : backup_.values) on_executed(node, id, epoch, {});
+}
+
+void Checker::on_restored() {
+  if (!restorer_) return world_.fail(0, "I3", "a restore is done, and no leader has its data");
+  on_acked(*restorer_, backup_.values[0], true);
 }
 
 void Checker::on_executed(std::size_t node, WriteId id, std::uint64_t epoch, const Values& before) {
@@ -365,6 +386,7 @@ void Checker::on_acked(std::size_t node, WriteId id, bool quorum) {
 }
 
 void Checker::on_shown(std::size_t node, WriteId id) {
+  if (restorer_ && backup_.holds(id)) check_copies(*restorer_, id);
   if (!writes_[id].safe) make_safe(node, id, "a strong read shows write ");
 }
 

@@ -36,7 +36,7 @@ class Checker {
  public:
   explicit Checker(World& world) : world_(world), holdings_(world) {}
 
-  WriteId new_write(bool quorum);
+  WriteId new_write();
   void on_save(std::size_t node, const GroupState* before, const GroupState& after);
   void on_message(std::size_t node, std::string_view to, const GroupMessage& message);
   void on_turn(std::size_t node);
@@ -51,11 +51,17 @@ class Checker {
   void count_readers();
   bool majority_forgot() const { return majority_forgot_; }
   void on_fence_lifted(std::size_t machine);
-  void on_flush(std::size_t node, std::uint64_t epoch);
   void on_executed(std::size_t node, WriteId id, std::uint64_t epoch, const Values& before);
   void on_acked(std::size_t node, WriteId id, bool quorum);
   void on_shown(std::size_t node, WriteId id);  // by a `strong` read
   void on_full_sync(std::size_t node, const DataSet& old, const Snapshot& incoming);
+  // The first leader of a takeover must have all that the source has acknowledged through azimuth.
+  void expect_all_of_source() { expects_source_ = true; }
+  void on_acked_by_source(WriteId id);
+  // A Redis is given this backup. A leader that begins with it owes no earlier write.
+  void on_backup(const DataSet& data) { backup_ = data; }
+  // The operator is told that the restore is done: the backup now counts as a `quorum` write.
+  void on_restored();
   // An operator overrules the election: what others held may be gone. `advised`: by status, which
   // must not give up what a member that answers is known to keep.
   void on_forced(bool advised);
@@ -98,6 +104,8 @@ class Checker {
   void check_copies(std::size_t leader, WriteId id);
   void check_ring(std::size_t node);
   void on_ready(std::size_t node, std::uint64_t epoch);
+  void mind_backup(std::size_t node, std::uint64_t epoch, const DataSet& data);
+  void check_source(std::size_t node, WriteId id);
   void check_lead(std::size_t node);
   void make_safe(std::size_t node, WriteId id, const std::string& how);
   bool has_intact_holder(WriteId id, const Electorate& electorate) const;
@@ -121,6 +129,11 @@ class Checker {
   std::map<std::size_t, Time> last_lease_;  // when it was last seen to live
   std::set<std::uint64_t> ready_, ready_splits_;
   DataSet newest_;  // what the newest epoch began with
+  DataSet backup_;
+  std::optional<std::size_t> restorer_;  // once it leads with the backup
+  std::vector<WriteId> of_source_;
+  DataSet first_;  // what the first epoch began with
+  bool expects_source_ = false;
   std::size_t last_leader_ = 0;
   bool expecting_ = false, files_count_ = false, majority_forgot_ = false;
   std::optional<std::size_t> failed_;

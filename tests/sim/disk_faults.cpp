@@ -46,7 +46,7 @@ void Faults::end_all(End how, Time down) {
 }
 
 Faults::Image Faults::image_of(std::size_t machine) const {
-  return {world_.node(machine).files(), world_.server(machine).disk()};
+  return {world_.node(machine).disk().files(), world_.server(machine).disk()};
 }
 
 void Faults::put_back_disk(std::size_t machine, const Image& image, Time down) {
@@ -60,8 +60,8 @@ void Faults::put_back_disk(std::size_t machine, const Image& image, Time down) {
 void Faults::put_back_redis_files(std::size_t machine, const Image& image, Time down) {
   crash_machine(machine, down, false);
   world_.trace(machine, "its redis gets older files");
-  Node::Files files = world_.node(machine).files();
-  files.aof_mark.reset();
+  Disk::Files files = world_.node(machine).disk().files();
+  std::erase_if(files, [](const auto& each) { return each.first.starts_with("aof."); });
   world_.node(machine).set_files(files);
   world_.server(machine).set_disk(image.redis);
 }
@@ -99,7 +99,7 @@ void Faults::any_of_disk(std::size_t machine, Time how_long, bool alone) {
     case 4:
       return put_back_redis_files(machine, image->second, how_long);
     default: {
-      const std::optional<GroupState>&then = image->second.node.state, &now = node.files().state;
+      const auto then = state_in(image->second.node), now = state_in(node.disk().files());
       const bool same_voters = then && now && then->electorate.voters == now->electorate.voters &&
                                now->electorate.voters.size() > 1;
       if (then == now || (alone && same_voters)) put_back_disk(machine, image->second, how_long);

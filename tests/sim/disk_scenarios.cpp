@@ -256,7 +256,7 @@ void removed_one_gets_other_data(Stage& stage) {
   stop_one_by_one(stage, {reused});
   world.server(reused).start();
   stage.pass(ms(300));
-  const WriteId own = world.checker.new_write(false);
+  const WriteId own = world.new_write();
   FakeRedis& redis = *world.server(reused).redis();
   redis.write(own, 30);
   world.start(reused);

@@ -95,7 +95,6 @@ void FakeRedis::feed(const StreamItem& item) {
       replica.end->send({.text = {}, .snapshot = nullptr, .item = item});
     }
   }
-  if (tap_) host_.on_tap_bytes(offset_);
 }
 
 void FakeRedis::trim_backlog() {
@@ -133,26 +132,13 @@ bool FakeRedis::fenced() const {
          good_replicas_ < static_cast<std::size_t>(wanted);
 }
 
-void FakeRedis::wait(std::uint64_t offset, std::size_t replicas, std::function<void()> held) {
-  waiting_.push_back({offset, replicas, std::move(held)});
-  check_waiting();
-  if (!waiting_.empty() && has_backlog_) append({0, kGetackBytes, 0, true, 0});
+std::size_t FakeRedis::replicas_with(std::uint64_t offset) const {
+  return static_cast<std::size_t>(std::ranges::count_if(
+      replicas_, [=](const auto& each) { return each.second.online && each.second.acked >= offset; }));
 }
 
-void FakeRedis::check_waiting() {
-  for (std::size_t i = 0; i < waiting_.size();) {
-    std::size_t have = 0;
-    for (const auto& [wire, replica] : replicas_) {
-      if (replica.online && replica.acked >= waiting_[i].offset) ++have;
-    }
-    if (have < waiting_[i].replicas) {
-      ++i;
-      continue;
-    }
-    const auto held = std::move(waiting_[i].held);
-    waiting_.erase(waiting_.begin() + static_cast<std::ptrdiff_t>(i));
-    held();
-  }
+void FakeRedis::ask_for_acks() {
+  if (has_backlog_) append({0, kGetackBytes, 0, true, 0});
 }
 
 void FakeRedis::count_good_replicas() {
@@ -160,7 +146,7 @@ void FakeRedis::count_good_replicas() {
   const auto good = [&](Time acked) {
     return scheduler_.now() / seconds_of(1) - acked / seconds_of(1) <= lag;
   };
-  good_replicas_ = tap_ && good(tap_acked_) ? 1 : 0;
+  good_replicas_ = 0;
   for (const auto& [wire, replica] : replicas_) {
     if (replica.online && !replica.stream_held && good(replica.acked_at)) ++good_replicas_;
   }
@@ -203,9 +189,11 @@ void FakeRedis::answer_psync(std::uint64_t wire, const std::string& replid, std:
   replica.acked_at = scheduler_.now();
   replica.end->send({.text = "+CONTINUE " + replid_ + "\r\n", .snapshot = {}, .item = {}});
   std::uint64_t sent = from;
-  for (const StreamItem& item : backlog_) {
+  for (StreamItem item : backlog_) {
     if (item.end <= from) continue;
-    if (item.begin < sent) host_.on_broken("a partial sync from inside of an item of the stream");
+    if (item.begin < sent && !replica.end->is_tap())
+      host_.on_broken("a partial sync from inside of an item of the stream");
+    item.begin = std::max(item.begin, sent);
     sent = item.end;
     replica.end->send({.text = {}, .snapshot = nullptr, .item = item});
   }
@@ -244,7 +232,6 @@ void FakeRedis::note_ack(Replica& replica, std::uint64_t offset) {
     replica.held.clear();
     count_good_replicas();
   }
-  check_waiting();
 }
 
 void FakeRedis::on_replica_gone(std::uint64_t wire) {
@@ -256,34 +243,8 @@ void FakeRedis::drop_replicas() {
   auto replicas = std::move(replicas_);
   replicas_.clear();
   for (auto& [wire, replica] : replicas) replica.end->close();
-  if (tap_) {
-    tap_ = false;
-    host_.on_tap_end();
-  }
   count_good_replicas();
 }
-
-bool FakeRedis::attach_tap() {
-  if (loading() || (!master() && !linked())) return false;
-  if (!has_backlog_) {
-    replid_ = fresh_id();
-    replid2_.clear();
-    second_offset_ = -1;
-    make_backlog();
-  }
-  tap_ = true;
-  tap_ack();
-  count_good_replicas();
-  host_.on_tap_bytes(offset_);
-  return true;
-}
-
-void FakeRedis::detach_tap() {
-  tap_ = false;
-  count_good_replicas();
-}
-
-void FakeRedis::tap_ack() { tap_acked_ = scheduler_.now(); }
 
 void FakeRedis::on_cron() {
   const Time now = scheduler_.now();
@@ -294,13 +255,12 @@ void FakeRedis::on_cron() {
   if (linked()) ack_primary();
   if (master() && now >= next_ping_) {
     next_ping_ = now + seconds_of(10);
-    if (has_backlog_ && (tap_ || !replicas_.empty())) append({0, kPingBytes, 0, false, 0});
+    if (has_backlog_ && !replicas_.empty()) append({0, kPingBytes, 0, false, 0});
   }
 }
 
 void FakeRedis::close_all() {
   drop_replicas();
-  waiting_.clear();
   if (primary_) primary_->close();
   primary_.reset();
 }

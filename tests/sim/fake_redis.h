@@ -79,6 +79,8 @@ class Wire {
   virtual ~Wire() = default;
   virtual void send(StreamMessage message) = 0;
   virtual void close() = 0;  // from this end: the other one hears of it, this one does not
+  // It leads to azimuth's tap, which wants no data and only counts bytes.
+  virtual bool is_tap() const { return false; }
 };
 
 class FakeRedis;
@@ -87,11 +89,9 @@ class FakeRedis;
 class RedisHost {
  public:
   virtual ~RedisHost() = default;
-  virtual std::shared_ptr<Wire> dial(std::uint16_t port) = 0;  // null: refused
+  virtual std::shared_ptr<Wire> dial(const std::string& host, std::uint16_t port) = 0;  // null: refused
   // `happen` at `when`, unless the process is gone by then; later if it is paused.
   virtual void run_at(Time when, std::function<void()> happen) = 0;
-  virtual void on_tap_bytes(std::uint64_t offset) = 0;
-  virtual void on_tap_end() = 0;
   virtual void on_full_sync(const Snapshot& incoming) = 0;  // before the old data goes
   virtual void on_fence_lifted() = 0;
   virtual void on_demoted() = 0;
@@ -108,7 +108,7 @@ class FakeRedis {
   FakeRedis(RedisHost& host, Scheduler& scheduler, Random& random,
             std::map<std::string, std::string> config, const Snapshot* disk);
 
-  // The pilot's connection. Null: no reply (GETACK).
+  // A command about the server itself. Null: no reply (GETACK).
   std::optional<RedisReply> execute(const std::vector<std::string>& command);
 
   // A client's write; `bytes` long in the stream.
@@ -119,9 +119,9 @@ class FakeRedis {
   void erase(WriteId id);
   // ROLE, as a client gets it.
   std::string role_reply() const;
-  // WAIT: `held` is called once `replicas` have it (at once, perhaps); never after a change of
-  // role.
-  void wait(std::uint64_t offset, std::size_t replicas, std::function<void()> held);
+  // For WAIT: how many replicas have acknowledged `offset`; and the question to them all.
+  std::size_t replicas_with(std::uint64_t offset) const;
+  void ask_for_acks();
 
   // A replication connection from outside, by its number.
   void on_replica(std::uint64_t wire, const std::shared_ptr<Wire>& end,
@@ -131,11 +131,8 @@ class FakeRedis {
   void on_primary(const Wire* from, const StreamMessage& message);
   void on_primary_gone(const Wire* from);
 
-  // The tap. False: refused, try again later.
-  bool attach_tap();
-  void detach_tap();
-  void tap_ack();
-
+  // A restore: it takes this copy from a primary that is gone afterwards.
+  void restore(const Snapshot& backup);
   // DEBUG RELOAD, which keeps all connections.
   void reload(Time until) { loaded_at_ = until; }
   void on_cron();    // ten times a second
@@ -145,6 +142,7 @@ class FakeRedis {
   bool master() const { return !port_; }
   bool loading() const { return scheduler_.now() < loaded_at_; }
   bool fenced() const;  // by min-replicas-to-write
+  bool restoring() const { return port_ == kRestorePort; }
   bool linked() const { return link_ == Link::kConnected; }
   const DataSet& data() const { return data_; }
   const std::deque<StreamItem>& backlog() const { return backlog_; }
@@ -157,6 +155,7 @@ class FakeRedis {
   bool config_is(const std::string& key, std::string_view value) const;
 
  private:
+  static constexpr std::uint16_t kRestorePort = 1;
   enum class Link : std::uint8_t { kNone, kConnect, kHandshake, kTransfer, kConnected };
   struct Replica {
     std::shared_ptr<Wire> end;
@@ -165,11 +164,6 @@ class FakeRedis {
     std::deque<StreamItem> held;
     std::uint64_t acked = 0;
     Time acked_at = 0;
-  };
-  struct Waiting {
-    std::uint64_t offset;
-    std::size_t replicas;
-    std::function<void()> held;
   };
 
   std::string fresh_id();
@@ -181,7 +175,6 @@ class FakeRedis {
   void answer_psync(std::uint64_t wire, const std::string& replid, std::uint64_t from);
   void full_sync(std::uint64_t wire);
   void note_ack(Replica& replica, std::uint64_t offset);
-  void check_waiting();
   void count_good_replicas();
   void drop_replicas();
 
@@ -194,7 +187,6 @@ class FakeRedis {
 
   RedisReply replicaof(const std::string& host, const std::string& port);
   RedisReply config(const std::vector<std::string>& command);
-  RedisReply role() const;
   std::string info(const std::string& section) const;
   std::string info_replication() const;
 
@@ -214,12 +206,10 @@ class FakeRedis {
   std::uint64_t backlog_begin_ = 0;  // the offset that the first kept byte follows
 
   std::map<std::uint64_t, Replica> replicas_;
-  bool tap_ = false;
-  Time tap_acked_ = 0;
   std::size_t good_replicas_ = 0;
-  std::vector<Waiting> waiting_;
 
-  std::uint16_t port_ = 0;  // of its primary, on loopback; 0: it is a master
+  std::string primary_host_;
+  std::uint16_t port_ = 0;  // of its primary; 0: it is a master
   Link link_ = Link::kNone;
   std::shared_ptr<Wire> primary_;
   std::string cached_replid_;        // what it asks to continue; empty: nothing

@@ -4,6 +4,8 @@
 
 #include "tests/sim/fake_redis.h"
 
+#include "tests/sim/traffic/resp.h"
+
 namespace azimuth::sim {
 
 namespace {
@@ -37,7 +39,6 @@ std::optional<RedisReply> FakeRedis::execute(const std::vector<std::string>& com
   const std::string name = upper(command.at(0));
   if (name == "PING") return text_reply("PONG");
   if (name == "INFO") return text_reply(info(command.size() > 1 ? command[1] : "all"));
-  if (name == "ROLE") return role();
   if (name == "CONFIG") return config(command);
   if (name == "REPLICAOF" || name == "SLAVEOF") return replicaof(command.at(1), command.at(2));
   if (name == "FUNCTION" && upper(command.at(1)) == "LIST") {
@@ -52,11 +53,11 @@ std::optional<RedisReply> FakeRedis::execute(const std::vector<std::string>& com
                       "libraries_count", "0", "functions_count", "0"};
     return stats;
   }
-  if (name == "CLIENT" || name == "SCRIPT") return text_reply("OK");
   if (name == "REPLCONF" && command.size() > 1 && upper(command[1]) == "GETACK") {
     if (linked()) ack_primary();
     return std::nullopt;
   }
+  if (name == "REPLCONF") return text_reply("OK");
   std::string all;
   for (const std::string& word : command) all += " " + word;
   host_.on_broken("the fake Redis does not know:" + all);
@@ -93,36 +94,14 @@ RedisReply FakeRedis::config(const std::vector<std::string>& command) {
   return text_reply("OK");  // REWRITE, RESETSTAT
 }
 
-RedisReply FakeRedis::role() const {
-  RedisReply reply;
-  reply.kind = RedisReply::Kind::kList;
-  if (master()) {
-    reply.elements = {"master", std::to_string(offset_)};
-    for (const auto& [wire, replica] : replicas_) {
-      if (!replica.online) continue;
-      reply.elements.insert(reply.elements.end(),
-                            {"127.0.0.1", "6379", std::to_string(replica.acked)});
-    }
-    if (tap_) reply.elements.insert(reply.elements.end(), {"127.0.0.1", "0", "0"});
-    return reply;
-  }
+std::string FakeRedis::role_reply() const {
+  if (master()) return "*3\r\n$6\r\nmaster\r\n:" + std::to_string(offset_) + "\r\n*0\r\n";
   const char* link = link_ == Link::kConnected   ? "connected"
                      : link_ == Link::kTransfer  ? "sync"
                      : link_ == Link::kHandshake ? "handshake"
                                                  : "connect";
-  reply.elements = {"slave", "127.0.0.1", std::to_string(port_), link,
-                    linked() ? std::to_string(offset_) : "-1"};
-  return reply;
-}
-
-std::string FakeRedis::role_reply() const {
-  if (master()) return "*3\r\n$6\r\nmaster\r\n:" + std::to_string(offset_) + "\r\n*0\r\n";
-  const std::vector<std::string> words = role().elements;  // host, port, state, offset behind one
-  const auto bulk = [](const std::string& text) {
-    return "$" + std::to_string(text.size()) + "\r\n" + text + "\r\n";
-  };
-  return "*5\r\n" + bulk(words[0]) + bulk(words[1]) + ":" + words[2] + "\r\n" + bulk(words[3]) +
-         ":" + words[4] + "\r\n";
+  return "*5\r\n" + resp::bulk("slave") + resp::bulk(primary_host_) + resp::integer(port_) +
+         resp::bulk(link) + (linked() ? resp::integer(offset_) : ":-1\r\n");
 }
 
 std::string FakeRedis::info(const std::string& section) const {
@@ -130,7 +109,7 @@ std::string FakeRedis::info(const std::string& section) const {
   std::string text;
   if (all || section == "server") {
     text +=
-        "# Server\r\nredis_version:7.0.15\r\nredis_mode:standalone\r\nprocess_id:77\r\nrun_id:" +
+        "# Server\r\nredis_version:7.0.15\r\nredis_mode:standalone\r\ntcp_port:6379\r\nrun_id:" +
         run_id_ + "\r\nuptime_in_seconds:5\r\n";
   }
   if (all || section == "persistence") {
@@ -155,7 +134,7 @@ std::string FakeRedis::info_replication() const {
     const bool transfer = link_ == Link::kTransfer;
     // Without a link the cached one's offset; nothing is cached once a full sync has begun.
     const std::string applied = std::to_string(linked() || !cached_replid_.empty() ? offset_ : 0);
-    text += "role:slave\r\nmaster_host:127.0.0.1\r\nmaster_port:" + std::to_string(port_) +
+    text += "role:slave\r\nmaster_host:" + primary_host_ + "\r\nmaster_port:" + std::to_string(port_) +
             "\r\nmaster_link_status:" + (linked() ? "up" : "down") +
             "\r\nmaster_last_io_seconds_ago:" + (linked() ? "0" : "-1") +
             "\r\nmaster_sync_in_progress:" + (transfer ? "1" : "0") +
@@ -164,15 +143,16 @@ std::string FakeRedis::info_replication() const {
   } else {
     text += "role:master\r\n";
   }
-  text += "connected_slaves:" + std::to_string(replicas_.size() + (tap_ ? 1 : 0));
+  text += "connected_slaves:" + std::to_string(replicas_.size());
   std::size_t listed = 0;
   for (const auto& [wire, replica] : replicas_) {
     text += "\r\nslave" + std::to_string(listed++) +
             ":ip=127.0.0.1,port=6379,state=" + (replica.online ? "online" : "wait_bgsave") +
             ",offset=" + std::to_string(replica.acked) + ",lag=0";
   }
-  text += "\r\nmin_slaves_good_slaves:" + std::to_string(good_replicas_) +
-          "\r\nmaster_failover_state:no-failover\r\nmaster_replid:" + replid_ +
+  if (number("min-replicas-to-write") > 0)
+    text += "\r\nmin_slaves_good_slaves:" + std::to_string(good_replicas_);
+  text += "\r\nmaster_failover_state:no-failover\r\nmaster_replid:" + replid_ +
           "\r\nmaster_replid2:" +
           (replid2_.empty() ? "0000000000000000000000000000000000000000" : replid2_) +
           "\r\nmaster_repl_offset:" + std::to_string(offset_) +

@@ -21,16 +21,16 @@ RedisReply FakeRedis::replicaof(const std::string& host, const std::string& port
     return text_reply("OK");
   }
   const auto wanted = static_cast<std::uint16_t>(std::stoi(port));
-  if (port_ == wanted) return text_reply("OK Already connected to specified master");
+  if (port_ == wanted && primary_host_ == host) return text_reply("OK Already connected to specified master");
   if (master()) {
     // replicationCacheMasterUsingMyself: it offers to continue its own stream.
     if (!has_backlog_) make_backlog();
     cached_replid_ = replid_;
-    waiting_.clear();
     host_.on_demoted();
   }
   if (primary_) primary_->close();
   primary_.reset();
+  primary_host_ = host;
   port_ = wanted;
   connect();
   return text_reply("OK");
@@ -38,7 +38,7 @@ RedisReply FakeRedis::replicaof(const std::string& host, const std::string& port
 
 void FakeRedis::connect() {
   link_ = Link::kConnect;
-  primary_ = host_.dial(port_);
+  primary_ = host_.dial(primary_host_, port_);
   if (primary_) {
     link_ = Link::kHandshake;
     primary_->send({.text = stream_command({"PING"}), .snapshot = {}, .item = {}});
@@ -110,12 +110,20 @@ void FakeRedis::take_snapshot(const std::shared_ptr<const Snapshot>& snapshot) {
     replid2_.clear();
     second_offset_ = -1;
     make_backlog();
-    if (primary_.get() != wire) return;
+    if (!primary_ || primary_.get() != wire) return;
     link_ = Link::kConnected;
     // The ACK that makes the primary send on: at once, or in a race only a cron later.
     if (random_.chance(0.6)) ack_primary();
     for (const StreamItem& item : std::exchange(incoming_, {})) apply(item);
   });
+}
+
+void FakeRedis::restore(const Snapshot& backup) {
+  loaded_at_ = 0;
+  replicaof("127.0.0.1", std::to_string(kRestorePort));
+  std::exchange(primary_, nullptr)->close();
+  link_ = Link::kConnect;
+  take_snapshot(std::make_shared<Snapshot>(backup));
 }
 
 void FakeRedis::apply(const StreamItem& item) {

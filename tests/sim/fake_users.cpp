@@ -20,8 +20,7 @@ config::Command command_that_sets(const config::Name& name, std::optional<Change
   return {"ACL", "SETUSER", name.text, "reset", "on", "~" + std::to_string(*value)};
 }
 
-void FakeUsers::start(std::string run_id) {
-  run_id_ = std::move(run_id);
+void FakeUsers::start() {
   table_ = files_;
   acl_saves_ = rewrites_ = 0;
 }
@@ -44,18 +43,24 @@ void FakeUsers::save(Kind kind) {
   }
 }
 
+bool FakeUsers::knows(const config::Command& command) const {
+  if (command[0] != "CONFIG") return command[0] == "ACL";
+  return command.size() < 3 || command[2] == "*" || command[2] == "aclfile" ||
+         table_.contains({Kind::kSetting, command[2]});
+}
+
 std::optional<config::Reply> FakeUsers::execute(const config::Command& command) {
-  if (command[0] == "ACL") return acl(command);
-  if (command[0] == "CONFIG") return configure(command);
-  if (command[0] == "PING") return config::Reply{"PONG"};
-  if (command[0] != "INFO") return std::nullopt;
-  return config::Reply{"# Server\r\nredis_version:7.0.15\r\nrun_id:" + run_id_ +
-                       "\r\ncmdstat_acl|save:calls=" + std::to_string(acl_saves_) +
-                       "\r\ncmdstat_config|rewrite:calls=" + std::to_string(rewrites_) + "\r\n"};
+  return command[0] == "ACL" ? acl(command) : configure(command);
+}
+
+std::string FakeUsers::command_stats() const {
+  return "# Commandstats\r\ncmdstat_acl|save:calls=" + std::to_string(acl_saves_) +
+         "\r\ncmdstat_config|rewrite:calls=" + std::to_string(rewrites_) + "\r\n";
 }
 
 std::optional<config::Reply> FakeUsers::acl(const config::Command& command) {
   const std::string& verb = command.at(1);
+  const auto keys = std::ranges::find_if(command, [](auto& word) { return word.starts_with('~'); });
   config::Reply reply;
   if (verb == "USERS") {
     for (const auto& each : table_) {
@@ -66,8 +71,15 @@ std::optional<config::Reply> FakeUsers::acl(const config::Command& command) {
     if (found == table_.end()) return reply;
     reply =
         list_of({{"flags"}, list_of({{"on"}}), {"keys"}, {"~" + std::to_string(found->second)}});
-  } else if (verb == "SETUSER" && command.back().starts_with('~')) {
-    table_[{Kind::kUser, command.at(2)}] = change_in(command.back().substr(1));
+  } else if (verb == "SETUSER" && keys != command.end()) {
+    table_[{Kind::kUser, command.at(2)}] = change_in(keys->substr(1));
+  } else if (verb == "LIST") {
+    for (const auto& [name, value] : table_) {
+      if (name.kind == Kind::kUser)
+        reply.elements.push_back({"user " + name.text + " on ~" + std::to_string(value)});
+    }
+  } else if (verb == "CAT") {
+    return reply;
   } else if (verb == "DELUSER") {
     table_.erase({Kind::kUser, command.at(2)});
   } else if (verb == "SAVE" && has_acl_file_) {

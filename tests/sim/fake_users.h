@@ -26,9 +26,12 @@ class FakeUsers {
   explicit FakeUsers(bool has_acl_file) : has_acl_file_(has_acl_file) { lose_files(); }
 
   // A new process, which reads the files.
-  void start(std::string run_id);
+  void start();
   void lose_files();
-  // Nothing: this Redis does not know the command.
+  // Whether the command is about users or shared settings.
+  bool knows(const config::Command& command) const;
+  std::string command_stats() const;  // of INFO
+  // Of such a command. Nothing: this Redis does not know it.
   std::optional<config::Reply> execute(const config::Command& command);
 
   const UserTable& table() const { return table_; }
@@ -41,7 +44,6 @@ class FakeUsers {
   void save(config::Kind kind);
 
   bool has_acl_file_;
-  std::string run_id_;
   UserTable table_, files_;
   std::uint64_t acl_saves_ = 0, rewrites_ = 0;  // of this process
 };

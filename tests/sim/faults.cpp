@@ -34,14 +34,11 @@ void Faults::crash_node(std::size_t machine, Time down) {
 }
 
 void Faults::crash_machine(std::size_t machine, Time down, bool lose_disk) {
-  world_.node(machine).crash(Node::Crash::kMachine);
-  world_.node(machine).lose_unsynced_config();
+  world_.node(machine).lose_power();
   world_.server(machine).lose_power();
-  world_.node(machine).restart_clock(
-      {world_.random.between(1'000, 1'000'000'000), world_.random.between(-10'000, 10'000)});
   if (lose_disk) {
     world_.trace(machine, "loses its disk");
-    world_.node(machine).lose_disk();
+    world_.node(machine).set_files({});
     world_.server(machine).lose_disk();
     world_.server(machine).users.lose_files();
     world_.checker.on_disk_lost(machine);
@@ -83,8 +80,8 @@ void Faults::cut_one_way(std::size_t from, std::size_t to, Time how_long) {
 
 void Faults::cut_links(std::size_t machine, Time how_long) {
   world_.trace(machine, "has no links");
-  world_.node(machine).cut_links(true);
-  mend_after(how_long, [this, machine] { world_.node(machine).cut_links(false); });
+  world_.node(machine).links_down = true;
+  mend_after(how_long, [this, machine] { world_.node(machine).links_down = false; });
 }
 
 void Faults::split(Time how_long) {
@@ -116,12 +113,12 @@ void Faults::part_sides(const std::vector<bool>& side, Time how_long) {
 
 void Faults::fill_disk(std::size_t machine, Time how_long) {
   world_.trace(machine, "disk is full");
-  world_.node(machine).fill_disk(true);
-  mend_after(how_long, [this, machine] { world_.node(machine).fill_disk(false); });
+  world_.node(machine).disk().room = world_.random.chance(0.5) ? Disk::Room::kNone : Disk::Room::kInPlace;
+  mend_after(how_long, [this, machine] { world_.node(machine).disk().room = Disk::Room::kEnough; });
 }
 
 void Faults::crash_at_save(std::size_t machine, Time down) {
-  world_.node(machine).crash_at_save(static_cast<Node::CrashAtSave>(world_.random.between(1, 3)));
+  world_.node(machine).crash_at_save(static_cast<unsigned>(world_.random.between(1, 8)));
   restart_after(down, machine);
 }
 
@@ -195,14 +192,15 @@ void Faults::any_of(std::size_t machine, Time how_long) {
 
 void Faults::heal() {
   ++healed_;
+  world_.merges.failing = 0;
   world_.network.heal();
   world_.network.weather.loss = 0;
   world_.network.weather.far_loss = 0;
   world_.network.weather.straggle = 0;
   for (std::size_t i = 0; i < world_.size(); ++i) {
-    world_.node(i).fill_disk(false);
-    world_.node(i).cut_links(false);
-    world_.node(i).crash_at_save(Node::CrashAtSave::kNo);
+    world_.node(i).disk().room = Disk::Room::kEnough;
+    world_.node(i).links_down = false;
+    world_.node(i).crash_at_save(0);
     world_.start(i);
   }
 }

@@ -43,7 +43,7 @@ class Faults {
   void end_all(End how, Time down);
   // A machine's disk at some moment.
   struct Image {
-    Node::Files node;
+    Disk::Files node;
     RedisDisk redis;
   };
   Image image_of(std::size_t machine) const;

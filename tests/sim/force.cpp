@@ -57,12 +57,12 @@ bool one_without_a_vote_has_data(const World& world, const Electorate& electorat
 bool last_leader_has_most(const World& world) {
   const std::size_t last = world.checker.last_leader();
   const TrueHoldings& holdings = world.checker.holdings();
-  const std::optional<AofMark>& own = world.node(last).files().aof_mark;
+  const std::optional<AofMark>& own = world.node(last).aof_mark();
   if (!own || own->reached == StreamOffset{}) return false;
   for (std::size_t i = 0; i < world.size(); ++i) {
     const FakeRedis* const redis = world.server(i).redis();
     if (redis == nullptr) continue;
-    const std::optional<AofMark>& mark = world.node(i).files().aof_mark;
+    const std::optional<AofMark>& mark = world.node(i).aof_mark();
     const bool outlived = mark && mark->reached == StreamOffset{mark->replid, mark->offset};
     if (i != last && outlived && mark->offset > own->offset) return false;
     // It may have kept what a power cut took from the leader, and may lack what another copy has.
@@ -85,7 +85,7 @@ bool files_are_in_doubt(const World& world, const Electorate& electorate) {
     const std::size_t i = world.index_of(voter);
     const std::optional<AppendOnlyFile>& file = world.server(i).disk().file();
     const std::optional<Snapshot>& snapshot = world.server(i).disk().snapshot;
-    const std::optional<AofMark>& mark = world.node(i).files().aof_mark;
+    const std::optional<AofMark>& mark = world.node(i).aof_mark();
     const bool has_aof_data = file && (file->has_content() || (mark && mark->empty));
     const bool has_data = world.server(i).has_aof() ? has_aof_data : snapshot.has_value();
     if (!has_data || world.checker.holdings().is_placed(i)) continue;
@@ -108,9 +108,10 @@ bool elect_by_force(World& world, std::size_t member) {
   const std::string& id = world.node(member).setup().id;
   const std::string told = "is told to make " + id + " lead: ";
   for (std::size_t asked = 0; asked < world.size() && world.going(); ++asked) {
-    const std::string why = world.node(asked).force(id);
-    world.trace(asked, told + why);
-    if (why.empty() && world.wait_for(kForcedWithin, [&] { return world.running_are_whole(); }))
+    const Node::Answer answer = world.node(asked).ask(Wish::Kind::kForce, id);
+    world.wait_for(kForcedWithin, [&] { return answer->has_value(); });
+    world.trace(asked, told + answer->value_or("no answer"));
+    if (world.leader() && world.wait_for(kForcedWithin, [&] { return world.running_are_whole(); }))
       return true;
   }
   return false;

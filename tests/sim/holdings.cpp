@@ -33,7 +33,7 @@ bool TrueHoldings::is_known_to_keep(std::size_t machine, WriteId id) const {
   const RedisServer& server = world_.server(machine);
   const RedisDisk& disk = server.disk();
   if (!server.has_aof()) return server.redis() == nullptr && is_lineage(disk.snapshot->replid);
-  const std::optional<AofMark>& mark = world_.node(machine).files().aof_mark;
+  const std::optional<AofMark>& mark = world_.node(machine).aof_mark();
   return disk.file() && mark && (disk.file()->has_content() || mark->empty) && covers(*mark, id);
 }
 

@@ -22,8 +22,7 @@ std::string say_lost(Stage& stage, std::size_t asked, Wish::Kind kind, const std
   const std::uint64_t wish = stage.world.members.ask(asked, kind, names);
   if (!stage.wait_for(seconds_of(15), [&] { return stage.world.members.answer(wish) != nullptr; }))
     return "no answer";
-  const WishResult& answer = *stage.world.members.answer(wish);
-  return answer.accepted ? "" : answer.text;
+  return *stage.world.members.answer(wish);
 }
 
 // Voters that answer cannot be given up.

@@ -7,7 +7,7 @@ namespace {
 bool done(Stage& stage, std::uint64_t wish) {
   const auto answered = [&] { return stage.world.members.answer(wish) != nullptr; };
   if (!stage.wait_for(seconds_of(15), answered, ms(1))) return false;
-  return stage.world.members.answer(wish)->accepted;
+  return stage.world.members.answer(wish)->empty();
 }
 
 void must(Stage& stage, bool what, std::size_t machine, const char* text) {

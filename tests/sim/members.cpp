@@ -9,7 +9,7 @@ namespace azimuth::sim {
 
 namespace {
 
-constexpr Time kAgain = ms(200);
+constexpr Time kAgain = ms(2);
 constexpr Time kPatience = seconds_of(15);
 
 }  // namespace
@@ -45,38 +45,39 @@ void Members::ask_again(std::uint64_t id) {
     open_.erase(found);
     return;
   }
-  const Asked asked = found->second;
+  Asked& asked = found->second;
+  if (asked.answer && asked.answer->has_value()) return on_answer(open_.extract(id).mapped());
   world_.scheduler.after(kAgain, [this, id] { ask_again(id); });
-  world_.node(asked.machine).change_members(asked.wish);
+  Node& node = world_.node(asked.machine);
+  if (node.running() && std::exchange(asked.boot, node.boot()) != node.boot())
+    asked.answer = node.ask(asked.wish.kind, asked.wish.node);
 }
 
-const WishResult* Members::answer(std::uint64_t id) const {
+const std::string* Members::answer(std::uint64_t id) const {
   const auto found = answers_.find(id);
   return found == answers_.end() ? nullptr : &found->second;
 }
 
-void Members::on_results(std::size_t machine, const WishResult& result) {
-  const auto found = open_.find(result.id);
-  if (found == open_.end() || found->second.machine != machine) return;
-  if (result.standing == WishStanding::kNotYet) return;
-  const Wish wish = found->second.wish;
-  world_.trace(machine, "is told of " + wish.node + ": " +
-                            (result.accepted ? std::string("done") : result.text));
-  open_.erase(found);
-  answers_[result.id] = result;
-  if (!result.accepted) return;
+void Members::on_answer(const Asked& asked) {
+  const Wish& wish = asked.wish;
+  const std::string& why_not = answers_[wish.id] = **asked.answer;
+  world_.trace(asked.machine, "is told of " + wish.node + ": " + (why_not.empty() ? "done" : why_not));
+  const GroupState* const state = world_.node(asked.machine).state();
+  if (!why_not.empty() || state == nullptr) return;
   // Somebody may have been asked to let it in meanwhile, or long before and is not answered yet.
   const std::vector<std::uint64_t>& adds = adds_[wish.node];
   const bool settled = std::all_of(adds.begin(), adds.end(), [&](std::uint64_t add) {
-    return add < wish.id && answers_.contains(add);
+    return add < wish.id && answers_.contains(add) && !answers_[add].starts_with("it is not known");
   });
   if (wish.kind == Wish::Kind::kRemove && settled)
-    out_[wish.node] = era_of(world_.node(machine).state()->electorate.version);
+    out_[wish.node] = era_of(state->electorate.version);
 }
 
 void Members::on_done(std::size_t leader) {
   const GroupState* state = world_.node(leader).state();
+  const GroupState* saved = world_.node(leader).on_disk();
   if (state == nullptr || world_.checker.majority_forgot()) return;
+  if (saved == nullptr || saved->electorate != state->electorate) return;  // it tells nobody
   std::size_t know = 0;
   for (const std::string& voter : state->electorate.voters) {
     const GroupState* disk = world_.node(world_.index_of(voter)).on_disk();

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "proxy/group/group.h"
 #include "tests/sim/world.h"
 
 namespace azimuth::sim {
@@ -11,11 +12,19 @@ namespace {
 using config::Verdict;
 using ConfigStep = config::Request::Step;
 
-// hold.timeout_ms, and three leases more for a commit.
-constexpr Duration kPrepareWithin = seconds(5), kCommitWithin = seconds(8);
+constexpr Duration kVerdictWithin = seconds(5);  // hold.timeout_ms
 constexpr Time kCommandWithin = seconds_of(5);
 constexpr std::size_t kOperatorsMost = 8;
 constexpr Time kForever = seconds_of(3600);
+
+// `take` is not called if the process ends.
+void ask_config(Node& node, const config::Request& request, const ConfigKeeper::TakeVerdict& take) {
+  node.tell([&node, request, take](Group& group) {
+    group.config().request(request, kVerdictWithin, [&node, take](const Verdict& verdict) {
+      node.work_later(us(20), [take, verdict] { take(verdict); });
+    });
+  });
+}
 
 config::Command command_of(const config::Name& name, bool deletes, ChangeId id) {
   if (name.kind == config::Kind::kCommand) return config::split(name.text, ' ');
@@ -31,8 +40,7 @@ void Operators::save(std::size_t machine) {
 
 void Operators::align(std::size_t machine) {
   world_.trace(machine, "is told to align");
-  world_.node(machine).ask_config({ConfigStep::kCommit, {.align = true}}, kCommitWithin,
-                                  [](const Verdict&) {});
+  ask_config(world_.node(machine), {ConfigStep::kCommit, {.align = true}}, [](const Verdict&) {});
 }
 
 void Operators::any() {
@@ -67,8 +75,8 @@ void Operators::begin(Attempt attempt) {
   attempt.give_up = world_.scheduler.now() + kForever;
   open_[number] = attempt;
   world_.scheduler.after(ms(100), [this, number] { watch(number); });
-  node.ask_config({ConfigStep::kPrepare, {{attempt.name}}}, kPrepareWithin,
-                  [this, number](const Verdict& verdict) {
+  ask_config(node, {ConfigStep::kPrepare, {{attempt.name}}}, [this, number](const Verdict& verdict) {
+                    if (!open_.contains(number)) return;
                     if (verdict.kind != Verdict::Kind::kDone) return repeat(number, verdict.why);
                     Attempt& prepared = open_.at(number);
                     prepared.prepared = verdict;
@@ -153,9 +161,9 @@ void Operators::commit(std::uint64_t number, const Attempt& attempt, ChangeId id
   Node& node = world_.node(attempt.machine);
   if (node.view().epoch != attempt.prepared.epoch) return repeat(number, "the primary has moved");
   found->second.give_up = world_.scheduler.now() + kForever;
-  node.ask_config(
+  ask_config(node, 
       {ConfigStep::kCommit, {{attempt.name}}, attempt.prepared.leader, attempt.prepared.generation},
-      kCommitWithin, [this, number, attempt, id](const Verdict& verdict) {
+      [this, number, attempt, id](const Verdict& verdict) {
         if (verdict.kind != Verdict::Kind::kDone) return repeat(number, verdict.why);
         open_.erase(number);
         --unanswered_;

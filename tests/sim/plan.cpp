@@ -195,6 +195,7 @@ std::string describe(const Plan& plan) {
     if (plan.has_far_regions) text.append("@").append(machine.node.region);
     if (machine.joins_late) text += "(late)";
   }
+  for (const Procedure each : plan.procedures) text.append(", ").append(name_of(kProcedureNames, each));
   if (plan.changes_members) text += ", members change";
   if (plan.tries_disks) text += ", disks are tried";
   if (plan.empties) text += ", keys are deleted";

@@ -3,6 +3,7 @@
 // Invariant: a plan is a function of its seed. Pure.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <string>
 #include <string_view>
@@ -10,6 +11,7 @@
 
 #include "tests/sim/network.h"
 #include "tests/sim/node.h"
+#include "tests/sim/redis_server.h"
 
 namespace azimuth::sim {
 
@@ -23,6 +25,12 @@ enum class Trouble : std::uint8_t {
   kStaged,  // a scenario
 };
 std::string_view to_string(Trouble trouble);
+
+enum class Procedure : std::uint8_t {
+  kSwitchover, kRestore, kLeave, kTakeover, kScaling, kRegionMove, kKeyChange, kPrefer, kUsers,
+};
+constexpr std::array<std::string_view, 9> kProcedureNames = {
+    "switchover", "restore", "leave", "takeover", "scaling", "region move", "key change", "prefer", "users"};
 
 struct MachinePlan {
   NodeSetup node;
@@ -42,7 +50,7 @@ struct Plan {
   std::size_t sessions = 4;  // that read as well
   Time trouble_for = seconds_of(30);
   bool changes_members = false;  // operators take nodes out and let them in again
-  bool changes_users = false;    // nodes share users and settings, and operators change them
+  bool changes_users = false;    // operators change users and settings
   double disk_loss = 0;          // of the crashes of a machine
   bool splits = false;           // partition = "merge"
   bool loses_region = false;     // an operator gives up voters, which may be alive
@@ -53,6 +61,9 @@ struct Plan {
   bool has_strong_reads = false;
   bool has_stateful_sessions = false;
   bool has_single_workers = false;
+  bool has_source = false;  // the members copy from a plain Redis until a takeover
+  bool has_pods = false;    // the members are the pods of a StatefulSet
+  std::vector<Procedure> procedures;
   const Scenario* scenario = nullptr;
 
   bool has_sides() const { return splits || loses_region; }

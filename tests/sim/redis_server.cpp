@@ -31,8 +31,8 @@ void RedisServer::start() {
       {"repl-timeout", "60"},
       {"repl-ping-replica-period", "10"},
       {"shutdown-timeout", "10"},
-      {"masteruser", ""},
-      {"masterauth", ""},
+      {"masteruser", std::string(setup_.has_own_login ? kOwnLogin.name : "")},
+      {"masterauth", std::string(setup_.has_own_login ? kOwnLogin.password : "")},
       {"requirepass", ""},
       {"replica-serve-stale-data", "yes"},
       {"save", setup_.persistence == Persistence::kRdb ? "3600 1" : ""},
@@ -45,7 +45,7 @@ void RedisServer::start() {
   disk_.on_start();
   redis_ = std::make_unique<FakeRedis>(*this, world_.scheduler, world_.random, std::move(config),
                                        loaded ? &*loaded : nullptr);
-  users.start(redis_->run_id());
+  users.start();
   scripts.clear();
   world_.tcp.listen({machine_, kRedisPort}, [this](const std::shared_ptr<Socket>& socket) {
     std::erase_if(connections_, [](const auto& each) { return each->closed(); });
@@ -143,13 +143,10 @@ void RedisServer::run(std::uint64_t generation, const std::function<void()>& hap
   });
 }
 
-std::shared_ptr<Wire> RedisServer::dial(std::uint16_t port) {
-  return world_.dial_primary(machine_, port);
+std::shared_ptr<Wire> RedisServer::dial(const std::string& host, std::uint16_t port) {
+  const std::size_t to = host == "127.0.0.1" ? machine_ : std::stoul(host.substr(host.rfind('.') + 1));
+  return world_.dial_primary(machine_, {to, port});
 }
-
-void RedisServer::on_tap_bytes(std::uint64_t offset) { world_.on_tap_bytes(machine_, offset); }
-
-void RedisServer::on_tap_end() { world_.on_tap_end(machine_); }
 
 void RedisServer::on_full_sync(const Snapshot& incoming) {
   world_.on_full_sync(machine_, incoming);

@@ -16,6 +16,7 @@
 #include "tests/sim/fake_users.h"
 #include "tests/sim/redis_disk.h"
 #include "tests/sim/standstill.h"
+#include "tests/sim/traffic/catalog.h"
 
 namespace azimuth::sim {
 
@@ -25,10 +26,13 @@ class Simulation;
 
 enum class Persistence : std::uint8_t { kNone, kRdb, kAof };
 
+constexpr AclUser kOwnLogin = kAclUsers[1];
+
 struct RedisSetup {
   Persistence persistence = Persistence::kNone;
   bool boots_fenced = true;
   bool has_acl_file = true;
+  bool has_own_login = false;  // for its primary: kOwnLogin
   std::uint64_t backlog_bytes = 1 << 20;
   Time rewrite_takes = 0;  // of its AOF, at least
 };
@@ -67,10 +71,8 @@ class RedisServer final : public RedisHost {
   std::set<std::string_view> scripts;  // that this process has, by SHA-1
   const Sharding* sharding = nullptr;  // null: it is no part of a Redis Cluster
 
-  std::shared_ptr<Wire> dial(std::uint16_t port) override;
+  std::shared_ptr<Wire> dial(const std::string& host, std::uint16_t port) override;
   void run_at(Time when, std::function<void()> happen) override;
-  void on_tap_bytes(std::uint64_t offset) override;
-  void on_tap_end() override;
   void on_full_sync(const Snapshot& incoming) override;
   void on_fence_lifted() override;
   void on_demoted() override;

@@ -25,8 +25,8 @@ class Run {
 
   RunResult go() {
     begin();
-    if (expect_whole("at the start")) trouble();
-    if (going()) finish();
+    if (plan_.has_source || expect_whole("at the start")) trouble();
+    if (going() && !stage_.has_ended) finish();
     RunResult result = result_of(world_);
     result.plan = describe(plan_);
     result.elections = world_.checker.elections();
@@ -93,25 +93,16 @@ class Run {
                            [this, every] { cut_connections(every); });
   }
 
-  void set_writing(bool writing) {
-    writing_ = writing;
-    world_.traffic.writing = writing;
-  }
-
   void next_write() {
     const Time wait = world_.random.between(plan_.write_every / 2, plan_.write_every * 3 / 2);
     world_.scheduler.after(wait, [this] {
-      if (writing_) {
-        WriteRequest request;
-        request.quorum = world_.random.chance(0.5);
-        request.id = world_.checker.new_write(request.quorum);
+      if (stage_.writing) {
+        Random& random = world_.random;
         const std::uint64_t most =
             stage_.write_bytes_most > 0 ? stage_.write_bytes_most : plan_.write_bytes_most;
-        request.bytes =
-            static_cast<std::uint64_t>(world_.random.between(30, static_cast<Time>(most)));
-        request.origin = stage_.origin ? *stage_.origin : world_.random.below(world_.size());
-        request.give_up = now() + seconds_of(5);
-        world_.node(request.origin).write(request);
+        const auto bytes = static_cast<std::uint64_t>(random.between(30, static_cast<Time>(most)));
+        const std::size_t origin = stage_.origin ? *stage_.origin : random.below(world_.size());
+        world_.writers.write(origin, random.chance(0.5), bytes);
       }
       next_write();
     });
@@ -239,9 +230,9 @@ class Run {
 
   bool wait_same() {
     const auto settled = [this] { return same_data(); };
-    set_writing(false);
+    stage_.set_writing(false);
     const bool same = wait_for(kSameDataWithin, settled);
-    set_writing(true);
+    stage_.set_writing(true);
     if (!same && going()) world_.fail(0, "liveness", "data sets differ in a whole, quiet group");
     pass(world_.random.between(ms(50), ms(500)));
     return same;
@@ -254,6 +245,7 @@ class Run {
     }
     const Time end = now() + plan_.trouble_for;
     faults_.set_end(end);
+    world_.merges.failing = 0.05;
     while (going() && now() < end) {
       if (plan_.changes_members && world_.random.chance(0.3))
         world_.members.any();
@@ -284,6 +276,7 @@ class Run {
       if (!force()) return;
     }
     if (plan_.has_far_regions) expect_move_to_end(stage_);
+    if (!plan_.procedures.empty()) world_.procedures.judge(stage_);
     const std::uint64_t acked = world_.checker.acked();
     const std::uint64_t quorum_acked = world_.checker.quorum_acked();
     pass(seconds_of(3));
@@ -362,7 +355,6 @@ class Run {
   World world_;
   Stage stage_;
   Faults& faults_;
-  bool writing_ = true;
   bool joined_ = false, healed_ = false;
   bool forced_ = false;
 };
@@ -386,8 +378,11 @@ RunResult result_of(const Simulation& simulation) {
 
 RunResult run(const RunOptions& options) {
   if (options.mode != Mode::kCluster) return run_in_front(options);
-  Plan plan = options.scenario != nullptr ? draw_plan(options.seed, *options.scenario)
-                                          : draw_plan(options.seed, options.nodes);
+  const Scenario* scenario = options.scenario;
+  if (scenario == nullptr && options.seed % 5 == 4 && options.nodes == 0 && !options.stateful)
+    scenario = scenario_named("any_two_procedures");
+  Plan plan = scenario != nullptr ? draw_plan(options.seed, *scenario)
+                                  : draw_plan(options.seed, options.nodes);
   if (options.stateful) {
     plan.has_stateful_sessions = true;
     plan.sessions = 1;

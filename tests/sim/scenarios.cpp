@@ -497,6 +497,11 @@ const std::vector<Scenario>& scenarios() {
       {"user_is_on_one_disk", 4, with_users, user_is_on_one_disk},
       {"user_is_changed_directly", 4, with_users, user_is_changed_directly},
       {"chaos_with_users", 0, any_world_with_users, chaos_with_users},
+      {"any_two_procedures", 6, any_two_procedures, run_procedures},
+      {"takeover_and_another", 6, takeover_and_another, run_procedures},
+      {"restore_and_switchover", 6, restore_and_switchover, run_procedures},
+      {"key_change_and_leave", 6, key_change_and_leave, run_procedures},
+      {"leave_and_another", 6, leave_and_another, run_procedures},
   };
   return all;
 }

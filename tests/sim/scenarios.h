@@ -26,6 +26,10 @@ class Stage {
   // Of the clients' writes.
   std::optional<std::size_t> origin;
   std::uint64_t write_bytes_most = 0;  // 0: as planned
+  bool writing = true;
+  // Of all clients.
+  void set_writing(bool wanted) { writing = world.traffic.writing = wanted; }
+  bool has_ended = false;  // there is no cluster any more
 
   bool going() const { return world.going(); }
   Time now() const { return world.scheduler.now(); }

@@ -6,27 +6,9 @@
 #include "tests/sim/os/program.h"
 
 namespace azimuth::sim {
-namespace {
-
-const Simulation* under_way = nullptr;
-
-}  // namespace
-
-// Takes the place of event_log(), as in os/system_calls.cpp: what a worker logs is part of what a
-// verbose run prints.
+// Takes the place of event_log(), as in os/system_calls.cpp: each process has its own.
 // NOLINTNEXTLINE(bugprone-reserved-identifier,readability-identifier-naming): the linker's name
-extern "C" EventLog* __wrap__ZN7azimuth9event_logEv() {
-  static EventLog log(
-      [](std::string_view line) {
-        line.remove_suffix(1);
-        under_way->say(Program::current->machine, line.substr(line.find("event=")));
-        return true;
-      },
-      [] {
-        return EventLog::Clock::time_point(std::chrono::microseconds(under_way->scheduler.now()));
-      });
-  return &log;
-}
+extern "C" EventLog* __wrap__ZN7azimuth9event_logEv() { return Program::current->log.get(); }
 
 Simulation::Simulation(std::uint64_t seed, std::size_t machines, bool verbose)
     : random(seed * 2),
@@ -34,7 +16,6 @@ Simulation::Simulation(std::uint64_t seed, std::size_t machines, bool verbose)
       shares_floors(seed % 4 != 3),
       verbose_(verbose) {
   under_way = this;
-  set_log_level(verbose ? LogLevel::kDebug : LogLevel::kError);
 }
 
 Simulation::~Simulation() = default;

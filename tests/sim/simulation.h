@@ -15,6 +15,7 @@
 #include "tests/sim/network.h"
 #include "tests/sim/os/tcp.h"
 #include "tests/sim/redis_server.h"
+#include "tests/sim/stream_bytes.h"
 #include "tests/sim/traffic/item_store.h"
 #include "tests/sim/traffic/ledger.h"
 #include "tests/sim/traffic/wait_judge.h"
@@ -37,6 +38,8 @@ class Simulation {
   Simulation(std::uint64_t seed, std::size_t machines, bool verbose);
   virtual ~Simulation();
 
+  static inline Simulation* under_way = nullptr;
+
   Scheduler scheduler;
   Random random;
   Network network;
@@ -45,6 +48,8 @@ class Simulation {
   Ledger ledger{*this};
   WaitJudge waits{*this};
   ItemStore items{*this};
+  StreamBytes stream_bytes;
+  Time copies_take = 0;  // at least; full ones, on their way
   // The listeners have the default session scope. Else each connection is a session of its own.
   const bool shares_floors;
   // Set by a scenario: no failover will lose what was written before this time.
@@ -89,6 +94,8 @@ class Simulation {
   virtual std::uint64_t writable_epoch(std::size_t machine) const = 0;
   // The server that is open for clients' writes; over shards, one of them.
   virtual std::optional<std::size_t> open_primary() const = 0;
+  // The servers' users may differ, and azimuth changes them.
+  virtual bool shares_users() const { return false; }
   // Several primaries may take writes at once, each for its side of a split.
   virtual bool has_sides() const { return false; }
   // How old a write must be for a `causal` read at this machine, sent at `asked`, to show it
@@ -105,12 +112,14 @@ class Simulation {
 
   // --- what Redis servers ask and tell
   // A replica connects to its primary. Null: refused.
-  virtual std::shared_ptr<Wire> dial_primary(std::size_t machine, std::uint16_t port) = 0;
+  virtual std::shared_ptr<Wire> dial_primary(std::size_t machine, Address primary) = 0;
   virtual void on_redis_gone(std::size_t machine) = 0;
-  virtual void on_tap_bytes(std::size_t /*machine*/, std::uint64_t /*offset*/) {}
-  virtual void on_tap_end(std::size_t /*machine*/) {}
   virtual void on_full_sync(std::size_t /*machine*/, const Snapshot& /*incoming*/) {}
   virtual void on_fence_lifted(std::size_t /*machine*/) {}
+  // A command over a connection has turned `before` into the users that this Redis has now.
+  virtual void on_users_changed(std::size_t /*machine*/, const UserTable& /*before*/) {}
+  // A line of azimuth's log.
+  virtual void on_log(std::size_t machine, std::string_view line) { say(machine, line.substr(line.find("event="))); }
 
  protected:
   std::vector<std::unique_ptr<RedisServer>> servers_;  // by machine, whether it runs one or not

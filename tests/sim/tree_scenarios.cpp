@@ -183,7 +183,7 @@ void copies_break_off(Stage& stage) {
   stage.faults.kill_redis(found->behind, ms(50));
   const auto left = [&] {
     if (stage.world.leader() != found->leader || behind.tunnel_source() != head) return true;
-    if (behind.facts().copying) stage.world.cut_tunnels(found->behind);
+    if (behind.facts().copying) stage.world.cut_stream(found->behind);
     return false;
   };
   // (Without a stream and without a copy it would leave after ten seconds.)

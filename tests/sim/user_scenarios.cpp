@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "proxy/group/group.h"
+
 namespace azimuth::sim {
 
 namespace {
@@ -70,13 +72,18 @@ void take_away_directly(Stage& stage) {
 std::string why_not_alike(World& world) {
   const auto leader = world.leader();
   if (!leader || !world.operators.idle()) return "an operator is not answered";
-  const config::ClusterConfig& leading = *world.node(*leader).cluster_config();
-  const std::vector<config::Note> notes = leading.notes(world.node(*leader).now());
+  const auto digest_at = [&](std::size_t machine) {
+    std::uint64_t digest = 0;
+    world.node(machine).look([&](Group& group) { digest = group.config().record().digest(); });
+    return digest;
+  };
+  std::vector<config::Note> notes;
+  world.node(*leader).look([&](Group& group) { notes = group.config().notes(); });
   if (!notes.empty()) return notes.front().text;
   for (std::size_t i = 0; i < world.size(); ++i) {
     const Node& node = world.node(i);
     if (i == *leader || !node.running() || node.setup().sidecar()) continue;
-    if (node.cluster_config()->record().digest() != leading.record().digest()) {
+    if (digest_at(i) != digest_at(*leader)) {
       return node.setup().id + " has another record";
     }
     if (!world.member(i)) continue;

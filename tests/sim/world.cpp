@@ -9,7 +9,7 @@
 namespace azimuth::sim {
 
 World::World(const Plan& of, bool verbose)
-    : Simulation(of.seed, of.machines.size(), verbose), checker(*this), plan(of) {
+    : Simulation(of.seed, of.machines.size() + 1, verbose), checker(*this), plan(of) {
   network.weather = of.weather;
   for (std::size_t i = 0; i < of.machines.size(); ++i) {
     const MachinePlan& machine = of.machines[i];
@@ -17,11 +17,15 @@ World::World(const Plan& of, bool verbose)
     servers_.push_back(std::make_unique<RedisServer>(*this, i, machine.redis));
     nodes_.push_back(std::make_unique<Node>(*this, i, machine.node, machine.clock));
   }
+  copies_take = of.copies_take;
+  servers_.push_back(std::make_unique<RedisServer>(*this, source(), RedisSetup{.boots_fenced = false}));
+  if (of.has_source) server(source()).start();
 }
 
 void World::start(std::size_t index) {
+  if (procedures.is_away(index)) return;
   if (member(index)) server(index).start();
-  checker.on_start(index);
+  if (!node(index).running()) checker.on_start(index);
   node(index).start();
 }
 
@@ -29,7 +33,7 @@ std::optional<std::size_t> World::leader() const {
   std::optional<std::size_t> found;
   for (std::size_t i = 0; i < size(); ++i) {
     const std::uint64_t epoch = nodes_[i]->view().epoch;
-    if (nodes_[i]->lease_holds(epoch) && !is_split_epoch(epoch)) found = i;
+    if (nodes_[i]->view().leading && nodes_[i]->lease_holds(epoch) && !is_split_epoch(epoch)) found = i;
   }
   return found;
 }
@@ -69,54 +73,28 @@ std::string World::why_not_whole(bool all_run) const {
 
 std::size_t World::index_of(std::string_view id) const {
   std::size_t index = 0;
-  std::from_chars(id.data() + 1, id.data() + id.size(), index);
+  id.remove_prefix(std::min(id.find_first_of("0123456789"), id.size()));
+  std::from_chars(id.data(), id.data() + id.size(), index);
   return index;
 }
 
-std::size_t World::index_at(std::string_view address) const {
-  std::size_t index = 0;
-  std::from_chars(address.data() + 7, address.data() + address.size(), index);
-  return index;
+std::string World::name_of(std::size_t machine) const {
+  return machine == source() ? "src" : node(machine).setup().id;
 }
 
-std::string World::address_of(std::size_t index) const {
-  return "10.0.0." + std::to_string(index) + ":7380";
+std::shared_ptr<Wire> World::dial_primary(std::size_t machine, Address primary) {
+  const auto link = std::make_shared<PrimaryLink>(*this, machine, primary);
+  streams_[machine] = link;
+  return link;
 }
 
-std::string World::announced(std::size_t index) const {
-  return "10.0.0." + std::to_string(index) + " 6379";
-}
-
-std::vector<std::string> World::seeds(std::size_t index) const {
-  std::vector<std::string> addresses;
-  for (std::size_t i = 0; i < std::min<std::size_t>(size(), 3); ++i) {
-    if (i != index) addresses.push_back(address_of(i));
-  }
-  return addresses;
-}
-
-std::shared_ptr<Wire> World::dial_primary(std::size_t machine, std::uint16_t port) {
-  const std::uint64_t epoch = nodes_[machine]->tunnel_epoch(port);
-  if (epoch == 0) return nullptr;
-  std::erase_if(tunnels_, [](const auto& tunnel) { return tunnel->closed(); });
-  tunnels_.push_back(std::make_shared<Tunnel>(*this, machine, epoch));
-  std::shared_ptr<Wire> wire = tunnels_.back()->near_wire();
-  scheduler.after(us(10), [tunnel = tunnels_.back()] { tunnel->on_turn(tunnel->near()); });
-  return wire;
-}
-
-// Copies, here and below: what is told to a tunnel may make another one.
-void World::cut_tunnels(std::size_t near) {
-  for (const auto& tunnel : std::vector(tunnels_)) {
-    if (tunnel->near() == near) tunnel->cut_near();
-  }
+void World::cut_stream(std::size_t near) {
+  if (const auto link = streams_[near].lock()) link->cut();
 }
 
 void World::delay_stream(std::size_t near, Time how_long) {
   trace(near, "its replica is slow");
-  for (const auto& tunnel : tunnels_) {
-    if (tunnel->near() == near) tunnel->delay(scheduler.now() + how_long);
-  }
+  if (const auto link = streams_[near].lock()) link->delay(scheduler.now() + how_long);
 }
 
 std::optional<Time> World::follows_within(std::size_t machine, Time asked) const {
@@ -127,16 +105,11 @@ std::optional<Time> World::follows_within(std::size_t machine, Time asked) const
   return ms(20) + 2 * (network.weather.delay + network.weather.jitter);
 }
 
-void World::on_redis_gone(std::size_t machine) {
-  for (const auto& tunnel : std::vector(tunnels_)) tunnel->on_redis_gone(machine);
-  nodes_[machine]->on_redis_gone();
-}
+void World::on_redis_gone(std::size_t) { procedures.leaver().on_redis_gone(); }
 
-void World::on_node_gone(std::size_t machine, bool machine_too) {
-  for (const auto& tunnel : std::vector(tunnels_)) tunnel->on_node_gone(machine, machine_too);
-}
-
+// The source needs no lease. What it takes is to be in the first epoch.
 std::uint64_t World::writable_epoch(std::size_t machine) const {
+  if (machine == source()) return 1;
   return node(machine).lease_holds(epoch_at(machine)) ? epoch_at(machine) : 0;
 }
 
@@ -147,46 +120,51 @@ std::optional<std::size_t> World::open_primary() const {
   return view.leader_ready && !view.handing_over ? found : std::nullopt;
 }
 
-void World::on_tap_bytes(std::size_t machine, std::uint64_t offset) {
-  nodes_[machine]->on_tap_bytes(offset);
-}
-
-void World::on_tap_end(std::size_t machine) { nodes_[machine]->on_tap_end(); }
-
 void World::on_full_sync(std::size_t machine, const Snapshot& incoming) {
   const DataSet& old = servers_[machine]->redis()->data();
   trace(machine, "full sync, " + std::to_string(incoming.data.count) + " writes over " +
                      std::to_string(old.count));
   if (!old.empty()) ++full_syncs_over_data_;
-  checker.on_full_sync(machine, old, incoming);
+  const FakeRedis* const from = server(source()).redis();
+  const bool is_restore = servers_[machine]->redis()->restoring();
+  if (!is_restore && !procedures.leaver().has_left() &&
+      (from == nullptr || from->replid() != incoming.replid || checker.elections() > 0))
+    checker.on_full_sync(machine, old, incoming);
 }
 
-void World::on_fence_lifted(std::size_t machine) { checker.on_fence_lifted(machine); }
+// After `azimuth leave`, a plain replica has no fence.
+void World::on_fence_lifted(std::size_t machine) {
+  if (procedures.leaver().has_left() && !server(machine).redis()->master()) return;
+  checker.on_fence_lifted(machine);
+}
 
 void World::on_turn(std::size_t machine) {
   checker.on_turn(machine);
   user_checker.check(machine);
-  for (const auto& tunnel : tunnels_) tunnel->on_turn(machine);
 }
 
-void World::on_save(std::size_t machine, const GroupState* before, const GroupState& after) {
-  checker.on_save(machine, before, after);
+void World::on_users_changed(std::size_t machine, const UserTable& before) {
+  trace(machine, "applies users or settings");
+  user_checker.on_applied(machine, before);
 }
 
-void World::on_group_message(std::size_t machine, std::string_view to,
-                             const GroupMessage& message) {
-  checker.on_message(machine, to, message);
+void World::on_log(std::size_t machine, std::string_view line) {
+  say(machine, line.substr(line.find("event=")));
+  if (line.find(" level=debug ") != line.npos) return;
+  line.remove_prefix(line.find("event="));
+  procedures.on_step(machine);
+  if (line.starts_with("event=member_removed ") || line.starts_with("event=member_added "))
+    members.on_done(machine);
 }
-
-void World::on_flush(std::size_t machine, std::uint64_t epoch) { checker.on_flush(machine, epoch); }
 
 void World::on_executed(std::size_t machine, WriteId id, std::uint64_t epoch,
                         const Values& before) {
-  checker.on_executed(machine, id, epoch, before);
+  if (machine != source()) checker.on_executed(machine, id, epoch, before);
 }
 
 void World::on_acked(std::size_t machine, WriteId id, bool quorum) {
-  checker.on_acked(machine, id, quorum);
+  if (machine == source()) return checker.on_acked_by_source(id);
+  checker.on_acked(machine, id, quorum && !procedures.leaver().has_left());
 }
 
 void World::trace_state() {

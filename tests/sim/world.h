@@ -1,4 +1,4 @@
-// A simulation of azimuth's own cluster: nodes, tunnels, checkers; and what one part asks of
+// A simulation of azimuth's own cluster: nodes, operators, checkers; and what one part asks of
 // another.
 //
 // Invariant: nothing here draws from anywhere but `random`, so that a seed replays. Owned by the
@@ -20,12 +20,14 @@
 #include "tests/sim/node.h"
 #include "tests/sim/operators.h"
 #include "tests/sim/plan.h"
+#include "tests/sim/primary_link.h"
+#include "tests/sim/procedures.h"
 #include "tests/sim/redis_server.h"
 #include "tests/sim/scheduler.h"
 #include "tests/sim/simulation.h"
 #include "tests/sim/traffic/session.h"
 #include "tests/sim/traffic/stateful_session.h"
-#include "tests/sim/tunnel.h"
+#include "tests/sim/traffic/writers.h"
 #include "tests/sim/user_checker.h"
 
 namespace azimuth::sim {
@@ -39,7 +41,9 @@ class World final : public Simulation {
   Members members{*this};
   Merges merges{*this};
   Operators operators{*this};
+  Procedures procedures{*this};
   UserChecker user_checker{*this};
+  Writers writers{*this};
   Traffic traffic;
   std::deque<Session> sessions;
   std::deque<StatefulSession> stateful_sessions;
@@ -47,6 +51,8 @@ class World final : public Simulation {
   std::optional<Time> calm_since;
 
   std::size_t size() const { return nodes_.size(); }
+  // A further machine, which has only a Redis if the plan has a source.
+  std::size_t source() const { return plan.machines.size(); }
   Node& node(std::size_t index) { return *nodes_[index]; }
   const Node& node(std::size_t index) const { return *nodes_[index]; }
   bool member(std::size_t index) const { return nodes_[index]->setup().member; }
@@ -63,38 +69,30 @@ class World final : public Simulation {
   std::string why_not_whole(bool all_run = true) const;
 
   std::size_t index_of(std::string_view id) const;
-  std::size_t index_at(std::string_view address) const;
-  std::string address_of(std::size_t index) const;
-  std::string announced(std::size_t index) const;
-  std::vector<std::string> seeds(std::size_t index) const;
-  std::uint16_t next_port() { return ports_++; }
-  std::uint64_t next_id() { return ++ids_; }
 
-  std::shared_ptr<Wire> dial_primary(std::size_t machine, std::uint16_t port) override;
-  void cut_tunnels(std::size_t near);
+  std::shared_ptr<Wire> dial_primary(std::size_t machine, Address primary) override;
+  // That replica's connection for its stream breaks.
+  void cut_stream(std::size_t near);
   // That replica applies nothing of its present stream for so long.
   void delay_stream(std::size_t near, Time how_long);
   void on_redis_gone(std::size_t machine) override;
-  void on_node_gone(std::size_t machine, bool machine_too);
-  void on_tap_bytes(std::size_t machine, std::uint64_t offset) override;
-  void on_tap_end(std::size_t machine) override;
   void on_full_sync(std::size_t machine, const Snapshot& incoming) override;
   void on_fence_lifted(std::size_t machine) override;
   void on_turn(std::size_t machine);
-  void on_save(std::size_t machine, const GroupState* before, const GroupState& after);
-  void on_group_message(std::size_t machine, std::string_view to, const GroupMessage& message);
-  void on_flush(std::size_t machine, std::uint64_t epoch);
+  void on_users_changed(std::size_t machine, const UserTable& before) override;
+  void on_log(std::size_t machine, std::string_view line) override;
   // `before`: what the write found.
   void on_executed(std::size_t machine, WriteId id, std::uint64_t epoch,
                    const Values& before) override;
   void on_acked(std::size_t machine, WriteId id, bool quorum) override;
   void on_shown(std::size_t machine, WriteId id) override { checker.on_shown(machine, id); }
 
-  std::string name_of(std::size_t machine) const override { return node(machine).setup().id; }
-  WriteId new_write() override { return checker.new_write(false); }
+  std::string name_of(std::size_t machine) const override;
+  WriteId new_write() override { return checker.new_write(); }
   std::uint64_t epoch_at(std::size_t machine) const override { return node(machine).view().epoch; }
   std::uint64_t writable_epoch(std::size_t machine) const override;
   std::optional<std::size_t> open_primary() const override;
+  bool shares_users() const override { return true; }
   bool has_sides() const override { return plan.has_sides(); }
   std::optional<Time> follows_within(std::size_t machine, Time asked) const override;
   void fail(std::size_t machine, std::string_view kind, std::string_view what) override;
@@ -103,10 +101,8 @@ class World final : public Simulation {
   std::uint64_t full_syncs_over_data() const { return full_syncs_over_data_; }
 
  private:
+  std::map<std::size_t, std::weak_ptr<PrimaryLink>> streams_;  // by replica
   std::vector<std::unique_ptr<Node>> nodes_;
-  std::vector<std::shared_ptr<Tunnel>> tunnels_;
-  std::uint16_t ports_ = 10000;
-  std::uint64_t ids_ = 0;
   std::uint64_t full_syncs_over_data_ = 0;
 };
 

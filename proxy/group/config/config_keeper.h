@@ -84,6 +84,7 @@ class ConfigKeeper {
   };
   const Standing& standing() const { return standing_; }
   std::vector<config::Note> notes() const;
+  const config::Record& record() const { return machine_->record(); }
 
  private:
   void run_round(Instant now);

@@ -56,6 +56,7 @@ void FrontWorld::start_proxy(std::size_t machine) {
   const NodeClock clock{random.between(1'000, 1'000'000'000), random.between(-10'000, 10'000)};
   proxy.process =
       std::make_unique<AzimuthProcess>(*this, machine, clock, proxy.standstill, settings);
+  proxy.process->start();
   watch_redis();
 }
 
@@ -96,8 +97,8 @@ void FrontWorld::on_acked(std::size_t machine, WriteId id, bool quorum) {
   fail(machine, "I3", "quorum write " + std::to_string(id) + " is acknowledged with one copy");
 }
 
-std::shared_ptr<Wire> FrontWorld::dial_primary(std::size_t machine, std::uint16_t port) {
-  return shard_with(machine).dial_primary(machine, port);
+std::shared_ptr<Wire> FrontWorld::dial_primary(std::size_t machine, Address primary) {
+  return shard_with(machine).dial_primary(machine, primary.port);
 }
 
 ReplicaSet& FrontWorld::shard_with(std::size_t machine) {

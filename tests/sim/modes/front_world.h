@@ -45,7 +45,7 @@ class FrontWorld final : public Simulation {
   std::optional<std::size_t> open_primary() const override { return shards[0].primary(); }
   void on_executed(std::size_t machine, WriteId id, std::uint64_t, const Values& before) override;
   void on_acked(std::size_t machine, WriteId id, bool quorum) override;
-  std::shared_ptr<Wire> dial_primary(std::size_t machine, std::uint16_t port) override;
+  std::shared_ptr<Wire> dial_primary(std::size_t machine, Address primary) override;
   void on_redis_gone(std::size_t machine) override { shard_with(machine).on_redis_gone(machine); }
 
  private:

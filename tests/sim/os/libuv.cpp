@@ -1,6 +1,8 @@
-// The functions of libuv that workers and the watchers of servers call. Being part of the program,
+// The functions of libuv that azimuth calls. Being part of the program,
 // they take the library's place when it is linked. Any other one must not be given these handles.
 #include "tests/sim/os/loop.h"
+
+#include "tests/sim/os/thread.h"
 
 namespace azimuth::sim {
 namespace {
@@ -42,11 +44,14 @@ int uv_loop_close(uv_loop_t* loop) {
   return 0;
 }
 
-// It returns after one turn in any mode. The scheduler makes the next ones.
-int uv_run(uv_loop_t* loop, uv_run_mode) {
-  Loop::of(loop).turn();
+// It returns after one turn in any mode. The scheduler makes the next ones. A thread that would
+// block here waits for the next of those.
+int uv_run(uv_loop_t* loop, uv_run_mode mode) {
+  mode == UV_RUN_ONCE ? Loop::of(loop).await_turn(*Thread::current) : Loop::of(loop).turn();
   return 0;
 }
+
+void uv_update_time(uv_loop_t* loop) { Loop::of(loop).update_time(); }
 
 uint64_t uv_now(const uv_loop_t* loop) { return loop->time; }
 

@@ -1,4 +1,4 @@
-// The kinds of file, other than sockets, that a worker opens.
+// The kinds of file, other than TCP connections and files on a disk, that azimuth opens.
 #pragma once
 
 #include <deque>
@@ -41,10 +41,31 @@ class Backlog final : public File {
   void close() override {
     File::close();
     while (const std::shared_ptr<Socket> socket = take()) socket->close();
+    if (on_close) std::exchange(on_close, nullptr)();
   }
+
+  // Set for a socket that the program has opened itself.
+  Address address;
+  std::function<void()> on_close;
 
  private:
   std::deque<std::shared_ptr<Socket>> waiting_;
+};
+
+// A UDP socket. Datagrams that find its buffer full are lost.
+class DatagramFile final : public File, public std::enable_shared_from_this<DatagramFile> {
+ public:
+  void add(Address from, const std::string& bytes) {
+    if (waiting.size() < kWaitingMax) waiting.emplace_back(from, bytes);
+    changed();
+  }
+  int events() const override { return waiting.empty() ? 0 : POLLIN; }
+
+  Address address;
+  std::deque<std::pair<Address, std::string>> waiting;
+
+ private:
+  static constexpr std::size_t kWaitingMax = 256;
 };
 
 // A timerfd that is due once.

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <tuple>
 
+#include "tests/sim/os/thread.h"
+
 namespace azimuth::sim {
 namespace {
 
@@ -50,6 +52,13 @@ void Loop::turn() {
   for_each<uv_idle_t>(UV_IDLE, [](uv_idle_t* idle) { idle->idle_cb(idle); });
   for_each<uv_prepare_t>(UV_PREPARE, [](uv_prepare_t* prepare) { prepare->prepare_cb(prepare); });
   sleep();
+}
+
+void Loop::await_turn(Thread& thread) {
+  sleep();
+  awaiting_ = &thread;
+  thread.suspend();
+  awaiting_ = nullptr;
 }
 
 void Loop::update_time() {
@@ -109,6 +118,8 @@ uv_timer_t* Loop::next_timer() const {
 
 void Loop::run_timers() {
   for (uv_timer_t* timer = nullptr; (timer = next_timer()) && timer->timeout <= loop_->time;) {
+    if (std::exchange(second_, loop_->time / 1000) != second_) timers_in_second_ = 0;
+    if (++timers_in_second_ == timers_per_second_max) program_.on_spin();
     uv_timer_stop(timer);
     if (timer->repeat != 0) uv_timer_start(timer, timer->timer_cb, timer->repeat, timer->repeat);
     timer->timer_cb(timer);
@@ -150,7 +161,9 @@ void Loop::wake() {
       const std::shared_ptr<Loop> loop = weak.lock();
       if (!loop) return;
       loop->waking_ = false;
+      if (loop->program_.killed()) return;
       loop->turn();
+      if (loop->awaiting_ != nullptr) loop->awaiting_->resume();
     });
   });
 }

@@ -6,6 +6,7 @@
 
 #include <uv.h>
 
+#include <climits>
 #include <memory>
 #include <vector>
 
@@ -30,9 +31,13 @@ class Loop : public std::enable_shared_from_this<Loop> {
   void wake();
   void wake_if_ready();
   void turn();
+  void await_turn(Thread& thread);
+  void update_time();
+
+  // More timers than that in a second count as spinning.
+  unsigned timers_per_second_max = UINT_MAX;
 
  private:
-  void update_time();
   void run_polls();
   void run_timers();
   template <class Handle, class Call>
@@ -49,6 +54,9 @@ class Loop : public std::enable_shared_from_this<Loop> {
   bool waking_ = false;
   Time alarm_ = 0;  // the earliest that is set, unless it has passed
   unsigned turns_without_sleep_ = 0;
+  std::uint64_t second_ = 0;
+  unsigned timers_in_second_ = 0;
+  Thread* awaiting_ = nullptr;
 };
 
 }  // namespace azimuth::sim

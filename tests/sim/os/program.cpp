@@ -31,6 +31,25 @@ std::vector<int> Program::listen(std::uint16_t port, std::size_t count) {
   return descriptors;
 }
 
+void Program::listen(int fd) {
+  const Address address = file<Socket>(fd)->local();
+  const auto backlog = std::make_shared<Backlog>();
+  backlog->address = address;
+  backlog->on_close = [this, address] { tcp.stop_listening(address); };
+  tcp.listen(address, [backlog](const std::shared_ptr<Socket>& socket) { backlog->add(socket); });
+  files_[static_cast<std::size_t>(fd - kFirstDescriptor)] = backlog;
+}
+
+void Program::send(int fd, Address to, std::string_view bytes) {
+  if (killed_) return;
+  on_datagram(to, bytes);
+  const auto deliver = [&all = tcp.datagram_sockets, to,
+                        from = file<DatagramFile>(fd)->address](const std::string& arrived) {
+    if (const auto socket = all[to].lock()) socket->add(from, arrived);
+  };
+  tcp.network.send(machine, to.machine, std::string(bytes), deliver);
+}
+
 void Program::kill(bool machine_too) {
   if (std::exchange(killed_, true)) return;
   for (const std::uint16_t port : ports_) tcp.stop_listening({machine, port});

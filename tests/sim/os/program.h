@@ -1,20 +1,25 @@
-// A process on a simulated machine that runs the product's own code: its descriptors, its clock and
-// its event loops. The product reaches it through system_calls.cpp and libuv.cpp.
+// A process on a simulated machine that runs the product's own code: its descriptors, its clock, its
+// event loops and its threads. The product reaches it through the other files of this folder.
 //
 // Invariant: the product's code runs only while a `Running` exists.
 #pragma once
 
+#include <map>
 #include <memory>
+#include <thread>
 #include <utility>
 #include <vector>
 
+#include "proxy/base/log.h"
 #include "tests/sim/node_clock.h"
+#include "tests/sim/os/disk.h"
 #include "tests/sim/os/tcp.h"
 #include "tests/sim/standstill.h"
 
 namespace azimuth::sim {
 
 class Loop;
+class Thread;
 
 class Program {
  public:
@@ -46,6 +51,11 @@ class Program {
   // Opens `count` listening sockets that share a port, as with SO_REUSEPORT.
   std::vector<int> listen(std::uint16_t port, std::size_t count);
 
+  // The TCP socket `fd` becomes a listening one, at the port that it was given.
+  void listen(int fd);
+  // Sends a datagram from the socket `fd`.
+  void send(int fd, Address to, std::string_view bytes);
+
   // Ends all its connections. Its code may still run in order to free its memory, but reaches
   // nobody.
   void kill(bool machine_too);
@@ -56,6 +66,11 @@ class Program {
   const NodeClock clock;
   Standstill& standstill;
   std::vector<std::shared_ptr<Loop>> loops;
+  std::map<std::thread::id, std::shared_ptr<Thread>> threads;
+  std::map<const void*, Thread*> waiting;  // by condition variable
+  Disk* disk = nullptr;                    // null: each call for a file fails
+  std::unique_ptr<EventLog> log;
+  std::function<void(Address to, std::string_view bytes)> on_datagram;
   // A loop turns again and again, and never sleeps.
   std::function<void()> on_spin;
 

@@ -115,6 +115,14 @@ void Socket::close() {
   other->expect({left_unread ? Segment::Kind::kReset : Segment::Kind::kEnd});
 }
 
+void Socket::spare() {
+  for (const std::shared_ptr<Socket>& end : {shared_from_this(), peer_.lock()}) {
+    if (!end) continue;
+    end->spared_ = true;
+    end->bytes_until_cut_.reset();
+  }
+}
+
 void Socket::vanish() {
   if (const std::shared_ptr<Socket> other = peer_.lock())
     other->break_off(Segment::Kind::kReset, seconds_of(2));

@@ -50,7 +50,11 @@ class Socket final : public File, public std::enable_shared_from_this<Socket> {
   // Its machine is gone: what was on its way is lost, and the other end hears of it much later.
   void vanish();
   // The connection breaks when so many more bytes have arrived here.
-  void cut_after(std::size_t bytes) { bytes_until_cut_ = bytes; }
+  void cut_after(std::size_t bytes) {
+    if (!spared_) bytes_until_cut_ = bytes;
+  }
+  // cut_after() has no effect on either end any more.
+  void spare();
 
   // The other end has written so many bytes, at this very moment.
   std::function<void(std::size_t)> on_peer_write;
@@ -81,6 +85,7 @@ class Socket final : public File, public std::enable_shared_from_this<Socket> {
   int error_ = 0;
   bool ended_ = false;   // the other end's FIN has come
   bool broken_ = false;  // see break_off()
+  bool spared_ = false;
   std::size_t window_ = 0;
   double choppiness_ = 0;  // the chance that a write is short, or that it arrives in two pieces
   std::string buffer_;     // consumed, then arrived, then on its way

@@ -1,4 +1,4 @@
-// The system calls of workers, answered by the running Program. The linker sends the product's
+// The system calls for sockets and clocks, answered by the running Program. The linker sends the product's
 // calls here (--wrap; tests/CMakeLists.txt finds the names in this file). Shared libraries keep
 // the real ones.
 #include <arpa/inet.h>
@@ -35,6 +35,11 @@ ssize_t read_file(int fd, void* to, std::size_t most, bool consumes) {
   return static_cast<ssize_t>(size);
 }
 
+Address address_in(const sockaddr_in* text) {
+  const std::uint32_t ip = ntohl(text->sin_addr.s_addr);
+  return {ip == INADDR_LOOPBACK ? caller().machine : ip - kSimulatedNet, ntohs(text->sin_port)};
+}
+
 int give_address(Address address, sockaddr* to, socklen_t* size) {
   sockaddr_in text{};
   text.sin_family = AF_INET;
@@ -51,17 +56,30 @@ extern "C" {
 
 // --- connections ---------------------------------------------------------------------------------
 
-int __wrap_socket(int, int, int) {
+int __wrap_socket(int, int type, int) {
   if (caller().killed()) return as_libc(-ENETDOWN);
+  if ((type & SOCK_DGRAM) != 0) return caller().open(std::make_shared<DatagramFile>());
   return caller().open(caller().tcp.make_socket({caller().machine, 0}));
 }
 
 int __wrap_connect(int fd, const sockaddr_in* to, socklen_t) {
   if (to->sin_family != AF_INET) return as_libc(-EAFNOSUPPORT);
-  const std::uint32_t ip = ntohl(to->sin_addr.s_addr);
-  const std::size_t machine = ip == INADDR_LOOPBACK ? caller().machine : ip - kSimulatedNet;
-  caller().file<Socket>(fd)->connect({machine, ntohs(to->sin_port)});
+  caller().file<Socket>(fd)->connect(address_in(to));
   return as_libc(-EINPROGRESS);
+}
+
+// A TCP socket keeps the free port that it has.
+int __wrap_bind(int fd, const sockaddr_in* address, socklen_t) {
+  if (auto* const socket = caller().file<DatagramFile>(fd)) {
+    socket->address = address_in(address);
+    caller().tcp.datagram_sockets[socket->address] = socket->weak_from_this();
+  }
+  return 0;
+}
+
+int __wrap_listen(int fd, int) {
+  caller().listen(fd);
+  return 0;
 }
 
 int __wrap_accept4(int fd, sockaddr*, socklen_t*, int) {
@@ -70,11 +88,13 @@ int __wrap_accept4(int fd, sockaddr*, socklen_t*, int) {
 }
 
 int __wrap_close(int fd) {
+  if (fd < 0) return as_libc(-EBADF);
   caller().close(fd);
   return 0;
 }
 
 int __wrap_getsockname(int fd, sockaddr* to, socklen_t* size) {
+  if (const auto* const port = caller().file<Backlog>(fd)) return give_address(port->address, to, size);
   const Socket* const socket = caller().file<Socket>(fd);
   return socket != nullptr ? give_address(socket->local(), to, size) : as_libc(-EBADF);
 }
@@ -125,6 +145,22 @@ ssize_t __wrap_sendmsg(int fd, const msghdr* message, int flags) {
   for (std::size_t i = 0; i < message->msg_iovlen && joined.size() < kEnoughBytes; ++i)
     joined.append(static_cast<char*>(message->msg_iov[i].iov_base), message->msg_iov[i].iov_len);
   return __wrap_send(fd, joined.data(), joined.size(), flags);
+}
+
+ssize_t __wrap_write(int fd, const char* bytes, size_t size) { return __wrap_send(fd, bytes, size, 0); }
+
+ssize_t __wrap_sendto(int fd, const char* bytes, size_t size, int, const sockaddr_in* to, socklen_t) {
+  caller().send(fd, address_in(to), {bytes, size});
+  return static_cast<ssize_t>(size);
+}
+
+ssize_t __wrap_recvfrom(int fd, char* to, size_t most, int, sockaddr* from, socklen_t* from_size) {
+  auto& waiting = caller().file<DatagramFile>(fd)->waiting;
+  if (waiting.empty() || caller().killed()) return as_libc(-EAGAIN);
+  give_address(waiting.front().first, from, from_size);
+  const std::size_t size = waiting.front().second.copy(to, most);
+  waiting.pop_front();
+  return static_cast<ssize_t>(size);
 }
 
 int __wrap_pipe2(int ends[2], int) {

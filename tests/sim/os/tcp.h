@@ -1,4 +1,4 @@
-// All TCP sockets of a simulation, and who listens where. Machine N has the address 10.0.0.N.
+// All sockets of a simulation, and who listens where. Machine N has the address 10.0.0.N.
 #pragma once
 
 #include <map>
@@ -9,6 +9,8 @@
 #include "tests/sim/os/socket.h"
 
 namespace azimuth::sim {
+
+class DatagramFile;
 
 class Tcp {
  public:
@@ -43,6 +45,7 @@ class Tcp {
   Scheduler& scheduler;
   Random& random;
   Network& network;
+  std::map<Address, std::weak_ptr<DatagramFile>> datagram_sockets;
   std::uint64_t cuts = 0;  // that have happened
   // A write of more bytes may be taken in part although there is room.
   std::size_t whole_bytes = 0;

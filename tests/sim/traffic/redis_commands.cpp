@@ -5,6 +5,7 @@
 #include "tests/sim/simulation.h"
 #include "tests/sim/traffic/redis_session.h"
 #include "tests/sim/traffic/resp.h"
+#include "tests/sim/traffic/writers.h"
 
 namespace azimuth::sim {
 namespace {
@@ -16,6 +17,13 @@ constexpr const char* kWaitAtReplica =
     "local and are not propagated.";
 // A large value takes little of the replication backlog, whose size the scenarios rely on.
 constexpr std::size_t kStreamedBytesMax = 200;
+
+std::string bytes_of(const config::Reply& reply) {
+  if (reply.elements.empty()) return resp::bulk(reply.text);
+  std::string bytes = resp::array_head(reply.elements.size());
+  for (const config::Reply& each : reply.elements) bytes += bytes_of(each);
+  return bytes;
+}
 
 }  // namespace
 
@@ -122,12 +130,21 @@ std::string RedisSession::write(const Words& words) {
 }
 
 void RedisSession::set(const std::string& key, const std::string& value) {
+  if (key == kWritersKey) {
+    const auto id = static_cast<WriteId>(std::stoul(value));
+    record(id);
+    return set_key(key, id, std::stoul(value.substr(value.find(' '))));
+  }
   const WriteId id = record(value);
   if (id == 0) return;
   if (key_named(key) != key_of(id)) return simulation_.items.set(item(key), id);
+  set_key(key, id, 30 + std::min(value.size(), kStreamedBytesMax));
+}
+
+void RedisSession::set_key(const std::string& key, WriteId id, std::uint64_t bytes) {
   expect_default_context(key);
   const Values before = redis().data().values;
-  redis().write(id, 30 + std::min(value.size(), kStreamedBytesMax));
+  redis().write(id, bytes);
   simulation_.on_executed(machine_, id, epoch_, before);
 }
 
@@ -281,6 +298,7 @@ std::string RedisSession::select(const Words& words) {
 std::string RedisSession::client(const Words& words) {
   const std::string& verb = words.at(1);
   if (verb == "GETNAME") return name_.empty() ? nil() : resp::bulk(name_);
+  if (verb == "LIST") return text("");
   if (verb == "TRACKING" || verb == "CACHING") return track(words);
   if (words.size() != 3) return unknown(words);
   if (verb == "SETNAME") {
@@ -331,14 +349,48 @@ std::string RedisSession::quit(const Words&) {
 
 std::string RedisSession::describe(const Words& words) {
   if (words[0] == "ROLE") return redis().role_reply();
+  if (words == Words{"INFO", "commandstats"})
+    return text(simulation_.server(machine_).users.command_stats());
   if (words[0] == "INFO") return text(redis().execute(words)->text);
-  // A `quorum` write falls back on WAIT if its primary has just been demoted.
-  if (words[0] == "WAIT" && !redis().master()) return resp::error(kWaitAtReplica);
   if (words == Words{"COMMAND", "INFO", "?"}) return resp::array_head(1) + nil();
-  // All servers have the same users, and azimuth only compares them.
-  if (words[0] == "ACL" && words.at(1) == "GETUSER")
+  // A takeover compares the source's commands with its own. An empty list is no difference.
+  return simulation_.shares_users() ? resp::array_head(0) : unknown(words);
+}
+
+std::string RedisSession::control(const Words& words) {
+  // Otherwise all servers have the same users, and azimuth only compares them.
+  if (!simulation_.shares_users()) {
+    if (words[0] != "ACL" || words.at(1) != "GETUSER") return unknown(words);
     return resp::array_head(2) + resp::bulk("commands") + resp::bulk("+@all");
-  return unknown(words);
+  }
+  FakeUsers& users = simulation_.server(machine_).users;
+  if (users.knows(words)) {
+    const UserTable before = users.table();
+    const std::optional<config::Reply> reply = users.execute(words);
+    if (before != users.table()) simulation_.on_users_changed(machine_, before);
+    return reply ? bytes_of(*reply) : unknown(words);
+  }
+  const std::optional<RedisReply> reply = redis().execute(words);
+  if (!reply) return {};
+  if (reply->kind == RedisReply::Kind::kList) return resp::command(reply->elements);
+  return (reply->kind == RedisReply::Kind::kError ? "-" : "+") + reply->text + "\r\n";
+}
+
+// A `quorum` write falls back on WAIT at a source, or if its primary has just been demoted.
+std::string RedisSession::wait(const Words& words) {
+  if (!redis().master()) return resp::error(kWaitAtReplica);
+  blocked_ = {words, simulation_.scheduler.now() + ms(std::stol(words.at(2))), redis().offset()};
+  std::string reply = poll_wait();
+  if (reply.empty()) redis().ask_for_acks();
+  return reply;
+}
+
+std::string RedisSession::poll_wait() {
+  const std::size_t copies = redis().replicas_with(blocked_->offset);
+  if (copies < std::stoul(blocked_->words[1]) && simulation_.scheduler.now() < blocked_->until)
+    return {};
+  blocked_.reset();
+  return resp::integer(copies);
 }
 
 std::string RedisSession::cluster(const Words& words) {

@@ -1,4 +1,5 @@
-// A connection that a simulated redis-server has accepted: bytes in, commands run, bytes out.
+// A connection that a simulated redis-server has accepted: bytes in, commands run, bytes out. After
+// PSYNC it carries the replication stream.
 //
 // Invariants: a command runs when its last byte has been read, even if its sender has gone by then.
 // Unlike Redis it runs no further one while many replies are unsent, so that it needs no memory
@@ -27,6 +28,9 @@ class RedisConnection : public std::enable_shared_from_this<RedisConnection> {
     std::uint64_t end = 0, epoch = 0;
   };
 
+  struct ReplicaEnd;
+
+  void on_replica(const RedisSession::Words& words);
   void serve_soon();
   void serve();
   bool run_next();
@@ -35,7 +39,11 @@ class RedisConnection : public std::enable_shared_from_this<RedisConnection> {
   Simulation& simulation_;
   const std::shared_ptr<Socket> socket_;
   const std::size_t machine_;
+  const std::uint64_t id_;
   RedisSession session_;
+  std::shared_ptr<Wire> replica_;                     // null before PSYNC
+  std::deque<std::pair<Time, StreamMessage>> stream_;  // unsent, each with when it is ready
+  bool is_tap_ = false;
   std::string input_, output_;
   std::size_t parsed_ = 0;  // of `input_`
   std::uint64_t sent_bytes_ = 0, run_bytes_ = 0;

@@ -41,9 +41,13 @@ const RedisSession::Row& RedisSession::row_of(const Words& words) {
       {"SET", &Self::write, kWrites | kNeedsData, 1},
       {"ROLE", &Self::describe, kAdmin},
       {"INFO", &Self::describe, kAdmin},
-      {"ACL", &Self::describe, kAdmin},
+      {"ACL", &Self::control, kAdmin},
+      {"CONFIG", &Self::control, kAdmin},
+      {"REPLICAOF", &Self::control, kAdmin},
+      {"REPLCONF", &Self::control, kAdmin},
+      {"FUNCTION", &Self::control},
       {"COMMAND", &Self::describe},
-      {"WAIT", &Self::describe},
+      {"WAIT", &Self::wait},
       {"MGET", &Self::read, kNeedsData, 1, 1},
       {"MSET", &Self::write, kWrites | kNeedsData, 1, 2},
       {"TOUCH", &Self::read, kNeedsData, 1, 1},
@@ -107,7 +111,6 @@ FakeRedis& RedisSession::redis() const { return *simulation_.server(machine_).re
 std::string RedisSession::execute(Words words, std::uint64_t epoch, bool behind_reply) {
   epoch_ = epoch;
   behind_reply_ = behind_reply;
-  for (char& each : words[0]) each = static_cast<char>(std::toupper(each));
   std::vector<Words> alone;
   const Words& command = alone.emplace_back(std::move(words));
 
@@ -187,6 +190,7 @@ std::string RedisSession::write_refusal() const {
 std::string RedisSession::poll() {
   std::string due = std::exchange(pushes_, {});
   if (!blocked_ || ended_) return due;
+  if (blocked_->words[0] == "WAIT") return due += poll_wait();
   const std::string elsewhere = redirect({blocked_->words});
   std::string reply;
   if (elsewhere.starts_with("MOVED ") || elsewhere.starts_with("CLUSTERDOWN ")) {
@@ -203,8 +207,10 @@ std::string RedisSession::poll() {
 
 void RedisSession::unblock() {
   if (!blocked_) return;
-  simulation_.waits.on_unblocked(number_in(blocked_->words),
-                                 blocked_->until - simulation_.scheduler.now());
+  if (blocked_->words[0] != "WAIT") {
+    simulation_.waits.on_unblocked(number_in(blocked_->words),
+                                   blocked_->until - simulation_.scheduler.now());
+  }
   blocked_.reset();
   pushes_ += resp::error(
       "UNBLOCKED force unblock from blocking operation, instance state changed (master -> "

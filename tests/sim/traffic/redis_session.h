@@ -46,6 +46,10 @@ class RedisSession {
   void invalidate(std::size_t item);
   bool listens_to(std::size_t channel) const { return channels_.contains(channel); }
   void deliver(std::size_t channel, WriteId message);
+  // A replica has acknowledged more.
+  void on_ack() {
+    if (blocked_ && blocked_->words[0] == "WAIT") wake();
+  }
   // Its server has become a replica.
   void unblock();
 
@@ -54,6 +58,7 @@ class RedisSession {
   struct Blocked {
     Words words;
     Time until = 0;
+    std::uint64_t offset = 0;  // of a WAIT
   };
 
   static const Row& row_of(const Words& words);
@@ -89,11 +94,15 @@ class RedisSession {
   std::string echo(const Words& words);
   std::string quit(const Words& words);
   std::string describe(const Words& words);
+  std::string control(const Words& words);
+  std::string wait(const Words& words);
+  std::string poll_wait();
   std::string cluster(const Words& words);
   std::string reset_slowlog(const Words& words);
 
   std::string get(const std::string& key);
   void set(const std::string& key, const std::string& value);
+  void set_key(const std::string& key, WriteId id, std::uint64_t bytes);
   // The reply to a blocking command; empty: it has to wait.
   std::string try_now(const Words& words);
   std::string entries(const std::string& key, std::size_t after);

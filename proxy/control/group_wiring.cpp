@@ -1,0 +1,235 @@
+#include "proxy/control/group_wiring.h"
+
+#include <unistd.h>
+
+#include <utility>
+
+#include "proxy/base/clock.h"
+#include "proxy/base/log.h"
+#include "proxy/data/worker.h"
+
+namespace azimuth {
+
+LinkSettings link_settings(const Settings& settings, const Membership& membership) {
+  LinkSettings link;
+  link.cluster = settings.cluster->name;
+  link.node = settings.node.id;
+  link.zone = settings.node.zone;
+  link.region = settings.node.region;
+  link.boot = membership.boot;
+  link.plaintext = settings.peer->plaintext;
+  link.compression = settings.peer->compression;
+  link.level_min = settings.peer->compression_level_min;
+  link.level_max = settings.peer->compression_level_max;
+  link.delay_ms = settings.peer->compression_delay_ms;
+  return link;
+}
+
+GroupWiring::GroupWiring(uv_loop_t* loop, Process& process, const Settings& settings,
+                         Membership membership, Hooks hooks)
+    : process_(process),
+      hooks_(std::move(hooks)),
+      syncs_([this](const CopyQueue::Outbox::Send& order) { mail_relay(order); }),
+      group_(loop, settings, std::move(membership), process.lease, process.applied, group_hooks(),
+             clock_now()) {
+  process_.keys = group_.keys().in_force();
+  use_keys(*process_.link, *process_.keys);
+  group_.keys().watch([this](const std::shared_ptr<const KeysInForce>& keys) {
+    mail_all([keys](Worker& each) { each.peers().set_keys(*keys); });
+  });
+  process_.lease.safe.set_workers(settings.node.workers,
+                                  [this](unsigned index) { process_.workers[index]->wake(); });
+  serve_workers();
+}
+
+void GroupWiring::on_tick() {
+  syncs_.on_tick(clock_now(), group_.pilot());
+  group_.set_waits(syncs_.waits(clock_now()));
+  if (tunnel_to_retry_ != 0) want_tunnel(tunnel_to_retry_);
+}
+
+// --- from the group to the workers ---------------------------------------------------------------
+
+void GroupWiring::mail_all(const std::function<void(Worker&)>& task) const {
+  for (const std::unique_ptr<Worker>& worker : process_.workers) worker->post(task);
+}
+
+bool GroupWiring::mail_first(std::function<void(Worker&)> task) const {
+  return process_.workers[0]->post(std::move(task));
+}
+
+Group::Hooks GroupWiring::group_hooks() {
+  Group::Hooks hooks;
+  hooks.config = config_hooks();
+  hooks.on_topology = hooks_.on_topology;
+  hooks.on_news = [this] {
+    syncs_.on_redis(clock_now(), group_.pilot());
+    hooks_.on_news();
+  };
+  hooks.on_write_delay = [this](std::uint32_t delay_us) {
+    mail_all([delay_us](Worker& each) { each.backend().pace().set_own(delay_us); });
+  };
+  hooks.on_proof = [this](Instant asked, Position position) {
+    mail_all([=](Worker& each) { each.backend().replica().on_proof(asked, position); });
+  };
+  hooks.on_announced = [this](Position position) {
+    process_.floor.raise(position);
+    if (process_.applied.of(position.epoch) >= position.offset) return;
+    mail_all([=](Worker& each) { each.peers().pass_on_floor(position); });
+  };
+  hooks.on_elsewhere = [this](const auto& nodes) { syncs_.on_elsewhere(clock_now(), nodes); };
+  hooks.on_too_old = [this](const auto& nodes) { syncs_.on_too_old(clock_now(), nodes); };
+  hooks.on_pinged = [this](const std::string& node, const PingRecord& record) {
+    process_.pings.set(node, record);
+  };
+  hooks.want_tunnel = [this](std::uint64_t epoch) { want_tunnel(epoch); };
+  hooks.set_tunnel_source = [this](std::uint64_t epoch, const SocketAddress& source,
+                                   const std::string& node, const std::string& replid) {
+    mail_first([=, this](Worker& worker) {
+      if (worker.peers().tunnel() == nullptr || worker.peers().tunnel()->epoch() != epoch) return;
+      worker.peers().tunnel()->set_source(source, node, replid);
+      post([this, epoch, node] { group_.on_tunnel_source(epoch, node); });
+    });
+  };
+  hooks.on_release = [this](const ServerRelease& release) {
+    mail_first([release](Worker& worker) {
+      if (worker.peers().tunnel() != nullptr) worker.peers().tunnel()->set_release(release);
+    });
+  };
+  hooks.pipe_to_primary = [this](int fd, const SocketAddress& address, const std::string& node,
+                                 std::uint64_t epoch) {
+    const bool posted = mail_first([=](Worker& worker) {
+      worker.peers().command_pipes().open(*worker.peers().links(), fd, address, node, epoch);
+    });
+    if (!posted) ::close(fd);
+  };
+  return hooks;
+}
+
+ConfigKeeper::Hooks GroupWiring::config_hooks() {
+  ConfigKeeper::Hooks hooks;
+  hooks.ask = [this](PeerNode node, std::string question, ConfigKeeper::TakeAnswer take) {
+    const auto finished = [this, take = std::move(take)](NodeAnswers answers) {
+      post([take, text = answers.given.empty() ? "" : std::move(answers.given[0].text)] {
+        take(text);
+      });
+    };
+    mail_first([node = std::move(node), question = std::move(question), finished](Worker& worker) {
+      worker.peers().links()->asker().ask({node}, question, finished);
+    });
+  };
+  hooks.on_applied = [] { LoginRule::on_change(); };
+  hooks.on_password = [this](const std::string& password) {
+    post([this, password] { hooks_.on_password(password); });
+  };
+  return hooks;
+}
+
+void GroupWiring::mail_topology(const SocketAddress& redis) {
+  const std::shared_ptr<const Topology>& topology = group_.topology();
+  if (!std::exchange(holding_, topology->holding) && holding_)
+    quiet_.begin(process_.workers.size(), !topology->successor.empty());
+  redis_ = redis;
+  const auto set = [shown = quiet_.shown(topology), redis, step = quiet_.hand_over()](Worker& each) {
+    each.backend().set_topology(shown, redis, step);
+  };
+  for (unsigned i = 0; i < process_.workers.size(); ++i) {
+    if (!process_.workers[i]->post(set)) quiet_.say(i, quiet_.hand_over());  // the worker has ended
+  }
+}
+
+void GroupWiring::want_tunnel(std::uint64_t epoch) {
+  tunnel_to_retry_ = 0;
+  tunnel_wanted_ = epoch;
+  mail_first([this, epoch, announced = group_.announced(),
+              release = group_.redis_release()](Worker& worker) {
+    worker.peers().tunnel().reset();
+    if (epoch == 0 || worker.peers().links() == nullptr) return;
+    TunnelListener::Hooks hooks;
+    hooks.on_refused = [](std::uint64_t of, const std::string& why) {
+      log_error("sync_refused", {{"epoch", of}, {"reason", why}});
+    };
+    hooks.on_sync = [this, epoch](const SyncNews& news) {
+      const bool feeds =
+          news.kind == SyncNews::Kind::kPartial || news.kind == SyncNews::Kind::kFull;
+      if (feeds) process_.synced_epoch = epoch;
+      post([this, news] { on_sync(news); });
+    };
+    hooks.on_accepted = [this] { ++process_.syncs_begun; };
+    auto tunnel = std::make_unique<TunnelListener>(*worker.peers().links(), epoch, announced,
+                                                   std::move(hooks));
+    tunnel->set_release(release);
+    const Result<std::uint16_t> port = tunnel->open(process_.tls.tunnel);
+    if (!port.ok()) {
+      log_error("tunnel_not_open", {{"epoch", epoch}, {"reason", port.error().message}});
+      return post([this, epoch] {
+        if (epoch == tunnel_wanted_) tunnel_to_retry_ = epoch;
+      });
+    }
+    worker.peers().tunnel() = std::move(tunnel);
+    post([this, epoch, port = *port] { group_.on_tunnel_port(epoch, port); });
+  });
+}
+
+void GroupWiring::mail_relay(const CopyQueue::Outbox::Send& order) const {
+  if (order.to.worker >= process_.workers.size()) return;
+  process_.workers[order.to.worker]->post([order](Worker& worker) {
+    Relays* const relays = worker.peers().relays();
+    if (relays == nullptr) return;
+    if (order.end) return relays->end_copy(order.to.relay);
+    relays->tell(order.to.relay, order.note);
+    if (order.go) relays->let_copy(order.to.relay);
+  });
+}
+
+// --- from the workers to the group ---------------------------------------------------------------
+
+void GroupWiring::serve_workers() {
+  process_.await_copies = [this] { post([this] { group_.await_copies(); }); };
+  process_.worker_quiet = [this](unsigned index, std::uint64_t hand_over) {
+    post([this, index, hand_over] { on_worker_quiet(index, hand_over); });
+  };
+  process_.ping = [this](std::string node) {
+    post([this, node = std::move(node)] { group_.ping(node); });
+  };
+  process_.list_peers = [this](std::function<void(std::vector<PeerNode>)> take) {
+    post([this, take = std::move(take)] { take(group_.peers()); });
+  };
+  process_.on_copy = [this](unsigned worker, CopyNews news) {
+    post([this, worker, news = std::move(news)] {
+      if (news.kind == CopyNews::Kind::kWant) group_.on_copy_wanted(news.node);
+      syncs_.set_readers(group_.readers());
+      syncs_.on_copy(clock_now(), worker, news);
+      hooks_.on_news();
+    });
+  };
+  process_.shared_config.ask = [this](config::Request request, Duration within,
+                                      ConfigKeeper::TakeVerdict take) {
+    post([this, request = std::move(request), within, take = std::move(take)] {
+      group_.config().request(request, within, take);
+    });
+  };
+  process_.shared_config.answer = [this](std::string question, ConfigKeeper::TakeAnswer take) {
+    post([this, question = std::move(question), take = std::move(take)] {
+      take(group_.answer(question));
+    });
+  };
+}
+
+void GroupWiring::on_worker_quiet(unsigned index, std::uint64_t hand_over) {
+  if (!holding_ || !quiet_.say(index, hand_over)) return;
+  for (std::size_t i = 0; i < process_.workers.size(); ++i) {
+    if (!quiet_.is_quiet(i)) return;
+  }
+  if (!quiet_.announces()) return group_.on_drained();
+  quiet_.begin(process_.workers.size());
+  mail_topology(redis_);
+}
+
+void GroupWiring::on_sync(const SyncNews& news) {
+  syncs_.on_sync(clock_now(), news);
+  syncs_.on_redis(clock_now(), group_.pilot());
+  group_.set_waits(syncs_.waits(clock_now()));
+}
+
+}  // namespace azimuth

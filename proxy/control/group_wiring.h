@@ -1,0 +1,76 @@
+// Connects a node's Group to its workers, by mail in both directions: topologies and the steps of a
+// hand-over, the local Redis's tunnel, full copies, and questions over links. The simulator runs
+// it, too.
+//
+// Invariant: the group hears that the workers are drained only when each of them has said so in
+// the present hand-over. Owned by the control thread; destroy it once the workers have ended.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "proxy/control/quiet_workers.h"
+#include "proxy/data/process.h"
+#include "proxy/group/group.h"
+#include "proxy/group/replication/syncs.h"
+
+namespace azimuth {
+
+// For Process::link; without certificates.
+LinkSettings link_settings(const Settings& settings, const Membership& membership);
+
+class GroupWiring {
+ public:
+  struct Hooks {
+    // The owner is to call mail_topology().
+    std::function<void(const std::shared_ptr<const Topology>&)> on_topology;
+    // /status has something new to show.
+    std::function<void()> on_news;
+    // The cluster has changed the password of azimuth's own login.
+    std::function<void(const std::string& password)> on_password;
+  };
+
+  // Installs the cluster's callbacks in `process`, which needs `link` and `post_to_control`. Its
+  // workers need not exist before the group starts.
+  GroupWiring(uv_loop_t* loop, Process& process, const Settings& settings, Membership membership,
+              Hooks hooks);
+
+  Group& group() { return group_; }
+  const Syncs& syncs() const { return syncs_; }
+
+  // Sends the group's topology to the workers, with the address of the local Redis.
+  void mail_topology(const SocketAddress& redis);
+  // Call once a second.
+  void on_tick();
+
+ private:
+  Group::Hooks group_hooks();
+  ConfigKeeper::Hooks config_hooks();
+  void serve_workers();
+
+  void post(std::function<void()> task) const { process_.post_to_control(std::move(task)); }
+  void mail_all(const std::function<void(Worker&)>& task) const;
+  // Worker 0 has the tunnel, and the links for the control thread's own errands. Returns false if
+  // that worker has ended.
+  bool mail_first(std::function<void(Worker&)> task) const;
+
+  void on_worker_quiet(unsigned index, std::uint64_t hand_over);
+  void want_tunnel(std::uint64_t epoch);
+  void on_sync(const SyncNews& news);
+  void mail_relay(const CopyQueue::Outbox::Send& order) const;
+
+  Process& process_;
+  const Hooks hooks_;
+  Syncs syncs_;
+  Group group_;
+
+  QuietWorkers quiet_;
+  bool holding_ = false;               // as last mailed
+  SocketAddress redis_;                // likewise
+  std::uint64_t tunnel_wanted_ = 0;    // the epoch of the last tunnel requested
+  std::uint64_t tunnel_to_retry_ = 0;  // that epoch if its port failed to open, else 0
+};
+
+}  // namespace azimuth

@@ -1,0 +1,52 @@
+// An operator who runs `azimuth leave`, and the judge of what becomes of it. The nodes' part, and
+// their jobs at Redis, are the product's code. Owned by one simulation.
+#pragma once
+
+#include <cstdint>
+#include <set>
+#include <string>
+
+#include "health/operations/leave.h"
+#include "tests/sim/scheduler.h"
+
+namespace azimuth::sim {
+
+class Stage;
+class World;
+
+class Leaver {
+ public:
+  explicit Leaver(World& world) : world_(world) {}
+
+  // Once in a run. A refusal is followed by a few more attempts.
+  void begin(std::size_t machine);
+  bool under_way() const { return attempts_left_ > 0; }
+
+  // A node has saved these bytes as its leave.state.
+  void on_state(const std::string& bytes);
+  void on_redis_gone();
+  // That node may have lost the key under which it keeps the operator's masterauth.
+  void excuse_login(std::size_t machine) { keyless_.insert(machine); }
+  // The decision is on a disk: the cluster has ended.
+  bool has_left() const { return !primary_.empty(); }
+
+  // After the faults. Returns true if there is no cluster any more.
+  bool judge(Stage& stage);
+
+ private:
+  void ask(std::uint64_t id);
+  void judge_redis(std::size_t machine);
+
+  World& world_;
+  std::size_t machine_ = 0;
+  unsigned attempts_left_ = 0;
+  std::uint64_t attempt_ = 0;
+  Time give_up_ = 0;
+  bool begun_ = false, all_refused_ = true;
+  bool redis_died_ = false;  // since begin(), so that an operator may have to finish
+  std::string primary_;
+  std::vector<std::string> replicas_;
+  std::set<std::size_t> keyless_;
+};
+
+}  // namespace azimuth::sim

@@ -1,0 +1,62 @@
+// The data_dir of a machine: one folder of small files, which outlives the programs that use it.
+//
+// Invariants: a power cut takes only bytes that were not synced. A name changes durably at once.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+
+#include "tests/sim/random.h"
+
+namespace azimuth::sim {
+
+// Azimuth only asks whether its data_dir exists. All that it opens there is on the Disk.
+constexpr const char* kDataDir = "/proc";
+
+class Disk {
+ public:
+  struct Inode {
+    std::string bytes;
+    std::size_t synced = 0;  // of `bytes`
+    bool has_block = false;  // it can be overwritten in place
+  };
+  using Files = std::map<std::string, std::string>;
+  // kInPlace: the disk is full. kNone: and it copies on write.
+  enum class Room : std::uint8_t { kEnough, kInPlace, kNone };
+
+  Files files() const {
+    Files all;
+    for (const auto& [name, inode] : inodes) all[name] = inode->bytes;
+    return all;
+  }
+  void set_files(const Files& files) {
+    inodes.clear();
+    for (const auto& [name, bytes] : files) put(name, bytes);
+  }
+  // Empty if there is no such file.
+  std::string read(const std::string& name) const {
+    const auto found = inodes.find(name);
+    return found != inodes.end() ? found->second->bytes : "";
+  }
+  void put(const std::string& name, const std::string& bytes) {
+    inodes[name] = std::make_shared<Inode>(Inode{bytes, bytes.size(), !bytes.empty()});
+  }
+  void lose_power(Random& random) {
+    for (auto& [name, inode] : inodes) {
+      if (inode->synced >= inode->bytes.size()) continue;
+      inode->synced += random.below(inode->bytes.size() - inode->synced + 1);
+      inode->bytes.resize(inode->synced);
+    }
+  }
+
+  std::map<std::string, std::shared_ptr<Inode>> inodes;
+  Room room = Room::kEnough;
+  // A program has given this name to another file, or has removed it.
+  std::function<void(const std::string& name)> on_name = [](const std::string&) {};
+  // A program has changed something. It may be killed here.
+  std::function<void()> on_step = [] {};
+};
+
+}  // namespace azimuth::sim

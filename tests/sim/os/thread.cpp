@@ -1,0 +1,119 @@
+#include "tests/sim/os/thread.h"
+
+#include <condition_variable>
+#include <ctime>
+#include <mutex>
+#include <thread>
+
+#include "tests/sim/os/program.h"
+
+namespace azimuth::sim {
+namespace {
+
+void await_turn(sem_t& turn) {
+  while (sem_wait(&turn) != 0) {
+  }
+}
+
+struct ThreadBody final : std::thread::_State {
+  ThreadBody(std::shared_ptr<Thread> its_thread, std::thread::_State_ptr its_state)
+      : thread(std::move(its_thread)), state(std::move(its_state)) {}
+  void _M_run() override {
+    thread->run([this] { std::exchange(state, nullptr)->_M_run(); });
+  }
+  std::shared_ptr<Thread> thread;
+  std::thread::_State_ptr state;
+};
+
+}  // namespace
+
+Thread::Thread(Program& program) : program_(program) {
+  sem_init(&its_turn_, 0, 0);
+  sem_init(&schedulers_turn_, 0, 0);
+}
+
+void Thread::run(const std::function<void()>& body) {
+  current = this;
+  await_turn(its_turn_);
+  body();
+  ended_ = true;
+  sem_post(&schedulers_turn_);
+}
+
+void Thread::suspend() {
+  sem_post(&schedulers_turn_);
+  await_turn(its_turn_);
+}
+
+void Thread::sleep(Time how_long) {
+  resume_after(how_long);
+  suspend();
+}
+
+void Thread::resume() {
+  if (ended_) return;
+  const Program::Running running(program_);
+  ++turns_;
+  sem_post(&its_turn_);
+  await_turn(schedulers_turn_);
+}
+
+void Thread::resume_after(Time delay) {
+  const auto go_on = [self = shared_from_this(), turns = turns_] {
+    if (self->turns_ == turns) self->resume();
+  };
+  program_.tcp.scheduler.after(delay, [self = shared_from_this(), go_on] {
+    if (!self->ended_) self->program_.standstill.run(go_on);
+  });
+}
+
+// The functions of libstdc++ under std::thread, std::async and std::condition_variable.
+// NOLINTBEGIN(bugprone-reserved-identifier,readability-identifier-naming): the linker's names
+extern "C" {
+
+void __real__ZNSt6thread15_M_start_threadESt10unique_ptrINS_6_StateESt14default_deleteIS1_EEPFvvE(
+    std::thread* handle, std::thread::_State_ptr state, void (*depend)());
+void __real__ZNSt6thread4joinEv(std::thread* handle);
+
+void __wrap__ZNSt6thread15_M_start_threadESt10unique_ptrINS_6_StateESt14default_deleteIS1_EEPFvvE(
+    std::thread* handle, std::thread::_State_ptr state, void (*depend)()) {
+  Program& program = *Program::current;
+  const auto thread = std::make_shared<Thread>(program);
+  __real__ZNSt6thread15_M_start_threadESt10unique_ptrINS_6_StateESt14default_deleteIS1_EEPFvvE(
+      handle, std::make_unique<ThreadBody>(thread, std::move(state)), depend);
+  program.threads[handle->get_id()] = thread;
+  thread->resume_after(program.tcp.random.mostly_little(us(20), ms(5)));
+}
+
+// No time passes meanwhile, so the thread must have been told to stop.
+void __wrap__ZNSt6thread4joinEv(std::thread* handle) {
+  const auto thread = Program::current->threads.extract(handle->get_id());
+  while (!thread.mapped()->ended()) thread.mapped()->resume();
+  __real__ZNSt6thread4joinEv(handle);
+}
+
+void __wrap__ZNSt18condition_variable4waitERSt11unique_lockISt5mutexE(
+    const std::condition_variable* condition, std::unique_lock<std::mutex>& lock) {
+  Program::current->waiting[condition] = Thread::current;
+  lock.unlock();
+  Thread::current->suspend();
+  lock.lock();
+  Program::current->waiting.erase(condition);
+}
+
+// The only such thread writes files, so its disk's delay is added here.
+void __wrap__ZNSt18condition_variable10notify_oneEv(const std::condition_variable* condition) {
+  Program& program = *Program::current;
+  if (const auto found = program.waiting.find(condition); found != program.waiting.end())
+    found->second->resume_after(program.tcp.random.mostly_little(ms(1), ms(200)));
+}
+
+int __wrap_nanosleep(const timespec* how_long, timespec*) {
+  Thread::current->sleep(seconds_of(how_long->tv_sec) + us(how_long->tv_nsec / 1000));
+  return 0;
+}
+
+}  // extern "C"
+// NOLINTEND(bugprone-reserved-identifier,readability-identifier-naming)
+
+}  // namespace azimuth::sim

@@ -1,0 +1,67 @@
+// Operators' procedures, two at a time, with a crash, a cut or a pause at any of their steps; and
+// what must hold after each. Owned by one simulation.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "tests/sim/leaver.h"
+#include "tests/sim/plan.h"
+#include "tests/sim/restorer.h"
+
+namespace azimuth::sim {
+
+class Stage;
+class World;
+
+constexpr const char* kStatefulSet = "p";
+
+// Each draws two procedures, of which some are given, and a cluster that they can run in.
+void any_two_procedures(Plan& plan, Random& random);
+void takeover_and_another(Plan& plan, Random& random);
+void restore_and_switchover(Plan& plan, Random& random);
+void key_change_and_leave(Plan& plan, Random& random);
+void leave_and_another(Plan& plan, Random& random);
+void run_procedures(Stage& stage);
+
+class Procedures {
+ public:
+  explicit Procedures(World& world) : world_(world), restorer_(world), leaver_(world) {}
+
+  void play(Stage& stage);
+  // Once the cluster is whole again.
+  void judge(Stage& stage);
+
+  // A node has logged an event: that is a step.
+  void on_step(std::size_t machine) {
+    ++steps_;
+    stepped_ = machine;
+  }
+  Leaver& leaver() { return leaver_; }
+  // What the Kubernetes API says of the StatefulSet.
+  std::uint32_t replicas() const;
+  // That pod is scaled away, and is not to be started.
+  bool is_away(std::size_t machine) const { return away_ == machine; }
+
+ private:
+  void begin(Procedure procedure, Stage& stage);
+  void break_something(Stage& stage);
+  void take_over();
+  void change_key(std::size_t machine);
+  void scale_down();
+  void scale_up_again(Stage& stage);
+  void judge_takeover(Stage& stage);
+  bool has(Procedure procedure) const;
+  std::size_t any_member();
+
+  World& world_;
+  Restorer restorer_;
+  Leaver leaver_;
+  std::uint64_t steps_ = 0;
+  std::size_t stepped_ = 0;  // the machine of the last step
+  std::optional<std::size_t> away_, preferred_;
+  bool without_source_ = false, keys_changed_ = false;
+};
+
+}  // namespace azimuth::sim

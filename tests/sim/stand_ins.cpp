@@ -1,0 +1,66 @@
+// The functions of the product that do not run here. The linker takes these definitions in their
+// place. A merge needs real data types, and the size of a StatefulSet a Kubernetes API.
+#include "proxy/group/scale/scale_question.h"
+#include "proxy/merge/apply.h"
+#include "proxy/merge/snapshot.h"
+#include "proxy/merge/tail_file.h"
+#include "proxy/peer/questions.h"
+#include "tests/sim/os/program.h"
+#include "tests/sim/world.h"
+
+namespace azimuth {
+namespace {
+
+sim::World& calling_world() { return dynamic_cast<sim::World&>(*sim::Simulation::under_way); }
+std::size_t calling_machine() { return sim::Program::current->machine; }
+
+}  // namespace
+
+void merge::save_tail(const FormerPrimary& loser, const std::filesystem::path&, Progress&) {
+  calling_world().merges.save(calling_machine(), loser);
+}
+
+void merge::keep_snapshot(const FormerPrimary& loser, const std::filesystem::path&,
+                          const std::string&, Progress&) {
+  calling_world().merges.keep_snapshot(calling_machine(), loser);
+}
+
+void merge::apply_tail(const std::filesystem::path& file, const Primary& primary, bool last_attempt,
+                       Progress& progress) {
+  calling_world().merges.apply(calling_machine(), file, primary, last_attempt, progress);
+}
+
+std::vector<std::filesystem::path> merge::pending_tails(const std::filesystem::path&) {
+  return calling_world().merges.pending(calling_machine());
+}
+
+void ScaleQuestion::ask(Instant now) { asked_ = now; }
+
+std::optional<ScaleAnswer> ScaleQuestion::poll(Instant now) {
+  if (!asked_ || now < *asked_ + milliseconds(5)) return std::nullopt;
+  return ScaleAnswer{*std::exchange(asked_, std::nullopt), calling_world().procedures.replicas()};
+}
+
+// Asker::ask() does run. While a node's links are down, it is given a port where nobody listens.
+// NOLINTBEGIN(bugprone-reserved-identifier,readability-identifier-naming): the linker's names
+extern "C" {
+
+void __real__ZN7azimuth5Asker3askESt6vectorINS_8PeerNodeESaIS2_EENSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt8functionIFvNS_11NodeAnswersEEE(Asker* asker, std::vector<PeerNode> nodes, std::string question,
+                  Asker::Finished finished);
+
+void __wrap__ZN7azimuth5Asker3askESt6vectorINS_8PeerNodeESaIS2_EENSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt8functionIFvNS_11NodeAnswersEEE(Asker* asker, std::vector<PeerNode> nodes, std::string question,
+                  Asker::Finished finished) {
+  if (sim::Program::current->killed()) return;
+  sim::World& world = calling_world();
+  for (PeerNode& each : nodes) {
+    const std::size_t to = world.index_of(each.id);
+    if (world.node(to).links_down || world.node(calling_machine()).links_down)
+      each.address = sim::ip_of_machine(to) + ":1";
+  }
+  __real__ZN7azimuth5Asker3askESt6vectorINS_8PeerNodeESaIS2_EENSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt8functionIFvNS_11NodeAnswersEEE(asker, std::move(nodes), std::move(question), std::move(finished));
+}
+
+}  // extern "C"
+// NOLINTEND(bugprone-reserved-identifier,readability-identifier-naming)
+
+}  // namespace azimuth

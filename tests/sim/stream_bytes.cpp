@@ -1,0 +1,53 @@
+#include "tests/sim/stream_bytes.h"
+
+namespace azimuth::sim {
+namespace {
+
+constexpr std::size_t kIndexDigits = 8;
+constexpr std::string_view kCopyEnd = "0123456789012345678901234567890123456789";
+constexpr std::string_view kCopyBegin = "$EOF:0123456789012345678901234567890123456789\r\nREDIS0010";
+
+std::string index_text(std::size_t index) {
+  const std::string digits = std::to_string(index);
+  return std::string(kIndexDigits - digits.size(), '0') + digits;
+}
+
+std::size_t index_at(std::string_view bytes, std::size_t at) {
+  return std::stoul(std::string(bytes.substr(at, kIndexDigits)));
+}
+
+}  // namespace
+
+void StreamBytes::encode(const StreamMessage& message, std::string& out) {
+  out += message.text;
+  if (message.snapshot) {
+    out.append(kCopyBegin).append(index_text(snapshots_.size())).append(kCopyEnd);
+    snapshots_.push_back(message.snapshot);
+  } else if (message.item) {
+    const std::size_t end = out.size() + (message.item->end - message.item->begin);
+    out.append("#").append(index_text(items_.size())).resize(end, '.');  // a tap may get only its end
+    items_.push_back(*message.item);
+  }
+}
+
+std::optional<StreamMessage> StreamBytes::decode(std::string_view& bytes) const {
+  while (bytes.starts_with('\n')) bytes.remove_prefix(1);  // signs of life
+  StreamMessage message;
+  std::size_t size = 0;
+  if (bytes.starts_with('#')) {
+    if (bytes.size() <= kIndexDigits) return std::nullopt;
+    message.item = items_.at(index_at(bytes, 1));
+    size = message.item->end - message.item->begin;
+  } else if (bytes.starts_with('$')) {
+    size = kCopyBegin.size() + kIndexDigits + kCopyEnd.size();
+    if (bytes.size() >= size) message.snapshot = snapshots_.at(index_at(bytes, kCopyBegin.size()));
+  } else {
+    size = std::min(bytes.find('\n'), bytes.size()) + 1;
+    message.text = bytes.substr(0, size);
+  }
+  if (bytes.size() < size) return std::nullopt;
+  bytes.remove_prefix(size);
+  return message;
+}
+
+}  // namespace azimuth::sim

@@ -1,0 +1,43 @@
+// Clients that only write, at a steady rate, and never wait for a reply before the next write. Each
+// node has one for `async` writes and one for `quorum` writes. Owned by one simulation.
+#pragma once
+
+#include <deque>
+#include <map>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "tests/sim/fake_redis.h"
+#include "tests/sim/os/socket.h"
+
+namespace azimuth::sim {
+
+class Simulation;
+
+// `SET writer0 "ID BYTES"` sets the key of that write, and takes so many bytes of the stream.
+constexpr std::string_view kWritersKey = "writer0";
+
+class Writers {
+ public:
+  explicit Writers(Simulation& simulation) : simulation_(simulation) {}
+
+  // A write that is refused or lost is not repeated.
+  void write(std::size_t machine, bool quorum, std::uint64_t bytes);
+
+ private:
+  struct Connection {
+    ~Connection() { socket->close(); }
+    std::shared_ptr<Socket> socket;
+    std::string input, output;
+    std::deque<WriteId> unanswered;  // 0: a setting
+  };
+  using Key = std::pair<std::size_t, bool>;  // the machine; `quorum`
+
+  void serve(Key key);
+
+  Simulation& simulation_;
+  std::map<Key, Connection> connections_;
+};
+
+}  // namespace azimuth::sim
