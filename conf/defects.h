@@ -1,6 +1,5 @@
 // Deliberate defects, by which the simulator proves that it would notice: each is a line in the
-// product, or in the simulator's stand-in for a part of it, that does the wrong thing while its
-// defect is switched on.
+// product that does the wrong thing while its defect is switched on.
 //
 // Invariant: outside of the simulator's own build (AZIMUTH_DEFECTS) every one is off, and known to
 // be off at compile time. Pure; tests/sim owns the switch.
@@ -37,7 +36,7 @@ enum class Defect : std::uint8_t {
   kTwoVotersAtOnce,        // the electorate changes again before a majority knows the last change
   kHandOverWithoutTarget,  // a successor leads before it has all that the old leader had
   kRemovedVoterCounts,     // the lease is counted with the grants of voters that were taken out
-  kQuorumByOwnView,        // a near node goes by what itself knows of how many copies a quorum is
+  kQuorumByOwnView,        // the size of a quorum is taken from gossip, not from the electorate
   kAllAcksCount,           // what a replica without a vote acknowledges counts for a quorum
   kRemovalAnsweredEarly,   // a change of members is said to be done before a majority has it
   kWriteAfterLease,        // the leader goes by its lease for longer than it was granted
@@ -86,6 +85,17 @@ enum class Defect : std::uint8_t {
   kQueuedForgotten,        // a transaction goes on at the next primary without its last command
   kWatchForgotten,         // a transaction runs at the next primary without its WATCH
   kCursorBelieved,         // a scan goes on with the cursor of another process
+  kSourceUsersDropped,     // only the first leader after a takeover records the source's users
+  kRestoreNotCounted,      // a restore counts as durable as soon as another node leads
+  kFoundNotResealed,       // the operator's masterauth stays encrypted under a former cluster key
+  kSafeBeforeFirstCopy,    // `strong` reads see a backup that only the primary has
+  kSentUnsaved,            // leadership's messages go out although its state could not be saved
+  kLeaseNotDropped,        // the workers keep a lease that the leader has given up
+  kLeadsWithoutUsers,      // a Redis is promoted before it has the cluster's users
+  kStandbysNotAwaited,     // a Redis is promoted before the subscribers have moved to it
+  kTailOverwritten,        // a former primary follows before its own writes are saved
+  kPledgeIgnored,          // a node that has pledged to leave still elects
+  kSourceEndIgnored,       // a takeover does not wait for the source's last writes
 };
 
 #ifdef AZIMUTH_DEFECTS

@@ -134,8 +134,9 @@ if(build MATCHES "release|dev")
   azimuth_by_folder(sim ${sim_sources})
   set_source_files_properties(${sim_sources} PROPERTIES UNITY_GROUP tests/sim)
   target_link_libraries(sim PRIVATE azimuth_proxy)
-  # The product's calls of F go to the simulator's __wrap_F.
-  set(wrappers sim/os/system_calls.cpp sim/simulation.cpp)
+  # The product's calls of F go to the simulator's __wrap_F, or to its own F (sim/stand_ins.cpp).
+  target_link_options(sim PRIVATE LINKER:--allow-multiple-definition)
+  set(wrappers sim/os/system_calls.cpp sim/os/file_calls.cpp sim/os/thread.cpp sim/simulation.cpp sim/stand_ins.cpp)
   set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${wrappers})
   foreach(source ${wrappers})
     file(READ ${source} text)
@@ -149,14 +150,14 @@ if(build STREQUAL "release")
   # The folders that have deliberate defects once more, with the switch in them, and hardly optimised. The linker
   # takes the other folders from the product's libraries.
   set(switched "")
-  foreach(folder session health/* proxy/data proxy/shards)
-    file(GLOB sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/${folder}/*.cpp)
+  foreach(folder session health proxy/data proxy/shards proxy/group proxy/peer)
+    file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/${folder}/*.cpp)
     list(APPEND switched ${sources})
   endforeach()
   list(FILTER switched EXCLUDE REGEX "/health/merge/[^/]+$")
   target_sources(sim PRIVATE ${switched})
   azimuth_by_folder(sim ${switched})
-  foreach(folder session proxy/data proxy/shards)
+  foreach(folder session proxy/data proxy/shards proxy/group proxy/peer)
     set_property(SOURCE ${CMAKE_CURRENT_BINARY_DIR}/CMakeFiles/sim.dir/Unity/unity_${folder}_cxx.cxx
                  APPEND PROPERTY COMPILE_OPTIONS $<$<CONFIG:Release>:-Og>)
   endforeach()
@@ -173,7 +174,8 @@ if(build STREQUAL "release")
   azimuth_entry(sim.full LABELS full ${simulate} --seeds 1 250 --scenario all 1 10)
 elseif(build STREQUAL "dev")
   # It is twenty times as slow here, and a few seeds pass everywhere in the code. That each defect is caught need
-  # not be shown again, so the product's own libraries will do.
+  # not be shown again, so the product's own libraries will do. Only a call across units can be wrapped.
+  target_sources(sim PRIVATE ${PROJECT_SOURCE_DIR}/proxy/control/group_wiring.cpp)
   azimuth_entry(sim.full LABELS full ${simulate} ${failed_once} --seeds 1 10 --scenario all 1 1)
 endif()
 

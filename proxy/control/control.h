@@ -50,11 +50,6 @@ namespace azimuth {
 struct Process;
 class Worker;
 
-struct Wishes {
-  // As in Process::ask_group: the reason of a failure, or an empty string.
-  using Answer = std::function<void(const std::string& why_not)>;
-};
-
 class Control {
  public:
   // Installs its callbacks in `process`, whose workers need not exist yet. `listening` lists the
@@ -109,7 +104,6 @@ class Control {
   void step_down();
 
   // control_operations.cpp
-  void ask_group(Wish::Kind kind, const std::string& node, const Wishes::Answer& answer);
   void ask(const Wish& wish, const Operations::Answer& answer);
   void take_over(std::string_view query, const Operations::Answer& answer);
   std::optional<AdminResponse> admin_action(std::string_view path, std::string_view query);

@@ -18,9 +18,9 @@ void Control::make_group(Membership membership) {
   wiring_ = std::make_unique<GroupWiring>(&loop_, process_, *settings_, std::move(membership),
                                           std::move(hooks));
   group_ = &wiring_->group();
-  process_.ask_group = [this](Wish::Kind kind, std::string node, Wishes::Answer answer) {
+  process_.ask_group = [this](Wish::Kind kind, std::string node, auto answer) {
     post([this, kind, node = std::move(node), answer = std::move(answer)] {
-      ask_group(kind, node, answer);
+      ask({kind, 0, node}, [answer](const OperationResult& result) { answer(result.text); });
     });
   };
 }
@@ -40,14 +40,13 @@ void Control::set_topology(const std::shared_ptr<const Topology>& topology) {
 void Control::step_down() {
   const uint64_t within_ms =
       shutdown_.begin_step_down(uv_now(&loop_), settings_->limits.drain_timeout_ms);
-  group_->switch_over(
-      "",
-      [this](const std::string& why_not) {
+  group_->step_down(
+      [this](const OperationResult& result) {
         if (!shutdown_.stepping_down()) return;
-        if (why_not.empty()) {
+        if (result.done()) {
           log_info("stepped_down", {{"epoch", topology_->epoch}});
         } else {
-          log_warning("not_stepped_down", {{"reason", why_not}});
+          log_warning("not_stepped_down", {{"reason", result.text}});
         }
         drain_workers();
       },

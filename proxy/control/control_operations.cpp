@@ -15,10 +15,6 @@ AdminResponse text_page(int status, std::string text) {
 
 }  // namespace
 
-void Control::ask_group(Wish::Kind kind, const std::string& node, const Wishes::Answer& answer) {
-  ask({kind, 0, node}, [answer](const OperationResult& result) { answer(result.text); });
-}
-
 void Control::ask(const Wish& wish, const Operations::Answer& answer) {
   if (group_) return group_->ask(wish, answer);
   logged_wish(wish, answer)(OperationResult::refused("this node is in no cluster"));

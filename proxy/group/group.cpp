@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "conf/defects.h"
 #include "conf/pod_name.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
@@ -57,6 +58,14 @@ LeadershipSettings leadership_settings(const Settings& settings, const NodeRecor
   return wanted;
 }
 
+// Only for Defect::kQuorumByOwnView.
+GroupView by_gossip(GroupView view, const Gossip& gossip) {
+  const auto others = std::ranges::count_if(
+      gossip.nodes(), [](const NodeRecord* each) { return each->member && each->wants_vote; });
+  view.quorum_copies = static_cast<std::size_t>(others + 1) / 2 + 1;
+  return view;
+}
+
 }  // namespace
 
 Group::Group(uv_loop_t* loop, const Settings& settings, Membership membership, Lease& lease,
@@ -92,7 +101,7 @@ Group::Group(uv_loop_t* loop, const Settings& settings, Membership membership, L
                 hooks_.config.on_news = [this] { turns_.run(); };
                 return hooks_.config;
               }()),
-      leave_(settings, membership_, messenger_, config_.cipher(), hooks_.config.ask),
+      leave_(settings, membership_, messenger_, keys_, hooks_.config.ask),
       takeover_(loop, settings, *membership_.file, messenger_, redis_, config_),
       stateful_set_(StatefulSet::of(loop, settings, now, [this] { turns_.run(); })) {
   topology_ = std::make_shared<const Topology>(topology_of(sight()));
@@ -248,7 +257,7 @@ void Group::take_leadership(Instant now) {
     if (has_say()) operations_.on_reply(now, result);
   }
   for (const LeadershipOutbox::Send& each : outbox.sends) {
-    if (has_say()) {
+    if (has_say() || defective(Defect::kSentUnsaved)) {
       messenger_.send(each.to, each.message);
     } else {
       messenger_.count_unsent();
@@ -272,13 +281,15 @@ void Group::order(Instant now, const RedisOrder& wanted) {
     redis_.order(std::move(*copy));
     return;
   }
-  const bool waits =
-      !has_say() || (wanted.kind == OrderKind::kLead &&
-                     (!config_.standing().may_lead || lease_.standbys.delay(wanted.epoch, now)));
-  RedisOrder now_wanted = waits ? wanted.withheld() : wanted;
-  now_wanted = merges_.on_round(
-      now_wanted, {now, redis_.control(), leadership_.view(), leadership_.state().forks, *topology_,
+  const auto may_lead = [&] {
+    return (config_.standing().may_lead || defective(Defect::kLeadsWithoutUsers)) &&
+           (defective(Defect::kStandbysNotAwaited) || !lease_.standbys.delay(wanted.epoch, now));
+  };
+  const bool waits = !has_say() || (wanted.kind == OrderKind::kLead && !may_lead());
+  RedisOrder now_wanted = merges_.on_round(
+      waits ? wanted.withheld() : wanted, {now, redis_.control(), leadership_.view(), leadership_.state().forks, *topology_,
                    gossip_, leadership_.state()});
+  if (defective(Defect::kTailOverwritten)) now_wanted = wanted;
   if (redis_.order(std::move(now_wanted))) topology_stale_ = true;
   route_tunnel();
 }
@@ -303,7 +314,7 @@ void Group::set_lease() {
   if (!takeover_.forwards() && lease_.holds(0)) lease_.set_process(Lease::kNoProcess);
   if (view.leading && has_say()) {
     lease_.quorum.set(view.epoch, std::max<std::size_t>(view.quorum_copies, 1) - 1, view.counted);
-    copies_.lead(view, gossip_.self().id, redis_.reported_facts().offset);
+    copies_.lead(defective(Defect::kQuorumByOwnView) ? by_gossip(view, gossip_) : view, gossip_.self().id, redis_.reported_facts().offset);
     for (const ReplicaProgress& each : leadership_.replicas()) {
       if (each.in_sync) copies_.on_grant(each.id, each.offset);
     }
@@ -312,7 +323,7 @@ void Group::set_lease() {
     // No cluster can be founded without this member, so nobody has to grant this one.
     lease_.set_process(Lease::kAnyProcess);
     lease_.set(0, clock_now() + seconds(3600));
-  } else {
+  } else if (!defective(Defect::kLeaseNotDropped)) {
     lease_.drop();
   }
 }

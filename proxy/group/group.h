@@ -127,14 +127,10 @@ class Group {
   //
   // An operator's request, of any kind but kRestore and kAwaitMove. Its id is chosen here. A
   // switchover names a node, a zone or a region, and succeeds if the primary is there already.
-  void ask(Wish wish, const Operations::Answer& answer);
-  // This node's own request for another primary. Refusals are retried for `retry_for`.
+  // `retry_for` replaces the usual time for which refusals are retried.
+  void ask(Wish wish, const Operations::Answer& answer, std::optional<Duration> retry_for = {});
+  // This node's own request for another primary.
   void step_down(Operations::Answer answer, std::optional<Duration> retry_for = {});
-  // step_down() for a caller that takes the reason of a failure, or an empty string.
-  void switch_over(const std::string&, const std::function<void(const std::string&)>& answer,
-                   Duration retry_for) {
-    step_down([answer](const OperationResult& result) { answer(result.text); }, retry_for);
-  }
   // Ends the copying from a source, and founds the cluster with those copies.
   void take_over(const TakeoverTerms& terms, const Operations::Answer& answer);
   // Repeats begin_restore() until it succeeds.

@@ -23,7 +23,7 @@ struct Row {
   bool stateful = false;
 };
 
-constexpr std::array<Row, 76> kRows = {{
+constexpr auto kRows = std::to_array<Row>({
     {Defect::kPromiseNotSaved, "promise_not_saved", "leader_dies", 1},
     {Defect::kLineagesCompared, "lineages_compared", "longer_history_of_an_old_epoch", 1},
     {Defect::kLeaseFromReply, "lease_from_reply", "grants_wait_in_the_socket", 100},
@@ -100,7 +100,18 @@ constexpr std::array<Row, 76> kRows = {{
     {Defect::kWatchForgotten, "watch_forgotten", "switchovers_go_unnoticed", 1},
     {Defect::kCacheKept, "cache_kept", "switchovers_go_unnoticed", 1},
     {Defect::kCursorBelieved, "cursor_believed", "switchovers_go_unnoticed", 1},
-}};
+    {Defect::kSourceUsersDropped, "source_users_dropped", "takeover_and_another", 1},
+    {Defect::kRestoreNotCounted, "restore_not_counted", "restore_and_switchover", 1},
+    {Defect::kFoundNotResealed, "found_not_resealed", "key_change_and_leave", 1},
+    {Defect::kSafeBeforeFirstCopy, "safe_before_first_copy", "restore_and_switchover", 1},
+    {Defect::kSentUnsaved, "sent_unsaved", "cluster", 1},
+    {Defect::kLeaseNotDropped, "lease_not_dropped", "hand_overs", 1},
+    {Defect::kLeadsWithoutUsers, "leads_without_users", "one_lacks_a_user", 1},
+    {Defect::kStandbysNotAwaited, "standbys_not_awaited", "switchovers_go_unnoticed", 1},
+    {Defect::kTailOverwritten, "tail_overwritten", "one_changes_sides", 1},
+    {Defect::kPledgeIgnored, "pledge_ignored", "leave_and_another", 1},
+    {Defect::kSourceEndIgnored, "source_end_ignored", "takeover_and_another", 1},
+});
 
 // A group that only hangs has not shown what the defect does.
 bool against_safety(std::string_view kind) {

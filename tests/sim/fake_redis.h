@@ -164,6 +164,8 @@ class FakeRedis {
     std::deque<StreamItem> held;
     std::uint64_t acked = 0;
     Time acked_at = 0;
+
+    std::string port() const { return end->is_tap() ? "0" : "6379"; }
   };
 
   std::string fresh_id();

@@ -95,7 +95,16 @@ RedisReply FakeRedis::config(const std::vector<std::string>& command) {
 }
 
 std::string FakeRedis::role_reply() const {
-  if (master()) return "*3\r\n$6\r\nmaster\r\n:" + std::to_string(offset_) + "\r\n*0\r\n";
+  if (master()) {
+    std::string listed;
+    std::size_t online = 0;
+    for (const auto& [wire, replica] : replicas_) {
+      if (!replica.online) continue;
+      ++online;
+      listed += resp::command({"127.0.0.1", replica.port(), std::to_string(replica.acked)});
+    }
+    return "*3\r\n" + resp::bulk("master") + resp::integer(offset_) + resp::array_head(online) + listed;
+  }
   const char* link = link_ == Link::kConnected   ? "connected"
                      : link_ == Link::kTransfer  ? "sync"
                      : link_ == Link::kHandshake ? "handshake"
@@ -147,7 +156,7 @@ std::string FakeRedis::info_replication() const {
   std::size_t listed = 0;
   for (const auto& [wire, replica] : replicas_) {
     text += "\r\nslave" + std::to_string(listed++) +
-            ":ip=127.0.0.1,port=6379,state=" + (replica.online ? "online" : "wait_bgsave") +
+            ":ip=127.0.0.1,port=" + replica.port() + ",state=" + (replica.online ? "online" : "wait_bgsave") +
             ",offset=" + std::to_string(replica.acked) + ",lag=0";
   }
   if (number("min-replicas-to-write") > 0)

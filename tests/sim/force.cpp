@@ -110,7 +110,7 @@ bool elect_by_force(World& world, std::size_t member) {
   for (std::size_t asked = 0; asked < world.size() && world.going(); ++asked) {
     const Node::Answer answer = world.node(asked).ask(Wish::Kind::kForce, id);
     world.wait_for(kForcedWithin, [&] { return answer->has_value(); });
-    world.trace(asked, told + answer->value_or("no answer"));
+    world.trace(asked, told + answer->value_or(OperationResult::refused("no answer")).text);
     if (world.leader() && world.wait_for(kForcedWithin, [&] { return world.running_are_whole(); }))
       return true;
   }

@@ -55,19 +55,19 @@ void Members::ask_again(std::uint64_t id) {
 
 const std::string* Members::answer(std::uint64_t id) const {
   const auto found = answers_.find(id);
-  return found == answers_.end() ? nullptr : &found->second;
+  return found == answers_.end() ? nullptr : &found->second.text;
 }
 
 void Members::on_answer(const Asked& asked) {
   const Wish& wish = asked.wish;
-  const std::string& why_not = answers_[wish.id] = **asked.answer;
+  const std::string& why_not = (answers_[wish.id] = **asked.answer).text;
   world_.trace(asked.machine, "is told of " + wish.node + ": " + (why_not.empty() ? "done" : why_not));
   const GroupState* const state = world_.node(asked.machine).state();
   if (!why_not.empty() || state == nullptr) return;
   // Somebody may have been asked to let it in meanwhile, or long before and is not answered yet.
   const std::vector<std::uint64_t>& adds = adds_[wish.node];
   const bool settled = std::all_of(adds.begin(), adds.end(), [&](std::uint64_t add) {
-    return add < wish.id && answers_.contains(add) && !answers_[add].starts_with("it is not known");
+    return add < wish.id && answers_.contains(add) && answers_[add].kind != OperationResult::Kind::kUnknown;
   });
   if (wish.kind == Wish::Kind::kRemove && settled)
     out_[wish.node] = era_of(state->electorate.version);

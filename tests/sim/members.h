@@ -57,7 +57,7 @@ class Members {
 
   World& world_;
   std::map<std::uint64_t, Asked> open_;
-  std::map<std::uint64_t, std::string> answers_;
+  std::map<std::uint64_t, OperationResult> answers_;
   std::map<std::string, std::uint64_t> out_;                // for certain, in that era
   std::map<std::string, std::vector<std::uint64_t>> adds_;  // of a node: all wishes to let it in
   std::uint64_t last_ = 0;

@@ -136,7 +136,7 @@ void Node::prepare_to_stop() {
   tell([this](Group& group) {
     world_.trace(index_, "stops in order");
     group.prepare_to_stop();
-    if (group.leading()) group.switch_over("", [](const std::string&) {});
+    if (group.leading()) group.step_down([](const OperationResult&) {});
   });
 }
 
@@ -166,7 +166,7 @@ void Node::set_prefer(std::vector<std::string> places) {
   setup_.prefer = std::move(places);
   tell([this](Group& group) {
     settings_->cluster->prefer = setup_.prefer;
-    group.set_preference(*settings_->cluster);
+    group.apply(*settings_);
   });
 }
 
@@ -258,26 +258,18 @@ void Node::work_later(Time delay, std::function<void()> happen) {
   });
 }
 
-Node::Answer Node::ask(Wish::Kind kind, const std::string& node) {
-  Answer answer = std::make_shared<std::optional<std::string>>();
-  tell([this, kind, node, answer](Group& group) {
-    const auto take = [this, answer](const std::string& why_not) {
-      if (running()) *answer = why_not;
-    };
-    if (kind == Wish::Kind::kSwitchOver) return group.switch_over(node, take);
-    kind == Wish::Kind::kForce ? group.force(node, take) : group.change_members(kind, node, take);
-  });
+Node::Answer Node::ask(Wish::Kind kind, const std::string& node, std::optional<Duration> retry_for) {
+  Answer answer = std::make_shared<std::optional<OperationResult>>();
+  const auto take = [this, answer](const OperationResult& result) {
+    if (running()) *answer = result;
+  };
+  tell([=](Group& group) { group.ask({kind, 0, node}, take, retry_for); });
   return answer;
 }
 
 std::string Node::switch_over(const std::string& to) {
   if (!running()) return "not running";
-  const auto answer = std::make_shared<std::string>();
-  tell([to, answer](Group& group) {
-    group.switch_over(
-        to, [answer](const std::string& why_not) { *answer = why_not; }, Duration{0});
-  });
-  return *answer;
+  return ask(Wish::Kind::kSwitchOver, to, Duration{0})->value_or(OperationResult{}).text;
 }
 
 }  // namespace azimuth::sim

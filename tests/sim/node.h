@@ -11,6 +11,7 @@
 #include <string>
 
 #include "health/leadership/leadership.h"
+#include "health/operations/operations.h"
 #include "health/redis/aof_mark.h"
 #include "proxy/peer/cluster_key.h"
 #include "tests/sim/fake_redis.h"
@@ -103,9 +104,8 @@ class Node {
   void look(const std::function<void(Group&)>& task) const;
   // The same for what one of its workers does after `delay`.
   void work_later(Time delay, std::function<void()> happen);
-  // The answer, once there is one. Empty: it is done. Else why not.
-  using Answer = std::shared_ptr<std::optional<std::string>>;
-  Answer ask(Wish::Kind kind, const std::string& node);
+  using Answer = std::shared_ptr<std::optional<OperationResult>>;
+  Answer ask(Wish::Kind kind, const std::string& node, std::optional<Duration> retry_for = {});
   // Asks once. Returns why not; empty: under way, or the node is paused.
   std::string switch_over(const std::string& to);
 

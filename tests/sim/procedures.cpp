@@ -189,8 +189,8 @@ void Procedures::take_over() {
   if (world_.checker.elections() > 0) return;
   const std::size_t asked = any_member();
   world_.node(asked).tell([this, asked](Group& group) {
-    group.take_over({.without_source = without_source_}, [this, asked](const std::string& why_not) {
-      world_.say(asked, "takeover: " + why_not);
+    group.take_over({.without_source = without_source_}, [this, asked](const OperationResult& result) {
+      world_.say(asked, "takeover: " + result.text);
     });
   });
   world_.scheduler.after(seconds_of(1), [this] { take_over(); });

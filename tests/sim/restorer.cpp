@@ -15,7 +15,7 @@ void Restorer::begin(std::size_t machine) {
   boot_ = world_.node(machine).boot();
   enter(Step::kStepDown);
   world_.node(machine).tell([](Group& group) {
-    if (group.leading()) group.switch_over("", [](const std::string&) {});
+    if (group.leading()) group.step_down([](const OperationResult&) {});
   });
   poll();
 }

@@ -171,7 +171,7 @@ Outcome SupervisedRedis::read_command() {
 // The plan is saved last: after a crash between the two files, an edit is merely applied again.
 Outcome SupervisedRedis::write_conf() {
   const auto load = [this](const char* name) -> Result<RedisConf> {
-    const Result<std::string> text = files_->load_bytes(name, kRedisConfBytesMax);
+    const Result<std::string> text = files_->load_bytes({name, kRedisConfBytesMax});
     return text.ok() ? parse_conf(*text, plan_.directory + "/" + name) : text.error();
   };
   const Result<RedisConf> before = load(kPlannedConfName), left = load(kRedisConfName);
@@ -190,10 +190,10 @@ Outcome SupervisedRedis::write_conf() {
   awaits_aof_ = *snapshot;
   // Unchanged files are not written, so they need no room on the disk. Outside a cluster they
   // change with each start of azimuth, which makes a new password for its login.
-  Outcome written = has_conf() ? Done{} : files_->replace(kRedisConfName, conf_text(conf_));
+  Outcome written = has_conf() ? Done{} : files_->replace({kRedisConfName}, conf_text(conf_));
   if (written.ok()) ::unlink((plan_.directory + "/" + kUnchangedConfName).c_str());
   if (written.ok() && planned != *before) {
-    written = files_->replace(kPlannedConfName, conf_text(planned));
+    written = files_->replace({kPlannedConfName}, conf_text(planned));
   }
   if (!written.ok()) return written;
   // Until a parked Redis has loaded the snapshot, its AOF is as good as before.
@@ -202,7 +202,7 @@ Outcome SupervisedRedis::write_conf() {
 }
 
 bool SupervisedRedis::has_conf() const {
-  return files_->load_bytes(kRedisConfName, kRedisConfBytesMax).value_or("") == conf_text(conf_);
+  return files_->load_bytes({kRedisConfName, kRedisConfBytesMax}).value_or("") == conf_text(conf_);
 }
 
 void SupervisedRedis::note_change(const std::vector<config::Name>& names) {
@@ -219,7 +219,7 @@ void SupervisedRedis::on_users(std::string_view list) {
                                      parse_conf(list, "").value_or({}));
   std::erase_if(users, [&](const Directive& user) { return changed_.contains(user[1]); });
   awaits_users_ = false;
-  (void)files_->replace(kUnchangedConfName, conf_text(users));  // without it, all count as changed
+  (void)files_->replace({kUnchangedConfName}, conf_text(users));  // without it, all count as changed
 }
 
 // True: the next start goes without a rule that Redis has just refused.
@@ -232,12 +232,12 @@ bool SupervisedRedis::drop_refused_rules() {
   for (const auto& [user, rule, closes] : dropped) {
     log_warning("redis_rule_dropped", {{"user", user}, {"rule", rule}, {"switched_off", closes}});
   }
-  return !dropped.empty() && files_->replace(kRedisConfName, conf_text(conf_)).ok();
+  return !dropped.empty() && files_->replace({kRedisConfName}, conf_text(conf_)).ok();
 }
 
 bool SupervisedRedis::has_last_save() const {
   const DataStamps now = stamp_data(conf_);
-  return !now.snapshot.empty() && files_->read(kLastSaveName) == now.snapshot + now.aof;
+  return !now.snapshot.empty() && files_->read({kLastSaveName}) == now.snapshot + now.aof;
 }
 
 // The snapshot may be damaged. True: the next start loads the AOF instead.
@@ -251,7 +251,7 @@ void SupervisedRedis::note_aof(AofUse use) {
   if (use == AofUse::kUnknown || std::exchange(aof_off_, off) == off) return;
   if (!off) {
     ::unlink((plan_.directory + "/" + kAofOffName).c_str());
-  } else if (const Outcome written = files_->replace(kAofOffName, ""); !written.ok()) {
+  } else if (const Outcome written = files_->replace({kAofOffName}, ""); !written.ok()) {
     log_error("redis_not_configured", {{"reason", written.error().message}});
   }
 }
@@ -475,7 +475,7 @@ bool SupervisedRedis::stop() {
   pass_log_on();
   const DataStamps now = stamp_data(conf_);
   if (last_save_ != LastSave::kNone && ended_well && now.snapshot != snapshot_before) {
-    const Outcome noted = files_->replace(kLastSaveName, now.snapshot + now.aof);
+    const Outcome noted = files_->replace({kLastSaveName}, now.snapshot + now.aof);
     if (!noted.ok()) log_error("redis_not_configured", {{"reason", noted.error().message}});
   }
   return !killed;

@@ -14,18 +14,10 @@
 namespace azimuth {
 namespace {
 
-constexpr const char* kConfigName = "cluster.config";
-// The record, as much again that was appended, and what is remembered of each user.
-constexpr std::size_t kConfigFileBytesMax = 16 * config::kRecordBytesMax;
 constexpr std::size_t kUsersMax = 4'000'000;
 constexpr std::size_t kConfigReplyBytesMax = 1024 * kMiB;
 constexpr Duration kConfigReconnectAfter = milliseconds(100);
 constexpr Duration kConfigConnectTimeout = seconds(2);
-
-SealedDatagrams password_seal(const ClusterKeys& key) {
-  return {derive_key(key.root, "azimuth redis password v1"), kConfigName,
-          random_bytes(SealedDatagrams::kRandomBytes)};
-}
 
 }  // namespace
 
@@ -43,9 +35,11 @@ ConfigKeeper::ConfigKeeper(uv_loop_t* loop, const Settings& settings, const Stat
                 settings.redis.has_value() || votes(settings),
                 milliseconds(settings.cluster->lease_ms),
                 password_hash,
-                cipher()},
+                keys.cipher([this] {
+                  machine_->reseal();
+                  turns_.run();
+                })},
       file_(file),
-      keys_(keys),
       messenger_(messenger),
       redis_(redis),
       lease_(lease),
@@ -53,38 +47,15 @@ ConfigKeeper::ConfigKeeper(uv_loop_t* loop, const Settings& settings, const Stat
       turns_(loop),
       client_(loop, client_hooks(), kConfigReplyBytesMax, kUsersMax) {}
 
-config::Cipher ConfigKeeper::cipher() const {
-  return {[this](std::string_view text) {
-            return password_seal(keys_.in_force()->accepted.front()).seal(text);
-          },
-          [this](std::string_view sealed) -> std::optional<std::string> {
-            for (const ClusterKeys& key : keys_.in_force()->accepted) {
-              SealedDatagrams::Opened opened = password_seal(key).open({}, sealed);
-              if (opened.fault == DatagramFault::kNone) return std::move(opened.text);
-            }
-            return std::nullopt;
-          }};
-}
-
 Outcome ConfigKeeper::open() {
   const Result<std::string> bytes = settings_.keeps_record
-                                        ? file_.load_bytes(kConfigName, kConfigFileBytesMax)
+                                        ? file_.load_bytes(saved::kConfig)
                                         : Result<std::string>(std::string());
   if (!bytes.ok()) return bytes.error();
   Result<config::Store> store = config::Store::load(*bytes, settings_.cipher);
-  if (!store.ok()) {
-    return system_fault(std::string(kConfigName) + " in node.data_dir: " + store.error().message +
-                        ". Move it away: the node then fetches the cluster's users and settings "
-                        "from the primary");
-  }
+  if (!store.ok()) return file_.damaged(saved::kConfig, store.error().message);
   if (!store->passwords.empty()) store->rewrite();  // the key may have changed meanwhile
   machine_ = std::make_unique<config::ClusterConfig>(settings_, std::move(*store));
-  key_id_ = keys_.in_force()->accepted.front().id;
-  keys_.watch([this](const std::shared_ptr<const KeysInForce>& keys) {
-    if (std::exchange(key_id_, keys->accepted.front().id) == keys->accepted.front().id) return;
-    machine_->reseal();
-    turns_.run();
-  });
   return Done{};
 }
 
@@ -189,8 +160,8 @@ void ConfigKeeper::run_round(Instant now) {
     redis_.control().dial(client_);
   }
   config::Outbox outbox = machine_->turn(now, [this](const config::Save& save) {
-    return save.replaces ? file_.replace(kConfigName, save.bytes)
-                         : file_.append(kConfigName, save.bytes, save.durable);
+    return save.replaces ? file_.replace(saved::kConfig, save.bytes)
+                         : file_.append(saved::kConfig, save.bytes, save.durable);
   });
   publish(now);
   carry_out(std::move(outbox));

@@ -72,8 +72,6 @@ class ConfigKeeper {
   const config::Startup& startup() const { return machine_->startup(); }
   // Once the cluster is dissolved, nothing is shared, and a change concerns the primary alone.
   void set_alone(bool alone);
-  // Seals secrets for the disk, by the cluster key.
-  config::Cipher cipher() const;
 
   struct Standing {
     bool may_lead = false;  // the local Redis has the cluster's users and settings
@@ -96,7 +94,6 @@ class ConfigKeeper {
 
   config::Settings settings_;
   const StateFile& file_;
-  KeyChange& keys_;
   Messenger& messenger_;
   MemberRedis& redis_;
   Lease& lease_;
@@ -110,7 +107,6 @@ class ConfigKeeper {
   std::string password_;
   bool login_works_ = false;
   bool alone_ = false;
-  std::string key_id_;  // under which the file's passwords are encrypted
   std::map<std::uint64_t, TakeVerdict> requests_;
 
   RedisClient client_;

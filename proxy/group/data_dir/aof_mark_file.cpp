@@ -7,18 +7,11 @@
 #include "proxy/base/log.h"
 
 namespace azimuth {
-namespace {
-
-constexpr const char* kAofMarkName = "aof.mark";
-constexpr const char* kAofReachedName = "aof.reached";
-constexpr const char* kAofSizeName = "aof.size";
-
-}  // namespace
 
 AofMarkFile::AofMarkFile(const StateFile& directory)
     : directory_(directory),
-      mark_(decode_aof_mark(directory.read(kAofMarkName), directory.read(kAofReachedName),
-                            directory.read(kAofSizeName))) {}
+      mark_(decode_aof_mark(directory.read(saved::kAofMark), directory.read(saved::kAofReached),
+                            directory.read(saved::kAofSize))) {}
 
 AofMarkFile::~AofMarkFile() {
   {
@@ -47,8 +40,8 @@ void AofMarkFile::set(const std::optional<AofMark>& mark) {
 
 void AofMarkFile::write_changes() {
   bool failing = false;
-  const auto write = [this](const char* name, const std::string& text) -> Outcome {
-    return directory_.read(name) == text ? Done{} : directory_.replace(name, text);
+  const auto write = [this](const SavedFile& file, const std::string& text) -> Outcome {
+    return directory_.read(file) == text ? Done{} : directory_.replace(file, text);
   };
   for (;;) {
     std::unique_lock lock(mutex_);
@@ -58,11 +51,11 @@ void AofMarkFile::write_changes() {
     const std::string reached = mark_ && mark_->reached ? encode(*mark_->reached) : std::string();
     const std::string size = mark_ ? encode_size(*mark_) : std::string();
     lock.unlock();
-    if (!write(kAofSizeName, size).ok()) (void)write(kAofSizeName, {});
-    Outcome saved = write(kAofReachedName, reached);
+    if (!write(saved::kAofSize, size).ok()) (void)write(saved::kAofSize, {});
+    Outcome saved = write(saved::kAofReached, reached);
     // An outdated limit would count against this member, and an empty file needs no room.
-    if (!saved.ok()) (void)write(kAofReachedName, {});
-    if (saved.ok()) saved = write(kAofMarkName, text);
+    if (!saved.ok()) (void)write(saved::kAofReached, {});
+    if (saved.ok()) saved = write(saved::kAofMark, text);
     if (!saved.ok() && !failing) {
       log_warning("aof_mark_not_saved", {{"reason", saved.error().message}});
     }

@@ -19,8 +19,6 @@
 namespace azimuth {
 namespace {
 
-constexpr const char* kName = "group.state";
-constexpr const char* kMembersName = "group.members";
 constexpr const char* kLockName = "lock";
 constexpr const char* kSpareSuffix = ".spare";
 constexpr std::size_t kSpareBytes = 4 * kKiB;
@@ -59,7 +57,7 @@ int write_file(int directory, const char* name, std::string_view bytes) {
 
 // Takes the room that replace_by_spare() needs, while there is some.
 void keep_spares(int directory) {
-  for (const std::string name : {kName, kMembersName}) {
+  for (const std::string name : {saved::kState.name, saved::kMembers.name}) {
     const std::string spare = name + kSpareSuffix;
     if (::faccessat(directory, spare.c_str(), F_OK, 0) == 0) continue;
     if (write_file(directory, spare.c_str(), std::string(kSpareBytes, '\n')) != 0)
@@ -79,10 +77,9 @@ bool replace_by_spare(int directory, const char* name, std::string_view bytes) {
 }
 
 // The file's bytes, at most one more than may be; 0 or an errno.
-int read_file(int directory, const char* name, std::string& out,
-              std::size_t bytes_max = kGroupStateFileBytesMax) {
-  const OwnedFd file(::openat(directory, name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW));
-  return file.fd >= 0 && read_up_to(file.fd, bytes_max + 1, out) ? 0 : errno;
+int read_file(int directory, const SavedFile& saved, std::string& out) {
+  const OwnedFd file(::openat(directory, saved.name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW));
+  return file.fd >= 0 && read_up_to(file.fd, saved.bytes_max + 1, out) ? 0 : errno;
 }
 
 }  // namespace
@@ -108,86 +105,90 @@ Result<std::unique_ptr<StateFile>> StateFile::open(const std::string& data_dir) 
 }
 
 StateFile::StateFile(std::string data_dir, int directory, int lock)
-    : path_(std::move(data_dir) + "/" + kName), directory_(directory), lock_(lock) {}
+    : data_dir_(std::move(data_dir)), directory_(directory), lock_(lock) {}
 
 Result<std::optional<GroupState>> StateFile::load(const std::string& cluster,
                                                   const std::string& node) const {
   std::string text;
-  const int error = read_file(directory_.fd, kName, text);
+  const int error = read_file(directory_.fd, saved::kState, text);
   if (error == ENOENT) return std::optional<GroupState>();
-  if (error != 0) return disk_fault("cannot read " + path_, error);
-  // A node that has lost its promises is safe to start as a new one: it waits before it votes.
-  const std::string advice =
-      ". This node does not start, since it might vote twice in one election. Put a copy of the "
-      "file back that is known to be the latest; or, if there is none, move the file away: the "
-      "node then joins as one that knows nothing";
-  if (text.size() > kGroupStateFileBytesMax) {
-    return system_fault(path_ + " is larger than a state can be" + advice);
-  }
+  if (error != 0) return disk_fault("cannot read " + path(), error);
+  if (text.size() > saved::kState.bytes_max)
+    return damaged(saved::kState, "it is larger than a state can be");
   Result<GroupState> state = decode_group_state(text);
-  if (!state.ok()) return system_fault(path_ + ": " + state.error().message + advice);
+  if (!state.ok()) return damaged(saved::kState, state.error().message);
   if (state->cluster != cluster || state->node != node) {
-    return system_fault(path_ + " is that of node " + state->node + " in cluster " +
+    return system_fault(path() + " is that of node " + state->node + " in cluster " +
                         state->cluster + ", and this is " + node + " in " + cluster +
                         ": set node.data_dir to this node's own directory, or correct node.id and "
                         "cluster.name");
   }
-  state->members = decode_members(read(kMembersName));
+  state->members = decode_members(read(saved::kMembers));
   keep_spares(directory_.fd);
   return std::optional<GroupState>(std::move(*state));
 }
 
 Outcome StateFile::save(const GroupState& state) {
   const bool all = std::exchange(in_doubt_, true);
-  const auto write = [&](const char* name, const std::string& text) -> Outcome {
-    return !all && read(name) == text ? Done{} : replace(name, text);
+  const auto write = [&](const SavedFile& file, const std::string& text) -> Outcome {
+    return !all && read(file) == text ? Done{} : replace(file, text);
   };
-  if (Outcome saved = write(kMembersName, encode(state.members)); !saved.ok()) {
-    const auto remove = [this] {
-      return (::unlinkat(directory_.fd, kMembersName, 0) == 0 || errno == ENOENT) &&
+  if (Outcome written = write(saved::kMembers, encode(state.members)); !written.ok()) {
+    const auto unlink = [this] {
+      return (::unlinkat(directory_.fd, saved::kMembers.name, 0) == 0 || errno == ENOENT) &&
              ::fsync(directory_.fd) == 0;
     };
-    const Result<std::string> old = load_bytes(kMembersName, kGroupStateFileBytesMax);
+    const Result<std::string> old = load_bytes(saved::kMembers);
     const bool may_stay = !all && old.ok() && is_still_true(decode_members(*old), state.members);
-    if (!may_stay && !remove()) return saved;
+    if (!may_stay && !unlink()) return written;
   }
-  Outcome saved = write(kName, encode(state));
-  in_doubt_ = !saved.ok();
-  if (saved.ok()) keep_spares(directory_.fd);
-  return saved;
+  Outcome written = write(saved::kState, encode(state));
+  in_doubt_ = !written.ok();
+  if (written.ok()) keep_spares(directory_.fd);
+  return written;
 }
 
 bool StateFile::can_save() const {
-  const std::string text = read(kName);
-  return !text.empty() && replace(kName, text).ok();
+  const std::string text = read(saved::kState);
+  return !text.empty() && replace(saved::kState, text).ok();
 }
 
-std::string StateFile::read(const char* name) const {
+Result<std::string> StateFile::load_bytes(const SavedFile& file) const {
   std::string text;
-  return read_file(directory_.fd, name, text) == 0 ? text : std::string();
+  const int error = read_file(directory_.fd, file, text);
+  if (error == ENOENT || (error == 0 && text.size() <= file.bytes_max)) return text;
+  return disk_fault("cannot read " + path_of(file), error != 0 ? error : EFBIG);
 }
 
-Result<std::string> StateFile::load_bytes(const char* name, std::size_t bytes_max) const {
-  std::string text;
-  const int error = read_file(directory_.fd, name, text, bytes_max);
-  if (error == ENOENT || (error == 0 && text.size() <= bytes_max)) return text;
-  return disk_fault("cannot read " + path_of(name), error != 0 ? error : EFBIG);
-}
-
-Outcome StateFile::append(const char* name, std::string_view text, bool durable) const {
-  const OwnedFd file(::openat(directory_.fd, name, O_WRONLY | O_APPEND | O_CLOEXEC | O_NOFOLLOW));
-  if (file.fd >= 0 && write_all(file.fd, text) && (!durable || ::fdatasync(file.fd) == 0))
+Outcome StateFile::append(const SavedFile& file, std::string_view text, bool durable) const {
+  const OwnedFd out(::openat(directory_.fd, file.name, O_WRONLY | O_APPEND | O_CLOEXEC | O_NOFOLLOW));
+  if (out.fd >= 0 && write_all(out.fd, text) && (!durable || ::fdatasync(out.fd) == 0))
     return Done{};
   const int error = errno;
-  return disk_fault("cannot write " + path_of(name), error);
+  return disk_fault("cannot write " + path_of(file), error);
 }
 
-std::string StateFile::path_of(const char* name) const {
-  return path_.substr(0, path_.rfind('/') + 1) + name;
+Outcome StateFile::remove(const SavedFile& file) const {
+  for (const char* const suffix : {kSpareSuffix, ""}) {
+    const std::string name = std::string(file.name) + suffix;
+    const int error = ::unlinkat(directory_.fd, name.c_str(), 0) == 0 ? 0 : errno;
+    if (error != 0 && error != ENOENT) return disk_fault("cannot remove " + path_of(file) + suffix, error);
+  }
+  return Done{};
 }
 
-Outcome StateFile::replace(const char* name, std::string_view text) const {
-  const std::string what = "cannot write " + path_of(name);
+bool StateFile::set_aside(const SavedFile& file) const {
+  const std::string aside = std::string(file.name) + ".damaged";
+  return ::renameat(directory_.fd, file.name, directory_.fd, aside.c_str()) == 0 || errno != ENOENT;
+}
+
+Error StateFile::damaged(const SavedFile& file, const std::string& how) const {
+  return system_fault(path_of(file) + ": " + how + ". " + file.if_damaged);
+}
+
+Outcome StateFile::replace(const SavedFile& file, std::string_view text) const {
+  const char* const name = file.name;
+  const std::string what = "cannot write " + path_of(file);
   const std::string beside = std::string(name) + ".new";
   if (const int error = write_file(directory_.fd, beside.c_str(), text); error != 0) {
     ::unlinkat(directory_.fd, beside.c_str(), 0);  // a full disk needs the room

@@ -15,6 +15,7 @@
 
 #include "conf/result.h"
 #include "health/leadership/group_state.h"
+#include "proxy/group/data_dir/saved_files.h"
 #include "proxy/net/owned_fd.h"
 
 namespace azimuth {
@@ -32,22 +33,28 @@ class StateFile {
   // Whether save() would succeed now. It writes the saved state again, and waits for the disk.
   bool can_save() const;
 
-  // For other small files in the same directory; any thread may call these. A file that cannot be
-  // read is empty. replace() is as atomic and durable as save().
-  std::string read(const char* name) const;
-  Outcome replace(const char* name, std::string_view text) const;
+  // For the other files of the directory; any thread may call these. A file that cannot be read is
+  // empty. replace() is as atomic and durable as save().
+  std::string read(const SavedFile& file) const { return load_bytes(file).value_or(""); }
+  Outcome replace(const SavedFile& file, std::string_view text) const;
   // As read(), but only a missing file is empty; any other fault is an error.
-  Result<std::string> load_bytes(const char* name, std::size_t bytes_max) const;
+  Result<std::string> load_bytes(const SavedFile& file) const;
   // Adds to a file that exists. After an error a part of `text` may be there.
-  Outcome append(const char* name, std::string_view text, bool durable) const;
+  Outcome append(const SavedFile& file, std::string_view text, bool durable) const;
+  // Also removes the file's spare. A missing file is no error.
+  Outcome remove(const SavedFile& file) const;
+  // Renames the file to NAME.damaged. Returns false if there is no such file.
+  bool set_aside(const SavedFile& file) const;
+  // The error that ends the start, for a file with SavedFile::if_damaged.
+  Error damaged(const SavedFile& file, const std::string& how) const;
 
-  const std::string& path() const { return path_; }
+  std::string path() const { return path_of(saved::kState); }
+  std::string path_of(const SavedFile& file) const { return data_dir_ + "/" + file.name; }
 
  private:
   StateFile(std::string data_dir, int directory, int lock);
-  std::string path_of(const char* name) const;
 
-  const std::string path_;
+  const std::string data_dir_;
   const OwnedFd directory_;
   const OwnedFd lock_;
   bool in_doubt_ = false;  // the last save failed, so what can be read may not be on the disk

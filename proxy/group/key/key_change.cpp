@@ -13,13 +13,18 @@
 namespace azimuth {
 namespace {
 
-constexpr const char* kFormerKeysName = "former.keys";
 constexpr std::size_t kAskedForKeysPerTickMax = 64;
 constexpr std::size_t kLackingNamedMax = 8;
 
 // The file's content is sealed like a datagram, under a key for this purpose alone.
 SealedDatagrams former_keys_seal(const ClusterKeys& key) {
-  return {derive_key(key.root, "azimuth former keys v1"), kFormerKeysName,
+  return {derive_key(key.root, "azimuth former keys v1"), saved::kFormerKeys.name,
+          random_bytes(SealedDatagrams::kRandomBytes)};
+}
+
+// The name is part of the format, whichever file holds the password.
+SealedDatagrams password_seal(const ClusterKeys& key) {
+  return {derive_key(key.root, "azimuth redis password v1"), saved::kConfig.name,
           random_bytes(SealedDatagrams::kRandomBytes)};
 }
 
@@ -32,7 +37,7 @@ std::vector<std::string> ids_of(const KeyList& keys) {
 }  // namespace
 
 KeyList load_former_keys(const StateFile& file, const KeyList& in_file) {
-  const std::string sealed = file.read(kFormerKeysName);
+  const std::string sealed = file.read(saved::kFormerKeys);
   KeyList former;
   for (const ClusterKeys& key : in_file) {
     std::string text = former_keys_seal(key).open({}, sealed).text;
@@ -52,6 +57,20 @@ KeyChange::KeyChange(Messenger& messenger, const StateFile& file, const Electora
       file_(file),
       electorate_(electorate),
       in_force_(std::make_shared<const KeysInForce>(ring_.in_force())) {}
+
+config::Cipher KeyChange::cipher(std::function<void()> reseal) {
+  watch([reseal = std::move(reseal), id = in_force_->accepted.front().id](const auto& keys) mutable {
+    if (std::exchange(id, keys->accepted.front().id) != keys->accepted.front().id) reseal();
+  });
+  return {[this](std::string_view text) { return password_seal(in_force_->accepted.front()).seal(text); },
+          [this](std::string_view sealed) -> std::optional<std::string> {
+            for (const ClusterKeys& key : in_force_->accepted) {
+              SealedDatagrams::Opened opened = password_seal(key).open({}, sealed);
+              if (opened.fault == DatagramFault::kNone) return std::move(opened.text);
+            }
+            return std::nullopt;
+          }};
+}
 
 void KeyChange::set_file(Instant now, KeyList in_file, Duration limit) {
   if (!ring_.set_file(now, std::move(in_file))) return;
@@ -126,7 +145,7 @@ void KeyChange::save() {
   for (const ClusterKeys& key : ring_.former()) text += key.root.view();
   const std::string sealed = text.empty() ? "" : former_keys_seal(ring_.keys().front()).seal(text);
   OPENSSL_cleanse(text.data(), text.size());
-  const Outcome saved = file_.replace(kFormerKeysName, sealed);
+  const Outcome saved = file_.replace(saved::kFormerKeys, sealed);
   if (!saved.ok() && !unsaved_) log_error("key_not_saved", {{"reason", saved.error().message}});
   unsaved_ = !saved.ok();
 }

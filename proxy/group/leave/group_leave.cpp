@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "conf/split_epoch.h"
+#include "conf/defects.h"
 #include "proxy/base/clock.h"
 #include "proxy/group/group.h"
 
@@ -111,7 +112,7 @@ void Group::take_leave(Instant now) {
 void Group::follow_leave() {
   const leave::Machine& machine = leave_.machine();
   const leave::Plan& plan = machine.state().plan;
-  leadership_.set_pledge(machine.state().stage == leave::Stage::kPledged ? plan.epoch : 0);
+  if (!defective(Defect::kPledgeIgnored)) leadership_.set_pledge(machine.state().stage == leave::Stage::kPledged ? plan.epoch : 0);
   const NodeRecord* const leader = is_sidecar() ? gossip_.find(published_.leader) : nullptr;
   if (is_sidecar() && leader == nullptr) return;
   const bool after_leave = leader != nullptr ? leader->has_left : has_left();

@@ -1,8 +1,6 @@
 #include "proxy/group/leave/leave_driver.h"
 
 #include <chrono>
-#include <filesystem>
-#include <system_error>
 #include <utility>
 
 #include "proxy/base/log.h"
@@ -10,8 +8,6 @@
 namespace azimuth {
 namespace {
 
-constexpr const char* kLeaveStateName = "leave.state";
-constexpr const char* kLeftName = "left";
 constexpr const char* kLeftText =
     "This node's cluster was dissolved by `azimuth leave`. To make a new one, stop all its\n"
     "azimuths, remove this file at each, and start them again.\n";
@@ -19,52 +15,40 @@ constexpr const char* kLeftText =
 }  // namespace
 
 Result<leave::State> load_leave_state(const StateFile& file) {
-  const Result<std::string> bytes = file.load_bytes(kLeaveStateName, 2 * kMiB);
+  const Result<std::string> bytes = file.load_bytes(saved::kLeaveState);
   if (!bytes.ok()) return bytes.error();
   if (bytes->empty()) return leave::State{};
-  const std::filesystem::path folder = std::filesystem::path(file.path()).parent_path();
   std::optional<leave::State> state = leave::decode_state(*bytes);
-  const Result<std::string> left = file.load_bytes(kLeftName, kMiB);
+  const Result<std::string> left = file.load_bytes(saved::kLeft);
   if (!left.ok()) return left.error();
-  if (!state) {
-    return system_fault((folder / kLeaveStateName).string() +
-                        " is damaged, so this node cannot tell whether its cluster was dissolved. "
-                        "If it was not, remove the file");
-  }
+  if (!state) return file.damaged(saved::kLeaveState, "it is damaged");
   if (state->stage < leave::Stage::kLeft || !left->empty()) return std::move(*state);
-  // A Redis that was not handed back has azimuth's settings, not its own.
-  const bool finished = state->stage == leave::Stage::kDone;
-  for (const char* name :
-       {"group.state", "group.state.spare", "group.members", "group.members.spare",
-        "cluster.config", "aof.mark", "aof.reached", "aof.size", "merge.reign", "merge.past",
-        "redis.applied", FoundSettings::kFileName, kLeaveStateName}) {
-    std::error_code error;
-    if (finished || name != std::string_view(FoundSettings::kFileName)) {
-      std::filesystem::remove(folder / name, error);
-    }
-    if (error)
-      return system_fault("cannot remove " + (folder / name).string() + ": " + error.message());
+  // A Redis that was not handed back has azimuth's settings, so its own must stay on file.
+  Outcome removed = state->stage == leave::Stage::kDone ? file.remove(saved::kFoundSettings) : Done{};
+  for (const SavedFile& each : saved::kOfCluster) {
+    if (removed.ok()) removed = file.remove(each);
   }
+  if (!removed.ok()) return removed.error();
   return leave::State{};
 }
 
 LeaveDriver::LeaveDriver(const Settings& settings, const Membership& membership,
-                         const Messenger& messenger, config::Cipher cipher, Ask ask)
+                         const Messenger& messenger, KeyChange& keys, Ask ask)
     : node_(settings.node.id),
       membership_(membership),
       messenger_(messenger),
       ask_(std::move(ask)),
       redis_(settings.redis),
-      found_(*membership.file, std::move(cipher)),
+      found_(*membership.file, keys),
       machine_(node_, membership.leave, [this](const leave::State& state) { return save(state); }) {
 }
 
 Outcome LeaveDriver::save(const leave::State& state) const {
   if (state.stage >= leave::Stage::kLeft) {
-    if (Outcome marked = membership_.file->replace(kLeftName, kLeftText); !marked.ok())
+    if (Outcome marked = membership_.file->replace(saved::kLeft, kLeftText); !marked.ok())
       return marked;
   }
-  Outcome saved = membership_.file->replace(kLeaveStateName, encode(state));
+  Outcome saved = membership_.file->replace(saved::kLeaveState, encode(state));
   constexpr const char* kStageNames[] = {"given up", "pledged", "left", "done"};
   if (saved.ok()) {
     log_info("leave", {{"stage", kStageNames[static_cast<std::size_t>(state.stage)]},

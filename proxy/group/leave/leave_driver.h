@@ -30,9 +30,9 @@ class LeaveDriver {
   using TakeAnswer = std::function<void(const std::optional<leave::Answer>&)>;
   using Ask = std::function<void(PeerNode, std::string question, ConfigKeeper::TakeAnswer)>;
 
-  // `membership` and `messenger` must outlive this object.
+  // `membership`, `messenger` and `keys` must outlive this object.
   LeaveDriver(const Settings& settings, const Membership& membership, const Messenger& messenger,
-              config::Cipher cipher, Ask ask);
+              KeyChange& keys, Ask ask);
 
   void set_tls(const TlsContexts& tls) { tls_ = tls; }
   void set_redis_settings(const RedisSettings& settings) { redis_ = settings; }

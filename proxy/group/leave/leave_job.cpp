@@ -4,6 +4,7 @@
 #include <thread>
 #include <utility>
 
+#include "conf/defects.h"
 #include "health/base/numbers.h"
 #include "health/base/wire.h"
 #include "proxy/base/clock.h"
@@ -99,6 +100,8 @@ class LeaveJob {
     }
     restore(true);
     set(kFenceSetting, with_.found[kFenceSetting]);
+    if (!with_.found.contains(kSecretSetting) && !with_.redis.password.empty())
+      tell("masteruser and masterauth keep azimuth's login, since the former one is not on file");
     rewrite();
     const std::string at = plan_.port == 0 ? to_string(with_.redis.address) : plan_.address();
     lines_ = with_.node + ": primary at " + at + "\n" + lines_;
@@ -254,14 +257,22 @@ leave::Job run_leave_job(leave::Job job, LeaveContext with, const std::stop_toke
   return job;
 }
 
-FoundSettings::FoundSettings(const StateFile& file, config::Cipher cipher)
-    : file_(file), cipher_(std::move(cipher)) {
-  const std::string bytes = file_.read(kFileName);
+FoundSettings::FoundSettings(const StateFile& file, KeyChange& keys)
+    : file_(file), cipher_(keys.cipher([this] { reseal(); })) {
+  const std::string bytes = file_.read(saved::kFoundSettings);
   for (WireReader in(bytes); !in.at_end();) {
     const std::string_view name = in.text(kFoundTextBytesMax);
     const std::string_view value = in.text(kFoundTextBytesMax);
     if (in.ok()) stored_.emplace(name, value);
   }
+  if (keys.in_force()->accepted.size() > 1) reseal();
+}
+
+void FoundSettings::reseal() {
+  const RedisValues plain = values();
+  if (!plain.contains(kSecretSetting) || defective(Defect::kFoundNotResealed)) return;
+  stored_[kSecretSetting] = cipher_.seal(plain.at(kSecretSetting));
+  save();
 }
 
 void FoundSettings::add(const RedisValues& seen) {
@@ -270,13 +281,16 @@ void FoundSettings::add(const RedisValues& seen) {
     if (!stored_.contains(name))
       stored_[name] = name == kSecretSetting ? cipher_.seal(value) : value;
   }
-  if (stored_.size() == before && !unsaved_) return;
+  if (stored_.size() != before || unsaved_) save();
+}
+
+void FoundSettings::save() {
   WireWriter out;
   for (const auto& [name, value] : stored_) {
     out.text(name);
     out.text(value);
   }
-  const Outcome saved = file_.replace(kFileName, out.bytes());
+  const Outcome saved = file_.replace(saved::kFoundSettings, out.bytes());
   if (!std::exchange(unsaved_, !saved.ok()) && unsaved_) {
     log_warning("redis_settings_not_saved", {{"reason", saved.error().message}});
   }
@@ -285,7 +299,9 @@ void FoundSettings::add(const RedisValues& seen) {
 RedisValues FoundSettings::values() const {
   RedisValues values = stored_;
   if (const auto sealed = values.extract(kSecretSetting)) {
-    if (auto secret = cipher_.open(sealed.mapped())) values[kSecretSetting] = std::move(*secret);
+    std::optional<std::string> secret = cipher_.open(sealed.mapped());
+    if (secret) values[kSecretSetting] = std::move(*secret);
+    if (!secret) values.erase("masteruser");  // useless with another user's password
   }
   return values;
 }

@@ -10,9 +10,9 @@
 #include <string>
 
 #include "conf/settings.h"
-#include "health/config/store.h"
 #include "health/operations/leave.h"
 #include "proxy/group/data_dir/state_file.h"
+#include "proxy/group/key/key_change.h"
 #include "proxy/net/tls_context.h"
 
 namespace azimuth {
@@ -22,18 +22,21 @@ using RedisValues = std::map<std::string, std::string>;
 // Owned by the control thread.
 class FoundSettings {
  public:
-  static constexpr const char* kFileName = "redis.found";
-
-  // `file` must outlive this object. `cipher` keeps masterauth secret.
-  FoundSettings(const StateFile& file, config::Cipher cipher);
+  // `file` and `keys` must outlive this object. masterauth is encrypted in the file.
+  FoundSettings(const StateFile& file, KeyChange& keys);
+  FoundSettings(const FoundSettings&) = delete;
+  FoundSettings& operator=(const FoundSettings&) = delete;
 
   // Saves those of `seen` that the file lacks, and waits for the disk. Call before Redis is
   // changed.
   void add(const RedisValues& seen);
-  // Without a masterauth that was sealed under a cluster key which the node no longer has.
+  // Lacks masteruser and masterauth if the node no longer has the key that encrypted the latter.
   RedisValues values() const;
 
  private:
+  void reseal();
+  void save();
+
   const StateFile& file_;
   const config::Cipher cipher_;
   RedisValues stored_;

@@ -38,17 +38,13 @@ constexpr Duration kMergePoll = milliseconds(20);
 constexpr Duration kMergeRetryStep = milliseconds(250);
 constexpr int kMergeAttemptsMax = 50;
 
-constexpr const char* kReignName = "merge.reign";
-constexpr const char* kPastName = "merge.past";
 
-merge::Reign load_reign(const StateFile& directory, const std::filesystem::path& data_dir) {
-  if (const auto reign = merge::reign_from(directory.read(kReignName))) return *reign;
-  const std::filesystem::path path = data_dir / kReignName;
-  if (std::error_code ignored; std::filesystem::exists(path, ignored)) {
+merge::Reign load_reign(const StateFile& directory) {
+  if (const auto reign = merge::reign_from(directory.read(saved::kReign))) return *reign;
+  if (directory.set_aside(saved::kReign)) {
     log_warning("merge_state_damaged",
-                {{"file", path.string()},
+                {{"file", directory.path_of(saved::kReign)},
                  {"effect", "if this node led a side of a split, its writes may not be merged"}});
-    std::filesystem::rename(path, path.string() + ".damaged", ignored);
   }
   return {};
 }
@@ -119,7 +115,7 @@ Merges::Merges(uv_loop_t* loop, const Settings& settings, const Membership& memb
       pipe_(std::move(pipe)),
       keys_(settings.merge.keys),
       marks_(loop),
-      stored_(load_reign(directory_, data_dir_)),
+      stored_(load_reign(directory_)),
       custody_(membership.saved ? stored_ : merge::Reign{}),
       pending_(settings.redis && !merge::pending_tails(data_dir_).empty()) {
   const std::optional<GroupState>& saved = membership.saved;
@@ -127,7 +123,7 @@ Merges::Merges(uv_loop_t* loop, const Settings& settings, const Membership& memb
       saved->forks.back().epoch == saved->accepted) {
     custody_.on_lead(saved->forks);
   }
-  if (saved) past_ = merge::past_from(directory_.read(kPastName)).value_or(past_);
+  if (saved) past_ = merge::past_from(directory_.read(saved::kPast)).value_or(past_);
   if (saved && past_.history.empty()) past_.history = saved->forks;
   if (pending_) progress_.update([](auto& report) { report.last.stage = merge::Stage::kWaiting; });
 }
@@ -216,7 +212,7 @@ void Merges::keep_custody(const RedisOrder& wanted, const Sight& sight) {
 void Merges::store_reign() {
   if (stored_ == custody_.reign()) return;
   stored_ = custody_.reign();
-  const Outcome saved = directory_.replace(kReignName, to_text(stored_));
+  const Outcome saved = directory_.replace(saved::kReign, to_text(stored_));
   if (!saved.ok()) log_warning("merge_state_not_saved", {{"reason", saved.error().message}});
 }
 
@@ -243,7 +239,7 @@ void Merges::note_past(const RedisOrder& wanted, bool has_begun, const Sight& si
   if (const std::string was = std::exchange(notes_.text, to_text(past_)); was == notes_.text)
     return;
   notes_.writer =
-      std::async([this, text = notes_.text] { return directory_.replace(kPastName, text); });
+      std::async([this, text = notes_.text] { return directory_.replace(saved::kPast, text); });
 }
 
 // Replicas keep their backlogs, too, since any of them may lead when the split ends.
@@ -329,10 +325,9 @@ void Merges::give_up_saving(Instant now, const std::string& why) {
 }
 
 bool Merges::is_discarded(const merge::Split& split) {
-  if (rejoin_.given_up == kNever || directory_.read(merge::kDiscardName) != split.id())
+  if (rejoin_.given_up == kNever || directory_.read({merge::kDiscardName}) != split.id())
     return false;
-  std::error_code ignored;
-  std::filesystem::remove(data_dir_ / merge::kDiscardName, ignored);
+  (void)directory_.remove({merge::kDiscardName});
   merge::report_failure(progress_, split.id(), rejoin_.why + "; discarded by command", "nowhere");
   custody_.on_saved(split.end);
   return true;

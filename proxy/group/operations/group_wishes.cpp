@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "conf/split_epoch.h"
+#include "conf/defects.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/group/group.h"
@@ -68,7 +69,7 @@ std::string Group::conflict(OperationKind kind) const {
 
 // --- wishes, which leadership carries out --------------------------------------------------------
 
-void Group::ask(Wish wish, const Operations::Answer& answer) {
+void Group::ask(Wish wish, const Operations::Answer& answer, std::optional<Duration> retry_for) {
   Operations::Answer logged = logged_wish(wish, answer);
   if (wish.kind == Wish::Kind::kSwitchOver && !after_leave()) {
     for (const config::Note& note : config_.notes()) {
@@ -76,7 +77,7 @@ void Group::ask(Wish wish, const Operations::Answer& answer) {
     }
     if (!wish.node.empty()) wish.node = member_at(wish.node);
   }
-  pursue(std::move(wish), std::move(logged));
+  pursue(std::move(wish), std::move(logged), retry_for);
 }
 
 void Group::step_down(Operations::Answer answer, std::optional<Duration> retry_for) {
@@ -206,6 +207,9 @@ void Group::end_restore() {
 
 RestoreProgress Group::restore_progress() const {
   RestoreProgress progress = leadership_.restore_progress(clock_now());
+  if (defective(Defect::kRestoreNotCounted) && progress.stage > RestoreProgress::Stage::kAsking &&
+      progress.stage != RestoreProgress::Stage::kFailed && !leading())
+    return {.stage = RestoreProgress::Stage::kDone, .durable = true};
   // Redis is given no file before GroupState::restoring is on the disk.
   if (progress.stage != RestoreProgress::Stage::kFenced || has_say()) return progress;
   return {RestoreProgress::Stage::kFailed, participation_.why_no_say()};

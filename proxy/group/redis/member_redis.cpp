@@ -8,11 +8,6 @@
 #include "proxy/redis/handshake.h"
 
 namespace azimuth {
-namespace {
-
-constexpr const char* kDivergenceName = "redis.applied";
-
-}  // namespace
 
 MemberRedis::MemberRedis(std::optional<RedisSettings> settings, const ClusterSettings& cluster,
                          Lease& lease)
@@ -45,7 +40,7 @@ void MemberRedis::start(uv_loop_t* loop, const Endpoint& announced, const StateF
   aof_mark_ = std::make_unique<AofMarkFile>(state);
   control_->pilot().set_aof_mark(aof_mark_->mark());
   directory_ = &state;
-  divergence_ = state.read(kDivergenceName);
+  divergence_ = state.read(saved::kDivergence);
   control_->pilot().set_divergence(divergence_);
   control_->set_tls(tls);
   control_->start();
@@ -74,7 +69,7 @@ MemberRedis::Changes MemberRedis::refresh_facts(const LocalRedis& facts) {
   aof_mark_->set(control_->pilot().aof_mark());
   if (divergence_ != control_->pilot().divergence()) {
     divergence_ = control_->pilot().divergence();
-    const Outcome saved = directory_->replace(kDivergenceName, divergence_);
+    const Outcome saved = directory_->replace(saved::kDivergence, divergence_);
     if (!saved.ok()) log_warning("divergence_not_saved", {{"reason", saved.error().message}});
   }
   if (facts.done == OrderKind::kLead) {

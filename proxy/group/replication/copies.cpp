@@ -2,6 +2,7 @@
 
 #include <variant>
 
+#include "conf/defects.h"
 #include "conf/limits.h"
 
 namespace azimuth {
@@ -55,7 +56,8 @@ bool Copies::on_message(Instant now, const std::string& from, const GroupMessage
 }
 
 void Copies::publish() {
-  const Position safe = offset_.get();
+  Position safe = offset_.get();
+  if (defective(Defect::kSafeBeforeFirstCopy)) safe.epoch = offset_.epoch();
   if (safe != safe_.get()) safe_.set(safe);
 }
 

@@ -6,13 +6,12 @@
 namespace azimuth {
 namespace {
 
-constexpr const char* kSourceMarkFile = "source";
 constexpr const char* kSourceMarkOver = "over";
 
 }  // namespace
 
 SourceMark load_source_mark(const StateFile& file) {
-  const std::string text = file.read(kSourceMarkFile);
+  const std::string text = file.read(saved::kSourceMark);
   SourceMark mark;
   mark.over = text == kSourceMarkOver;
   if (mark.over) return mark;
@@ -28,7 +27,7 @@ SourceMark load_source_mark(const StateFile& file) {
 }
 
 Outcome save_source_mark(const StateFile& file, const SourceMark& mark) {
-  if (mark.over) return file.replace(kSourceMarkFile, kSourceMarkOver);
+  if (mark.over) return file.replace(saved::kSourceMark, kSourceMarkOver);
   std::string text = mark.address + " " + std::to_string(mark.members);
   if (const std::optional<TakeoverTerms>& terms = mark.committed) {
     text += " committed";
@@ -36,7 +35,7 @@ Outcome save_source_mark(const StateFile& file, const SourceMark& mark) {
     if (terms->without_source) text += " without-source";
     if (terms->keep_source) text += " keep-source";
   }
-  return file.replace(kSourceMarkFile, text);
+  return file.replace(saved::kSourceMark, text);
 }
 
 std::uint32_t founding_members(const Settings& settings, const StateFile& file) {

@@ -3,14 +3,13 @@
 #include <algorithm>
 #include <utility>
 
+#include "conf/defects.h"
 #include "proxy/base/log.h"
 #include "proxy/group/takeover/source_watch.h"
 
 namespace azimuth {
 namespace {
 
-// One user a line, as in ACL LIST.
-constexpr const char* kOwedUsersName = "source.users";
 constexpr std::size_t kUsersRefusalBytesMax = 160;
 constexpr Duration kRecordPauseMin = milliseconds(100);
 constexpr Duration kRecordPauseMax = seconds(30);
@@ -33,7 +32,7 @@ SourceUsers::SourceUsers(uv_loop_t* loop, const Settings& settings, const TlsCon
              {[this](const Endpoint&, bool) { return questions(); },
               [this](const PolledServer&, const PolledServer::Round& round) { on_replies(round); },
               [](const PolledServer&, Contact, const std::string&) {}}) {
-  const std::string text = file.load_bytes(kOwedUsersName, kSourceReplyBytesMax).value_or("");
+  const std::string text = file.read(saved::kSourceUsers);  // one user a line, as in ACL LIST
   owed_ = read_users(config::split(text, '\n'));
 }
 
@@ -107,7 +106,7 @@ bool SourceUsers::owe(const UserRules& users) {
     for (const std::string& rule : rules) text += " " + rule;
     text += '\n';
   }
-  if (owed != owed_ && !file_.replace(kOwedUsersName, text).ok()) return false;
+  if (owed != owed_ && !file_.replace(saved::kSourceUsers, text).ok()) return false;
   owed_ = std::move(owed);
   return true;
 }
@@ -127,12 +126,9 @@ void SourceUsers::on_round(Instant now, const GroupView& view) {
 
 // The record also lists deleted users, so a user that an operator has deleted does not return.
 void SourceUsers::drop_recorded() {
-  const auto bytes = file_.load_bytes("cluster.config", 16 * config::kRecordBytesMax);
-  const Result<config::Store> saved = config::Store::load(bytes.value_or(""), config_.cipher());
-  if (!saved.ok()) return;
   UserRules left = owed_;
   std::erase_if(left, [&](const auto& user) {
-    return saved->record.find({config::Kind::kUser, user.first}) != nullptr;
+    return config_.record().find({config::Kind::kUser, user.first}) != nullptr;
   });
   owe(left);
 }
@@ -140,6 +136,7 @@ void SourceUsers::drop_recorded() {
 // The record takes each user from the primary's Redis, which loses its users when it restarts. So
 // the users are copied once more first.
 void SourceUsers::take_up_duty() {
+  if (defective(Defect::kSourceUsersDropped) && epoch_ > 1) return;
   recording_ = true;
   copy(owed_);
 }

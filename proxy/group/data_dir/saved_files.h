@@ -1,0 +1,58 @@
+// The files that a node of a cluster keeps in its data_dir, and the rules for each. Tails,
+// snapshots and losers.jsonl belong to proxy/merge. A file with a secret gets its cipher from
+// KeyChange::cipher().
+#pragma once
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+
+#include "conf/limits.h"
+#include "health/config/record.h"
+#include "health/leadership/group_state.h"
+
+namespace azimuth {
+
+struct SavedFile {
+  const char* name;
+  std::size_t bytes_max = kGroupStateFileBytesMax;
+  // Set if damage keeps the node from starting: why, and what the operator should do. Any other
+  // file that is damaged counts as missing.
+  const char* if_damaged = nullptr;
+};
+
+namespace saved {
+
+// A node that has lost its promises is safe to start as a new one, since it waits before it votes.
+inline constexpr SavedFile kState{
+    "group.state", kGroupStateFileBytesMax,
+    "This node does not start, since it might vote twice in one election. Put a copy of the file "
+    "back that is known to be the latest; or, if there is none, move the file away: the node then "
+    "joins as one that knows nothing"};
+inline constexpr SavedFile kMembers{"group.members"};
+// The size allows for the record, the changes appended to it, and the notes on each user.
+inline constexpr SavedFile kConfig{
+    "cluster.config", 16 * config::kRecordBytesMax,
+    "Move it away: the node then fetches the cluster's users and settings from the primary"};
+inline constexpr SavedFile kAofMark{"aof.mark"};
+inline constexpr SavedFile kAofReached{"aof.reached"};
+inline constexpr SavedFile kAofSize{"aof.size"};
+inline constexpr SavedFile kDivergence{"redis.applied"};
+inline constexpr SavedFile kReign{"merge.reign"};
+inline constexpr SavedFile kPast{"merge.past"};
+inline constexpr SavedFile kFormerKeys{"former.keys"};
+inline constexpr SavedFile kSourceMark{"source"};
+inline constexpr SavedFile kSourceUsers{"source.users", 64 * kMiB};
+inline constexpr SavedFile kFoundSettings{"redis.found"};
+inline constexpr SavedFile kLeft{"left"};
+inline constexpr SavedFile kLeaveState{
+    "leave.state", 2 * kMiB,
+    "This node cannot tell whether its cluster was dissolved. If it was not, remove the file"};
+
+// The files that are removed before a node of a dissolved cluster may join a new one. kLeaveState
+// comes last, so that a start which was interrupted removes the rest next time.
+inline constexpr std::array kOfCluster{kState,      kMembers, kConfig, kAofMark,     kAofReached, kAofSize,
+                                       kDivergence, kReign,   kPast,   kSourceUsers, kLeaveState};
+
+}  // namespace saved
+}  // namespace azimuth
