@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "conf/plain_text.h"
 #include "conf/quoted.h"
 #include "health/config/cluster_config.h"
 

@@ -31,7 +31,6 @@ using Command = std::vector<std::string>;
 // The user on which the leader tries rules. It exists for a moment, and cannot log in.
 inline constexpr const char* kTrialUser = "azimuth-trial";
 
-// A line for the log.
 class LocalConfig {
  public:
   // Whether a client may be changing a name at this Redis right now.

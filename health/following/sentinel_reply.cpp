@@ -1,9 +1,11 @@
-#include "health/following/sentinel_reply.h"
-
+// What one Sentinel says about a group, read from its RESP2 replies. Pure.
+//
+// Source: addReplySentinelRedisInstance and sentinelGetCurrentMasterAddress in Redis's sentinel.c.
 #include <optional>
 
 #include "health/base/announced_address.h"
 #include "health/base/numbers.h"
+#include "health/following/sentinel_panel.h"
 #include "session/reply_framer.h"
 #include "session/request_framer.h"
 

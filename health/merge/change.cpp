@@ -8,7 +8,6 @@
 #include <utility>
 
 #include "conf/names.h"
-#include "health/merge/reason.h"
 #include "health/merge/record.h"
 
 namespace azimuth::merge {

@@ -14,6 +14,31 @@
 
 namespace azimuth::merge {
 
+// Why a value is in the file of losers; examples/manual/splits.md explains each.
+namespace reason {
+inline constexpr std::string_view kSuperseded = "superseded";
+inline constexpr std::string_view kConflict = "conflict";
+inline constexpr std::string_view kExcluded = "excluded";
+inline constexpr std::string_view kForbidden = "forbidden";
+inline constexpr std::string_view kUnknownCommand = "unknown-command";
+inline constexpr std::string_view kRenumbered = "renumbered";
+inline constexpr std::string_view kFinished = "finished";
+inline constexpr std::string_view kNotCarried = "not-carried";
+inline constexpr std::string_view kQuorumListeners = "quorum-listeners";
+// The name of kQuorumListeners in older files.
+inline constexpr std::string_view kUnacknowledged = "unacknowledged";
+inline constexpr std::string_view kUnverified = "unverified";
+inline constexpr std::string_view kUnmerged = "unmerged";
+inline constexpr std::string_view kInherited = "inherited";
+inline constexpr std::string_view kRefused = "refused";
+inline constexpr std::string_view kTooLarge = "too-large";
+
+inline constexpr std::array kAll = {kSuperseded,      kConflict,       kExcluded,   kForbidden,
+                                    kUnknownCommand,  kRenumbered,     kFinished,   kNotCarried,
+                                    kQuorumListeners, kUnacknowledged, kUnverified, kUnmerged,
+                                    kInherited,       kRefused,        kTooLarge};
+}  // namespace reason
+
 // The numbers are stored in files.
 enum class Kind : std::uint8_t {
   kNone,  // there is no such key; as a write, its deletion
@@ -54,9 +79,10 @@ void append_commands(std::vector<Command>& commands, const std::string& key, con
 // Whose change of a key this is. A key that several units wrote has a change for each.
 struct Share {
   UnitId unit = 0;
-  bool atomic = false;        // else it has only single writes, which came after a unit
-  bool stands_alone = false;  // single writes have replaced the unit's; they are never filed with it
-  bool leaves_ttl = false;    // other units changed the key's TTL
+  bool atomic = false;  // else it has only single writes, which came after a unit
+  bool stands_alone =
+      false;                // single writes have replaced the unit's; they are never filed with it
+  bool leaves_ttl = false;  // other units changed the key's TTL
   std::vector<UnitId> builds_on = {};  // the units that incremented the same counters just before
 };
 

@@ -10,7 +10,6 @@
 #include <vector>
 
 #include "health/merge/change.h"
-#include "health/merge/reason.h"
 
 namespace azimuth::merge {
 

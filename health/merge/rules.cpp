@@ -6,7 +6,6 @@
 
 #include "conf/letters.h"
 #include "health/merge/job_queues.h"
-#include "health/merge/stream_rules.h"
 
 namespace azimuth::merge {
 namespace {

@@ -18,6 +18,9 @@ namespace azimuth::merge {
 Plan plan_merge(const Change& change, const Touch& winner, const Present& present,
                 const std::string& marker);
 
+// Adds to `plan` for a stream (stream_rules.cpp). The writes of `change` are the loser's commands.
+void plan_stream(const Change& change, const Touch& winner, const Present& present, Plan& plan);
+
 // The plan that only files a change.
 Plan plan_filing(const Change& change, std::string_view why);
 

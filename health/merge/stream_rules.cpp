@@ -1,5 +1,8 @@
-#include "health/merge/stream_rules.h"
-
+// The rules for a stream that both sides have written.
+//
+// Invariants: no entry of the winner is removed or skipped. No group is given an entry again that
+// it has acknowledged on the loser, unless that entry is older than the fork and the group cannot
+// be moved past it. Pure.
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
@@ -12,6 +15,7 @@
 
 #include "conf/letters.h"
 #include "health/base/numbers.h"
+#include "health/merge/rules.h"
 
 namespace azimuth::merge {
 namespace {

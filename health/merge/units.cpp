@@ -7,7 +7,6 @@
 #include <string>
 
 #include "conf/letters.h"
-#include "health/merge/reason.h"
 
 namespace azimuth::merge {
 namespace {

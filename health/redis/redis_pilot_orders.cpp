@@ -2,6 +2,7 @@
 #include <string>
 #include <utility>
 
+#include "conf/names.h"
 #include "health/base/numbers.h"
 #include "health/redis/redis_pilot_machine.h"
 
@@ -331,6 +332,11 @@ void RedisPilot::leave(Instant now) {
                 : "its settings are put back, except repl-backlog-size; min-replicas-to-write "
                   "stays 999999, so that it takes no writes behind azimuth's back");
   m.left = m.asked.empty();
+}
+
+std::string_view to_string(OrderKind kind) {
+  constexpr std::array<std::string_view, 4> kNames = {"fence", "follow", "lead", "stand"};
+  return name_of(kNames, kind);
 }
 
 }  // namespace azimuth

@@ -8,6 +8,7 @@
 #pragma once
 
 #include <cstdint>
+#include <utility>
 
 #include "conf/instant.h"
 #include "health/base/backoff.h"
@@ -19,9 +20,16 @@ class CopyRetry {
   // The source has answered that it will copy.
   void on_copy() { under_way_ = true; }
   // The replica goes on from what it has.
-  void on_taken();
+  void on_taken() {
+    under_way_ = false;
+    failures_ = 0;
+    pauses_.reset();
+  }
   // The connection has ended, or been refused. `random`: any 64 random bits.
-  void on_end(Instant now, std::uint64_t random);
+  void on_end(Instant now, std::uint64_t random) {
+    if (!std::exchange(under_way_, false)) return;
+    if (++failures_ > 1) next_at_ = now + pauses_.next(random);
+  }
   // Ended for a reason of this node's own: that says nothing about the copy.
   void on_called_off() { under_way_ = false; }
 

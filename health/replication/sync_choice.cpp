@@ -4,7 +4,7 @@
 
 #include "conf/letters.h"
 #include "conf/limits.h"
-#include "health/base/wire.h"
+#include "health/base/codec.h"
 #include "session/info_fields.h"
 
 namespace azimuth {
@@ -12,15 +12,15 @@ namespace azimuth {
 std::string_view to_string(SyncHow how) { return how == SyncHow::kPartial ? "partial" : "full"; }
 
 std::optional<SyncHistory> read_sync_history(std::string_view info) {
-  const InfoFields fields(info);
+  const InfoFields lines(info);
   SyncHistory history;
-  fields.read("master_replid", history.replid);
-  fields.read("master_replid2", history.replid2);
-  fields.read("second_repl_offset", history.second_offset);
-  fields.read_flag("repl_backlog_active", history.backlog);
-  fields.read("repl_backlog_first_byte_offset", history.first_byte);
-  fields.read("repl_backlog_histlen", history.held_bytes);
-  if (history.replid.empty() || !fields.read("master_repl_offset", history.end)) return {};
+  lines.read("master_replid", history.replid);
+  lines.read("master_replid2", history.replid2);
+  lines.read("second_repl_offset", history.second_offset);
+  lines.read_flag("repl_backlog_active", history.backlog);
+  lines.read("repl_backlog_first_byte_offset", history.first_byte);
+  lines.read("repl_backlog_histlen", history.held_bytes);
+  if (history.replid.empty() || !lines.read("master_repl_offset", history.end)) return {};
   return history;
 }
 
@@ -78,40 +78,23 @@ std::string explain(const SyncChoice& choice) {
   return {};
 }
 
-std::string encode(const SyncNote& note) {
-  WireWriter out;
-  out.u8(static_cast<std::uint8_t>(note.kind));
-  out.u8(static_cast<std::uint8_t>(note.choice.how));
-  out.u8(static_cast<std::uint8_t>(note.choice.reason));
-  out.number(note.choice.asked);
-  out.number(note.choice.bound);
-  out.number(note.choice.missing_bytes);
-  out.number(note.ahead);
-  out.text(note.busy);
-  out.number(note.permille);
-  out.boolean(note.about);
-  out.boolean(note.too_old);
-  return out.take();
+void fields(auto& codec, MaybeConst<SyncNote> auto& m) {
+  codec.byte(m.kind, SyncNote::Kind::kShare), codec.byte(m.choice.how, SyncHow::kFull);
+  codec.byte(m.choice.reason, UINT8_MAX);
+  codec(m.choice.asked, m.choice.bound, m.choice.missing_bytes, m.ahead);
+  codec.text(m.busy, kNameBytesMax), codec.number(m.permille, 1000);
+  if (codec.more()) codec(m.about);
+  if (codec.more()) codec(m.too_old);
 }
 
+std::string encode(const SyncNote& note) { return to_wire(note); }
+
 std::optional<SyncNote> decode_sync_note(std::string_view payload) {
-  WireReader in(payload);
-  SyncNote note;
-  const std::uint8_t kind = in.u8(), how = in.u8(), reason = in.u8();
-  note.choice.asked = in.number();
-  note.choice.bound = in.number();
-  note.choice.missing_bytes = in.number();
-  note.ahead = static_cast<std::uint32_t>(in.number(UINT32_MAX));
-  note.busy = in.text(kNameBytesMax);
-  note.permille = static_cast<std::uint32_t>(in.number(1000));
-  if (in.ok() && !in.at_end()) note.about = in.boolean();
-  if (in.ok() && !in.at_end()) note.too_old = in.boolean();
-  if (!in.ok() || kind < 1 || kind > 3 || how < 1 || how > 2) return std::nullopt;
-  note.kind = static_cast<SyncNote::Kind>(kind);
-  note.choice.how = static_cast<SyncHow>(how);
+  std::optional<SyncNote> note = from_wire<SyncNote>(payload);
+  if (!note || note->kind < SyncNote::Kind::kChosen || note->choice.how < SyncHow::kPartial)
+    return {};
   // A reason of a newer release is one that we cannot put into words.
-  const bool known = reason <= static_cast<std::uint8_t>(SyncReason::kNoBacklog);
-  note.choice.reason = known ? static_cast<SyncReason>(reason) : SyncReason::kUnknown;
+  if (note->choice.reason > SyncReason::kNoBacklog) note->choice.reason = SyncReason::kUnknown;
   return note;
 }
 

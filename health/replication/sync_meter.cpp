@@ -98,14 +98,9 @@ void SyncMeter::on_line(std::string_view line) {
 
 void SyncMeter::copy(std::string_view bytes) {
   bytes_ += bytes.size();
-  if (mark_.size() == 0) {
-    if (bytes_ < total_) return;
-    bytes_ = total_;
-    phase_ = Phase::kCopied;
-    return;
-  }
-  if (!mark_.feed(bytes)) return;
-  bytes_ -= mark_.size();
+  const bool marked = mark_.size() != 0;
+  if (marked ? !mark_.feed(bytes) : bytes_ < total_) return;
+  bytes_ = marked ? bytes_ - mark_.size() : total_;
   phase_ = Phase::kCopied;
 }
 

@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "proxy/base/log.h"
-#include "proxy/control/admin/info_section.h"
 #include "proxy/control/reload/places.h"
 #include "proxy/control/reload/reload.h"
 #include "proxy/data/worker.h"
@@ -64,10 +63,7 @@ Control::Control(Process& process, const RunOptions& options,
     if (node.cluster) hide_users_and_clients(*node.cluster);
     return status_json(node, metrics());
   };
-  process_.info_section = [this] {
-    NodeReport node = board_.read();
-    return info_section(node, add_up(metrics()));
-  };
+  process_.info_section = [this] { return info_section(board_.read(), metrics()); };
 }
 
 Control::~Control() {
@@ -127,8 +123,6 @@ void Control::worker_ended(size_t index) {
   });
 }
 
-void Control::post(std::function<void()> task) { mailbox_.post(std::move(task)); }
-
 void Control::on_tick() {
   event_log().on_tick();
   free_memory_.on_tick(uv_now(&loop_));
@@ -151,13 +145,25 @@ void Control::on_signal(int number) {
 }
 
 // A worker whose loop has ended reads no mail any more.
-void Control::for_each_live_worker(const std::function<void(Worker&)>& task) {
+void Control::post_to_workers(const std::function<void(Worker&)>& task) {
   for (size_t i = 0; i < process_.workers.size(); ++i) {
-    if (!pulses_.ended(i)) task(*process_.workers[i]);
+    if (!pulses_.ended(i)) process_.workers[i]->post(task);
   }
 }
 
 // --- the local Redis ---------------------------------------------------------------------------
+
+void Control::supervise(SupervisedRedis& redis) {
+  supervised_ = &redis;
+  supervision_ = std::make_unique<Supervision>(&loop_, redis, *settings_->redis);
+  if (group_) return;
+  process_.shared_config.ask = [this](config::Request request, Duration within,
+                                      ConfigKeeper::TakeVerdict take) {
+    post([this, request = std::move(request), within, take = std::move(take)] {
+      supervision_->request(request, within, topology_->epoch, take);
+    });
+  };
+}
 
 void Control::start_watch(const SocketAddress& redis) {
   const std::optional<RedisSettings> watched = watched_redis();
@@ -170,9 +176,7 @@ void Control::start_watch(const SocketAddress& redis) {
   };
   hooks.on_address = [this](const SocketAddress& address) { on_redis_address(address); };
   hooks.on_commands = [this](const std::shared_ptr<const ExtraCommands>& extra) {
-    for_each_live_worker([&extra](Worker& worker) {
-      worker.post([extra](Worker& each) { each.set_extra_commands(extra); });
-    });
+    post_to_workers([extra](Worker& each) { each.set_extra_commands(extra); });
   };
   if (settings_->cluster) {
     hooks.on_direct_clients = [this](DirectClients found) {
@@ -188,26 +192,12 @@ void Control::start_watch(const SocketAddress& redis) {
 }
 
 void Control::on_redis_event(const RedisEvent& event) {
-  LogLevel level = LogLevel::kInfo;
-  switch (event.kind) {
-    case RedisEventKind::kDown:
-    case RedisEventKind::kStuck:
-    case RedisEventKind::kLoading:
-    case RedisEventKind::kRefused:
-    case RedisEventKind::kWritesFail:
-      level = LogLevel::kWarn;
-      break;
-    case RedisEventKind::kUp:
-    case RedisEventKind::kRestarted:
-    case RedisEventKind::kLoaded:
-    case RedisEventKind::kRoleChanged:
-    case RedisEventKind::kLineageChanged:
-    case RedisEventKind::kAccepted:
-    case RedisEventKind::kWritesPass:
-      break;
-  }
+  using enum RedisEventKind;
+  constexpr std::array kTroubles = {kDown, kStuck, kLoading, kRefused, kWritesFail};
+  const bool is_trouble = std::ranges::count(kTroubles, event.kind) != 0;
+  const LogLevel level = is_trouble ? LogLevel::kWarn : LogLevel::kInfo;
   const std::string address = to_string(watched_redis()->address);
-  if (event.kind == RedisEventKind::kUp) {
+  if (event.kind == kUp) {
     const RedisState& state = watch_->probe().state();
     log_event(level, to_string(event.kind),
               {{"addr", address},
@@ -217,7 +207,7 @@ void Control::on_redis_event(const RedisEvent& event) {
     if (const std::string hint = trouble_with_mode(); !hint.empty()) {
       log_warning("redis_is_cluster_node", {{"advice", hint}});
     }
-  } else if (event.kind == RedisEventKind::kRefused && event.reason.starts_with("NOAUTH")) {
+  } else if (event.kind == kRefused && event.reason.starts_with("NOAUTH")) {
     log_event(level, to_string(event.kind),
               {{"addr", address},
                {"reason", event.reason},
@@ -254,9 +244,7 @@ void Control::watch_machine() {
   const uint64_t silent_ms = watch_ ? watch_->machine_silent_ms() : 0;
   if (silent_ms == 0 || silent_ms + kTickMs <= settings_->hold.timeout_ms) return;
   watch_->give_up_machine("its machine has not answered for " + std::to_string(silent_ms) + " ms");
-  for_each_live_worker([silent_ms](Worker& worker) {
-    worker.post([silent_ms](Worker& each) { each.backend().on_machine_gone(silent_ms); });
-  });
+  post_to_workers([silent_ms](Worker& each) { each.backend().on_machine_gone(silent_ms); });
 }
 
 // --- reload ------------------------------------------------------------------------------------
@@ -336,9 +324,7 @@ std::pair<size_t, size_t> Control::put_in_force(const Settings& wanted) {
   set_log_level(settings_->log.level);
   set_silence_rule(SilenceRule::of(*settings_));
   front_door_.set_settings(*settings_);
-  for_each_live_worker([&applied](Worker& worker) {
-    worker.post([applied](Worker& each) { each.apply_settings(applied); });
-  });
+  post_to_workers([applied](Worker& each) { each.apply_settings(applied); });
   if (watch_) watch_->set_settings(*watched_redis());
   if (supervision_) supervision_->set_login(*settings_->redis);
   if (following_) following_->set_settings(*settings_);
@@ -358,10 +344,8 @@ std::pair<size_t, size_t> Control::put_in_force(const Settings& wanted) {
 
 void Control::set_certificates(std::shared_ptr<const LinkCertificates> certificates) {
   if (!certificates_.replace(std::move(certificates))) return;
-  for_each_live_worker([this](Worker& worker) {
-    worker.post([fresh = certificates_.current()](Worker& each) {
-      if (each.peers().links() != nullptr) each.peers().links()->set_certificates(fresh);
-    });
+  post_to_workers([fresh = certificates_.current()](Worker& each) {
+    if (each.peers().links() != nullptr) each.peers().links()->set_certificates(fresh);
   });
   certificates_.log_current();
 }
@@ -392,17 +376,15 @@ void Control::drain(int number) {
   log_warning("drain_cut_short", {{"signal", name_of_signal(number)}});
   drain_workers();
   shutdown_.hurry(now_ms);
-  for_each_live_worker([](Worker& worker) {
-    worker.post([](Worker& each) {
-      each.clients().for_each(
-          [&each](Client& client) { each.clients().cut(client, CutReason::kDrain); });
-    });
+  post_to_workers([](Worker& each) {
+    each.clients().for_each(
+        [&each](Client& client) { each.clients().cut(client, CutReason::kDrain); });
   });
 }
 
 void Control::drain_workers() {
   shutdown_.end_step_down();
-  for_each_live_worker([](Worker& worker) { worker.post([](Worker& each) { each.drain(); }); });
+  post_to_workers([](Worker& each) { each.drain(); });
 }
 
 void Control::check_drain() {

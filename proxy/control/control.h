@@ -38,7 +38,7 @@
 #include "proxy/control/reload/password_trial.h"
 #include "proxy/control/run.h"
 #include "proxy/control/shutdown.h"
-#include "proxy/control/system/free_memory.h"
+#include "proxy/control/system/memory.h"
 #include "proxy/control/worker_pulses.h"
 #include "proxy/group/follow/followed.h"
 #include "proxy/live/site.h"
@@ -73,10 +73,10 @@ class Control {
   void worker_ended(size_t index);
 
  private:
-  void post(std::function<void()> task);
+  void post(std::function<void()> task) { mailbox_.post(std::move(task)); }
   void on_tick();
   void on_signal(int number);
-  void for_each_live_worker(const std::function<void(Worker&)>& task);
+  void post_to_workers(const std::function<void(Worker&)>& task);
 
   void start_watch(const SocketAddress& redis);
   void on_redis_event(const RedisEvent& event);
@@ -102,16 +102,10 @@ class Control {
   void make_group(Membership membership);
   void set_topology(const std::shared_ptr<const Topology>& topology);
   void step_down();
-
-  // control_operations.cpp
   void ask(const Wish& wish, const Operations::Answer& answer);
   void take_over(std::string_view query, const Operations::Answer& answer);
-  std::optional<AdminResponse> admin_action(std::string_view path, std::string_view query);
-
-  // control_config.cpp
-  Settings with_supervised_login(Settings wanted);
-  void use_password(const std::string& password);
   void align(const Operations::Answer& answer);
+  std::optional<AdminResponse> admin_action(std::string_view path, std::string_view query);
 
   // control_follow.cpp
   void make_following(const FollowSettings& follow);
@@ -131,6 +125,8 @@ class Control {
   void read_users();
   void read_password();
   void try_password();
+  Settings with_supervised_login(Settings wanted);
+  void use_password(const std::string& password);
   void start_listener_secrets();
   void on_listener_secret(size_t listener, const ListenerSecret& secret);
   void on_secret_judged(size_t listener, uint32_t number, const std::string& refusal);
@@ -143,15 +139,13 @@ class Control {
   std::optional<backup::Way> way_to(const Member* member);
   backup::Surroundings surroundings();
 
-  // control_findings.cpp
-  void gather_findings();
-  Findings findings() const;
-
   // control_status.cpp
   AdminResponse admin_response(std::string_view path);
   bool may_operate(std::string_view authorization);
   NodeReport node_status();
   NodeReport status_without_secrets();
+  Findings findings() const;
+  void gather_findings();
   void refresh_board();
   std::vector<const WorkerMetrics*> metrics() const;
   void append_links(ClusterReport& report) const;
@@ -174,7 +168,7 @@ class Control {
   std::unique_ptr<RedisWatch> watch_;
   std::unique_ptr<MovingRedis> moving_;       // null unless a single Redis is known by a host name
   SocketAddress redis_address_;               // as last sent to the workers
-  std::string redis_listens_at_;              // while Redis is down: see redis_listener.h
+  std::string redis_listens_at_;              // while Redis is down: listening_elsewhere()
   std::unique_ptr<GroupWiring> wiring_;       // null without a cluster
   Group* group_ = nullptr;                    // the one of wiring_
   std::unique_ptr<Followed> following_;       // null without [follow] or [shards]

@@ -53,8 +53,7 @@ void Control::follow_name() {
   const Endpoint& name = settings_->redis->address;
   if (name.kind == Endpoint::Kind::kUnix || numeric_address(name)) return;
   MovingRedis::Hooks hooks;
-  hooks.probe = [this]() -> const RedisProbe& { return watch_->probe(); };
-  hooks.answered = [this] { return watch_->answered(); };
+  hooks.watch = [this]() -> const RedisWatch& { return *watch_; };
   hooks.watched = [this] { return redis_address_; };
   hooks.move_watch = [this] {
     post([this] {
@@ -62,8 +61,7 @@ void Control::follow_name() {
     });
   };
   hooks.move_clients = [this] {
-    for_each_live_worker(
-        [](Worker& worker) { worker.post([](Worker& each) { each.backend().follow_name(); }); });
+    post_to_workers([](Worker& each) { each.backend().follow_name(); });
   };
   moving_ = std::make_unique<MovingRedis>(&loop_, name, std::move(hooks));
 }

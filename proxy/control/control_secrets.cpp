@@ -8,7 +8,6 @@
 #include "proxy/base/log.h"
 #include "proxy/control/control.h"
 #include "proxy/control/reload/places.h"
-#include "proxy/control/reload/users_folder.h"
 #include "proxy/data/worker.h"
 
 namespace azimuth {
@@ -126,6 +125,24 @@ void Control::try_password() {
   apply(wanted);
 }
 
+// Outside a cluster, a new redis.password is for the clients, and is in force at once.
+Settings Control::with_supervised_login(Settings wanted) {
+  if (supervised_ == nullptr || !wanted.redis) return wanted;
+  const std::string& password = wanted.redis->password;
+  if (!group_ && !password.empty() && password != supervised_->configured().password) {
+    supervision_->require_password(password);
+  }
+  wanted.redis = supervised_->adopt(*wanted.redis);
+  return wanted;
+}
+
+void Control::use_password(const std::string& password) {
+  if (password == settings_->redis->password) return;
+  Settings wanted = *settings_;
+  wanted.redis->password = password;
+  put_in_force(wanted);
+}
+
 // --- listeners that log in for their clients ---------------------------------------------------
 
 void Control::start_listener_secrets() {
@@ -137,10 +154,8 @@ void Control::start_listener_secrets() {
 }
 
 void Control::on_listener_secret(size_t listener, const ListenerSecret& secret) {
-  for_each_live_worker([&](Worker& worker) {
-    worker.post(
-        [listener, secret](Worker& each) { each.backend().login().set_secret(listener, secret); });
-  });
+  post_to_workers(
+      [listener, secret](Worker& each) { each.backend().login().set_secret(listener, secret); });
   if (listener != lent_.listener) return refresh_board();
   try_password();  // the secret before, whose verdict may not have been looked at yet
   lent_.newest = secret;

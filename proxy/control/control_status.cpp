@@ -1,10 +1,12 @@
 // What the node says about itself: the admin pages on the control thread, and the board that the
 // workers read.
 #include <algorithm>
+#include <utility>
 
 #include "proxy/base/clock.h"
 #include "proxy/control/admin/admin_login.h"
 #include "proxy/control/control.h"
+#include "proxy/control/system/listening.h"
 #include "proxy/data/login_rule.h"
 #include "proxy/data/worker.h"
 
@@ -61,7 +63,7 @@ bool reads_while_cut_off(const Topology& topology, const NodeReport& node) {
 AdminResponse Control::admin_response(std::string_view path) {
   if (path == "/healthz") {
     const std::string sick = pulses_.why_unhealthy(uv_now(&loop_));
-    if (!sick.empty()) return {503, AdminResponse().content_type, "not well: " + sick + "\n"};
+    if (!sick.empty()) return {.status = 503, .body = "not well: " + sick + "\n"};
   }
   if (auto page = site_->serve(path, {admin_->has_password(), admin_->asked_locally()})) {
     return {200, std::string(page->content_type), std::move(page->body)};
@@ -152,6 +154,43 @@ NodeReport Control::status_without_secrets() {
   node.why = trouble_with_login();
   add_reason(node.why, trouble_with_mode());
   return node;
+}
+
+// `azimuth doctor` gathers the same findings by itself.
+Findings Control::findings() const {
+  Findings all = group_ ? group_->findings() : Findings{};
+  if (wiring_) {
+    if (auto refused = wiring_->syncs().login_refusal(clock_now()))
+      all.push_back(std::move(*refused));
+  }
+  const RedisPilot* const pilot = group_ ? group_->pilot() : nullptr;
+  const std::optional<RedisSettings> redis = watched_redis();
+  if (!redis || !watch_) return all;
+  const std::string address = to_string(redis->address);
+  if (watch_->probe().status() == RedisStatus::kDown) {
+    if (watch_->trouble().empty()) return all;  // it has not been tried yet
+    all.push_back(runs_redis(*settings_)
+                      ? own_redis_down(redis->command.front(), true, true)
+                      : redis_unreachable(address, watch_->trouble(), redis_listens_at_));
+  } else if (lent_.used) {
+    const std::string& error = watch_->login_error();
+    const std::string listener = to_string(settings_->listen[lent_.listener].address);
+    if (!error.empty()) all.push_back(secret_fails(listener, "Redis refuses the secret: " + error));
+  } else if (!watch_->login_error().empty()) {
+    all.push_back(login_refused(address, watch_->login_error(), group_ != nullptr));
+  } else if (watch_->probe().state().refusal == RedisRefusal::kNoAuth) {
+    all.push_back(login_refused(address, "NOAUTH", group_ != nullptr));
+  } else if (pilot != nullptr && !pilot->trouble().empty()) {
+    all.push_back(command_refused(pilot->trouble()));
+  }
+  return all;
+}
+
+void Control::gather_findings() {
+  if (group_) group_->try_nodes(certificates_.current());
+  const std::optional<RedisSettings> redis = watched_redis();
+  const bool down = redis && watch_ && watch_->probe().status() == RedisStatus::kDown;
+  redis_listens_at_ = down ? listening_elsewhere(redis->address) : "";
 }
 
 // Login problems go into the status, because a client that cannot log in cannot ask for the reason.

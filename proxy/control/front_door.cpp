@@ -2,7 +2,6 @@
 
 #include <netinet/in.h>
 
-#include <algorithm>
 #include <utility>
 
 #include "proxy/base/clock.h"

@@ -4,11 +4,13 @@
 #include <malloc.h>
 #include <pthread.h>
 #include <sys/resource.h>
+#include <sys/un.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <csignal>
 #include <cstdio>
+#include <cstring>
 #include <memory>
 #include <optional>
 #include <thread>
@@ -17,14 +19,12 @@
 #include "proxy/base/log.h"
 #include "proxy/command/handlers.h"
 #include "proxy/control/control.h"
-#include "proxy/control/system/free_memory.h"
 #include "proxy/control/system/listening.h"
-#include "proxy/control/system/memory_limit.h"
-#include "proxy/control/system/supervisor.h"
+#include "proxy/control/system/memory.h"
 #include "proxy/data/worker.h"
 #include "proxy/front/fronts.h"
 #include "proxy/front/resp.h"
-#include "proxy/group/group.h"
+#include "proxy/net/owned_fd.h"
 #include "proxy/net/socket.h"
 #include "proxy/shards/shards.h"
 
@@ -130,6 +130,24 @@ std::vector<std::thread> start_workers(Process& process, Control& control) {
   }
   pthread_sigmask(SIG_SETMASK, &before, nullptr);
   return threads;
+}
+
+// Tells a service manager that waits (systemd's Type=notify) that clients can connect, so that
+// `systemctl start` fails where azimuth does.
+void tell_supervisor_ready() {
+  const char* const name = std::getenv("NOTIFY_SOCKET");
+  sockaddr_un address{};
+  address.sun_family = AF_UNIX;
+  const std::string_view path = name != nullptr ? name : "";
+  if (path.empty() || path.size() >= sizeof(address.sun_path)) return;
+  std::memcpy(address.sun_path, path.data(), path.size());
+  if (path[0] == '@') address.sun_path[0] = '\0';  // an abstract one, which is no file
+  const OwnedFd socket(::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0));
+  if (socket.fd < 0) return;
+  constexpr std::string_view kReady = "READY=1";
+  const auto size = static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + path.size());
+  static_cast<void>(::sendto(socket.fd, kReady.data(), kReady.size(), MSG_NOSIGNAL,
+                             reinterpret_cast<const sockaddr*>(&address), size));
 }
 
 // `supervised` is null without redis.command.

@@ -7,10 +7,7 @@
 
 #include "proxy/base/slowlog.h"
 #include "proxy/control/admin/admin_server.h"
-#include "proxy/control/admin/info_section.h"
-#include "proxy/control/admin/metrics_text.h"
 #include "proxy/control/admin/status.h"
-#include "proxy/control/admin/status_page.h"
 #include "proxy/tools/status_table.h"
 #include "tests/catch.h"
 

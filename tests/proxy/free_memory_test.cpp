@@ -1,6 +1,4 @@
 // Memory that is free goes back to the system once there is little to do.
-#include "proxy/control/system/free_memory.h"
-
 #include <unistd.h>
 
 #include <cstring>
@@ -9,6 +7,7 @@
 #include <vector>
 
 #include "conf/limits.h"
+#include "proxy/control/system/memory.h"
 #include "tests/catch.h"
 
 namespace azimuth::free_memory_test {

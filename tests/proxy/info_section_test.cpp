@@ -1,5 +1,5 @@
 // The `# Azimuth` section of INFO.
-#include "proxy/control/admin/info_section.h"
+#include "proxy/control/admin/status.h"
 
 #include <map>
 #include <memory>

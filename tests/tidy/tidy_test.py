@@ -380,15 +380,12 @@ def check_reference_of_events():
     places += in_source(r"\blog_event\([^;,{]*,([^;,{]*)")
     places += in_source(r'\b(?:events_?\.push_back|on_event)\(\s*\{("\w+")')
     places += in_source(r"\bk\w*Event(?:Names)? = ([^;]*)")
-    places += in_source(r"const what = ([^;]*)", "health/leadership/members.cpp")
     events = set(re.findall(r'"([a-z]\w+)"', " ".join(places)))
     events.update(in_source(r"event=(log_\w+)", "proxy/base/log.cpp"))
     events.update(in_source(r'Level::k\w+, "(\w+)"', "health/operations/scaling.cpp"))
     # Names that are put together. Only the giving side of a copy finds it slow.
     steps = in_source(r'\(name \+ "(_\w+)"', "proxy/group/replication/syncs.cpp")
     events.update({side + step for side in ("sync", "feed") for step in steps} - {"sync_slow"})
-    asked = in_source(r'case Wish::Kind::k\w+:\s+return "(\w+)";', "proxy/control/control_operations.cpp")
-    events.update(name + end for name in asked for end in ("", "_refused"))
     compare("metrics.md", "event", events, listed(table_rows("metrics.md", "Events")), 200)
 
 

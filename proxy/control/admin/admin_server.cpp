@@ -6,23 +6,11 @@
 #include "conf/text.h"
 #include "proxy/base/log.h"
 #include "proxy/control/admin/admin_login.h"
-#include "proxy/control/admin/metrics_text.h"
-#include "proxy/control/admin/status_page.h"
 #include "session/info_fields.h"
 
 namespace azimuth {
 
 namespace {
-
-bool is_probe(const HttpRequest& request) {
-  return request.path == "/healthz" || request.path.starts_with("/readyz");
-}
-
-HttpResponse ask_for_password() {
-  return {.status = 401,
-          .body = "This needs admin.password, with any user name.\n",
-          .headers = {{"WWW-Authenticate", R"(Basic realm="azimuth", charset="UTF-8")"}}};
-}
 
 HttpResponse perform(const AdminServer::Action& action, const HttpRequest& request,
                      bool has_password) {
@@ -64,14 +52,16 @@ HttpResponse answer(const AdminServer::Handler& handler, const AdminServer::Acti
                     const AdminServer::MayOperate& may_operate, AdminServer::Transfers& transfers,
                     const HttpRequest& request, const AdminSettings& settings) {
   const std::string& password = settings.password;
-  if (!is_probe(request) && !is_known_host(settings, request.host)) {
+  const bool is_probe = request.path == "/healthz" || request.path.starts_with("/readyz");
+  if (!is_probe && !is_known_host(settings, request.host)) {
     return {.status = 403, .body = "This Host is not in admin.hosts.\n"};
   }
-  if (!is_probe(request) && !password.empty() &&
-      !proves_password(request.authorization, password)) {
+  if (!is_probe && !password.empty() && !proves_password(request.authorization, password)) {
     // A browser tries without a password first.
     if (!request.authorization.empty()) log_warning("admin_login_failed", {{"addr", request.peer}});
-    return ask_for_password();
+    return {.status = 401,
+            .body = "This needs admin.password, with any user name.\n",
+            .headers = {{"WWW-Authenticate", R"(Basic realm="azimuth", charset="UTF-8")"}}};
   }
   if (request.method == rest::Method::kPost && request.path == "/transfer" &&
       transfers.surroundings && !request.from_page) {
@@ -151,8 +141,7 @@ AdminResponse admin_page(std::string_view path, const AdminSources& sources) {
     return {200, "application/json", status_json(sources.status(), sources.workers) + "\n"};
   }
   if (path == "/metrics") {
-    return {200, std::string(kPrometheusContentType),
-            prometheus_text(sources.status(), sources.workers)};
+    return {200, kPrometheusContentType, prometheus_text(sources.status(), sources.workers)};
   }
   if (path == "/tables") {
     return {200, "text/html; charset=utf-8", status_page(sources.status(), sources.workers)};

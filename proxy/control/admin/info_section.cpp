@@ -1,8 +1,8 @@
-#include "proxy/control/admin/info_section.h"
-
+// The `# Azimuth` section of INFO.
 #include <string_view>
 
 #include "proxy/control/admin/figures.h"
+#include "proxy/control/admin/status.h"
 
 namespace azimuth {
 namespace {

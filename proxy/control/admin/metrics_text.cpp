@@ -1,23 +1,15 @@
-#include "proxy/control/admin/metrics_text.h"
-
+// The document of GET /metrics: Prometheus's text format, version 0.0.4.
 #include <algorithm>
 #include <charconv>
 #include <utility>
 
 #include "conf/split_epoch.h"
 #include "proxy/control/admin/figures.h"
+#include "proxy/control/admin/status.h"
 
 namespace azimuth {
 
 namespace {
-
-// Label values: backslash, quote and newline are escaped, and nothing else.
-void append_label_value(std::string& out, std::string_view text) {
-  for (const char c : text) {
-    if (c == '\\' || c == '"' || c == '\n') out += '\\';
-    out += c == '\n' ? 'n' : c;
-  }
-}
 
 using Labels = std::vector<MetricLabel>;
 
@@ -45,7 +37,10 @@ class Text {
     for (const MetricLabel& label : labels) {
       out_ += std::exchange(before, ',');
       out_.append(label.name).append("=\"");
-      append_label_value(out_, label.value);
+      for (const char c : label.value) {  // only backslash, quote and newline are escaped
+        if (c == '\\' || c == '"' || c == '\n') out_ += '\\';
+        out_ += c == '\n' ? 'n' : c;
+      }
       out_ += '"';
     }
     out_ += labels.empty() ? " " : "} ";

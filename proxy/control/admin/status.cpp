@@ -11,7 +11,7 @@
 #include "conf/split_epoch.h"
 #include "proxy/control/admin/figures.h"
 #include "proxy/control/admin/status_fields.h"
-#include "proxy/control/system/free_memory.h"
+#include "proxy/control/system/memory.h"
 
 namespace azimuth {
 
@@ -305,8 +305,7 @@ ProcessFacts read_process_facts() {
 }
 
 uint64_t quantile_us(std::span<const uint64_t> buckets, double share) {
-  uint64_t total = 0;
-  for (const uint64_t count : buckets) total += count;
+  const uint64_t total = std::reduce(buckets.begin(), buckets.end());
   if (total == 0) return 0;
   const double wanted = share * static_cast<double>(total);
   uint64_t seen = 0;

@@ -1,5 +1,6 @@
-// The JSON document of /status, made from the node's report (proxy/group/status/report.h) and the
-// sums of the workers' counters. The functions are pure, except read_process_facts.
+// The documents of /status, /metrics, /tables and INFO. Each is made from the node's report
+// (proxy/group/status/report.h) and the sums of the workers' counters. The functions are pure,
+// except read_process_facts.
 #pragma once
 
 #include <cstdint>
@@ -26,6 +27,14 @@ std::string status_json_without_info(const NodeReport& node);
 
 // The document of GET /status, whose fields scripts rely on; one line, no newline.
 std::string status_json(const NodeReport& node, WorkerMetricsView workers);
+
+// The document of GET /metrics. Commands that never ran have no line; everything else always has.
+std::string prometheus_text(const NodeReport& node, WorkerMetricsView workers);
+inline constexpr const char* kPrometheusContentType = "text/plain; version=0.0.4; charset=utf-8";
+// The page of GET /tables: the facts of /status, as one self-contained HTML document for people.
+std::string status_page(const NodeReport& node, WorkerMetricsView workers);
+// The `# Azimuth` section of INFO: key:value lines, as Redis writes its own sections.
+std::string info_section(const NodeReport& node, WorkerMetricsView workers);
 
 // For AZIMUTH STATUS, whose user may not be allowed to list users or clients.
 void hide_users_and_clients(ClusterReport& cluster);

@@ -1,11 +1,10 @@
-#include "proxy/control/admin/status_page.h"
-
+// The page of GET /tables.
 #include <algorithm>
 #include <array>
-#include <utility>
 
 #include "conf/text.h"
 #include "proxy/control/admin/figures.h"
+#include "proxy/control/admin/status.h"
 
 namespace azimuth {
 

@@ -16,7 +16,6 @@ enum class DnsType : std::uint16_t {
   kSoa = 6,
   kAaaa = 28,
   kSrv = 33,
-  kOpt = 41,
   kIxfr = 251,
   kAxfr = 252,
   kAny = 255

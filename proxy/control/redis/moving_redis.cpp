@@ -3,7 +3,6 @@
 #include <utility>
 
 #include "proxy/base/log.h"
-#include "proxy/net/polled_socket.h"
 
 namespace azimuth {
 namespace {
@@ -23,7 +22,7 @@ MovingRedis::MovingRedis(uv_loop_t* loop, const Endpoint& name, Hooks hooks)
 void MovingRedis::on_timer() {
   const Instant now{static_cast<int64_t>(uv_now(loop_))};
   name_.poll(now, served_.address);
-  const RedisProbe& probe = hooks_.probe();
+  const RedisProbe& probe = hooks_.watch().probe();
   const RedisState& state = probe.state();
   const SocketAddress watched = hooks_.watched();
   if (probe.status() == RedisStatus::kDown) return;  // the watch is looking for it already
@@ -35,7 +34,7 @@ void MovingRedis::on_timer() {
     watch_stays_until_ = now + kWatchStays;
     return hooks_.move_watch();
   }
-  if (!probe.reachable() || !hooks_.answered()) return;
+  if (!probe.reachable() || !hooks_.watch().answered()) return;
   const bool same = !state.run_id.empty() && state.run_id == served_.run_id;
   if (!same && served_.address.size != 0) {
     if (!name_.has_left(served_.address, served_.deposed)) return;

@@ -10,8 +10,8 @@
 #include <functional>
 #include <string>
 
-#include "health/redis/redis_probe.h"
 #include "proxy/base/event_loop.h"
+#include "proxy/control/redis/redis_watch.h"
 #include "proxy/net/watched_name.h"
 
 namespace azimuth {
@@ -19,9 +19,8 @@ namespace azimuth {
 class MovingRedis {
  public:
   struct Hooks {
-    // What the watch knows, and the address at which it last connected.
-    std::function<const RedisProbe&()> probe;
-    std::function<bool()> answered;  // it knows that from the present connection
+    // The watch, and the address at which it last connected.
+    std::function<const RedisWatch&()> watch;
     std::function<SocketAddress()> watched;
     // The watch is to look the name up and connect anew.
     std::function<void()> move_watch;

@@ -9,6 +9,7 @@
 #include "health/config/startup.h"
 #include "health/redis/server_release.h"
 #include "proxy/base/log.h"
+#include "proxy/net/silence_watch.h"
 
 namespace azimuth {
 namespace {
@@ -46,12 +47,6 @@ void append_commands(const ParsedReply& list, std::vector<BackendCommand>& out) 
   }
 }
 
-ProbeTimes probe_times(const RedisSettings& settings) {
-  ProbeTimes times;
-  times.connect_timeout = milliseconds(settings.connect_timeout_ms);
-  return times;
-}
-
 std::vector<std::vector<std::string>> probe_commands() {
   std::vector<std::vector<std::string>> commands;
   for (const auto& words : kProbeCommands) {
@@ -73,7 +68,7 @@ RedisWatch::RedisWatch(uv_loop_t* loop, const RedisSettings& settings, const Soc
     : loop_(loop),
       settings_(settings),
       hooks_(std::move(hooks)),
-      probe_(probe_times(settings)),
+      probe_(ProbeTimes{.connect_timeout = milliseconds(settings.connect_timeout_ms)}),
       random_(std::random_device{}()),
       found_(address),
       tls_(std::move(tls)),
@@ -151,7 +146,8 @@ void RedisWatch::carry_out() {
 // --- connecting --------------------------------------------------------------------------------
 
 void RedisWatch::on_connected() {
-  machine_.on_connected(client_.socket().fd(), client_.address());
+  silent_since_ms_ = 0;
+  remote_fd_ = is_remote(client_.address()) ? client_.socket().fd() : -1;
   if (commands_of_ == kNameless) commands_of_.clear();
   if (std::exchange(found_, client_.address()) != client_.address()) hooks_.on_address(found_);
   login_again_at_ = now() + kLoginAgainAfter;
@@ -165,7 +161,7 @@ void RedisWatch::on_lost(std::string_view reason, int error) {
     commands_due_ = false;
     return lost(reason);
   }
-  machine_.on_lost(error == -ECONNREFUSED);
+  if (error == -ECONNREFUSED) silent_since_ms_ = 0;  // a refusal is the machine's answer
   // REDIS: its TLS port resets a connection that sends plain text.
   const bool may_want_tls = error == -ECONNRESET && !ever_heard_ && !tls_.context;
   replace(std::string(reason) + (may_want_tls ? "; if this is a TLS port, set redis.tls" : ""));
@@ -183,8 +179,19 @@ void RedisWatch::lost(std::string_view reason) {
   carry_out();
 }
 
+// A machine that loses its power or its cable tells nobody, and connections to it would wait for
+// many minutes. The kernel still answers for a Redis that is only busy or stopped. The watch's own
+// connection is judged because it sends little: where requests fill the other side's memory, the
+// kernel drops packets silently, and the machine only seems gone.
 uint64_t RedisWatch::machine_silent_ms() {
-  const uint64_t silent_ms = machine_.silent_ms(uv_now(loop_));
+  const uint64_t now_ms = uv_now(loop_);
+  if (remote_fd_ >= 0) {  // without a connection, the last judgement stands
+    // One packet may simply have been lost, and probes follow faster than a far machine answers.
+    const Hearing hearing = hearing_of(remote_fd_);
+    const bool silent = hearing.probes > 3 || hearing.retransmits > 1;
+    silent_since_ms_ = silent ? now_ms - hearing.heard_ms : 0;
+  }
+  const uint64_t silent_ms = silent_since_ms_ == 0 ? 0 : now_ms - silent_since_ms_;
   if (silent_ms == 0 || !client_.connected()) return silent_ms;
   // Perhaps nothing but this connection is cut. Another one shows that, if it can be made.
   lost("its machine has not answered for " + std::to_string(silent_ms) + " ms");
@@ -192,12 +199,13 @@ uint64_t RedisWatch::machine_silent_ms() {
 }
 
 void RedisWatch::give_up_machine(std::string_view reason) {
-  machine_.on_lost(true);
+  remote_fd_ = -1;
+  silent_since_ms_ = 0;
   if (client_.connected()) lost(reason);
 }
 
 void RedisWatch::drop_connection() {
-  machine_.on_lost(false);
+  remote_fd_ = -1;
   if (std::exchange(commands_due_, false)) commands_of_.clear();
   client_.close();
   answered_ = false;

@@ -22,7 +22,6 @@
 #include "conf/settings.h"
 #include "health/operations/direct_clients.h"
 #include "health/redis/redis_probe.h"
-#include "proxy/control/redis/redis_machine.h"
 #include "proxy/group/redis/redis_client.h"
 #include "proxy/group/redis/redis_usage.h"
 #include "router/extra_commands.h"
@@ -105,8 +104,9 @@ class RedisWatch {
   std::mt19937_64 random_;
   bool running_ = false;
 
-  SocketAddress found_;  // where it answered last; what the workers have
-  RedisMachine machine_;
+  SocketAddress found_;           // where it answered last; what the workers have
+  int remote_fd_ = -1;            // of the connection, if it leads to another machine
+  uint64_t silent_since_ms_ = 0;  // of that machine; 0: it answers, or nobody knows
   const TlsTarget tls_;
   RedisClient client_;
   bool ever_heard_ = false;

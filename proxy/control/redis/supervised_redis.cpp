@@ -22,8 +22,7 @@
 #include "proxy/base/script_name.h"
 #include "proxy/control/reload/reload.h"
 #include "proxy/control/system/brief_question.h"
-#include "proxy/control/system/memory_limit.h"
-#include "proxy/group/membership.h"
+#include "proxy/control/system/memory.h"
 #include "proxy/net/files.h"
 #include "session/own_command.h"
 
@@ -219,7 +218,8 @@ void SupervisedRedis::on_users(std::string_view list) {
                                      parse_conf(list, "").value_or({}));
   std::erase_if(users, [&](const Directive& user) { return changed_.contains(user[1]); });
   awaits_users_ = false;
-  (void)files_->replace({kUnchangedConfName}, conf_text(users));  // without it, all count as changed
+  (void)files_->replace({kUnchangedConfName},
+                        conf_text(users));  // without it, all count as changed
 }
 
 // True: the next start goes without a rule that Redis has just refused.

@@ -117,23 +117,21 @@ std::vector<std::string> CertificateWatch::expired(const Settings& running) cons
 }
 
 void CertificateWatch::warn_of_expiry(const Settings& running) {
-  for (const CertificateExpiry& each : with_links(running)) warn(each.file, each.ends_unix_s);
-}
-
-void CertificateWatch::warn(const std::string& file, std::int64_t ends_s) {
-  const std::int64_t now_s = std::time(nullptr);
-  const std::int64_t left_s = ends_s - now_s;
-  std::int64_t& warned_s = warned_unix_s_[file];
-  // If the clock was set back to before the last warning, warn again.
-  const bool warned_today = now_s >= warned_s && now_s < warned_s + kDayS;
-  if (left_s >= kWarnDays * kDayS || warned_today) return;
-  warned_s = now_s;
-  log_event(left_s > 0 ? LogLevel::kWarn : LogLevel::kError,
-            left_s > 0 ? "certificate_ends_soon" : "certificate_expired",
-            {{"file", file},
-             {"ends", date_text(ends_s)},
-             {"days_left", left_s > 0 ? left_s / kDayS : 0},
-             {"do", "renew it, or the CA above it"}});
+  for (const CertificateExpiry& each : with_links(running)) {
+    const std::int64_t now_s = std::time(nullptr);
+    const std::int64_t left_s = each.ends_unix_s - now_s;
+    std::int64_t& warned_s = warned_unix_s_[each.file];
+    // If the clock was set back to before the last warning, warn again.
+    const bool warned_today = now_s >= warned_s && now_s < warned_s + kDayS;
+    if (left_s >= kWarnDays * kDayS || warned_today) continue;
+    warned_s = now_s;
+    log_event(left_s > 0 ? LogLevel::kWarn : LogLevel::kError,
+              left_s > 0 ? "certificate_ends_soon" : "certificate_expired",
+              {{"file", each.file},
+               {"ends", date_text(each.ends_unix_s)},
+               {"days_left", left_s > 0 ? left_s / kDayS : 0},
+               {"do", "renew it, or the CA above it"}});
+  }
 }
 
 }  // namespace azimuth

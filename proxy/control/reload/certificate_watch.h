@@ -48,7 +48,6 @@ class CertificateWatch {
 
  private:
   std::vector<CertificateExpiry> with_links(const Settings& running) const;
-  void warn(const std::string& file, std::int64_t ends_s);
 
   std::shared_ptr<const LinkCertificates> certificates_;
   const TlsContexts tls_;

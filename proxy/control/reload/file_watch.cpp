@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "proxy/base/log.h"
-#include "proxy/control/reload/users_folder.h"
+#include "proxy/control/reload/places.h"
 
 namespace azimuth {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <cstdlib>
 #include <filesystem>
-#include <string>
+#include <set>
 #include <string_view>
 
 #include "conf/place.h"
@@ -21,6 +21,23 @@ Result<std::string> look_up(const PlaceSource& source) {
   if (value != nullptr) return std::string(value);
   return make_error(ErrorCode::kInvalid, Fault::kSelf,
                     "there is no such variable in the environment");
+}
+
+constexpr std::size_t kUserFilesMax = 3000;
+
+Result<std::set<std::string>> names_in(const std::string& folder) {
+  std::set<std::string> names;
+  std::error_code error;
+  for (std::filesystem::directory_iterator each(folder, error), end; !error && each != end;
+       each.increment(error)) {
+    const std::string name = each->path().filename();
+    if (!name.starts_with('.')) names.insert(name);
+    if (names.size() <= kUserFilesMax) continue;
+    return make_error(ErrorCode::kInvalid, Fault::kSelf,
+                      printable(folder) + " has more than 3000 files");
+  }
+  if (!error) return names;
+  return system_fault("cannot read " + printable(folder) + ": " + error.message());
 }
 
 }  // namespace
@@ -56,29 +73,59 @@ void read_places(SettingsResult& result) {
 }
 
 void read_password_file(SettingsResult& result) {
-  for (const auto& [server, key] : {std::pair(&result.settings.redis, "redis.password_file"),
-                                    std::pair(&result.settings.source, "source.password_file")}) {
+  const auto refuse = [&result](const std::string& key, std::string_view path, const Error& error) {
+    result.errors.push_back({result.file_positions[key + ".password_file"],
+                             "password_file = " + quoted_in_error(path) + ": " + error.message});
+  };
+  for (const auto& [server, key] :
+       {std::pair(&result.settings.redis, "redis"), std::pair(&result.settings.source, "source")}) {
     if (!result.ok() || !*server || (*server)->password_file.empty()) continue;
-    const std::string_view path = (*server)->password_file;
-    Result<std::string> password = look_up({PlaceSource::Kind::kFile, path});
+    const std::string& path = (*server)->password_file;
+    Result<std::string> password = read_regular_file(path);
     if (password.ok()) password = password_in_file(*password);
-    if (password.ok()) {
-      (*server)->password = *password;
-    } else {
-      result.errors.push_back(
-          {result.file_positions[key],
-           "password_file = " + quoted_in_error(path) + ": " + password.error().message});
-    }
+    if (!password.ok()) return refuse(key, path, password.error());
+    (*server)->password = *password;
   }
   for (size_t i = 0; result.ok() && i < result.settings.listen.size(); ++i) {
-    const std::string_view path = result.settings.listen[i].password_file;
+    const std::string& path = result.settings.listen[i].password_file;
     if (path.empty()) continue;
-    const Result<std::string> secret = read_listener_secret(std::string(path));
-    if (secret.ok()) continue;
-    result.errors.push_back(
-        {result.file_positions["listen." + std::to_string(i) + ".password_file"],
-         "password_file = " + quoted_in_error(path) + ": " + secret.error().message});
+    const Result<std::string> secret = read_listener_secret(path);
+    if (!secret.ok()) refuse("listen." + std::to_string(i), path, secret.error());
   }
+}
+
+bool follows_users_dir(const Settings& settings) {
+  return settings.redis && settings.cluster && !settings.cluster->users_dir.empty();
+}
+
+bool has_password_among_users(const Settings& settings) {
+  if (!follows_users_dir(settings)) return false;
+  const std::filesystem::path file(settings.redis->password_file);
+  const std::filesystem::path folder(settings.cluster->users_dir);
+  return (folder / file.filename()).lexically_normal() == file.lexically_normal();
+}
+
+std::vector<std::string> users_paths(const std::string& folder) {
+  std::vector<std::string> paths = {folder};
+  if (const Result<std::set<std::string>> names = names_in(folder); names.ok()) {
+    for (const std::string& name : *names) paths.push_back(std::filesystem::path(folder) / name);
+  }
+  return paths;
+}
+
+// A link that leads nowhere is a fault, not a file that has gone: its volume may be away.
+Result<config::Folder> read_users_folder(const std::string& folder) {
+  const Result<std::set<std::string>> names = names_in(folder);
+  if (!names.ok()) return names.error();
+  config::Folder files;
+  for (const std::string& name : *names) {
+    Result<std::string> bytes = read_regular_file(std::filesystem::path(folder) / name);
+    if (bytes.ok() && bytes->size() > config::kUserFileBytesMax) {
+      bytes = make_error(ErrorCode::kInvalid, Fault::kSelf, "it is longer than 16 KiB");
+    }
+    files.emplace(name, bytes);  // a copy has no spare capacity
+  }
+  return files;
 }
 
 }  // namespace azimuth

@@ -1,9 +1,14 @@
-// Reads the values that settings only point to: zone and region (conf/place.h), and the password.
+// Reads the values that settings only point to: zone and region (conf/place.h), the password, and
+// the users.
 //
 // Owned by whoever parses settings: at the start, and the control thread at a reload.
 #pragma once
 
+#include <string>
+#include <vector>
+
 #include "conf/settings.h"
+#include "health/config/user_files.h"
 
 namespace azimuth {
 
@@ -15,5 +20,18 @@ Result<std::string> read_regular_file(const std::string& path);
 // As read_places() for redis.password_file, whose content becomes redis.password. The
 // listeners' files are only checked.
 void read_password_file(SettingsResult& result);
+
+// --- cluster.users_dir. The meaning of its files: health/config/user_files.h
+inline constexpr const char* kUsersSecret = "cluster.users_dir";
+
+// Only a member does.
+bool follows_users_dir(const Settings& settings);
+// redis.password_file is one of that folder's files. It is then read only at the start, and later
+// passwords arrive with the user.
+bool has_password_among_users(const Settings& settings);
+// The folder and its files, for watching them.
+std::vector<std::string> users_paths(const std::string& folder);
+// An error: the folder cannot be listed, or has too many files.
+Result<config::Folder> read_users_folder(const std::string& folder);
 
 }  // namespace azimuth

@@ -34,15 +34,11 @@ void copy_field(const Field& from, const Field& to) {
       from);
 }
 
-bool moved(const SettingRow& row, const Settings& running, const Settings& wanted, size_t index) {
-  return row.section == "listen" && running.listen[index].address != wanted.listen[index].address;
-}
-
-// A listener's certificates are renewed, but turning its TLS on or off would surprise its clients.
-bool switches_tls(const SettingRow& row, const Settings& running, const Settings& wanted,
-                  size_t index) {
-  return row.section == "listen" && row.key.starts_with("tls_") &&
-         running.listen[index].tls_cert_file.empty() != wanted.listen[index].tls_cert_file.empty();
+// Whether a listener keeps its value in this row: its address has moved, or its TLS would be turned
+// on or off, which would surprise its clients. Its certificates are renewed.
+bool is_kept(const SettingRow& row, const ListenSettings& running, const ListenSettings& wanted) {
+  const bool switches_tls = running.tls_cert_file.empty() != wanted.tls_cert_file.empty();
+  return running.address != wanted.address || (switches_tls && row.key.starts_with("tls_"));
 }
 
 }  // namespace
@@ -58,7 +54,7 @@ Settings without_restart(const Settings& running, const Settings& wanted) {
       count = std::min(section->count(running), section->count(wanted));
     }
     for (size_t i = 0; i < count; ++i) {
-      if (moved(row, running, wanted, i) || switches_tls(row, running, wanted, i)) continue;
+      if (row.section == "listen" && is_kept(row, running.listen[i], wanted.listen[i])) continue;
       copy_field(row.field(source, i), row.field(applied, i));
     }
   }

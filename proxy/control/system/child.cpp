@@ -9,7 +9,6 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
-#include <utility>
 
 #include "conf/quoted.h"
 #include "proxy/net/owned_fd.h"

@@ -1,14 +1,21 @@
 #include "proxy/control/system/listening.h"
 
+#include <arpa/inet.h>
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <array>
 #include <cerrno>
+#include <cstdlib>
 #include <cstring>
+#include <fstream>
 #include <optional>
-#include <utility>
+#include <sstream>
+
+#include "proxy/group/network/node_probe.h"
+#include "proxy/net/owned_fd.h"
 
 namespace azimuth {
 namespace {
@@ -34,17 +41,15 @@ std::string_view advice_on_listening(int error) {
 // Whether another process listens there: the kernel says so only to a socket without SO_REUSEPORT.
 bool shared_with_another(const SocketAddress& address) {
   if (address.family() == AF_UNIX) return false;  // bind() itself refuses
-  const int fd = ::socket(address.family(), SOCK_STREAM | SOCK_CLOEXEC, 0);
-  if (fd < 0) return false;
+  const OwnedFd socket(::socket(address.family(), SOCK_STREAM | SOCK_CLOEXEC, 0));
+  if (socket.fd < 0) return false;
   const int on = 1;
-  ::setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on,
-               sizeof(on));  // closed connections are no listener
+  // Closed connections are no listener.
+  ::setsockopt(socket.fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
   if (address.family() == AF_INET6) {
-    ::setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof(on));
+    ::setsockopt(socket.fd, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof(on));
   }
-  const bool taken = ::bind(fd, address.get(), address.size) != 0 && errno == EADDRINUSE;
-  ::close(fd);
-  return taken;
+  return ::bind(socket.fd, address.get(), address.size) != 0 && errno == EADDRINUSE;
 }
 
 // The socket of one more worker, or -errno. The workers share the queue of a UNIX socket.
@@ -59,8 +64,7 @@ int one_more(const Listening& opened, const SocketAddress& address, unsigned uni
 Result<Listening> listen_for_workers(const ListenSettings& settings, unsigned workers) {
   const std::string name = to_string(settings.address);
   const auto fault = [&name](std::string_view why, std::string_view advice) {
-    return make_error(ErrorCode::kSystem, Fault::kSelf,
-                      "cannot listen on " + name + ": " + std::string(why) + std::string(advice));
+    return system_fault("cannot listen on " + name + ": " + std::string(why) + std::string(advice));
   };
   std::string error;
   std::optional<SocketAddress> address = resolve_address(settings.address, error);
@@ -101,6 +105,35 @@ void close_all(const std::vector<Listening>& listening) {
     for (const int fd : each.sockets) ::close(fd);
   }
   remove_socket_files(listening);
+}
+
+std::string listening_elsewhere(const Endpoint& wanted) {
+  if (wanted.kind != Endpoint::Kind::kTcp) return "";
+  const std::optional<SocketAddress> address = numeric_address(wanted);
+  if (!address || !is_local_address(*address)) return "";
+  for (const int family : {AF_INET, AF_INET6}) {
+    std::ifstream table(family == AF_INET ? "/proc/net/tcp" : "/proc/net/tcp6");
+    std::string line;
+    std::getline(table, line);
+    // "0: 0100007F:18EB 00000000:0000 0A ...". Listening sockets, in the state 0A, come first.
+    while (std::getline(table, line)) {
+      std::string number, local, remote, state;
+      std::istringstream(line) >> number >> local >> remote >> state;
+      const std::size_t colon = local.find(':');
+      if (state != "0A" || colon > 32) break;
+      if (std::strtoul(local.c_str() + colon + 1, nullptr, 16) != wanted.port) continue;
+      std::array<std::uint32_t, 4> words{};
+      for (std::size_t i = 0; i < colon / 8; ++i) {
+        words[i] =
+            static_cast<std::uint32_t>(std::strtoul(local.substr(8 * i, 8).c_str(), nullptr, 16));
+      }
+      std::array<char, INET6_ADDRSTRLEN> host{};
+      ::inet_ntop(family, words.data(), host.data(), host.size());
+      const Endpoint found = tcp_endpoint(host.data(), wanted.port);
+      if (found != wanted && !is_wildcard(found)) return to_string(found);
+    }
+  }
+  return "";
 }
 
 }  // namespace azimuth

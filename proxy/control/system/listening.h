@@ -1,4 +1,5 @@
 // The client endpoints of a node, opened before its workers start: a socket for each worker.
+// Also finds where another process listens.
 //
 // Invariants: what is opened is closed again if a later one fails; an address that another process
 // listens on is refused, though SO_REUSEPORT would let two nodes share it and each take a part of
@@ -6,7 +7,6 @@
 #pragma once
 
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "conf/result.h"
@@ -27,5 +27,10 @@ Result<Listening> listen_for_workers(const ListenSettings& settings, unsigned wo
 void remove_socket_files(const std::vector<Listening>& listening);
 // For a start that fails.
 void close_all(const std::vector<Listening>& listening);
+
+// For a Redis that refuses connections. Returns another address, from /proc/net, on which something
+// listens at the port of `wanted`, as "host:port". Empty if there is none, or if `wanted` is not a
+// numeric address of this machine.
+std::string listening_elsewhere(const Endpoint& wanted);
 
 }  // namespace azimuth

@@ -1,6 +1,6 @@
-// Memory that azimuth has freed, and the C library keeps: after a peak it goes back to the system.
+// The memory of this process: its limit, its use, and the return of freed memory to the system.
 //
-// The library gives back only what lies at the end of its heaps, and something small always does.
+// The C library gives back only what lies at the end of its heaps, and something small always does.
 // To look for more (malloc_trim) holds up whoever allocates, for some milliseconds. So the control
 // thread's FreeMemory does that while the process has next to nothing to do, and where there is
 // much to be had. Workers ask the HeapTrimmer when clients' buffers have come and gone.
@@ -11,6 +11,11 @@
 #include <mutex>
 
 namespace azimuth {
+
+// The lowest limit of this process's control group (v1 or v2) and its ancestors; 0: there is none.
+std::uint64_t memory_limit_bytes();
+// That limit or the machine's memory, whichever is less.
+std::uint64_t usable_memory_bytes();
 
 // Of this process. 0 if the system does not say.
 uint64_t process_cpu_us();
