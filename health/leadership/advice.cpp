@@ -9,15 +9,6 @@
 namespace azimuth::policy {
 namespace {
 
-bool all_in_sync(const Core& core) {
-  const Names others = core.other_voters(core.state.electorate);
-  return std::all_of(others.begin(), others.end(), [&](const std::string& voter) {
-    const auto found = core.peers.find(voter);
-    if (found == core.peers.end() || !found->second.grant) return false;
-    return found->second.grant->in_sync || !found->second.grant->has_redis;
-  });
-}
-
 std::string unknown_data(const std::string& node) {
   return "the Redis of " + node +
          " holds data of unknown origin, and to join would wipe them: stop that "
@@ -132,12 +123,17 @@ std::vector<Event> Advice::take_warnings(Instant now) {
 
 std::string Advice::explain(Instant now, const GroupView& seen, PodCount pods) const {
   const std::string& self = core_.settings.node;
+  const auto lags = [&](const std::string& voter) {
+    const std::optional<Grant>& grant = core_.known_of(voter).grant;
+    return !grant || (grant->has_redis && !grant->in_sync);
+  };
   std::string text;
   if (seen.leader.empty()) {
     text = worded(why_no_primary(core_, now));
   } else if (core_.stays_out) {
     text = unknown_data(self);
-  } else if (core_.lead && !core_.lead->forced_while.empty() && !all_in_sync(core_)) {
+  } else if (core_.lead && !core_.lead->forced_while.empty() &&
+             std::ranges::any_of(core_.other_voters(core_.state.electorate), lags)) {
     const std::string before = core_.lead->forced_while.text();
     text = self + " was elected by force; before that: " + before.substr(0, before.find(';'));
   } else {

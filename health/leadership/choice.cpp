@@ -60,12 +60,10 @@ const Promise& promise_of(const Question& q, std::string_view voter) {
 // How many could load a full copy of its Redis: older ones cannot.
 std::size_t copied_by(const Question& q, const std::string& voter) {
   const unsigned own = promise_of(q, voter).copy_format;
-  return voters_where(q,
-                      [&](const Promise* other) {
-                        return other != nullptr && other->has_redis &&
-                               can_copy(own, other->copy_format);
-                      })
-      .size();
+  const auto can_load = [&](const Promise* other) {
+    return other != nullptr && other->has_redis && can_copy(own, other->copy_format);
+  };
+  return voters_where(q, can_load).size();
 }
 
 // Higher is better.
@@ -90,9 +88,8 @@ std::string with_troubles(const Question& q, Names names) {
 }
 
 std::size_t members_of(const Question& q) {
-  const auto& voters = q.electorate.voters;
-  return static_cast<std::size_t>(std::count_if(
-      voters.begin(), voters.end(), [&](const std::string& each) { return !is_witness(q, each); }));
+  const auto is_member = [&](const std::string& voter) { return !is_witness(q, voter); };
+  return static_cast<std::size_t>(std::ranges::count_if(q.electorate.voters, is_member));
 }
 
 bool majority_promised(const Question& q) {
@@ -504,11 +501,10 @@ Choice choose_first(const Question& q, const Names& missing) {
 
 Choice choose_forced(const Question& q) {
   const Names missing = silent(q);
-  const std::size_t promised = q.electorate.voters.size() - missing.size();
-  if (promised < q.electorate.majority() || (q.bootstrap && !missing.empty()))
+  if (!majority_promised(q) || (q.bootstrap && !missing.empty()))
     return nobody("an election by force needs the votes of more voters: " + listed(missing));
   const auto found = q.promises.find(q.forced);
-  if (found == q.promises.end() || !found->second.has_redis || !found->second.alive)
+  if (found == q.promises.end() || !answers(&found->second))
     return nobody(std::string(q.forced) + " has no Redis that answers");
   if (!found->second.trouble.empty())
     return nobody("the Redis of " + with_troubles(q, {std::string(q.forced)}) +

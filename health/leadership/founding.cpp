@@ -7,12 +7,13 @@
 #include "health/leadership/policies.h"
 
 namespace azimuth::policy {
+namespace {
 
 // A pod goes by names and not by a count: new pods that have met only each other found nothing.
-Why Founding::wait_for_pods(PodCount pods) const {
-  const std::string& set = core_.settings.stateful_set;
-  const bool by_force = pods.founders == 0 && core_.last_now < forced_until_;
-  const std::uint32_t founders = by_force ? core_.settings.bootstrap_expect : pods.founders;
+Why wait_for_pods(const Core& core, PodCount pods, bool by_force) {
+  const std::string& set = core.settings.stateful_set;
+  const std::uint32_t founders =
+      by_force && pods.founders == 0 ? core.settings.bootstrap_expect : pods.founders;
   if (founders == 0 && pods.replicas != 0) return {"waiting to hear from the other nodes"};
   if (founders == 0) {
     return {"waiting for Kubernetes to say how many replicas " + set + " has",
@@ -20,11 +21,11 @@ Why Founding::wait_for_pods(PodCount pods) const {
   }
   Names missing;
   for (std::uint32_t i = 0; i < founders && missing.size() < kVotersMax; ++i) {
-    if (!core_.alive(pod_name(set, i))) missing.push_back(pod_name(set, i));
+    if (!core.alive(pod_name(set, i))) missing.push_back(pod_name(set, i));
   }
   // Pods that were scaled away before they could be removed still hold their majority.
-  for (const auto& [node, known] : core_.peers) {
-    if (core_.last_now < forced_until_ || !known.facts.has_state) continue;
+  for (const auto& [node, known] : core.peers) {
+    if (by_force || !known.facts.has_state) continue;
     return {node + " is in a cluster and has gone", ": bring it back. AZIMUTH ELECT FORCE " +
                                                         pod_name(set, 0) +
                                                         " founds a new one without its data"};
@@ -34,7 +35,9 @@ Why Founding::wait_for_pods(PodCount pods) const {
           std::to_string(founders) + " pods of " + set};
 }
 
-Why Founding::plan(PodCount pods, Names& voters, std::string& forced) const {
+}  // namespace
+
+Why plan_founding(const Core& core, PodCount pods, bool by_force, Names& voters) {
   Names members, witnesses, unready;
   std::size_t count = 0;
   const auto consider = [&](const std::string& node, bool member, bool wants_vote, bool ready) {
@@ -42,39 +45,39 @@ Why Founding::plan(PodCount pods, Names& voters, std::string& forced) const {
     if (member && !ready) unready.push_back(node);
     if (wants_vote) (member ? members : witnesses).push_back(node);
   };
-  consider(core_.settings.node, core_.settings.has_redis, core_.settings.wants_vote,
-           core_.ready_redis());
-  for (const auto& [node, known] : core_.peers) {
+  consider(core.settings.node, core.settings.has_redis, core.settings.wants_vote,
+           core.ready_redis());
+  for (const auto& [node, known] : core.peers) {
     const PeerFacts& facts = known.facts;
     if (!facts.alive || (!facts.member && !facts.wants_vote)) continue;
     if (facts.has_state)
       return {"this node is new to the cluster (" + node +
               " is in it) and waits to hear from the primary"};
-    if (core_.settings.bootstrap_expect == 0) continue;
-    const std::optional<std::uint32_t> ordinal = pod_ordinal(core_.settings.stateful_set, node);
+    if (core.settings.bootstrap_expect == 0) continue;
+    const std::optional<std::uint32_t> ordinal = pod_ordinal(core.settings.stateful_set, node);
     if (ordinal && pods.founders != 0 && *ordinal >= pods.founders) continue;
     // Readers and the pods of a further StatefulSet may be there early, only to join.
-    const bool apart = !facts.wants_vote || !core_.settings.stateful_set.empty();
+    const bool apart = !facts.wants_vote || !core.settings.stateful_set.empty();
     if (apart && !ordinal && facts.member && facts.bootstrap_expect == 0) continue;
-    if (!ordinal && facts.member && facts.bootstrap_expect != core_.settings.bootstrap_expect) {
-      return {"bootstrap_expect is " + std::to_string(core_.settings.bootstrap_expect) +
+    if (!ordinal && facts.member && facts.bootstrap_expect != core.settings.bootstrap_expect) {
+      return {"bootstrap_expect is " + std::to_string(core.settings.bootstrap_expect) +
               " here and " + std::to_string(facts.bootstrap_expect) + " on " + node +
               ": make them equal, the number of members"};
     }
     consider(node, facts.member, facts.wants_vote, facts.redis_ready);
   }
-  if (core_.settings.bootstrap_expect == 0) {
+  if (core.settings.bootstrap_expect == 0) {
     return {
         "waiting to hear from a member of the cluster; to found a new one, set bootstrap_expect "
         "to the number of members on each"};
   }
-  if (!core_.settings.stateful_set.empty()) {
-    if (Why wait = wait_for_pods(pods); !wait.empty()) return wait;
-  } else if (count < core_.settings.bootstrap_expect) {
-    const std::size_t more = core_.settings.bootstrap_expect - count;
+  if (!core.settings.stateful_set.empty()) {
+    if (Why wait = wait_for_pods(core, pods, by_force); !wait.empty()) return wait;
+  } else if (count < core.settings.bootstrap_expect) {
+    const std::size_t more = core.settings.bootstrap_expect - count;
     std::string text = "waiting for " + std::to_string(more) + " more member" +
                        (more == 1 ? "" : "s") + " (bootstrap_expect is " +
-                       std::to_string(core_.settings.bootstrap_expect);
+                       std::to_string(core.settings.bootstrap_expect);
     if (!witnesses.empty()) {
       text += ", and counts members alone; " + listed(witnesses) +
               (witnesses.size() == 1 ? " is a witness" : " are witnesses");
@@ -84,29 +87,23 @@ Why Founding::plan(PodCount pods, Names& voters, std::string& forced) const {
   if (!unready.empty()) return {"waiting for the Redis of " + listed(unready)};
   std::sort(members.begin(), members.end());
   if (members.empty()) return {"no member wants a vote"};
-  if (members.front() != core_.settings.node)
+  if (members.front() != core.settings.node)
     return {"waiting for " + members.front() + " to elect"};
   members.insert(members.end(), witnesses.begin(), witnesses.end());
   if (members.size() > kVotersMax) members.resize(kVotersMax);
   std::sort(members.begin(), members.end());
   voters = std::move(members);
-  if (core_.last_now < forced_until_) forced = forced_;
   return {};
 }
 
-std::string Founding::coordinator() const {
-  const LeadershipSettings& own = core_.settings;
+std::string founding_coordinator(const Core& core) {
+  const LeadershipSettings& own = core.settings;
   std::string first = own.has_redis && own.wants_vote ? own.node : "";
-  for (const auto& [node, known] : core_.peers) {
+  for (const auto& [node, known] : core.peers) {
     const bool could = known.facts.alive && known.facts.member && known.facts.wants_vote;
     if (could && (first.empty() || node < first)) first = node;
   }
   return first;
-}
-
-void Founding::force(Instant now, const std::string& node) {
-  forced_ = node;
-  forced_until_ = now + core_.times.patience;
 }
 
 }  // namespace azimuth::policy

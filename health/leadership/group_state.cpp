@@ -1,12 +1,16 @@
 #include "health/leadership/group_state.h"
 
 #include <algorithm>
-#include <optional>
+#include <functional>
+#include <iterator>
 #include <utility>
 
+#include "conf/defects.h"
 #include "conf/fnv.h"
 #include "conf/limits.h"
+#include "conf/split_epoch.h"
 #include "health/base/numbers.h"
+#include "health/leadership/split_history.h"
 
 namespace azimuth {
 namespace {
@@ -29,8 +33,7 @@ std::string hexadecimal(std::uint64_t value) {
   return text;
 }
 
-void append_line(std::string& out, std::string_view name,
-                 std::initializer_list<std::string_view> words) {
+void append_line(std::string& out, std::string_view name, const std::vector<std::string>& words) {
   out += name;
   for (const std::string_view word : words) {
     out += ' ';
@@ -80,63 +83,41 @@ bool read_epoch(const std::vector<std::string_view>& words, std::uint64_t& epoch
   return read_number(words[1], epoch);
 }
 
-bool read_split(const std::vector<std::string_view>& words, SplitState& split) {
-  if (words[0] == "split" && words.size() == 3) {
-    split.led = words[2] == "led";
-    return read_number(words[1], split.accepted);
-  }
-  if (words[0] == "kept" && words.size() == 4) return read_fork(words, split.kept);
-  if (words[0] != "wrote" || words.size() != 1) return false;
-  split.wrote = true;
-  return true;
-}
-
 void append_fork(std::string& out, std::string_view name, const Fork& fork) {
   append_line(out, name, {std::to_string(fork.epoch), fork.replid, std::to_string(fork.begin)});
-}
-
-void append_split(std::string& out, const SplitState& split) {
-  if (split.accepted != 0)
-    append_line(out, "split", {std::to_string(split.accepted), split.led ? "led" : "followed"});
-  for (const Fork& fork : split.kept) append_fork(out, "kept", fork);
-  if (split.wrote) append_line(out, "wrote", {});
 }
 
 // False: no line that this release writes.
 bool read_line(std::string_view line, GroupState& state) {
   const std::vector<std::string_view> words = split(line);
-  const std::string_view what = words[0];
-  const std::size_t count = words.size();
-  if (what == "cluster" && count == 2) {
-    state.cluster = name(words[1]);
-  } else if (what == "node" && count == 2) {
-    state.node = name(words[1]);
-  } else if (what == "promised" && count == 3) {
-    return read_epoch(words, state.promised, state.promised_to);
-  } else if (what == "accepted" && count == 3) {
-    return read_epoch(words, state.accepted, state.leader);
-  } else if (what == "electorate" && count >= 3) {
-    return read_electorate(words, state.electorate);
-  } else if (what == "removed" && count >= 2) {
-    return read_removed(words, state.electorate);
-  } else if (what == "fork" && count == 4) {
-    return read_fork(words, state.forks);
-  } else if (what == "intact" && count == 2) {
-    state.intact_run_id = name(words[1]);
-  } else if (what == "rested" && count == 2) {
-    return read_number(words[1], state.rested);
-  } else if (what == "founding" && count == 2) {
-    return read_number(words[1], state.founding);
-  } else if (what == "forgetful" && count == 1) {
-    state.forgetful = true;
-  } else if (what == "adopted" && count == 1) {
-    state.adopted = true;
-  } else if (what == "restoring" && count == 1) {
-    state.restoring = true;
-  } else {
-    return read_split(words, state.split);
+  const auto is = [&](std::string_view what, std::size_t count) {
+    return words[0] == what && words.size() == count;
+  };
+  if (words[0] == "electorate")
+    return words.size() >= 3 && read_electorate(words, state.electorate);
+  if (words[0] == "removed") return words.size() >= 2 && read_removed(words, state.electorate);
+  if (is("promised", 3)) return read_epoch(words, state.promised, state.promised_to);
+  if (is("accepted", 3)) return read_epoch(words, state.accepted, state.leader);
+  if (is("fork", 4)) return read_fork(words, state.forks);
+  if (is("kept", 4)) return read_fork(words, state.split.kept);
+  if (is("rested", 2)) return read_number(words[1], state.rested);
+  if (is("founding", 2)) return read_number(words[1], state.founding);
+  if (is("split", 3)) {
+    state.split.led = words[2] == "led";
+    return read_number(words[1], state.split.accepted);
   }
-  return true;
+  std::string* const named = is("cluster", 2)  ? &state.cluster
+                             : is("node", 2)   ? &state.node
+                             : is("intact", 2) ? &state.intact_run_id
+                                               : nullptr;
+  bool* const flag = is("forgetful", 1)   ? &state.forgetful
+                     : is("adopted", 1)   ? &state.adopted
+                     : is("restoring", 1) ? &state.restoring
+                     : is("wrote", 1)     ? &state.split.wrote
+                                          : nullptr;
+  if (named) *named = name(words[1]);
+  if (flag) *flag = true;
+  return named || flag;
 }
 
 Error damaged(std::string_view what) {
@@ -191,6 +172,12 @@ bool read_members_line(std::string_view line, MembersState& members) {
   return what != "lease_ms" || read_number(words.back(), members.lease_ms);
 }
 
+// The first of the split epochs in which `forks` ends; its end if there are none.
+std::vector<Fork>::const_iterator start_of_split(const std::vector<Fork>& forks) {
+  const auto of_majority = [](const Fork& fork) { return !is_split_epoch(fork.epoch); };
+  return std::find_if(forks.rbegin(), forks.rend(), of_majority).base();
+}
+
 }  // namespace
 
 bool Electorate::has(std::string_view node) const noexcept {
@@ -236,15 +223,13 @@ bool Electorate::well_formed() const {
   const auto names = [](const std::vector<std::string>& list) {
     const auto is_name = [](const std::string& name) {
       return !name.empty() &&
-             std::all_of(name.begin(), name.end(), [](char c) { return c > 0x20 && c < 0x7F; });
+             std::ranges::all_of(name, [](char c) { return c > 0x20 && c < 0x7F; });
     };
-    return std::all_of(list.begin(), list.end(), is_name) &&
-           std::is_sorted(list.begin(), list.end()) &&
-           std::adjacent_find(list.begin(), list.end()) == list.end();
+    return std::ranges::all_of(list, is_name) &&
+           std::ranges::adjacent_find(list, std::greater_equal<>()) == list.end();
   };
   return names(voters) && names(removed_and_region()) &&
-         std::none_of(removed.begin(), removed.end(),
-                      [&](const std::string& node) { return has(node); });
+         std::ranges::none_of(removed, [&](const std::string& node) { return has(node); });
 }
 
 std::string encode(const GroupState& state) {
@@ -254,17 +239,18 @@ std::string encode(const GroupState& state) {
   append_line(out, "node", {state.node});
   append_line(out, "promised", {std::to_string(state.promised), state.promised_to});
   append_line(out, "accepted", {std::to_string(state.accepted), state.leader});
-  out += "electorate " + std::to_string(state.electorate.epoch) + " " +
-         std::to_string(state.electorate.version);
-  for (const std::string& voter : state.electorate.voters) out += " " + voter;
-  out += '\n';
-  if (const auto removed = state.electorate.removed_and_region(); !removed.empty()) {
-    out += "removed";
-    for (const std::string& node : removed) out += " " + node;
-    out += '\n';
-  }
+  std::vector<std::string> words{std::to_string(state.electorate.epoch),
+                                 std::to_string(state.electorate.version)};
+  words.insert(words.end(), state.electorate.voters.begin(), state.electorate.voters.end());
+  append_line(out, "electorate", words);
+  if (const auto removed = state.electorate.removed_and_region(); !removed.empty())
+    append_line(out, "removed", removed);
   for (const Fork& fork : state.forks) append_fork(out, "fork", fork);
-  append_split(out, state.split);
+  const SplitState& side = state.split;
+  if (side.accepted != 0)
+    append_line(out, "split", {std::to_string(side.accepted), side.led ? "led" : "followed"});
+  for (const Fork& fork : side.kept) append_fork(out, "kept", fork);
+  if (side.wrote) append_line(out, "wrote", {});
   append_line(out, "intact", {state.intact_run_id});
   if (state.rested != 0) append_line(out, "rested", {std::to_string(state.rested)});
   if (state.founding != 0) append_line(out, "founding", {std::to_string(state.founding)});
@@ -360,6 +346,48 @@ std::uint64_t digest(const std::vector<std::string>& names) {
   std::string text;
   for (const std::string& each : names) append_line(text, each, {});
   return fnv1a(text);
+}
+
+// --- fork tables that end in a split (split_history.h) -------------------------------------------
+
+bool ends_in_split(const std::vector<Fork>& forks) {
+  return !forks.empty() && is_split_epoch(forks.back().epoch);
+}
+
+Position base_of(const std::vector<Fork>& forks, Position position) {
+  const auto split = start_of_split(forks);
+  if (split == forks.end() || position.epoch < split->epoch) return position;
+  if (defective(Defect::kSplitOutranks)) return position;
+  if (split == forks.begin()) return {};
+  return {std::prev(split)->epoch, split->begin};
+}
+
+const std::vector<Fork>& history_of(const GroupState& state, const LocalRedis& redis) {
+  const std::vector<Fork>& kept = state.split.kept;
+  if (kept.empty()) return state.forks;
+  // A Redis that has restarted from its AOF has an id that neither table knows.
+  const bool is_listed = epoch_of(kept, redis.replid) + epoch_of(state.forks, redis.replid) != 0;
+  const StreamOffset own = is_listed || !redis.aof_mark
+                               ? StreamOffset{redis.replid, redis.offset}
+                               : StreamOffset{redis.aof_mark->replid, redis.aof_mark->offset};
+  const auto base_in = [&](const std::vector<Fork>& forks) -> std::optional<Position> {
+    const std::optional<Position> at = position_of(forks, own.replid, own.offset, {}, -1);
+    return at ? std::optional(base_of(forks, *at)) : std::nullopt;
+  };
+  // A lineage may span several epochs. If both tables have it, one may not know of the later ones.
+  return base_in(state.forks) > base_in(kept) ? state.forks : kept;
+}
+
+std::optional<std::vector<Fork>> with_room_for_split(std::vector<Fork> forks, Position from) {
+  std::erase_if(forks, [&](const Fork& fork) { return fork.epoch > from.epoch; });
+  const auto split = start_of_split(forks);
+  if (split == forks.begin()) return std::nullopt;
+  if (forks.size() < kForksMax || split - forks.cbegin() > 1) return forks;
+  // Of two epochs with one primary, the second can go without changing where lineages part.
+  const auto twice = std::ranges::adjacent_find(split, forks.cend(), {}, &Fork::replid);
+  if (twice == forks.end()) return std::nullopt;
+  forks.erase(std::next(twice));
+  return forks;
 }
 
 }  // namespace azimuth

@@ -1,320 +1,226 @@
 #include "health/leadership/leadership.h"
 
+#include <algorithm>
 #include <utility>
-
-#include "health/leadership/leadership_machine.h"
 
 namespace azimuth {
 namespace {
 
-Outcome refused_if(std::string why) {
-  if (why.empty()) return Done{};
-  return make_error(ErrorCode::kRefused, Fault::kClient, std::move(why));
+// The input to the tunnel tree, which decides from which node each replica takes the stream.
+TreeSight tree_sight(const policy::Core& core, Instant now, bool members_change) {
+  TreeSight sight;
+  sight.zone = core.settings.zone;
+  sight.region = core.settings.region;
+  sight.wanted = core.settings.tunnel_tree;
+  // WAIT counts voters that replicate straight from the primary, and nobody behind them.
+  sight.direct_needed = core.quorum_copies() - 1;
+  const std::vector<std::string> count = core.counted();
+  sight.quiet = core.hand_over || core.change || members_change || !core.committed();
+  for (const auto& [node, known] : core.peers) {
+    if (!known.facts.member || core.state.electorate.removes(node)) continue;
+    TreeNode each;
+    each.id = node;
+    each.zone = known.facts.zone;
+    each.region = known.facts.region;
+    each.votes = std::find(count.begin(), count.end(), node) != count.end();
+    each.alive = known.facts.alive;
+    each.round_trip = known.round_trip.smoothed();
+    // `heard` is the time of the question, and a long line loses some answers.
+    const Duration valid =
+        std::max(core.times.lease + each.round_trip, Duration{5 * each.round_trip.ms});
+    if (known.grant && now - known.heard < valid) {
+      const Grant& grant = *known.grant;
+      each.heard = true;
+      each.able = grant.knows_sources;
+      each.in_sync = grant.in_sync;
+      each.intact = grant.intact;
+      each.leaving = grant.leaving;
+      each.copying = grant.copying;
+      each.waits = grant.waits;
+      each.copies_broken = grant.copies_broken;
+      each.offset = grant.offset;
+      each.version = grant.source_version;
+      each.source = grant.source;
+    }
+    sight.nodes.push_back(std::move(each));
+  }
+  return sight;
 }
 
 }  // namespace
 
-// Runs after every input, and does all that can follow from the input.
-void Leadership::Machine::settle(Instant now) {
-  consensus.lease_progress(now);
+void Leadership::settle(Instant now) {
+  lease_progress(now);
   tree_progress(now);
-  consensus.send_rounds(now);
+  send_rounds(now);
   move_progress(now);
-  if (const std::string failure = consensus.hand_over_progress(now); !failure.empty())
-    on_hand_over_failed(failure);
-  consensus.restore_progress();
-  if (policies.restorer) send_all(policies.restorer->take_questions(now));
+  hand_over_progress(now);
+  finish_restore();
+  if (restorer_)
+    for (auto& [to, question] : restorer_->take_questions(now)) send(to, std::move(question));
   membership_progress(now);
-  consensus.election_progress(now);
-  consensus.bootstrap_progress(now, [&](policy::Names& voters, std::string& forced) {
-    return policies.founding.plan(policies.pods, voters, forced);
-  });
-  consensus.conclude(now);
-  for (const Event& each : policies.advice.take_warnings(now))
-    consensus.event(each.name, each.text, each.level);
-  if (core.removed() && !core.view.removed)
-    consensus.event("taken_out", policy::taken_out(core, policies.pods));
-  if (!core.removed() && core.view.removed) consensus.event("taken_in", settings.node);
-  consensus.publish(now);
+  election_progress(now);
+  for (const Event& each : advice_.take_warnings(now)) event(each.name, each.text, each.level);
+  if (core_.removed() && !core_.view.removed) event("taken_out", policy::taken_out(core_, pods_));
+  if (!core_.removed() && core_.view.removed) event("taken_in", core_.settings.node);
+  publish(now);
 }
 
-void Leadership::Machine::send_all(policy::Sends sends) {
-  for (LeadershipOutbox::Send& each : sends) consensus.send(each.to, std::move(each.message));
+void Leadership::on_lead_begins(Instant now, bool by_hand) {
+  const auto tenths = [&](std::int64_t count) {
+    return Duration{core_.times.lease.ms * count / 10};
+  };
+  tree_ = TunnelTree(now, {tenths(30), tenths(5), tenths(100), tenths(600)});
+  voter_changes_ = {};
+  answered_.clear();
+  if (by_hand) mover_.placement.pin();
 }
 
-void Leadership::Machine::tree_progress(Instant now) {
-  if (!core.leading(now) || !core.lead->ready || core.in_split()) return;
-  const TreeSight sight = policy::tree_sight(core, now, wished.has_value());
-  for (const TreeChange& moved : policies.tree.update(now, sight)) {
-    const auto name = [&](const std::string& node) { return node.empty() ? settings.node : node; };
-    consensus.event("tunnel_source", moved.node + " from " + name(moved.from) + " to " +
-                                         name(moved.to) + ": " + moved.why);
-    ++source_changes;
-    consensus.ask_again(now, moved.node);
+void Leadership::tree_progress(Instant now) {
+  if (!core_.leading(now) || !core_.lead->ready || core_.in_split()) return;
+  const TreeSight sight = tree_sight(core_, now, wished_.has_value());
+  for (const TreeChange& moved : tree_.update(now, sight)) {
+    const auto name = [&](const std::string& node) {
+      return node.empty() ? core_.settings.node : node;
+    };
+    event("tunnel_source",
+          moved.node + " from " + name(moved.from) + " to " + name(moved.to) + ": " + moved.why);
+    ++source_changes_;
+    ask_again(now, moved.node);
   }
 }
 
-void Leadership::Machine::move_progress(Instant now) {
-  policies.successors.note_offset(now);
-  const std::optional<policy::Move> move = policies.mover.wanted_move(now, wished.has_value());
+void Leadership::move_progress(Instant now) {
+  successors_.note_offset(now);
+  const std::optional<policy::Move> move = mover_.wanted_move(now, wished_.has_value());
   if (!move) return;
-  if (!move->event.name.empty()) consensus.event(move->event.name, move->event.text);
-  if (move->cause == policy::Move::Cause::kCutOff)
-    return consensus.stand_aside(now, move->event.text);
-  if (const std::string why = begin_hand_over(now, {move->to}); !why.empty())
-    consensus.event("hand_over_failed", "to " + move->to + ": " + why);
+  if (!move->event.name.empty()) event(move->event.name, move->event.text);
+  if (move->cause == policy::Move::Cause::kCutOff) return stand_aside(now, move->event.text);
+  if (const std::string obstacle = begin_hand_over(now, {move->to}); !obstacle.empty())
+    event("hand_over_failed", "to " + move->to + ": " + obstacle);
 }
 
-// If `plan` names nobody, the best successor is chosen.
-std::string Leadership::Machine::begin_hand_over(Instant now, Transfer plan,
-                                                 policy::Successors::Need need) {
-  const auto [to, obstacle] = policies.successors.choose(now, plan.to, need);
-  if (to.empty()) return obstacle;
-  plan.named = !plan.to.empty();
-  plan.to = to;
-  consensus.transfer(now, plan);
-  hands_over_for.reset();
-  const std::string older = policy::why_too_old(policy::too_old_for(core, to), to);
-  consensus.event("hand_over",
-                  "from " + settings.node + " to " + to + (older.empty() ? "" : "; " + older));
-  return {};
-}
-
-void Leadership::Machine::membership_progress(Instant now) {
-  if (!core.leads_undisturbed(now)) {
-    wished.reset();  // the node that asked will ask again
-    return consensus.withdraw_change();
+void Leadership::membership_progress(Instant now) {
+  if (!core_.leads_undisturbed(now)) {
+    wished_.reset();  // the node that asked will ask again
+    return withdraw_change();
   }
   if (members_progress(now)) return;
-  consensus.readmit(now);
-  if (!core.may_propose()) return;
-  if (!core.change) {
-    if (auto next = policies.voter_changes.wanted(core, now))
-      consensus.propose(now, std::move(*next));
+  readmit(now);
+  if (!core_.may_propose()) return;
+  if (!core_.change) {
+    if (auto next = voter_changes_.wanted(core_, now)) propose(now, std::move(*next));
   }
-  if (core.change && policies.voter_changes.gives_up(core, now)) consensus.withdraw_change();
-  consensus.complete_change(now);
+  if (core_.change && voter_changes_.gives_up(core_, now)) withdraw_change();
+  complete_change(now);
 }
 
 // --- inputs --------------------------------------------------------------------------------------
 
-Leadership::Leadership(LeadershipSettings settings, std::optional<GroupState> saved,
+Leadership::Leadership(LeadershipSettings given, std::optional<GroupState> saved,
                        std::uint64_t boot, Instant now)
-    : machine_(std::make_unique<Machine>(std::move(settings),
-                                         std::move(saved).value_or(GroupState{}), boot, now)) {
-  machine_->consensus.start(now, machine_->policies);
-  machine_->settle(now);
-}
-Leadership::~Leadership() = default;
-
-void Leadership::on_tick(Instant now, std::uint64_t random) {
-  machine_->consensus.on_random(random);
-  machine_->settle(now);
+    : Consensus(std::move(given), std::move(saved).value_or(GroupState{}), boot, now) {
+  start(now);
+  settle(now);
 }
 
 void Leadership::on_message(Instant now, std::string_view from, const GroupMessage& message,
                             std::uint64_t random) {
-  Machine& m = *machine_;
-  m.consensus.on_random(random);
-  if (!m.consensus.on_message(now, from, message)) return;
-  if (const auto* got = std::get_if<Wish>(&message)) m.on_wish(now, from, *got);
-  if (const auto* got = std::get_if<WishResult>(&message)) m.on_result(*got);
-  if (const auto* got = std::get_if<Unreached>(&message))
-    m.policies.successors.on_unreached(now, from, *got);
-  if (const auto* got = std::get_if<ProbeReply>(&message); got && !m.core.foreign.contains(from)) {
-    m.policies.survey.on_reply(now, from, *got);
-    if (m.policies.restorer) m.policies.restorer->on_reply(from, *got);
+  if (!receive(now, from, message, random)) return;
+  if (const auto* got = std::get_if<Wish>(&message)) on_wish(now, from, *got);
+  if (const auto* got = std::get_if<WishResult>(&message)) on_result(*got);
+  if (const auto* got = std::get_if<Unreached>(&message)) successors_.on_unreached(now, from, *got);
+  if (const auto* got = std::get_if<ProbeReply>(&message); got && !core_.foreign.contains(from)) {
+    survey_.on_reply(now, from, *got);
+    if (restorer_) restorer_->on_reply(from, *got);
   }
-  m.settle(now);
-}
-
-void Leadership::on_peer(Instant now, std::string_view node, const PeerFacts& facts) {
-  if (machine_->core.is_self(node)) return;
-  machine_->consensus.on_peer(now, node, facts);
-  machine_->settle(now);
+  settle(now);
 }
 
 void Leadership::on_pods(Instant now, PodCount count) {
-  if (std::exchange(machine_->policies.pods, count) != count) machine_->settle(now);
-}
-
-void Leadership::on_redis(Instant now, const LocalRedis& facts) {
-  machine_->consensus.on_redis(now, facts);
-  machine_->settle(now);
-}
-
-void Leadership::on_drained(Instant now) {
-  machine_->consensus.on_drained(now);
-  machine_->settle(now);
+  if (std::exchange(pods_, count) != count) settle(now);
 }
 
 void Leadership::on_reach(Instant now, std::vector<std::string> unreached, bool all_tried) {
-  machine_->consensus.on_reach(all_tried);
-  machine_->send_all(machine_->policies.successors.on_reach(std::move(unreached)));
-  machine_->settle(now);
+  set_ports_tried(all_tried);
+  for (auto& [to, report] : successors_.on_reach(std::move(unreached))) send(to, std::move(report));
+  settle(now);
 }
 
 void Leadership::on_other_key(Instant now, bool heard) {
-  if (std::exchange(machine_->policies.advice.hears_other_key, heard) != heard)
-    machine_->settle(now);
-}
-
-void Leadership::on_source(Instant now, std::uint64_t epoch, std::string_view source) {
-  machine_->consensus.on_source(epoch, source);
-  machine_->settle(now);
-}
-
-void Leadership::set_tunnel_tree(Instant now, bool wanted) {
-  machine_->settings.tunnel_tree = wanted;
-  machine_->settle(now);
+  if (std::exchange(advice_.hears_other_key, heard) != heard) settle(now);
 }
 
 void Leadership::set_preference(Instant now, Preference preference) {
-  if (preference.names != machine_->settings.prefer.names)
-    machine_->policies.mover.placement.release();
-  machine_->settings.prefer = std::move(preference);
-  machine_->settle(now);
+  if (preference.names != core_.settings.prefer.names) mover_.placement.release();
+  set_prefer(std::move(preference));
+  settle(now);
 }
 
 void Leadership::on_copy_wanted(Instant now, std::string_view node, std::uint64_t dataset_bytes) {
   // A copy of nothing, as when a group begins, is not worth waiting for a nearer source.
-  if (machine_->core.lead && !machine_->core.redis.empty)
-    machine_->policies.tree.on_copy_wanted(now, node, dataset_bytes);
-  machine_->settle(now);
-}
-
-void Leadership::on_followed(Instant now, std::uint64_t epoch) {
-  if (machine_->consensus.on_followed(epoch)) machine_->settle(now);
-}
-
-void Leadership::on_leaving(Instant now) {
-  machine_->consensus.on_leaving();
-  machine_->settle(now);
-}
-
-void Leadership::on_rest(Instant now) { machine_->consensus.on_rest(now); }
-void Leadership::set_pledge(std::uint64_t epoch) { machine_->consensus.set_pledge(epoch); }
-
-void Leadership::ask_again(Instant now, std::string_view node) {
-  machine_->consensus.ask_again(now, std::string(node));
-}
-
-// --- an operator's commands ----------------------------------------------------------------------
-
-void Leadership::ask(Instant now, const Wish& wish) {
-  Machine& m = *machine_;
-  if (wish.gives_up_voters())
-    m.on_loss_wish(now, wish);
-  else if (!m.passes_on(wish))
-    m.on_wish(now, m.settings.node, wish);
-  m.settle(now);
-}
-
-Outcome Leadership::switch_over(Instant now, std::string_view to) {
-  Machine& m = *machine_;
-  const Wish wish{Wish::Kind::kSwitchOver, ++m.next_wish, std::string(to)};
-  std::string why = m.passes_on(wish) ? "" : m.switch_by_hand(now, m.settings.node, wish);
-  m.settle(now);
-  return refused_if(std::move(why));
-}
-
-Outcome Leadership::force(Instant now, std::string_view node) {
-  Machine& m = *machine_;
-  std::string why = m.begin_force(now, {Wish::Kind::kForce, ++m.next_wish, std::string(node)});
-  m.settle(now);
-  return refused_if(std::move(why));
-}
-
-void Leadership::change_members(Instant now, Wish::Kind kind, std::string_view node,
-                                std::uint64_t id) {
-  ask(now, {kind, id, std::string(node)});
+  if (core_.lead && !core_.redis.empty) tree_.on_copy_wanted(now, node, dataset_bytes);
+  settle(now);
 }
 
 Outcome Leadership::begin_restore(Instant now) {
-  Machine& m = *machine_;
-  if (std::string why = policy::why_no_restore(m.core, now); !why.empty())
-    return refused_if(std::move(why));
-  m.consensus.begin_restore();
-  m.policies.restorer.emplace(m.core, ++m.next_wish);
-  m.settle(now);
+  if (std::string obstacle = policy::why_no_restore(core_, now); !obstacle.empty())
+    return make_error(ErrorCode::kRefused, Fault::kClient, std::move(obstacle));
+  reserve_for_restore();
+  restorer_.emplace(core_, ++restores_);
+  settle(now);
   return Done{};
 }
 
 void Leadership::commit_restore(Instant now, std::string_view replid) {
-  if (!machine_->policies.restorer) return;
-  machine_->consensus.commit_restore(replid);
-  machine_->policies.restorer->on_loaded(now);
-  machine_->settle(now);
+  if (!restorer_) return;
+  note_backup(replid);
+  restorer_->on_loaded(now);
+  settle(now);
 }
 
 void Leadership::end_restore(Instant now) {
-  machine_->consensus.end_restore();
-  machine_->policies.restorer.reset();
-  machine_->settle(now);
+  drop_restore();
+  restorer_.reset();
+  settle(now);
 }
 
 // --- outputs -------------------------------------------------------------------------------------
 
-LeadershipOutbox Leadership::take_outbox() {
-  LeadershipOutbox out = machine_->consensus.take_outbox();
-  out.results = std::exchange(machine_->results, {});
-  return out;
-}
-
-Instant Leadership::next_wakeup() const { return machine_->consensus.wakeup(); }
-const GroupView& Leadership::view() const { return machine_->core.view; }
-const GroupState& Leadership::state() const { return machine_->core.state; }
-bool Leadership::knows(std::string_view node) const { return machine_->core.peers.contains(node); }
-const Preference& Leadership::preference() const { return machine_->settings.prefer; }
-const std::string& Leadership::placing() const { return machine_->policies.mover.placement.why(); }
-std::uint64_t Leadership::source_changes() const { return machine_->source_changes; }
-
 RestoreProgress Leadership::restore_progress(Instant now) const {
-  if (const auto& restorer = machine_->policies.restorer) return restorer->progress(now);
+  if (restorer_) return restorer_->progress(now);
   return {RestoreProgress::Stage::kFailed, "no restore is under way"};
 }
 
 bool Leadership::wants_vote() const {
-  const ConsensusState& core = machine_->core;
-  const std::string& self = core.settings.node;
-  return policy::is_to_vote(core, self) ||
-         (policy::is_outside(core, self) && core.state.electorate.has(self));
-}
-
-std::vector<std::string> Leadership::unreached_by(std::string_view node) const {
-  return machine_->policies.successors.unreached_by(node);
-}
-
-std::set<std::string> Leadership::too_old() const {
-  const policy::Names& nodes = machine_->policies.advice.too_old;
-  return {nodes.begin(), nodes.end()};
+  const std::string& self = core_.settings.node;
+  return policy::is_to_vote(core_, self) ||
+         (policy::is_outside(core_, self) && core_.state.electorate.has(self));
 }
 
 std::set<std::string> Leadership::copied_elsewhere() const {
-  return machine_->core.lead ? machine_->policies.tree.copied_elsewhere() : std::set<std::string>();
+  return core_.lead ? tree_.copied_elsewhere() : std::set<std::string>();
 }
 
 std::vector<ReplicaProgress> Leadership::replicas() const {
   std::vector<ReplicaProgress> told;
-  const ConsensusState& core = machine_->core;
-  if (!core.lead) return told;
-  for (const auto& [node, known] : core.peers) {
-    if (!known.grant || !known.grant->has_redis || core.state.electorate.removes(node)) continue;
+  if (!core_.lead) return told;
+  for (const auto& [node, known] : core_.peers) {
+    if (!known.grant || !known.grant->has_redis || core_.state.electorate.removes(node)) continue;
     const Grant& grant = *known.grant;
     told.push_back({node, grant.in_sync, grant.intact, grant.offset, known.heard,
-                    core.state.electorate.has(node)});
+                    core_.state.electorate.has(node)});
   }
   return told;
 }
 
 std::vector<std::pair<std::string, std::string>> Leadership::sources() const {
   std::vector<std::pair<std::string, std::string>> told;
-  const ConsensusState& core = machine_->core;
-  if (!core.lead) return told;
-  for (const auto& [node, known] : core.peers) {
-    if (!known.grant || !known.grant->in_sync || core.state.electorate.removes(node)) continue;
+  if (!core_.lead) return told;
+  for (const auto& [node, known] : core_.peers) {
+    if (!known.grant || !known.grant->in_sync || core_.state.electorate.removes(node)) continue;
     const std::string& source = known.grant->source;
-    told.emplace_back(node, source.empty() ? core.settings.node : source);
+    told.emplace_back(node, source.empty() ? core_.settings.node : source);
   }
   return told;
 }

@@ -7,78 +7,49 @@
 // compared. Pure; owned by the control thread. The protocol: README.md.
 #pragma once
 
-#include <cstdint>
-#include <memory>
-#include <optional>
-#include <set>
-#include <string>
-#include <string_view>
-#include <utility>
-#include <vector>
-
-#include "conf/instant.h"
 #include "conf/result.h"
-#include "health/leadership/leadership_types.h"
-#include "health/leadership/restore.h"
+#include "health/leadership/consensus/consensus.h"
+#include "health/leadership/policies.h"
 #include "health/replication/back_pressure.h"
 
 namespace azimuth {
 
-class Leadership {
+// Consensus, steered by the policies. The inputs that need no policy are in consensus/consensus.h,
+// as are next_wakeup() and take_outbox().
+class Leadership final : public Consensus {
  public:
   // `saved`: what the state file held; none: a node that has never been in a group, or has lost its
   // disk. `boot`: any number that differs at each start.
-  Leadership(LeadershipSettings settings, std::optional<GroupState> saved, std::uint64_t boot,
+  Leadership(LeadershipSettings given, std::optional<GroupState> saved, std::uint64_t boot,
              Instant now);
-  ~Leadership();
 
-  // `random`: 64 random bits.
-  void on_tick(Instant now, std::uint64_t random);
   void on_message(Instant now, std::string_view from, const GroupMessage& message,
                   std::uint64_t random);
-  void on_peer(Instant now, std::string_view node, const PeerFacts& facts);
   void on_pods(Instant now, PodCount count);
   // A member or a voter, now or once.
-  bool knows(std::string_view node) const;
-  void on_redis(Instant now, const LocalRedis& facts);
-  // The data path has no write in flight any more (while view().handing_over).
-  void on_drained(Instant now);
+  bool knows(std::string_view node) const { return core_.peers.contains(node); }
 
   // The nodes that this one cannot connect to by TCP; the first kVotersMax count. Repeat it every
   // two seconds while there are any. The first election waits for `all_tried`: none is in doubt.
   void on_reach(Instant now, std::vector<std::string> unreached, bool all_tried);
-  // The nodes that say so of `node`, by id. A node without a vote knows it only of itself.
-  std::vector<std::string> unreached_by(std::string_view node) const;
+  // The nodes that cannot connect to `node`, by id. A node without a vote knows only its own list.
+  policy::Names unreached_by(std::string_view node) const override {
+    return successors_.unreached_by(node);
+  }
   // Whether datagrams arrive that were sealed with another cluster key.
   void on_other_key(Instant now, bool heard);
 
-  // This node's tunnel of that epoch leads to `source` now, and nowhere else any more.
-  void on_source(Instant now, std::uint64_t epoch, std::string_view source);
-  void set_tunnel_tree(Instant now, bool wanted);
   // Another list also ends the effect of a switchover by hand.
   void set_preference(Instant now, Preference preference);
-  const Preference& preference() const;
+  const Preference& preference() const { return core_.settings.prefer; }
   // While this node leads: why the primary is not where it is preferred. Empty if it is.
-  const std::string& placing() const;
+  const std::string& placing() const { return mover_.placement.why(); }
   // The Redis of `node` asks this node's for a full copy, and waits. While this node leads, it may
   // have that of another one: whoever is in copied_elsewhere() is not to be copied to from here.
   void on_copy_wanted(Instant now, std::string_view node, std::uint64_t dataset_bytes);
   std::set<std::string> copied_elsewhere() const;
-  // ... and who cannot load a full copy of this node's Redis, since its own is older.
-  std::set<std::string> too_old() const;
-
-  // A node without a vote has followed that epoch, of this group or of one that its voters have
-  // founded anew: it goes on with a later one.
-  void on_followed(Instant now, std::uint64_t epoch);
-
-  // While it follows `epoch`, this node treats its grant as one that never runs out: it elects
-  // nobody, unless the leader itself gives its lease up (leave.h). 0 ends that.
-  void set_pledge(std::uint64_t epoch);
-
-  // This node is about to end: nobody is to hand over to it.
-  void on_leaving(Instant now);
-  // It ends now, and no write will reach its Redis any more: the last state to save.
-  void on_rest(Instant now);
+  // The members whose Redis is too old to load a full copy of this node's.
+  std::set<std::string> too_old() const { return {advice_.too_old.begin(), advice_.too_old.end()}; }
 
   // Takes a wish of any kind but kRestore, at any node. A node that does not lead passes the wish
   // on under the same id, and the leader answers. Answers come in LeadershipOutbox::results, unless
@@ -87,15 +58,6 @@ class Leadership {
   // A switchover or an election by force is answered with WishStanding::kTaken, accepted or not,
   // and its success shows in view(). kRefused follows if an accepted switchover is abandoned.
   void ask(Instant now, const Wish& wish);
-
-  // An operator's, or the drain's, wish. The result says why not; that it succeeded shows in
-  // view(). Asked of any node: a node that does not lead passes the wish on.
-  Outcome switch_over(Instant now, std::string_view to);
-  Outcome force(Instant now, std::string_view node);
-  // `node` is taken out of the group, or let in again (kRemove, kAdd); or the wish is about the
-  // primary region. Asked of any node, and again with the same id until the answer comes by the
-  // outbox, from whoever leads by then: that it is done, or why not.
-  void change_members(Instant now, Wish::Kind kind, std::string_view node, std::uint64_t id);
   // What this node tells the others: its setting, unless an operator has named the primary region.
   bool wants_vote() const;
 
@@ -107,24 +69,87 @@ class Leadership {
   void end_restore(Instant now);
   RestoreProgress restore_progress(Instant now) const;
 
-  Instant next_wakeup() const;
-  [[nodiscard]] LeadershipOutbox take_outbox();
-  const GroupView& view() const;
-  const GroupState& state() const;
+  const GroupView& view() const { return core_.view; }
+  const GroupState& state() const { return core_.state; }
 
   // While this node leads: what the group's others with a Redis last told of how far they are. The
   // ids are good until the next call of anything here.
   std::vector<ReplicaProgress> replicas() const;
   // ... and where the tunnels of the others lead, as far as they have told; by node.
   std::vector<std::pair<std::string, std::string>> sources() const;
-  // ... and asks one of them again, out of turn.
-  void ask_again(Instant now, std::string_view node);
   // How often this node has given a replica another source since it started.
-  std::uint64_t source_changes() const;
+  std::uint64_t source_changes() const { return source_changes_; }
 
  private:
-  struct Machine;
-  std::unique_ptr<Machine> machine_;
+  using Need = policy::Successors::Need;
+
+  // --- leadership.cpp ---
+
+  void settle(Instant now) override;
+  void on_lead_begins(Instant now, bool by_hand) override;
+  Why plan_first_ballot(policy::Names& voters, std::string& forced) const override {
+    if (core_.last_now < forced_until_) forced = forced_founder_;
+    return policy::plan_founding(core_, pods_, !forced.empty(), voters);
+  }
+  std::size_t rank_of(const std::string& node) const override {
+    return policy::place_rank(core_, node);
+  }
+  bool should_vote(std::string_view node) const override { return policy::is_to_vote(core_, node); }
+  std::string next_successor(Instant now) const override { return successors_.best(now).node; }
+  SourceOrder source_of(std::string_view node) const override {
+    const TreeOrder given = tree_.order_of(node);
+    return {given.version, given.source};
+  }
+  std::string worded(const Why& reason) const override { return advice_.worded(reason); }
+  std::string explain(Instant now, const GroupView& seen) const override {
+    return advice_.explain(now, seen, pods_);
+  }
+  void tree_progress(Instant now);
+  void move_progress(Instant now);
+  void membership_progress(Instant now);
+
+  // --- wishes.cpp. A string result says why nothing was begun; it is empty on success. ---
+
+  void on_wish(Instant now, std::string_view from, const Wish& wish);
+  void on_result(const WishResult& result);
+  std::string begin_hand_over(Instant now, Transfer plan, Need need = Need::kOrdinary);
+  std::string switch_by_hand(Instant now, std::string_view from, const Wish& wish);
+  std::string make_way_for_restore(Instant now, const std::string& node);
+  void on_hand_over_failed(const std::string& failure) override;
+  std::string begin_force(Instant now, const Wish& wish);
+  void on_member_wish(Instant now, std::string_view from, const Wish& wish);
+  bool members_progress(Instant now);  // true while the wish leaves no room for other changes
+  void on_loss_wish(Instant now, const Wish& wish);
+  void answer_wished(const policy::Objection& said);
+  void answer_wish(std::string_view by, WishResult result);
+
+  const policy::Core& core_ = read();
+  PodCount pods_;
+  policy::Successors successors_{core_};
+  policy::Mover mover_{core_, successors_};
+  policy::Survey survey_{core_};
+  policy::Advice advice_{core_};
+  std::optional<policy::Restorer> restorer_;
+  std::uint64_t restores_ = 0, source_changes_ = 0;
+
+  // A wish that this leader has taken on.
+  struct Wished {
+    Wish wish;
+    std::string by;        // the node that passed the wish on, or this one
+    bool written = false;  // the electorate has the change, and a majority is still to save it
+  };
+  std::optional<Wished> wished_;          // a change of members
+  std::optional<Wished> hands_over_for_;  // the wish behind the last hand-over, if there was one
+  std::uint64_t loss_wish_ = 0;           // the id of the wish that began this era
+  Instant loss_granted_at_{};
+  std::string forced_founder_;  // is to win the first ballot, if that begins before forced_until_
+  Instant forced_until_{};
+
+  // The rest is of the last epoch that this node has led.
+  TunnelTree tree_{Instant{}};
+  policy::VoterChanges voter_changes_;
+  // The last kWishesMax answers about members, with the nodes that asked and may ask again.
+  std::deque<std::pair<std::string, WishResult>> answered_;
 };
 
 }  // namespace azimuth

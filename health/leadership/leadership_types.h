@@ -15,7 +15,7 @@
 
 namespace azimuth {
 
-// cluster.prefer (placement.h).
+// cluster.prefer (moves.cpp).
 struct Preference {
   std::vector<std::string> names;  // of nodes, zones or regions, the best first
   Duration after = seconds(10);    // how long a member is fit before the primary moves to it

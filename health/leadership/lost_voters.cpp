@@ -1,10 +1,7 @@
 // An operator gives up voters that are lost for good, and the survivors go on in a new era. The
 // protocol: lost_voters.md.
 #include <algorithm>
-#include <ranges>
-#include <string>
 #include <tuple>
-#include <utility>
 
 #include "conf/limits.h"
 #include "health/leadership/policies.h"
@@ -130,9 +127,6 @@ Objection Survey::objection_to_loss(Instant now, const NodeSet& lost) const {
 // is named then, so only those with cluster.voter can vote.
 Objection Survey::choose_survivors(Instant now, const NodeSet& lost, Electorate& next,
                                    std::string& outlook) const {
-  const auto reply_of = [&](const std::string& node) -> const ProbeReply& {
-    return answers_.at(node).reply;
-  };
   Names members, unseen;
   ProbeReply last;
   for (const auto& [node, said] : answers_) {
@@ -154,14 +148,14 @@ Objection Survey::choose_survivors(Instant now, const NodeSet& lost, Electorate&
     const auto neighbours = std::ranges::count_if(members, [&](const std::string& other) {
       return core_.region_of(other) == core_.region_of(node);
     });
-    const ProbeReply& its = reply_of(node);
+    const ProbeReply& its = answers_.at(node).reply;
     return std::tuple(std::max(its.position, its.at_least), stock_of(its), can_vote(node),
                       SIZE_MAX - place_rank(core_, node), neighbours);
   };
   std::ranges::stable_sort(members, std::greater<>(), rank);
   if (members.empty()) return not_yet("no survivor's Redis is ready");
   const std::string best = members.front();
-  const Stock stock = stock_of(reply_of(best));
+  const Stock stock = stock_of(answers_.at(best).reply);
   if (stock == Stock::kEmpty && !unseen.empty())
     return not_yet("waiting for the Redis of " + listed(unseen));
   if (!can_vote(best)) {
@@ -180,13 +174,14 @@ Objection Survey::choose_survivors(Instant now, const NodeSet& lost, Electorate&
   for (const std::string& node : members) {
     if (!core_.is_self(node) && !core_.peers.at(node).facts.knows_regions)
       return refusal(node + " runs an older azimuth: upgrade it first");
-    const bool fit = core_.region_of(node) == next.region && stock_of(reply_of(node)) == stock;
+    const bool fit =
+        core_.region_of(node) == next.region && stock_of(answers_.at(node).reply) == stock;
     if (fit && can_vote(node) && next.voters.size() < kVotersMax) next.voters.push_back(node);
   }
   std::ranges::sort(next.voters);
   next.epoch = next.version = core_.draw_era(core_.state.promised);
 
-  outlook = what_is_missing(best, reply_of(best), last);
+  outlook = what_is_missing(best, answers_.at(best).reply, last);
   std::erase(unseen, best);
   if (!unseen.empty()) outlook += " What " + listed(unseen) + " may hold is not known.";
   outlook += next.region.empty() ? " The new voters: "
@@ -195,8 +190,7 @@ Objection Survey::choose_survivors(Instant now, const NodeSet& lost, Electorate&
   // An older release would go on counting from the new era's epochs, with the old voters.
   Names older;
   for (const std::string& node : lost)
-    if (core_.peers.contains(node) && !core_.peers.at(node).facts.knows_regions)
-      older.push_back(node);
+    if (!core_.known_of(node).facts.knows_regions) older.push_back(node);
   if (!older.empty())
     outlook += " An older azimuth cannot give way: keep " + listed(older) + " away until upgraded.";
   return {};

@@ -1,7 +1,6 @@
 // Which changes of the electorate are wanted or allowed: votes that follow the nodes' settings, and
 // members that an operator takes out or lets in again.
 #include <algorithm>
-#include <utility>
 
 #include "conf/limits.h"
 #include "conf/pod_name.h"
@@ -23,13 +22,11 @@ Objection objection_to_voters(const Core& core, Instant now, const Electorate& n
   Names silent, behind;
   std::size_t members = 0, live = 0, copies = 0;
   for (const std::string& each : next.voters) {
-    const auto at = core.peers.find(each);
-    const Peer* known = at != core.peers.end() ? &at->second : nullptr;
-    const bool member =
-        core.is_self(each) ? core.settings.has_redis : !known || known->facts.member;
-    const bool answers = core.is_self(each) || (known && known->grant && known->grant->granted &&
-                                                now - known->heard < core.times.lease);
-    const bool in_sync = core.is_self(each) || (answers && known->grant->in_sync);
+    const Peer& known = core.known_of(each);
+    const bool member = core.is_self(each) ? core.settings.has_redis : known.facts.member;
+    const bool answers = core.is_self(each) || (known.grant && known.grant->granted &&
+                                                now - known.heard < core.times.lease);
+    const bool in_sync = core.is_self(each) || (answers && known.grant->in_sync);
     members += member;
     live += answers;
     copies += member && in_sync;
@@ -47,9 +44,9 @@ Objection objection_to_voters(const Core& core, Instant now, const Electorate& n
   if (copies >= needed) return {};
   // A primary that has just taken over waits a moment for replicas that come back to it.
   silent.insert(silent.end(), behind.begin(), behind.end());
-  return {WishStanding::kNotYet, "without " + without + " `quorum` writes need " +
-                                     std::to_string(needed) + " copies, and " + listed(silent) +
-                                     (silent.size() == 1 ? " is" : " are") + " not in sync"};
+  return not_yet("without " + without + " `quorum` writes need " + std::to_string(needed) +
+                 " copies, and " + listed(silent) + (silent.size() == 1 ? " is" : " are") +
+                 " not in sync");
 }
 
 Objection objection_to_add(const Core& core, const std::string& node) {
@@ -63,10 +60,8 @@ Objection objection_to_add(const Core& core, const std::string& node) {
                 " is in the cluster already, and votes once its copy is whole, if it wants a vote; "
                 "azimuth status there says what it waits for"};
   }
-  return {WishStanding::kRefused,
-          "no node " + node +
-              " has been taken out; a new one needs no word: start it with the "
-              "cluster's key and its seeds, and it joins by itself"};
+  return refusal("no node " + node + " has been taken out; a new one needs no word: start it " +
+                 "with the cluster's key and its seeds, and it joins by itself");
 }
 
 Objection objection_to_removal(const Core& core, Instant now, const std::string& node) {
@@ -80,12 +75,18 @@ Objection objection_to_removal(const Core& core, Instant now, const std::string&
     return refusal("no member or witness " + node + " is known here; a sidecar is just stopped");
   if (!is_member && !found->second.facts.member && !found->second.facts.wants_vote)
     return refusal(node + " is a sidecar: it has neither a Redis nor a vote; just stop it");
-  const Electorate next = electorate_by(core, {Wish::Kind::kRemove, 0, node});
   if (!core.state.electorate.has_room_to_remove(node)) {
     return refusal("no more nodes can be kept out than " + listed(core.state.electorate.removed) +
                    ": forget one whose process is gone for good by `azimuth member add NODE`");
   }
-  return voter ? objection_to_voters(core, now, next, node) : Objection{};
+  if (!voter) return {};
+  return objection_to_voters(core, now, electorate_by(core, {Wish::Kind::kRemove, 0, node}), node);
+}
+
+// Whether the voters outside the primary region are still needed.
+bool needs_votes_outside(const Core& core) {
+  if (awaiting_votes(core).empty()) return is_outside(core, core.settings.node);
+  return core.state.electorate.voters.size() < kVotersMax;
 }
 
 }  // namespace
@@ -105,7 +106,14 @@ Electorate electorate_by(const Core& core, const Wish& wish) {
 
 Objection objection_to(const Core& core, const Successors& successors, PodCount pods, Instant now,
                        const Wish& wish) {
-  if (wish.kind == Wish::Kind::kResetRegion) return objection_to_reset(core);
+  if (wish.kind == Wish::Kind::kResetRegion) {
+    if (core.state.electorate.region.empty())
+      return {WishStanding::kAlready, "no region was named"};
+    if (core.settings.wants_vote) return {};
+    return refusal(core.settings.node +
+                   " is the primary and has cluster.voter = false: first give " +
+                   "each member the setting that it is to have, and restart it");
+  }
   if (wish.is_about_region()) return objection_to_move(core, successors, now, wish);
   // The StatefulSet would undo such a change. A removed pod that is gone may still be forgotten.
   const std::optional<std::uint32_t> ordinal = pod_ordinal(core.settings.stateful_set, wish.node);
@@ -137,7 +145,7 @@ std::optional<Electorate> VoterChanges::wanted(const Core& core, Instant now) co
     const bool voter = core.state.electorate.has(node);
     const PeerFacts& facts = known.facts;
     if (is_to_vote(core, node) == voter || core.state.electorate.removes(node)) continue;
-    if (voter && is_outside(core, node) ? keeps_vote_for_now(core, node) : !facts.alive) continue;
+    if (voter && is_outside(core, node) ? needs_votes_outside(core) : !facts.alive) continue;
     if (voter) {
       // The voter's copy stops counting when the change begins, so the others must suffice.
       if (!objection_to_voters(core, now, change_by(node), node).why.empty()) continue;

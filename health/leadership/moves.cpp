@@ -1,12 +1,32 @@
 // Where the primary should move without an operator's command. All causes share one guard, one
-// back-off (placement.h) and one ranking of successors.
+// back-off (Placement) and one ranking of successors.
 #include <algorithm>
+#include <tuple>
 #include <utility>
 
 #include "conf/limits.h"
 #include "health/leadership/policies.h"
 
-namespace azimuth::policy {
+namespace azimuth {
+
+std::size_t Preference::rank(std::string_view node, std::string_view zone,
+                             std::string_view region) const {
+  const auto found = std::ranges::find_if(names, [&](const std::string& name) {
+    return name == node || name == zone || name == region;
+  });
+  return static_cast<std::size_t>(found - names.begin());
+}
+
+std::uint32_t Preference::digest() const {
+  if (names.empty()) return 0;
+  std::uint32_t hash = 2'166'136'261U;  // FNV-1a
+  for (const std::string& name : names) {
+    for (const char c : name + ",") hash = (hash ^ static_cast<unsigned char>(c)) * 16'777'619U;
+  }
+  return hash | 1U;
+}
+
+namespace policy {
 namespace {
 
 // Connections are tried every two seconds (proxy/group/network/port_watch.h).
@@ -32,7 +52,7 @@ std::optional<Move> Mover::wanted_move(Instant now, bool members_change) {
     return std::nullopt;
   }
   std::optional<Move> move = needed_move(now, missing);
-  // To stand aside after a failed hand-over completes that attempt, and so does not wait.
+  // Standing aside after a failed hand-over belongs to the same attempt, so it skips the back-off.
   const bool completes = move && offered_ && move->cause == Move::Cause::kCutOff;
   if (!move || (placement.is_paused(now) && !completes)) return preferred_move(now);
   offered_ = move->cause == Move::Cause::kUnreached;
@@ -50,22 +70,20 @@ std::optional<Move> Mover::needed_move(Instant now, const Names& missing) const 
     const Event event{kUnreachedEvent, listed(missing) + " cannot reach " + self + " by TCP"};
     const std::string to = successors_.best(now).node;
     const bool helps = !to.empty() && successors_.unreached_by(to).size() < missing.size();
-    if ((offered_ || !helps) && others_can_elect(missing)) return Move{{}, Cause::kCutOff, event};
-    if (helps) return Move{to, Cause::kUnreached, event};
+    if ((offered_ || !helps) && others_can_elect(missing)) return Move{{}, event, Cause::kCutOff};
+    if (helps) return Move{to, event, Cause::kUnreached};
   }
-  // A lapse of the lease cuts the tunnels, and a far voter's Grants tell of that only later.
+  // A lapse of the lease cuts the tunnels, and a far voter's Grants show the cut only later.
   if (is_outside(core_, self) && now >= unready_at_ + core_.times.lease && core_.committed() &&
       awaiting_votes(core_).empty()) {
     const std::string to = successors_.best(now, Successors::Need::kInside).node;
-    if (!to.empty()) return Move{to, Cause::kRegion};
+    if (!to.empty()) return Move{to};
   }
   const LocalRedis& redis = core_.redis;
   if (!redis.disk_trouble.empty() && has_better_successor(now))
-    return Move{{}, Cause::kDisk, {kDiskEvent, "the Redis of " + self + ": " + redis.disk_trouble}};
+    return Move{{}, {kDiskEvent, "the Redis of " + self + ": " + redis.disk_trouble}};
   if (redis.priority_zero && voters_outside(core_).empty() && has_better_successor(now))
-    return Move{{},
-                Cause::kPriorityZero,
-                {kPreferredEvent, "the Redis of " + self + " has replica-priority 0"}};
+    return Move{{}, {kPreferredEvent, "the Redis of " + self + " has replica-priority 0"}};
   return std::nullopt;
 }
 
@@ -79,7 +97,7 @@ std::optional<Move> Mover::preferred_move(Instant now) {
   std::vector<Placement::Candidate> better;
   for (const std::string& node : core_.other_voters(core_.state.electorate)) {
     const std::size_t rank = place_rank(core_, node);
-    if (rank >= own_rank || (core_.peers.contains(node) && !core_.has_redis(node))) continue;
+    if (rank >= own_rank || !core_.known_of(node).facts.member) continue;
     Placement::Candidate each{node, rank, successors_.unfit(now, node), 0};
     if (each.obstacle.empty()) {
       const Grant& its = *core_.peers.at(node).grant;
@@ -91,31 +109,28 @@ std::optional<Move> Mover::preferred_move(Instant now) {
   }
   const std::string to = placement.on_tick(now, core_.settings.prefer, std::move(better));
   if (to.empty()) return std::nullopt;
-  return Move{to,
-              Move::Cause::kPreferred,
-              {kPreferredEvent, to + " comes before " + self + " in cluster.prefer"}};
+  return Move{to, {kPreferredEvent, to + " comes before " + self + " in cluster.prefer"}};
 }
 
-// The nodes that cannot reach this primary by TCP. A node that datagrams do not reach either is in
-// a partition, which unseats nobody.
+// The nodes that answer by UDP but cannot reach this primary by TCP. A node that is silent on both
+// is cut off by a partition, which is no reason to move the primary.
 Names Mover::cut_off(Instant now) const {
   if (!core_.lead || core_.in_split()) return {};
   Names nodes = successors_.unreached_by(core_.settings.node);
   std::erase_if(nodes, [&](const std::string& node) {
-    const auto found = core_.peers.find(node);
-    return found == core_.peers.end() || !found->second.grant ||
-           now - found->second.heard > core_.times.lease;
+    const Peer& known = core_.known_of(node);
+    return !known.grant || now - known.heard > core_.times.lease;
   });
   return nodes;
 }
 
-// Whether an election without this primary would find a better one. A majority must miss the
-// primary, vouch for its own data, and not be too far behind (choice.h).
+// Whether an election without this primary would find a better one. A majority must be unable to
+// reach the primary, and be intact. One of them must be current enough to win (choice.h).
 bool Mover::others_can_elect(const Names& missing) const {
   std::size_t voters = 0;
   bool better = false;
   for (const std::string& node : missing) {
-    const std::optional<Grant>& grant = core_.peers.find(node)->second.grant;
+    const std::optional<Grant>& grant = core_.known_of(node).grant;
     if (!grant || !core_.state.electorate.has(node) || !grant->granted) continue;
     if (grant->has_redis && !grant->intact) continue;
     ++voters;
@@ -135,4 +150,59 @@ bool Mover::has_better_successor(Instant now) const {
       });
 }
 
-}  // namespace azimuth::policy
+void Placement::on_rest() {
+  fit_since_.clear();
+  why_.clear();
+}
+
+std::string Placement::on_tick(Instant now, const Preference& preference,
+                               std::vector<Candidate> better) {
+  if (better.empty() || pinned_) {
+    on_rest();
+    if (!better.empty()) why_ = "the primary was put here by hand, and stays";
+    return {};
+  }
+  std::map<std::string, Instant> fit;
+  for (Candidate& each : better) {
+    if (each.obstacle.empty() && each.digest != preference.digest()) {
+      each.obstacle = each.id + " has another cluster.prefer, or a release without it";
+    }
+    if (each.obstacle.empty()) fit[each.id] = fit_since_.try_emplace(each.id, now).first->second;
+  }
+  fit_since_ = std::move(fit);
+  // The best fit member is waited for, even if a worse one is ready: one move instead of two.
+  const Candidate& best = *std::ranges::min_element(better, {}, [this](const Candidate& each) {
+    const auto since = fit_since_.find(each.id);
+    const bool unfit = since == fit_since_.end();
+    return std::tuple(unfit, each.rank, unfit ? kNever : since->second);
+  });
+  if (!best.obstacle.empty()) {
+    why_ = "the primary is wanted at " + best.id + ", but " + best.obstacle;
+    return {};
+  }
+  const Duration wait = next_wait(now, preference.after);
+  why_ = "the primary moves to " + best.id + " once that has been in sync for " +
+         std::to_string((wait.ms + 999) / 1000) + " s";
+  if (now - fit_since_[best.id] < wait) return {};
+  count_attempt(now);
+  fit_since_.clear();
+  return best.id;
+}
+
+void Placement::pause_after_attempt(Instant now, Duration first) {
+  paused_until_ = now + next_wait(now, first);
+  count_attempt(now);
+}
+
+Duration Placement::next_wait(Instant now, Duration first) {
+  if ((now - attempted_at_).ms > first.ms << (kDoublingsMax + 1)) attempts_ = 0;
+  return {first.ms << attempts_};
+}
+
+void Placement::count_attempt(Instant now) {
+  attempts_ = std::min(attempts_ + 1, kDoublingsMax);
+  attempted_at_ = now;
+}
+
+}  // namespace policy
+}  // namespace azimuth

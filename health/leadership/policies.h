@@ -1,10 +1,9 @@
 // The policies around Consensus: where the primary and the votes should be, what an operator may
 // ask for, and the words for people. Each policy reads Consensus through a const reference and
-// returns a value, which Leadership carries out. Pure; private to this folder.
+// returns a value, which Leadership carries out. Pure.
 #pragma once
 
 #include "health/leadership/consensus/consensus_state.h"
-#include "health/leadership/placement.h"
 #include "health/leadership/restore.h"
 #include "health/replication/offset_trail.h"
 #include "health/replication/tunnel_tree.h"
@@ -32,7 +31,6 @@ std::string why_too_old(const Names& older, const std::string& node);
 // Why this node cannot begin a hand-over now; empty if it can.
 std::string why_no_hand_over(const Core& core, Instant now);
 
-// Which members could take over from this primary, and which of them is the best.
 class Successors {
  public:
   enum class Need : std::uint8_t {
@@ -74,18 +72,63 @@ class Successors {
 
 // --- moves.cpp ---
 
+// When the primary may move by itself: the wait for a preferred member (cluster.prefer), and the
+// one back-off of all automatic moves.
+//
+// A move for cluster.prefer goes to a node that ranks strictly better and has the same list, so
+// such moves cannot form a cycle. Each attempt, for any cause, doubles the next wait, so a member
+// that keeps failing costs ever fewer pauses.
+class Placement {
+ public:
+  // A wait grows to at most 2^kDoublingsMax times its first length, and is back at that length
+  // after twice the longest wait without an attempt.
+  static constexpr unsigned kDoublingsMax = 6;
+
+  // A member that ranks better than the primary.
+  struct Candidate {
+    std::string id;
+    std::size_t rank = 0;
+    std::string obstacle;      // why the member cannot take over now; empty if it can
+    std::uint32_t digest = 0;  // of the member's cluster.prefer
+  };
+
+  // Call regularly while this node is the primary and free to hand over. Returns the node to switch
+  // over to now, which counts as an attempt, or nothing.
+  std::string on_tick(Instant now, const Preference& preference, std::vector<Candidate> better);
+  // Call instead at all other times.
+  void on_rest();
+
+  // A move for any other cause starts at once, and the wait comes after the attempt.
+  void pause_after_attempt(Instant now, Duration first);
+  bool is_paused(Instant now) const { return now < paused_until_; }
+  void reset_back_off() { attempts_ = 0, paused_until_ = {}; }
+
+  // An operator has chosen or confirmed this node as the primary, so it stays until release().
+  void pin() { pinned_ = true; }
+  void release() { pinned_ = false; }
+  // Why the primary is not where it is wanted, for people. Empty if it is.
+  const std::string& why() const { return why_; }
+
+ private:
+  Duration next_wait(Instant now, Duration first);
+  void count_attempt(Instant now);
+
+  std::map<std::string, Instant> fit_since_;
+  unsigned attempts_ = 0;
+  Instant attempted_at_{}, paused_until_{};
+  bool pinned_ = false;
+  std::string why_;
+};
+
 struct Move {
   enum class Cause : std::uint8_t {
     kUnreached,  // other nodes cannot reach the primary by TCP
-    kCutOff,     // likewise, and no hand-over works: the primary stands aside
-    kRegion,
-    kDisk,
-    kPriorityZero,
-    kPreferred,
+    kCutOff,     // as kUnreached, but no hand-over works: the primary stands aside
+    kOther,
   };
-  std::string to;  // empty: any successor will do
-  Cause cause;
+  std::string to;    // empty: any successor will do
   Event event = {};  // for the log, once the move has begun; none if its name is empty
+  Cause cause = Cause::kOther;
 };
 
 // The one policy that moves the primary without an operator's command.
@@ -109,7 +152,7 @@ class Mover {
   const Core& core_;
   const Successors& successors_;
   Instant cut_off_since_ = kNever;
-  bool offered_ = false;  // the last attempt was a hand-over for the present cut
+  bool offered_ = false;  // a hand-over was tried since the primary became unreachable
   Instant unready_at_ = kLongAgo;
 };
 
@@ -122,13 +165,10 @@ bool is_to_vote(const Core& core, std::string_view node);
 Names members_in(const Core& core, std::string_view region);  // by id, the dead too
 Names voters_outside(const Core& core);
 Names awaiting_votes(const Core& core);  // members of the primary region
-// Whether a voter outside the primary region is still needed.
-bool keeps_vote_for_now(const Core& core, std::string_view node);
 // Lower is better: the primary region, then cluster.prefer, then the region of the last primary.
 std::size_t place_rank(const Core& core, const std::string& node);
 Objection objection_to_move(const Core& core, const Successors& successors, Instant now,
                             const Wish& wish);
-Objection objection_to_reset(const Core& core);
 Objection move_standing(const Core& core, const Successors& successors, Instant now,
                         const std::string& region);
 
@@ -152,24 +192,11 @@ class VoterChanges {
 
 // --- founding.cpp ---
 
-// When the first ballot of all is held, and among which voters.
-class Founding {
- public:
-  explicit Founding(const Core& core) : core_(core) {}
-
-  // Fills in the ballot, or says why this node is not to hold it.
-  Why plan(PodCount pods, Names& voters, std::string& forced) const;
-  // The node that would hold the ballot, and so must be told of an election by force.
-  std::string coordinator() const;
-  void force(Instant now, const std::string& node);
-
- private:
-  Why wait_for_pods(PodCount pods) const;
-
-  const Core& core_;
-  std::string forced_;
-  Instant forced_until_{};
-};
+// Fills in the voters of the first ballot, or says why this node is not to hold that ballot.
+// `by_force`: an operator has named the winner.
+Why plan_founding(const Core& core, PodCount pods, bool by_force, Names& voters);
+// The node that would hold the first ballot, and so must be told of an election by force.
+std::string founding_coordinator(const Core& core);
 
 // --- lost_voters.cpp ---
 
@@ -177,7 +204,7 @@ using NodeSet = std::set<std::string>;
 // Fills `lost` from `names`, which are of nodes or regions and have spaces between them.
 Objection find_lost(const Core& core, PodCount pods, std::string_view names, NodeSet& lost);
 
-// Finds out what the survivors hold, before an operator gives up lost voters.
+// Collects the survivors' positions, before an operator gives up lost voters.
 class Survey {
  public:
   explicit Survey(const Core& core) : core_(core) {}
@@ -202,7 +229,7 @@ class Survey {
 
 // --- restore.cpp ---
 
-// Both are empty if nothing speaks against a restore: at the replica, and at its primary.
+// Why a restore cannot begin at the replica, and why the primary cannot make way. Empty: it can.
 std::string why_no_restore(const Core& core, Instant now);
 std::string why_not_make_way(const Core& core, Instant now, const std::string& node);
 
@@ -216,15 +243,11 @@ class Restorer {
   bool on_answer(const WishResult& answer);  // false: the answer is to another wish
   void on_reply(std::string_view from, const ProbeReply& reply);
   Sends take_questions(Instant now);
-  RestoreProgress progress(Instant now) const {
-    return core_.is_restoring() ? asking(now) : spreading(now);
-  }
+  RestoreProgress progress(Instant now) const;
 
  private:
-  RestoreProgress asking(Instant now) const;
   RestoreProgress spreading(Instant now) const;
   bool holds(Instant now, const std::string& node) const;
-  bool is_durable(const Names& holders) const;
 
   const Core& core_;
   std::uint64_t wish_;
@@ -235,22 +258,17 @@ class Restorer {
   std::map<std::string, Position> positions_;  // of the members, while another node leads
 };
 
-// --- sources.cpp ---
-
-TunnelTree new_tree(const Core& core, Instant now);
-TreeSight tree_sight(const Core& core, Instant now, bool members_change);
-
 // --- advice.cpp ---
 
 inline constexpr std::string_view kNotInSplit =
     "this side of a split has no majority of the voters: try again when it has healed";
 
 std::string taken_out(const Core& core, PodCount pods);
-// For a node that took this one for the primary.
+// The answer to a node that has mistaken this node for the primary.
 std::string not_the_primary(const Core& core);
 // Why `node` cannot be elected by force; empty if only a lease may stand in the way.
 std::string why_no_force(const Core& core, PodCount pods, const std::string& node);
-// `wait`: how long this node has no part in an election.
+// Why an election by force must wait, if a lease may live for `wait`.
 std::string why_busy(const Core& core, Duration wait);
 
 // GroupView::why, and the warnings that go with it.
@@ -265,7 +283,7 @@ class Advice {
   std::string worded(const Why& why) const;
 
   bool hears_other_key = false;
-  Names too_old;  // for full copies of this leader's Redis
+  Names too_old;  // members that cannot load a full copy of this leader's Redis
 
  private:
   const Core& core_;

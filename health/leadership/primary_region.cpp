@@ -33,8 +33,7 @@ bool is_outside(const Core& core, std::string_view node) {
   if (core.state.electorate.region.empty() || core.region_of(node) == core.state.electorate.region)
     return false;
   if (core.is_self(node)) return core.settings.has_redis;
-  const auto found = core.peers.find(node);
-  return found != core.peers.end() && found->second.facts.member && found->second.facts.boot != 0;
+  return core.known_of(node).facts.member && core.known_of(node).facts.boot != 0;
 }
 
 bool is_to_vote(const Core& core, std::string_view node) {
@@ -47,9 +46,8 @@ bool is_to_vote(const Core& core, std::string_view node) {
   const bool inside = !is_outside(core, node) || stands_in;
   if (core.is_self(node))
     return named && core.settings.has_redis ? inside : core.settings.wants_vote;
-  const auto found = core.peers.find(node);
-  if (found == core.peers.end()) return false;
-  return named && found->second.facts.member ? inside : found->second.facts.wants_vote;
+  const PeerFacts& facts = core.known_of(node).facts;
+  return core.peers.contains(node) && (named && facts.member ? inside : facts.wants_vote);
 }
 
 Names members_in(const Core& core, std::string_view region) {
@@ -80,16 +78,9 @@ Names awaiting_votes(const Core& core) {
   return members;
 }
 
-bool keeps_vote_for_now(const Core& core, std::string_view node) {
-  if (!is_outside(core, node)) return false;
-  if (awaiting_votes(core).empty()) return is_outside(core, core.settings.node);
-  return core.state.electorate.voters.size() < kVotersMax;
-}
-
 std::size_t place_rank(const Core& core, const std::string& node) {
-  const auto found = core.peers.find(node);
-  std::string_view zone = found == core.peers.end() ? std::string_view() : found->second.facts.zone;
-  if (core.is_self(node)) zone = core.settings.zone;
+  const std::string& zone =
+      core.is_self(node) ? core.settings.zone : core.known_of(node).facts.zone;
   std::size_t rank = core.settings.prefer.rank(node, zone, core.region_of(node));
   if (is_outside(core, node)) rank += core.settings.prefer.names.size() + 1;
   const std::string_view home = core.region_of(core.state.leader);
@@ -121,7 +112,7 @@ Objection objection_to_move(const Core& core, const Successors& successors, Inst
   }
   // While a move is under way, two regions vote.
   const std::size_t before =
-      std::min(core.members_of(present),
+      std::min(present.voters.size() - core.witnesses_of(present).size(),
                present.region.empty() ? kVotersMax : members_in(core, present.region).size());
   if (members.size() < before && wish.kind != Wish::Kind::kMoveToFewer) {
     return refusal(std::to_string(before) + " members vote now, and " + region + " has only " +
@@ -147,14 +138,6 @@ Objection objection_to_move(const Core& core, const Successors& successors, Inst
   return refusal(flaw + " first");
 }
 
-Objection objection_to_reset(const Core& core) {
-  if (core.state.electorate.region.empty()) return {WishStanding::kAlready, "no region was named"};
-  if (core.settings.wants_vote) return {};
-  return refusal(core.settings.node +
-                 " is the primary and has cluster.voter = false: first give each member " +
-                 "the setting that it is to have, and restart it");
-}
-
 Objection move_standing(const Core& core, const Successors& successors, Instant now,
                         const std::string& region) {
   if (region.empty() || region != core.state.electorate.region)
@@ -172,7 +155,7 @@ Objection move_standing(const Core& core, const Successors& successors, Instant 
   if (const Names voters = voters_outside(core); !voters.empty())
     return not_yet("the vote of " + listed(voters) + " is needed until the others are in sync");
   for (const std::string& voter : core.other_voters(core.state.electorate)) {
-    if (core.peers.contains(voter) && core.peers.at(voter).facts.boot != 0) continue;
+    if (core.known_of(voter).facts.boot != 0) continue;
     return not_yet("the region of the voter " + voter + " is not known: start it, or take it out");
   }
   if (!core.committed())

@@ -26,10 +26,9 @@ std::string why_no_restore(const Core& core, Instant now) {
 std::string why_not_make_way(const Core& core, Instant now, const std::string& node) {
   if (std::string busy = why_no_hand_over(core, now); !busy.empty()) return busy;
   if (core.change) return "the voters are being changed";
-  const auto found = core.peers.find(node);
-  if (found == core.peers.end() || !found->second.grant || !core.state.electorate.has(node))
-    return node + " does not vote";
-  if (found->second.grant->in_sync) return node + " follows the primary";
+  const std::optional<Grant>& grant = core.known_of(node).grant;
+  if (!grant || !core.state.electorate.has(node)) return node + " does not vote";
+  if (grant->in_sync) return node + " follows the primary";
   // A forced ballot takes the promises of forgetful voters, which only a person may decide.
   for (const auto& [voter, each] : core.peers) {
     if (each.facts.alive && core.has_forgotten(voter, each, is_to_vote(core, voter)))
@@ -70,7 +69,8 @@ Sends Restorer::take_questions(Instant now) {
   return sends;
 }
 
-RestoreProgress Restorer::asking(Instant now) const {
+RestoreProgress Restorer::progress(Instant now) const {
+  if (!core_.is_restoring()) return spreading(now);
   using Stage = RestoreProgress::Stage;
   if (core_.restore->replid.empty()) {
     if (!core_.view.leader_ready) return {Stage::kFailed, "there is no primary: " + core_.view.why};
@@ -112,7 +112,11 @@ RestoreProgress Restorer::spreading(Instant now) const {
                             : known.facts.redis_loading;
   }
   std::ranges::sort(spread.holders);
-  spread.durable = is_durable(spread.holders);
+  // quorum_copies() includes this leader's own copy, even if the leader has no vote.
+  const auto copies = std::ranges::count_if(spread.holders, [&](const std::string& node) {
+    return core_.state.electorate.has(node) || (core_.lead && core_.is_self(node));
+  });
+  spread.durable = std::cmp_greater_equal(copies, core_.quorum_copies());
   if (!awaited && spread.durable) spread.stage = Stage::kDone;
   return spread;
 }
@@ -130,14 +134,6 @@ bool Restorer::holds(Instant now, const std::string& node) const {
   }
   const auto told = positions_.find(node);
   return told != positions_.end() && core_.fork_of(told->second.epoch) != nullptr;
-}
-
-// quorum_copies() includes this leader's own copy, even if the leader has no vote.
-bool Restorer::is_durable(const Names& holders) const {
-  const auto counts = [&](const std::string& node) {
-    return core_.state.electorate.has(node) || (core_.lead && core_.is_self(node));
-  };
-  return std::cmp_greater_equal(std::ranges::count_if(holders, counts), core_.quorum_copies());
 }
 
 }  // namespace azimuth::policy

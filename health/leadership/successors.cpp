@@ -1,8 +1,8 @@
 // Which members could take over from this primary, and the one ranking among them.
 //
 // A member that others hear by UDP and cannot reach by TCP could lead, but the others could neither
-// write to it nor replicate from it. Every rule compares two members by how many nodes miss them.
-// So a node that reaches nobody counts against nobody, and the primary's moves cannot form a cycle.
+// write to it nor replicate from it. Every rule compares two members by how many nodes cannot reach
+// them. So a node that reaches nobody favours no member, and the primary's moves form no cycle.
 #include <algorithm>
 #include <tuple>
 #include <utility>
@@ -84,9 +84,8 @@ Names Successors::unreached_by(std::string_view node) const {
 }
 
 std::string Successors::unfit(Instant now, const std::string& node, Need need) const {
-  const auto found = core_.peers.find(node);
-  if (found == core_.peers.end()) return node + " is not known";
-  const Peer& known = found->second;
+  if (!core_.peers.contains(node)) return node + " is not known";
+  const Peer& known = core_.known_of(node);
   if (!known.facts.member) return node + " has no Redis";
   if (core_.state.electorate.removes(node)) return node + " was taken out of the cluster";
   const bool must_go = need == Need::kMustGo || core_.leaving ||
@@ -112,7 +111,7 @@ std::string Successors::unready(Instant now, const std::string& node) const {
            " by TCP, and could not write if it led: open its peer port for TCP";
   }
   if (!known.grant->in_sync || !known.grant->intact) return node + " is not in sync yet";
-  // Writes made while the question and its answer crossed an ocean are no lag.
+  // For a member in another region, the writes made during the round trip do not count as lag.
   const std::uint64_t due = core_.region_of(node) == core_.settings.region
                                 ? core_.redis.offset
                                 : offsets_.at(known.heard);
@@ -151,7 +150,7 @@ Successors::Pick Successors::choose(Instant now, const std::string& to, Need nee
   if (to.empty()) return best(now, need);
   if (core_.is_self(to)) return {{}, to + " is the primary already"};
   if (std::string flaw = unfit(now, to, need); !flaw.empty()) return {{}, std::move(flaw)};
-  // This member may be the one that is upgraded next, but the others must be upgraded first.
+  // This primary's Redis may be too old, since it can be upgraded next. No other Redis may be.
   Names older = too_old_for(core_, to);
   std::erase(older, core_.settings.node);
   if (!older.empty()) return {{}, why_too_old(older, to) + " first, or switch over to it"};

@@ -1,11 +1,11 @@
-// Operators' wishes: the policies judge them, Consensus carries them out, and the node that asked
-// gets the answer. That node repeats a change of members until it is answered, so the leader
-// remembers no more than its last answers.
+// Operators' commands (Wish): the policies judge them, Consensus carries them out, and the node
+// that asked gets the answer. The asking node repeats a change of members until it is answered, so
+// the leader needs to remember only its last answers.
 #include <algorithm>
 #include <utility>
 
 #include "conf/limits.h"
-#include "health/leadership/leadership_machine.h"
+#include "health/leadership/leadership.h"
 
 namespace azimuth {
 namespace {
@@ -16,218 +16,228 @@ bool has_bad_name(const Wish& wish) {
   return wish.node.size() > kNameBytesMax || (wish.node.empty() && !may_be_empty);
 }
 
+using policy::not_yet, policy::Objection, policy::refusal;
+
+WishResult result_of(const Wish& wish, const Objection& said) {
+  return {wish.id, said.standing == WishStanding::kDone, said.why, said.standing};
+}
+
 }  // namespace
 
-// Sends this node's own wish to the leader. False: the wish is to be answered here.
-bool Leadership::Machine::passes_on(const Wish& wish) {
-  if (core.lead || core.view.leader.empty() || has_bad_name(wish) ||
-      wish.kind == Wish::Kind::kForce || (wish.kind == Wish::Kind::kSwitchOver && core.in_split()))
-    return false;
-  consensus.send(core.view.leader, wish);
-  return true;
+void Leadership::ask(Instant now, const Wish& wish) {
+  const bool is_answered_here = core_.lead || core_.view.leader.empty() || has_bad_name(wish) ||
+                                wish.kind == Wish::Kind::kForce ||
+                                (wish.kind == Wish::Kind::kSwitchOver && core_.in_split());
+  if (wish.gives_up_voters())
+    on_loss_wish(now, wish);
+  else if (is_answered_here)
+    on_wish(now, core_.settings.node, wish);
+  else
+    send(core_.view.leader, wish);
+  settle(now);
 }
 
-void Leadership::Machine::on_wish(Instant now, std::string_view from, const Wish& wish) {
+void Leadership::on_wish(Instant now, std::string_view from, const Wish& wish) {
   if (wish.kind == Wish::Kind::kRemove || wish.kind == Wish::Kind::kAdd || wish.is_about_region())
     return on_member_wish(now, from, wish);
-  std::string why;
+  std::string obstacle;
   if (wish.kind == Wish::Kind::kForce)
-    why = begin_force(now, wish);
-  else if (!core.lead && !core.is_self(from))
-    why = policy::not_the_primary(core);  // a wish is passed on once only, so that it cannot wander
+    obstacle = begin_force(now, wish);
+  else if (!core_.lead && !core_.is_self(from))
+    obstacle = policy::not_the_primary(core_);  // a wish is passed on only once
   else if (wish.kind == Wish::Kind::kRestore)
-    why = make_way_for_restore(now, std::string(from));
+    obstacle = make_way_for_restore(now, std::string(from));
   else
-    why = switch_by_hand(now, from, wish);
-  answer_wish(from, {wish.id, why.empty(), why});
+    obstacle = switch_by_hand(now, from, wish);
+  answer_wish(from, {wish.id, obstacle.empty(), obstacle});
 }
 
-void Leadership::Machine::on_result(const WishResult& result) {
+void Leadership::on_result(const WishResult& result) {
   if (result.standing == WishStanding::kTaken) {
-    if (policies.restorer && policies.restorer->on_answer(result)) return;
-    consensus.event(result.accepted ? "wish_accepted" : "wish_refused", result.text);
+    if (restorer_ && restorer_->on_answer(result)) return;
+    event(result.accepted ? "wish_accepted" : "wish_refused", result.text);
   }
-  results.push_back(result);
+  add_result(result);
 }
 
-void Leadership::Machine::answer_wish(std::string_view by, WishResult result) {
-  if (core.is_self(by))
-    results.push_back(std::move(result));
-  else
-    consensus.send(by, std::move(result));
+void Leadership::answer_wish(std::string_view by, WishResult result) {
+  if (core_.is_self(by)) return add_result(std::move(result));
+  send(by, std::move(result));
 }
 
 // --- the primary ---------------------------------------------------------------------------------
 
-std::string Leadership::Machine::switch_by_hand(Instant now, std::string_view from,
-                                                const Wish& wish) {
-  if (core.hand_over && hands_over_for && hands_over_for->by == from &&
-      hands_over_for->wish == wish)
-    return {};
-  if (core.is_self(wish.node) && core.leading(now) && core.lead->ready && !core.hand_over) {
-    policies.mover.placement.pin();
-    return {};
-  }
-  // A primary that shuts down hands over the same way, but nobody has chosen its successor.
-  std::string why =
-      begin_hand_over(now, {.to = wish.node, .by_hand = !core.leaving || !wish.node.empty()});
-  if (why.empty()) hands_over_for = Wished{wish, std::string(from)};
-  return why;
-}
-
-// This is a planned hand-over, except that the successor has nothing to catch up.
-std::string Leadership::Machine::make_way_for_restore(Instant now, const std::string& node) {
-  if (core.hand_over && core.hand_over->restores && core.hand_over->to == node) return {};
-  if (std::string why = policy::why_not_make_way(core, now, node); !why.empty()) return why;
-  consensus.transfer(now, {.to = node, .named = true, .restores = true});
-  hands_over_for.reset();
-  consensus.event("hand_over",
-                  "from " + settings.node + " to " + node + ", which has loaded a backup");
+// If `plan` names nobody, the best successor is chosen.
+std::string Leadership::begin_hand_over(Instant now, Transfer plan, Need need) {
+  const auto [to, obstacle] = successors_.choose(now, plan.to, need);
+  if (to.empty()) return obstacle;
+  plan.named = !plan.to.empty();
+  plan.to = to;
+  transfer(now, plan);
+  hands_over_for_.reset();
+  const std::string older = policy::why_too_old(policy::too_old_for(core_, to), to);
+  event("hand_over",
+        "from " + core_.settings.node + " to " + to + (older.empty() ? "" : "; " + older));
   return {};
 }
 
-void Leadership::Machine::on_hand_over_failed(const std::string& failure) {
-  wished = std::exchange(hands_over_for, std::nullopt);
-  if (!wished) return;
-  if (wished->wish.kind == Wish::Kind::kRemove)
-    return answer_wished(WishStanding::kRefused, "the switchover failed, " + failure);
-  answer_wish(wished->by,
-              {wished->wish.id, false, failure.substr(0, kReasonBytesMax), WishStanding::kRefused});
-  wished.reset();
+std::string Leadership::switch_by_hand(Instant now, std::string_view from, const Wish& wish) {
+  if (core_.hand_over && hands_over_for_ && hands_over_for_->by == from &&
+      hands_over_for_->wish == wish)
+    return {};
+  if (core_.is_self(wish.node) && core_.leading(now) && core_.lead->ready && !core_.hand_over) {
+    mover_.placement.pin();
+    return {};
+  }
+  // A primary that shuts down hands over the same way, but nobody has chosen its successor.
+  std::string obstacle =
+      begin_hand_over(now, {.to = wish.node, .by_hand = !core_.leaving || !wish.node.empty()});
+  if (obstacle.empty()) hands_over_for_ = Wished{wish, std::string(from)};
+  return obstacle;
 }
 
-std::string Leadership::Machine::begin_force(Instant now, const Wish& wish) {
-  if (std::string why = policy::why_no_force(core, policies.pods, wish.node); !why.empty())
-    return why;
-  if (!core.in_group()) {
-    const std::string coordinator = policies.founding.coordinator();
-    if (core.is_self(coordinator))
-      policies.founding.force(now, wish.node);
-    else
-      consensus.send(coordinator, wish);
+// This is a planned hand-over, except that the successor has nothing to catch up.
+std::string Leadership::make_way_for_restore(Instant now, const std::string& node) {
+  if (core_.hand_over && core_.hand_over->restores && core_.hand_over->to == node) return {};
+  if (std::string obstacle = policy::why_not_make_way(core_, now, node); !obstacle.empty())
+    return obstacle;
+  transfer(now, {.to = node, .named = true, .restores = true});
+  hands_over_for_.reset();
+  event("hand_over", "from " + core_.settings.node + " to " + node + ", which has loaded a backup");
+  return {};
+}
+
+void Leadership::on_hand_over_failed(const std::string& failure) {
+  wished_ = std::exchange(hands_over_for_, std::nullopt);
+  if (!wished_) return;
+  if (wished_->wish.kind == Wish::Kind::kRemove)
+    return answer_wished(refusal("the switchover failed, " + failure));
+  answer_wish(wished_->by, result_of(wished_->wish, refusal(failure.substr(0, kReasonBytesMax))));
+  wished_.reset();
+}
+
+std::string Leadership::begin_force(Instant now, const Wish& wish) {
+  if (std::string obstacle = policy::why_no_force(core_, pods_, wish.node); !obstacle.empty())
+    return obstacle;
+  if (!core_.in_group()) {
+    const std::string coordinator = policy::founding_coordinator(core_);
+    if (core_.is_self(coordinator)) {
+      forced_founder_ = wish.node;
+      forced_until_ = now + core_.times.patience;
+    } else {
+      send(coordinator, wish);
+    }
   }
-  const Duration wait = consensus.force(now, wish.node);
-  return wait.ms > 0 ? policy::why_busy(core, wait) : "";
+  const Duration wait = force(now, wish.node);
+  return wait.ms > 0 ? policy::why_busy(core_, wait) : "";
 }
 
 // --- the members ---------------------------------------------------------------------------------
 
-void Leadership::Machine::on_member_wish(Instant now, std::string_view from, const Wish& wish) {
-  const auto answer = [&](WishStanding standing, std::string text) {
-    answer_wish(from, {wish.id, standing == WishStanding::kDone, std::move(text), standing});
-  };
-  const auto put_off = [&](std::string text) { answer(WishStanding::kNotYet, std::move(text)); };
-  if (core.is_self(from) && has_bad_name(wish)) {
-    return answer(WishStanding::kRefused,
-                  wish.is_about_region() ? "no region has such a name" : "no node has such a name");
-  }
-  for (const auto& [by, past] : policies.answered)
+void Leadership::on_member_wish(Instant now, std::string_view from, const Wish& wish) {
+  const auto answer = [&](const Objection& said) { answer_wish(from, result_of(wish, said)); };
+  if (core_.is_self(from) && has_bad_name(wish))
+    return answer(
+        refusal(wish.is_about_region() ? "no region has such a name" : "no node has such a name"));
+  for (const auto& [by, past] : answered_)
     if (by == from && past.id == wish.id) return answer_wish(from, past);
-  if (wished && wished->by == from && wished->wish.id == wish.id) return;
-  if (!core.lead) return put_off(policy::not_the_primary(core));
-  if (core.in_split()) return answer(WishStanding::kRefused, std::string(policy::kNotInSplit));
-  if (wish.kind == Wish::Kind::kAwaitMove && core.leading(now) && core.lead->ready) {
-    const policy::Objection left = policy::move_standing(core, policies.successors, now, wish.node);
-    return answer(left.standing, left.why.substr(0, kReasonBytesMax));
+  if (wished_ && wished_->by == from && wished_->wish.id == wish.id) return;
+  if (!core_.lead) return answer(not_yet(policy::not_the_primary(core_)));
+  if (core_.in_split()) return answer(refusal(std::string(policy::kNotInSplit)));
+  if (wish.kind == Wish::Kind::kAwaitMove && core_.leading(now) && core_.lead->ready) {
+    const Objection left = policy::move_standing(core_, successors_, now, wish.node);
+    return answer({left.standing, left.why.substr(0, kReasonBytesMax)});
   }
-  if (std::string busy = policy::why_no_hand_over(core, now); !busy.empty())
-    return put_off(std::move(busy));
-  if (wished) return put_off("the members are being changed: " + wished->wish.node);
-  if (!core.committed())
-    return put_off("a majority does not know of the last change of voters yet");
-  const policy::Objection flaw =
-      policy::objection_to(core, policies.successors, policies.pods, now, wish);
-  if (flaw.standing == WishStanding::kNotYet) return put_off(flaw.why);
-  wished = Wished{wish, std::string(from)};
-  if (!flaw.why.empty()) return answer_wished(flaw.standing, flaw.why);
-  consensus.withdraw_change();
-  if (wish.kind != Wish::Kind::kRemove || !core.is_self(wish.node)) return;
+  if (std::string busy = policy::why_no_hand_over(core_, now); !busy.empty())
+    return answer(not_yet(std::move(busy)));
+  if (wished_) return answer(not_yet("the members are being changed: " + wished_->wish.node));
+  if (!core_.committed())
+    return answer(not_yet("a majority does not know of the last change of voters yet"));
+  const Objection flaw = policy::objection_to(core_, successors_, pods_, now, wish);
+  if (flaw.standing == WishStanding::kNotYet) return answer(flaw);
+  wished_ = Wished{wish, std::string(from)};
+  if (!flaw.why.empty()) return answer_wished(flaw);
+  withdraw_change();
+  if (wish.kind != Wish::Kind::kRemove || !core_.is_self(wish.node)) return;
   // A primary cannot take itself out. It hands over, and the wish is then repeated to its
   // successor.
-  if (const std::string why = begin_hand_over(now, {}, policy::Successors::Need::kMustGo);
-      !why.empty()) {
-    return answer_wished(
-        WishStanding::kRefused,
-        settings.node + " is the primary, and no other can take over from it: " + why);
+  if (const std::string obstacle = begin_hand_over(now, {}, Need::kMustGo); !obstacle.empty()) {
+    return answer_wished(refusal(
+        core_.settings.node + " is the primary, and no other can take over from it: " + obstacle));
   }
-  hands_over_for = std::exchange(wished, std::nullopt);
+  hands_over_for_ = std::exchange(wished_, std::nullopt);
 }
 
-bool Leadership::Machine::members_progress(Instant now) {
-  if (!wished) return false;
-  if (!wished->written) {
-    if (!core.may_propose()) return true;
-    policy::Objection flaw =
-        policy::objection_to(core, policies.successors, policies.pods, now, wished->wish);
-    if (flaw.why.empty() && core.change && now >= core.change->since + core.times.patience) {
-      flaw = policy::refusal("without " + wished->wish.node +
-                             " too few Redises have what was written up to now: try again when all "
-                             "members are in sync");
+bool Leadership::members_progress(Instant now) {
+  if (!wished_) return false;
+  if (!wished_->written) {
+    if (!core_.may_propose()) return true;
+    Objection flaw = policy::objection_to(core_, successors_, pods_, now, wished_->wish);
+    if (flaw.why.empty() && core_.change && now >= core_.change->since + core_.times.patience) {
+      flaw = refusal("without " + wished_->wish.node +
+                     " too few Redises have what was written up to now: try again when all "
+                     "members are in sync");
     }
     if (!flaw.why.empty()) {
-      consensus.withdraw_change();
-      if (flaw.standing != WishStanding::kNotYet) answer_wished(flaw.standing, flaw.why);
-      wished.reset();
+      withdraw_change();
+      if (flaw.standing != WishStanding::kNotYet) answer_wished(flaw);
+      wished_.reset();
       return false;
     }
-    if (!core.change) consensus.propose(now, policy::electorate_by(core, wished->wish));
-    wished->written = consensus.complete_change(now);
-    if (!wished->written) return true;
+    if (!core_.change) propose(now, policy::electorate_by(core_, wished_->wish));
+    wished_->written = complete_change(now);
+    if (!wished_->written) return true;
   }
   const bool early =
       defective(Defect::kRemovalAnsweredEarly) || defective(Defect::kTwoVotersAtOnce);
-  if (core.committed() || early) answer_wished(WishStanding::kDone, {});
+  if (core_.committed() || early) answer_wished({WishStanding::kDone});
   return true;
 }
 
-void Leadership::Machine::answer_wished(WishStanding standing, const std::string& text) {
-  const Wished done = *std::exchange(wished, std::nullopt);
-  WishResult result{done.wish.id, standing == WishStanding::kDone, text.substr(0, kReasonBytesMax),
-                    standing};
-  auto& answered = policies.answered;
+void Leadership::answer_wished(const Objection& said) {
+  const Wished done = *std::exchange(wished_, std::nullopt);
+  const std::string& text = said.why;
+  WishResult result = result_of(done.wish, {said.standing, text.substr(0, kReasonBytesMax)});
   if (done.wish.is_about_region()) {
-    if (result.accepted)
-      consensus.event("primary_region", done.wish.node.empty() ? "none" : done.wish.node);
+    if (result.accepted) event("primary_region", done.wish.node.empty() ? "none" : done.wish.node);
   } else if (result.accepted) {
-    consensus.event(done.wish.kind == Wish::Kind::kAdd ? "member_added" : "member_removed",
-                    done.wish.node);
-  } else if (std::ranges::none_of(answered, [&](auto& past) { return past.second.text == text; })) {
-    consensus.event("member_change_refused", done.wish.node + ": " + text);
+    event(done.wish.kind == Wish::Kind::kAdd ? "member_added" : "member_removed", done.wish.node);
+  } else if (std::ranges::none_of(answered_,
+                                  [&](auto& past) { return past.second.text == text; })) {
+    event("member_change_refused", done.wish.node + ": " + text);
   }
-  if (answered.size() >= kWishesMax) answered.pop_front();
-  answered.emplace_back(done.by, result);
+  if (answered_.size() >= kWishesMax) answered_.pop_front();
+  answered_.emplace_back(done.by, result);
   answer_wish(done.by, std::move(result));
 }
 
 // The wish is repeated under one id until it has a final answer. A Probe changes nothing, so a wish
 // that is refused or not confirmed leaves no trace.
-void Leadership::Machine::on_loss_wish(Instant now, const Wish& wish) {
-  const auto answer = [&](const policy::Objection& said) {
-    results.push_back({wish.id, said.standing == WishStanding::kDone, said.why, said.standing});
-  };
-  if (loss_wish == wish.id) {
-    if (core.view.leader_ready && era_of(core.view.epoch) == core.era())
+void Leadership::on_loss_wish(Instant now, const Wish& wish) {
+  const auto answer = [&](const Objection& said) { add_result(result_of(wish, said)); };
+  if (loss_wish_ == wish.id) {
+    if (core_.view.leader_ready && era_of(core_.view.epoch) == core_.era())
       return answer({WishStanding::kDone});
-    if (now < loss_granted_at + core.times.patience) return;
-    return answer(policy::refusal("the voters are now " + listed(core.state.electorate.voters) +
-                                  ", and have no primary yet: " + core.view.why));
+    if (now < loss_granted_at_ + core_.times.patience) return;
+    return answer(refusal("the voters are now " + listed(core_.state.electorate.voters) +
+                          ", and have no primary yet: " + core_.view.why));
   }
   policy::NodeSet lost;
-  policy::Objection flaw = policy::find_lost(core, policies.pods, wish.node, lost);
+  Objection flaw = policy::find_lost(core_, pods_, wish.node, lost);
   if (!flaw.why.empty()) return answer(flaw);
-  policies.survey.on_asked(now, consensus.probe_all(now));
-  flaw = policies.survey.objection_to_loss(now, lost);
+  survey_.on_asked(now, probe_all(now));
+  flaw = survey_.objection_to_loss(now, lost);
   if (!flaw.why.empty()) return answer(flaw);
   Electorate next;
   std::string outlook;
-  flaw = policies.survey.choose_survivors(now, lost, next, outlook);
+  flaw = survey_.choose_survivors(now, lost, next, outlook);
   if (!flaw.why.empty()) return answer(flaw);
   if (wish.kind != Wish::Kind::kLoseConfirmed)
-    return answer(policy::refusal(std::string(kNotConfirmed) + outlook));
-  consensus.event("voters_lost", listed({lost.begin(), lost.end()}) + ". " + outlook);
-  loss_wish = wish.id;
-  loss_granted_at = now;
-  consensus.enter_era(now, next);
+    return answer(refusal(std::string(kNotConfirmed) + outlook));
+  event("voters_lost", listed({lost.begin(), lost.end()}) + ". " + outlook);
+  loss_wish_ = wish.id;
+  loss_granted_at_ = now;
+  enter_era(now, next);
 }
 
 }  // namespace azimuth

@@ -132,15 +132,28 @@ void World::collect(const std::string& id) {
   }
 }
 
+// Takes the answer that comes at once out of the node's results. A wish that is passed on to the
+// leader has no such answer, and counts as accepted.
+Outcome World::ask(const std::string& asked, Wish::Kind kind, const std::string& node) {
+  const std::uint64_t id = ++last_wish_;
+  change_members(asked, kind, node, id);
+  std::vector<WishResult>& results = nodes_.at(asked).results;
+  const auto found = std::ranges::find(results, id, &WishResult::id);
+  if (found == results.end()) return Done{};
+  const WishResult answer = *found;
+  results.erase(found);
+  if (answer.accepted) return Done{};
+  UNSCOPED_INFO(now_ << " " << asked << " refused: " << answer.text);
+  return make_error(ErrorCode::kRefused, Fault::kClient, answer.text);
+}
+
 Outcome World::switch_over(const std::string& asked, const std::string& to) {
-  Outcome outcome = nodes_.at(asked).machine->switch_over(Instant{now_}, to);
-  collect(asked);
-  return outcome;
+  return ask(asked, Wish::Kind::kSwitchOver, to);
 }
 
 void World::change_members(const std::string& asked, Wish::Kind kind, const std::string& node,
                            std::uint64_t id) {
-  nodes_.at(asked).machine->change_members(Instant{now_}, kind, node, id);
+  nodes_.at(asked).machine->ask(Instant{now_}, {kind, id, node});
   collect(asked);
 }
 
@@ -150,10 +163,7 @@ void World::inject(const std::string& to, const std::string& from, const GroupMe
 }
 
 Outcome World::force(const std::string& asked, const std::string& to) {
-  Outcome outcome = nodes_.at(asked).machine->force(Instant{now_}, to);
-  if (!outcome) UNSCOPED_INFO(now_ << " " << asked << " refused: " << outcome.error().message);
-  collect(asked);
-  return outcome;
+  return ask(asked, Wish::Kind::kForce, to);
 }
 
 void World::deliver() {

@@ -116,6 +116,7 @@ class World {
 
   std::uint64_t random();
   bool linked(const std::string& a, const std::string& b) const;
+  Outcome ask(const std::string& asked, Wish::Kind kind, const std::string& node);
   void collect(const std::string& id);
   void deliver();
   void gossip();
@@ -143,6 +144,7 @@ class World {
   std::uint64_t random_;
   std::uint64_t highest_epoch_ = 0;
   std::uint64_t next_id_ = 1;
+  std::uint64_t last_wish_ = 1'000'000'000;  // beyond the ids that tests choose
 };
 
 // Three members a1, b2, c3, started and settled.

@@ -1,7 +1,6 @@
 // cluster.prefer: ties in an election, the way back, and no flapping.
-#include "health/leadership/placement.h"
-
 #include "health/leadership/choice.h"
+#include "health/leadership/policies.h"
 #include "tests/catch.h"
 #include "tests/health/leadership_world.h"
 
@@ -9,6 +8,7 @@ namespace azimuth::placement_test {
 
 namespace {
 
+using policy::Placement;
 using test::World;
 using Names = std::vector<std::string>;
 

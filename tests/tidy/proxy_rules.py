@@ -20,7 +20,7 @@ CORE = re.compile(r"health/leadership/(?:consensus/"
                   r"|(?:choice|era|group_state|leadership_messages|leadership_types|split_history)\.)")
 # The header with the core's commands, and the files that may include it. All others can only read the core.
 COMMANDS = "health/leadership/consensus/consensus.h"
-FACADE = re.compile(r"health/leadership/(?:consensus/.+|leadership_machine\.h)")
+FACADE = re.compile(r"health/leadership/(?:consensus/.+|leadership\.h)")
 
 # proxy/redis is tested and simulated without sockets. <sys/uio.h> is allowed: iovec only describes memory.
 SOCKET_HEADER = re.compile(r"proxy/net/|uv[./]|hiredis/|openssl/|netinet/|arpa/|net/"

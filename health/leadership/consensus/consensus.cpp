@@ -3,48 +3,24 @@
 
 #include <utility>
 
-#include "conf/limits.h"
-
 namespace azimuth {
 
-LeaseTimes::LeaseTimes(Duration length)
-    : lease(length),
-      grant{length.ms * 11 / 10},
-      renew{std::max<std::int64_t>(length.ms / 5, 1)},
-      again{std::max<std::int64_t>(length.ms * 6 / 100, 1)},
-      ballot(std::max(length, kTimesFloor)),
-      grace{length.ms * 4 / 10},
-      hearing{ballot.ms * 8 / 10},
-      fence_wait{ballot.ms * 3 / 10},
-      promotion{ballot.ms * 2},
-      rank_step{std::max<std::int64_t>(length.ms / 25, 1)},
-      readmission{ballot.ms * 13 / 10},
-      patience{ballot.ms * 5},
-      split{length.ms * 2},
-      claims{length.ms * 6 / 10} {}
-
-Consensus::Consensus(const LeadershipSettings& given, GroupState saved, std::uint64_t this_boot,
+Consensus::Consensus(LeadershipSettings given, GroupState saved, std::uint64_t this_boot,
                      Instant now)
-    : ConsensusState(given, std::move(saved), now),
-      boot_(this_boot),
-      started_(now),
-      highest_(state.promised),
-      in_sync_at_(now),
-      awaits_since_(now) {
-  // One that would be a group of its own first listens whether there is one already.
+    : ConsensusState(std::move(given), std::move(saved), now), boot_(this_boot) {
+  // A node that could found a group alone first listens for an existing group.
   if (settings.bootstrap_expect == 1) next_bootstrap_ = now + times.ballot;
   state.cluster = settings.cluster;
   state.node = settings.node;
   // A crash may have come between the saves of the two files.
   std::erase_if(state.members.committed,
                 [&](const VersionRange& range) { return range.last > state.electorate.version; });
-  // To lead is to have granted no lease to anybody else: such an epoch may go on.
+  // This node may have granted a lease before its restart, unless it was the leader itself.
   if (in_group() && state.leader != settings.node && !defective(Defect::kNoWaitAfterBoot))
     resting_until = now + LeaseTimes(std::max(times.lease, {state.members.lease_ms})).grant;
 }
 
-void Consensus::start(Instant now, Advisor& policies) {
-  advisor_ = &policies;
+void Consensus::start(Instant now) {
   if (in_group() && state.leader == settings.node && state.accepted == state.promised &&
       settings.has_redis && !state.forgetful && !removed() && !state.intact_run_id.empty())
     start_leading(now, state.accepted, state.intact_run_id, false);
@@ -53,32 +29,29 @@ void Consensus::start(Instant now, Advisor& policies) {
 // --- what is known -------------------------------------------------------------------------------
 
 const Fork* ConsensusState::fork_of(std::uint64_t epoch) const {
-  const auto found = std::find_if(state.forks.begin(), state.forks.end(),
-                                  [&](const Fork& fork) { return fork.epoch == epoch; });
+  const auto found = std::ranges::find(state.forks, epoch, &Fork::epoch);
   return found == state.forks.end() ? nullptr : &*found;
 }
 
-// None for a stranger: only gossip and the electorate make peers.
+// Null for an unknown node. Only gossip and the electorate add peers.
 Consensus::Peer* Consensus::peer(std::string_view node) {
   const auto found = peers.find(node);
   if (found != peers.end()) return &found->second;
   return state.electorate.has(node) ? &peers[std::string(node)] : nullptr;
 }
 
-bool ConsensusState::alive(std::string_view node) const {
+const ConsensusState::Peer& ConsensusState::known_of(std::string_view node) const {
+  static const Peer kUnknown{};
   const auto found = peers.find(node);
-  return is_self(node) || (found != peers.end() && found->second.facts.alive);
+  return found == peers.end() ? kUnknown : found->second;
 }
 
 bool ConsensusState::has_redis(std::string_view node) const {
-  const auto found = peers.find(node);
-  return is_self(node) ? settings.has_redis : found != peers.end() && found->second.facts.member;
+  return is_self(node) ? settings.has_redis : peers.contains(node) && known_of(node).facts.member;
 }
 
 std::string_view ConsensusState::region_of(std::string_view node) const {
-  if (is_self(node)) return settings.region;
-  const auto found = peers.find(node);
-  return found == peers.end() ? std::string_view() : found->second.facts.region;
+  return is_self(node) ? settings.region : known_of(node).facts.region;
 }
 
 std::vector<std::string> ConsensusState::silent_voters() const {
@@ -91,8 +64,8 @@ bool ConsensusState::hears_majority() const {
   return state.electorate.voters.size() - silent_voters().size() >= state.electorate.majority();
 }
 
-// Epochs say nothing between two groups: whichever went over to the other would lose its data (I5).
-// So neither takes anything from the other, until an operator has decided.
+// Epochs of two groups cannot be compared, and a group that followed the other would lose its data
+// (I5). So each group ignores the other until an operator has decided.
 bool Consensus::is_foreign(std::string_view from, std::uint32_t founding) {
   if (founding == 0 || state.founding == 0 || founding == state.founding) {
     if (const auto found = foreign.find(from); found != foreign.end()) foreign.erase(found);
@@ -112,7 +85,14 @@ std::string ConsensusState::other_group(const std::vector<std::string>& nodes) c
 
 // --- inputs --------------------------------------------------------------------------------------
 
-bool Consensus::on_message(Instant now, std::string_view from, const GroupMessage& message) {
+void Consensus::on_tick(Instant now, std::uint64_t random) {
+  random_ ^= random;
+  settle(now);
+}
+
+bool Consensus::receive(Instant now, std::string_view from, const GroupMessage& message,
+                        std::uint64_t random) {
+  random_ ^= random;
   if (is_self(from) || !meets_era(now, from, message)) return false;
   if (const auto* got = std::get_if<Renew>(&message); got && !is_split_epoch(got->epoch))
     on_renew(now, from, *got);
@@ -132,48 +112,64 @@ bool Consensus::on_message(Instant now, std::string_view from, const GroupMessag
 }
 
 void Consensus::on_peer(Instant now, std::string_view node, const PeerFacts& facts) {
+  if (is_self(node)) return;
   // A sidecar that has gone is forgotten.
   if (!facts.alive && !facts.member && !state.electorate.has(node)) {
     if (const auto found = peers.find(node); found != peers.end()) peers.erase(found);
   } else {
     PeerFacts& known = peers[std::string(node)].facts;
-    // A ballot that failed for want of this voter need not wait for its turn.
+    // A ballot may have failed because this voter was away, so the next one comes sooner.
     const bool back = facts.alive && (!known.alive || known.boot != facts.boot);
     if (back && state.electorate.has(node)) {
       search_.next = earlier_of(search_.next, now + times.renew);
-      absent_since_.reset();  // its Redis may need as long as any other's
+      absent_since_.reset();  // the voter's Redis may need time to load
       awaits_since_ = now;
     }
     known = facts;
     see(facts.epoch);
   }
+  settle(now);
 }
 
 void Consensus::on_redis(Instant now, const LocalRedis& facts) {
   const bool back = facts.alive && !facts.loading && !ready_redis();
   redis = facts;
   redis_seen_ |= facts.alive;
-  // A ballot that failed for want of this Redis need not wait for its turn.
+  // A ballot may have failed because this Redis was away, so the next one comes at once.
   if (back) search_.next = earlier_of(search_.next, now);
+  settle(now);
 }
 
-bool Consensus::on_followed(std::uint64_t epoch) {
+void Consensus::on_source(Instant now, std::uint64_t epoch, std::string_view source) {
+  carried_ = {epoch, std::string(source)};
+  settle(now);
+}
+
+void Consensus::set_tunnel_tree(Instant now, bool wanted) {
+  settings.tunnel_tree = wanted;
+  settle(now);
+}
+
+void Consensus::on_leaving(Instant now) {
+  leaving = true;
+  settle(now);
+}
+
+void Consensus::on_followed(Instant now, std::uint64_t epoch) {
   const bool asks_for_era = epoch == era_end(epoch);
-  if (epoch <= followed_ || (is_beyond_era(epoch) && !asks_for_era)) return false;
-  // Two sides that one sidecar hears would outbid each other for ever.
+  if (epoch <= followed_ || (is_beyond_era(epoch) && !asks_for_era)) return;
+  // Two sides of a split that hear the same sidecar must not raise their epochs in turn for ever.
   const bool is_other_side = in_split() && is_split_epoch(epoch);
   if (is_other_side || !asks_for_era) see(epoch);
-  if (!is_other_side) followed_ = epoch;
-  return !is_other_side;
+  if (is_other_side) return;
+  followed_ = epoch;
+  settle(now);
 }
 
 void Consensus::on_rest(Instant now) {
   const bool whole = ready_redis() && redis.run_id == state.intact_run_id && !redis.spared;
   end_lead(now, "the node leaves");
-  if (whole && is_self(state.leader) && state.rested != state.accepted) {
-    state.rested = state.accepted;
-    dirty_ = true;
-  }
+  if (whole && is_self(state.leader)) store(state.rested, state.accepted);
 }
 
 // --- steps ---------------------------------------------------------------------------------------
@@ -194,10 +190,8 @@ void Consensus::election_progress(Instant now) {
   memory_progress(now);
   ballot_progress(now);
   search_progress(now);
-}
-
-void Consensus::conclude(Instant now) {
-  answer_pending(now);  // one's own, if a ballot has just begun
+  bootstrap_progress(now);
+  answer_pending(now);  // this node's own promise, if its ballot has just begun
   ballot_progress(now);
   order = wanted_order(now);
   const bool may_spare = order.kind == OrderKind::kFence || order.kind == OrderKind::kLead;
@@ -229,11 +223,9 @@ Duration Consensus::jitter(Duration most) {
 }
 
 RedisOrder Consensus::wanted_order(Instant now) {
-  using Stage = HandOver::Stage;
   if (!settings.has_redis) return {};
   stays_out = false;
-  if (removed()) return {OrderKind::kFence, std::max(state.promised, state.accepted), {}, {}};
-  if (is_restoring() && !(lead && !restore->replid.empty()))
+  if (removed() || (is_restoring() && (!lead || restore->replid.empty())))
     return {OrderKind::kFence, std::max(state.promised, state.accepted), {}, {}};
   if (lead) {
     if (hand_over && hand_over->stage == Stage::kStanding)
@@ -274,18 +266,21 @@ GroupView Consensus::present_view(Instant now) const {
 
   seen.quorum_copies = quorum_copies();
   if (lead) seen.counted = counted();
-  std::erase_if(seen.counted, [&](const std::string& node) { return is_behind(node); });
+  std::erase_if(seen.counted, [&](const std::string& node) {
+    const bool is_behind = counted_to(node) != Position{} || known_of(node).uncounted;
+    return is_behind && !defective(Defect::kBehindStillCounted);
+  });
   // A split needs a second copy and counts nobody's, so it acknowledges no `quorum` write (I3).
   if (in_split() && !defective(Defect::kQuorumInSplit)) {
     seen.quorum_copies = std::max<std::size_t>(seen.quorum_copies, 2);
     seen.counted.clear();
   }
-  // The leader knows better what is being changed.
+  // Only the leader knows whether a change of voters demands more copies.
   if (!lead && news.epoch == state.accepted)
     seen.quorum_copies = std::max(seen.quorum_copies, news.quorum_copies);
   seen.isolated = votes() && !hears_majority();
   seen.removed = removed();
-  seen.why = advisor_->explain(now, seen);
+  seen.why = explain(now, seen);
   return seen;
 }
 
@@ -299,7 +294,7 @@ std::string Consensus::neighbour() const {
 }
 
 // Times up to `last_now` have been dealt with already.
-Instant Consensus::wakeup() const {
+Instant Consensus::next_wakeup() const {
   Instant due = kNever;
   const auto at = [&](Instant when) {
     if (when > last_now) due = earlier_of(due, when);

@@ -2,57 +2,60 @@
 //
 // Invariants: `state` is changed only together with `dirty_`, so it is saved before any message
 // that depends on it leaves. At most one of `lead`, `ballot_` and a lease granted to another node
-// exists at a time. A command that would be unsafe at that moment does nothing. Pure; owned by
-// Leadership.
+// exists at a time. A command that would be unsafe at that moment does nothing. Pure.
 #pragma once
 
 #include <algorithm>
 #include <functional>
+#include <type_traits>
 
 #include "conf/defects.h"
 #include "health/leadership/consensus/consensus_state.h"
 
 namespace azimuth {
 
-// The questions that Consensus puts to the policies. A bad answer can cost time or choose a worse
-// primary among equals, but cannot make two leaders or lose a `quorum` write.
-class Advisor {
- public:
-  virtual ~Advisor() = default;
-  // Both break ties in an election. Lower is better.
-  virtual std::size_t rank_of(const std::string& node) const = 0;
-  virtual std::size_t unreached_count(const std::string& node) const = 0;
-  virtual bool should_vote(std::string_view node) const = 0;
-  virtual std::string next_successor(Instant now) const = 0;  // empty: none is fit
-  virtual SourceOrder source_of(std::string_view node) const = 0;
-  virtual std::string worded(const Why& why) const = 0;
-  virtual std::string explain(Instant now, const GroupView& seen) const = 0;  // GroupView::why
-  // This node begins to lead an epoch. `by_hand`: as in Transfer.
-  virtual void on_elected(Instant now, bool by_hand) = 0;
-};
-
+// Leadership derives from this class. It can give the protected commands, but can only read the
+// state.
 class Consensus : private ConsensusState {
  public:
-  // `given` must outlive this object.
-  Consensus(const LeadershipSettings& given, GroupState saved, std::uint64_t this_boot,
-            Instant now);
-  // Must be the first call. Resumes the epoch that this node led before its restart, if any.
-  void start(Instant now, Advisor& policies);
-  const ConsensusState& read() const { return *this; }
+  Consensus(const Consensus&) = delete;
+  virtual ~Consensus() = default;
 
-  // --- inputs, as in leadership.h. After `false` there is nothing to settle. ---
-
-  void on_random(std::uint64_t bits) { random_ ^= bits; }
-  bool on_message(Instant now, std::string_view from, const GroupMessage& message);
+  // `random`: 64 random bits.
+  void on_tick(Instant now, std::uint64_t random);
   void on_peer(Instant now, std::string_view node, const PeerFacts& facts);
   void on_redis(Instant now, const LocalRedis& facts);
+  // The data path has no write in flight any more (while GroupView::handing_over).
   void on_drained(Instant now);
-  bool on_followed(std::uint64_t epoch);
-  void on_source(std::uint64_t epoch, std::string_view to) { carried_ = {epoch, std::string(to)}; }
-  void on_reach(bool all_tried) { all_ports_tried_ = all_tried; }
+  // This node's tunnel of `epoch` leads to `source` now, and nowhere else any more.
+  void on_source(Instant now, std::uint64_t epoch, std::string_view source);
+  void set_tunnel_tree(Instant now, bool wanted);
+  // A node without a vote has followed `epoch`, maybe of an earlier group with the same voters. The
+  // leader then goes on with a later epoch.
+  void on_followed(Instant now, std::uint64_t epoch);
+  // While this node follows `epoch`, its grant never runs out: it elects nobody, unless the leader
+  // itself gives up the lease (leave.h). 0 ends the pledge.
   void set_pledge(std::uint64_t epoch) { pledged_epoch = epoch; }
-  void on_leaving() { leaving = true; }
+  // This node is about to end: nobody is to hand over to it.
+  void on_leaving(Instant now);
+  // This node ends now, and no write will reach its Redis any more. The last state is to be saved.
   void on_rest(Instant now);
+  // While this node leads: sends `node` a Renew out of turn.
+  void ask_again(Instant now, std::string_view node);
+
+  Instant next_wakeup() const;
+  [[nodiscard]] LeadershipOutbox take_outbox();
+
+ protected:
+  Consensus(LeadershipSettings given, GroupState saved, std::uint64_t this_boot, Instant now);
+  // Must be the first call. Resumes the epoch that this node led before its restart, if any.
+  void start(Instant now);
+  const ConsensusState& read() const { return *this; }
+  // False: the message was dropped.
+  bool receive(Instant now, std::string_view from, const GroupMessage& message,
+               std::uint64_t random);
+  void set_ports_tried(bool all) { all_ports_tried_ = all; }
+  void set_prefer(Preference prefer) { settings.prefer = std::move(prefer); }
 
   // --- commands ---
 
@@ -66,45 +69,52 @@ class Consensus : private ConsensusState {
   void stand_aside(Instant now, std::string_view reason);
   // Begins to elect `node` by force, or else returns how long a lease may still live.
   Duration force(Instant now, const std::string& node);
-  // Replaces the voters on an operator's word (../lost_voters.md).
+  // Replaces the voters on an operator's command (../lost_voters.md).
   void enter_era(Instant now, const Electorate& electorate);
-  void begin_restore();
-  void commit_restore(std::string_view replid) { restore->replid = replid; }
-  void end_restore() { restore.reset(); }
-  void ask_again(Instant now, const std::string& node);
+  void reserve_for_restore();
+  void note_backup(std::string_view replid) { restore->replid = replid; }
+  void drop_restore() { restore.reset(); }
   // Sends a Probe to every node, and returns this node's own reply.
   ProbeReply probe_all(Instant now);
+  void send(std::string_view to, GroupMessage message);
+  void event(std::string name, std::string text, LogLevel level = LogLevel::kInfo);
+  void add_result(WishResult result) { outbox_.results.push_back(std::move(result)); }
 
-  // --- the steps that follow each input, in this order ---
+  // --- the steps of settle(), in their order ---
 
   void lease_progress(Instant now);
   void send_rounds(Instant now);
-  std::string hand_over_progress(Instant now);  // why the hand-over was abandoned, if it was
-  void restore_progress();
+  void hand_over_progress(Instant now);
+  void finish_restore();
   void readmit(Instant now);
-  void election_progress(Instant now);
-  // `plan` is asked only while there is no group. It fills in the first ballot, or says why not.
-  void bootstrap_progress(
-      Instant now,
-      const std::function<Why(std::vector<std::string>& voters, std::string& forced)>& plan);
-  void conclude(Instant now);  // decides the order to Redis
-  void publish(Instant now);   // renews `view`
-
-  // --- outputs ---
-
-  void send(std::string_view to, GroupMessage message);
-  void event(std::string name, std::string text, LogLevel level = LogLevel::kInfo);
-  Instant wakeup() const;
-  [[nodiscard]] LeadershipOutbox take_outbox();
+  void election_progress(Instant now);  // also decides the order to Redis
+  void publish(Instant now);            // renews `view`
 
  private:
-  Advisor* advisor_ = nullptr;
+  // Runs after every input, and does all that can follow from the input.
+  virtual void settle(Instant now) = 0;
+  // This node begins to lead an epoch. `by_hand`: as in Transfer.
+  virtual void on_lead_begins(Instant now, bool by_hand) = 0;
+  virtual void on_hand_over_failed(const std::string& failure) = 0;
+  // Asked only while there is no group. Fills in the first ballot, or says why it is not held.
+  virtual Why plan_first_ballot(std::vector<std::string>& voters, std::string& forced) const = 0;
+
+  // Questions to the policies. A bad answer can cost time or choose a worse primary among equals,
+  // but cannot make two leaders or lose a `quorum` write. The first two break ties in an election.
+  virtual std::size_t rank_of(const std::string& node) const = 0;  // lower is better
+  virtual std::vector<std::string> unreached_by(std::string_view node) const = 0;
+  virtual bool should_vote(std::string_view node) const = 0;
+  virtual std::string next_successor(Instant now) const = 0;  // empty: none is fit
+  virtual SourceOrder source_of(std::string_view node) const = 0;
+  virtual std::string worded(const Why& reason) const = 0;
+  virtual std::string explain(Instant now, const GroupView& seen) const = 0;  // GroupView::why
+
   const std::uint64_t boot_;
-  const Instant started_;
+  const Instant started_ = last_now;
   std::uint64_t random_ = 0;
   bool dirty_ = false, view_changed_ = true;
   LeadershipOutbox outbox_;
-  std::uint64_t highest_ = 0;   // the highest epoch seen anywhere
+  std::uint64_t highest_ = state.promised;  // the highest epoch seen anywhere
   std::uint64_t followed_ = 0;  // the highest epoch that a node without a vote has followed
   bool all_ports_tried_ = true;
   Instant next_era_news_ = kLongAgo;
@@ -112,10 +122,10 @@ class Consensus : private ConsensusState {
   // --- the local Redis ---
 
   bool redis_seen_ = false;
-  std::string copying_run_id_;  // of a Redis that was intact until a copy began
-  bool copied_nearby_ = false;  // that copy comes from another replica
-  Position diverged_at_;        // as in a Promise
-  Instant in_sync_at_;          // when Redis was last in sync, or when this process started
+  std::string copying_run_id_;     // of a Redis that was intact until a copy began
+  bool copied_nearby_ = false;     // the copy comes from another replica
+  Position diverged_at_;           // as in a Promise
+  Instant in_sync_at_ = started_;  // when Redis was last in sync
 
   // --- a follower ---
 
@@ -130,14 +140,12 @@ class Consensus : private ConsensusState {
   // --- a voter that has promised ---
 
   struct Pending {
-    std::uint64_t epoch = 0;
+    Prepare prepare;
     std::string coordinator;
     Instant since{};
-    Electorate electorate;  // the coordinator's
-    std::optional<Promise> answer;
-    bool forced = false;
-    bool shown = false;  // the answer was measured behind the fence
-    std::string run_id;  // of the Redis that the answer is about
+    std::optional<Promise> answer = {};
+    bool shown = false;       // the answer was measured after Redis was fenced
+    std::string run_id = {};  // of the Redis that the answer is about
   };
   std::optional<Pending> pending_;
   Instant quiet_until_{};  // another coordinator's ballot has until then
@@ -146,23 +154,26 @@ class Consensus : private ConsensusState {
 
   Instant last_re_election_ = kLongAgo;
   Instant reluctant_until_ = kLongAgo;  // after a promotion that failed
-  Instant awaits_since_;  // for members without a vote: since the last leader, or a voter's return
+  Instant awaits_since_ = started_;     // since when members without a vote are waited for
   struct Search {
     Instant next{};
-    std::map<std::string, Instant, std::less<>> free_at;
+    std::map<std::string, Instant, std::less<>> free_at = {};
     Instant ballot_at = kNever;
   } search_;
 
-  struct Ballot {
-    std::uint64_t epoch = 0;
-    std::uint64_t released = 0;
+  // The part of a ballot that is kept when the ballot is repeated in a later epoch.
+  struct BallotPlan {
     bool bootstrap = false;
-    std::string preferred, forced;
+    std::string preferred = {}, forced = {};
     bool by_hand = false;   // an operator has asked for the hand-over to `preferred`
     bool restores = false;  // `forced` wins only if it still holds the backup
-    Electorate electorate;
-    Instant since{};
-    Instant next_send{};
+    Electorate electorate = {};
+    std::set<std::string, std::less<>> expected = {};  // answered the Probe; empty: none was sent
+    unsigned attempt = 0;                              // repetitions because of rivals
+  };
+  struct Ballot : BallotPlan {
+    std::uint64_t epoch = 0, released = 0;
+    Instant since{}, next_send{}, announced{};
     // An operator may name a member that does not vote.
     bool asks(std::string_view node) const { return electorate.has(node) || node == forced; }
     // A voter that has lost its state has no vote.
@@ -170,14 +181,11 @@ class Consensus : private ConsensusState {
       const auto refuser = refusers.find(node);
       return electorate.has(node) && (refuser == refusers.end() || !refuser->second.empty());
     }
-    Promises promises;
-    Holdings others;                                           // of members without a vote
-    std::map<std::string, std::string, std::less<>> refusers;  // and whom each has promised
-    std::set<std::string, std::less<>> expected;  // answered before the ballot; none: not asked
-    unsigned attempt = 0;                         // in a row, against rivals
-    std::map<std::string, Instant, std::less<>> ask_at;
-    std::string winner;
-    Instant announced{};
+    Promises promises = {};
+    Holdings others = {};                                           // of members without a vote
+    std::map<std::string, std::string, std::less<>> refusers = {};  // and whom each has promised
+    std::map<std::string, Instant, std::less<>> ask_at = {};
+    std::string winner = {};
   };
   std::optional<Ballot> ballot_;
   unsigned ballots_failed_ = 0;
@@ -190,11 +198,16 @@ class Consensus : private ConsensusState {
     Instant cut_off_since = kNever, claims_since = kNever;
     Instant next_claim = kLongAgo;
     Instant outbid_until = kLongAgo;  // a better Claim was heard
-    std::uint64_t joined = 0;         // the split's epoch that its Redis may follow
+    std::uint64_t joined = 0;         // the epoch of a split that the local Redis may follow
   } side_;
 
   // --- consensus.cpp ---
 
+  // Changes a field of `state`, which is then saved if the value is new.
+  template <class T>
+  void store(T& field, const std::type_identity_t<T>& value) {
+    dirty_ |= std::exchange(field, value) != value;
+  }
   Peer* peer(std::string_view node);
   // Whether the sender is of another group with the same name (GroupState::founding).
   bool is_foreign(std::string_view from, std::uint32_t founding);
@@ -206,7 +219,7 @@ class Consensus : private ConsensusState {
   }
   RedisOrder wanted_order(Instant now);
   GroupView present_view(Instant now) const;
-  std::string neighbour() const;  // for a defect
+  std::string neighbour() const;  // for Defect::kOwnSource
 
   // --- lease.cpp ---
 
@@ -218,7 +231,7 @@ class Consensus : private ConsensusState {
   Instant gives_up_at() const;
   std::string redis_lost() const;
   void become_ready(Instant now);
-  void send_renew(Instant now, const std::string& node);
+  void send_renew(Instant now, std::string_view node);
   void on_renew(Instant now, std::string_view from, const Renew& renew);
   bool learn(Instant now, std::string_view from, const Renew& renew);
   void send_grant(std::string_view leader, std::uint64_t epoch, bool learned);
@@ -237,16 +250,14 @@ class Consensus : private ConsensusState {
   void memory_progress(Instant now);
   void watch_behind(Instant now);
   Position counted_to(std::string_view node) const;  // {}: not recorded as behind
-  bool is_behind(std::string_view node) const;       // its copies do not count
   void note_committed();
-  // Whether a node with that electorate (version 0: not told) has another history than this one.
+  // Whether another node's history differs from this node's. Version 0: it sent no electorate.
   bool contradicts(const Electorate& electorate, const std::vector<VersionRange>& committed) const;
   void notice_put_back(Instant now, std::string_view from, const Electorate& electorate);
-  bool admits_leader(Instant now, std::string_view from, const Renew& renew);
 
   // --- splits.cpp ---
 
-  // The last epoch that this node has accepted of a majority.
+  // The last accepted epoch whose leader had a majority.
   std::uint64_t majority_epoch() const {
     return in_split() ? state.split.accepted : state.accepted;
   }
@@ -271,7 +282,7 @@ class Consensus : private ConsensusState {
   bool holds_unplaced() const;
   bool intact() const;
   bool restarted() const;
-  // A follower whose Redis has caught up holds all that it ever acknowledged.
+  // Records which Redis process holds every write that this node has acknowledged.
   void watch_intactness();
   bool may_adopt();
   bool spares_redis() const;
@@ -289,7 +300,8 @@ class Consensus : private ConsensusState {
   bool may_search(Instant now) const;
   void search_progress(Instant now);
   void on_probe_reply(Instant now, std::string_view from, const ProbeReply& reply);
-  void start_ballot(Instant now, Ballot asked);
+  void bootstrap_progress(Instant now);
+  void start_ballot(Instant now, const BallotPlan& plan);
   void ballot_progress(Instant now);
   void send_prepares(Instant now);
   std::vector<std::string> others_asked() const;  // by the ballot
@@ -298,8 +310,7 @@ class Consensus : private ConsensusState {
   bool may_show_more(const Promise& promise) const;
   bool all_heard() const;
   bool hopeless() const;
-  bool is_first() const;
-  bool has_rival() const;
+  std::string lowest_rival() const;
   bool rival_may_know(bool whole) const;
   void try_again_or_yield(Instant now);
   void on_promise(Instant now, std::string_view from, const Promise& promise);
@@ -323,8 +334,7 @@ class Consensus : private ConsensusState {
 
   // --- hand_over.cpp ---
 
-  bool next_successor(Instant now);
-  std::string abandon_hand_over(Instant now, std::string_view reason);
+  void abandon_hand_over(Instant now, std::string_view reason);
 };
 
 }  // namespace azimuth

@@ -2,6 +2,7 @@
 // this folder can change a promise, the lease or the electorate. Pure.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <deque>
 #include <limits>
@@ -28,22 +29,22 @@ inline constexpr Instant kLongAgo{std::numeric_limits<std::int64_t>::min() / 2};
 // a lease below kTimesFloor.
 struct LeaseTimes {
   static constexpr Duration kTimesFloor = seconds(1);
-  explicit LeaseTimes(Duration lease);
+  explicit LeaseTimes(Duration length) : lease(length) {}
 
   Duration lease;
-  Duration grant;        // how long a voter keeps a grant: the lease, plus clock drift
-  Duration renew;        // between two rounds
-  Duration again;        // an unanswered message is sent again
-  Duration ballot;       // a ballot ends by then, so that no old promise is ever used
-  Duration grace;        // a majority waits this long for the others' positions
-  Duration hearing;      // ... and this long for non-voters, if it may lack a `quorum` write
-  Duration fence_wait;   // for a Redis to show where it ended
-  Duration promotion;    // for the winner's Redis to take writes
-  Duration rank_step;    // between the coordinators' turns
-  Duration readmission;  // a forgetful voter's old promises are void after this time
-  Duration patience;     // how long a wish lasts, and how long a failed leader is passed over
-  Duration split;        // a side waits this long for a majority before it goes on
-  Duration claims;       // ... and at least this long for a better Claim than its own
+  Duration grant{lease.ms * 11 / 10};  // a voter keeps a grant so long: a tenth is for clock drift
+  Duration renew{std::max<std::int64_t>(lease.ms / 5, 1)};        // between two rounds
+  Duration again{std::max<std::int64_t>(lease.ms * 6 / 100, 1)};  // until a message is repeated
+  Duration rank_step{std::max<std::int64_t>(lease.ms / 25, 1)};   // between coordinators' turns
+  Duration ballot = std::max(lease, kTimesFloor);  // a ballot ends then, so no old promise is used
+  Duration grace{lease.ms * 4 / 10};        // a majority waits this long for the others' positions
+  Duration hearing{ballot.ms * 8 / 10};     // ... for non-voters, if it may lack a `quorum` write
+  Duration fence_wait{ballot.ms * 3 / 10};  // for a fenced Redis to show its last offset
+  Duration promotion{ballot.ms * 2};        // for the winner's Redis to take writes
+  Duration readmission{ballot.ms * 13 / 10};  // until the promises that a voter forgot are void
+  Duration patience{ballot.ms * 5};    // a wish lasts, and a failed leader is passed over, so long
+  Duration split{lease.ms * 2};        // a side waits this long for a majority before it goes on
+  Duration claims{lease.ms * 6 / 10};  // ... and at least this long for a better Claim
 };
 
 // From which node a replica is to take the stream.
@@ -54,7 +55,7 @@ struct SourceOrder {
   friend bool operator==(const SourceOrder&, const SourceOrder&) = default;
 };
 
-// A planned hand-over, as the leader is asked for it.
+// The request for a planned hand-over.
 struct Transfer {
   std::string to = {};
   bool named = false;     // no other successor will do
@@ -63,12 +64,8 @@ struct Transfer {
 };
 
 struct ConsensusState {
-  ConsensusState(const LeadershipSettings& given, GroupState saved, Instant now)
-      : settings(given),
-        times(given.lease),
-        state(std::move(saved)),
-        last_now(now),
-        resting_until(now) {}
+  ConsensusState(LeadershipSettings given, GroupState saved, Instant now)
+      : settings(std::move(given)), state(std::move(saved)), last_now(now), resting_until(now) {}
 
   struct Peer {
     PeerFacts facts;
@@ -82,10 +79,10 @@ struct ConsensusState {
     RoundTrip round_trip;
     Instant hastened = kLongAgo;  // when the peer last got a Renew out of turn
     bool refuses = false;
-    // A boot that has lost its state, and since when this node knows of the loss.
+    // The process of the peer that has lost its state, and since when this node knows of the loss.
     std::uint64_t forgetful_boot = 0;
     Instant forgetful_since{};
-    std::uint64_t readmitted = 0;  // the boot that may vote again
+    std::uint64_t readmitted = 0;  // the process that may vote again
     bool forgetful = false;        // as in the peer's last ProbeReply
   };
 
@@ -94,8 +91,7 @@ struct ConsensusState {
     Instant since{};
     Instant balloted = kLongAgo;  // when the winning ballot began, if this node held it
     Instant lease_until = kLongAgo;
-    Instant without_since = kNever;  // since when this leader has had no lease
-    bool leased = false;
+    Instant without_since = kNever;  // since when this leader has had no lease; kNever: it has one
     bool ready = false;
     std::string run_id;  // of the Redis that won
     bool claimed = false;
@@ -114,15 +110,15 @@ struct ConsensusState {
     Electorate next = {};
     std::string node = {};  // the voter that comes or goes; empty: the voters stay
     Instant since{};
-    // When the view that asks for the next electorate's copies was given out. Writes acknowledged
-    // later have that many copies, and earlier ones were in Redis by then.
+    // When the view began to demand as many copies as `next` needs. Writes that were acknowledged
+    // later have that many copies, and earlier writes were in Redis by then.
     std::optional<Instant> told_at = {};
     std::optional<std::uint64_t> copied_at = {};  // copies are counted from this offset on
     Instant counted_from{};
   };
 
+  enum class Stage : std::uint8_t { kDraining, kStanding, kDemoting };  // hand_over.cpp
   struct HandOver : Transfer {
-    enum class Stage : std::uint8_t { kDraining, kStanding, kDemoting };
     Stage stage = Stage::kDraining;
     Instant since{}, stage_since{}, next_ask{};
     std::uint64_t target = 0;  // the offset that the successor must reach
@@ -130,7 +126,7 @@ struct ConsensusState {
 
   // The leader's last Renew, and this follower's answer.
   struct News {
-    struct BootLeft {  // a former life of this epoch's leader
+    struct BootLeft {  // an earlier process of this epoch's leader
       std::uint64_t boot = 0;
       Instant until{};
     };
@@ -144,7 +140,7 @@ struct ConsensusState {
     std::uint64_t leader_boot = 0, asked_ms = 0;
     std::size_t quorum_copies = 0;
     bool told_in_sync = false, told_intact = false, told_leaving = false;
-    // This node's source, by the newest order of that life of the leader.
+    // This node's source, by the newest order from the leader's process `source_boot`.
     std::string source;
     std::uint64_t source_version = 0, source_boot = 0;
     std::deque<BootLeft> boots_left;
@@ -161,8 +157,8 @@ struct ConsensusState {
     Instant until = kLongAgo;
   };
 
-  const LeadershipSettings& settings;
-  const LeaseTimes times;
+  LeadershipSettings settings;
+  const LeaseTimes times{settings.lease};
   GroupState state;
   Instant last_now;
   Instant resting_until;  // this node helps to elect nobody before then
@@ -175,7 +171,7 @@ struct ConsensusState {
   std::optional<HandOver> hand_over;
   News news;
   std::optional<Restore> restore;
-  std::uint64_t pledged_epoch = 0;  // Leadership::set_pledge()
+  std::uint64_t pledged_epoch = 0;  // set_pledge()
   bool leaving = false;
   bool stays_out = false;  // the local Redis holds unknown data, which following would erase
   Why why;                 // of the last failure, or of waiting
@@ -214,7 +210,8 @@ struct ConsensusState {
 
   // --- the others ---
 
-  bool alive(std::string_view node) const;
+  const Peer& known_of(std::string_view node) const;  // a default Peer for an unknown node
+  bool alive(std::string_view node) const { return is_self(node) || known_of(node).facts.alive; }
   bool has_redis(std::string_view node) const;              // false for a stranger
   std::string_view region_of(std::string_view node) const;  // empty: none, or not known
   std::vector<std::string> silent_voters() const;
@@ -227,9 +224,8 @@ struct ConsensusState {
   // --- the electorate ---
 
   std::vector<std::string> other_voters(const Electorate& electorate) const;
-  // Voters without a Redis, as far as is known, and the number of voters with one.
+  // Voters without a Redis, as far as is known.
   std::vector<std::string> witnesses_of(const Electorate& electorate) const;
-  std::size_t members_of(const Electorate& electorate) const;
   std::size_t copies_for(const Electorate& electorate) const;
   std::size_t copies_beside(const Electorate& electorate) const;
   std::pair<const Electorate&, const Electorate&> electorates() const;

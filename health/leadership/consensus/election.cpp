@@ -1,5 +1,5 @@
-// The loss of a leader is confirmed by a majority before anybody's promise is asked for; then one
-// coordinator at a time holds a ballot.
+// An election. A majority must confirm the loss of the leader before any promise is asked for. Then
+// one coordinator at a time holds a ballot.
 #include <algorithm>
 #include <utility>
 
@@ -13,13 +13,18 @@ namespace {
 // to be vacant.
 constexpr unsigned kBackoffSteps = 10;
 constexpr unsigned kVacantAfter = 5;
-// Against rivals, before it waits as if it had none.
+// How often a coordinator repeats its ballot at once when it meets a rival.
 constexpr unsigned kAttempts = 3;
-// With the disks of a majority, epochs and versions of the electorate may have been forgotten. An
-// election by force goes this far beyond them.
+// If a majority has lost its disks, epochs and versions of the electorate may be forgotten. An
+// election by force skips this many, so that no number is used twice.
 constexpr std::uint64_t kForcedStep = 100;
 // How long an absent member without a vote may hold up an election.
 constexpr Duration kAwaitNonVoters = seconds(60);
+
+// A wait that another node has asked for, cut to `most`.
+Duration told_wait(std::uint64_t ms, Duration most) {
+  return {static_cast<std::int64_t>(std::min(ms, static_cast<std::uint64_t>(most.ms)))};
+}
 
 }  // namespace
 
@@ -28,20 +33,20 @@ bool Consensus::may_search(Instant now) const {
          now >= later_of(later_of(held_until_, quiet_until_), resting_until);
 }
 
-// Asks the others whether they too have lost the leader. It changes nothing, so that one node that
-// hears badly does not unseat anybody.
+// Asks the voters whether they have lost the leader too. The question changes nothing, so one badly
+// connected node cannot unseat a leader.
 void Consensus::search_progress(Instant now) {
   if (!may_search(now)) {
-    // What the others said is of another moment by the time it matters.
+    // The answers so far would be outdated when the search resumes.
     search_.free_at.clear();
     search_.ballot_at = kNever;
     return;
   }
   if (now >= search_.ballot_at) {
-    Ballot asked;
+    BallotPlan asked;
     for (const auto& [voter, when] : search_.free_at)
       if (when <= now) asked.expected.insert(voter);
-    return start_ballot(now, std::move(asked));
+    return start_ballot(now, asked);
   }
   if (now < search_.next) return;
   search_.next = now + times.renew;
@@ -56,16 +61,14 @@ void Consensus::on_probe_reply(Instant now, std::string_view from, const ProbeRe
   if (!is_stranger) see(std::max(reply.promised, reply.accepted));
   if (Peer* const known = peer(from)) known->forgetful = reply.forgetful;
   if (ballot_ && reply.epoch == ballot_->epoch && !ballot_->has_vote(from)) {
-    // (Where another group is says nothing here.)
+    // A position in another group's history means nothing here.
     const Holding holding{reply.position, reply.unplaced, reply.restarted, reply.at_least};
     ballot_->others.insert_or_assign(std::string(from), is_stranger ? Holding{} : holding);
     return;
   }
   if (is_stranger) return;
   if (!may_search(now) || reply.epoch != state.accepted || !state.electorate.has(from)) return;
-  search_.free_at.insert_or_assign(
-      std::string(from), now + Duration{static_cast<std::int64_t>(std::min<std::uint64_t>(
-                                   reply.busy_ms, static_cast<std::uint64_t>(times.grant.ms)))});
+  search_.free_at[std::string(from)] = now + told_wait(reply.busy_ms, times.grant);
   const std::size_t needed = state.electorate.majority() - 1;
   if (search_.free_at.size() < needed || search_.ballot_at != kNever) return;
   std::vector<Instant> free;
@@ -73,7 +76,7 @@ void Consensus::on_probe_reply(Instant now, std::string_view from, const ProbeRe
   std::sort(free.begin(), free.end());
   const Instant majority = needed == 0 ? now : free[needed - 1];
   if (majority > now) {
-    // They will be free then, if nobody renews: ask again at that moment.
+    // A majority's grants run out at that time, unless the leader renews them. Ask again then.
     search_.next = earlier_of(search_.next, majority);
     return;
   }
@@ -83,42 +86,36 @@ void Consensus::on_probe_reply(Instant now, std::string_view from, const ProbeRe
   search_.ballot_at = now + Duration{times.rank_step.ms * rank} + jitter({times.rank_step.ms / 4});
 }
 
-void Consensus::bootstrap_progress(
-    Instant now,
-    const std::function<Why(std::vector<std::string>& voters, std::string& forced)>& plan) {
+void Consensus::bootstrap_progress(Instant now) {
   if (in_group() || ballot_) return;
-  Ballot asked;
-  asked.bootstrap = true;
+  BallotPlan asked{.bootstrap = true};
   asked.electorate.version = 1;
-  if (Why obstacle = plan(asked.electorate.voters, asked.forced); !obstacle.empty())
+  if (Why obstacle = plan_first_ballot(asked.electorate.voters, asked.forced); !obstacle.empty())
     why = std::move(obstacle);
   else if (now >= next_bootstrap_ && now >= quiet_until_ && all_ports_tried_)
-    start_ballot(now, std::move(asked));
+    start_ballot(now, asked);
 }
 
 Duration Consensus::force(Instant now, const std::string& node) {
   if (!in_group()) {
-    next_bootstrap_ = now;  // bootstrap_progress() is told of `node`
+    next_bootstrap_ = now;  // plan_first_ballot() will name `node`
     return {};
   }
   if (const Duration wait = busy(now, settings.node, state.accepted); wait.ms > 0) return wait;
-  Ballot asked;
-  asked.forced = node;
-  start_ballot(now, std::move(asked));
+  start_ballot(now, {.forced = node});
   return {};
 }
 
-// `asked` says what kind of ballot. A leader gives up its lease by holding one.
-void Consensus::start_ballot(Instant now, Ballot asked) {
-  const bool primary_is_silent =
-      !asked.bootstrap && !state.leader.empty() && !is_self(state.leader);
-  const std::string cause = !asked.forced.empty() ? ", by force: " + asked.forced
-                            : primary_is_silent
-                                ? ", as " + state.leader + " has not renewed its lease"
-                                : "";
+// A leader gives up its lease by holding a ballot.
+void Consensus::start_ballot(Instant now, const BallotPlan& plan) {
+  std::string cause;
+  if (!plan.forced.empty())
+    cause = ", by force: " + plan.forced;
+  else if (!plan.bootstrap && !state.leader.empty() && !is_self(state.leader))
+    cause = ", as " + state.leader + " has not renewed its lease";
   end_lead(now, "holds a ballot");
   search_ = {};
-  ballot_ = std::move(asked);
+  ballot_ = Ballot{plan};
   highest_ += ballot_->forced.empty() ? 1 : kForcedStep;
   if (is_split_epoch(highest_)) ++highest_;
   ballot_->epoch = highest_;
@@ -128,11 +125,8 @@ void Consensus::start_ballot(Instant now, Ballot asked) {
     ballot_->released = is_self(state.leader) ? state.accepted : 0;
   }
   event("ballot", "for epoch " + std::to_string(ballot_->epoch) + cause);
-  Prepare own;
-  own.epoch = ballot_->epoch;
-  own.electorate = ballot_->electorate;
-  own.forced = !ballot_->forced.empty();
-  promise(now, settings.node, own);
+  promise(now, settings.node,
+          {ballot_->epoch, 0, !ballot_->forced.empty(), false, ballot_->electorate});
   send_prepares(now);
 }
 
@@ -145,18 +139,13 @@ std::vector<std::string> Consensus::others_asked() const {
 }
 
 void Consensus::send_prepares(Instant now) {
-  Prepare prepare;
-  prepare.epoch = ballot_->epoch;
-  prepare.released = ballot_->released;
-  prepare.forced = !ballot_->forced.empty();
-  prepare.bootstrap = ballot_->bootstrap;
-  prepare.electorate = ballot_->electorate;
-  prepare.founding = state.founding;
+  const Prepare prepare{ballot_->epoch,     ballot_->released,   !ballot_->forced.empty(),
+                        ballot_->bootstrap, ballot_->electorate, state.founding};
   const bool all = now >= ballot_->next_send;
   if (all) ballot_->next_send = now + times.again;
   for (const std::string& voter : others_asked()) {
     const auto promised = ballot_->promises.find(voter);
-    // What a Redis shows late is told once, and may be lost.
+    // A voter sends a late position only once, and the datagram may be lost, so it is asked again.
     const bool told_all = promised != ballot_->promises.end() && !may_show_more(promised->second);
     if (told_all || ballot_->refusers.count(voter) != 0) continue;
     const auto later = ballot_->ask_at.find(voter);
@@ -169,9 +158,8 @@ void Consensus::send_prepares(Instant now) {
     send(node, Probe{ballot_->epoch, ballot_->released});
 }
 
-// Members without a vote, or without their state: what they hold matters where the voters have lost
-// theirs, and nothing but what they say of it. (Of the first ballot it is known that no history is
-// the group's.)
+// The members without a vote, or without their state, that have not reported their data yet. Their
+// data matters if the voters have lost theirs. At the first ballot the group has no data.
 std::vector<std::string> Consensus::others_to_hear(Instant now) const {
   if (ballot_->bootstrap || !ballot_->forced.empty()) return {};
   std::set<std::string> members;
@@ -191,8 +179,8 @@ Choice Consensus::choose_winner(std::vector<std::string> awaited) const {
       ballot_->electorate, ballot_->promises,  state.forks,     ballot_->preferred,
       ballot_->forced,     ballot_->bootstrap, ballot_->others, witnesses_of(ballot_->electorate)};
   for (const std::string& voter : ballot_->electorate.voters) {
-    question.places[voter] = advisor_->rank_of(voter);
-    question.unreached[voter] = advisor_->unreached_count(voter);
+    question.places[voter] = rank_of(voter);
+    question.unreached[voter] = unreached_by(voter).size();
   }
   question.awaited = std::move(awaited);
   return choose(question);
@@ -206,23 +194,22 @@ void Consensus::ballot_progress(Instant now) {
       return fail_ballot(now, {ballot_->winner + " was elected and has not taken over"});
     if (now < ballot_->next_send) return;
     ballot_->next_send = now + times.again;
-    send(ballot_->winner, result_of_ballot());
-    return;
+    return send(ballot_->winner, result_of_ballot());
   }
   const Electorate& electorate = ballot_->electorate;
   if (electorate.removes(ballot_->forced))
     return fail_ballot(now, {ballot_->forced + " was taken out of the cluster"});
   std::vector<std::string> unheard = others_to_hear(now);
   const bool any_unheard = !unheard.empty();
-  // After an orderly stop a loss is unlikely, so only those that run are given the time to answer.
+  // After an orderly stop a loss is unlikely, so absent members are waited for only briefly.
   const bool rested = std::ranges::any_of(ballot_->promises, [&](const auto& entry) {
     return entry.second.rested && entry.second.known && entry.second.led >= state.accepted;
   });
   if (now >= awaits_since_ + (rested ? times.patience : kAwaitNonVoters)) unheard.clear();
   const Choice choice = choose_winner(std::move(unheard));
-  // Members without a vote have a say where the voters have lost what they held.
+  // Members without a vote are waited for if the voters may have lost data.
   const bool waits = !choice.whole && any_unheard;
-  // So has the successor of a hand-over, whose promise may have to cross an ocean.
+  // The successor of a hand-over is waited for too, if its promise comes from another region.
   const bool far = !ballot_->preferred.empty() &&
                    region_of(ballot_->preferred) != settings.region &&
                    !ballot_->promises.contains(ballot_->preferred);
@@ -250,14 +237,15 @@ void Consensus::ballot_progress(Instant now) {
       return announce(now, choice.without_absent);
     }
     // A voter that has promised a rival is not away and may hold most, so there is no new advice.
-    if (has_rival()) return fail_ballot(now, why.force_advice.empty() ? Why{choice.why.fact} : why);
+    if (!lowest_rival().empty())
+      return fail_ballot(now, why.force_advice.empty() ? Why{choice.why.fact} : why);
     return fail_ballot(now, choice.why);
   }
   send_prepares(now);
 }
 
-// An operator's word, given in advance (`force_after`), for what this very ballot has found.
-// Whoever lives is still to say what it has.
+// Whether `force_after` has passed, so that absent voters are given up. Every live voter must still
+// have answered this ballot.
 bool Consensus::gives_up_absent(Instant now, const Choice& choice) {
   if (choice.without_absent.empty()) {
     absent_since_.reset();
@@ -265,29 +253,26 @@ bool Consensus::gives_up_absent(Instant now, const Choice& choice) {
   }
   if (!absent_since_) absent_since_ = now;
   return settings.force_after.ms > 0 && now >= *absent_since_ + settings.force_after &&
-         !has_rival() && all_heard();
+         lowest_rival().empty() && all_heard();
 }
 
-// A Redis under load may take longer to show where it ended than its node waits to promise. (One
-// that has restarted never will; nobody can tell from here.)
+// A Redis under load may show its last offset only after its node has promised. A restarted Redis
+// never will, but the coordinator cannot tell the two apart.
 bool Consensus::may_show_more(const Promise& promise) const {
   return !ballot_->bootstrap && ballot_->forced.empty() && promise.alive && !promise.intact;
 }
 
-// Those who live may know of more than a majority does.
+// A live voter outside the majority may hold more, so its answer is worth waiting for.
 bool Consensus::all_heard() const {
-  const auto& voters = ballot_->electorate.voters;
-  return std::all_of(voters.begin(), voters.end(), [&](const std::string& voter) {
-    return ballot_->promises.count(voter) != 0 || ballot_->refusers.count(voter) != 0 ||
-           !alive(voter);
+  return std::ranges::all_of(ballot_->electorate.voters, [&](const std::string& voter) {
+    return ballot_->promises.contains(voter) || ballot_->refusers.contains(voter) || !alive(voter);
   });
 }
 
-// Somebody has refused, and those who are known to be there make no majority.
+// Whether a voter has refused, and the remaining live voters are no majority.
 bool Consensus::hopeless() const {
   if (ballot_->refusers.empty()) return false;
-  const auto& voters = ballot_->electorate.voters;
-  const auto possible = std::count_if(voters.begin(), voters.end(), [&](const std::string& voter) {
+  const auto possible = std::ranges::count_if(ballot_->electorate.voters, [&](const auto& voter) {
     if (ballot_->refusers.count(voter) != 0) return false;
     if (is_self(voter) || ballot_->promises.count(voter) != 0) return true;
     return ballot_->expected.empty() ? alive(voter) : ballot_->expected.count(voter) != 0;
@@ -295,55 +280,40 @@ bool Consensus::hopeless() const {
   return static_cast<std::size_t>(possible) < ballot_->electorate.majority();
 }
 
-// Whether this coordinator goes in front of all who hold, or have promised, another ballot. (Others
-// refuse for another reason, and are no rivals.)
-bool Consensus::is_first() const {
-  return std::all_of(ballot_->refusers.begin(), ballot_->refusers.end(), [&](const auto& refuser) {
-    return refuser.second.empty() || refuser.second > settings.node;
-  });
+// The lowest id among the other coordinators that voters have promised; empty if there is none.
+std::string Consensus::lowest_rival() const {
+  std::string lowest;
+  for (const auto& [voter, rival] : ballot_->refusers)
+    if (!rival.empty() && (lowest.empty() || rival < lowest)) lowest = rival;
+  return lowest;
 }
 
-bool Consensus::has_rival() const {
-  return std::any_of(ballot_->refusers.begin(), ballot_->refusers.end(),
-                     [](const auto& refuser) { return !refuser.second.empty(); });
-}
-
-// There is a majority without those who have promised a rival; but one of them may have what nobody
-// else has, and says so when it is asked in a later epoch: once, where a majority is `whole` and it
-// can only be what no quorum has. An operator's word waits for nobody.
+// Whether to repeat a won ballot, because a live voter that promised a rival may hold the most.
+// That voter can answer only in a later epoch. If the majority has every `quorum` write (`whole`),
+// one repetition is enough. A forced ballot waits for nobody.
 bool Consensus::rival_may_know(bool whole) const {
-  const bool there = std::any_of(
-      ballot_->refusers.begin(), ballot_->refusers.end(),
-      [&](const auto& refuser) { return !refuser.second.empty() && alive(refuser.first); });
-  return there && ballot_->forced.empty() && is_first() &&
-         ballot_->attempt < (whole ? 1 : kAttempts);
+  const auto is_asked_again = [&](auto& one) { return !one.second.empty() && alive(one.first); };
+  return std::ranges::any_of(ballot_->refusers, is_asked_again) && ballot_->forced.empty() &&
+         lowest_rival() > settings.node && ballot_->attempt < (whole ? 1 : kAttempts);
 }
 
-// Two coordinators that began at one moment refuse each other: the lower id goes on at once, with a
-// later epoch, and the other leaves it the time.
+// Two coordinators that begin together refuse each other. The one with the lower id tries again at
+// once in a later epoch, and the other one waits.
 void Consensus::try_again_or_yield(Instant now) {
-  const bool first = !ballot_->forced.empty() || (has_rival() && is_first());
+  const bool first = !ballot_->forced.empty() || lowest_rival() > settings.node;
   if (!first || ballot_->attempt >= kAttempts) {
     if (!first) quiet_until_ = now + times.ballot;
     return fail_ballot(now, {"another ballot is under way"});
   }
-  Ballot again;
-  again.bootstrap = ballot_->bootstrap;
-  if (again.bootstrap) again.electorate = ballot_->electorate;
-  again.preferred = ballot_->preferred;
-  again.forced = ballot_->forced;
-  again.restores = ballot_->restores;
-  again.by_hand = ballot_->by_hand;
-  again.expected = ballot_->expected;
-  again.attempt = ballot_->attempt + 1;
-  start_ballot(now, std::move(again));
+  ++ballot_->attempt;
+  start_ballot(now, *ballot_);
 }
 
 void Consensus::on_promise(Instant now, std::string_view from, const Promise& promise) {
   if (!ballot_ || promise.epoch != ballot_->epoch || !ballot_->winner.empty()) return;
-  // Late answers are to a ballot that may have been taken for dead.
+  // After this time the other nodes may take the ballot for failed.
   if (now >= ballot_->since + times.ballot) return;
-  // Its disk was put back in time, so it knows neither the voters nor its own promises.
+  // The sender's disk was put back in time, so it knows neither the voters nor its own promises.
   if (contradicts(promise.electorate, promise.committed)) {
     if (!ballot_->asks(from)) return;
     ballot_->refusers.insert_or_assign(std::string(from), "");
@@ -365,25 +335,16 @@ void Consensus::on_reject(Instant now, std::string_view from, const Reject& reje
   see(reject.promised);
   if (!ballot_ || reject.epoch != ballot_->epoch || !ballot_->winner.empty()) return;
   if (!ballot_->asks(from)) return;
-  switch (reject.reason) {
-    case RejectReason::kPromised:
-    case RejectReason::kForgetful:
-    case RejectReason::kOtherGroup:
-      ballot_->refusers.insert_or_assign(
-          std::string(from), reject.reason == RejectReason::kPromised ? reject.promised_to : "");
-      break;
-    case RejectReason::kLease:
-    case RejectReason::kWaiting:
-    case RejectReason::kNotReady:
-      ballot_->ask_at.insert_or_assign(
-          std::string(from),
-          now + Duration{static_cast<std::int64_t>(std::min<std::uint64_t>(
-                    reject.wait_ms, static_cast<std::uint64_t>(times.ballot.ms)))});
-      break;
-  }
+  const std::string voter(from);
+  if (reject.reason == RejectReason::kPromised)
+    ballot_->refusers[voter] = reject.promised_to;
+  else if (reject.reason == RejectReason::kForgetful || reject.reason == RejectReason::kOtherGroup)
+    ballot_->refusers[voter] = "";
+  else  // the other reasons pass with time
+    ballot_->ask_at[voter] = now + told_wait(reject.wait_ms, times.ballot);
 }
 
-// The choice of an epoch is made once.
+// The winner of an epoch never changes, so this message may be repeated.
 Elected Consensus::result_of_ballot() const {
   return {ballot_->epoch,           ballot_->winner,
           !ballot_->forced.empty(), ballot_->electorate,
@@ -419,20 +380,17 @@ void Consensus::take_over(Instant now, const Elected& elected, std::string run_i
 }
 
 void Consensus::fail_ballot(Instant now, Why reason) {
-  event("ballot_failed",
-        "epoch " + std::to_string(ballot_->epoch) + ": " + advisor_->worded(reason));
+  event("ballot_failed", "epoch " + std::to_string(ballot_->epoch) + ": " + worded(reason));
   for (const std::string& voter : others_asked())
     send(voter, BallotOver{ballot_->epoch, reason.text().substr(0, kReasonBytesMax)});
   why = std::move(reason);
-  const bool bootstrap = ballot_->bootstrap;
-  ballot_.reset();
   ballots_failed_ = std::min(ballots_failed_ + 1, kBackoffSteps);
-  if (ballots_failed_ == kVacantAfter) event("vacant", advisor_->worded(why));
+  if (ballots_failed_ == kVacantAfter) event("vacant", worded(why));
   const Duration step{times.lease.ms / 10};
   const Instant next = now + Duration{step.ms * ballots_failed_} + jitter(step + step);
-  search_ = {};
-  search_.next = next;
-  if (bootstrap) next_bootstrap_ = next;
+  search_ = {.next = next};
+  if (ballot_->bootstrap) next_bootstrap_ = next;
+  ballot_.reset();
 }
 
 void Consensus::on_elected(Instant now, std::string_view from, const Elected& elected) {
@@ -447,7 +405,7 @@ void Consensus::on_elected(Instant now, std::string_view from, const Elected& el
   adopt(elected.electorate);
   if (!in_group() || !settings.has_redis) return;
   const std::string run_id = pending_ && pending_->answer ? pending_->run_id : std::string();
-  if (run_id.empty()) return;  // this process has shown nothing that it could have won with
+  if (run_id.empty()) return;  // this process has sent no promise, so it cannot have won
   take_over(now, elected, run_id);
 }
 
@@ -461,14 +419,14 @@ void Consensus::on_ballot_over(Instant now, std::string_view from, const BallotO
 
 bool Consensus::adopt(const Electorate& electorate) {
   if (electorate.version == 0 || !electorate.newer_than(state.electorate)) return false;
-  // Until it is in a group, a node goes by all that it hears, of whatever era.
+  // A node outside any group has noted epochs of all eras. Those of later eras are dropped now.
   const std::uint64_t own = std::max(state.promised, electorate.epoch);
   if (!in_group() && era_of(highest_) > era_of(own)) highest_ = own, followed_ = 0;
   const bool is_pod = !settings.stateful_set.empty();
   // A pod may have been removed before it had that setting.
   if (is_pod && removed() && !state.intact_run_id.empty()) state.adopted = true;
   state.electorate = electorate;
-  // Its Redis may be put to another use meanwhile. A pod's volume only waits for that pod.
+  // A removed node's Redis may be put to another use. A pod's volume is kept for that pod alone.
   if (removed() && !is_pod) state.adopted = false;
   dirty_ = true;
   return true;

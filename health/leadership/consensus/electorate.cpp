@@ -19,20 +19,16 @@ std::vector<std::string> ConsensusState::witnesses_of(const Electorate& electora
   std::vector<std::string> witnesses = electorate.voters;
   std::erase_if(witnesses, [&](const std::string& voter) {
     if (is_self(voter)) return settings.has_redis;
-    const auto found = peers.find(voter);
     return !std::ranges::binary_search(state.members.witnesses, voter) &&
-           (found == peers.end() || found->second.facts.member);
+           known_of(voter).facts.member;
   });
   return witnesses;
 }
 
-std::size_t ConsensusState::members_of(const Electorate& electorate) const {
-  return electorate.voters.size() - witnesses_of(electorate).size();
-}
-
 // The primary's own copy included.
 std::size_t ConsensusState::copies_for(const Electorate& electorate) const {
-  return azimuth::copies_for(electorate, members_of(electorate));
+  return azimuth::copies_for(electorate,
+                             electorate.voters.size() - witnesses_of(electorate).size());
 }
 
 // The electorates that a later election may go by. The two differ only while the voters change.
@@ -67,15 +63,14 @@ std::vector<std::string> ConsensusState::counted() const {
 // --- changes -------------------------------------------------------------------------------------
 
 bool ConsensusState::committed() const {
-  const auto knows = std::count_if(
-      state.electorate.voters.begin(), state.electorate.voters.end(), [&](const auto& voter) {
-        const auto found = peers.find(voter);
-        if (is_self(voter)) return true;
-        return found != peers.end() && found->second.grant && found->second.grant->granted &&
-               found->second.grant->electorate_epoch == state.electorate.epoch &&
-               found->second.grant->electorate_version == state.electorate.version;
-      });
-  return static_cast<std::size_t>(knows) >= state.electorate.majority();
+  const auto has_saved = [&](const std::string& voter) {
+    const std::optional<Grant>& grant = known_of(voter).grant;
+    return is_self(voter) ||
+           (grant && grant->granted && grant->electorate_epoch == state.electorate.epoch &&
+            grant->electorate_version == state.electorate.version);
+  };
+  return std::cmp_greater_equal(std::ranges::count_if(state.electorate.voters, has_saved),
+                                state.electorate.majority());
 }
 
 bool ConsensusState::may_propose() const {
@@ -119,13 +114,13 @@ bool Consensus::copies_are_there(Instant now) {
   std::size_t live = copies;
   bool fit = true;
   for (const auto& [node, known] : peers) {
-    // An earlier word may be a dead node's last.
+    // An answer to an earlier Renew does not show that the node is still alive.
     const bool answers = known.grant && known.grant->granted && known.heard > change->counted_from;
     const bool copied = answers && known.grant->has_redis && known.grant->in_sync &&
                         known.grant->offset >= *change->copied_at;
     if (answers && change->next.has(node)) ++live;
     if (copied && change->next.has(node)) ++copies;
-    // A new voter has what the others have, or it would make a majority that lacks it.
+    // A new voter must hold every earlier write, or it could complete a majority that lacks one.
     if (node == change->node && known.facts.member && change->next.has(node)) fit = copied;
   }
   return fit && copies >= copies_for(change->next) && live >= change->next.majority();
@@ -138,8 +133,9 @@ bool ConsensusState::has_forgotten(std::string_view node, const Peer& known,
          (known.facts.alive && is_to_vote && !state.electorate.removes(node));
 }
 
-// A forgetful voter may have promised what nobody but the coordinator of that ballot knows. A
-// majority without it promises a later epoch, once such ballots are over: then it may vote again.
+// A voter that has lost its state may have given a promise that only one coordinator knows of. The
+// voter may vote again once such ballots are over, and a majority without it has promised a later
+// epoch.
 void Consensus::readmit(Instant now) {
   if (!leads_undisturbed(now)) return;
   Duration longest = times.lease;  // any voter may have held such a ballot
@@ -148,13 +144,13 @@ void Consensus::readmit(Instant now) {
   const Duration readmission = LeaseTimes(longest).readmission;
   std::vector<Peer*> due;
   for (auto& [node, known] : peers) {
-    if (!has_forgotten(node, known, advisor_->should_vote(node))) continue;
+    if (!has_forgotten(node, known, should_vote(node))) continue;
     if (known.readmitted == known.forgetful_boot) continue;
     if (now - known.heard > times.lease || now < known.forgetful_since + readmission) continue;
     due.push_back(&known);
   }
   if (due.empty()) return;
-  // Was this epoch's ballot begun late enough? It excluded those who had forgotten.
+  // This epoch's ballot excluded these voters, so it is enough if it began late enough.
   if (std::all_of(due.begin(), due.end(), [&](const Peer* known) {
         return lead->balloted >= known->forgetful_since + readmission;
       })) {
@@ -167,7 +163,8 @@ void Consensus::readmit(Instant now) {
 
 // --- eras ----------------------------------------------------------------------------------------
 
-// Differs between the nodes of one group; by the digest, also where they know of different ones.
+// The result differs between the nodes of a group. The digest tells apart nodes that know different
+// peers.
 std::uint64_t ConsensusState::draw_era(std::uint64_t after) const {
   std::vector<std::string> everybody{settings.node};
   for (const auto& [node, known] : peers) everybody.push_back(node);
@@ -188,14 +185,13 @@ void Consensus::outrun_sidecars(Instant now) {
   enter_era(now, same);
 }
 
-// Nothing of an earlier era is taken from here on. A grant still runs out first, so two eras with
-// the same voters follow each other like any two epochs.
+// Messages of earlier eras are dropped from here on. An open grant still runs out first, so two
+// eras with the same voters follow each other like any two epochs.
 void Consensus::enter_era(Instant now, const Electorate& electorate) {
   end_lead(now, "an operator has given up the voters");
   ballot_.reset();
   pending_.reset();
-  search_ = {};
-  search_.next = now;
+  search_ = {.next = now};
   ballots_failed_ = 0;
   absent_since_.reset();
   why = {};
@@ -227,7 +223,8 @@ bool Consensus::meets_era(Instant now, std::string_view from, const GroupMessage
   return std::visit(check, message);
 }
 
-// Every node of an era tells those that gossip shows behind it: survivors, and whoever returns.
+// Announces this era to each node that gossip shows in an earlier one: survivors, and lost voters
+// that return.
 void Consensus::era_progress(Instant now) {
   const std::uint64_t own = era_of(state.electorate.version);
   if (own == 0 || now < next_era_news_) return;

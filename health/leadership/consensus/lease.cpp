@@ -16,8 +16,9 @@ constexpr std::size_t kBootsLeftMost = 8;
 
 void Consensus::start_leading(Instant now, std::uint64_t epoch, std::string run_id, bool by_hand) {
   if (state.accepted != epoch || state.leader != settings.node) accept(epoch, settings.node);
-  // Its own, so that a change which died with an older leader is overruled wherever it is known: by
-  // a majority from its first lease on, since nobody grants one without the electorate.
+  // The leader stamps the electorate with its epoch, which overrules an older leader's unfinished
+  // change. A majority has the stamp from the first lease on, since each grant needs the
+  // electorate.
   if (state.electorate.epoch != epoch && !in_split()) {
     state.electorate.epoch = epoch;
     ++state.electorate.version;
@@ -31,9 +32,8 @@ void Consensus::start_leading(Instant now, std::uint64_t epoch, std::string run_
   why = {};
   lead = Lead{};
   lead->epoch = epoch;
-  lead->since = lead->round = lead->next_round = now;
+  lead->since = lead->without_since = lead->round = lead->next_round = now;
   lead->pace = times;
-  lead->without_since = now;
   lead->run_id = std::move(run_id);
   for (auto& [node, known] : peers) {
     known.grant.reset();
@@ -42,7 +42,7 @@ void Consensus::start_leading(Instant now, std::uint64_t epoch, std::string run_
     known.refuses = false;
     known.hastened = kLongAgo;
   }
-  advisor_->on_elected(now, by_hand);
+  on_lead_begins(now, by_hand);
   event("elected", settings.node + " in epoch " + std::to_string(epoch));
 }
 
@@ -52,8 +52,7 @@ void Consensus::end_lead(Instant now, std::string_view reason) {
   lead.reset();
   hand_over.reset();
   change.reset();
-  search_ = {};
-  search_.next = now;
+  search_ = {.next = now};
 }
 
 void Consensus::lead_progress(Instant now) {
@@ -62,35 +61,32 @@ void Consensus::lead_progress(Instant now) {
   if (const std::string lost = redis_lost(); !lost.empty()) return re_elect(now, lost);
   renew_lease(now);
   hold_or_lose(now);
-  if (!lead) return;
-  if (leading(now)) {
-    if (!lead->claimed && ready_redis()) {
-      lead->claimed = true;
-      lead->from = own_position();
-      lead->history = history();
-    }
-    const bool done = redis.done == OrderKind::kLead && redis.done_epoch == lead->epoch;
-    if (!lead->ready && lead->claimed && done && !hand_over) become_ready(now);
-    if (!lead) return;
-    // It yields: another one is to have its turn.
-    // The only Redis with data has no rival, and its tap may have to wait for a snapshot.
-    const bool late = now >= lead->promote_by && (state.adopted || !redis.spared || redis.empty);
-    if (!lead->ready && !hand_over && (late || !redis.trouble.empty())) {
-      reluctant_until_ = now + times.patience;
-      return re_elect(now, late ? "its Redis was not promoted in time" : redis.trouble);
-    }
-    if (lead->refused_since != kNever && !hand_over &&
-        now >= lead->refused_since + times.fence_wait && now >= may_re_elect_at())
-      return re_elect(now, "a voter has voted in a later epoch");
-    // A new era overrules any other electorate, so it must carry one that a majority has.
-    const bool may_outrun = followed_ != era_end(followed_) || (committed() && !in_split());
-    if (followed_ > lead->epoch && may_outrun && lead->ready && !hand_over &&
-        now >= may_re_elect_at())
-      return outrun_sidecars(now);
+  if (!leading(now)) return;
+  if (!lead->claimed && ready_redis()) {
+    lead->claimed = true;
+    lead->from = own_position();
+    lead->history = history();
   }
+  if (hand_over) return;
+  const bool done = redis.done == OrderKind::kLead && redis.done_epoch == lead->epoch;
+  if (!lead->ready && lead->claimed && done) become_ready(now);
+  if (!lead) return;
+  // A leader whose promotion fails lets another member try. But the only Redis with data has no
+  // rival, and its promotion may have to wait for a snapshot.
+  const bool late = now >= lead->promote_by && (state.adopted || !redis.spared || redis.empty);
+  if (!lead->ready && (late || !redis.trouble.empty())) {
+    reluctant_until_ = now + times.patience;
+    return re_elect(now, late ? "its Redis was not promoted in time" : redis.trouble);
+  }
+  if (now < may_re_elect_at()) return;
+  if (lead->refused_since != kNever && now >= lead->refused_since + times.fence_wait)
+    return re_elect(now, "a voter has voted in a later epoch");
+  // A new era overrules every other electorate, so a majority must have saved the present one.
+  const bool may_outrun = followed_ != era_end(followed_) || (committed() && !in_split());
+  if (followed_ > lead->epoch && may_outrun && lead->ready) outrun_sidecars(now);
 }
 
-// What ends this leadership for good: what it won with is gone.
+// Why the Redis that won the election cannot be the primary any more; empty if it can.
 std::string Consensus::redis_lost() const {
   if (!lead->claimed) {
     const bool another = ready_redis() && redis.run_id != lead->run_id;
@@ -98,7 +94,7 @@ std::string Consensus::redis_lost() const {
   }
   if (!ready_redis()) return "its Redis does not answer";
   if (redis.run_id != lead->run_id) return "its Redis has restarted";
-  const bool demoting = hand_over && hand_over->stage == HandOver::Stage::kDemoting;
+  const bool demoting = hand_over && hand_over->stage == Stage::kDemoting;
   if (!lead->ready || demoting) return {};
   if (!redis.master) return "somebody has made its Redis a replica";
   if (const Fork* fork = fork_of(lead->epoch); fork && fork->replid != redis.replid)
@@ -110,11 +106,8 @@ std::string Consensus::redis_lost() const {
 void Consensus::renew_lease(Instant now) {
   std::vector<Instant> ends;
   for (const std::string& voter : state.electorate.voters) {
-    const auto found = peers.find(voter);
-    if (is_self(voter) || in_split())  // a split excludes nobody, so it needs no grants
-      ends.push_back(now + times.lease);
-    else if (found != peers.end())
-      ends.push_back(found->second.granted_until);
+    const bool is_sure = is_self(voter) || in_split();  // a split needs no grants
+    ends.push_back(is_sure ? now + times.lease : known_of(voter).granted_until);
   }
   if (defective(Defect::kRemovedVoterCounts)) {
     for (const auto& [node, known] : peers)
@@ -130,8 +123,7 @@ void Consensus::renew_lease(Instant now) {
 
 void Consensus::hold_or_lose(Instant now) {
   const bool leased = leading(now);
-  if (leased != lead->leased) {
-    lead->leased = leased;
+  if (leased != (lead->without_since == kNever)) {
     lead->without_since = leased ? kNever : now;
     lead->promote_by = leased ? now + times.promotion : kNever;
     lead->ready = false;
@@ -142,18 +134,15 @@ void Consensus::hold_or_lose(Instant now) {
     event(leased ? "lease_held" : "lease_lost", "epoch " + std::to_string(lead->epoch));
   }
   if (leased && !in_split() && state.founding == 0 && state.electorate.version == 1) {
-    state.founding = std::max(1U, static_cast<std::uint32_t>(boot_ ^ (boot_ >> 32U)));
-    dirty_ = true;
-    lead->next_round = now;  // which says it
+    store(state.founding, std::max(1U, static_cast<std::uint32_t>(boot_ ^ (boot_ >> 32U))));
+    lead->next_round = now;  // tells the others the number
   }
   if (leased) return;
-  const auto refusing =
-      static_cast<std::size_t>(std::count_if(peers.begin(), peers.end(), [&](const auto& entry) {
-        return entry.second.refuses && state.electorate.has(entry.first);
-      }));
-  if (state.electorate.voters.size() - refusing < state.electorate.majority())
+  const auto willing = std::ranges::count_if(
+      state.electorate.voters, [&](const std::string& voter) { return !known_of(voter).refuses; });
+  if (std::cmp_less(willing, state.electorate.majority()))
     end_lead(now, "a majority has gone on to a later epoch");
-  // Those who hear it but are not heard would renew for ever what does it no good.
+  // Voters whose answers are lost would renew their grants for ever, and could elect nobody else.
   else if (now >= gives_up_at())
     end_lead(now, "no majority of the voters has answered for long");
 }
@@ -170,13 +159,9 @@ void Consensus::become_ready(Instant now) {
   } else {
     add_fork(lead->history, lead->from);
   }
-  if (state.intact_run_id != redis.run_id || !state.adopted) {
-    state.intact_run_id = redis.run_id;
-    state.adopted = true;
-    dirty_ = true;
-  }
-  if (state.rested != 0) dirty_ = true;
-  state.rested = 0;
+  store(state.intact_run_id, redis.run_id);
+  store(state.adopted, true);
+  store(state.rested, 0);
   lead->ready = true;
   absent_since_.reset();
   reluctant_until_ = kLongAgo;
@@ -201,8 +186,8 @@ void Consensus::send_rounds(Instant now) {
     receivers.erase(settings.node);
     for (const std::string& node : receivers) send_renew(now, node);
   } else if (now >= lead->next_again) {
-    // Renewed by this round already: the rest may wait for the next one. But after a change the
-    // lease may rest on far voters, so it is to begin with their freshest grants.
+    // Once this round has renewed the lease, the other voters can wait for the next round. During a
+    // change they are still asked, since the lease may soon rest on the grants of far voters.
     lead->next_again = kNever;
     if (lead->lease_until >= lead->round + lead->pace.lease && !change) return;
     lead->next_again = now + lead->pace.again;
@@ -215,11 +200,11 @@ void Consensus::send_rounds(Instant now) {
   }
 }
 
-void Consensus::ask_again(Instant now, const std::string& node) {
+void Consensus::ask_again(Instant now, std::string_view node) {
   if (leading(now) && peers.contains(node)) send_renew(now, node);
 }
 
-void Consensus::send_renew(Instant now, const std::string& node) {
+void Consensus::send_renew(Instant now, std::string_view node) {
   Renew renew;
   renew.epoch = lead->epoch;
   renew.boot = boot_;
@@ -228,7 +213,7 @@ void Consensus::send_renew(Instant now, const std::string& node) {
   renew.ready = lead->ready;
   renew.quorum_copies = quorum_copies();
   renew.founding = state.founding;
-  const SourceOrder source = advisor_->source_of(node);
+  const SourceOrder source = source_of(node);
   renew.source_version = source.version;
   renew.source = source.source;
   const Peer* known = peer(node);
@@ -237,7 +222,7 @@ void Consensus::send_renew(Instant now, const std::string& node) {
   const bool has_electorate = last && last->electorate_epoch == state.electorate.epoch &&
                               last->electorate_version == state.electorate.version;
   if (!has_electorate && !in_split()) renew.electorate = state.electorate;
-  // A table that does not end in this epoch is this node's alone.
+  // The fork table is sent only once it includes this epoch.
   if (fork_of(lead->epoch) && (!last || last->forks_digest != digest(state.forks))) {
     renew.forks = state.forks;
     renew.restored = restore && !restore->replid.empty();
@@ -246,7 +231,7 @@ void Consensus::send_renew(Instant now, const std::string& node) {
     renew.counted_to = counted_to(node);
     renew.committed = state.members.committed;
   }
-  // With all names as long as they may be there is no room for all: the next one brings the rest.
+  // With the longest names not everything fits into a datagram. The next Renew brings the rest.
   if (renew.electorate.version != 0 || !renew.forks.empty()) {
     if (!fits(renew)) renew.forks.clear();
     if (!fits(renew)) renew.committed.clear();
@@ -256,17 +241,21 @@ void Consensus::send_renew(Instant now, const std::string& node) {
 }
 
 void Consensus::on_renew(Instant now, std::string_view from, const Renew& renew) {
-  if (is_foreign(from, renew.founding) || !admits_leader(now, from, renew)) return;
+  if (is_foreign(from, renew.founding)) return;
+  notice_put_back(now, from, renew.electorate);
+  if (contradicts(renew.electorate, renew.committed)) {
+    const bool is_new = now >= put_back.until;
+    put_back = {std::string(from), now + times.patience};
+    if (is_new) event("other_group", put_back_in_words(), LogLevel::kWarn);
+    return;
+  }
   see(renew.epoch);
   const bool rival = renew.epoch == state.accepted && state.leader != from;
   if (rival) {
     event("two_leaders", std::string(from) + " and " + state.leader + " both claim epoch " +
                              std::to_string(renew.epoch));
   }
-  if (renew.epoch < state.promised || rival) {
-    send(from, Refuse{renew.epoch, state.promised});
-    return;
-  }
+  if (renew.epoch < state.promised || rival) return send(from, Refuse{renew.epoch, state.promised});
   const bool learned = learn(now, from, renew);
   news.leader_boot = renew.boot;
   news.asked_ms = renew.asked_ms;
@@ -313,8 +302,8 @@ void Consensus::send_grant(std::string_view leader, std::uint64_t epoch, bool le
   send(leader, grant);
 }
 
-// A follower that has come into sync need not wait for the next round to say so. It grants no more
-// by it: the lease is counted from the same question.
+// A follower reports a change at once, without waiting for the next round. This Grant does not
+// extend the lease, because it answers the same Renew as the last one.
 void Consensus::tell_sync() {
   if (lead || news.epoch == 0 || news.epoch != state.accepted || state.promised != state.accepted)
     return;
@@ -324,17 +313,18 @@ void Consensus::tell_sync() {
   send_grant(state.leader, state.accepted, true);
 }
 
-// Takes what the leader says for true; false where it cannot yet.
+// Adopts the contents of a Renew. False: this node is in no group, and the Renew has no electorate.
 bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   if (!in_group()) {
     if (renew.electorate.version == 0) return false;
     // A voter that knows of no promise has lost its state.
     const bool was = renew.electorate.has(settings.node) || renew.electorate.removes(settings.node);
     state.forgetful = state.promised == 0 && was && !defective(Defect::kAmnesiacVotes);
-    // A voter took part in the first ballot and agreed to its outcome, or was the group's before.
-    // But a Redis without a fence may have been written to since it promised as an empty one.
+    // A voter's Redis belongs to the group: the voter agreed in the first ballot, or was a member
+    // before. The exception is an unfenced Redis, which may have got writes since it was reported
+    // empty.
     const bool agreed =
-        pending_ && pending_->answer && (!pending_->answer->empty || pending_->forced);
+        pending_ && pending_->answer && (!pending_->answer->empty || pending_->prepare.forced);
     const bool open = settings.has_redis && state.promised != 0 && (!redis_seen_ || redis.spared);
     state.adopted = renew.electorate.has(settings.node) && (agreed || !open);
   }
@@ -350,7 +340,7 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
     accept(renew.epoch, from);
     news = {};
     news.epoch = renew.epoch;
-    quiet_until_ = earlier_of(quiet_until_, now + times.lease);  // that ballot is over
+    quiet_until_ = earlier_of(quiet_until_, now + times.lease);  // the ballot is over
     ballots_failed_ = 0;
     absent_since_.reset();
     why = {};
@@ -359,25 +349,19 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   adopt(renew.electorate);
   if (!renew.forks.empty() && renew.forks != state.forks) take_forks(renew.forks, renew.restored);
   std::vector<VersionRange>& committed = state.members.committed;
-  // Not before this node has the electorate itself, which would then seem to replace them.
+  // The ranges wait until this node has their electorate, which would otherwise contradict them.
   if (!renew.committed.empty() && renew.committed.back().last <= state.electorate.version &&
-      (committed.empty() || committed.back().last < renew.committed.back().last)) {
-    committed = renew.committed;
-    dirty_ = true;
-  }
+      (committed.empty() || committed.back().last < renew.committed.back().last))
+    store(committed, renew.committed);
   // An earlier Renew may come late, from before this Redis's copies were counted again.
   const bool is_newest = renew.boot != news.leader_boot || renew.asked_ms >= news.asked_ms;
   if (is_newest && now > in_sync_at_ + times.grace) news.counted_to = renew.counted_to;
   if (state.forgetful && renew.readmitted == boot_) {
-    state.forgetful = false;
-    dirty_ = true;
+    store(state.forgetful, false);
     event("readmitted", "votes again from epoch " + std::to_string(renew.epoch));
   }
   if (!state.forgetful && !in_split()) held_until_ = now + times.grant;
-  if (state.founding == 0 && renew.founding != 0) {
-    state.founding = renew.founding;
-    dirty_ = true;
-  }
+  if (state.founding == 0) store(state.founding, renew.founding);
   news.epoch = renew.epoch;
   news.valid_until = now + times.grant;
   news.ready = renew.ready;
@@ -391,17 +375,16 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   return true;
 }
 
-// Datagrams overtake each other, so an older order from the same process of the leader is void. So
-// is any order from a process that another has replaced, but only for as long as a datagram may be
-// under way: the first datagram that is heard from a process may itself be a late one.
+// Datagrams overtake each other, so an older order from the same process of the leader is ignored.
+// Orders from a replaced process are ignored too, but only while a datagram may be under way: the
+// process that seemed to replace it may itself be an old one, heard late.
 void Consensus::take_source(Instant now, const Renew& renew) {
   if (renew.boot == news.source_boot) {
     if (renew.source_version <= news.source_version) return;
   } else {
     std::deque<News::BootLeft>& left = news.boots_left;
     std::erase_if(left, [&](const News::BootLeft& each) { return now >= each.until; });
-    const auto is_it = [&](const News::BootLeft& each) { return each.boot == renew.boot; };
-    if (std::any_of(left.begin(), left.end(), is_it)) return;
+    if (std::ranges::count(left, renew.boot, &News::BootLeft::boot) != 0) return;
     if (news.source_boot != 0) left.push_back({news.source_boot, now + times.patience});
     if (left.size() > kBootsLeftMost) left.pop_front();
     news.source_boot = renew.boot;
@@ -423,8 +406,7 @@ void Consensus::on_grant(Instant now, std::string_view from, const Grant& grant)
   const Instant asked{static_cast<std::int64_t>(grant.asked_ms)};
   if (!lead || grant.epoch != lead->epoch || grant.leader_boot != boot_ || asked > now) return;
   Peer* known = peer(from);
-  if (!known) return;
-  if (known->heard > asked) return;  // an older answer came later
+  if (!known || known->heard > asked) return;  // a newer answer has overtaken this one
   if (known->heard < asked) known->round_trip.on_answer(asked, now);
   known->heard = asked;
   known->grant = grant;
@@ -445,20 +427,20 @@ void Consensus::on_grant(Instant now, std::string_view from, const Grant& grant)
     known->forgetful_boot = grant.boot;
     known->forgetful_since = now;
   }
-  // To be whole again it must hear from after its sync, twice: not at the next rounds only.
+  // A replica becomes intact by two Renews after its sync, so these are sent out of turn.
   if (grant.in_sync && !grant.intact && !in_split() && now >= known->hastened + times.again) {
     known->hastened = now;
-    send_renew(now, std::string(from));
+    send_renew(now, from);
   }
-  const bool refused = std::any_of(peers.begin(), peers.end(),
-                                   [](const auto& entry) { return entry.second.refuses; });
-  if (!refused) lead->refused_since = kNever;
+  if (std::ranges::none_of(peers, [](const auto& entry) { return entry.second.refuses; }))
+    lead->refused_since = kNever;
 }
 
 void Consensus::on_refuse(Instant now, std::string_view from, const Refuse& refuse) {
   see(refuse.promised);
   if (!lead || refuse.epoch != lead->epoch) return;
-  // Who does not vote, or does no more, could never follow this epoch, nor hear that it is out.
+  // A refusal by a member without a vote counts too. That member could otherwise never follow this
+  // epoch, nor learn that it was taken out.
   Peer* known = peer(from);
   if (!known || (!state.electorate.has(from) && !known->facts.member && !known->facts.wants_vote))
     return;
@@ -466,17 +448,16 @@ void Consensus::on_refuse(Instant now, std::string_view from, const Refuse& refu
   if (lead->refused_since == kNever) lead->refused_since = now;
 }
 
-// The group goes on to a new epoch, by a ballot of this leader's own: the fastest way, since it can
-// give up its lease where others would have to wait for it.
+// The leader itself holds the ballot for a new epoch. This is the fastest way, since the leader can
+// give up its lease, while any other node would have to wait for the lease to run out.
 void Consensus::re_elect(Instant now, std::string_view reason) {
   last_re_election_ = now;
   event("re_election", std::string(reason));
   why = {std::string(reason)};
-  // Without a lease it may be the only one that does not know better: ask before disturbing.
+  // A leader without a lease may have been replaced already, so it probes before any ballot.
   if (!leading(now) || in_split()) return end_lead(now, reason);
-  Ballot asked;
-  if (now >= reluctant_until_ && !redis.priority_zero) asked.preferred = settings.node;
-  start_ballot(now, std::move(asked));
+  const bool willing = now >= reluctant_until_ && !redis.priority_zero;
+  start_ballot(now, {.preferred = willing ? settings.node : std::string()});
 }
 
 }  // namespace azimuth

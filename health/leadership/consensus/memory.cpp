@@ -1,7 +1,6 @@
-// What a node remembers of the others, so that a later election waits for whom it must and for
-// nobody else (MembersState).
+// What a node remembers of the others (MembersState), so that a later election waits only for the
+// members that may hold needed writes.
 #include <algorithm>
-#include <utility>
 
 #include "conf/limits.h"
 #include "health/leadership/consensus/consensus.h"
@@ -27,7 +26,7 @@ void Consensus::memory_progress(Instant now) {
   }
   if (!leading(now) || in_split()) return;
   if (lead->ready) watch_behind(now);
-  // Not sooner than it must, so that a failover does not wait for this save.
+  // The record is put off for one round, so that a failover does not wait for this save.
   const bool settled = state.electorate.voters.size() == 1 || now >= lead->since + times.renew;
   if (settled && committed()) note_committed();
 }
@@ -52,8 +51,9 @@ void Consensus::forget(const std::function<bool(const std::string&)>& is_gone) {
 
 // --- voters that are behind ----------------------------------------------------------------------
 
-// The leader first stops counting a voter's copies, and then reads its own offset, which is beyond
-// all that it has counted. The record leaves the disk before the view counts that voter again (I3).
+// The leader first stops counting a voter's copies, and then reads its own offset, which lies
+// beyond every counted write. The record leaves the disk before the view counts the voter again
+// (I3).
 void Consensus::watch_behind(Instant now) {
   std::vector<Behind>& behind = state.members.behind;
   dirty_ |= std::erase_if(behind, [&](auto& one) { return !state.electorate.has(one.node); }) > 0;
@@ -79,12 +79,6 @@ Position Consensus::counted_to(std::string_view node) const {
   return found == state.members.behind.end() ? Position{} : found->counted_to;
 }
 
-bool Consensus::is_behind(std::string_view node) const {
-  if (defective(Defect::kBehindStillCounted)) return false;
-  const auto found = peers.find(node);
-  return counted_to(node) != Position{} || (found != peers.end() && found->second.uncounted);
-}
-
 // --- disks that were put back in time ------------------------------------------------------------
 
 void Consensus::note_committed() {
@@ -103,8 +97,8 @@ void Consensus::note_committed() {
   dirty_ = true;
 }
 
-// Each leader goes on from every electorate that a majority has saved. One that does not was
-// elected by voters that have forgotten, and to follow it would erase what they forgot (I5).
+// A sound leader continues every electorate that a majority has saved. Any other leader was elected
+// by voters with old disks, and following it would erase the later writes (I5).
 bool Consensus::contradicts(const Electorate& electorate,
                             const std::vector<VersionRange>& committed) const {
   if (defective(Defect::kAnyLeaderFollowed)) return false;
@@ -117,8 +111,8 @@ bool Consensus::contradicts(const Electorate& electorate,
   });
 }
 
-// Only a sole voter can give others a vote. If it remembers no such thing, it is the one that has
-// forgotten, and goes on as a voter without its state.
+// While a node is the only voter, nobody else can give out votes. So if it hears of voters that it
+// does not remember, its own disk is old, and it goes on as a voter that has lost its state.
 void Consensus::notice_put_back(Instant now, std::string_view from, const Electorate& electorate) {
   std::vector<VersionRange>& own = state.members.committed;
   if (own.size() != 1 || electorate.version < own.front().first || !is_self(state.leader)) return;
@@ -133,15 +127,6 @@ void Consensus::notice_put_back(Instant now, std::string_view from, const Electo
   own.clear();
   state.electorate = electorate;
   state.forgetful = dirty_ = true;
-}
-
-bool Consensus::admits_leader(Instant now, std::string_view from, const Renew& renew) {
-  notice_put_back(now, from, renew.electorate);
-  if (!contradicts(renew.electorate, renew.committed)) return true;
-  const bool is_new = now >= put_back.until;
-  put_back = {std::string(from), now + times.patience};
-  if (is_new) event("other_group", put_back_in_words(), LogLevel::kWarn);
-  return false;
 }
 
 std::string ConsensusState::put_back_in_words() const {

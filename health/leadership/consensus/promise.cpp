@@ -1,4 +1,4 @@
-// A voter that is asked for its promise, and what it says of its own Redis.
+// A voter's side of an election: its promise, and its report on the local Redis.
 #include <algorithm>
 #include <utility>
 
@@ -21,23 +21,23 @@ bool Consensus::has_mark() const {
   return redis.aof_mark && in_group() && restarted() && !state.restoring;
 }
 
-// Data that were the group's and have no place in its history, or none yet: Redis is silent, is
-// being loaded, or came back from a file without its lineage. (One that is `loading` and takes no
-// copy has thrown away what it held, for a copy that broke off.)
+// Whether Redis may hold data of the group at an unknown position: Redis is silent, is taking a
+// copy, or has restarted from a file without a replication id. A Redis that is `loading` but not
+// `copying` has dropped its data for a copy that broke off.
 bool Consensus::holds_unplaced() const {
   if (!settings.has_redis || !state.adopted) return false;
   if (!redis.alive || redis.copying) return true;
   return !redis.loading && !redis.empty && !own_position() && !state.restoring;
 }
 
-// The very process that was last known to hold all that it ever acknowledged.
+// Whether Redis is still the process that was last known to hold every write that it acknowledged.
 bool Consensus::intact() const {
   return ready_redis() && !redis.run_id.empty() && redis.run_id == state.intact_run_id &&
          own_position();
 }
 
-// It has its data from its disk: it drew an id of its own when it started, and has got nothing from
-// anybody since, though it may have been told to follow. Or it is still parked.
+// Whether the data of Redis comes from its disk alone. Such a Redis still has the replication id
+// that it drew at its start, even if it was told to follow, or else it is still parked.
 bool Consensus::restarted() const {
   return ready_redis() && redis.run_id != state.intact_run_id &&
          (epoch_of(history(), redis.replid) == 0 || redis.primary == kParkedPrimary);
@@ -49,9 +49,9 @@ void Consensus::watch_intactness() {
   else if (diverged_at_ == Position{})
     diverged_at_ = own_position().value_or(kNoLimit);
   if (!settings.has_redis || lead) return;
-  // A copy replaces what was there before it is whole itself. A whole one has the leader's data,
-  // and so all that this process ever acknowledged, like one that was too quick to be seen. Only
-  // who watched from its start to its end knows that; and that of a replica may be behind.
+  // A full copy destroys the old data before it is complete, so Redis is not intact meanwhile. A
+  // complete copy from the leader has every acknowledged write, so Redis is intact again if this
+  // process has watched the whole copy. A copy from another replica may be behind.
   if (redis.alive && redis.loading && !carried_source().source.empty()) copied_nearby_ = true;
   if (redis.alive && redis.loading && !state.intact_run_id.empty()) {
     copying_run_id_ = std::exchange(state.intact_run_id, {});
@@ -63,22 +63,20 @@ void Consensus::watch_intactness() {
   }
   if (ready_redis()) copied_nearby_ = false;
   if (!in_sync()) news.since_sync = 0;
-  // The second Renew after the sync was certainly written after it: at its offset the Redis holds
-  // what its former process had acknowledged.
+  // The second Renew after the sync was certainly sent after the sync. At that Renew's offset,
+  // Redis holds every write that its former process had acknowledged.
   if (!in_sync() || news.since_sync < 2 || redis.offset < news.whole_at) return;
-  // A split's leader may itself lack that.
-  if (state.intact_run_id == redis.run_id || in_split()) return;
-  state.intact_run_id = redis.run_id;
-  dirty_ = true;
+  // The leader of a split may itself lack those writes.
+  if (!in_split()) store(state.intact_run_id, redis.run_id);
 }
 
-// A Redis that was never the group's is taken in only if nothing is lost by it.
+// A Redis that is new to the group is taken in only if no data is lost by that step.
 bool Consensus::may_adopt() {
   if (state.adopted) return true;
   if (!ready_redis()) return false;
-  // That a Redis which takes writes is empty can be relied on only behind the fence.
+  // An empty Redis may get a write at any moment, unless it is fenced.
   if (redis.empty && !own_position() && !redis.fenced && redis.trouble.empty()) return false;
-  // What it has written under an id of its own is not the group's, whatever it was before.
+  // Writes under a replication id of its own are not the group's, even if its earlier data is.
   const bool wrote_since = epoch_of(history(), redis.replid) == 0 &&
                            std::cmp_greater_equal(redis.offset, redis.second_offset) &&
                            !defective(Defect::kFormerIdAdopted);
@@ -86,13 +84,12 @@ bool Consensus::may_adopt() {
     stays_out = true;
     return false;
   }
-  state.adopted = true;
-  dirty_ = true;
+  store(state.adopted, true);
   return true;
 }
 
-// I13: no other Redis can be the primary of what this one holds. Either the group has not taken
-// it yet, or this node led last and is the only voter.
+// I13: Redis needs no fence if no other Redis can become the primary of its data. Either the group
+// has not taken the data yet, or this node led last and is the only voter.
 bool Consensus::spares_redis() const {
   if (removed()) return false;
   const bool is_to_follow = redis.empty && !state.leader.empty() && !is_self(state.leader);
@@ -108,17 +105,14 @@ bool ConsensusState::holds_backup() const {
          redis.replid == restore->replid;
 }
 
-void Consensus::begin_restore() {
+void Consensus::reserve_for_restore() {
   restore = Restore{};
   state.restoring = dirty_ = true;
 }
 
-void Consensus::restore_progress() {
+void Consensus::finish_restore() {
   // The append-only file has the backup until the rewrite that follows a full copy has ended.
-  if (state.restoring && !is_restoring() && in_sync() && !redis.aof_uncertain) {
-    state.restoring = false;
-    dirty_ = true;
-  }
+  if (!is_restoring() && in_sync() && !redis.aof_uncertain) store(state.restoring, false);
   if (is_restoring() && !restore->replid.empty() && lead && lead->ready)
     restore->epoch = lead->epoch;
 }
@@ -160,8 +154,8 @@ ProbeReply Consensus::reply_to(Instant now, std::string_view from, const Probe& 
   reply.accepted = state.accepted;
   reply.promised = state.promised;
   Duration wait = std::max(busy(now, from, probe.released), quiet_until_ - now);
-  // Who has promised and heard of no leader since remembers all that it has to: the winner of the
-  // first ballot may be the only one to know that there is a group.
+  // A node that has promised, and has heard of no leader since, has forgotten nothing: the winner
+  // of the first ballot may be the only node to know that there is a group.
   reply.forgetful = state.forgetful || (!in_group() && state.promised == 0);
   if (reply.forgetful) wait = times.lease;
   reply.founding = state.founding;
@@ -192,10 +186,9 @@ std::optional<Reject> Consensus::objection(Instant now, std::string_view from,
     if ((settings.has_redis && !ready_redis()) || !all_ports_tried_)
       return reject(RejectReason::kNotReady, times.again);
   } else if (!in_group()) {
-    // The first winner of all may not have been heard, nor those after it. Each had this node's
-    // promise, since all must promise while there is no lineage to go by. So an electorate of a
-    // later epoch is of a group that has gone on without, and what this node may have promised
-    // there was lost with its disk.
+    // This node may have missed the first winners. Each of them needed this node's promise, since
+    // the first ballot needs all voters. So an electorate of a later epoch than that promise shows
+    // that the group has gone on, and that this node has lost later promises with its disk.
     const bool first = state.promised > 0 && prepare.electorate.epoch <= state.promised;
     if (!first && !prepare.forced) return reject(RejectReason::kForgetful);
   } else if (state.forgetful && !prepare.forced) {
@@ -206,8 +199,8 @@ std::optional<Reject> Consensus::objection(Instant now, std::string_view from,
        !defective(Defect::kPromiseToAnyone)))
     return reject(RejectReason::kPromised);
   if (prepare.epoch == state.promised) return std::nullopt;  // asked again
-  // By an operator's word also who has forgotten promises; not while a lease that it granted before
-  // may live.
+  // A forced ballot also takes the promise of a voter that has lost its state, but only after any
+  // lease that the voter granted before its restart has run out.
   const bool forgot = !prepare.bootstrap && (!in_group() || state.forgetful);
   if (forgot && now < started_ + times.grant)
     return reject(RejectReason::kWaiting, started_ + times.grant - now);
@@ -224,7 +217,7 @@ void Consensus::on_prepare(Instant now, std::string_view from, const Prepare& pr
   if (is_split_epoch(prepare.epoch)) return;  // an older release has counted up to it
   if (const std::optional<Reject> reject = objection(now, from, prepare)) {
     send(from, *reject);
-    // It will come again with a later epoch, and is to find nobody in its way.
+    // The rival with the lower id will try again in a later epoch, so this ballot makes way.
     const bool rival = prepare.epoch == state.promised && is_self(state.promised_to);
     if (rival && from < settings.node && ballot_ && ballot_->winner.empty()) {
       event("ballot_yielded",
@@ -237,8 +230,8 @@ void Consensus::on_prepare(Instant now, std::string_view from, const Prepare& pr
   promise(now, from, prepare);
 }
 
-// From here on nothing is taken from an older epoch; the Redis is fenced and its tunnel cut, and
-// answer_pending() says where it ended.
+// After a promise, messages of older epochs are refused. Redis is fenced and its tunnel is cut, and
+// answer_pending() then reports its last offset.
 void Consensus::promise(Instant now, std::string_view coordinator, const Prepare& prepare) {
   if (prepare.epoch > state.promised) {
     state.promised = prepare.epoch;
@@ -251,37 +244,23 @@ void Consensus::promise(Instant now, std::string_view coordinator, const Prepare
     pending_.reset();
     if (!is_self(coordinator)) quiet_until_ = now + times.ballot;
   }
-  // Of a group that begins it has acknowledged nothing yet.
-  if (prepare.bootstrap && ready_redis() && state.intact_run_id != redis.run_id) {
-    state.intact_run_id = redis.run_id;
-    dirty_ = true;
-  }
-  if (prepare.forced && state.forgetful) {
-    state.forgetful = false;
-    dirty_ = true;
-  }
-  if (pending_ && pending_->answer) {
-    send(coordinator, *pending_->answer);
-    return;
-  }
-  if (pending_) return;
-  pending_ = Pending{};
-  pending_->epoch = prepare.epoch;
-  pending_->coordinator = coordinator;
-  pending_->since = now;
-  pending_->forced = prepare.forced;
-  pending_->electorate = prepare.electorate;
+  // In a new group Redis has acknowledged nothing yet, so it is intact.
+  if (prepare.bootstrap && ready_redis()) store(state.intact_run_id, redis.run_id);
+  if (prepare.forced) store(state.forgetful, false);
+  if (!pending_) pending_ = Pending{prepare, std::string(coordinator), now};
+  if (pending_->answer) send(coordinator, *pending_->answer);
 }
 
 void Consensus::answer_pending(Instant now) {
   if (!pending_ || pending_->shown) return;
-  const bool stands = redis.done == OrderKind::kFence && redis.done_epoch == pending_->epoch &&
+  const bool stands = redis.done == OrderKind::kFence &&
+                      redis.done_epoch == pending_->prepare.epoch &&
                       (!redis.link_up || redis.spared);
   const bool shown = !settings.has_redis || (ready_redis() && stands);
   const bool may_show = settings.has_redis && (ready_redis() || !redis_seen_);
   if (pending_->answer) {
-    // A Redis under load may need longer, and the ballot may still be open: what it has shown now
-    // counts. But who may have won did so with the process that it told of.
+    // A Redis under load may show its offset late, and a second answer counts while the ballot is
+    // open. That answer must be about the same process, which may have won already.
     if (!shown || (pending_->answer->alive && redis.run_id != pending_->run_id)) return;
   } else if (may_show && !shown && now < pending_->since + times.fence_wait) {
     return;
@@ -289,17 +268,13 @@ void Consensus::answer_pending(Instant now) {
   pending_->shown = shown;
   pending_->answer = stated(shown);
   pending_->run_id = redis.run_id;
-  const std::string coordinator = pending_->coordinator;
-  const Promise answer = *pending_->answer;
-  if (is_self(coordinator))
-    on_promise(now, coordinator, answer);
-  else
-    send(coordinator, answer);
+  if (is_self(pending_->coordinator)) return on_promise(now, settings.node, *pending_->answer);
+  send(pending_->coordinator, *pending_->answer);
 }
 
 Promise Consensus::stated(bool shown) const {
   Promise promise;
-  promise.epoch = pending_->epoch;
+  promise.epoch = pending_->prepare.epoch;
   promise.has_redis = settings.has_redis;
   promise.alive = ready_redis();
   promise.marked = has_mark() && !(redis.empty && defective(Defect::kEmptyIsLost));
@@ -315,7 +290,7 @@ Promise Consensus::stated(bool shown) const {
     promise.keyless = redis.empty;
     promise.appended = place(mark.replid, mark.offset);
     if (mark.start) {
-      // What lies below the mark, or below zero, comes from a rewrite that nobody saw.
+      // An end below the mark, or below zero, comes from a rewrite that azimuth did not see.
       const std::uint64_t end = mark.start->offset + redis.aof_bytes;
       const Position at_end = end <= INT64_MAX ? place(mark.start->replid, end) : Position{};
       if (at_end >= promise.appended) promise.aof_end = at_end;
@@ -341,12 +316,12 @@ Promise Consensus::stated(bool shown) const {
   promise.trouble = redis.trouble.substr(0, kReasonBytesMax);
   promise.reluctant = leaving || last_now < reluctant_until_ || redis.refuses_users;
   promise.restored = holds_backup();
-  if (holds_untaken() && !redis.empty && !pending_->forced)
+  if (holds_untaken() && !redis.empty && !pending_->prepare.forced)
     promise.trouble = "it holds the file of a restore that has not completed";
   if (is_restoring() && !promise.restored) promise.trouble = "it is loading a backup";
   promise.leader_at = leader_at_;
   if (!in_group() && promise.alive) promise.provenance = redis.provenance();
-  if (state.electorate.newer_than(pending_->electorate)) {
+  if (state.electorate.newer_than(pending_->prepare.electorate)) {
     promise.electorate = state.electorate;
     promise.committed = state.members.committed;
   }

@@ -5,9 +5,7 @@
 #include <utility>
 
 #include "conf/limits.h"
-#include "conf/split_epoch.h"
 #include "health/leadership/consensus/consensus.h"
-#include "health/leadership/split_history.h"
 
 namespace azimuth {
 namespace {
@@ -77,9 +75,9 @@ void Consensus::on_claim(Instant now, std::string_view from, const Claim& claim)
     side_.outbid_until = now + times.lease;
 }
 
-// The node first promises the epoch to itself, which shows behind a fence where its Redis ends.
+// The node first promises the epoch to itself. That fences its Redis, and so fixes the last offset.
 void Consensus::lead_split(Instant now) {
-  if (!pending_ || !is_split_epoch(pending_->epoch)) {
+  if (!pending_ || !is_split_epoch(pending_->prepare.epoch)) {
     Prepare own;
     own.epoch = highest_ = next_split_epoch(highest_, side_number(state.electorate, settings.node));
     promise(now, settings.node, own);
@@ -92,9 +90,9 @@ void Consensus::lead_split(Instant now) {
 
 void Consensus::on_split_renew(Instant now, std::string_view from, const Renew& renew) {
   if (!is_cut_off(now)) return;
-  // Of two leaders that meet, the later epoch stays. A refusal would make the other one outbid it.
+  // When two leaders meet, the later epoch stays. A Refuse would make the other raise its epoch.
   if (renew.epoch < state.promised && (lead || follows(now))) return;
-  // Only Redis can show which of the two tables is to be kept when a third one comes.
+  // When a third fork table arrives, only Redis can show which of the two others is to be kept.
   const bool brings_table = !renew.forks.empty() && renew.forks != state.forks;
   if (brings_table && !state.split.kept.empty() && !ready_redis()) return;
   on_renew(now, from, renew);
@@ -165,14 +163,12 @@ void Consensus::add_fork(std::vector<Fork> forks, const std::optional<Position>&
 // A Redis that is in sync holds its leader's history and nothing else.
 void Consensus::note_rejoined() {
   if (lead || !in_sync()) return;
-  if (state.split.kept.empty() && !state.split.wrote) return;
-  // Its AOF is still of the table before, until the rewrite has ended.
+  // The AOF belongs to the old fork table until its rewrite has ended.
   if (redis.aof_mark && epoch_of(state.forks, redis.aof_mark->replid) == 0 &&
       epoch_of(state.split.kept, redis.aof_mark->replid) != 0)
     return;
-  state.split.kept.clear();
-  state.split.wrote = false;
-  dirty_ = true;
+  store(state.split.kept, {});
+  store(state.split.wrote, false);
 }
 
 }  // namespace azimuth
