@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "conf/letters.h"
 #include "health/leadership/choice.h"
 #include "session/info_fields.h"
 
@@ -25,8 +26,7 @@ DirectClients read_direct_clients(std::string_view list, const std::set<std::str
   for (const std::string& address : own) own_hosts.insert(host_of_client(address));
   DirectClients found;
   while (!list.empty()) {
-    const std::string_view line = list.substr(0, list.find('\n'));
-    list.remove_prefix(std::min(list.size(), line.size() + 1));
+    const std::string_view line = take_until(list, '\n');
     const std::string address(named_part(line, "addr", ' '));
     const std::string_view flags = named_part(line, "flags", ' ');
     const auto has = [&](char flag) { return flags.find(flag) != std::string_view::npos; };

@@ -28,16 +28,7 @@ Finding fine(std::string name, std::string subject, std::string text) {
   return {Finding::Level::kOk, std::move(name), std::move(subject), std::move(text)};
 }
 
-std::string node_title(const NodeAnswer& node) {
-  return (node.id.empty() ? "the node" : node.id) + " at " + node.address;
-}
-
 std::string port_in(const std::string& address) { return address.substr(address.rfind(':') + 1); }
-
-bool is_loopback_address(const std::string& address) {
-  const Result<Endpoint> endpoint = parse_endpoint(address);
-  return endpoint.ok() && is_loopback(*endpoint);
-}
 
 std::string mebibytes(std::uint64_t bytes) { return std::to_string(bytes / kMiB) + " MiB"; }
 
@@ -139,9 +130,15 @@ std::string_view to_string(Finding::Level level) {
 
 // --- the network ---------------------------------------------------------------------------------
 
+bool is_loopback_address(const std::string& address) {
+  const Result<Endpoint> endpoint = parse_endpoint(address);
+  return endpoint.ok() && is_loopback(*endpoint);
+}
+
 Finding node_finding(const NodeAnswer& node, std::string_view cluster) {
   using Tcp = NodeAnswer::Tcp;
-  const std::string title = node_title(node), port = port_in(node.address);
+  const std::string title = (node.id.empty() ? "the node" : node.id) + " at " + node.address;
+  const std::string port = port_in(node.address);
   const std::string cause = " (" + node.detail + ")";
   const auto found = [&](const char* name, const std::string& text, const std::string& advice) {
     return problem_of(name, node.address, title + text, advice);

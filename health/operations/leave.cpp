@@ -2,6 +2,9 @@
 
 #include <algorithm>
 
+#include "conf/endpoint.h"
+#include "conf/limits.h"
+#include "health/base/codec.h"
 #include "health/leadership/choice.h"
 
 namespace azimuth::leave {
@@ -11,6 +14,11 @@ namespace {
 constexpr Duration kStepWithin = seconds(8);
 constexpr Duration kBusyInterval = milliseconds(20);
 constexpr Duration kWaitingInterval = milliseconds(250);
+
+constexpr std::string_view kLeaveQuestionPrefix = "leave 1\n";
+constexpr std::string_view kLeaveStatePrefix = "azimuth leave.state 1\n";
+constexpr std::size_t kPlanTextBytesMax = 1 * kKiB;
+constexpr std::size_t kReportBytesMax = 1 * kMiB;
 
 Answer yes(std::string text = {}) { return {Answer::Kind::kYes, std::move(text)}; }
 Answer no(std::string why) { return {Answer::Kind::kNo, std::move(why)}; }
@@ -34,13 +42,52 @@ std::string preview_of(const Plan& plan) {
 
 }  // namespace
 
+// --- bytes
+
+void fields(auto& codec, MaybeConst<Plan> auto& m) {
+  codec(m.id, m.epoch);
+  for (auto* text : {&m.primary, &m.run_id, &m.host}) codec.text(*text, kPlanTextBytesMax);
+  codec(m.port, m.tls);
+  codec.list(m.replicas, kGossipNodesMax, [&](auto& node) { codec.text(node, kNameBytesMax); });
+}
+
+void fields(auto& codec, MaybeConst<State> auto& m) {
+  codec.number(m.stage, Stage::kDone), codec(m.plan), codec.text(m.report, kReportBytesMax);
+}
+
+void fields(auto& codec, MaybeConst<Question> auto& m) {
+  codec.number(m.kind, Question::Kind::kLeave), codec(m.plan);
+}
+
+void fields(auto& codec, MaybeConst<Answer> auto& m) {
+  codec.number(m.kind, Answer::Kind::kNo), codec.text(m.text, kReportBytesMax);
+}
+
+std::string Plan::address() const { return to_string(tcp_endpoint(host, port)); }
+
+std::string encode(const State& state) { return to_wire(state, kLeaveStatePrefix); }
+std::string encode(const Question& question) { return to_wire(question, kLeaveQuestionPrefix); }
+std::string encode(const Answer& answer) { return to_wire(answer); }
+
+bool is_question(std::string_view bytes) { return bytes.starts_with(kLeaveQuestionPrefix); }
+
+std::optional<State> decode_state(std::string_view bytes) {
+  return from_wire<State>(bytes, kLeaveStatePrefix);
+}
+std::optional<Question> decode_question(std::string_view bytes) {
+  return from_wire<Question>(bytes, kLeaveQuestionPrefix);
+}
+std::optional<Answer> decode_answer(std::string_view bytes) { return from_wire<Answer>(bytes); }
+
+// --- the state
+
 Machine::Machine(std::string node, State saved, Disk disk)
     : node_(std::move(node)), disk_(std::move(disk)), state_(std::move(saved)) {}
 
-Outcome Machine::save(State state) {
-  Outcome saved = disk_(state);
-  if (saved.ok()) state_ = std::move(state);
-  return saved;
+std::string Machine::save(State state) {
+  if (const Outcome saved = disk_(state); !saved.ok()) return node_ + ": " + saved.error().message;
+  state_ = std::move(state);
+  return {};
 }
 
 // --- questions
@@ -83,8 +130,8 @@ Answer Machine::answer_check(const Question& question, const Sight& sight) {
   }
   if (question.kind == Question::Kind::kPledge) {
     pledged_anew_ = true;
-    const Outcome saved = save({Stage::kPledged, plan});
-    return saved.ok() ? yes() : no(node_ + ": " + saved.error().message);
+    const std::string error = save({Stage::kPledged, plan});
+    return error.empty() ? yes() : no(error);
   }
   if (std::ranges::count(plan.replicas, node_) == 0) return yes();
   if (checked_ && checked_->plan.id == plan.id)
@@ -100,8 +147,8 @@ Answer Machine::answer_leave(const Plan& plan, const Sight& sight) {
       return not_yet(node_ + " follows " + sight.leader + ", a later primary");
     }
     const bool is_replica = std::ranges::count(plan.replicas, node_) != 0;
-    const Outcome saved = save({is_replica ? Stage::kLeft : Stage::kDone, plan});
-    if (!saved.ok()) return not_yet(node_ + ": " + saved.error().message);
+    const std::string error = save({is_replica ? Stage::kLeft : Stage::kDone, plan});
+    if (!error.empty()) return not_yet(error);
   }
   return state_.stage == Stage::kDone ? yes(state_.report) : not_yet(trouble_);
 }
@@ -114,7 +161,7 @@ void Machine::on_answer(const std::string& node, const Question& asked,
     const bool given_up =
         answer->kind == Answer::Kind::kNo && state_.stage == Stage::kPledged && !pledged_anew_;
     // A pledge that stays on the disk is asked about again after a restart.
-    if (given_up && !save({}).ok()) state_ = {};
+    if (given_up && !save({}).empty()) state_ = {};
     return;
   }
   const bool pledging = is_attempting() && attempt_->step == Attempt::Step::kPledges;
@@ -150,9 +197,7 @@ void Machine::on_job(Instant now, const Job& job) {
   if (is_primary()) {
     for (const auto& [node, answer] : answers_) done.report += answer.text;
   }
-  if (const Outcome saved = save(std::move(done)); !saved.ok()) {
-    trouble_ = node_ + ": " + saved.error().message;
-  }
+  trouble_ = save(std::move(done));
 }
 
 // --- the turn
@@ -163,7 +208,7 @@ Outbox Machine::turn(Instant now, const Sight& sight) {
   if (is_attempting()) attempt(now, sight, out);
   if (state_.stage == Stage::kPledged) {
     // An election shows that the pledge's primary has given the attempt up.
-    if (sight.epoch > state_.plan.epoch && save({}).ok()) return out;
+    if (sight.epoch > state_.plan.epoch && save({}).empty()) return out;
     if (!asking_.contains(state_.plan.primary)) pledged_anew_ = false;
     ask(state_.plan.primary, {Question::Kind::kOutcome, state_.plan}, out);
   }
@@ -244,9 +289,8 @@ void Machine::next_step(Instant now) {
 
 void Machine::finish(const Sight& sight, Outbox& out) {
   if (unsaved_) {
-    const Outcome saved = disk_(state_);
-    trouble_ = saved.ok() ? "" : node_ + ": " + saved.error().message;
-    unsaved_ = !saved.ok();
+    trouble_ = save(state_);
+    unsaved_ = !trouble_.empty();
     if (unsaved_) return;
   }
   const bool open = state_.stage == Stage::kLeft;

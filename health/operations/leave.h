@@ -155,7 +155,7 @@ class Machine {
 
   bool is_primary() const { return state_.plan.primary == node_; }
   bool is_attempting() const { return attempt_ && attempt_->step != Attempt::Step::kOver; }
-  Outcome save(State state);
+  std::string save(State state);  // returns the error, or an empty string
   Answer answer_wish(Instant now, const Question& wish, const Sight& sight, std::uint64_t random);
   Answer answer_check(const Question& question, const Sight& sight);
   Answer answer_leave(const Plan& plan, const Sight& sight);
@@ -171,8 +171,8 @@ class Machine {
   State state_;
   bool unsaved_ = false;
   bool unfenced_ = false;
-  bool pledged_anew_ =
-      false;  // since kOutcome was asked, so its answer may be of an earlier attempt
+  // A pledge was made after kOutcome was asked, so that answer may concern an earlier attempt.
+  bool pledged_anew_ = false;
   Instant wakeup_{};
 
   std::optional<Attempt> attempt_;

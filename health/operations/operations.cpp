@@ -13,23 +13,23 @@ using Ending = OperationResult::Kind;
 
 struct OperationTimes {
   Duration ask_every;
-  Duration retry_for;  // obstacles are retried for this long
-  Duration patience;
-  bool repeats = false;  // the request is sent again without a reply, since the primary may change
+  Duration retry_for;    // obstacles are retried for this long
+  Duration patience;     // the operation times out after this long
+  bool repeats = false;  // resend the request until it is answered, as the primary may change
 };
 
 constexpr Duration kNoTimeLimit{kNever.ms};
-// For a region move that has begun: ten changes of voters and a hand-over, over long round trips.
+// A region move may need ten changes of voters and a hand-over, all between distant nodes.
 constexpr Duration kMovePatience = seconds(60);
 
 OperationTimes times_of(OperationKind kind) {
   switch (kind) {
-    // A new member is known to be in sync within a few renewals of the lease. The patience counts
-    // from the last request, and outlasts a hand-over and an election together.
+    // The retries give a new member a few lease renewals to be seen in sync. The patience counts
+    // from the last request, and is longer than a hand-over plus an election.
     case OperationKind::kSwitchOver:
     case OperationKind::kForce:
       return {milliseconds(50), milliseconds(1500), seconds(10)};
-    // The retries outlast an election. The patience adds a hand-over and the wait for copies.
+    // The retries cover an election. The patience also covers a hand-over and the wait for copies.
     case OperationKind::kMemberChange:
     case OperationKind::kRegionMove:
       return {milliseconds(200), seconds(6), seconds(12), true};
@@ -37,7 +37,7 @@ OperationTimes times_of(OperationKind kind) {
       return {milliseconds(200), {}, kNoTimeLimit, true};
     case OperationKind::kRestore:
       return {milliseconds(10), seconds(15), kNoTimeLimit};
-    // The obstacle is silence, and the retries count from the last reply of the primary's node.
+    // A leave is given up if the primary's node sends no reply for `retry_for`.
     case OperationKind::kLeave:
       return {milliseconds(10), seconds(5), seconds(30)};
     case OperationKind::kTakeover:
@@ -169,7 +169,7 @@ void Operations::Pending::on_reply(Instant now, const WishResult& reply) {
     case OperationKind::kMemberChange:
     case OperationKind::kRegionMove:
       return on_member_reply(now, reply);
-    case OperationKind::kLeave:  // kTaken stands for silence
+    case OperationKind::kLeave:  // kTaken means that the primary's node did not reply
       if (reply.standing == WishStanding::kTaken) return put_off(now, obstacle);
       if (!not_yet) break;
       unanswered = 0;
@@ -190,14 +190,14 @@ void Operations::Pending::on_member_reply(Instant now, const WishResult& reply) 
     if (unanswered < 2) unanswered = 0;
     return put_off(now, reply.text);
   }
-  // "Already" is success if an unanswered request of this operation may be the cause.
+  // kAlready counts as success if an earlier, unanswered request may have made the change.
   const bool may_be_own = unanswered > 1 || kind == OperationKind::kRegionMove;
   if (reply.standing != WishStanding::kDone &&
       (reply.standing != WishStanding::kAlready || !may_be_own)) {
     result = OperationResult::refused(reply.text);
   } else if (wish.kind == Wish::Kind::kMove || wish.kind == Wish::Kind::kMoveToFewer) {
-    // The move has begun. Waiting for its end takes a new id, since the primary repeats its
-    // replies.
+    // The move has begun. The request that awaits its end needs a new id, since the primary would
+    // repeat its reply to the old id.
     wish = {Wish::Kind::kAwaitMove, (reply.id + 2) | 1, wish.node};
     retry_until = kNever;
     deadline = now + kMovePatience;
@@ -207,7 +207,7 @@ void Operations::Pending::on_member_reply(Instant now, const WishResult& reply) 
   }
 }
 
-// A switchover to any other member must not move a primary that has moved meanwhile.
+// A switchover without a target is done once the primary has changed, whatever the cause.
 bool Operations::Pending::has_other_leader(const GroupView& view) const {
   return kind == OperationKind::kSwitchOver && wish.node.empty() && !first_leader.empty() &&
          !view.leader.empty() && view.leader != first_leader;
@@ -215,7 +215,7 @@ bool Operations::Pending::has_other_leader(const GroupView& view) const {
 
 void Operations::Pending::on_view(Instant now, const GroupView& view) {
   if (!view.leader_ready) return;
-  // With a primary, a takeover waits only for the source's fence, which has a limit of its own.
+  // Once a primary exists, a takeover only has to fence the source, which has its own time limit.
   if (kind == OperationKind::kTakeover) deadline = now + times_of(kind).patience;
   if (!names_primary(kind)) return;
   const bool elected = is_asked() && view.epoch > epoch;

@@ -1,6 +1,6 @@
-// The operations that were requested at this node and have not ended yet. One loop asks for each,
-// retries and times out. operations.cpp has the times and the test of "done" for each kind, and the
-// table of the kinds that must not overlap.
+// The operations that were requested at this node and have not ended yet. One loop sends their
+// requests, retries them and times them out. operations.cpp has each kind's time limits, the rules
+// for when it is done, and the table of the kinds that must not overlap.
 //
 // Invariants: each operation is answered once, unless it is cancelled. At most kWishesMax of a kind
 // wait. Pure; owned by the control thread.
@@ -62,7 +62,7 @@ class Operations {
   // to on_reply() under the wish's id, during this call or later.
   using Ask = std::function<std::string(const Wish&)>;
 
-  // `retry_for` replaces the kind's usual time for asking again after an obstacle.
+  // `retry_for` overrides how long this kind of operation is retried after a refusal.
   void add(Instant now, OperationKind kind, Wish wish, Ask ask, Answer answer,
            std::optional<Duration> retry_for = {});
   // Sends the requests that are due.
@@ -84,14 +84,14 @@ class Operations {
     Wish wish;
     Ask ask;
     Answer answer;
-    Instant ask_at;       // kNever while a request is open that is not repeated
-    Instant retry_until;  // a later obstacle is final
+    Instant ask_at;       // kNever while the reply to a request that is sent once is awaited
+    Instant retry_until;  // after this time, an obstacle ends the operation
     Instant deadline;
-    // Requests in a row without a reply. At 2, a primary may have acted and died before it replied.
+    // Requests in a row without a reply. From 2 on, a primary may have acted and then died.
     unsigned unanswered = 0;
-    std::string obstacle = {};      // the last reason to wait
+    std::string obstacle = {};      // why the last request did not succeed
     std::string first_leader = {};  // the first primary that was seen after add()
-    std::uint64_t epoch = 0;        // at the last request
+    std::uint64_t epoch = 0;        // the view's epoch at the last request
     std::optional<OperationResult> result = {};
 
     bool is_asked() const { return ask_at == kNever; }

@@ -44,8 +44,7 @@ struct SourceClient {
     return !field("name").starts_with("sentinel-");
   }
   std::string text() const {
-    std::string about;
-    if (!field("name").empty()) about.append(field("name")).append(", ");
+    const std::string about = field("name").empty() ? "" : std::string(field("name")) + ", ";
     return std::string(field("addr")) + " (" + about + "last command " + std::string(field("cmd")) +
            ")";
   }

@@ -1,14 +1,15 @@
-// This node's part in its group. Group feeds the state machines of health/ (gossip, leadership,
-// back-pressure, the pilot of the local Redis) and carries out their decisions in order:
+// This node's part in its cluster. Group gives input to the state machines of health/ (gossip,
+// leadership, back-pressure, the pilot of the local Redis) and carries out their decisions:
 //
-//   datagrams, Redis's state, time, operators' wishes -> machines -> save, send, order, publish
+//   datagrams, Redis's state, time, operators' requests -> machines -> save, send, order, publish
 //
 // Invariants: leadership's messages, orders and leases take effect only after the state that they
-// depend on is on disk. A node without a say (participation.h) sends no leadership messages, fences
-// its Redis and drops its lease (I1, I2). The lease is published before the topology that relies on
-// it. Owned by the control thread; destroy it after close(), once the loop has ended.
+// depend on is on disk. A node that may not vote (has_say() in participation.h) sends no leadership
+// messages, fences its Redis and drops its lease (I1, I2). The lease is published before the
+// topology that needs it. Owned by the control thread; destroy it after close(), once the loop has
+// ended.
 //
-// Large because it owns every machine of the group, and each part that feeds one.
+// Large because Group owns all the state machines, and the parts that do their I/O.
 #pragma once
 
 #include <uv.h>
@@ -56,7 +57,7 @@ namespace azimuth {
 
 class StatefulSet;
 
-// Logs an operator's request, and returns an answer that logs a failure before it calls `answer`.
+// Logs an operator's request, and wraps `answer` so that a failure is logged too.
 Operations::Answer logged_wish(const Wish& wish, Operations::Answer answer);
 // The state of an operation as /status shows it. Without a result, the operation is under way.
 std::string progress_text(const std::optional<OperationResult>& result);
@@ -73,7 +74,7 @@ class Group {
     std::function<void(const std::set<std::string>& nodes)> on_elsewhere;
     // Opens the tunnel port for `epoch` and closes all others (0: all). Reply by on_tunnel_port().
     std::function<void(std::uint64_t epoch)> want_tunnel;
-    // Points that tunnel at a node, and names the replication id that may be copied through it.
+    // Points the tunnel at a node, and names the replication id that Redis may copy through it.
     // Reply by on_tunnel_source().
     MemberRedis::SetTunnelSource set_tunnel_source;
     // On the leader: the nodes whose Redis is too old to load a copy of this one.
@@ -83,7 +84,7 @@ class Group {
     Merges::PipeToPrimary pipe_to_primary = {};
     ConfigKeeper::Hooks config = {};
     Proofs::Take on_proof = [](Instant, Position) {};
-    // The primary's node has announced its offset (announcer.h).
+    // The primary's node has announced its offset (replication/announcer.h).
     std::function<void(Position)> on_announced = [](Position) {};
     // A node has answered a ping, or has died.
     std::function<void(const std::string& node, const PingRecord&)> on_pinged = {};
@@ -100,15 +101,15 @@ class Group {
   std::vector<PeerNode> peers() const { return living_peers(sight()); }
   // Pings a node out of turn; see Hooks::on_pinged.
   void ping(const std::string& node);
-  // Gossips where this node serves clients, and returns the same of the other living nodes.
+  // Gossips this node's addresses for clients, and returns those of the other living nodes.
   std::vector<DirectoryEntry> exchange_listings(const DirectoryEntry& own);
   // The tunnel port requested by `want_tunnel` is listening.
   void on_tunnel_port(std::uint64_t epoch, std::uint16_t port);
-  // That tunnel leads to `node` now, and nowhere else any more.
+  // The tunnel of `epoch` now leads only to `node`.
   void on_tunnel_source(std::uint64_t epoch, const std::string& node);
   // Sets whether the local Redis is queued at its source for a full copy.
   void set_waits(bool waits);
-  // The Redis of `node` asks this one for a full copy. `on_elsewhere` may redirect it.
+  // The Redis of `node` wants a full copy from the local Redis. See Hooks::on_elsewhere.
   void on_copy_wanted(const std::string& node);
   // The other members that have no vote and want none.
   std::set<std::string> readers() const;
@@ -119,19 +120,19 @@ class Group {
   void on_direct_clients(DirectClients found);
   // Takes the settings that need no restart.
   void apply(const Settings& settings);
-  // True if a restart with `wanted`, which has a [cluster], might wait for another number of
-  // members. Once the cluster exists, bootstrap_expect has no effect.
+  // True if a restart with `wanted` might change how many members must meet to found the cluster.
+  // Always false once the cluster exists. Requires `wanted.cluster`.
   bool would_found_otherwise(const Settings& wanted) const;
 
   // Operations (health/operations/operations.h). Each `answer` is called once, perhaps at once.
   //
-  // An operator's request, of any kind but kRestore and kAwaitMove. Its id is chosen here. A
+  // Starts an operator's request of any kind but kRestore and kAwaitMove, under a new id. A
   // switchover names a node, a zone or a region, and succeeds if the primary is there already.
   // `retry_for` replaces the usual time for which refusals are retried.
   void ask(Wish wish, const Operations::Answer& answer, std::optional<Duration> retry_for = {});
-  // This node's own request for another primary.
+  // Starts a switchover to any other member, without logging an operator's request.
   void step_down(Operations::Answer answer, std::optional<Duration> retry_for = {});
-  // Ends the copying from a source, and founds the cluster with those copies.
+  // Stops copying from the source, and founds the cluster with the data copied so far.
   void take_over(const TakeoverTerms& terms, const Operations::Answer& answer);
   // Repeats begin_restore() until it succeeds.
   void reserve_for_restore(Operations::Answer answer);
@@ -147,24 +148,22 @@ class Group {
   const GroupView& view() const { return published_; }
   const GroupState& state() const { return leadership_.state(); }
   bool is_voter() const { return published_.electorate.has(gossip_.self().id); }
-  // This node's Redis takes the writes, or is about to, and could hand over.
+  // True if this node is the primary or is being promoted. False after `azimuth leave`.
   bool leading() const { return published_.leading && !has_left(); }
 
   // Passes a question of `azimuth leave` to the primary's node. `take` is called once.
   void ask_to_leave(const leave::Question& wish, const LeaveDriver::TakeAnswer& take);
-  // Answers another node's question about users and settings, or of `azimuth leave`.
+  // Answers another node's question about users and settings, or about `azimuth leave`.
   std::string answer(std::string_view question);
   bool after_leave() const { return participation_.after_leave(); }
 
-  // Returns true if the node must not stop yet; `go_on` is then called once it may. See
-  // stateful_set.h.
+  // Returns true if a pod must put off its stop until `go_on` is called (scale/stateful_set.h).
   bool delay_stop(std::function<void()> go_on);
   // Announces that this node is shutting down, so that no leader hands over to it.
   void prepare_to_stop();
   // Returns true if another node could become the primary, now or after catching up.
   bool has_successor() const;
-  // Says goodbye to the group and restores Redis's settings. has_stopped() is true once that is
-  // done.
+  // Says goodbye to the other nodes and restores Redis's settings; has_stopped() shows the end.
   void stop();
   bool has_stopped() const;
   // Idempotent.
@@ -218,7 +217,7 @@ class Group {
   void pursue(Wish wish, Operations::Answer answer, std::optional<Duration> retry_for = {});
   std::string send_wish(const Wish& wish);
 
-  // group_scaling.cpp
+  // scale/stateful_set.cpp
   void scale(Instant now);
   bool is_only_pod() const;
   std::string why_not_counted() const;
@@ -256,13 +255,13 @@ class Group {
   std::mt19937_64 random_;
   TurnRunner turns_;
 
-  // The state machines, which decide.
+  // The state machines of health/, which make the decisions.
   Gossip gossip_;
   Leadership leadership_;
   BackPressure back_pressure_;
   Operations operations_;
 
-  // The parts that feed them and act for them.
+  // The parts that supply the machines' input and carry out their decisions.
   Participation participation_;
   Messenger messenger_;
   KeyChange keys_;
@@ -280,14 +279,14 @@ class Group {
   ConfigKeeper config_;
   LeaveDriver leave_;
   TakeoverDriver takeover_;
-  std::unique_ptr<StatefulSet> stateful_set_;  // null unless this node is a pod of one
+  std::unique_ptr<StatefulSet> stateful_set_;  // null unless this node is a StatefulSet's pod
 
   // What was last published through the hooks, which are called only for changes.
   GroupView published_;  // leadership's view, except that a node without a say never leads
   std::shared_ptr<const Topology> topology_;
   bool topology_stale_ = false;
-  bool abstained_ = false;     // as leadership was last told
-  bool peers_changed_ = true;  // since config_ was last told
+  bool abstained_ = false;     // takeover_.abstains(), as last told to leadership
+  bool peers_changed_ = true;  // gossip has news that config_ has not seen
   std::uint32_t write_delay_us_ = 0;
   struct {
     std::set<std::string> elsewhere, too_old;
@@ -295,7 +294,7 @@ class Group {
 
   struct {
     Instant ask_at{};
-    std::set<std::string> voters;  // whose disks have passed the last trial
+    std::set<std::string> voters;  // the voters that could save at the last trial
   } savers_;
 
   std::string last_switchover_, last_change_;  // as in ClusterReport

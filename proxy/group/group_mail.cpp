@@ -316,8 +316,7 @@ std::string Group::why_not_ready() const {
   if (takeover_.abstains() && has_say() && !topology_->why.empty()) return topology_->why;
   // A primary that serves is ready, whatever else there is to say of it.
   const bool serves = published_.leader_ready && !published_.leader.empty() && has_say();
-  if (after_leave()) return published_.why;
-  if (published_.removed && has_say()) return published_.why;
+  if (after_leave() || (published_.removed && has_say())) return published_.why;
   if (serves) return published_.leading ? "" : published_.why;
   if (!has_say() && !participation_.stopping()) return participation_.why_no_say();
   return published_.why.empty() ? "the cluster has no primary" : published_.why;

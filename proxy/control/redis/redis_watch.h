@@ -23,7 +23,7 @@
 #include "health/operations/direct_clients.h"
 #include "health/redis/redis_probe.h"
 #include "proxy/group/redis/redis_client.h"
-#include "proxy/group/redis/redis_usage.h"
+#include "proxy/group/status/report.h"
 #include "router/extra_commands.h"
 
 namespace azimuth {

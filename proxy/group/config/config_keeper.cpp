@@ -5,7 +5,6 @@
 
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
-#include "proxy/base/random.h"
 #include "proxy/base/script_name.h"
 #include "proxy/group/topology_of.h"
 #include "proxy/redis/handshake.h"
@@ -48,9 +47,8 @@ ConfigKeeper::ConfigKeeper(uv_loop_t* loop, const Settings& settings, const Stat
       client_(loop, client_hooks(), kConfigReplyBytesMax, kUsersMax) {}
 
 Outcome ConfigKeeper::open() {
-  const Result<std::string> bytes = settings_.keeps_record
-                                        ? file_.load_bytes(saved::kConfig)
-                                        : Result<std::string>(std::string());
+  const Result<std::string> bytes = settings_.keeps_record ? file_.load_bytes(saved::kConfig)
+                                                           : Result<std::string>(std::string());
   if (!bytes.ok()) return bytes.error();
   Result<config::Store> store = config::Store::load(*bytes, settings_.cipher);
   if (!store.ok()) return file_.damaged(saved::kConfig, store.error().message);

@@ -5,7 +5,6 @@
 
 #include <array>
 #include <cstddef>
-#include <cstdint>
 
 #include "conf/limits.h"
 #include "health/config/record.h"
@@ -16,14 +15,14 @@ namespace azimuth {
 struct SavedFile {
   const char* name;
   std::size_t bytes_max = kGroupStateFileBytesMax;
-  // Set if damage keeps the node from starting: why, and what the operator should do. Any other
-  // file that is damaged counts as missing.
+  // If set, a damaged file keeps the node from starting, and this text advises the operator.
+  // Otherwise a damaged file counts as missing.
   const char* if_damaged = nullptr;
 };
 
 namespace saved {
 
-// A node that has lost its promises is safe to start as a new one, since it waits before it votes.
+// Moving this file away is safe, because a node without a state waits before it votes.
 inline constexpr SavedFile kState{
     "group.state", kGroupStateFileBytesMax,
     "This node does not start, since it might vote twice in one election. Put a copy of the file "
@@ -51,8 +50,9 @@ inline constexpr SavedFile kLeaveState{
 
 // The files that are removed before a node of a dissolved cluster may join a new one. kLeaveState
 // comes last, so that a start which was interrupted removes the rest next time.
-inline constexpr std::array kOfCluster{kState,      kMembers, kConfig, kAofMark,     kAofReached, kAofSize,
-                                       kDivergence, kReign,   kPast,   kSourceUsers, kLeaveState};
+inline constexpr std::array kOfCluster{kState,      kMembers,     kConfig,     kAofMark,
+                                       kAofReached, kAofSize,     kDivergence, kReign,
+                                       kPast,       kSourceUsers, kLeaveState};
 
 }  // namespace saved
 }  // namespace azimuth

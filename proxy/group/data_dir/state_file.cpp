@@ -44,18 +44,18 @@ Error disk_fault(const std::string& what, int error) {
   return system_fault(what + ": " + std::strerror(error) + std::string(advice_for(error)));
 }
 
-// Makes `name` in `directory` hold `bytes`, on the disk. 0 or an errno.
+// Writes `bytes` to the file `name` and waits for the disk. Returns 0 or an errno.
 int write_file(int directory, const char* name, std::string_view bytes) {
   const int fd =
       ::openat(directory, name, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, kFileMode);
   if (fd < 0) return errno;
   int error = write_all(fd, bytes) && ::fsync(fd) == 0 ? 0 : errno;
-  // A close that fails may be a write that failed late.
+  // Some file systems report a failed write only at close().
   if (::close(fd) != 0 && error == 0 && errno != EINTR) error = errno;
   return error;
 }
 
-// Takes the room that replace_by_spare() needs, while there is some.
+// Creates the spare files for replace_by_spare() while the disk still has room.
 void keep_spares(int directory) {
   for (const std::string name : {saved::kState.name, saved::kMembers.name}) {
     const std::string spare = name + kSpareSuffix;
@@ -65,8 +65,8 @@ void keep_spares(int directory) {
   }
 }
 
-// Needs no new block: the spare is overwritten in place, and the old file becomes the next spare.
-// The first fsync makes sure that it is the spare on the disk, too.
+// Replaces a file on a full disk: the spare is overwritten in place, and the two files swap names.
+// The first fsync makes the previous swap durable, so a crash cannot expose a half-written file.
 bool replace_by_spare(int directory, const char* name, std::string_view bytes) {
   const std::string spare = std::string(name) + kSpareSuffix;
   const OwnedFd file(::openat(directory, spare.c_str(), O_WRONLY | O_CLOEXEC | O_NOFOLLOW));
@@ -76,7 +76,7 @@ bool replace_by_spare(int directory, const char* name, std::string_view bytes) {
          ::fsync(directory) == 0;
 }
 
-// The file's bytes, at most one more than may be; 0 or an errno.
+// Reads up to one byte beyond the file's limit, so that excess shows. Returns 0 or an errno.
 int read_file(int directory, const SavedFile& saved, std::string& out) {
   const OwnedFd file(::openat(directory, saved.name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW));
   return file.fd >= 0 && read_up_to(file.fd, saved.bytes_max + 1, out) ? 0 : errno;
@@ -161,7 +161,8 @@ Result<std::string> StateFile::load_bytes(const SavedFile& file) const {
 }
 
 Outcome StateFile::append(const SavedFile& file, std::string_view text, bool durable) const {
-  const OwnedFd out(::openat(directory_.fd, file.name, O_WRONLY | O_APPEND | O_CLOEXEC | O_NOFOLLOW));
+  const OwnedFd out(
+      ::openat(directory_.fd, file.name, O_WRONLY | O_APPEND | O_CLOEXEC | O_NOFOLLOW));
   if (out.fd >= 0 && write_all(out.fd, text) && (!durable || ::fdatasync(out.fd) == 0))
     return Done{};
   const int error = errno;
@@ -172,7 +173,8 @@ Outcome StateFile::remove(const SavedFile& file) const {
   for (const char* const suffix : {kSpareSuffix, ""}) {
     const std::string name = std::string(file.name) + suffix;
     const int error = ::unlinkat(directory_.fd, name.c_str(), 0) == 0 ? 0 : errno;
-    if (error != 0 && error != ENOENT) return disk_fault("cannot remove " + path_of(file) + suffix, error);
+    if (error != 0 && error != ENOENT)
+      return disk_fault("cannot remove " + path_of(file) + suffix, error);
   }
   return Done{};
 }

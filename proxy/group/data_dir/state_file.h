@@ -1,11 +1,10 @@
-// The file in which a node keeps what it must not forget (health/leadership/group_state.h), in its
-// data_dir.
+// A node's data_dir: the state that must survive a restart (health/leadership/group_state.h), and
+// the other files of saved_files.h.
 //
-// Invariants: save() returns well only when the state is on the disk, file and name both (fsync);
-// at every moment the file holds one whole state, the last one or the one before; a file that does
-// not decode, or is another node's, is never taken for none: the node does not start, since it
-// might vote twice. One process at a time has a data_dir (a lock that ends with the process). It
-// waits for the disk: nothing may leave before, and elections are rare. Owned by one thread.
+// Invariants: save() succeeds only after fsync of both the file and the directory. The file always
+// holds one whole state, the old or the new. If the file is damaged or belongs to another node, the
+// node does not start, since it might vote twice. A lock keeps other processes out of the data_dir.
+// Saving blocks, because no message may leave earlier and elections are rare. Owned by one thread.
 #pragma once
 
 #include <memory>
@@ -22,18 +21,18 @@ namespace azimuth {
 
 class StateFile {
  public:
-  // Makes the directory where it is not there, and locks it. Errors say what to do.
+  // Creates the directory if it is missing, and locks it. Errors say what to do.
   static Result<std::unique_ptr<StateFile>> open(const std::string& data_dir);
 
-  // What was saved; nothing where there never was a file.
+  // Returns the saved state, or nothing if the file does not exist.
   Result<std::optional<GroupState>> load(const std::string& cluster, const std::string& node) const;
-  // Writes group.state and group.members, as far as they differ. On a full disk it uses the room of
-  // their spares. Where the second cannot be written it stays, or is deleted if it is untrue.
+  // Writes group.state and group.members if they have changed; on a full disk, into their spare
+  // files. If group.members cannot be written, the old file is kept only while it is still true.
   Outcome save(const GroupState& state);
-  // Whether save() would succeed now. It writes the saved state again, and waits for the disk.
+  // Tests whether save() would succeed now, by writing the saved state again. Blocks.
   bool can_save() const;
 
-  // For the other files of the directory; any thread may call these. A file that cannot be read is
+  // For the other files of the directory; any thread may call these. An unreadable file reads as
   // empty. replace() is as atomic and durable as save().
   std::string read(const SavedFile& file) const { return load_bytes(file).value_or(""); }
   Outcome replace(const SavedFile& file, std::string_view text) const;
@@ -45,7 +44,7 @@ class StateFile {
   Outcome remove(const SavedFile& file) const;
   // Renames the file to NAME.damaged. Returns false if there is no such file.
   bool set_aside(const SavedFile& file) const;
-  // The error that ends the start, for a file with SavedFile::if_damaged.
+  // The start-up error for a damaged file. Requires SavedFile::if_damaged.
   Error damaged(const SavedFile& file, const std::string& how) const;
 
   std::string path() const { return path_of(saved::kState); }
@@ -57,7 +56,7 @@ class StateFile {
   const std::string data_dir_;
   const OwnedFd directory_;
   const OwnedFd lock_;
-  bool in_doubt_ = false;  // the last save failed, so what can be read may not be on the disk
+  bool in_doubt_ = false;  // the last save failed, so the files may differ from the disk
 };
 
 }  // namespace azimuth

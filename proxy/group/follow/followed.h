@@ -36,7 +36,7 @@ class Followed {
 
  protected:
   Followed(uv_loop_t* loop, OnTopology on_topology)
-      : loop_(loop), on_topology_(std::move(on_topology)), timer_(loop, [this] { on_timer(); }) {
+      : loop_(loop), timer_(loop, [this] { on_timer(); }), on_topology_(std::move(on_topology)) {
     uv_check_init(loop, &turn_end_);
     turn_end_.data = this;
   }
@@ -48,9 +48,20 @@ class Followed {
       static_cast<Followed*>(handle->data)->decide();
     });
   }
+  void publish(Topology topology) {
+    topology_ = std::make_shared<const Topology>(std::move(topology));
+    on_topology_(topology_);
+  }
+  // Stores the usage that `info` reports, or forgets the server if `info` has none.
+  void note_usage(const Endpoint& server, std::string_view info) {
+    // Servers that have gone are dropped with all others, which soon report again.
+    constexpr size_t kServersMax = 4096;
+    usage_.erase(to_string(server));
+    if (usage_.size() >= kServersMax) usage_.clear();
+    if (const auto usage = read_usage(info)) usage_.emplace(to_string(server), *usage);
+  }
 
   uv_loop_t* loop_;
-  const OnTopology on_topology_;
   std::shared_ptr<const Topology> topology_;
   UsageByServer usage_;
   TlsContexts tls_;
@@ -60,6 +71,7 @@ class Followed {
   virtual void on_timer() = 0;
   virtual void decide() = 0;
 
+  const OnTopology on_topology_;
   uv_check_t turn_end_{};
 };
 

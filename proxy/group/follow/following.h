@@ -4,6 +4,7 @@
 
 #include <list>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -12,7 +13,6 @@
 #include "proxy/base/lease.h"
 #include "proxy/group/follow/followed.h"
 #include "proxy/group/redis/polled_server.h"
-#include "proxy/group/status/follow_report.h"
 
 namespace azimuth {
 
@@ -28,10 +28,7 @@ class Following final : public Followed {
   // `quorum` writes are waiting: polls the replicas without pause for kTellCopiesMs.
   void await_copies();
 
-  void describe(NodeReport& node) const override {
-    describe_followed(follower_, *topology_, name_, node);
-    node.usage = usage_;
-  }
+  void describe(NodeReport& node) const override;
 
  private:
   using Polls = std::list<PolledServer>;
@@ -45,11 +42,14 @@ class Following final : public Followed {
   PolledServer::Hooks server_hooks();
   PolledServer::Hooks sentinel_hooks();
   void decide() override;
+  void log_troubles();
 
   Lease& lease_;
-  const std::string name_;
+  const std::string name_;  // of the group, at its Sentinels
   Follower follower_;
-  FollowLog log_;
+  std::set<std::pair<std::string, std::string>> troubles_;  // as last logged: address and reason
+  std::uint32_t hold_timeout_ms_ = 0;
+  bool warned_of_hold_ = false;
 
   PolledServer::Access server_access_, sentinel_access_;
   Polls servers_, sentinels_;

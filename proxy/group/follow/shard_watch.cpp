@@ -6,7 +6,6 @@
 
 #include "conf/limits.h"
 #include "proxy/base/log.h"
-#include "proxy/group/status/shard_report.h"
 #include "session/own_command.h"
 
 namespace azimuth {
@@ -17,6 +16,29 @@ constexpr Duration kShardRoundEvery = seconds(1);
 constexpr Duration kShardRoundGapLeast = milliseconds(50);
 // CLUSTER SLOTS repeats a shard's servers for each of up to 16,384 ranges.
 constexpr std::size_t kShardReplyBytesMax = 16 * kMiB;
+
+// Logs the failovers between two maps, and changes in the number of shards or assigned slots.
+void log_map_change(const ShardMap& before, const ShardMap& now) {
+  const std::vector<SlotRange> gaps = now.unassigned();
+  const bool gaps_changed = gaps != before.unassigned();
+  if (gaps_changed || now.shards.size() != before.shards.size()) {
+    log_info("shards_map", {{"shards", now.shards.size()}, {"unassigned", count_slots(gaps)}});
+  }
+  if (gaps_changed && !gaps.empty()) {
+    log_warning("shards_not_whole", {{"reason", "no server has the slots " + slots_text(gaps)}});
+  }
+  for (const Shard& shard : now.shards) {
+    const auto index = shard.slots.empty() ? std::nullopt : before.shard_of(shard.slots[0].first);
+    if (!index) continue;
+    const Shard& old = before.shards[*index];
+    for (const ShardServer& replica : old.replicas) {
+      if (replica.id != shard.primary.id) continue;
+      log_info("shards_failover", {{"slots", slots_text(shard.slots)},
+                                   {"primary", to_string(shard.primary.endpoint)},
+                                   {"former", to_string(old.primary.endpoint)}});
+    }
+  }
+}
 
 void log_shard_change(const Topology& before, const Topology& now) {
   const ShardMap unread;
@@ -59,9 +81,36 @@ void ShardWatch::describe(NodeReport& node) const {
   node.role = "follower";
   node.usage = usage_;
   const ShardMap unread;
-  node.shards =
-      report_shards(topology_->shards ? *topology_->shards : unread, troubles_, counts_.all());
-  node.why = topology_->vacant() ? topology_->why : node.shards->why;
+  const ShardMap& map = topology_->shards ? *topology_->shards : unread;
+  ShardCounts::ByServer counts = counts_.all();
+  ShardsReport& report = node.shards.emplace();
+  report.troubles = troubles_;
+  const auto add = [&](const ShardServer& server, bool primary) {
+    const std::string endpoint = server.endpoint.port == 0 ? server.id : to_string(server.endpoint);
+    std::string trouble = server.online ? "" : "the cluster counts it as failed";
+    if (report.troubles.contains(endpoint)) trouble = report.troubles.at(endpoint);
+    report.servers.push_back({report.slots.size(), primary, server.id, endpoint, server.address,
+                              server.zone, trouble, counts[server.id]});
+  };
+  if (const std::vector<SlotRange> gaps = map.unassigned(); !gaps.empty()) {
+    report.why = "the cluster is not whole: no server has the slots " + slots_text(gaps);
+  }
+  for (const Shard& shard : map.shards) {
+    add(shard.primary, true);
+    if (const ShardsReport::Server& primary = report.servers.back(); primary.trouble.empty()) {
+      report.slots_served += count_slots(shard.slots);
+    } else if (report.why.empty() && !shard.slots.empty()) {
+      report.why = "the slots " + slots_text(shard.slots) + " are at " + primary.endpoint + ": " +
+                   primary.trouble;
+    }
+    for (const ShardServer& replica : shard.replicas) add(replica, false);
+    report.slots.push_back(shard.slots);
+  }
+  if (!report.why.empty()) {
+    report.why +=
+        ". With cluster-require-full-coverage, all shards refuse commands until that ends";
+  }
+  node.why = topology_->vacant() ? topology_->why : report.why;
   if (const Member* const home = topology_->primary_member()) node.primary = home->id;
   for (const std::string& server : survey_.diverged())
     node.findings.push_back(replica_diverged(server));
@@ -108,7 +157,7 @@ PolledServer::Hooks ShardWatch::hooks() {
     return questions;
   };
   hooks.on_round = [this](const PolledServer& from, const PolledServer::Round& round) {
-    if (round.thorough) note_usage(usage_, to_string(from.endpoint()), round.replies.back());
+    if (round.thorough) note_usage(from.endpoint(), round.replies.back());
     const std::span replies(round.replies.data(), round.replies.size() - (round.thorough ? 1 : 0));
     survey_.on_replies(from.endpoint(), address_text(from.address(), false), replies, now());
     if (round.thorough) survey_.on_info(from.endpoint(), round.replies.back(), now());
@@ -136,8 +185,7 @@ void ShardWatch::decide() {
   Topology topology = survey_.topology();
   if (topology == *topology_) return;
   log_shard_change(*topology_, topology);
-  topology_ = std::make_shared<const Topology>(std::move(topology));
-  on_topology_(topology_);
+  publish(std::move(topology));
 }
 
 }  // namespace azimuth

@@ -59,10 +59,13 @@ KeyChange::KeyChange(Messenger& messenger, const StateFile& file, const Electora
       in_force_(std::make_shared<const KeysInForce>(ring_.in_force())) {}
 
 config::Cipher KeyChange::cipher(std::function<void()> reseal) {
-  watch([reseal = std::move(reseal), id = in_force_->accepted.front().id](const auto& keys) mutable {
-    if (std::exchange(id, keys->accepted.front().id) != keys->accepted.front().id) reseal();
-  });
-  return {[this](std::string_view text) { return password_seal(in_force_->accepted.front()).seal(text); },
+  watch(
+      [reseal = std::move(reseal), id = in_force_->accepted.front().id](const auto& keys) mutable {
+        if (std::exchange(id, keys->accepted.front().id) != keys->accepted.front().id) reseal();
+      });
+  return {[this](std::string_view text) {
+            return password_seal(in_force_->accepted.front()).seal(text);
+          },
           [this](std::string_view sealed) -> std::optional<std::string> {
             for (const ClusterKeys& key : in_force_->accepted) {
               SealedDatagrams::Opened opened = password_seal(key).open({}, sealed);
@@ -104,7 +107,10 @@ void KeyChange::on_tick(Instant now, Duration limit) {
   const std::vector<KeyRing::Node> others = nodes();
   const bool alone = electorate_.voters == std::vector{messenger_.gossip().self().id};
   const KeyList retired = ring_.on_tick(now, others, alone, limit);
-  publish();
+  if (KeysInForce fresh = ring_.in_force(); fresh != *in_force_) {
+    in_force_ = std::make_shared<const KeysInForce>(std::move(fresh));
+    for (const Watcher& watcher : watchers_) watcher(in_force_);
+  }
   if (!retired.empty()) {
     log_event(ring_.lacking().empty() ? LogLevel::kInfo : LogLevel::kWarn, "key_retired",
               {{"key", listed(ids_of(retired))}, {"shut_out", listed(ring_.lacking())}});
@@ -130,13 +136,6 @@ void KeyChange::on_notice(Instant now, std::string_view from, const Envelope& en
   const std::string_view address = sender != nullptr ? sender->address : from;
   ring_.on_notice(now, address, *notice);
   if (notice->asks) send_notice(address, false);
-}
-
-void KeyChange::publish() {
-  KeysInForce fresh = ring_.in_force();
-  if (fresh == *in_force_) return;
-  in_force_ = std::make_shared<const KeysInForce>(std::move(fresh));
-  for (const Watcher& watcher : watchers_) watcher(in_force_);
 }
 
 void KeyChange::save() {

@@ -9,7 +9,6 @@
 #include <cstddef>
 #include <functional>
 #include <memory>
-#include <string>
 #include <string_view>
 #include <vector>
 
@@ -52,7 +51,6 @@ class KeyChange {
  private:
   std::vector<KeyRing::Node> nodes() const;
   void send_notice(std::string_view address, bool asks);
-  void publish();
   void save();
 
   Messenger& messenger_;

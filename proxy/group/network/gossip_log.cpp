@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "health/operations/findings.h"
 #include "proxy/base/log.h"
 
 namespace azimuth {
@@ -12,11 +13,6 @@ constexpr int kSuspicionsToWarn = 4;
 constexpr Duration kWarnAloneFirst = seconds(5);
 constexpr Duration kWarnAloneAgain = seconds(60);
 
-bool is_loopback_text(const std::string& address) {
-  const Result<Endpoint> endpoint = parse_endpoint(address);
-  return endpoint.ok() && is_loopback(*endpoint);
-}
-
 }  // namespace
 
 void GossipLog::on_event(Instant now, const GossipOutbox::Event& event) {
@@ -26,7 +22,7 @@ void GossipLog::on_event(Instant now, const GossipOutbox::Event& event) {
   switch (event.news) {
     case News::kJoined:
       log_info("node_joined", {{"node", event.id}, {"addr", address}});
-      if (is_loopback_text(gossip_.self().address) && !is_loopback_text(address)) {
+      if (is_loopback_address(gossip_.self().address) && !is_loopback_address(address)) {
         log_warning("advertise_loopback",
                     {{"advertise", gossip_.self().address},
                      {"reason", "nodes of other machines cannot reach it"},
@@ -40,10 +36,8 @@ void GossipLog::on_event(Instant now, const GossipOutbox::Event& event) {
       if (record != nullptr && suspects_.size() < kCorrespondentsMax) note_suspicion(now, *record);
       break;
     case News::kAlive:
-      if (const auto known = suspects_.find(event.id); known != suspects_.end()) {
-        if (std::exchange(known->second.dead, false)) {
-          log_info("node_alive", {{"node", event.id}, {"addr", address}});
-        }
+      if (suspects_.contains(event.id) && std::exchange(suspects_[event.id].dead, false)) {
+        log_info("node_alive", {{"node", event.id}, {"addr", address}});
       }
       break;
     case News::kDead:

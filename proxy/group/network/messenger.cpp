@@ -80,8 +80,6 @@ void Messenger::send_merge_news(std::string_view message) {
   }
 }
 
-void Messenger::receive_journals(Receiver receiver) { journal_receiver_ = std::move(receiver); }
-
 void Messenger::on_datagram(std::string_view from, std::string_view datagram) {
   if (!receiving_) return;
   const Instant now = clock_now();

@@ -53,7 +53,7 @@ class Messenger {
 
   // The status page's datagrams (proxy/live) have a receiver of their own, and never reach the
   // group.
-  void receive_journals(Receiver receiver);
+  void receive_journals(Receiver receiver) { journal_receiver_ = std::move(receiver); }
   const Gossip& gossip() const { return gossip_; }
 
   // The cluster keys. Call take_keys() after the ring has gained or lost one.

@@ -2,7 +2,6 @@
 
 #include <netinet/in.h>
 
-#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <cstring>
@@ -174,7 +173,7 @@ LinkProbe::LinkProbe(uv_loop_t* loop, std::string address, PeerAccess access, Er
       began_(clock_now()),
       socket_(loop, {.on_open = [this] { on_open(); },
                      .on_bytes = [this](std::string_view bytes) { on_bytes(bytes); },
-                     .on_lost = [this](std::string_view) { on_lost(); }}) {
+                     .on_lost = [this](std::string_view) { on_lost(-socket_.error()); }}) {
   connect();
 }
 
@@ -190,8 +189,7 @@ void LinkProbe::connect() {
   const Result<Endpoint> endpoint = parse_endpoint(answer_.address);
   const auto address = endpoint.ok() ? numeric_address(*endpoint) : std::nullopt;
   const int error = address ? socket_.open(*address) : -EINVAL;
-  if (error == -ECONNREFUSED) return end(NodeAnswer::Tcp::kNotListening, std::strerror(-error));
-  if (error != 0) end(NodeAnswer::Tcp::kUnreachable, std::strerror(-error));
+  if (error != 0) on_lost(-error);
 }
 
 void LinkProbe::on_open() {
@@ -251,10 +249,9 @@ void LinkProbe::on_frame(const FrameView& frame) {
   channel_->write(frames.bytes());
 }
 
-void LinkProbe::on_lost() {
+void LinkProbe::on_lost(int error) {
   using Tcp = NodeAnswer::Tcp;
   if (answer_.tcp == Tcp::kAnswers) return;
-  const int error = -socket_.error();
   const std::string detail = error == 0 ? "it closed the connection" : std::strerror(error);
   if (!channel_) return end(error == ECONNREFUSED ? Tcp::kNotListening : Tcp::kUnreachable, detail);
   // In plain text a node greets, and closes without a word if the proof of the key is wrong.

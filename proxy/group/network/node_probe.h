@@ -17,7 +17,7 @@
 
 #include "conf/endpoint.h"
 #include "conf/instant.h"
-#include "health/operations/node_answer.h"
+#include "health/operations/findings.h"
 #include "proxy/group/redis/redis_socket.h"
 #include "proxy/peer/cluster_key.h"
 #include "proxy/peer/frame.h"
@@ -69,7 +69,7 @@ class LinkProbe {
   void connect();
   void on_open();
   void on_bytes(std::string_view bytes);
-  void on_lost();
+  void on_lost(int error);  // an errno, or 0 if the node has closed the connection
   void on_frame(const FrameView& frame);
   void flush();
   void end(NodeAnswer::Tcp tcp, std::string detail);

@@ -13,18 +13,36 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 
 #include "conf/settings.h"
 #include "health/leadership/leadership.h"
+#include "health/operations/direct_clients.h"
 #include "health/redis/backlog_size.h"
 #include "proxy/base/lease.h"
 #include "proxy/group/data_dir/aof_mark_file.h"
 #include "proxy/group/network/messenger.h"
-#include "proxy/group/redis/bypass.h"
 #include "proxy/group/redis/redis_control.h"
 #include "proxy/net/socket.h"
 
 namespace azimuth {
+
+// Who uses or manages the members' Redises past azimuth, for `status` and a switchover's warning.
+// A member knows the hosts at its own Redis; of the others, gossip says only that there are some.
+class Bypass {
+ public:
+  // Takes the latest look at the Redis of this `node`. Returns whether it shows something new.
+  bool set(const std::string& node, DirectClients found);
+  const DirectClients& found() const { return found_; }
+  // Somebody else has sent REPLICAOF to this node's Redis; `text` is shown for ten minutes.
+  void on_repointed(Instant now, std::string text);
+  void describe(Instant now, const Gossip& gossip, ClusterReport& report) const;
+
+ private:
+  DirectClients found_;
+  std::string repointed_;
+  Instant repointed_until_{};
+};
 
 class MemberRedis {
  public:
@@ -46,7 +64,7 @@ class MemberRedis {
   Endpoint address() const { return settings_ ? settings_->address : Endpoint{}; }
 
   // Whether Redis is queued at its source for a full copy. Returns true if that is a change.
-  bool set_waits(bool waits);
+  bool set_waits(bool waits) { return std::exchange(waits_, waits) != waits; }
   // The pilot's current facts, plus that flag.
   LocalRedis current_facts() const;
   struct Changes {

@@ -103,15 +103,13 @@ void RedisClient::set_login(const std::string& user, const std::string& secret) 
 }
 
 void RedisClient::log_in() {
-  if (parser_ && has_login())
-    takers_.emplace_back([this](const ParsedReply& reply) { on_login_reply(reply); });
+  const auto take = [this](const ParsedReply& reply) {
+    const bool refused = reply.kind == ParsedReply::Kind::kError;
+    const std::string error = refused ? reply.text.substr(0, kLoginErrorBytesMax) : "";
+    if (std::exchange(login_error_, error) != error && refused) hooks_.on_login_refused(error);
+  };
+  if (parser_ && has_login()) takers_.emplace_back(take);
   socket_.send(login_);
-}
-
-void RedisClient::on_login_reply(const ParsedReply& reply) {
-  const bool refused = reply.kind == ParsedReply::Kind::kError;
-  const std::string error = refused ? reply.text.substr(0, kLoginErrorBytesMax) : "";
-  if (std::exchange(login_error_, error) != error && refused) hooks_.on_login_refused(error);
 }
 
 void RedisClient::ask(const Commands& commands, const TakeReply& take) {

@@ -96,7 +96,6 @@ class RedisClient {
   void on_timer();
   void dial_next();
   void on_open();
-  void on_login_reply(const ParsedReply& reply);
   void on_bytes(std::string_view bytes);
   void parse(std::string_view bytes);
   void frame(std::string_view bytes);

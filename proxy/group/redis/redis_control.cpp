@@ -1,6 +1,10 @@
 #include "proxy/group/redis/redis_control.h"
 
+#include <unistd.h>
+
 #include <algorithm>
+#include <cstdio>
+#include <fstream>
 #include <utility>
 
 #include "conf/limits.h"
@@ -17,6 +21,29 @@ constexpr Duration kLookAfter = milliseconds(550);
 constexpr Duration kLookEvery = milliseconds(80);
 // A disk may take a moment, too.
 constexpr Duration kStandstillMost = milliseconds(700);
+
+// proc(5): "4711 (redis-server) S 1 ...", where a name may hold anything, blanks and brackets too;
+// utime and stime are the 14th and the 15th. schedstat: how long the main thread has run, in ns.
+std::optional<ProcessSight> read_process(std::uint64_t id) {
+  const std::string directory = "/proc/" + std::to_string(id);
+  std::ifstream stat_file(directory + "/stat"), run_file(directory + "/schedstat");
+  std::string stat;
+  ProcessSight sight;
+  if (!std::getline(stat_file, stat) || !(run_file >> sight.ran_ns)) return std::nullopt;
+  const std::size_t open = stat.find('('), close = stat.rfind(") ");
+  if (open == std::string::npos || close == std::string::npos) return std::nullopt;
+  sight.name = stat.substr(open + 1, close - open - 1);
+  const std::string rest = stat.substr(close + 2);
+  unsigned long long user = 0, system = 0;
+  if (std::sscanf(rest.c_str(), "%c %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %llu %llu",
+                  &sight.state, &user, &system) != 3) {
+    return std::nullopt;
+  }
+  const long ticks = ::sysconf(_SC_CLK_TCK);
+  if (ticks <= 0) return std::nullopt;
+  sight.cpu_ms = (user + system) * 1000 / static_cast<unsigned long long>(ticks);
+  return sight;
+}
 
 }  // namespace
 
@@ -122,7 +149,7 @@ void RedisControl::on_login_works() {
 }
 
 void RedisControl::rewrite_config(std::function<void(const std::string& error)> done) {
-  hooks_.on_rewritten = std::move(done);
+  on_rewritten_ = std::move(done);
   pilot_.rewrite_config(clock_now());
   carry_out();
 }
@@ -167,11 +194,13 @@ void RedisControl::look_at_process() {
   if (now < look_at_) return;
   look_at_ = now + kLookEvery;
   const bool leads = pilot_.facts().done == OrderKind::kLead;
-  if (stands_still_ || !leads || !process_.stands_still()) return;
+  if (stands_still_ || !leads || process_id_ == 0) return;
+  const std::optional<ProcessSight> sight = read_process(process_id_);
+  if (!sight || !pulse_.on_look(*sight)) return;
   stands_still_ = true;
   pilot_.set_silence(std::min(silence_, kStandstillMost));
   hooks_.on_event({"redis_stands_still",
-                   "process " + std::to_string(process_.id()) +
+                   "process " + std::to_string(process_id_) +
                        " does not run at all: it was stopped, or waits for its disk",
                    LogLevel::kError});
 }
@@ -193,14 +222,11 @@ void RedisControl::carry_out(bool only_offset) {
     const LocalRedis& facts = pilot_.facts();
     if (outbox.facts_changed && !tap_.attached()) tap_.set_lineage(facts.replid, facts.offset);
     tap_.set_wanted(outbox.want_tap);
-    if (outbox.want_tunnel_epoch != wanted_tunnel_) {
-      wanted_tunnel_ = outbox.want_tunnel_epoch;
-      hooks_.on_want_tunnel(wanted_tunnel_);
-    }
+    if (outbox.want_tunnel_epoch != wanted_tunnel_)
+      hooks_.on_want_tunnel(wanted_tunnel_ = outbox.want_tunnel_epoch);
     if (outbox.repointed && hooks_.on_repointed) hooks_.on_repointed(*outbox.repointed);
     for (const Event& event : outbox.events) hooks_.on_event(event);
-    if (outbox.rewritten && hooks_.on_rewritten)
-      std::exchange(hooks_.on_rewritten, {})(*outbox.rewritten);
+    if (outbox.rewritten && on_rewritten_) std::exchange(on_rewritten_, {})(*outbox.rewritten);
     const bool news = std::exchange(tap_lost_, false) || outbox.facts_changed;
     if (news && hooks_.on_facts) hooks_.on_facts(only_offset);
     only_offset = false;
@@ -227,16 +253,16 @@ void RedisControl::lost(std::string_view reason) {
 void RedisControl::drop_connection() {
   client_.close();
   if (take_offset_) std::exchange(take_offset_, {})(std::nullopt);
-  process_.forget();
+  process_id_ = 0;  // the next connection may reach another process
   look_at_ = kNever;
 }
 
 void RedisControl::before_bytes() {
   if (hooks_.on_woken) hooks_.on_woken();
   if (!client_.connected()) return;  // that has ended the connection
-  process_.on_answer();
+  pulse_.reset();
   if (std::exchange(stands_still_, false)) pilot_.set_silence(silence_);
-  look_at_ = process_.is_known() ? clock_now() + kLookAfter : kNever;
+  look_at_ = process_id_ != 0 ? clock_now() + kLookAfter : kNever;
 }
 
 void RedisControl::on_reply(const ParsedReply& reply) {
@@ -247,7 +273,11 @@ void RedisControl::on_reply(const ParsedReply& reply) {
       offset = static_cast<std::uint64_t>(role[1].integer);
     return std::exchange(take_offset_, {})(offset);
   }
-  if (reply.text.starts_with("# Server")) process_.on_info(reply.text);
+  if (const auto claim =
+          reply.text.starts_with("# Server") ? read_process_claim(reply.text) : std::nullopt) {
+    const std::optional<ProcessSight> sight = read_process(claim->id);
+    process_id_ = sight && is_same_process(*claim, *sight) ? claim->id : 0;
+  }
   pilot_.on_reply(clock_now(), flat_reply(reply));
   carry_out();
 }

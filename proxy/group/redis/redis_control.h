@@ -18,9 +18,9 @@
 #include <string_view>
 
 #include "conf/settings.h"
+#include "health/redis/process_pulse.h"
 #include "health/redis/redis_pilot.h"
 #include "proxy/group/redis/redis_client.h"
-#include "proxy/group/redis/redis_process.h"
 #include "proxy/group/redis/tap.h"
 
 namespace azimuth {
@@ -47,8 +47,6 @@ class RedisControl {
     std::function<bool()> may_ack;
     // In front of commands to Redis: the last moment to save pilot().found().
     std::function<void()> before_commands;
-    // Set by rewrite_config(), and called once.
-    std::function<void(const std::string& error)> on_rewritten;
     // Takes PilotOutbox::repointed. May be unset.
     std::function<void(const std::string& warning)> on_repointed = {};
   };
@@ -132,8 +130,11 @@ class RedisControl {
   std::uint64_t wanted_tunnel_ = 0;
   std::size_t before_offset_ = 0;  // the pilot's replies in front of the one for `take_offset_`
   TakeOffset take_offset_;
+  std::function<void(const std::string& error)> on_rewritten_;
 
-  RedisProcess process_;
+  // The process that INFO has named. 0 if /proc does not show it, as from another container.
+  std::uint64_t process_id_ = 0;
+  ProcessPulse pulse_;
   Duration silence_ = seconds(1);
   Instant look_at_ = kNever;  // when its process is looked at, unless it has answered by then
   bool stands_still_ = false;

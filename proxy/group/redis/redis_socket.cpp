@@ -51,7 +51,7 @@ void RedisSocket::close() {
 }
 
 void RedisSocket::update_poll() {
-  const bool writes = !connected_ || !out_.empty() || socket_->backlog() != 0;
+  const bool writes = !connected_ || has_unsent();
   const int events =
       (connected_ && !paused_ ? Wire::kReadable : 0) | (writes ? Wire::kWritable : 0);
   socket_.watch(events, [](void* owner, int status, int ready) {

@@ -69,7 +69,6 @@ void Tap::on_timer() {
   if (phase_ != Phase::kStream) return;
   settled_ = !awaiting_start_;
   acknowledge();
-  arm_timer(awaiting_start_ ? kStartInterval : kAckInterval);
 }
 
 void Tap::connect() {
@@ -111,7 +110,10 @@ void Tap::on_bytes(std::string_view bytes) {
       skip_copy(bytes);
       continue;
     }
-    if (!take_line(bytes)) break;
+    const bool whole = bytes.find('\n') != std::string_view::npos;
+    line_ += take_until(bytes, '\n');
+    if (!whole) break;
+    if (line_.ends_with('\r')) line_.pop_back();
     const std::string line = std::exchange(line_, {});
     if (!line.empty()) on_line(line);  // an empty one keeps a waiting replica patient
     if (phase_ == Phase::kAway) return;
@@ -123,22 +125,11 @@ void Tap::on_bytes(std::string_view bytes) {
   hooks_.on_applied(applied_);
 }
 
-bool Tap::take_line(std::string_view& bytes) {
-  const bool whole = bytes.find('\n') != std::string_view::npos;
-  line_ += take_until(bytes, '\n');
-  if (!whole) return false;
-  if (line_.ends_with('\r')) line_.pop_back();
-  return true;
-}
-
 void Tap::on_line(const std::string& line) {
   if (phase_ == Phase::kAsking) return on_sync_reply(line);
   if (phase_ == Phase::kCopyHead) return on_copy_head(line);
   // Refusals show in what follows; which Redis takes only when nothing else is outstanding.
-  if (phase_ == Phase::kGreeting && --greetings_ == 0) ask_sync();
-}
-
-void Tap::ask_sync() {
+  if (phase_ != Phase::kGreeting || --greetings_ != 0) return;
   phase_ = Phase::kAsking;
   // What is known may change before the answer comes, and that goes by the question.
   replid_ = known_replid_;
@@ -199,13 +190,13 @@ void Tap::skip_copy(std::string_view& bytes) {
 void Tap::start_stream() {
   phase_ = Phase::kStream;
   acknowledge();
-  arm_timer(awaiting_start_ ? kStartInterval : kAckInterval);
   hooks_.on_attached(replid_);
   if (phase_ == Phase::kStream) hooks_.on_applied(applied_);
 }
 
 void Tap::acknowledge() {
   if (hooks_.may_ack()) command({"REPLCONF", "ACK", "0"});
+  arm_timer(awaiting_start_ ? kStartInterval : kAckInterval);
 }
 
 }  // namespace azimuth

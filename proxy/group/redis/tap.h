@@ -73,15 +73,12 @@ class Tap {
   void connect();
   void on_open();
   void on_bytes(std::string_view bytes);
-  // Takes a line off `bytes` into line_; false: it is not whole yet.
-  bool take_line(std::string_view& bytes);
   void on_line(const std::string& line);
   void on_sync_reply(const std::string& line);
   void on_copy_head(const std::string& line);
   void skip_copy(std::string_view& bytes);
-  void ask_sync();
   void start_stream();
-  void acknowledge();
+  void acknowledge();  // and sets the timer for the next ACK
   void command(std::vector<std::string> words) { client_.send({std::move(words)}); }
   void end();
   void leave_stream();

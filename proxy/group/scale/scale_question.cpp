@@ -78,39 +78,28 @@ ScaleQuestion::ScaleQuestion(uv_loop_t* loop, const ClusterSettings& cluster,
                            ended();
                          }}) {}
 
+// The token is read each time, since the kubelet replaces it every hour or so.
 void ScaleQuestion::ask(Instant now) {
   close();
   asked_ = now;
-  if (!prepare()) return;
-  if (const auto numeric = numeric_address(*server_)) addresses_ = {*numeric};
-  addresses_.empty() ? lookup_.start(*server_) : connect();
-}
-
-// The kubelet replaces the token every hour or so.
-bool ScaleQuestion::prepare() {
   if (!server_) {
-    fail("KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT do not name an address",
-         "outside Kubernetes, do not set cluster.stateful_set");
-    return false;
+    return fail("KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT do not name an address",
+                "outside Kubernetes, do not set cluster.stateful_set");
   }
   const Result<std::string> token = word_in_file(directory_ + "/token");
+  if (!token.ok()) return fail(token.error().message, kMountAccount);
   const Result<std::string> space = word_in_file(directory_ + "/namespace");
+  if (!space.ok()) return fail(space.error().message, kMountAccount);
   const auto tls = tls_ ? Result<std::shared_ptr<const TlsContext>>(tls_)
                         : read_client_context(directory_ + "/ca.crt");
-  if (!token.ok() || !space.ok() || !tls.ok()) {
-    fail((!token.ok()   ? token.error()
-          : !space.ok() ? space.error()
-                        : tls.error())
-             .message,
-         kMountAccount);
-    return false;
-  }
+  if (!tls.ok()) return fail(tls.error().message, kMountAccount);
   tls_ = *tls;
   request_ = "GET /apis/apps/v1/namespaces/" + *space + "/statefulsets/" + set_ +
              "/scale HTTP/1.1\r\nHost: " + to_string(*server_) + "\r\nAuthorization: Bearer " +
              *token +
              "\r\nAccept: application/json\r\nUser-Agent: azimuth\r\nConnection: close\r\n\r\n";
-  return true;
+  if (const auto numeric = numeric_address(*server_)) addresses_ = {*numeric};
+  addresses_.empty() ? lookup_.start(*server_) : connect();
 }
 
 void ScaleQuestion::connect() {

@@ -32,7 +32,6 @@ class ScaleQuestion {
   void close();
 
  private:
-  bool prepare();
   void connect();
   void read_reply(std::string_view why_closed);
   void fail(std::string trouble, std::string advice);

@@ -3,8 +3,11 @@
 #include <algorithm>
 #include <utility>
 
+#include "conf/limits.h"
 #include "conf/pod_name.h"
+#include "proxy/base/clock.h"
 #include "proxy/base/log.h"
+#include "proxy/group/group.h"
 
 namespace azimuth {
 
@@ -38,17 +41,13 @@ void StatefulSet::on_round(Instant now, Leadership& leadership) {
   }
   leadership.on_pods(now, scaling_.count(now));
   scaling_.on_view(now, leadership.view());
-  log_findings(now);
-  if (go_on_) check_stop(now);
-}
-
-void StatefulSet::log_findings(Instant now) {
   Findings findings = scaling_.findings(now);
   for (const Finding& each : findings) {
     if (std::ranges::find(logged_, each.advice, &Finding::advice) != logged_.end()) continue;
     log_warning(each.name, {{"reason", each.text}, {"advice", each.advice}});
   }
   logged_ = std::move(findings);
+  if (go_on_) check_stop(now);
 }
 
 bool StatefulSet::delay_stop(Instant now, std::function<void()> go_on) {
@@ -78,6 +77,56 @@ void StatefulSet::resign() {
 void StatefulSet::close() {
   closed_ = true;
   question_.close();
+}
+
+// --- Group as a pod, and what a disruption budget may count --------------------------------------
+
+void Group::scale(Instant now) {
+  if (!stateful_set_) return;
+  if (has_left() || participation_.stopping()) return stateful_set_->resign();
+  stateful_set_->on_round(now, leadership_);
+  Scaling& scaling = stateful_set_->machine();
+  if (const auto due = scaling.wish(now); due && !operations_.has(OperationKind::kScaling)) {
+    const auto send = [this, &scaling, due](const Wish& wish) {
+      if (scaling.wish(clock_now()) == due) return send_wish(wish);
+      operations_.cancel(wish.id);  // `replicas` or the primary has changed
+      return std::string();
+    };
+    operations_.add(
+        now, OperationKind::kScaling, {due->kind, random() | 1, due->node}, send,
+        [&scaling](const OperationResult& end) { scaling.on_result(clock_now(), end); });
+  }
+  // Members that copy from a source compare this number before they take over.
+  const std::uint32_t founders = scaling.count(now).founders;
+  if (founders == 0 || gossip_.self().has_state || founders == gossip_.self().bootstrap_expect) {
+    return;
+  }
+  NodeRecord record = gossip_.self();
+  record.bootstrap_expect = founders;
+  gossip_.update_self(record);
+}
+
+bool Group::delay_stop(std::function<void()> go_on) {
+  if (!stateful_set_ || has_left()) return false;
+  if (!stateful_set_->delay_stop(clock_now(), std::move(go_on))) return false;
+  prepare_to_stop();
+  return true;
+}
+
+// Such a pod has seeds with nobody behind them, and that is no fault.
+bool Group::is_only_pod() const {
+  const std::size_t voters = published_.electorate.voters.size();
+  return stateful_set_ && (voters == 0 ? gossip_.self().bootstrap_expect : voters) == 1;
+}
+
+// A member that is in sync and does not vote yet cannot stand in for a voter that is stopped next.
+std::string Group::why_not_counted() const {
+  const GroupState& state = leadership_.state();
+  if (state.electorate.version == 0 || published_.leading || has_left()) return {};
+  if (!config_.standing().caught_up) return "its Redis does not have the cluster's users yet";
+  const bool awaits_vote = !is_voter() && state.electorate.voters.size() < kVotersMax;
+  if (gossip_.self().wants_vote && (state.forgetful || awaits_vote)) return "it does not vote yet";
+  return stateful_set_ ? stateful_set_->machine().why_budget_is_held() : "";
 }
 
 }  // namespace azimuth

@@ -33,7 +33,6 @@ class StatefulSet {
   void close();
 
  private:
-  void log_findings(Instant now);
   void check_stop(Instant now);
 
   Scaling scaling_;

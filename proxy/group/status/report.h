@@ -4,7 +4,9 @@
 // Large because ClusterReport has a member for each field of /status.
 #pragma once
 
+#include <array>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -15,11 +17,13 @@
 #include "health/config/messages.h"
 #include "health/operations/direct_clients.h"
 #include "health/operations/findings.h"
-#include "proxy/group/redis/redis_usage.h"
-#include "proxy/group/status/peer_report.h"
-#include "proxy/group/status/shard_report.h"
-#include "proxy/group/status/sync_report.h"
+#include "health/redis/redis_pilot.h"
+#include "health/replication/catch_up.h"
+#include "health/replication/copy_queue.h"
+#include "proxy/base/shard_counts.h"
 #include "proxy/merge/progress.h"
+#include "proxy/peer/link_traffic.h"
+#include "router/shard_map.h"
 
 namespace azimuth {
 
@@ -69,7 +73,7 @@ struct WishOutcome {
   std::string how;
 };
 
-// Of a member that copies from a source, or did (migration.h).
+// Of a member that copies from a source, or did (takeover/takeover_driver.h).
 struct SourceReport {
   std::string address;
   std::string stage;     // a TakeoverStage, or "over"
@@ -79,6 +83,42 @@ struct SourceReport {
   bool copied = false;   // this member's Redis has a whole copy, and the stage is not "over"
 
   friend bool operator==(const SourceReport&, const SourceReport&) = default;
+};
+
+// Traffic in one direction.
+struct WayReport {
+  std::array<uint64_t, kLinkKinds> plain{}, wire{};  // bytes before and after zstd, by LinkKind
+  double zstd_seconds = 0;
+};
+
+// The traffic on this node's links to one peer, summed over all workers.
+struct PeerReport {
+  std::string node, zone;
+  int64_t packed_links = 0;   // links on which this node compresses
+  int64_t starved_links = 0;  // links on which it lacks the memory to compress
+  int64_t level = 0;          // the highest zstd level of the compressing links; 0 if none
+  uint64_t skipped = 0;       // bytes sent uncompressed because they do not shrink
+  uint64_t passed = 0;        // bytes sent uncompressed for lack of memory
+  WayReport out = {}, in = {};
+};
+
+// Adds one worker's counters to `peers`. New peers are appended in the order of first contact.
+void add_traffic(std::vector<PeerReport>& peers, const LinkTraffic& traffic);
+
+// How replicas catch up: the syncs that this node's Redis has served and received, and the
+// replication backlog that lets a replica avoid a full copy.
+struct SyncsReport {
+  // As a source: the full copies for other replicas, and their totals.
+  std::vector<CopyReport> copies;
+  CopyQueue::Counts given;
+  // As a replica: the sync in progress, or else the last one.
+  CatchUpState state = CatchUpState::kNone;
+  SyncHow how = SyncHow::kFull;
+  std::string source, reason;
+  CopyProgress progress;
+  double seconds = 0;
+  SyncCounts got;  // totals of all syncs received
+  RedisNumbers redis;
 };
 
 // The part of the report that only a node in a cluster has.
@@ -131,6 +171,36 @@ struct FollowReport {
   std::vector<Polled> servers, sentinels;
 };
 
+// The part of the report that only a node in front of a Redis Cluster has.
+struct ShardsReport {
+  struct Server {
+    std::size_t shard = 0;  // an index of `slots`
+    bool primary = false;
+    std::string id, endpoint, address, zone;  // if it has lost its endpoint, the id stands in
+    std::string trouble;  // empty: it is online, as far as the cluster and this node know
+    ShardCounts::Counts counts;
+
+    const char* role() const { return primary ? "primary" : "replica"; }
+  };
+
+  std::vector<std::vector<SlotRange>> slots;    // by shard
+  std::vector<Server> servers;                  // by shard, each primary before its replicas
+  std::size_t slots_served = 0;                 // by primaries without trouble
+  std::string why;                              // not all are; empty if they are
+  std::map<std::string, std::string> troubles;  // by endpoint, also of servers outside the map
+};
+
+// How full a Redis is.
+struct RedisUsage {
+  uint64_t memory_bytes = 0;
+  uint64_t memory_bytes_max = 0;  // 0: no limit
+  uint64_t keys = 0;              // of all databases
+  uint64_t evicted_keys = 0;      // since Redis started
+};
+
+// Reads INFO's default sections. Returns nothing for an error, and for a text without them.
+std::optional<RedisUsage> read_usage(std::string_view info);
+
 // The local Redis, as of the last probe.
 struct RedisFacts {
   std::string address;
@@ -144,6 +214,8 @@ struct RedisFacts {
   int64_t offset = -1;
   std::optional<RedisUsage> usage = {};
 };
+
+using UsageByServer = std::map<std::string, RedisUsage>;  // by endpoint
 
 struct ProcessFacts {
   uint64_t resident_bytes = 0;

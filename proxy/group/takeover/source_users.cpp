@@ -55,7 +55,7 @@ void SourceUsers::copy(const UserRules& users) {
 
 std::vector<std::string> SourceUsers::questions() {
   std::vector all{question_of({"INFO", "server"})};
-  // Once the cluster exists, no user is deleted: one that is no longer owed is the cluster's.
+  // Once the cluster exists, no user is deleted here, because the cluster's record manages them.
   std::erase_if(copied_,
                 [this](auto& user) { return epoch_ != 0 && !wanted_.contains(user.first); });
   sent_ = state_.run_id.empty() ? copied_ : wanted_;
@@ -120,23 +120,16 @@ void SourceUsers::on_round(Instant now, const GroupView& view) {
   }
   try_at_ = now + pause_;
   pause_ = std::min(pause_ + pause_, kRecordPauseMax);
-  drop_recorded();
-  if (view.leading && owes()) take_up_duty();
-}
-
-// The record also lists deleted users, so a user that an operator has deleted does not return.
-void SourceUsers::drop_recorded() {
+  // The record also lists deleted users, so a user that an operator has deleted does not return.
   UserRules left = owed_;
   std::erase_if(left, [&](const auto& user) {
     return config_.record().find({config::Kind::kUser, user.first}) != nullptr;
   });
   owe(left);
-}
-
-// The record takes each user from the primary's Redis, which loses its users when it restarts. So
-// the users are copied once more first.
-void SourceUsers::take_up_duty() {
+  if (!view.leading || !owes()) return;
   if (defective(Defect::kSourceUsersDropped) && epoch_ > 1) return;
+  // The record takes each user from the primary's Redis, which loses its users when it restarts. So
+  // the users are copied once more before record() runs.
   recording_ = true;
   copy(owed_);
 }

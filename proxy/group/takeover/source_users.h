@@ -1,9 +1,11 @@
-// Gives the source's users to the local Redis, and after a takeover to the cluster's record.
+// Copies the source's ACL users to the local Redis. After a takeover, also adds them to the
+// cluster's record of users and settings (health/config).
 //
-// Invariants: from its commit to a takeover, each member keeps the users in data_dir/source.users
-// until its own copy of the record has them all. So whichever member leads can record them, also
-// after a restart and without the source. A user that the record has is never changed here, nor is
-// azimuth's own. Owned by the control thread, and not to be destroyed by `on_news`.
+// Invariants: a member that commits to a takeover saves the users in data_dir/source.users. Each
+// user is "owed", and stays in that file, until the member's copy of the record lists the user. So
+// any primary can record the users, even after a restart and without the source. Neither azimuth's
+// own user nor a recorded user is changed here. Owned by the control thread; `on_news` must not
+// destroy this object.
 #pragma once
 
 #include <uv.h>
@@ -26,12 +28,12 @@ class SourceUsers {
               const StateFile& file, ConfigKeeper& config, std::function<void()> on_news);
   void set_login(const RedisSettings& redis);
 
-  // Begins to give `users` to the local Redis, unless a round is open there.
+  // Starts copying `users` to the local Redis, unless earlier commands still await their replies.
   void copy(const UserRules& users);
-  // Why clients that log in at the source could not at the local Redis; empty if they could.
+  // Why the local Redis would refuse logins that the source accepts; empty if all would work.
   std::string why_logins_fail(const UserRules& users, const RedisSettings& source) const;
 
-  // Saves the users that are to be recorded. Returns false if the disk fails.
+  // Replaces the owed users, on the disk too. Returns false if the disk fails.
   bool owe(const UserRules& users);
   bool owes() const { return !owed_.empty(); }
   // Call in each round of the group.
@@ -39,8 +41,6 @@ class SourceUsers {
 
  private:
   UserRules without_own(UserRules users) const;
-  void drop_recorded();
-  void take_up_duty();
   void record();
   std::vector<std::string> questions();
   void on_replies(const PolledServer::Round& round);
@@ -53,13 +53,13 @@ class SourceUsers {
   PolledServer redis_;
 
   RedisState state_;
-  UserRules wanted_, sent_, copied_;
-  UserRules listed_;     // by the local Redis
-  std::string refusal_;  // of the local Redis
+  UserRules wanted_, sent_, copied_;  // to be copied; in the open request; accepted by Redis
+  UserRules listed_;                  // the local Redis's last ACL LIST
+  std::string refusal_;               // the local Redis's error for a user; empty if none
 
   UserRules owed_;           // as on the disk
-  bool recording_ = false;   // the next round at Redis ends with record()
-  std::uint64_t epoch_ = 0;  // of the last try; 0 before the first primary
+  bool recording_ = false;   // call record() after Redis's next replies
+  std::uint64_t epoch_ = 0;  // of the last attempt to record; 0 before the first primary
   Instant try_at_{};
   Duration pause_{};
 };

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <set>
+#include <sstream>
 #include <tuple>
 #include <utility>
 
@@ -16,8 +17,41 @@ using Weight = config::Difference::Weight;
 
 constexpr Duration kSourcePollEvery = milliseconds(200);
 constexpr Duration kSourceFencedWithin = seconds(2);
+constexpr const char* kSourceMarkOver = "over";
+
+SourceMark load_source_mark(const StateFile& file) {
+  const std::string text = file.read(saved::kSourceMark);
+  if (text == kSourceMarkOver) return {.over = true};
+  SourceMark mark;
+  std::istringstream line(text);
+  line >> mark.address >> mark.members;
+  std::set<std::string> words;
+  for (std::string word; line >> word;) words.insert(word);
+  if (words.contains("committed")) {
+    mark.committed = TakeoverTerms{words.contains("force"), words.contains("without-source"),
+                                   words.contains("keep-source")};
+  }
+  return mark;
+}
+
+Outcome save_source_mark(const StateFile& file, const SourceMark& mark) {
+  if (mark.over) return file.replace(saved::kSourceMark, kSourceMarkOver);
+  std::string text = mark.address + " " + std::to_string(mark.members);
+  if (const std::optional<TakeoverTerms>& terms = mark.committed) {
+    text += " committed";
+    if (terms->force) text += " force";
+    if (terms->without_source) text += " without-source";
+    if (terms->keep_source) text += " keep-source";
+  }
+  return file.replace(saved::kSourceMark, text);
+}
 
 }  // namespace
+
+std::uint32_t founding_members(const Settings& settings, const StateFile& file) {
+  const std::uint32_t written = settings.cluster->bootstrap_expect;
+  return written == 0 && settings.source ? load_source_mark(file).members : written;
+}
 
 TakeoverDriver::TakeoverDriver(uv_loop_t* loop, const Settings& settings, const StateFile& file,
                                Messenger& messenger, MemberRedis& redis, ConfigKeeper& config)
@@ -133,9 +167,8 @@ void TakeoverDriver::watch_cluster(const GroupState& state) {
     terms.keep_source = terms.keep_source || !marked();  // nobody asked to fence another server
     takeover_.resume(terms);
   }
-  const std::vector<const NodeRecord*> nodes = gossip_.nodes();
-  over_ =
-      over_ || state.electorate.version > 0 || std::ranges::any_of(nodes, &NodeRecord::has_state);
+  over_ = over_ || state.electorate.version > 0 ||
+          std::ranges::any_of(gossip_.nodes(), &NodeRecord::has_state);
 }
 
 // Returns true if data_dir says where this member stands. A commit is saved only after the users.
@@ -182,9 +215,8 @@ std::string TakeoverDriver::about_source(const std::string& what) const {
 // A member that has lost its disk must not take an old source for the present one. So it needs to
 // hear that there is no cluster: from all members, or from most if the copying is known to be on.
 std::string TakeoverDriver::why_not_begun(Instant now) const {
-  const std::vector<const NodeRecord*> nodes = gossip_.nodes();
-  const auto present = static_cast<std::size_t>(
-      1 + std::ranges::count_if(nodes, [](auto* each) { return each->member && each->lives(); }));
+  std::size_t present = 1;
+  for (const NodeRecord* each : gossip_.nodes()) present += each->member && each->lives();
   const bool on = marked() || std::ranges::any_of(takeover_.notices(), [](const auto& entry) {
                     return entry.second.stage != TakeoverStage::kWaiting;
                   });
@@ -197,20 +229,17 @@ std::string TakeoverDriver::why_not_begun(Instant now) const {
 
 TakeoverDriver::Hindrance TakeoverDriver::why_not_adopted(Instant now) const {
   if (marked()) return {why_not_begun(now)};
-  if (!watch_->trouble().empty()) {
-    return {about_source(" cannot be asked: " + watch_->trouble()), true};
-  }
+  if (!watch_->trouble().empty()) return at_source(" cannot be asked: " + watch_->trouble());
   if (std::string why = why_not_begun(now); !why.empty()) return {why};
   if (watch_->fenced()) {
-    return {about_source(" refuses writes, as after a takeover: remove [source], or, to copy from "
-                         "it again, send it CONFIG SET min-replicas-to-write 0"),
-            true};
+    return at_source(
+        " refuses writes, as after a takeover: remove [source], or, to copy from "
+        "it again, send it CONFIG SET min-replicas-to-write 0");
   }
   const LocalRedis& local = redis_.control().pilot().facts();
   if (!local.alive || local.loading) return {"waiting for the Redis of " + settings_.node.id};
-  if (local.run_id == watch_->state().run_id) {
-    return {about_source(" is this member's own Redis: remove [source]"), true};
-  }
+  if (local.run_id == watch_->state().run_id)
+    return at_source(" is this member's own Redis: remove [source]");
   if (local.empty || local.replid == watch_->state().replid) return {};
   return {"the Redis of " + settings_.node.id +
           " holds other data, which a copy of the source would wipe: start it empty"};
@@ -224,18 +253,15 @@ TakeoverDriver::Hindrance TakeoverDriver::why_not_following(Instant now) const {
   if (voted_) return {};
   const LocalRedis& local = redis_.control().pilot().facts();
   const RedisState& source = watch_->state();
-  if (!watch_->trouble().empty()) {
-    return {about_source(" cannot be asked: " + watch_->trouble()), true};
-  }
-  if (const std::string unfit = why_not_loaded(); !unfit.empty()) {
-    return {about_source(" cannot be copied: " + unfit), true};
-  }
+  if (!watch_->trouble().empty()) return at_source(" cannot be asked: " + watch_->trouble());
+  if (const std::string unfit = why_not_loaded(); !unfit.empty())
+    return at_source(" cannot be copied: " + unfit);
   if (!local.trouble.empty()) return {local.trouble};
   if (!local.alive) return {"its Redis does not answer"};
   if (!tunnel_.refusal().empty()) {
     const char* const advice =
         "allow it PSYNC and REPLCONF, or remove [source] and use azimuth restore";
-    return {about_source(" refuses PSYNC (" + tunnel_.refusal() + "): " + advice), true};
+    return at_source(" refuses PSYNC (" + tunnel_.refusal() + "): " + advice);
   }
   if (local.diverged) {
     return {"its Redis has failed to apply a write: make it like the source, and start it empty"};
@@ -247,8 +273,8 @@ TakeoverDriver::Hindrance TakeoverDriver::why_not_following(Instant now) const {
   return {lags ? "its Redis is far behind the source" : ""};
 }
 
-// What health/leadership/membership.cpp asks of the first ballot, and that nobody who forwards is
-// left out.
+// Checks the conditions for the first ballot, as in health/leadership/founding.cpp. Also checks
+// that the ballot would leave out no member that forwards to the source.
 std::string TakeoverDriver::why_no_ballot() const {
   std::vector<std::string> away, left;
   const std::size_t expected = gossip_.self().bootstrap_expect;
@@ -377,7 +403,9 @@ void TakeoverDriver::on_end(std::uint64_t attempt, const ParsedReply& clients, b
     }
   }
   const RedisState& source = watch_->state();
-  takeover_.on_end(attempt, source.replid, defective(Defect::kSourceEndIgnored) ? 0 : static_cast<std::uint64_t>(source.offset));
+  takeover_.on_end(
+      attempt, source.replid,
+      defective(Defect::kSourceEndIgnored) ? 0 : static_cast<std::uint64_t>(source.offset));
 }
 
 // The source is fenced only once the cluster serves, so a takeover that fails leaves it as it was.

@@ -22,13 +22,28 @@
 #include "proxy/group/network/messenger.h"
 #include "proxy/group/redis/member_redis.h"
 #include "proxy/group/status/report.h"
-#include "proxy/group/takeover/source_mark.h"
 #include "proxy/group/takeover/source_tunnel.h"
 #include "proxy/group/takeover/source_users.h"
 #include "proxy/group/takeover/source_watch.h"
 #include "router/topology.h"
 
 namespace azimuth {
+
+// What a member that copies from a source keeps of that in its data_dir, as one line:
+//
+//   ADDRESS MEMBERS [committed [force] [without-source] [keep-source]]   or, in the end,   over
+struct SourceMark {
+  std::string address = {};                     // of the source being copied; empty: none
+  std::uint32_t members = 0;                    // the bootstrap_expect that it copies with
+  std::optional<TakeoverTerms> committed = {};  // agreed to a takeover, and may have voted
+  bool over = false;                            // there is a cluster
+
+  friend bool operator==(const SourceMark&, const SourceMark&) = default;
+};
+
+// The bootstrap_expect in force. A member that has begun to copy goes on when the setting is made
+// 0, so that 0 stops only one that has lost its data_dir.
+std::uint32_t founding_members(const Settings& settings, const StateFile& file);
 
 class TakeoverDriver {
  public:
@@ -90,6 +105,7 @@ class TakeoverDriver {
   void finish(Instant now, const GroupView& view);
   std::string text(const Takeover::Sight& seen) const;
   std::string about_source(const std::string& what) const;
+  Hindrance at_source(const std::string& what) const { return {about_source(what), true}; }
 
   Settings settings_;
   const StateFile& file_;

@@ -1,9 +1,10 @@
-#include "proxy/group/status/peer_report.h"
+#include "proxy/group/status/report.h"
 
 #include <algorithm>
 
-namespace azimuth {
+#include "session/info_fields.h"
 
+namespace azimuth {
 namespace {
 
 void add_direction(WayReport& to, const WayTraffic& way) {
@@ -19,14 +20,10 @@ void add_direction(WayReport& to, const WayTraffic& way) {
 void add_traffic(std::vector<PeerReport>& peers, const LinkTraffic& traffic) {
   for (size_t i = 0; i < traffic.size(); ++i) {
     const PeerTraffic& each = traffic.at(i);
-    auto to = std::find_if(peers.begin(), peers.end(), [&](const PeerReport& known) {
+    auto to = std::ranges::find_if(peers, [&](const PeerReport& known) {
       return known.node == each.node && known.zone == each.zone;
     });
-    if (to == peers.end()) {
-      to = peers.insert(to, PeerReport{});
-      to->node = each.node;
-      to->zone = each.zone;
-    }
+    if (to == peers.end()) to = peers.insert(to, {.node = each.node, .zone = each.zone});
     const int64_t packed = each.packed.get();
     to->packed_links += packed;
     if (packed > 0) to->level = std::max(to->level, each.level.get());
@@ -36,6 +33,13 @@ void add_traffic(std::vector<PeerReport>& peers, const LinkTraffic& traffic) {
     add_direction(to->out, each.out);
     add_direction(to->in, each.in);
   }
+}
+
+std::optional<RedisUsage> read_usage(std::string_view info) {
+  const InfoFields fields(info);
+  const RedisUsage usage{fields.number("used_memory"), fields.number("maxmemory"), fields.keys(),
+                         fields.number("evicted_keys")};
+  return usage.memory_bytes != 0 ? std::optional(usage) : std::nullopt;
 }
 
 }  // namespace azimuth
