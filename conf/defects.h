@@ -95,7 +95,6 @@ enum class Defect : std::uint8_t {
   kStandbysNotAwaited,     // a Redis is promoted before the subscribers have moved to it
   kTailOverwritten,        // a former primary follows before its own writes are saved
   kPledgeIgnored,          // a node that has pledged to leave still elects
-  kSourceEndIgnored,       // a takeover does not wait for the source's last writes
 };
 
 #ifdef AZIMUTH_DEFECTS

@@ -17,7 +17,7 @@ from netns import PlacedCluster, PlacedRedis
 from cluster import Cluster
 from harness import Stage, only_azimuth, wait_until
 from load import Loops
-from rotation import Counter
+from rotation import Counter, give_key
 
 FENCE = "min-replicas-to-write"
 FOUND = {"min-replicas-max-lag": "7", "repl-backlog-size": "2000000", "repl-backlog-ttl": "1234",
@@ -296,6 +296,23 @@ def it_takes_both_logins_and_the_nodes_can_form_a_cluster_again(stage: Stage) ->
             node.start()
         assert cluster.wait_whole() is primary
         assert ask(replica, "GET", "key", password="sesame") == b"value"
+
+
+@only_azimuth
+def the_former_login_outlives_a_change_of_the_cluster_key(stage: Stage) -> None:
+    with Cluster(stage, members=1, start=False, redis=("--requirepass", "sesame", "--masterauth", "earlier")) as cluster:
+        node = cluster.nodes[0]
+        node.redis_text = 'password = "sesame"'
+        give_key(node, "1" * 64)
+        node.start()
+        wait_until(lambda: node.get("/readyz/synced")[0] == 200, 40, "a cluster")
+        give_key(node, "2" * 64)
+        wait_until(lambda: node.events("key_retired"), 60, "the end of the old key")
+        node.end()
+        node.start()
+        wait_told(stage, node, env={"REDISCLI_AUTH": "sesame"})
+        succeeds(leave(stage, node, "--yes", env={"REDISCLI_AUTH": "sesame"}), "primary at")
+        assert setting(node, "masterauth", password="sesame") == "earlier"
 
 
 @only_azimuth

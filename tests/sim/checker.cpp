@@ -243,8 +243,8 @@ void Checker::on_ready(std::size_t index, std::uint64_t epoch) {
     first_ = redis->data();
     for (const WriteId id : of_source_) check_source(index, id);
   }
-  mind_backup(index, epoch, redis->data());
   world_.history.on_leader(epoch, redis->data());
+  mind_backup(index, epoch, redis->data());
   // All that older epochs ever acknowledge must be in here.
   if (epoch == *ready_.rbegin()) newest_ = redis->data();
   world_.trace(index, "leads epoch " + std::to_string(epoch) + " with " +
@@ -319,7 +319,8 @@ void Checker::mind_backup(std::size_t node, std::uint64_t epoch, const DataSet& 
   }
   if (restorer_) return;
   restorer_ = node;
-  for (Write& write : writes_) write.forgiven = write.forgiven || write.epoch != 0;
+  for (WriteId id = 1; id < writes_.size(); ++id)
+    writes_[id].forgiven |= writes_[id].epoch != 0 || first_.holds(id);
   for (const WriteId id : backup_.values) on_executed(node, id, epoch, {});
 }
 

@@ -100,17 +100,16 @@ constexpr auto kRows = std::to_array<Row>({
     {Defect::kWatchForgotten, "watch_forgotten", "switchovers_go_unnoticed", 1},
     {Defect::kCacheKept, "cache_kept", "switchovers_go_unnoticed", 1},
     {Defect::kCursorBelieved, "cursor_believed", "switchovers_go_unnoticed", 1},
-    {Defect::kSourceUsersDropped, "source_users_dropped", "takeover_and_another", 1},
-    {Defect::kRestoreNotCounted, "restore_not_counted", "restore_and_switchover", 1},
-    {Defect::kFoundNotResealed, "found_not_resealed", "key_change_and_leave", 1},
-    {Defect::kSafeBeforeFirstCopy, "safe_before_first_copy", "restore_and_switchover", 1},
-    {Defect::kSentUnsaved, "sent_unsaved", "cluster", 1},
+    {Defect::kSourceUsersDropped, "source_users_dropped", "first_primary_dies", 1},
+    {Defect::kRestoreNotCounted, "restore_not_counted", "primary_moves_during_restore", 1},
+    {Defect::kFoundNotResealed, "found_not_resealed", "leave_follows_key_change", 1},
+    {Defect::kSafeBeforeFirstCopy, "safe_before_first_copy", "backup_is_read_at_once", 1},
+    {Defect::kSentUnsaved, "sent_unsaved", "full_disk_at_an_election", 1},
     {Defect::kLeaseNotDropped, "lease_not_dropped", "hand_overs", 1},
     {Defect::kLeadsWithoutUsers, "leads_without_users", "one_lacks_a_user", 1},
     {Defect::kStandbysNotAwaited, "standbys_not_awaited", "switchovers_go_unnoticed", 1},
     {Defect::kTailOverwritten, "tail_overwritten", "one_changes_sides", 1},
-    {Defect::kPledgeIgnored, "pledge_ignored", "leave_and_another", 1},
-    {Defect::kSourceEndIgnored, "source_end_ignored", "takeover_and_another", 1},
+    {Defect::kPledgeIgnored, "pledge_ignored", "primary_leaves_alone", 1},
 });
 
 // A group that only hangs has not shown what the defect does.

@@ -16,6 +16,13 @@ constexpr const char* kOtherRegion = "far";
 
 config::Name source_user() { return {config::Kind::kUser, "app"}; }
 
+void must_end(Stage& stage, const std::function<bool()>& has_ended, const std::string& otherwise) {
+  if (!stage.wait_for(kProcedureEndsWithin, has_ended) && stage.going())
+    stage.world.fail(0, "liveness", otherwise + ": " + stage.world.why_not_whole());
+}
+
+}  // namespace
+
 Procedure any_procedure(Random& random, std::optional<Procedure> first) {
   for (;;) {
     const auto drawn = static_cast<Procedure>(random.below(kProcedureNames.size()));
@@ -23,10 +30,10 @@ Procedure any_procedure(Random& random, std::optional<Procedure> first) {
   }
 }
 
-void plan_procedures(Plan& plan, Random& random, Procedure first, Procedure second) {
+void plan_procedures(Plan& plan, Random& random, Procedure first, Procedure second, bool five) {
   plan.procedures = {first, second};
   const auto has = [&](Procedure each) { return each == first || each == second; };
-  const bool five = has(Procedure::kRegionMove) || random.chance(0.3);
+  five = five || has(Procedure::kRegionMove) || random.chance(0.3);
   const std::size_t members = five ? 5 : has(Procedure::kScaling) ? 4 : 3;
   plan.machines.resize(members + (random.chance(0.3) ? 1 : 0));
   plan.weather.delay = random.mostly_little(us(50), ms(5));
@@ -49,32 +56,9 @@ void plan_procedures(Plan& plan, Random& random, Procedure first, Procedure seco
   }
 }
 
-void must_end(Stage& stage, const std::function<bool()>& has_ended, const std::string& otherwise) {
-  if (!stage.wait_for(kProcedureEndsWithin, has_ended) && stage.going())
-    stage.world.fail(0, "liveness", otherwise + ": " + stage.world.why_not_whole());
-}
-
-}  // namespace
-
 void any_two_procedures(Plan& plan, Random& random) {
   const Procedure first = any_procedure(random, {});
   plan_procedures(plan, random, first, any_procedure(random, first));
-}
-
-void takeover_and_another(Plan& plan, Random& random) {
-  plan_procedures(plan, random, Procedure::kTakeover, any_procedure(random, Procedure::kTakeover));
-}
-
-void restore_and_switchover(Plan& plan, Random& random) {
-  plan_procedures(plan, random, Procedure::kRestore, Procedure::kSwitchover);
-}
-
-void key_change_and_leave(Plan& plan, Random& random) {
-  plan_procedures(plan, random, Procedure::kKeyChange, Procedure::kLeave);
-}
-
-void leave_and_another(Plan& plan, Random& random) {
-  plan_procedures(plan, random, Procedure::kLeave, any_procedure(random, Procedure::kLeave));
 }
 
 void run_procedures(Stage& stage) { stage.world.procedures.play(stage); }
@@ -93,8 +77,7 @@ std::size_t Procedures::any_member() {
 
 // --- the course of a run -------------------------------------------------------------------------
 
-// The second procedure and the faults come in any order, each at some step of what is under way.
-void Procedures::play(Stage& stage) {
+void Procedures::play(Stage& stage, const std::function<void()>& course) {
   Random& random = world_.random;
   if (world_.plan.has_source) {
     world_.server(world_.source()).users.execute(command_that_sets(source_user(), 0));
@@ -105,16 +88,7 @@ void Procedures::play(Stage& stage) {
   }
   if (has(Procedure::kRestore) && random.chance(0.4)) stage.set_writing(false);
   begin(world_.plan.procedures[0], stage);
-  if (world_.plan.procedures[0] == Procedure::kKeyChange && random.chance(0.5))
-    stage.pass(seconds_of(16));  // the former key is retired
-  const std::uint64_t events = 1 + random.below(3), second = random.below(events);
-  for (std::uint64_t event = 0; event < events && stage.going(); ++event) {
-    const std::uint64_t step = steps_ + static_cast<std::uint64_t>(random.mostly_little(1, 60));
-    const auto has_come = [&] { return steps_ >= step; };
-    stage.wait_for(seconds_of(2), has_come, us(100));
-    if (random.chance(0.4)) stage.pass(random.mostly_little(0, ms(1500)));
-    event == second ? begin(world_.plan.procedures[1], stage) : break_something(stage);
-  }
+  course ? course() : draw_course(stage);
   stage.pass(seconds_of(5));
   stage.set_writing(true);
   stage.faults.heal();
@@ -125,6 +99,21 @@ void Procedures::play(Stage& stage) {
   must_end(stage, have_ended, "a procedure does not end");
   stage.has_ended = leaver_.judge(stage);
   if (!stage.has_ended && away_) scale_up_again(stage);
+}
+
+// The second procedure and the faults come in any order, each at some step of what is under way.
+void Procedures::draw_course(Stage& stage) {
+  Random& random = world_.random;
+  if (world_.plan.procedures[0] == Procedure::kKeyChange && random.chance(0.5))
+    stage.pass(seconds_of(16));  // the former key is retired
+  const std::uint64_t events = 1 + random.below(3), second = random.below(events);
+  for (std::uint64_t event = 0; event < events && stage.going(); ++event) {
+    const std::uint64_t step = steps_ + static_cast<std::uint64_t>(random.mostly_little(1, 60));
+    const auto has_come = [&] { return steps_ >= step; };
+    stage.wait_for(seconds_of(2), has_come, us(100));
+    if (random.chance(0.4)) stage.pass(random.mostly_little(0, ms(1500)));
+    event == second ? begin(world_.plan.procedures[1], stage) : break_something(stage);
+  }
 }
 
 void Procedures::begin(Procedure procedure, Stage& stage) {

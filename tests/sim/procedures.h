@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 
@@ -17,19 +18,22 @@ class World;
 
 constexpr const char* kStatefulSet = "p";
 
-// Each draws two procedures, of which some are given, and a cluster that they can run in.
+// Draws a procedure, which may follow `first` if that is given.
+Procedure any_procedure(Random& random, std::optional<Procedure> first);
+// Plans a cluster that both can run in. `five`: it has five members, which is otherwise drawn.
+void plan_procedures(Plan& plan, Random& random, Procedure first, Procedure second,
+                     bool five = false);
 void any_two_procedures(Plan& plan, Random& random);
-void takeover_and_another(Plan& plan, Random& random);
-void restore_and_switchover(Plan& plan, Random& random);
-void key_change_and_leave(Plan& plan, Random& random);
-void leave_and_another(Plan& plan, Random& random);
 void run_procedures(Stage& stage);
 
 class Procedures {
  public:
   explicit Procedures(World& world) : world_(world), restorer_(world), leaver_(world) {}
 
-  void play(Stage& stage);
+  // Begins the plan's first procedure, runs `course`, and waits for all to end. Without a course,
+  // the second procedure and the faults are drawn.
+  void play(Stage& stage, const std::function<void()>& course = {});
+  void begin(Procedure procedure, Stage& stage);
   // Once the cluster is whole again.
   void judge(Stage& stage);
 
@@ -45,7 +49,7 @@ class Procedures {
   bool is_away(std::size_t machine) const { return away_ == machine; }
 
  private:
-  void begin(Procedure procedure, Stage& stage);
+  void draw_course(Stage& stage);
   void break_something(Stage& stage);
   void take_over();
   void change_key(std::size_t machine);

@@ -6,6 +6,7 @@
 #include "tests/sim/habit_scenarios.h"
 #include "tests/sim/lost_scenarios.h"
 #include "tests/sim/member_scenarios.h"
+#include "tests/sim/procedure_scenarios.h"
 #include "tests/sim/region_scenarios.h"
 #include "tests/sim/split_scenarios.h"
 #include "tests/sim/tree_scenarios.h"
@@ -113,6 +114,14 @@ void leader_dies(Stage& stage) {
   stage.faults.crash_machine(cast->leader, seconds_of(4), false);
   stage.other_leads(cast->leader);
   stage.pass(seconds_of(1));
+}
+
+void full_disk_at_an_election(Stage& stage) {
+  const auto cast = stage.cast();
+  if (!cast) return;
+  for (const std::size_t each : cast->others) stage.faults.fill_disk(each, seconds_of(3));
+  stage.faults.crash_node(cast->leader, seconds_of(4));
+  stage.pass(seconds_of(4));
 }
 
 void leader_is_cut_off(Stage& stage) {
@@ -413,11 +422,10 @@ void replicas_restart(Stage& stage) {
   }
 }
 
-}  // namespace
-
-const std::vector<Scenario>& scenarios() {
-  static const std::vector<Scenario> all = {
+std::vector<Scenario> fault_scenarios() {
+  return {
       {"leader_dies", 3, far, leader_dies},
+      {"full_disk_at_an_election", 3, near, full_disk_at_an_election},
       {"leader_is_cut_off", 3, near, leader_is_cut_off},
       {"one_lags", 3, near, one_lags},
       {"one_lags_and_one_forgets", 3, near_without_disks, one_lags_and_one_forgets},
@@ -497,12 +505,17 @@ const std::vector<Scenario>& scenarios() {
       {"user_is_on_one_disk", 4, with_users, user_is_on_one_disk},
       {"user_is_changed_directly", 4, with_users, user_is_changed_directly},
       {"chaos_with_users", 0, any_world_with_users, chaos_with_users},
-      {"any_two_procedures", 6, any_two_procedures, run_procedures},
-      {"takeover_and_another", 6, takeover_and_another, run_procedures},
-      {"restore_and_switchover", 6, restore_and_switchover, run_procedures},
-      {"key_change_and_leave", 6, key_change_and_leave, run_procedures},
-      {"leave_and_another", 6, leave_and_another, run_procedures},
   };
+}
+
+}  // namespace
+
+const std::vector<Scenario>& scenarios() {
+  static const std::vector<Scenario> all = [] {
+    std::vector<Scenario> both = fault_scenarios();
+    std::ranges::copy(procedure_scenarios(), std::back_inserter(both));
+    return both;
+  }();
   return all;
 }
 

@@ -118,7 +118,7 @@ void SourceWatch::compare(const config::Startup& local) {
 }
 
 void SourceWatch::on_source_trouble(Contact contact, const std::string& why) {
-  trouble_ = why;
+  const std::string before = std::exchange(trouble_, why);
   startup_sign_.clear();  // the answer to that question may be lost
   const RedisRefusal refusal = refusal_of(why);
   if (refusal == RedisRefusal::kNoPerm) {
@@ -129,7 +129,8 @@ void SourceWatch::on_source_trouble(Contact contact, const std::string& why) {
              (why.find("Redis") != std::string::npos || why.find("reset") != std::string::npos)) {
     trouble_ += ": if it wants TLS, write rediss:// in source.address";
   }
-  hooks_.on_news();
+  // Each poll of a silent source reports the trouble again, and news may cause the next poll.
+  if (trouble_ != before) hooks_.on_news();
 }
 
 std::vector<std::uint16_t> SourceWatch::own_ports() const {

@@ -6,7 +6,6 @@
 #include <tuple>
 #include <utility>
 
-#include "conf/defects.h"
 #include "health/leadership/choice.h"
 #include "proxy/base/log.h"
 
@@ -403,9 +402,7 @@ void TakeoverDriver::on_end(std::uint64_t attempt, const ParsedReply& clients, b
     }
   }
   const RedisState& source = watch_->state();
-  takeover_.on_end(
-      attempt, source.replid,
-      defective(Defect::kSourceEndIgnored) ? 0 : static_cast<std::uint64_t>(source.offset));
+  takeover_.on_end(attempt, source.replid, static_cast<std::uint64_t>(source.offset));
 }
 
 // The source is fenced only once the cluster serves, so a takeover that fails leaves it as it was.

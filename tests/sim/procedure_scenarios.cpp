@@ -1,0 +1,100 @@
+#include "tests/sim/procedure_scenarios.h"
+
+#include "tests/sim/procedures.h"
+
+namespace azimuth::sim {
+namespace {
+
+template <Procedure kFirst>
+void with_any_other(Plan& plan, Random& random) {
+  plan_procedures(plan, random, kFirst, any_procedure(random, kFirst));
+}
+
+template <Procedure kFirst, Procedure kSecond>
+void with_both(Plan& plan, Random& random) {
+  plan_procedures(plan, random, kFirst, kSecond);
+}
+
+void with_slow_copies(Plan& plan, Random& random) {
+  plan_procedures(plan, random, Procedure::kRestore, Procedure::kSwitchover, true);
+  plan.copies_take = seconds_of(1);
+}
+
+std::optional<std::size_t> await_leader_after(Stage& stage, std::uint64_t epoch) {
+  std::optional<std::size_t> found;
+  const auto leads = [&] {
+    for (std::size_t i = 0; i < stage.world.size(); ++i) {
+      if (const GroupView& view = stage.world.node(i).view(); view.leading && view.epoch > epoch)
+        found = i;
+    }
+    return found.has_value();
+  };
+  stage.wait_for(seconds_of(15), leads, us(100));
+  return found;
+}
+
+// Nobody has recorded the source's users yet.
+void first_primary_dies(Stage& stage) {
+  stage.world.procedures.play(stage, [&] {
+    if (const auto first = await_leader_after(stage, 0))
+      stage.faults.crash_node(*first, seconds_of(3));
+  });
+}
+
+// The primary moves to the first member that has a copy, while three others have none.
+void primary_moves_during_restore(Stage& stage) {
+  stage.world.procedures.play(stage, [&] {
+    stage.set_writing(true);
+    const auto restored = await_leader_after(stage, 100);
+    if (!restored) return;
+    Node& node = stage.world.node(*restored);
+    stage.wait_for(seconds_of(5), [&] {
+      node.switch_over("");
+      return !node.view().leading;
+    });
+  });
+}
+
+// Clients only read, so that nothing but a `strong` read can show the backup too early.
+void backup_is_read_at_once(Stage& stage) {
+  stage.world.procedures.play(stage, [&] { stage.set_writing(false); });
+}
+
+void leave_follows_key_change(Stage& stage) {
+  stage.world.procedures.play(stage, [&] {
+    stage.pass(seconds_of(16));  // the former key is retired
+    stage.world.procedures.begin(Procedure::kLeave, stage);
+  });
+}
+
+// The others have pledged, and do not hear of the primary's decision.
+void primary_leaves_alone(Stage& stage) {
+  World& world = stage.world;
+  world.procedures.play(stage, [&] {
+    const auto primary = world.leader();
+    const auto has_left = [&] { return world.procedures.leaver().has_left(); };
+    if (!primary || !stage.wait_for(seconds_of(10), has_left, us(20))) return;
+    stage.faults.isolate(*primary, seconds_of(4));
+    if (stage.other_leads(*primary, seconds_of(4)))
+      world.fail(*primary, "I2", "has left as the primary, and the others elect another");
+  });
+}
+
+}  // namespace
+
+std::vector<Scenario> procedure_scenarios() {
+  using enum Procedure;
+  return {
+      {"any_two_procedures", 6, any_two_procedures, run_procedures},
+      {"takeover_and_another", 6, with_any_other<kTakeover>, run_procedures},
+      {"restore_and_another", 6, with_any_other<kRestore>, run_procedures},
+      {"leave_and_another", 6, with_any_other<kLeave>, run_procedures},
+      {"first_primary_dies", 6, with_both<kTakeover, kSwitchover>, first_primary_dies},
+      {"primary_moves_during_restore", 6, with_slow_copies, primary_moves_during_restore},
+      {"backup_is_read_at_once", 6, with_slow_copies, backup_is_read_at_once},
+      {"leave_follows_key_change", 6, with_both<kKeyChange, kLeave>, leave_follows_key_change},
+      {"primary_leaves_alone", 6, with_both<kLeave, kSwitchover>, primary_leaves_alone},
+  };
+}
+
+}  // namespace azimuth::sim
