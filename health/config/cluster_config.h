@@ -131,6 +131,7 @@ class ClusterConfig {
   // This node leads, and its notes name a difference.
   bool members_differ() const;
   const Record& record() const { return store_.record; }
+  bool is_record_saved() const { return store_.saved() == record().version(); }
 
  private:
   struct Follower {

@@ -308,7 +308,11 @@ def the_former_login_outlives_a_change_of_the_cluster_key(stage: Stage) -> None:
         wait_until(lambda: node.get("/readyz/synced")[0] == 200, 40, "a cluster")
         give_key(node, "2" * 64)
         wait_until(lambda: node.events("key_retired"), 60, "the end of the old key")
+        node.kill()
+        node.start()
+        wait_until(lambda: node.get("/readyz/synced")[0] == 200, 40, "its return")
         node.end()
+        give_key(node, "3" * 64)  # nothing opens the file now
         node.start()
         wait_told(stage, node, env={"REDISCLI_AUTH": "sesame"})
         succeeds(leave(stage, node, "--yes", env={"REDISCLI_AUTH": "sesame"}), "primary at")

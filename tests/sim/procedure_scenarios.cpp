@@ -63,6 +63,9 @@ void backup_is_read_at_once(Stage& stage) {
 void leave_follows_key_change(Stage& stage) {
   stage.world.procedures.play(stage, [&] {
     stage.pass(seconds_of(16));  // the former key is retired
+    stage.faults.crash_node(stage.world.random.below(3), ms(10));
+    stage.pass(seconds_of(1));
+    stage.cast();
     stage.world.procedures.begin(Procedure::kLeave, stage);
   });
 }

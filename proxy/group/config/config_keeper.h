@@ -83,6 +83,7 @@ class ConfigKeeper {
   const Standing& standing() const { return standing_; }
   std::vector<config::Note> notes() const;
   const config::Record& record() const { return machine_->record(); }
+  bool is_record_saved() const { return machine_->is_record_saved(); }
 
  private:
   void run_round(Instant now);

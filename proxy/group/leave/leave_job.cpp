@@ -100,8 +100,6 @@ class LeaveJob {
     }
     restore(true);
     set(kFenceSetting, with_.found[kFenceSetting]);
-    if (!with_.found.contains(kSecretSetting) && !with_.redis.password.empty())
-      tell("masteruser and masterauth keep azimuth's login, since the former one is not on file");
     rewrite();
     const std::string at = plan_.port == 0 ? to_string(with_.redis.address) : plan_.address();
     lines_ = with_.node + ": primary at " + at + "\n" + lines_;
@@ -263,47 +261,40 @@ FoundSettings::FoundSettings(const StateFile& file, KeyChange& keys)
   for (WireReader in(bytes); !in.at_end();) {
     const std::string_view name = in.text(kFoundTextBytesMax);
     const std::string_view value = in.text(kFoundTextBytesMax);
-    if (in.ok()) stored_.emplace(name, value);
+    if (in.ok()) values_.emplace(name, value);
   }
-  if (keys.in_force()->accepted.size() > 1) reseal();
+  const auto sealed = values_.extract(kSecretSetting);
+  if (!sealed) return;
+  if (std::optional<std::string> secret = cipher_.open(sealed.mapped())) {
+    values_[kSecretSetting] = std::move(*secret);
+    if (keys.in_force()->accepted.size() > 1) reseal();
+  } else {
+    // The key was replaced while the node was stopped. An orderly stop has put the login back into
+    // Redis, so both of its parts are read from there again.
+    values_.erase("masteruser");
+  }
 }
 
 void FoundSettings::reseal() {
-  const RedisValues plain = values();
-  if (!plain.contains(kSecretSetting) || defective(Defect::kFoundNotResealed)) return;
-  stored_[kSecretSetting] = cipher_.seal(plain.at(kSecretSetting));
-  save();
+  if (values_.contains(kSecretSetting) && !defective(Defect::kFoundNotResealed)) save();
 }
 
 void FoundSettings::add(const RedisValues& seen) {
-  const std::size_t before = stored_.size();
-  for (const auto& [name, value] : seen) {
-    if (!stored_.contains(name))
-      stored_[name] = name == kSecretSetting ? cipher_.seal(value) : value;
-  }
-  if (stored_.size() != before || unsaved_) save();
+  const std::size_t before = values_.size();
+  values_.insert(seen.begin(), seen.end());
+  if (values_.size() != before || unsaved_) save();
 }
 
 void FoundSettings::save() {
   WireWriter out;
-  for (const auto& [name, value] : stored_) {
+  for (const auto& [name, value] : values_) {
     out.text(name);
-    out.text(value);
+    out.text(name == kSecretSetting ? cipher_.seal(value) : value);
   }
   const Outcome saved = file_.replace(saved::kFoundSettings, out.bytes());
   if (!std::exchange(unsaved_, !saved.ok()) && unsaved_) {
     log_warning("redis_settings_not_saved", {{"reason", saved.error().message}});
   }
-}
-
-RedisValues FoundSettings::values() const {
-  RedisValues values = stored_;
-  if (const auto sealed = values.extract(kSecretSetting)) {
-    std::optional<std::string> secret = cipher_.open(sealed.mapped());
-    if (secret) values[kSecretSetting] = std::move(*secret);
-    if (!secret) values.erase("masteruser");  // useless with another user's password
-  }
-  return values;
 }
 
 }  // namespace azimuth

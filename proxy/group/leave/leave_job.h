@@ -30,8 +30,7 @@ class FoundSettings {
   // Saves those of `seen` that the file lacks, and waits for the disk. Call before Redis is
   // changed.
   void add(const RedisValues& seen);
-  // Lacks masteruser and masterauth if the node no longer has the key that encrypted the latter.
-  RedisValues values() const;
+  const RedisValues& values() const { return values_; }
 
  private:
   void reseal();
@@ -39,7 +38,7 @@ class FoundSettings {
 
   const StateFile& file_;
   const config::Cipher cipher_;
-  RedisValues stored_;
+  RedisValues values_;
   bool unsaved_ = false;
 };
 

@@ -112,7 +112,7 @@ bool SourceUsers::owe(const UserRules& users) {
 }
 
 void SourceUsers::on_round(Instant now, const GroupView& view) {
-  if (!owes() || !view.leader_ready) return;
+  if (!owes() || !view.leader_ready || !config_.is_record_saved()) return;
   if (std::exchange(epoch_, view.epoch) != view.epoch) {
     pause_ = kRecordPauseMin;
   } else if (now < try_at_) {

@@ -175,7 +175,7 @@ bool TakeoverDriver::keep_mark() {
   SourceMark wanted{report_.address, gossip_.self().bootstrap_expect, std::nullopt, over_};
   if (takeover_.committed()) wanted.committed = takeover_.own().terms;
   const bool commits = wanted.committed.has_value();
-  if (commits != mark_.committed.has_value() &&
+  if (commits != mark_.committed.has_value() && (commits || !over_) &&
       !users_->owe(commits ? watch_->users() : UserRules{})) {
     return false;
   }
@@ -425,7 +425,7 @@ void TakeoverDriver::finish(Instant now, const GroupView& view) {
     const bool lacks_users = voted_ && watch_->users().empty();
     const bool lacks_fence = !terms.keep_source && !watch_->fence_result();
     if ((lacks_users || lacks_fence) && now < fence_by_) return watch_->poll();
-    if (voted_ && !lacks_users) users_->owe(watch_->users());
+    if (voted_ && !lacks_users && !users_->owes()) users_->owe(watch_->users());
     const std::string why = watch_->fence_result().value_or("it does not answer");
     report_.text = about_source(
         terms.keep_source ? " still takes writes, which the cluster does not get"
