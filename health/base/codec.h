@@ -1,12 +1,13 @@
-// One description of each message for both directions. A type lists its fields once, in a function
-// of the type's own namespace (not an anonymous one), which runs with an Encoder or a Decoder:
+// Encodes and decodes a message from one list of its fields. A type lists its fields in a function
+// fields(), which takes an Encoder or a Decoder. That function must be in the type's own namespace,
+// not in an anonymous one:
 //
 //   void fields(auto& codec, MaybeConst<Pong> auto& m) {
 //     codec(m.epoch, m.position), codec.text(m.why, kReasonBytesMax);
 //     if (codec.more()) codec(m.added_later);
 //   }
 //
-// Invariants: a Decoder enforces each `most`, and skips bytes that a newer release has appended.
+// Invariants: a Decoder enforces each `most` limit, and skips bytes that a newer release appended.
 // wire.h defines the bytes, and tests/proxy/wire_formats.txt pins them. Pure.
 #pragma once
 
@@ -29,7 +30,7 @@ namespace azimuth {
 template <class M, class T>
 concept MaybeConst = std::same_as<std::remove_const_t<M>, T>;
 
-// Decoder explains the operations.
+// The operations are documented in Decoder, below.
 struct Encoder {
   WireWriter& out;
 
@@ -90,10 +91,10 @@ struct Decoder {
     value = static_cast<T>(read);
   }
   void text(std::string& value, std::size_t most) { value = in.text(most); }
-  // As text(), but the encoder cuts a longer text.
+  // As text(), but the encoder truncates a text that is longer than `most`.
   void clipped(std::string& value, std::size_t most) { text(value, most); }
-  // A count and the elements of a vector, set or map. `each` describes one element, and may be the
-  // codec itself.
+  // A count, then the elements of a vector, set or map. `each` encodes or decodes one element, and
+  // may be the codec itself.
   template <class List>
   void list(List& values, std::uint64_t most, auto each) {
     values.clear();
@@ -103,7 +104,8 @@ struct Decoder {
       values.insert(values.end(), std::move(value));
     }
   }
-  // A value behind its length, so that the value can grow. Returns false if the value is malformed.
+  // A value with a length prefix, so that a later release can extend the value. Returns false if
+  // the value is malformed.
   bool block(auto& value, std::size_t most) {
     WireReader inner = in.block(most);
     Decoder{inner}(value);
@@ -114,9 +116,10 @@ struct Decoder {
     if (in.boolean()) optional.emplace();
     return optional.has_value();
   }
-  // Whether fields follow that an older release does not send. An encoder writes them if `needed`.
+  // Whether the message continues with fields that older releases do not send. An encoder writes
+  // those fields if `needed`.
   bool more(bool /*needed*/ = true) const { return !in.at_end(); }
-  // Refuses the message unless `right`. An encoder aborts instead.
+  // Rejects the message if `right` is false. An encoder aborts instead.
   void check(bool right) {
     if (!right) in.fail();
   }
@@ -157,7 +160,7 @@ std::string to_wire(const T& value, std::string_view prefix = {}) {
   return out.take();
 }
 
-// Returns nothing if the bytes are malformed. Missing fields stay as they are in `value`.
+// Returns nothing if the bytes are malformed. Fields that the bytes lack are taken from `value`.
 template <class T>
 std::optional<T> from_wire(WireReader in, T value = {}) {
   Decoder{in}(value);

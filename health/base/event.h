@@ -1,4 +1,4 @@
-// A line for the log, as a state machine gives it out. Pure.
+// A log entry that a state machine returns to its caller. Pure.
 #pragma once
 
 #include <string>
@@ -8,10 +8,10 @@
 namespace azimuth {
 
 struct Event {
-  std::string name;  // one of those in examples/manual/metrics.md
+  std::string name;  // one of the event names in examples/manual/metrics.md
   std::string text;  // for people only
   LogLevel level = LogLevel::kInfo;
-  std::string node = {};  // another node that it is about; empty: none
+  std::string node = {};  // another node that the event concerns; empty: none
 };
 
 }  // namespace azimuth

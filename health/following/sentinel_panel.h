@@ -18,13 +18,13 @@
 
 namespace azimuth {
 
-// Servers, and Sentinels, that are taken from Sentinels' lists.
+// The most servers, and the most Sentinels, that are taken from the Sentinels' lists.
 inline constexpr std::size_t kDiscoveredMax = 32;
 
 struct SentinelWord {
   struct Server {
     Endpoint address;
-    std::string run_id;  // empty until the Sentinel has had its INFO
+    std::string run_id;  // empty until the Sentinel has read this server's INFO
   };
 
   Server primary;
@@ -39,8 +39,8 @@ struct SentinelWord {
 // The requests of one round. The lists of replicas and Sentinels are asked for only if `thorough`.
 std::vector<std::string> sentinel_questions(std::string_view name, bool thorough);
 
-// Reads the replies to such a round. Lists that it lacks are taken from `before`. The error's
-// message is a phrase about the Sentinel.
+// Parses the replies to sentinel_questions(). Lists that were not asked for are taken from
+// `before`. An error's message is a phrase that describes the Sentinel.
 Result<SentinelWord> read_sentinel_word(std::span<const std::string> replies,
                                         const SentinelWord& before);
 

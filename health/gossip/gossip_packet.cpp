@@ -79,7 +79,7 @@ void fields(auto& codec, MaybeConst<NodeRecord> auto& m) {
   if (codec.more(m.needs != CopyNeeds{})) codec(m.needs.databases, m.needs.format, m.needs.modules);
 }
 
-// The head's kind stands in front of this block.
+// The head's kind is encoded separately, before this block.
 void fields(auto& codec, MaybeConst<GossipHead> auto& m) {
   codec(m.number), printable_text(codec, m.target, kNameBytesMax);
   printable_text(codec, m.address, kGossipAddressBytesMax);

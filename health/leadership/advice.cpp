@@ -1,4 +1,4 @@
-// The words for people: why there is no primary, why force is refused, and what to do.
+// Messages for operators: why there is no primary, why force is refused, and what to do.
 #include <algorithm>
 #include <utility>
 
@@ -140,7 +140,7 @@ std::string Advice::explain(Instant now, const GroupView& seen, PodCount pods) c
     text = why_too_old(too_old, self);
   }
   const auto add = [&](const std::string& more) { text += (text.empty() ? "" : "; ") + more; };
-  Names strangers;  // voters that are of another group
+  Names strangers;  // voters that belong to another group
   for (const std::string& node : core_.foreign)
     if (core_.state.electorate.has(node)) strangers.push_back(node);
   if (!strangers.empty()) add(core_.other_group(strangers));

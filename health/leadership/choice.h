@@ -52,7 +52,7 @@ struct Question {
 };
 
 inline constexpr std::string_view kForceCommand = "AZIMUTH ELECT FORCE";
-// Stands behind each advice to elect by force: no rule of the group holds for that (I3).
+// Follows all advice to elect by force, since the group's guarantees do not cover force (I3).
 inline constexpr std::string_view kForceCosts =
     "; force may lose acknowledged writes, even quorum ones";
 
@@ -64,13 +64,13 @@ struct Why {
 
   bool empty() const { return fact.empty(); }
   std::string text() const { return fact + force_advice; }
-  // The inverse of text(), for a BallotOver, which has one field for both parts.
+  // The inverse of text(). A BallotOver carries both parts in one field.
   static Why from_text(const std::string& text);
 };
 
 struct Choice {
   std::string winner;  // empty: nobody yet
-  Why why;             // nobody has won
+  Why why;             // set if nobody has won
   bool whole = false;  // it has each `quorum` write, so nobody else need be asked
   // Where only those that are away are waited for: who has all that is there. Empty: nobody has
   // anything, or somebody may hold more, or more promises are needed.

@@ -1,4 +1,4 @@
-// When the first ballot of all is held, and among which voters.
+// When a new group holds its first ballot, and among which voters.
 #include <algorithm>
 #include <utility>
 
@@ -9,7 +9,7 @@
 namespace azimuth::policy {
 namespace {
 
-// A pod goes by names and not by a count: new pods that have met only each other found nothing.
+// A pod waits for pods by name, not by count, so new pods that met only each other cannot found.
 Why wait_for_pods(const Core& core, PodCount pods, bool by_force) {
   const std::string& set = core.settings.stateful_set;
   const std::uint32_t founders =
@@ -56,7 +56,7 @@ Why plan_founding(const Core& core, PodCount pods, bool by_force, Names& voters)
     if (core.settings.bootstrap_expect == 0) continue;
     const std::optional<std::uint32_t> ordinal = pod_ordinal(core.settings.stateful_set, node);
     if (ordinal && pods.founders != 0 && *ordinal >= pods.founders) continue;
-    // Readers and the pods of a further StatefulSet may be there early, only to join.
+    // Non-voting replicas and another StatefulSet's pods may start early. They only join.
     const bool apart = !facts.wants_vote || !core.settings.stateful_set.empty();
     if (apart && !ordinal && facts.member && facts.bootstrap_expect == 0) continue;
     if (!ordinal && facts.member && facts.bootstrap_expect != core.settings.bootstrap_expect) {

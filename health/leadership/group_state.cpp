@@ -172,7 +172,7 @@ bool read_members_line(std::string_view line, MembersState& members) {
   return what != "lease_ms" || read_number(words.back(), members.lease_ms);
 }
 
-// The first of the split epochs in which `forks` ends; its end if there are none.
+// The first of the split epochs at the end of `forks`; forks.end() if there are none.
 std::vector<Fork>::const_iterator start_of_split(const std::vector<Fork>& forks) {
   const auto of_majority = [](const Fork& fork) { return !is_split_epoch(fork.epoch); };
   return std::find_if(forks.rbegin(), forks.rend(), of_majority).base();
@@ -374,7 +374,7 @@ const std::vector<Fork>& history_of(const GroupState& state, const LocalRedis& r
     const std::optional<Position> at = position_of(forks, own.replid, own.offset, {}, -1);
     return at ? std::optional(base_of(forks, *at)) : std::nullopt;
   };
-  // A lineage may span several epochs. If both tables have it, one may not know of the later ones.
+  // A lineage may span several epochs. If both tables have it, one table may lack the later epochs.
   return base_in(state.forks) > base_in(kept) ? state.forks : kept;
 }
 
@@ -383,7 +383,7 @@ std::optional<std::vector<Fork>> with_room_for_split(std::vector<Fork> forks, Po
   const auto split = start_of_split(forks);
   if (split == forks.begin()) return std::nullopt;
   if (forks.size() < kForksMax || split - forks.cbegin() > 1) return forks;
-  // Of two epochs with one primary, the second can go without changing where lineages part.
+  // If two epochs share a primary, dropping the second does not change where lineages diverge.
   const auto twice = std::ranges::adjacent_find(split, forks.cend(), {}, &Fork::replid);
   if (twice == forks.end()) return std::nullopt;
   forks.erase(std::next(twice));

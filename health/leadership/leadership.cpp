@@ -12,7 +12,7 @@ TreeSight tree_sight(const policy::Core& core, Instant now, bool members_change)
   sight.zone = core.settings.zone;
   sight.region = core.settings.region;
   sight.wanted = core.settings.tunnel_tree;
-  // WAIT counts voters that replicate straight from the primary, and nobody behind them.
+  // WAIT counts only voters that replicate directly from the primary, not their replicas.
   sight.direct_needed = core.quorum_copies() - 1;
   const std::vector<std::string> count = core.counted();
   sight.quiet = core.hand_over || core.change || members_change || !core.committed();
@@ -25,7 +25,7 @@ TreeSight tree_sight(const policy::Core& core, Instant now, bool members_change)
     each.votes = std::find(count.begin(), count.end(), node) != count.end();
     each.alive = known.facts.alive;
     each.round_trip = known.round_trip.smoothed();
-    // `heard` is the time of the question, and a long line loses some answers.
+    // `heard` is when the Renew was sent, and a long-distance link loses some answers.
     const Duration valid =
         std::max(core.times.lease + each.round_trip, Duration{5 * each.round_trip.ms});
     if (known.grant && now - known.heard < valid) {
@@ -158,7 +158,7 @@ void Leadership::set_preference(Instant now, Preference preference) {
 }
 
 void Leadership::on_copy_wanted(Instant now, std::string_view node, std::uint64_t dataset_bytes) {
-  // A copy of nothing, as when a group begins, is not worth waiting for a nearer source.
+  // An empty dataset, as in a new group, is not worth waiting for a nearer source.
   if (core_.lead && !core_.redis.empty) tree_.on_copy_wanted(now, node, dataset_bytes);
   settle(now);
 }

@@ -48,7 +48,7 @@ class Leadership final : public Consensus {
   // have that of another one: whoever is in copied_elsewhere() is not to be copied to from here.
   void on_copy_wanted(Instant now, std::string_view node, std::uint64_t dataset_bytes);
   std::set<std::string> copied_elsewhere() const;
-  // The members whose Redis is too old to load a full copy of this node's.
+  // The members whose Redis is too old to load a full copy from this node's Redis.
   std::set<std::string> too_old() const { return {advice_.too_old.begin(), advice_.too_old.end()}; }
 
   // Takes a wish of any kind but kRestore, at any node. A node that does not lead passes the wish
@@ -77,7 +77,7 @@ class Leadership final : public Consensus {
   std::vector<ReplicaProgress> replicas() const;
   // ... and where the tunnels of the others lead, as far as they have told; by node.
   std::vector<std::pair<std::string, std::string>> sources() const;
-  // How often this node has given a replica another source since it started.
+  // How many times this node has given a replica another source since this node started.
   std::uint64_t source_changes() const { return source_changes_; }
 
  private:
@@ -118,7 +118,7 @@ class Leadership final : public Consensus {
   void on_hand_over_failed(const std::string& failure) override;
   std::string begin_force(Instant now, const Wish& wish);
   void on_member_wish(Instant now, std::string_view from, const Wish& wish);
-  bool members_progress(Instant now);  // true while the wish leaves no room for other changes
+  bool members_progress(Instant now);  // true while a wish blocks other changes
   void on_loss_wish(Instant now, const Wish& wish);
   void answer_wished(const policy::Objection& said);
   void answer_wish(std::string_view by, WishResult result);
@@ -136,16 +136,16 @@ class Leadership final : public Consensus {
   struct Wished {
     Wish wish;
     std::string by;        // the node that passed the wish on, or this one
-    bool written = false;  // the electorate has the change, and a majority is still to save it
+    bool written = false;  // the electorate has the change, but a majority has not saved it
   };
   std::optional<Wished> wished_;          // a change of members
   std::optional<Wished> hands_over_for_;  // the wish behind the last hand-over, if there was one
   std::uint64_t loss_wish_ = 0;           // the id of the wish that began this era
   Instant loss_granted_at_{};
-  std::string forced_founder_;  // is to win the first ballot, if that begins before forced_until_
+  std::string forced_founder_;  // wins the first ballot, if that ballot begins before forced_until_
   Instant forced_until_{};
 
-  // The rest is of the last epoch that this node has led.
+  // The remaining fields belong to the last epoch that this node has led.
   TunnelTree tree_{Instant{}};
   policy::VoterChanges voter_changes_;
   // The last kWishesMax answers about members, with the nodes that asked and may ask again.

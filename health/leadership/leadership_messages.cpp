@@ -18,11 +18,11 @@ void node_names(auto& codec, auto& nodes, std::size_t most) {
   codec.list(nodes, most, [&](auto& node) { codec.clipped(node, kNameBytesMax); });
 }
 
-// The receiver saves the electorate, and could not load a malformed one again.
+// The receiver saves the electorate, and could not load a malformed electorate after a restart.
 void judge(Decoder& codec, const Electorate& electorate) { codec.check(electorate.well_formed()); }
 void judge(Encoder&, const Electorate&) {}
 
-// Electorate::removed and the region came with a later release, so they stand apart.
+// Electorate::removed and the region were added in a later release, so they are encoded separately.
 void removed_fields(auto& codec, auto& electorate) {
   if (!codec.more()) return;
   std::vector<std::string> names = electorate.removed_and_region();

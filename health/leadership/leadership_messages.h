@@ -297,7 +297,7 @@ struct Unreached {
   friend bool operator==(const Unreached&, const Unreached&) = default;
 };
 
-// A member asks how far the primary is, to know how old its own replica is
+// A member asks for the primary's offset, to learn how stale its own replica is
 // (proxy/group/replication/proofs.h).
 struct AskOffset {
   std::uint64_t asked_ms = 0;  // the member's clock; comes back in the answer

@@ -9,14 +9,14 @@
 namespace azimuth::policy {
 namespace {
 
-// A change whose copies take longer is given up for now, so that other nodes get their turn.
+// A change that waits longer for its copies is abandoned for now, so other nodes get their turn.
 constexpr std::int64_t kChangeLeases = 10;
 
 void insert_sorted(Names& names, const std::string& name) {
   names.insert(std::upper_bound(names.begin(), names.end(), name), name);
 }
 
-// Why the voters of `next` could not go on. `without` names the voter that is to go.
+// Why the voters of `next` could not keep the group running. `without` is the voter to be removed.
 Objection objection_to_voters(const Core& core, Instant now, const Electorate& next,
                               const std::string& without) {
   Names silent, behind;
@@ -140,7 +140,7 @@ std::optional<Electorate> VoterChanges::wanted(const Core& core, Instant now) co
   std::string again;  // a node whose change was given up before
   if (is_to_vote(core, core.settings.node) && !core.state.electorate.has(core.settings.node) &&
       !core.removed() && !full)
-    return change_by(core.settings.node);  // an operator has elected it by force
+    return change_by(core.settings.node);  // an operator has elected this node by force
   for (const auto& [node, known] : core.peers) {
     const bool voter = core.state.electorate.has(node);
     const PeerFacts& facts = known.facts;
@@ -150,7 +150,7 @@ std::optional<Electorate> VoterChanges::wanted(const Core& core, Instant now) co
       // The voter's copy stops counting when the change begins, so the others must suffice.
       if (!objection_to_voters(core, now, change_by(node), node).why.empty()) continue;
     } else {
-      // `heard` is the time of the question, which for another region is a round trip ago.
+      // `heard` is when the Renew was sent, which for another region is a long round trip ago.
       const Duration lately = facts.region == core.settings.region
                                   ? core.times.renew + core.times.renew
                                   : core.times.lease;

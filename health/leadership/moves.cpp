@@ -40,7 +40,7 @@ constexpr const char* kPreferredEvent = "preferred";
 
 std::optional<Move> Mover::wanted_move(Instant now, bool members_change) {
   if (core_.follows(now) && !core_.lead) placement.release();
-  if (members_change) placement.reset_back_off();  // a newly named region is not to wait
+  if (members_change) placement.reset_back_off();  // a move to a newly named region must not wait
   if (core_.lead && !core_.lead->ready) unready_at_ = now;
   const Names missing = cut_off(now);
   cut_off_since_ = missing.empty() ? kNever : earlier_of(cut_off_since_, now);
@@ -65,7 +65,7 @@ std::optional<Move> Mover::needed_move(Instant now, const Names& missing) const 
   using Cause = Move::Cause;
   const std::string& self = core_.settings.node;
   if (now >= cut_off_since_ + kAllHaveTried) {
-    // Replicas that cannot reach the primary mostly cannot catch up, so a hand-over often fails.
+    // Replicas that cannot reach the primary usually cannot catch up, so a hand-over often fails.
     // The primary then stands aside, and its last writes are merged afterwards.
     const Event event{kUnreachedEvent, listed(missing) + " cannot reach " + self + " by TCP"};
     const std::string to = successors_.best(now).node;
@@ -124,8 +124,8 @@ Names Mover::cut_off(Instant now) const {
   return nodes;
 }
 
-// Whether an election without this primary would find a better one. A majority must be unable to
-// reach the primary, and be intact. One of them must be current enough to win (choice.h).
+// Whether an election without this primary would find a better one. A majority of the voters must
+// be intact and unable to reach the primary, and one of them must be current enough (choice.h).
 bool Mover::others_can_elect(const Names& missing) const {
   std::size_t voters = 0;
   bool better = false;
@@ -170,7 +170,7 @@ std::string Placement::on_tick(Instant now, const Preference& preference,
     if (each.obstacle.empty()) fit[each.id] = fit_since_.try_emplace(each.id, now).first->second;
   }
   fit_since_ = std::move(fit);
-  // The best fit member is waited for, even if a worse one is ready: one move instead of two.
+  // Wait for the best fit member even if a worse one is ready, so that the primary moves only once.
   const Candidate& best = *std::ranges::min_element(better, {}, [this](const Candidate& each) {
     const auto since = fit_since_.find(each.id);
     const bool unfit = since == fit_since_.end();

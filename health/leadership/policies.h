@@ -1,6 +1,6 @@
 // The policies around Consensus: where the primary and the votes should be, what an operator may
-// ask for, and the words for people. Each policy reads Consensus through a const reference and
-// returns a value, which Leadership carries out. Pure.
+// ask for, and the messages for operators. Each policy reads Consensus through a const reference
+// and returns a decision, which Leadership carries out. Pure.
 #pragma once
 
 #include "health/leadership/consensus/consensus_state.h"
@@ -45,13 +45,13 @@ class Successors {
 
   explicit Successors(const Core& core) : core_(core) {}
 
-  // Takes the nodes that this one cannot reach by TCP, and returns the reports to the others.
+  // Takes the nodes that this node cannot reach by TCP, and returns the reports to send.
   Sends on_reach(Names unreached);
   void on_unreached(Instant now, std::string_view from, const Unreached& told);
   void note_offset(Instant now);
 
   Names unreached_by(std::string_view node) const;
-  // Why `node` cannot take over; empty if it can. unready() does not ask for a vote.
+  // Why `node` cannot take over; empty if it can. unready() does not require `node` to be a voter.
   std::string unfit(Instant now, const std::string& node, Need need = Need::kOrdinary) const;
   std::string unready(Instant now, const std::string& node) const;
   Pick best(Instant now, Need need = Need::kOrdinary) const;
@@ -72,16 +72,16 @@ class Successors {
 
 // --- moves.cpp ---
 
-// When the primary may move by itself: the wait for a preferred member (cluster.prefer), and the
-// one back-off of all automatic moves.
+// When the primary may move automatically: the wait for a preferred member (cluster.prefer), and
+// the back-off that all automatic moves share.
 //
 // A move for cluster.prefer goes to a node that ranks strictly better and has the same list, so
 // such moves cannot form a cycle. Each attempt, for any cause, doubles the next wait, so a member
 // that keeps failing costs ever fewer pauses.
 class Placement {
  public:
-  // A wait grows to at most 2^kDoublingsMax times its first length, and is back at that length
-  // after twice the longest wait without an attempt.
+  // A wait grows to at most 2^kDoublingsMax times its initial length. It is reset once twice the
+  // longest wait has passed without an attempt.
   static constexpr unsigned kDoublingsMax = 6;
 
   // A member that ranks better than the primary.
@@ -95,7 +95,7 @@ class Placement {
   // Call regularly while this node is the primary and free to hand over. Returns the node to switch
   // over to now, which counts as an attempt, or nothing.
   std::string on_tick(Instant now, const Preference& preference, std::vector<Candidate> better);
-  // Call instead at all other times.
+  // Call instead of on_tick() at all other times.
   void on_rest();
 
   // A move for any other cause starts at once, and the wait comes after the attempt.
@@ -106,7 +106,7 @@ class Placement {
   // An operator has chosen or confirmed this node as the primary, so it stays until release().
   void pin() { pinned_ = true; }
   void release() { pinned_ = false; }
-  // Why the primary is not where it is wanted, for people. Empty if it is.
+  // Why the primary is not at the preferred member, for people. Empty if the primary is there.
   const std::string& why() const { return why_; }
 
  private:
@@ -158,14 +158,14 @@ class Mover {
 
 // --- primary_region.cpp ---
 
-// Whether `node` is known as a member of another region than Electorate::region, if that is set.
+// Whether a primary region is set (Electorate::region), and `node` is a known member outside it.
 bool is_outside(const Core& core, std::string_view node);
-// Whether `node` is to vote: by Electorate::region, or else by its own setting.
+// Whether `node` should vote, according to Electorate::region or else to the node's own setting.
 bool is_to_vote(const Core& core, std::string_view node);
-Names members_in(const Core& core, std::string_view region);  // by id, the dead too
+Names members_in(const Core& core, std::string_view region);  // sorted by id; includes dead members
 Names voters_outside(const Core& core);
 Names awaiting_votes(const Core& core);  // members of the primary region
-// Lower is better: the primary region, then cluster.prefer, then the region of the last primary.
+// Ranks by primary region, then cluster.prefer, then the last primary's region. Lower is better.
 std::size_t place_rank(const Core& core, const std::string& node);
 Objection objection_to_move(const Core& core, const Successors& successors, Instant now,
                             const Wish& wish);
@@ -178,7 +178,7 @@ Electorate electorate_by(const Core& core, const Wish& wish);
 Objection objection_to(const Core& core, const Successors& successors, PodCount pods, Instant now,
                        const Wish& wish);
 
-// Gives and takes votes, one at a time, until the voters are the nodes that are to vote.
+// Adds and removes voters, one at a time, until the voters are the nodes that should vote.
 class VoterChanges {
  public:
   std::optional<Electorate> wanted(const Core& core, Instant now) const;
@@ -201,7 +201,7 @@ std::string founding_coordinator(const Core& core);
 // --- lost_voters.cpp ---
 
 using NodeSet = std::set<std::string>;
-// Fills `lost` from `names`, which are of nodes or regions and have spaces between them.
+// Fills `lost` from `names`, a space-separated list of nodes or regions.
 Objection find_lost(const Core& core, PodCount pods, std::string_view names, NodeSet& lost);
 
 // Collects the survivors' positions, before an operator gives up lost voters.
@@ -212,7 +212,7 @@ class Survey {
   void on_asked(Instant now, const ProbeReply& own);
   void on_reply(Instant now, std::string_view from, const ProbeReply& reply);
   Objection objection_to_loss(Instant now, const NodeSet& lost) const;
-  // Fills `next`, and `outlook` for the operator.
+  // Fills in the `next` electorate, and the `outlook` text for the operator.
   Objection choose_survivors(Instant now, const NodeSet& lost, Electorate& next,
                              std::string& outlook) const;
 
@@ -229,7 +229,7 @@ class Survey {
 
 // --- restore.cpp ---
 
-// Why a restore cannot begin at the replica, and why the primary cannot make way. Empty: it can.
+// Why the replica cannot begin a restore, and why the primary cannot make way; empty if they can.
 std::string why_no_restore(const Core& core, Instant now);
 std::string why_not_make_way(const Core& core, Instant now, const std::string& node);
 
@@ -268,7 +268,7 @@ std::string taken_out(const Core& core, PodCount pods);
 std::string not_the_primary(const Core& core);
 // Why `node` cannot be elected by force; empty if only a lease may stand in the way.
 std::string why_no_force(const Core& core, PodCount pods, const std::string& node);
-// Why an election by force must wait, if a lease may live for `wait`.
+// Why an election by force must wait, given that a lease may stay valid for `wait`.
 std::string why_busy(const Core& core, Duration wait);
 
 // GroupView::why, and the warnings that go with it.
@@ -279,7 +279,7 @@ class Advice {
   // The warnings that have begun to apply since the last call.
   std::vector<Event> take_warnings(Instant now);
   std::string explain(Instant now, const GroupView& seen, PodCount pods) const;
-  // Leaves out the advice to elect by force while there is something better to do or to wait for.
+  // The text of `why`. Omits the advice to use force while a better action, or waiting, may help.
   std::string worded(const Why& why) const;
 
   bool hears_other_key = false;

@@ -1,9 +1,10 @@
-// The primary region by an operator's command (Electorate::region). The command only writes the
-// name. Whoever leads does the rest, so a move survives restarts, elections and its operator:
+// An operator's choice of the primary region (Electorate::region). The command only records the
+// name. The current leader does the rest, so a move survives restarts, elections and the operator's
+// disconnecting:
 //
 //   the region's members get votes -> a hand-over to one of them -> the other members lose theirs
 //
-// Each vote is a change of its own, made by VoterChanges. Witnesses keep to their setting.
+// VoterChanges changes each vote separately. Witnesses follow their own setting.
 #include <algorithm>
 #include <utility>
 
@@ -13,8 +14,8 @@
 namespace azimuth::policy {
 namespace {
 
-// Why no primary region can be named; empty if all members' releases obey one. As the primary, an
-// older member would hand the votes back, and it would report its own vote wrongly.
+// Why no primary region can be named; empty if every member's release supports regions. An older
+// member would report its own vote wrongly, and as the primary it would hand the votes back.
 std::string older_members(const Core& core) {
   Names older;
   for (const auto& [node, known] : core.peers) {

@@ -29,7 +29,7 @@ std::string why_not_make_way(const Core& core, Instant now, const std::string& n
   const std::optional<Grant>& grant = core.known_of(node).grant;
   if (!grant || !core.state.electorate.has(node)) return node + " does not vote";
   if (grant->in_sync) return node + " follows the primary";
-  // A forced ballot takes the promises of forgetful voters, which only a person may decide.
+  // A forced ballot counts voters that have lost their state, which only a person may allow.
   for (const auto& [voter, each] : core.peers) {
     if (each.facts.alive && core.has_forgotten(voter, each, is_to_vote(core, voter)))
       return voter + " has lost its state, and has not been admitted again";
@@ -54,8 +54,8 @@ void Restorer::on_reply(std::string_view from, const ProbeReply& reply) {
     positions_[std::string(from)] = std::max(reply.position, reply.at_least);
 }
 
-// First the primary is asked to make way. If another node leads after this one, no Grants arrive
-// here any more, so the members are asked what they hold.
+// First asks the primary to make way. Later, if another node takes over from this one, Grants no
+// longer arrive here, so each member is probed for its position.
 Sends Restorer::take_questions(Instant now) {
   if (core_.lead || !core_.follows(now) || now < next_ask_) return {};
   Sends sends;

@@ -1,4 +1,4 @@
-// Which members could take over from this primary, and the one ranking among them.
+// Which members could take over from this primary, and how they rank.
 //
 // A member that others hear by UDP and cannot reach by TCP could lead, but the others could neither
 // write to it nor replicate from it. Every rule compares two members by how many nodes cannot reach
@@ -50,7 +50,7 @@ Sends Successors::on_reach(Names unreached) {
   Sends sends;
   if (unreached_.empty() && before.empty()) return sends;
   for (const auto& [node, known] : core_.peers) {
-    // A node cannot notice by itself that it is unreached, so it is told even if it has no vote.
+    // A node cannot detect that others fail to reach it, so it is told even if it has no vote.
     const bool named = std::ranges::count(unreached_, node) + std::ranges::count(before, node) != 0;
     const bool listens = known.facts.alive && known.facts.tries_tcp;
     if (listens && (known.facts.wants_vote || named))
@@ -104,7 +104,7 @@ std::string Successors::unready(Instant now, const std::string& node) const {
   if (!known.grant || now - known.heard > core_.times.lease) return node + " does not answer";
   if (known.grant->leaving) return node + " is about to leave";
   if (known.grant->forgetful) return node + " has lost its state";
-  // A primary that shuts down hands over all the same, and best() ranks such a member last.
+  // A primary that shuts down may hand over to a poorly reachable member; best() ranks that last.
   const Names missing = unreached_by(node);
   if (!core_.leaving && missing.size() > unreached_by(core_.settings.node).size()) {
     return listed(missing) + " cannot reach " + node +
@@ -150,7 +150,7 @@ Successors::Pick Successors::choose(Instant now, const std::string& to, Need nee
   if (to.empty()) return best(now, need);
   if (core_.is_self(to)) return {{}, to + " is the primary already"};
   if (std::string flaw = unfit(now, to, need); !flaw.empty()) return {{}, std::move(flaw)};
-  // This primary's Redis may be too old, since it can be upgraded next. No other Redis may be.
+  // Only this primary's Redis may be too old for the successor, since it can be upgraded next.
   Names older = too_old_for(core_, to);
   std::erase(older, core_.settings.node);
   if (!older.empty()) return {{}, why_too_old(older, to) + " first, or switch over to it"};

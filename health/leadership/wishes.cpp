@@ -89,14 +89,14 @@ std::string Leadership::switch_by_hand(Instant now, std::string_view from, const
     mover_.placement.pin();
     return {};
   }
-  // A primary that shuts down hands over the same way, but nobody has chosen its successor.
+  // A primary that shuts down hands over the same way, but no operator has chosen its successor.
   std::string obstacle =
       begin_hand_over(now, {.to = wish.node, .by_hand = !core_.leaving || !wish.node.empty()});
   if (obstacle.empty()) hands_over_for_ = Wished{wish, std::string(from)};
   return obstacle;
 }
 
-// This is a planned hand-over, except that the successor has nothing to catch up.
+// A planned hand-over, except that the successor does not need to catch up.
 std::string Leadership::make_way_for_restore(Instant now, const std::string& node) {
   if (core_.hand_over && core_.hand_over->restores && core_.hand_over->to == node) return {};
   if (std::string obstacle = policy::why_not_make_way(core_, now, node); !obstacle.empty())

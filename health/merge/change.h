@@ -14,7 +14,7 @@
 
 namespace azimuth::merge {
 
-// Why a value is in the file of losers; examples/manual/splits.md explains each.
+// Why a value is in the conflict log; examples/manual/splits.md explains each reason.
 namespace reason {
 inline constexpr std::string_view kSuperseded = "superseded";
 inline constexpr std::string_view kConflict = "conflict";
@@ -79,10 +79,10 @@ void append_commands(std::vector<Command>& commands, const std::string& key, con
 // Whose change of a key this is. A key that several units wrote has a change for each.
 struct Share {
   UnitId unit = 0;
-  bool atomic = false;  // else it has only single writes, which came after a unit
-  bool stands_alone =
-      false;                // single writes have replaced the unit's; they are never filed with it
-  bool leaves_ttl = false;  // other units changed the key's TTL
+  bool atomic = false;  // false: only single writes, which came after a unit
+  // Single writes have replaced the unit's writes, and are never filed with the unit.
+  bool stands_alone = false;
+  bool leaves_ttl = false;             // other units changed the key's TTL
   std::vector<UnitId> builds_on = {};  // the units that incremented the same counters just before
 };
 

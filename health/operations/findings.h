@@ -38,7 +38,7 @@ struct NodeAnswer {
     kUnreachable,  // no connection: no route, a firewall, or a name that does not resolve
     kNotListening,
     kSilent,    // connected, and no answer in time
-    kOtherKey,  // an azimuth, which has another cluster key
+    kOtherKey,  // an azimuth with another cluster key
     kRefuses,   // the handshake failed for another reason
     kAnswers,
   };
@@ -46,12 +46,12 @@ struct NodeAnswer {
   std::string address;  // "host:port"
   Tcp tcp = Tcp::kUnreachable;
   std::string detail = {};  // the cause, unless `tcp` is kAnswers
-  bool udp = false;         // it answers under this cluster's key and name
-  // Empty, or 0, where neither the node nor gossip has told. `cluster` comes by TCP alone.
+  bool udp = false;         // the node answers by UDP under this cluster's key and name
+  // Empty, or 0, if neither the node nor gossip reported the value. `cluster` comes only by TCP.
   std::string id = {}, cluster = {};
   std::uint64_t boot = 0;
-  std::optional<ClockSight::Ahead> clock = {};  // how far its clock is ahead of this machine's
-  // Its own record, then those of the nodes that it knows. Empty unless it was asked by UDP.
+  std::optional<ClockSight::Ahead> clock = {};  // how far the node's clock is ahead of ours
+  // The node's own record, then those of the nodes that it knows. Empty unless it was asked by UDP.
   std::vector<NodeRecord> records = {};
 };
 

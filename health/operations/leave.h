@@ -1,5 +1,5 @@
-// `azimuth leave`: how the nodes of a cluster agree to end it. It is a two-phase commit, which the
-// primary's node leads by questions over links:
+// `azimuth leave`: how the nodes agree to dissolve their cluster. The protocol is a two-phase
+// commit, which the primary's node coordinates by questions over links:
 //
 //   check   each node says whether it could leave, and a replica whether it reaches the primary
 //   pledge  each node saves that it elects nobody until it knows the outcome
@@ -85,7 +85,7 @@ std::optional<Answer> decode_answer(std::string_view bytes);
 // Work at this node's Redis.
 struct Job {
   enum class Kind : std::uint8_t {
-    kCheck,    // changes nothing. At the primary it fills in the plan's Redis
+    kCheck,    // changes nothing; at the primary, fills in the plan's Redis
     kUnfence,  // at the primary, as soon as the cluster has ended
     kFinish,   // at the primary, only after all replicas
   };

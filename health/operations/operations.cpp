@@ -157,7 +157,7 @@ void Operations::Pending::put_off(Instant now, const std::string& why) {
   if (names_primary(kind)) deadline = kNever;
 }
 
-// --- when each kind has ended --------------------------------------------------------------------
+// --- when each kind of operation ends ------------------------------------------------------------
 
 void Operations::Pending::on_reply(Instant now, const WishResult& reply) {
   const bool not_yet = reply.standing == WishStanding::kNotYet;

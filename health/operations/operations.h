@@ -1,6 +1,6 @@
 // The operations that were requested at this node and have not ended yet. One loop sends their
 // requests, retries them and times them out. operations.cpp has each kind's time limits, the rules
-// for when it is done, and the table of the kinds that must not overlap.
+// for when an operation is done, and the table of the kinds that must not overlap.
 //
 // Invariants: each operation is answered once, unless it is cancelled. At most kWishesMax of a kind
 // wait. Pure; owned by the control thread.
@@ -84,10 +84,10 @@ class Operations {
     Wish wish;
     Ask ask;
     Answer answer;
-    Instant ask_at;       // kNever while the reply to a request that is sent once is awaited
+    Instant ask_at;       // kNever while a request that is not repeated awaits its reply
     Instant retry_until;  // after this time, an obstacle ends the operation
     Instant deadline;
-    // Requests in a row without a reply. From 2 on, a primary may have acted and then died.
+    // Requests in a row without a reply. With two or more, a primary may have acted and then died.
     unsigned unanswered = 0;
     std::string obstacle = {};      // why the last request did not succeed
     std::string first_leader = {};  // the first primary that was seen after add()

@@ -92,7 +92,7 @@ void Scaling::on_view(Instant now, const GroupView& view) {
   // An earlier primary may have acted on a later answer than this pod has.
   if (view.epoch != view_.epoch) epoch_since_ = now;
   view_ = view;
-  // The group may forget such a pod to make room, and must then not remove the pod again.
+  // Drop dead pods that were removed. The group may forget them, and must not remove them again.
   std::erase_if(pods_, [this](const auto& pod) {
     return !pod.second.alive && view_.electorate.removes(pod_name(set_, pod.first));
   });

@@ -13,8 +13,9 @@ namespace {
 // After the load. An AOF that is still off then may stay so.
 constexpr Duration kAofSwitchedOnWithin = seconds(3);
 
-// A replica that has come back gets what it missed faster than it was written: for some seconds,
-// and until it is no farther behind than what is written in this time, or this much.
+// A returning replica receives the missed writes faster than they were written. It counts as
+// catching up for kCatchingUpFor, and until its lag is within kAbreastSeconds of writes or within
+// kAbreastBytes.
 constexpr Duration kCatchingUpFor = seconds(5);
 constexpr double kAbreastSeconds = 2;
 constexpr double kAbreastBytes = 1 * kMiB;
@@ -73,19 +74,19 @@ void RedisPilot::set_divergence(std::string_view saved) {
 
 const std::string& RedisPilot::divergence() const { return machine_->divergence.to_save(); }
 
-// --- the backlog: what it is measured by, and what it is to be
+// --- the backlog: its measurements and its wanted size
 
 bool RedisPilot::Machine::follows_steadily(Instant now) const {
   return link_up_since != kNever && now - link_up_since > kCatchingUpFor;
 }
 
 bool RedisPilot::Machine::is_behind() const {
-  if (primary_replid != known.replid) return false;  // nothing is known of it
+  if (primary_replid != known.replid) return false;  // the offsets cannot be compared
   const double room = std::max(kAbreastBytes, kAbreastSeconds * writes.bytes_per_s());
   return static_cast<double>(facts.offset) + room < static_cast<double>(primary_offset);
 }
 
-// The backlog of a replica, too: it may have to serve the others after the next failover.
+// Sizes a replica's backlog too, since the replica may serve the others after the next failover.
 void RedisPilot::Machine::size_backlog(Instant now) {
   const std::uint64_t size = extras.number("repl_backlog_size");
   if (size == 0) return;
@@ -130,7 +131,7 @@ RedisNumbers RedisPilot::numbers() const {
   numbers.backlog_first = m.extras.number("repl_backlog_first_byte_offset");
   numbers.backlog_held = m.extras.number("repl_backlog_histlen");
   numbers.write_bytes_per_s = m.writes.bytes_per_s();
-  // The first wraps around where Redis overestimates its overhead.
+  // used_memory_dataset wraps around when Redis overestimates its overhead.
   numbers.dataset_bytes =
       std::min(m.extras.number("used_memory_dataset"), m.extras.number("used_memory"));
   numbers.aof_bytes = m.facts.aof_bytes;

@@ -1,6 +1,5 @@
-// `azimuth leave` at the node that was asked. It shares the guards and the conversation of a
-// restore. The primary's node does the work (health/operations/leave.h), whatever becomes of
-// this thread.
+// `azimuth leave` at the node that was asked, with the same guards and conversation as a restore.
+// The primary's node does the work (health/operations/leave.h), even if this thread ends.
 #include <random>
 
 #include "proxy/backup/job.h"

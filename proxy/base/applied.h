@@ -1,7 +1,6 @@
 // A replication offset in the current epoch, which workers can read and wait for. A node has two:
 //   - How far the local replica has applied, as its tap reports (proxy/group/redis/tap.h). This is
-//   a hint
-//     that a read is worth trying there, not a proof that the reply is fresh.
+//     a hint that a read is worth trying there, not a proof that the reply is fresh.
 //   - On the primary's node, how far a quorum of voters holds the stream
 //     (health/replication/safe_offset.h).
 //

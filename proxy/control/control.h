@@ -170,7 +170,7 @@ class Control {
   SocketAddress redis_address_;               // as last sent to the workers
   std::string redis_listens_at_;              // while Redis is down: listening_elsewhere()
   std::unique_ptr<GroupWiring> wiring_;       // null without a cluster
-  Group* group_ = nullptr;                    // the one of wiring_
+  Group* group_ = nullptr;                    // owned by wiring_
   std::unique_ptr<Followed> following_;       // null without [follow] or [shards]
   SupervisedRedis* supervised_ = nullptr;     // null without redis.command
   std::unique_ptr<Supervision> supervision_;  // null if supervised_ is
@@ -189,7 +189,7 @@ class Control {
   FreeMemory free_memory_;
   Shutdown shutdown_;
   std::unique_ptr<live::Site> site_;  // null if there is neither an admin listener nor a cluster
-  // The last kWishesMax requests by POST, under the numbers that their callers look for in /status.
+  // The last kWishesMax POST requests, keyed by the number that the caller looks up in /status.
   std::map<std::uint64_t, std::optional<OperationResult>> wishes_;
   std::string aligned_;  // ClusterReport::aligned
   StatusBoard board_;

@@ -125,7 +125,7 @@ void Control::try_password() {
   apply(wanted);
 }
 
-// Outside a cluster, a new redis.password is for the clients, and is in force at once.
+// Outside a cluster, a new redis.password is the clients' password, and takes effect at once.
 Settings Control::with_supervised_login(Settings wanted) {
   if (supervised_ == nullptr || !wanted.redis) return wanted;
   const std::string& password = wanted.redis->password;

@@ -168,7 +168,7 @@ Findings Control::findings() const {
   if (!redis || !watch_) return all;
   const std::string address = to_string(redis->address);
   if (watch_->probe().status() == RedisStatus::kDown) {
-    if (watch_->trouble().empty()) return all;  // it has not been tried yet
+    if (watch_->trouble().empty()) return all;  // Redis has not been tried yet
     all.push_back(runs_redis(*settings_)
                       ? own_redis_down(redis->command.front(), true, true)
                       : redis_unreachable(address, watch_->trouble(), redis_listens_at_));

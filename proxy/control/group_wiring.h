@@ -1,9 +1,9 @@
-// Connects a node's Group to its workers, by mail in both directions: topologies and the steps of a
-// hand-over, the local Redis's tunnel, full copies, and questions over links. The simulator runs
-// it, too.
+// Connects a node's Group to its workers, by mail in both directions. The mail carries topologies,
+// the steps of a hand-over, the local Redis's tunnel, full copies, and questions over links. The
+// simulator runs this class too.
 //
-// Invariant: the group hears that the workers are drained only when each of them has said so in
-// the present hand-over. Owned by the control thread; destroy it once the workers have ended.
+// Invariant: the group is told that the workers are drained only after every worker has reported so
+// during the current hand-over. Owned by the control thread; destroy it after the workers end.
 #pragma once
 
 #include <cstdint>
@@ -18,13 +18,13 @@
 
 namespace azimuth {
 
-// For Process::link; without certificates.
+// The settings for Process::link, without certificates.
 LinkSettings link_settings(const Settings& settings, const Membership& membership);
 
 class GroupWiring {
  public:
   struct Hooks {
-    // The owner is to call mail_topology().
+    // The group has a new topology. The owner must call mail_topology().
     std::function<void(const std::shared_ptr<const Topology>&)> on_topology;
     // /status has something new to show.
     std::function<void()> on_news;
@@ -32,8 +32,8 @@ class GroupWiring {
     std::function<void(const std::string& password)> on_password;
   };
 
-  // Installs the cluster's callbacks in `process`, which needs `link` and `post_to_control`. Its
-  // workers need not exist before the group starts.
+  // Installs the cluster's callbacks in `process`, whose `link` and `post_to_control` must be set.
+  // The workers need not exist until the group starts.
   GroupWiring(uv_loop_t* loop, Process& process, const Settings& settings, Membership membership,
               Hooks hooks);
 
@@ -52,8 +52,8 @@ class GroupWiring {
 
   void post(std::function<void()> task) const { process_.post_to_control(std::move(task)); }
   void mail_all(const std::function<void(Worker&)>& task) const;
-  // Worker 0 has the tunnel, and the links for the control thread's own errands. Returns false if
-  // that worker has ended.
+  // Mails worker 0, which has the tunnel and the links for the control thread's own requests.
+  // Returns false if that worker has ended.
   bool mail_first(std::function<void(Worker&)> task) const;
 
   void on_worker_quiet(unsigned index, std::uint64_t hand_over);

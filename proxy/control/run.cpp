@@ -132,8 +132,8 @@ std::vector<std::thread> start_workers(Process& process, Control& control) {
   return threads;
 }
 
-// Tells a service manager that waits (systemd's Type=notify) that clients can connect, so that
-// `systemctl start` fails where azimuth does.
+// Tells a waiting service manager (systemd's Type=notify) that clients can connect, so that
+// `systemctl start` fails if azimuth fails to start.
 void tell_supervisor_ready() {
   const char* const name = std::getenv("NOTIFY_SOCKET");
   sockaddr_un address{};
@@ -141,7 +141,7 @@ void tell_supervisor_ready() {
   const std::string_view path = name != nullptr ? name : "";
   if (path.empty() || path.size() >= sizeof(address.sun_path)) return;
   std::memcpy(address.sun_path, path.data(), path.size());
-  if (path[0] == '@') address.sun_path[0] = '\0';  // an abstract one, which is no file
+  if (path[0] == '@') address.sun_path[0] = '\0';  // an abstract socket, which has no file
   const OwnedFd socket(::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0));
   if (socket.fd < 0) return;
   constexpr std::string_view kReady = "READY=1";

@@ -111,7 +111,8 @@ class Replica {
 
   Freshness& freshness() { return freshness_; }
   const Freshness& freshness() const { return freshness_; }
-  // A proof that this member's control thread has got (proxy/group/replication/proofs.h).
+  // Takes a proof that this member's control thread has obtained
+  // (proxy/group/replication/proofs.h).
   void on_proof(Instant asked, Position position);
   // The reads that are reported to the primary by TOUCH, for its eviction policy.
   ReadSample& sample() { return sample_; }

@@ -294,7 +294,7 @@ class Group {
 
   struct {
     Instant ask_at{};
-    std::set<std::string> voters;  // the voters that could save at the last trial
+    std::set<std::string> voters;  // the voters that could save their state when last checked
   } savers_;
 
   std::string last_switchover_, last_change_;  // as in ClusterReport

@@ -1,5 +1,5 @@
-// Whether this node may take part in elections and lead: whether it "has a say". It has none while
-// its state cannot be saved, while another node uses its id, once it stops, and
+// Whether this node may take part in elections and lead, which the code calls having a say. A node
+// has no say while its state cannot be saved, while another node uses its id, once it stops, and
 // after `azimuth leave`.
 //
 // Invariant: has_say() is false as long as a state passed to save() is not on disk, so no vote or

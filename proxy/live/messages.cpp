@@ -71,7 +71,7 @@ WireWriter start_message(Tag tag, const Query& query) {
 
 }  // namespace
 
-// An older release sends fewer figures, so a Load that is cut short does not spoil its record.
+// An older release sends fewer figures, so a truncated Load does not invalidate its record.
 void fields(auto& codec, MaybeConst<Load> auto& m) {
   for (const Figure& figure : kFigures) tenths(codec, m.*figure.field);
 }

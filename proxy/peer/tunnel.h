@@ -60,7 +60,7 @@ class TunnelListener {
   void cut();
 
   std::uint64_t epoch() const { return epoch_; }
-  // As last given to set_source(); empty before.
+  // The node last given to set_source(); empty before the first call.
   const std::string& source() const { return node_; }
   std::size_t connections() const { return tunnels_.size(); }
 

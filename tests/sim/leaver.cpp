@@ -30,7 +30,9 @@ void Leaver::ask(std::uint64_t id) {
   };
   Node& node = world_.node(machine_);
   if (!node.paused())
-    node.tell([=](Group& group) { group.ask_to_leave({leave::Question::Kind::kWish, {id}}, take); });
+    node.tell([=](Group& group) {
+      group.ask_to_leave({leave::Question::Kind::kWish, {id}}, take);
+    });
   world_.scheduler.after(ms(50), [this, id] { ask(id); });
 }
 
@@ -55,7 +57,8 @@ bool Leaver::judge(Stage& stage) {
   stage.pass(seconds_of(2));
   if (!has_left() || !stage.going()) return false;
   const std::size_t primary = world_.index_of(primary_);
-  if (all_refused_) world_.fail(primary, "I13", "each `leave` was refused, and the cluster is gone");
+  if (all_refused_)
+    world_.fail(primary, "I13", "each `leave` was refused, and the cluster is gone");
   const auto is_done = [&] {
     const auto state = leave::decode_state(world_.node(primary).disk().read("leave.state"));
     return state->stage == leave::Stage::kDone;
@@ -73,7 +76,7 @@ bool Leaver::judge(Stage& stage) {
   return true;
 }
 
-// Each Redis has the primary's data, and the settings that azimuth found (I13).
+// Checks that a Redis has the primary's data, and the settings that azimuth first found (I13).
 void Leaver::judge_redis(std::size_t machine) {
   const FakeRedis& redis = *world_.server(machine).redis();
   const FakeRedis& primary = *world_.server(world_.index_of(primary_)).redis();

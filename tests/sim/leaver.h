@@ -1,4 +1,4 @@
-// An operator who runs `azimuth leave`, and the judge of what becomes of it. The nodes' part, and
+// Simulates an operator who runs `azimuth leave`, and checks the outcome. The nodes' part, and
 // their jobs at Redis, are the product's code. Owned by one simulation.
 #pragma once
 
@@ -18,19 +18,19 @@ class Leaver {
  public:
   explicit Leaver(World& world) : world_(world) {}
 
-  // Once in a run. A refusal is followed by a few more attempts.
+  // Call at most once in a run. After a refusal, the operator tries a few more times.
   void begin(std::size_t machine);
   bool under_way() const { return attempts_left_ > 0; }
 
   // A node has saved these bytes as its leave.state.
   void on_state(const std::string& bytes);
   void on_redis_gone();
-  // That node may have lost the key under which it keeps the operator's masterauth.
+  // Notes that this machine may have lost the key that encrypts the operator's masterauth.
   void excuse_login(std::size_t machine) { keyless_.insert(machine); }
   // The decision is on a disk: the cluster has ended.
   bool has_left() const { return !primary_.empty(); }
 
-  // After the faults. Returns true if there is no cluster any more.
+  // Checks the outcome, once the faults have ended. Returns true if the cluster is dissolved.
   bool judge(Stage& stage);
 
  private:
@@ -43,7 +43,7 @@ class Leaver {
   std::uint64_t attempt_ = 0;
   Time give_up_ = 0;
   bool begun_ = false, all_refused_ = true;
-  bool redis_died_ = false;  // since begin(), so that an operator may have to finish
+  bool redis_died_ = false;  // a Redis died after begin(), so an operator may have to finish
   std::string primary_;
   std::vector<std::string> replicas_;
   std::set<std::size_t> keyless_;

@@ -20,9 +20,9 @@ class PrimaryLink final : public Wire, public std::enable_shared_from_this<Prima
   void send(StreamMessage message) override;
   void close() override;
 
-  // The replica applies nothing until then, and answers reads.
+  // The replica applies no writes before `until`, but still answers reads.
   void delay(Time until) { delayed_until_ = until; }
-  // The connection breaks, now.
+  // Breaks the connection at once.
   void cut();
 
  private:

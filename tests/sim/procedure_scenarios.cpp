@@ -33,7 +33,7 @@ std::optional<std::size_t> await_leader_after(Stage& stage, std::uint64_t epoch)
   return found;
 }
 
-// Nobody has recorded the source's users yet.
+// The first primary dies before any node has recorded the source's users.
 void first_primary_dies(Stage& stage) {
   stage.world.procedures.play(stage, [&] {
     if (const auto first = await_leader_after(stage, 0))

@@ -81,7 +81,7 @@ void Procedures::play(Stage& stage, const std::function<void()>& course) {
   Random& random = world_.random;
   if (world_.plan.has_source) {
     world_.server(world_.source()).users.execute(command_that_sets(source_user(), 0));
-    world_.history.give_up();  // it knows only the cluster's epochs
+    world_.history.give_up();  // the history knows only the cluster's epochs
     stage.pass(seconds_of(4));
   } else if (!stage.cast()) {
     return;
@@ -93,7 +93,8 @@ void Procedures::play(Stage& stage, const std::function<void()>& course) {
   stage.set_writing(true);
   stage.faults.heal();
   const auto have_ended = [&] {
-    return !restorer_.under_way() && !leaver_.under_way() && keys_changed_ == has(Procedure::kKeyChange) &&
+    return !restorer_.under_way() && !leaver_.under_way() &&
+           keys_changed_ == has(Procedure::kKeyChange) &&
            (!world_.plan.has_source || world_.checker.elections() > 0 || may_need_force(world_));
   };
   must_end(stage, have_ended, "a procedure does not end");
@@ -101,7 +102,7 @@ void Procedures::play(Stage& stage, const std::function<void()>& course) {
   if (!stage.has_ended && away_) scale_up_again(stage);
 }
 
-// The second procedure and the faults come in any order, each at some step of what is under way.
+// The second procedure and the faults come in random order, each after a random number of steps.
 void Procedures::draw_course(Stage& stage) {
   Random& random = world_.random;
   if (world_.plan.procedures[0] == Procedure::kKeyChange && random.chance(0.5))
@@ -178,14 +179,15 @@ void Procedures::take_over() {
   if (world_.checker.elections() > 0) return;
   const std::size_t asked = any_member();
   world_.node(asked).tell([this, asked](Group& group) {
-    group.take_over({.without_source = without_source_}, [this, asked](const OperationResult& result) {
-      world_.say(asked, "takeover: " + result.text);
-    });
+    group.take_over({.without_source = without_source_},
+                    [this, asked](const OperationResult& result) {
+                      world_.say(asked, "takeover: " + result.text);
+                    });
   });
   world_.scheduler.after(seconds_of(1), [this] { take_over(); });
 }
 
-// One node after the other gets the new key file, while it runs.
+// The nodes get the new key file one after the other, while they run.
 void Procedures::change_key(std::size_t machine) {
   keys_changed_ = machine == world_.size();
   if (keys_changed_) return;
@@ -257,7 +259,7 @@ void Procedures::judge(Stage& stage) {
   if (world_.plan.has_source && stage.going()) judge_takeover(stage);
 }
 
-// A Redis that restarts gets the source's users back, like all that the primary has.
+// Checks that a restarted Redis regains the source's users, like every user that the primary has.
 void Procedures::judge_takeover(Stage& stage) {
   const auto has_user = [&](std::size_t machine) {
     return world_.server(machine).users.table().contains(source_user());

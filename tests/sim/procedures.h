@@ -1,5 +1,5 @@
-// Operators' procedures, two at a time, with a crash, a cut or a pause at any of their steps; and
-// what must hold after each. Owned by one simulation.
+// Runs operators' procedures two at a time, with a crash, a cut or a pause at any step, and checks
+// the outcome of each procedure. Owned by one simulation.
 #pragma once
 
 #include <cstdint>
@@ -18,9 +18,9 @@ class World;
 
 constexpr const char* kStatefulSet = "p";
 
-// Draws a procedure, which may follow `first` if that is given.
+// Picks a random procedure. If `first` is given, the result is one that may follow `first`.
 Procedure any_procedure(Random& random, std::optional<Procedure> first);
-// Plans a cluster that both can run in. `five`: it has five members, which is otherwise drawn.
+// Plans a cluster in which both procedures can run. Its size is random, unless `five` is set.
 void plan_procedures(Plan& plan, Random& random, Procedure first, Procedure second,
                      bool five = false);
 void any_two_procedures(Plan& plan, Random& random);
@@ -30,22 +30,22 @@ class Procedures {
  public:
   explicit Procedures(World& world) : world_(world), restorer_(world), leaver_(world) {}
 
-  // Begins the plan's first procedure, runs `course`, and waits for all to end. Without a course,
-  // the second procedure and the faults are drawn.
+  // Begins the plan's first procedure, runs `course`, and waits for all procedures to end. Without
+  // a course, the faults and the start of the second procedure are random.
   void play(Stage& stage, const std::function<void()>& course = {});
   void begin(Procedure procedure, Stage& stage);
-  // Once the cluster is whole again.
+  // Checks the outcome. Call once the cluster has recovered.
   void judge(Stage& stage);
 
-  // A node has logged an event: that is a step.
+  // Counts a step. Each event that a node logs is one step.
   void on_step(std::size_t machine) {
     ++steps_;
     stepped_ = machine;
   }
   Leaver& leaver() { return leaver_; }
-  // What the Kubernetes API says of the StatefulSet.
+  // The StatefulSet's `replicas`, as the Kubernetes API reports it.
   std::uint32_t replicas() const;
-  // That pod is scaled away, and is not to be started.
+  // Whether this machine's pod was scaled away, and so must not be started.
   bool is_away(std::size_t machine) const { return away_ == machine; }
 
  private:

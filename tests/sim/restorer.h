@@ -20,7 +20,7 @@ class Restorer {
  public:
   explicit Restorer(World& world) : world_(world) {}
 
-  // Once in a run.
+  // Call at most once in a run.
   void begin(std::size_t machine);
   bool under_way() const { return step_ != Step::kIdle; }
 
@@ -36,7 +36,7 @@ class Restorer {
 
   World& world_;
   std::size_t machine_ = 0;
-  std::uint64_t boot_ = 0, redis_ = 0;  // the generations of its node and Redis
+  std::uint64_t boot_ = 0, redis_ = 0;  // the generations of the restoring node and its Redis
   Step step_ = Step::kIdle;
   Time since_ = 0;
   Snapshot backup_;

@@ -1,5 +1,5 @@
-// The functions of the product that do not run here. The linker takes these definitions in their
-// place. A merge needs real data types, and the size of a StatefulSet a Kubernetes API.
+// Replacements for the product's functions that cannot run in the simulator; the linker picks these
+// definitions. A merge needs real data types, and a StatefulSet's size needs a Kubernetes API.
 #include "proxy/group/scale/scale_question.h"
 #include "proxy/merge/apply.h"
 #include "proxy/merge/snapshot.h"
@@ -41,15 +41,15 @@ std::optional<ScaleAnswer> ScaleQuestion::poll(Instant now) {
   return ScaleAnswer{*std::exchange(asked_, std::nullopt), calling_world().procedures.replicas()};
 }
 
-// Asker::ask() does run. While a node's links are down, it is given a port where nobody listens.
+// The real Asker::ask() runs, but gets a port without a listener while the node's links are down.
 // NOLINTBEGIN(bugprone-reserved-identifier,readability-identifier-naming): the linker's names
 extern "C" {
 
-void __real__ZN7azimuth5Asker3askESt6vectorINS_8PeerNodeESaIS2_EENSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt8functionIFvNS_11NodeAnswersEEE(Asker* asker, std::vector<PeerNode> nodes, std::string question,
-                  Asker::Finished finished);
+void __real__ZN7azimuth5Asker3askESt6vectorINS_8PeerNodeESaIS2_EENSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt8functionIFvNS_11NodeAnswersEEE(
+    Asker* asker, std::vector<PeerNode> nodes, std::string question, Asker::Finished finished);
 
-void __wrap__ZN7azimuth5Asker3askESt6vectorINS_8PeerNodeESaIS2_EENSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt8functionIFvNS_11NodeAnswersEEE(Asker* asker, std::vector<PeerNode> nodes, std::string question,
-                  Asker::Finished finished) {
+void __wrap__ZN7azimuth5Asker3askESt6vectorINS_8PeerNodeESaIS2_EENSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt8functionIFvNS_11NodeAnswersEEE(
+    Asker* asker, std::vector<PeerNode> nodes, std::string question, Asker::Finished finished) {
   if (sim::Program::current->killed()) return;
   sim::World& world = calling_world();
   for (PeerNode& each : nodes) {
@@ -57,7 +57,8 @@ void __wrap__ZN7azimuth5Asker3askESt6vectorINS_8PeerNodeESaIS2_EENSt7__cxx1112ba
     if (world.node(to).links_down || world.node(calling_machine()).links_down)
       each.address = sim::ip_of_machine(to) + ":1";
   }
-  __real__ZN7azimuth5Asker3askESt6vectorINS_8PeerNodeESaIS2_EENSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt8functionIFvNS_11NodeAnswersEEE(asker, std::move(nodes), std::move(question), std::move(finished));
+  __real__ZN7azimuth5Asker3askESt6vectorINS_8PeerNodeESaIS2_EENSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt8functionIFvNS_11NodeAnswersEEE(
+      asker, std::move(nodes), std::move(question), std::move(finished));
 }
 
 }  // extern "C"

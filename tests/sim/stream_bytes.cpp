@@ -5,7 +5,8 @@ namespace {
 
 constexpr std::size_t kIndexDigits = 8;
 constexpr std::string_view kCopyEnd = "0123456789012345678901234567890123456789";
-constexpr std::string_view kCopyBegin = "$EOF:0123456789012345678901234567890123456789\r\nREDIS0010";
+constexpr std::string_view kCopyBegin =
+    "$EOF:0123456789012345678901234567890123456789\r\nREDIS0010";
 
 std::string index_text(std::size_t index) {
   const std::string digits = std::to_string(index);
@@ -25,13 +26,14 @@ void StreamBytes::encode(const StreamMessage& message, std::string& out) {
     snapshots_.push_back(message.snapshot);
   } else if (message.item) {
     const std::size_t end = out.size() + (message.item->end - message.item->begin);
-    out.append("#").append(index_text(items_.size())).resize(end, '.');  // a tap may get only its end
+    // A tap may receive only the end of an item.
+    out.append("#").append(index_text(items_.size())).resize(end, '.');
     items_.push_back(*message.item);
   }
 }
 
 std::optional<StreamMessage> StreamBytes::decode(std::string_view& bytes) const {
-  while (bytes.starts_with('\n')) bytes.remove_prefix(1);  // signs of life
+  while (bytes.starts_with('\n')) bytes.remove_prefix(1);  // keep-alive newlines
   StreamMessage message;
   std::size_t size = 0;
   if (bytes.starts_with('#')) {

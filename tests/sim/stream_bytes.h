@@ -1,5 +1,5 @@
-// A replication stream as the bytes that tunnels and taps carry. An item has its true length, and a
-// full copy its true frame. Their content is a number that points into this table. Pure.
+// Encodes a replication stream as the bytes that tunnels and taps carry. An item has its real
+// length, and a full copy its real framing, but their content is only an index into a table. Pure.
 #pragma once
 
 #include <memory>
@@ -15,7 +15,7 @@ namespace azimuth::sim {
 class StreamBytes {
  public:
   void encode(const StreamMessage& message, std::string& out);
-  // Moves `bytes` behind a whole message from a primary, and else leaves them.
+  // Decodes one message from a primary, and advances `bytes` past it. Consumes no partial message.
   std::optional<StreamMessage> decode(std::string_view& bytes) const;
 
  private:

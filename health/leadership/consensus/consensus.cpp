@@ -12,7 +12,7 @@ Consensus::Consensus(LeadershipSettings given, GroupState saved, std::uint64_t t
   if (settings.bootstrap_expect == 1) next_bootstrap_ = now + times.ballot;
   state.cluster = settings.cluster;
   state.node = settings.node;
-  // A crash may have come between the saves of the two files.
+  // The node may have crashed between saving group.state and saving group.members.
   std::erase_if(state.members.committed,
                 [&](const VersionRange& range) { return range.last > state.electorate.version; });
   // This node may have granted a lease before its restart, unless it was the leader itself.
@@ -158,7 +158,7 @@ void Consensus::on_leaving(Instant now) {
 void Consensus::on_followed(Instant now, std::uint64_t epoch) {
   const bool asks_for_era = epoch == era_end(epoch);
   if (epoch <= followed_ || (is_beyond_era(epoch) && !asks_for_era)) return;
-  // Two sides of a split that hear the same sidecar must not raise their epochs in turn for ever.
+  // Two sides of a split that hear the same sidecar must not keep outbidding each other's epoch.
   const bool is_other_side = in_split() && is_split_epoch(epoch);
   if (is_other_side || !asks_for_era) see(epoch);
   if (is_other_side) return;
@@ -270,7 +270,7 @@ GroupView Consensus::present_view(Instant now) const {
     const bool is_behind = counted_to(node) != Position{} || known_of(node).uncounted;
     return is_behind && !defective(Defect::kBehindStillCounted);
   });
-  // A split needs a second copy and counts nobody's, so it acknowledges no `quorum` write (I3).
+  // A split demands a second copy but counts none, so no `quorum` write is acknowledged (I3).
   if (in_split() && !defective(Defect::kQuorumInSplit)) {
     seen.quorum_copies = std::max<std::size_t>(seen.quorum_copies, 2);
     seen.counted.clear();

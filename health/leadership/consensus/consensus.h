@@ -1,8 +1,8 @@
 // Promises, the lease and the electorate: the code on which safety rests (../README.md).
 //
-// Invariants: `state` is changed only together with `dirty_`, so it is saved before any message
-// that depends on it leaves. At most one of `lead`, `ballot_` and a lease granted to another node
-// exists at a time. A command that would be unsafe at that moment does nothing. Pure.
+// Invariants: every change of `state` sets `dirty_`, so the state is saved before any message that
+// depends on it is sent. At most one of `lead`, `ballot_` and a lease granted to another node
+// exists at a time. A command does nothing if it would be unsafe at that moment. Pure.
 #pragma once
 
 #include <algorithm>
@@ -14,8 +14,8 @@
 
 namespace azimuth {
 
-// Leadership derives from this class. It can give the protected commands, but can only read the
-// state.
+// Leadership derives from this class. Leadership can call the protected commands, but has only read
+// access to the state.
 class Consensus : private ConsensusState {
  public:
   Consensus(const Consensus&) = delete;
@@ -25,22 +25,23 @@ class Consensus : private ConsensusState {
   void on_tick(Instant now, std::uint64_t random);
   void on_peer(Instant now, std::string_view node, const PeerFacts& facts);
   void on_redis(Instant now, const LocalRedis& facts);
-  // The data path has no write in flight any more (while GroupView::handing_over).
+  // Reports that the last write in flight has ended (while GroupView::handing_over).
   void on_drained(Instant now);
-  // This node's tunnel of `epoch` leads to `source` now, and nowhere else any more.
+  // Reports that this node's tunnel for `epoch` now leads only to `source`.
   void on_source(Instant now, std::uint64_t epoch, std::string_view source);
   void set_tunnel_tree(Instant now, bool wanted);
-  // A node without a vote has followed `epoch`, maybe of an earlier group with the same voters. The
-  // leader then goes on with a later epoch.
+  // Reports that a node without a vote has followed `epoch`, perhaps in an earlier group with the
+  // same voters. The leader then moves to a later epoch.
   void on_followed(Instant now, std::uint64_t epoch);
-  // While this node follows `epoch`, its grant never runs out: it elects nobody, unless the leader
-  // itself gives up the lease (leave.h). 0 ends the pledge.
+  // While this node follows `epoch`, its grant never expires, so it helps to elect nobody unless
+  // the leader itself gives up the lease (leave.h). An epoch of 0 ends the pledge.
   void set_pledge(std::uint64_t epoch) { pledged_epoch = epoch; }
-  // This node is about to end: nobody is to hand over to it.
+  // Reports that this node is about to stop, so that no leader hands over to it.
   void on_leaving(Instant now);
-  // This node ends now, and no write will reach its Redis any more. The last state is to be saved.
+  // Reports that this node stops now, and that no more writes will reach its Redis. The caller must
+  // save the final state.
   void on_rest(Instant now);
-  // While this node leads: sends `node` a Renew out of turn.
+  // If this node leads, sends `node` a Renew without waiting for the next round.
   void ask_again(Instant now, std::string_view node);
 
   Instant next_wakeup() const;
@@ -51,7 +52,7 @@ class Consensus : private ConsensusState {
   // Must be the first call. Resumes the epoch that this node led before its restart, if any.
   void start(Instant now);
   const ConsensusState& read() const { return *this; }
-  // False: the message was dropped.
+  // Returns false if the message was dropped.
   bool receive(Instant now, std::string_view from, const GroupMessage& message,
                std::uint64_t random);
   void set_ports_tried(bool all) { all_ports_tried_ = all; }
@@ -61,13 +62,13 @@ class Consensus : private ConsensusState {
 
   // Begins to change the electorate to `next`, which may differ by one voter at most.
   void propose(Instant now, Electorate next);
-  // Saves the proposed electorate once its voters hold enough copies. False: not yet.
+  // Saves the proposed electorate if its voters hold enough copies. Otherwise returns false.
   bool complete_change(Instant now);
   void withdraw_change() { change.reset(); }
   void transfer(Instant now, const Transfer& plan);
   // Stops leading, and leaves the next election to the others.
   void stand_aside(Instant now, std::string_view reason);
-  // Begins to elect `node` by force, or else returns how long a lease may still live.
+  // Begins to elect `node` by force. If a lease may still be valid, returns the wait instead.
   Duration force(Instant now, const std::string& node);
   // Replaces the voters on an operator's command (../lost_voters.md).
   void enter_era(Instant now, const Electorate& electorate);
@@ -91,12 +92,12 @@ class Consensus : private ConsensusState {
   void publish(Instant now);            // renews `view`
 
  private:
-  // Runs after every input, and does all that can follow from the input.
+  // Runs after every input, and takes all the steps that the input has made possible.
   virtual void settle(Instant now) = 0;
   // This node begins to lead an epoch. `by_hand`: as in Transfer.
   virtual void on_lead_begins(Instant now, bool by_hand) = 0;
   virtual void on_hand_over_failed(const std::string& failure) = 0;
-  // Asked only while there is no group. Fills in the first ballot, or says why it is not held.
+  // Called only while no group exists. Fills in the first ballot, or says why it cannot be held.
   virtual Why plan_first_ballot(std::vector<std::string>& voters, std::string& forced) const = 0;
 
   // Questions to the policies. A bad answer can cost time or choose a worse primary among equals,
@@ -122,7 +123,7 @@ class Consensus : private ConsensusState {
   // --- the local Redis ---
 
   bool redis_seen_ = false;
-  std::string copying_run_id_;     // of a Redis that was intact until a copy began
+  std::string copying_run_id_;     // the Redis that was intact until a full copy began
   bool copied_nearby_ = false;     // the copy comes from another replica
   Position diverged_at_;           // as in a Promise
   Instant in_sync_at_ = started_;  // when Redis was last in sync
@@ -130,8 +131,8 @@ class Consensus : private ConsensusState {
   // --- a follower ---
 
   Instant held_until_{};    // the end of the lease granted to state.leader
-  Position leader_at_;      // the last offset that a leader told of, and that leader's epoch
-  Instant leader_heard_{};  // when `leader_at_` was told
+  Position leader_at_;      // the last offset that a leader reported, with that leader's epoch
+  Instant leader_heard_{};  // when `leader_at_` was received
   struct Carried {          // where this node's own tunnel leads
     std::uint64_t epoch = 0;
     std::string node;
@@ -148,13 +149,13 @@ class Consensus : private ConsensusState {
     std::string run_id = {};  // of the Redis that the answer is about
   };
   std::optional<Pending> pending_;
-  Instant quiet_until_{};  // another coordinator's ballot has until then
+  Instant quiet_until_{};  // until then, this node waits for another coordinator's ballot
 
   // --- a coordinator ---
 
   Instant last_re_election_ = kLongAgo;
-  Instant reluctant_until_ = kLongAgo;  // after a promotion that failed
-  Instant awaits_since_ = started_;     // since when members without a vote are waited for
+  Instant reluctant_until_ = kLongAgo;  // avoids leading, as after a failed promotion
+  Instant awaits_since_ = started_;     // when the wait for non-voting members began
   struct Search {
     Instant next{};
     std::map<std::string, Instant, std::less<>> free_at = {};
@@ -168,8 +169,9 @@ class Consensus : private ConsensusState {
     bool by_hand = false;   // an operator has asked for the hand-over to `preferred`
     bool restores = false;  // `forced` wins only if it still holds the backup
     Electorate electorate = {};
-    std::set<std::string, std::less<>> expected = {};  // answered the Probe; empty: none was sent
-    unsigned attempt = 0;                              // repetitions because of rivals
+    // The voters that answered the Probe; empty if no Probe was sent.
+    std::set<std::string, std::less<>> expected = {};
+    unsigned attempt = 0;  // repetitions because of rivals
   };
   struct Ballot : BallotPlan {
     std::uint64_t epoch = 0, released = 0;
@@ -182,14 +184,15 @@ class Consensus : private ConsensusState {
       return electorate.has(node) && (refuser == refusers.end() || !refuser->second.empty());
     }
     Promises promises = {};
-    Holdings others = {};                                           // of members without a vote
-    std::map<std::string, std::string, std::less<>> refusers = {};  // and whom each has promised
+    Holdings others = {};  // of members without a vote
+    // Maps each voter that refused to the coordinator that it has promised, if any.
+    std::map<std::string, std::string, std::less<>> refusers = {};
     std::map<std::string, Instant, std::less<>> ask_at = {};
     std::string winner = {};
   };
   std::optional<Ballot> ballot_;
   unsigned ballots_failed_ = 0;
-  std::optional<Instant> absent_since_;  // since when only absent voters hold up the ballots
+  std::optional<Instant> absent_since_;  // when absent voters became the only obstacle to a ballot
   Instant next_bootstrap_{};
 
   // --- a node on a side without a majority ---
@@ -197,19 +200,19 @@ class Consensus : private ConsensusState {
   struct Side {
     Instant cut_off_since = kNever, claims_since = kNever;
     Instant next_claim = kLongAgo;
-    Instant outbid_until = kLongAgo;  // a better Claim was heard
+    Instant outbid_until = kLongAgo;  // until then, this node defers to a better Claim
     std::uint64_t joined = 0;         // the epoch of a split that the local Redis may follow
   } side_;
 
   // --- consensus.cpp ---
 
-  // Changes a field of `state`, which is then saved if the value is new.
+  // Sets a field of `state`, and marks the state for saving if the value has changed.
   template <class T>
   void store(T& field, const std::type_identity_t<T>& value) {
     dirty_ |= std::exchange(field, value) != value;
   }
   Peer* peer(std::string_view node);
-  // Whether the sender is of another group with the same name (GroupState::founding).
+  // Whether the sender belongs to another group with the same name (GroupState::founding).
   bool is_foreign(std::string_view from, std::uint32_t founding);
   Duration jitter(Duration most);
   // Voters that were given up must not outbid those that have replaced them (I1).
@@ -251,7 +254,8 @@ class Consensus : private ConsensusState {
   void watch_behind(Instant now);
   Position counted_to(std::string_view node) const;  // {}: not recorded as behind
   void note_committed();
-  // Whether another node's history differs from this node's. Version 0: it sent no electorate.
+  // Whether another node's history conflicts with this node's. `electorate` has version 0 if that
+  // node sent none.
   bool contradicts(const Electorate& electorate, const std::vector<VersionRange>& committed) const;
   void notice_put_back(Instant now, std::string_view from, const Electorate& electorate);
 
@@ -275,7 +279,7 @@ class Consensus : private ConsensusState {
 
   // --- promise.cpp ---
 
-  // Where an offset lies in the history of a majority; {}: nowhere.
+  // The position of an offset in the majority's history; {} if the offset is not in that history.
   Position place(const std::string& replid, std::uint64_t offset) const;
   bool has_mark() const;
   bool holds_untaken() const { return state.restoring && !own_position(); }
@@ -328,7 +332,7 @@ class Consensus : private ConsensusState {
 
   bool copies_are_there(Instant now);
   void outrun_sidecars(Instant now);
-  // Enters the era that `message` tells of, if that is a later one. False: drop the message.
+  // Enters the era of `message`, if that era is later. False: the caller must drop the message.
   bool meets_era(Instant now, std::string_view from, const GroupMessage& message);
   void era_progress(Instant now);
 

@@ -1,5 +1,5 @@
-// The part of Consensus that others may read. They get only a const reference, so nothing outside
-// this folder can change a promise, the lease or the electorate. Pure.
+// The part of Consensus that other code may read. That code gets only a const reference, so nothing
+// outside this folder can change a promise, the lease or the electorate. Pure.
 #pragma once
 
 #include <algorithm>
@@ -25,29 +25,35 @@ namespace azimuth {
 
 inline constexpr Instant kLongAgo{std::numeric_limits<std::int64_t>::min() / 2};
 
-// Times that follow from the length of the lease. Waits for disks and for Redis do not shrink with
-// a lease below kTimesFloor.
+// Durations derived from the length of the lease. The waits for disks and for Redis stop shrinking
+// once the lease is shorter than kTimesFloor.
 struct LeaseTimes {
   static constexpr Duration kTimesFloor = seconds(1);
   explicit LeaseTimes(Duration length) : lease(length) {}
 
   Duration lease;
-  Duration grant{lease.ms * 11 / 10};  // a voter keeps a grant so long: a tenth is for clock drift
+  Duration grant{lease.ms * 11 / 10};  // how long a voter keeps a grant; 10% extra for clock drift
   Duration renew{std::max<std::int64_t>(lease.ms / 5, 1)};        // between two rounds
   Duration again{std::max<std::int64_t>(lease.ms * 6 / 100, 1)};  // until a message is repeated
   Duration rank_step{std::max<std::int64_t>(lease.ms / 25, 1)};   // between coordinators' turns
-  Duration ballot = std::max(lease, kTimesFloor);  // a ballot ends then, so no old promise is used
-  Duration grace{lease.ms * 4 / 10};        // a majority waits this long for the others' positions
-  Duration hearing{ballot.ms * 8 / 10};     // ... for non-voters, if it may lack a `quorum` write
-  Duration fence_wait{ballot.ms * 3 / 10};  // for a fenced Redis to show its last offset
-  Duration promotion{ballot.ms * 2};        // for the winner's Redis to take writes
+  // A ballot's time limit, which keeps old promises from being used.
+  Duration ballot = std::max(lease, kTimesFloor);
+  // How long a majority waits for the other voters' positions.
+  Duration grace{lease.ms * 4 / 10};
+  // How long a majority that may lack a `quorum` write waits for non-voters.
+  Duration hearing{ballot.ms * 8 / 10};
+  Duration fence_wait{ballot.ms * 3 / 10};    // for a fenced Redis to show its last offset
+  Duration promotion{ballot.ms * 2};          // for the winner's Redis to take writes
   Duration readmission{ballot.ms * 13 / 10};  // until the promises that a voter forgot are void
-  Duration patience{ballot.ms * 5};    // a wish lasts, and a failed leader is passed over, so long
-  Duration split{lease.ms * 2};        // a side waits this long for a majority before it goes on
-  Duration claims{lease.ms * 6 / 10};  // ... and at least this long for a better Claim
+  // How long a wish stays valid, and how long a failed leader is passed over.
+  Duration patience{ballot.ms * 5};
+  // How long one side of a split waits for a majority before it continues alone.
+  Duration split{lease.ms * 2};
+  // How long, at least, one side of a split waits for a better Claim.
+  Duration claims{lease.ms * 6 / 10};
 };
 
-// From which node a replica is to take the stream.
+// The leader's order that tells a replica which node to replicate from.
 struct SourceOrder {
   std::uint64_t version = 0;  // counts the leader's orders; 0: no order
   std::string source = {};    // empty: the leader
@@ -59,7 +65,7 @@ struct SourceOrder {
 struct Transfer {
   std::string to = {};
   bool named = false;     // no other successor will do
-  bool by_hand = false;   // the successor is to stay, whatever cluster.prefer says
+  bool by_hand = false;   // an operator asked, so cluster.prefer must not undo the move
   bool restores = false;  // the successor holds a backup, and not this node's data
 };
 
@@ -69,20 +75,20 @@ struct ConsensusState {
 
   struct Peer {
     PeerFacts facts;
-    // From here to `refuses`: of the epoch that this node leads.
+    // The fields from here to `refuses` apply to the epoch that this node leads.
     std::optional<Grant> grant;
     Instant granted{};                 // when the last grant was asked for
     Instant granted_until = kLongAgo;  // until when the leader may rely on that grant
     Instant heard{};                   // when the last answered Renew was sent
     Instant in_sync_at{};              // when the peer last said that it was in sync
-    std::optional<Instant> uncounted;  // since when the view leaves out the peer's copies
+    std::optional<Instant> uncounted;  // when the view stopped counting the peer's copies
     RoundTrip round_trip;
-    Instant hastened = kLongAgo;  // when the peer last got a Renew out of turn
+    Instant hastened = kLongAgo;  // when the peer was last sent an extra Renew
     bool refuses = false;
-    // The process of the peer that has lost its state, and since when this node knows of the loss.
+    // The boot id of the peer's process that lost its state, and when this node learned of that.
     std::uint64_t forgetful_boot = 0;
     Instant forgetful_since{};
-    std::uint64_t readmitted = 0;  // the process that may vote again
+    std::uint64_t readmitted = 0;  // the boot id of the process that may vote again
     bool forgetful = false;        // as in the peer's last ProbeReply
   };
 
@@ -91,14 +97,14 @@ struct ConsensusState {
     Instant since{};
     Instant balloted = kLongAgo;  // when the winning ballot began, if this node held it
     Instant lease_until = kLongAgo;
-    Instant without_since = kNever;  // since when this leader has had no lease; kNever: it has one
+    Instant without_since = kNever;  // when the leader began to lack a lease; kNever if it has one
     bool ready = false;
     std::string run_id;  // of the Redis that won
     bool claimed = false;
     std::optional<Position> from;  // where that Redis's history ended when it won
     std::vector<Fork> history;     // the table that `from` refers to
     Instant promote_by = kNever;
-    LeaseTimes pace{Duration{}};  // of the shortest lease that any node has told of
+    LeaseTimes pace{Duration{}};  // based on the shortest lease that any node has reported
     Instant round{}, next_round{}, next_again{};
     Instant refused_since = kNever;
     std::optional<Electorate> before;  // the electorate before this leader's last change
@@ -126,7 +132,7 @@ struct ConsensusState {
 
   // The leader's last Renew, and this follower's answer.
   struct News {
-    struct BootLeft {  // an earlier process of this epoch's leader
+    struct BootLeft {  // an earlier process of this epoch's leader, ignored for a time
       std::uint64_t boot = 0;
       Instant until{};
     };
@@ -136,11 +142,11 @@ struct ConsensusState {
     std::uint64_t offset = 0;
     unsigned since_sync = 0;  // Renews heard since the first sync of this epoch was over
     std::uint64_t whole_at = 0;
-    Position counted_to;  // as in Renew, while this Redis has not been in sync since
+    Position counted_to;  // copied from the Renew, and cleared once this Redis is in sync
     std::uint64_t leader_boot = 0, asked_ms = 0;
     std::size_t quorum_copies = 0;
     bool told_in_sync = false, told_intact = false, told_leaving = false;
-    // This node's source, by the newest order from the leader's process `source_boot`.
+    // The node to replicate from, by the newest order from the leader's process `source_boot`.
     std::string source;
     std::uint64_t source_version = 0, source_boot = 0;
     std::deque<BootLeft> boots_left;
@@ -149,7 +155,7 @@ struct ConsensusState {
 
   struct Restore {
     std::string replid;       // of the backup; empty until Redis has loaded it
-    std::uint64_t epoch = 0;  // for which this node was elected; 0: not yet
+    std::uint64_t epoch = 0;  // the epoch for which this node was elected; 0: not yet
   };
 
   struct PutBack {  // a leader that is not followed, since its history contradicts this node's
@@ -174,7 +180,7 @@ struct ConsensusState {
   std::uint64_t pledged_epoch = 0;  // set_pledge()
   bool leaving = false;
   bool stays_out = false;  // the local Redis holds unknown data, which following would erase
-  Why why;                 // of the last failure, or of waiting
+  Why why;                 // the reason for the last failure, or for the current wait
   RedisOrder order;
   GroupView view;  // as last published
 
@@ -206,13 +212,13 @@ struct ConsensusState {
   std::optional<Position> own_position() const;
   const Fork* fork_of(std::uint64_t epoch) const;
   std::uint64_t era() const { return era_of(state.promised); }
-  std::uint64_t draw_era(std::uint64_t after) const;  // later than the epoch `after`
+  std::uint64_t draw_era(std::uint64_t after) const;  // picks an era later than the epoch `after`
 
   // --- the others ---
 
   const Peer& known_of(std::string_view node) const;  // a default Peer for an unknown node
   bool alive(std::string_view node) const { return is_self(node) || known_of(node).facts.alive; }
-  bool has_redis(std::string_view node) const;              // false for a stranger
+  bool has_redis(std::string_view node) const;              // false for an unknown node
   std::string_view region_of(std::string_view node) const;  // empty: none, or not known
   std::vector<std::string> silent_voters() const;
   bool hears_majority() const;

@@ -9,19 +9,19 @@
 namespace azimuth {
 namespace {
 
-// Ballots that fail in a row wait longer and longer, up to a lease; after a few the group is said
-// to be vacant.
+// The wait after a failed ballot grows with each failure in a row, up to one lease. After
+// kVacantAfter failures, the log reports that the primary's place is vacant.
 constexpr unsigned kBackoffSteps = 10;
 constexpr unsigned kVacantAfter = 5;
-// How often a coordinator repeats its ballot at once when it meets a rival.
+// How many times a coordinator repeats its ballot at once when it meets a rival.
 constexpr unsigned kAttempts = 3;
 // If a majority has lost its disks, epochs and versions of the electorate may be forgotten. An
-// election by force skips this many, so that no number is used twice.
+// election by force skips this many of each, so that no number is used twice.
 constexpr std::uint64_t kForcedStep = 100;
 // How long an absent member without a vote may hold up an election.
 constexpr Duration kAwaitNonVoters = seconds(60);
 
-// A wait that another node has asked for, cut to `most`.
+// A wait that another node has asked for, capped at `most`.
 Duration told_wait(std::uint64_t ms, Duration most) {
   return {static_cast<std::int64_t>(std::min(ms, static_cast<std::uint64_t>(most.ms)))};
 }
@@ -145,7 +145,7 @@ void Consensus::send_prepares(Instant now) {
   if (all) ballot_->next_send = now + times.again;
   for (const std::string& voter : others_asked()) {
     const auto promised = ballot_->promises.find(voter);
-    // A voter sends a late position only once, and the datagram may be lost, so it is asked again.
+    // A voter sends a late position only once. That datagram may be lost, so ask the voter again.
     const bool told_all = promised != ballot_->promises.end() && !may_show_more(promised->second);
     if (told_all || ballot_->refusers.count(voter) != 0) continue;
     const auto later = ballot_->ask_at.find(voter);
@@ -158,8 +158,8 @@ void Consensus::send_prepares(Instant now) {
     send(node, Probe{ballot_->epoch, ballot_->released});
 }
 
-// The members without a vote, or without their state, that have not reported their data yet. Their
-// data matters if the voters have lost theirs. At the first ballot the group has no data.
+// The members that have no vote or have lost their state, and have not reported their data yet.
+// Their data matters if the voters have lost theirs. At the first ballot the group has no data.
 std::vector<std::string> Consensus::others_to_hear(Instant now) const {
   if (ballot_->bootstrap || !ballot_->forced.empty()) return {};
   std::set<std::string> members;
@@ -189,7 +189,7 @@ Choice Consensus::choose_winner(std::vector<std::string> awaited) const {
 void Consensus::ballot_progress(Instant now) {
   if (!ballot_) return;
   if (!ballot_->winner.empty()) {
-    // The winner's first Renew ends the ballot; without one it is taken for dead.
+    // The winner's first Renew ends the ballot. A winner that sends none is presumed dead.
     if (now >= ballot_->announced + times.ballot)
       return fail_ballot(now, {ballot_->winner + " was elected and has not taken over"});
     if (now < ballot_->next_send) return;
@@ -236,7 +236,7 @@ void Consensus::ballot_progress(Instant now) {
       event("elect_force", "given in advance: " + why.text());
       return announce(now, choice.without_absent);
     }
-    // A voter that has promised a rival is not away and may hold most, so there is no new advice.
+    // A voter that promised a rival is alive and may hold the most data, so give no new advice.
     if (!lowest_rival().empty())
       return fail_ballot(now, why.force_advice.empty() ? Why{choice.why.fact} : why);
     return fail_ballot(now, choice.why);
@@ -256,8 +256,8 @@ bool Consensus::gives_up_absent(Instant now, const Choice& choice) {
          lowest_rival().empty() && all_heard();
 }
 
-// A Redis under load may show its last offset only after its node has promised. A restarted Redis
-// never will, but the coordinator cannot tell the two apart.
+// A Redis under load may report its last offset only after its node has promised. A restarted Redis
+// never reports that offset, but the coordinator cannot tell the two cases apart.
 bool Consensus::may_show_more(const Promise& promise) const {
   return !ballot_->bootstrap && ballot_->forced.empty() && promise.alive && !promise.intact;
 }
@@ -311,9 +311,9 @@ void Consensus::try_again_or_yield(Instant now) {
 
 void Consensus::on_promise(Instant now, std::string_view from, const Promise& promise) {
   if (!ballot_ || promise.epoch != ballot_->epoch || !ballot_->winner.empty()) return;
-  // After this time the other nodes may take the ballot for failed.
+  // After this time the other nodes may assume that the ballot has failed.
   if (now >= ballot_->since + times.ballot) return;
-  // The sender's disk was put back in time, so it knows neither the voters nor its own promises.
+  // The sender's disk is an old copy, so the sender knows neither the voters nor its own promises.
   if (contradicts(promise.electorate, promise.committed)) {
     if (!ballot_->asks(from)) return;
     ballot_->refusers.insert_or_assign(std::string(from), "");
@@ -340,7 +340,7 @@ void Consensus::on_reject(Instant now, std::string_view from, const Reject& reje
     ballot_->refusers[voter] = reject.promised_to;
   else if (reject.reason == RejectReason::kForgetful || reject.reason == RejectReason::kOtherGroup)
     ballot_->refusers[voter] = "";
-  else  // the other reasons pass with time
+  else  // the other reasons are temporary
     ballot_->ask_at[voter] = now + told_wait(reject.wait_ms, times.ballot);
 }
 
@@ -397,7 +397,7 @@ void Consensus::on_elected(Instant now, std::string_view from, const Elected& el
   if (is_foreign(from, elected.founding)) return;
   see(elected.epoch);
   if (elected.epoch != state.promised || state.promised_to != from) return;
-  if (elected.epoch == state.accepted) return;  // led, or followed, already
+  if (elected.epoch == state.accepted) return;  // this node has already led or followed that epoch
   if (!is_self(elected.winner)) {
     quiet_until_ = later_of(quiet_until_, now + times.ballot);
     return;
@@ -419,11 +419,11 @@ void Consensus::on_ballot_over(Instant now, std::string_view from, const BallotO
 
 bool Consensus::adopt(const Electorate& electorate) {
   if (electorate.version == 0 || !electorate.newer_than(state.electorate)) return false;
-  // A node outside any group has noted epochs of all eras. Those of later eras are dropped now.
+  // A node outside any group records epochs of every era. On joining, it drops those of later eras.
   const std::uint64_t own = std::max(state.promised, electorate.epoch);
   if (!in_group() && era_of(highest_) > era_of(own)) highest_ = own, followed_ = 0;
   const bool is_pod = !settings.stateful_set.empty();
-  // A pod may have been removed before it had that setting.
+  // A pod may have been removed before its settings named the StatefulSet.
   if (is_pod && removed() && !state.intact_run_id.empty()) state.adopted = true;
   state.electorate = electorate;
   // A removed node's Redis may be put to another use. A pod's volume is kept for that pod alone.

@@ -25,20 +25,20 @@ std::vector<std::string> ConsensusState::witnesses_of(const Electorate& electora
   return witnesses;
 }
 
-// The primary's own copy included.
+// The copies that a `quorum` write needs, including the primary's own.
 std::size_t ConsensusState::copies_for(const Electorate& electorate) const {
   return azimuth::copies_for(electorate,
                              electorate.voters.size() - witnesses_of(electorate).size());
 }
 
-// The electorates that a later election may go by. The two differ only while the voters change.
+// The electorates that a later election may use. The two differ only while the voters change.
 std::pair<const Electorate&, const Electorate&> ConsensusState::electorates() const {
   if (change) return {state.electorate, change->next};
   if (lead && lead->before && !committed()) return {*lead->before, state.electorate};
   return {state.electorate, state.electorate};
 }
 
-// A leader that was elected by force may have no vote, and then its own copy is no voter's.
+// A leader that was elected by force may have no vote. Its own copy is then needed in addition.
 std::size_t ConsensusState::copies_beside(const Electorate& electorate) const {
   return copies_for(electorate) + (lead && !electorate.has(settings.node));
 }
@@ -48,10 +48,10 @@ std::size_t ConsensusState::quorum_copies() const {
   return std::max(copies_beside(before), copies_beside(next));
 }
 
-// Only voters of both electorates count. A new voter counts once a majority knows of it. A leaving
-// voter stops counting when the change begins, and the others must then get all that it has
-// acknowledged (copies_are_there). Where one copy is enough, a new voter counts at once: if the
-// change is abandoned, no write needs that voter's copy.
+// The voters whose copies count: those in both electorates. A new voter counts once a majority
+// knows of it. A leaving voter stops counting when the change begins, and the others must then get
+// every write that it has acknowledged (copies_are_there). Where one copy is enough, a new voter
+// counts at once: if the change is abandoned, no write needs that voter's copy.
 std::vector<std::string> ConsensusState::counted() const {
   const auto& [before, next] = electorates();
   std::vector<std::string> nodes = next.voters;
@@ -100,10 +100,10 @@ bool Consensus::complete_change(Instant now) {
   return true;
 }
 
-// From the proposal on, view.quorum_copies asks for as many copies as the next electorate needs.
-// Earlier `quorum` writes must reach that many too. Every node acknowledges by the view that was in
-// force when it read Redis's answer (proxy/base/quorum_count.h), so an offset that Redis gave after
-// the new view lies beyond all those writes.
+// From the proposal on, view.quorum_copies demands as many copies as the next electorate needs.
+// Earlier `quorum` writes must reach that many copies too. Every node acknowledges a write under
+// the view that was in force when the node read Redis's answer (proxy/base/quorum_count.h). So an
+// offset that Redis reported after the new view lies beyond all those earlier writes.
 bool Consensus::copies_are_there(Instant now) {
   if (!change->copied_at) {
     if (!change->told_at || redis.asked.at <= *change->told_at) return false;
@@ -150,7 +150,7 @@ void Consensus::readmit(Instant now) {
     due.push_back(&known);
   }
   if (due.empty()) return;
-  // This epoch's ballot excluded these voters, so it is enough if it began late enough.
+  // This epoch's ballot excluded these voters. If it began late enough, no new ballot is needed.
   if (std::all_of(due.begin(), due.end(), [&](const Peer* known) {
         return lead->balloted >= known->forgetful_since + readmission;
       })) {
@@ -163,8 +163,8 @@ void Consensus::readmit(Instant now) {
 
 // --- eras ----------------------------------------------------------------------------------------
 
-// The result differs between the nodes of a group. The digest tells apart nodes that know different
-// peers.
+// Each node of a group draws a different era. The digest keeps the eras apart even if the nodes
+// know different peers.
 std::uint64_t ConsensusState::draw_era(std::uint64_t after) const {
   std::vector<std::string> everybody{settings.node};
   for (const auto& [node, known] : peers) everybody.push_back(node);
@@ -173,8 +173,8 @@ std::uint64_t ConsensusState::draw_era(std::uint64_t after) const {
   return next_era(after, digest(everybody) + static_cast<std::uint64_t>(place));
 }
 
-// Sidecars never go back to an earlier epoch, and may have followed a group before this one. To
-// pass an era of that group, the same voters begin a new one.
+// Sidecars never go back to an earlier epoch, and may have followed an earlier group. To get past
+// an era of that group, the same voters begin a new era.
 void Consensus::outrun_sidecars(Instant now) {
   const std::string_view reason =
       "sidecars have followed a later epoch, of a cluster before this one";
@@ -185,8 +185,8 @@ void Consensus::outrun_sidecars(Instant now) {
   enter_era(now, same);
 }
 
-// Messages of earlier eras are dropped from here on. An open grant still runs out first, so two
-// eras with the same voters follow each other like any two epochs.
+// Messages of earlier eras are dropped from here on. A current grant must still expire first, so
+// two eras with the same voters follow each other like any two epochs.
 void Consensus::enter_era(Instant now, const Electorate& electorate) {
   end_lead(now, "an operator has given up the voters");
   ballot_.reset();
@@ -204,8 +204,8 @@ void Consensus::enter_era(Instant now, const Electorate& electorate) {
   event("voters_replaced", "the voters are " + listed(electorate.voters));
 }
 
-// An electorate's era is that of its version. Its epoch would not do: an older release counts on
-// from any epoch that it hears of, but never from another electorate's version.
+// An electorate's era is derived from its version. Its epoch would be unreliable: an older release
+// continues from any epoch that it hears of, but never from another electorate's version.
 bool Consensus::meets_era(Instant now, std::string_view from, const GroupMessage& message) {
   if (!in_group()) return true;
   const auto check = [&](const auto& got) {
@@ -223,7 +223,7 @@ bool Consensus::meets_era(Instant now, std::string_view from, const GroupMessage
   return std::visit(check, message);
 }
 
-// Announces this era to each node that gossip shows in an earlier one: survivors, and lost voters
+// Announces this era to each node that gossip shows in an earlier era: survivors, and lost voters
 // that return.
 void Consensus::era_progress(Instant now) {
   const std::uint64_t own = era_of(state.electorate.version);

@@ -81,7 +81,7 @@ void Consensus::hand_over_progress(Instant now) {
   }
 }
 
-// The lease still lives and Redis has not been demoted, so this node simply goes on leading.
+// The lease is still valid and Redis has not been demoted, so this node simply goes on leading.
 void Consensus::abandon_hand_over(Instant now, std::string_view reason) {
   const std::string failure = "to " + hand_over->to + ": " + std::string(reason);
   event("hand_over_failed", failure);

@@ -9,7 +9,7 @@
 namespace azimuth {
 namespace {
 
-// No datagram outlives so many restarts of a leader in one epoch.
+// No datagram stays in flight through this many restarts of a leader in one epoch.
 constexpr std::size_t kBootsLeftMost = 8;
 
 }  // namespace
@@ -17,8 +17,8 @@ constexpr std::size_t kBootsLeftMost = 8;
 void Consensus::start_leading(Instant now, std::uint64_t epoch, std::string run_id, bool by_hand) {
   if (state.accepted != epoch || state.leader != settings.node) accept(epoch, settings.node);
   // The leader stamps the electorate with its epoch, which overrules an older leader's unfinished
-  // change. A majority has the stamp from the first lease on, since each grant needs the
-  // electorate.
+  // change. A voter needs the electorate in order to grant, so a majority has the stamp by the time
+  // of the first lease.
   if (state.electorate.epoch != epoch && !in_split()) {
     state.electorate.epoch = epoch;
     ++state.electorate.version;
@@ -71,8 +71,8 @@ void Consensus::lead_progress(Instant now) {
   const bool done = redis.done == OrderKind::kLead && redis.done_epoch == lead->epoch;
   if (!lead->ready && lead->claimed && done) become_ready(now);
   if (!lead) return;
-  // A leader whose promotion fails lets another member try. But the only Redis with data has no
-  // rival, and its promotion may have to wait for a snapshot.
+  // A leader whose promotion fails lets another member try. The exception is the only Redis with
+  // data: no other can replace it, and its promotion may have to wait for a snapshot.
   const bool late = now >= lead->promote_by && (state.adopted || !redis.spared || redis.empty);
   if (!lead->ready && (late || !redis.trouble.empty())) {
     reluctant_until_ = now + times.patience;
@@ -135,14 +135,14 @@ void Consensus::hold_or_lose(Instant now) {
   }
   if (leased && !in_split() && state.founding == 0 && state.electorate.version == 1) {
     store(state.founding, std::max(1U, static_cast<std::uint32_t>(boot_ ^ (boot_ >> 32U))));
-    lead->next_round = now;  // tells the others the number
+    lead->next_round = now;  // tells the others the founding number
   }
   if (leased) return;
   const auto willing = std::ranges::count_if(
       state.electorate.voters, [&](const std::string& voter) { return !known_of(voter).refuses; });
   if (std::cmp_less(willing, state.electorate.majority()))
     end_lead(now, "a majority has gone on to a later epoch");
-  // Voters whose answers are lost would renew their grants for ever, and could elect nobody else.
+  // Stop asking: voters whose answers are lost would keep renewing their grants, and never elect.
   else if (now >= gives_up_at())
     end_lead(now, "no majority of the voters has answered for long");
 }
@@ -303,7 +303,7 @@ void Consensus::send_grant(std::string_view leader, std::uint64_t epoch, bool le
 }
 
 // A follower reports a change at once, without waiting for the next round. This Grant does not
-// extend the lease, because it answers the same Renew as the last one.
+// extend the lease, because it answers the same Renew as the previous Grant.
 void Consensus::tell_sync() {
   if (lead || news.epoch == 0 || news.epoch != state.accepted || state.promised != state.accepted)
     return;
@@ -313,7 +313,7 @@ void Consensus::tell_sync() {
   send_grant(state.leader, state.accepted, true);
 }
 
-// Adopts the contents of a Renew. False: this node is in no group, and the Renew has no electorate.
+// Applies a Renew. Returns false if this node is in no group and the Renew has no electorate.
 bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   if (!in_group()) {
     if (renew.electorate.version == 0) return false;
@@ -349,7 +349,7 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   adopt(renew.electorate);
   if (!renew.forks.empty() && renew.forks != state.forks) take_forks(renew.forks, renew.restored);
   std::vector<VersionRange>& committed = state.members.committed;
-  // The ranges wait until this node has their electorate, which would otherwise contradict them.
+  // Store the ranges only once this node has their electorate: an older one would contradict them.
   if (!renew.committed.empty() && renew.committed.back().last <= state.electorate.version &&
       (committed.empty() || committed.back().last < renew.committed.back().last))
     store(committed, renew.committed);
@@ -375,9 +375,9 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   return true;
 }
 
-// Datagrams overtake each other, so an older order from the same process of the leader is ignored.
-// Orders from a replaced process are ignored too, but only while a datagram may be under way: the
-// process that seemed to replace it may itself be an old one, heard late.
+// Datagrams can be reordered, so an older order from the same process of the leader is ignored.
+// Orders from a replaced process are ignored too, but only as long as a datagram may be in flight.
+// The ban is temporary because the apparent replacement may itself be an old process, heard late.
 void Consensus::take_source(Instant now, const Renew& renew) {
   if (renew.boot == news.source_boot) {
     if (renew.source_version <= news.source_version) return;
@@ -427,7 +427,7 @@ void Consensus::on_grant(Instant now, std::string_view from, const Grant& grant)
     known->forgetful_boot = grant.boot;
     known->forgetful_since = now;
   }
-  // A replica becomes intact by two Renews after its sync, so these are sent out of turn.
+  // A replica needs two Renews after its sync to become intact, so send them early.
   if (grant.in_sync && !grant.intact && !in_split() && now >= known->hastened + times.again) {
     known->hastened = now;
     send_renew(now, from);

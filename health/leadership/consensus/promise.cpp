@@ -36,8 +36,8 @@ bool Consensus::intact() const {
          own_position();
 }
 
-// Whether the data of Redis comes from its disk alone. Such a Redis still has the replication id
-// that it drew at its start, even if it was told to follow, or else it is still parked.
+// Whether Redis's data comes from its disk alone. Such a Redis either is still parked, or still has
+// the replication id that it generated at its start, even if it was told to follow.
 bool Consensus::restarted() const {
   return ready_redis() && redis.run_id != state.intact_run_id &&
          (epoch_of(history(), redis.replid) == 0 || redis.primary == kParkedPrimary);
@@ -50,8 +50,8 @@ void Consensus::watch_intactness() {
     diverged_at_ = own_position().value_or(kNoLimit);
   if (!settings.has_redis || lead) return;
   // A full copy destroys the old data before it is complete, so Redis is not intact meanwhile. A
-  // complete copy from the leader has every acknowledged write, so Redis is intact again if this
-  // process has watched the whole copy. A copy from another replica may be behind.
+  // complete copy from the leader has every acknowledged write, so Redis is intact again if azimuth
+  // has watched the whole copy without a restart. A copy from another replica may be behind.
   if (redis.alive && redis.loading && !carried_source().source.empty()) copied_nearby_ = true;
   if (redis.alive && redis.loading && !state.intact_run_id.empty()) {
     copying_run_id_ = std::exchange(state.intact_run_id, {});
@@ -70,13 +70,13 @@ void Consensus::watch_intactness() {
   if (!in_split()) store(state.intact_run_id, redis.run_id);
 }
 
-// A Redis that is new to the group is taken in only if no data is lost by that step.
+// The group adopts a new Redis only if no data is lost by doing so.
 bool Consensus::may_adopt() {
   if (state.adopted) return true;
   if (!ready_redis()) return false;
   // An empty Redis may get a write at any moment, unless it is fenced.
   if (redis.empty && !own_position() && !redis.fenced && redis.trouble.empty()) return false;
-  // Writes under a replication id of its own are not the group's, even if its earlier data is.
+  // Writes under Redis's own replication id are foreign, even if its earlier data is the group's.
   const bool wrote_since = epoch_of(history(), redis.replid) == 0 &&
                            std::cmp_greater_equal(redis.offset, redis.second_offset) &&
                            !defective(Defect::kFormerIdAdopted);
@@ -154,8 +154,8 @@ ProbeReply Consensus::reply_to(Instant now, std::string_view from, const Probe& 
   reply.accepted = state.accepted;
   reply.promised = state.promised;
   Duration wait = std::max(busy(now, from, probe.released), quiet_until_ - now);
-  // A node that has promised, and has heard of no leader since, has forgotten nothing: the winner
-  // of the first ballot may be the only node to know that there is a group.
+  // A node that has promised, but has heard of no leader since, has forgotten nothing: the winner
+  // of the first ballot may be the only node that knows that the group exists.
   reply.forgetful = state.forgetful || (!in_group() && state.promised == 0);
   if (reply.forgetful) wait = times.lease;
   reply.founding = state.founding;
@@ -186,9 +186,9 @@ std::optional<Reject> Consensus::objection(Instant now, std::string_view from,
     if ((settings.has_redis && !ready_redis()) || !all_ports_tried_)
       return reject(RejectReason::kNotReady, times.again);
   } else if (!in_group()) {
-    // This node may have missed the first winners. Each of them needed this node's promise, since
-    // the first ballot needs all voters. So an electorate of a later epoch than that promise shows
-    // that the group has gone on, and that this node has lost later promises with its disk.
+    // This node may have missed the first ballot's result. Any winner needed this node's promise,
+    // since that ballot needs all voters. So an electorate from a later epoch than that promise
+    // shows that the group has moved on, and that this node lost later promises with its disk.
     const bool first = state.promised > 0 && prepare.electorate.epoch <= state.promised;
     if (!first && !prepare.forced) return reject(RejectReason::kForgetful);
   } else if (state.forgetful && !prepare.forced) {
@@ -259,8 +259,8 @@ void Consensus::answer_pending(Instant now) {
   const bool shown = !settings.has_redis || (ready_redis() && stands);
   const bool may_show = settings.has_redis && (ready_redis() || !redis_seen_);
   if (pending_->answer) {
-    // A Redis under load may show its offset late, and a second answer counts while the ballot is
-    // open. That answer must be about the same process, which may have won already.
+    // A Redis under load may report its offset late, and a second answer counts while the ballot is
+    // open. Both answers must describe the same Redis process, which may already have won.
     if (!shown || (pending_->answer->alive && redis.run_id != pending_->run_id)) return;
   } else if (may_show && !shown && now < pending_->since + times.fence_wait) {
     return;

@@ -90,9 +90,9 @@ void Consensus::lead_split(Instant now) {
 
 void Consensus::on_split_renew(Instant now, std::string_view from, const Renew& renew) {
   if (!is_cut_off(now)) return;
-  // When two leaders meet, the later epoch stays. A Refuse would make the other raise its epoch.
+  // When two leaders meet, the later epoch wins. Send no Refuse: the sender would raise its epoch.
   if (renew.epoch < state.promised && (lead || follows(now))) return;
-  // When a third fork table arrives, only Redis can show which of the two others is to be kept.
+  // A third fork table must wait for Redis, whose position shows which of the other two to keep.
   const bool brings_table = !renew.forks.empty() && renew.forks != state.forks;
   if (brings_table && !state.split.kept.empty() && !ready_redis()) return;
   on_renew(now, from, renew);

@@ -57,7 +57,7 @@ struct MetricLabel {
   std::string_view name = {}, value = {};
 };
 
-// One number of the workers. An empty name leaves the figure out of that document.
+// One figure summed over the workers. An empty name omits the figure from that document.
 struct WorkerFigure {
   int64_t (*read)(WorkerMetricsView workers);
   std::string_view json;  // the path below "counters"

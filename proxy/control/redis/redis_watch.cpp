@@ -161,7 +161,7 @@ void RedisWatch::on_lost(std::string_view reason, int error) {
     commands_due_ = false;
     return lost(reason);
   }
-  if (error == -ECONNREFUSED) silent_since_ms_ = 0;  // a refusal is the machine's answer
+  if (error == -ECONNREFUSED) silent_since_ms_ = 0;  // a refusal shows that the host is up
   // REDIS: its TLS port resets a connection that sends plain text.
   const bool may_want_tls = error == -ECONNRESET && !ever_heard_ && !tls_.context;
   replace(std::string(reason) + (may_want_tls ? "; if this is a TLS port, set redis.tls" : ""));
@@ -179,14 +179,14 @@ void RedisWatch::lost(std::string_view reason) {
   carry_out();
 }
 
-// A machine that loses its power or its cable tells nobody, and connections to it would wait for
-// many minutes. The kernel still answers for a Redis that is only busy or stopped. The watch's own
-// connection is judged because it sends little: where requests fill the other side's memory, the
-// kernel drops packets silently, and the machine only seems gone.
+// A host that loses power or its network sends no reset, so connections to it would hang for many
+// minutes. If Redis is only busy or stopped, the host's kernel still answers. The test uses the
+// watch's own connection, which sends little: on a connection whose requests fill the peer's
+// memory, the kernel drops packets silently, and the host only seems to be gone.
 uint64_t RedisWatch::machine_silent_ms() {
   const uint64_t now_ms = uv_now(loop_);
-  if (remote_fd_ >= 0) {  // without a connection, the last judgement stands
-    // One packet may simply have been lost, and probes follow faster than a far machine answers.
+  if (remote_fd_ >= 0) {  // without a connection, the last result stands
+    // Allow for one lost packet, and for TCP probes that repeat faster than a distant host answers.
     const Hearing hearing = hearing_of(remote_fd_);
     const bool silent = hearing.probes > 3 || hearing.retransmits > 1;
     silent_since_ms_ = silent ? now_ms - hearing.heard_ms : 0;
@@ -269,7 +269,7 @@ void RedisWatch::ask_commands() {
     commands_due_ = false;
     if (hooks_.on_startup) hooks_.on_startup(std::exchange(startup_, {}));
     on_commands_reply(std::exchange(reply, {}));
-    ::malloc_trim(0);  // the reply was megabytes in small pieces
+    ::malloc_trim(0);  // the reply took megabytes, in small allocations
   });
 }
 

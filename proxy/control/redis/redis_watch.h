@@ -104,9 +104,9 @@ class RedisWatch {
   std::mt19937_64 random_;
   bool running_ = false;
 
-  SocketAddress found_;           // where it answered last; what the workers have
-  int remote_fd_ = -1;            // of the connection, if it leads to another machine
-  uint64_t silent_since_ms_ = 0;  // of that machine; 0: it answers, or nobody knows
+  SocketAddress found_;           // where Redis last answered; the workers use this address
+  int remote_fd_ = -1;            // the connection's socket, if Redis is on another host
+  uint64_t silent_since_ms_ = 0;  // when that host fell silent; 0: it answers, or unknown
   const TlsTarget tls_;
   RedisClient client_;
   bool ever_heard_ = false;
@@ -114,7 +114,7 @@ class RedisWatch {
   size_t probe_replies_due_ = 0;
   bool commands_due_ = false;  // COMMAND has been sent, and not answered
   std::string commands_of_;    // the run_id whose commands are known, or were asked for
-  std::string modules_;        // that section of INFO
+  std::string modules_;        // the Modules section of INFO
   std::vector<ParsedReply> startup_;
   Instant login_again_at_{};
   struct {

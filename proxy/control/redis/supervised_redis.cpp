@@ -218,8 +218,8 @@ void SupervisedRedis::on_users(std::string_view list) {
                                      parse_conf(list, "").value_or({}));
   std::erase_if(users, [&](const Directive& user) { return changed_.contains(user[1]); });
   awaits_users_ = false;
-  (void)files_->replace({kUnchangedConfName},
-                        conf_text(users));  // without it, all count as changed
+  // Without this file, all users count as changed.
+  (void)files_->replace({kUnchangedConfName}, conf_text(users));
 }
 
 // True: the next start goes without a rule that Redis has just refused.

@@ -113,7 +113,7 @@ std::vector<std::string> users_paths(const std::string& folder) {
   return paths;
 }
 
-// A link that leads nowhere is a fault, not a file that has gone: its volume may be away.
+// A dangling symlink is an error, not a deleted file, because its volume may be unavailable.
 Result<config::Folder> read_users_folder(const std::string& folder) {
   const Result<std::set<std::string>> names = names_in(folder);
   if (!names.ok()) return names.error();

@@ -24,14 +24,14 @@ void read_password_file(SettingsResult& result);
 // --- cluster.users_dir. The meaning of its files: health/config/user_files.h
 inline constexpr const char* kUsersSecret = "cluster.users_dir";
 
-// Only a member does.
+// Whether this node takes its users from the folder. Only a member does.
 bool follows_users_dir(const Settings& settings);
-// redis.password_file is one of that folder's files. It is then read only at the start, and later
-// passwords arrive with the user.
+// Whether redis.password_file is in that folder. The file is then read only at the start, and later
+// passwords arrive as changes of the user.
 bool has_password_among_users(const Settings& settings);
 // The folder and its files, for watching them.
 std::vector<std::string> users_paths(const std::string& folder);
-// An error: the folder cannot be listed, or has too many files.
+// Fails if the folder cannot be listed, or has too many files.
 Result<config::Folder> read_users_folder(const std::string& folder);
 
 }  // namespace azimuth

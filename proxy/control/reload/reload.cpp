@@ -34,8 +34,8 @@ void copy_field(const Field& from, const Field& to) {
       from);
 }
 
-// Whether a listener keeps its value in this row: its address has moved, or its TLS would be turned
-// on or off, which would surprise its clients. Its certificates are renewed.
+// Whether a listener keeps its running value for `row`: because its address has changed, or because
+// TLS would be turned on or off, which would surprise its clients. Certificates are still renewed.
 bool is_kept(const SettingRow& row, const ListenSettings& running, const ListenSettings& wanted) {
   const bool switches_tls = running.tls_cert_file.empty() != wanted.tls_cert_file.empty();
   return running.address != wanted.address || (switches_tls && row.key.starts_with("tls_"));

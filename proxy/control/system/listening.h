@@ -1,9 +1,9 @@
 // The client endpoints of a node, opened before its workers start: a socket for each worker.
 // Also finds where another process listens.
 //
-// Invariants: what is opened is closed again if a later one fails; an address that another process
-// listens on is refused, though SO_REUSEPORT would let two nodes share it and each take a part of
-// the clients without a word. A host name's look-up blocks. Owned by the main thread, at start-up.
+// Invariants: if one endpoint fails to open, the earlier ones are closed. An address that another
+// process listens on is refused, because SO_REUSEPORT would let two nodes silently split the
+// clients between them. Looking up a host name blocks. Owned by the main thread, at start-up.
 #pragma once
 
 #include <string>

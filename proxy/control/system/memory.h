@@ -1,9 +1,9 @@
 // The memory of this process: its limit, its use, and the return of freed memory to the system.
 //
-// The C library gives back only what lies at the end of its heaps, and something small always does.
-// To look for more (malloc_trim) holds up whoever allocates, for some milliseconds. So the control
-// thread's FreeMemory does that while the process has next to nothing to do, and where there is
-// much to be had. Workers ask the HeapTrimmer when clients' buffers have come and gone.
+// The C library returns only free memory at the end of its heaps, and some small allocation always
+// sits there. Searching for more (malloc_trim) blocks allocating threads for some milliseconds. So
+// the control thread's FreeMemory trims only when the process is nearly idle and much memory can be
+// freed. Workers call the HeapTrimmer after clients' buffers have been released.
 #pragma once
 
 #include <cstddef>
@@ -14,7 +14,7 @@ namespace azimuth {
 
 // The lowest limit of this process's control group (v1 or v2) and its ancestors; 0: there is none.
 std::uint64_t memory_limit_bytes();
-// That limit or the machine's memory, whichever is less.
+// The smaller of memory_limit_bytes(), if there is a limit, and the machine's memory.
 std::uint64_t usable_memory_bytes();
 
 // Of this process. 0 if the system does not say.

@@ -53,7 +53,7 @@ void AofMarkFile::write_changes() {
     lock.unlock();
     if (!write(saved::kAofSize, size).ok()) (void)write(saved::kAofSize, {});
     Outcome saved = write(saved::kAofReached, reached);
-    // An outdated aof.reached would count against this member. Emptying works on a full disk.
+    // An outdated aof.reached would count against this member. Emptying it works on a full disk.
     if (!saved.ok()) (void)write(saved::kAofReached, {});
     if (saved.ok()) saved = write(saved::kAofMark, text);
     if (!saved.ok() && !failing) {

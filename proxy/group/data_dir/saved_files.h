@@ -49,7 +49,7 @@ inline constexpr SavedFile kLeaveState{
     "This node cannot tell whether its cluster was dissolved. If it was not, remove the file"};
 
 // The files that are removed before a node of a dissolved cluster may join a new one. kLeaveState
-// comes last, so that a start which was interrupted removes the rest next time.
+// comes last, so that after an interrupted start, the next start removes the remaining files.
 inline constexpr std::array kOfCluster{kState,      kMembers,     kConfig,     kAofMark,
                                        kAofReached, kAofSize,     kDivergence, kReign,
                                        kPast,       kSourceUsers, kLeaveState};

@@ -76,7 +76,7 @@ bool replace_by_spare(int directory, const char* name, std::string_view bytes) {
          ::fsync(directory) == 0;
 }
 
-// Reads up to one byte beyond the file's limit, so that excess shows. Returns 0 or an errno.
+// Reads one byte past the file's size limit, to detect an oversized file. Returns 0 or an errno.
 int read_file(int directory, const SavedFile& saved, std::string& out) {
   const OwnedFd file(::openat(directory, saved.name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW));
   return file.fd >= 0 && read_up_to(file.fd, saved.bytes_max + 1, out) ? 0 : errno;

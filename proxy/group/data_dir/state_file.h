@@ -26,8 +26,8 @@ class StateFile {
 
   // Returns the saved state, or nothing if the file does not exist.
   Result<std::optional<GroupState>> load(const std::string& cluster, const std::string& node) const;
-  // Writes group.state and group.members if they have changed; on a full disk, into their spare
-  // files. If group.members cannot be written, the old file is kept only while it is still true.
+  // Writes group.state and group.members if they have changed. On a full disk, uses their spare
+  // files. If group.members cannot be written, the old file is kept only while it is still correct.
   Outcome save(const GroupState& state);
   // Tests whether save() would succeed now, by writing the saved state again. Blocks.
   bool can_save() const;
@@ -38,7 +38,7 @@ class StateFile {
   Outcome replace(const SavedFile& file, std::string_view text) const;
   // As read(), but only a missing file is empty; any other fault is an error.
   Result<std::string> load_bytes(const SavedFile& file) const;
-  // Adds to a file that exists. After an error a part of `text` may be there.
+  // Appends to an existing file. After an error, a part of `text` may have been written.
   Outcome append(const SavedFile& file, std::string_view text, bool durable) const;
   // Also removes the file's spare. A missing file is no error.
   Outcome remove(const SavedFile& file) const;

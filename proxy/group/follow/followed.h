@@ -54,7 +54,7 @@ class Followed {
   }
   // Stores the usage that `info` reports, or forgets the server if `info` has none.
   void note_usage(const Endpoint& server, std::string_view info) {
-    // Servers that have gone are dropped with all others, which soon report again.
+    // A full map is cleared to drop the servers that have gone. Live servers soon report again.
     constexpr size_t kServersMax = 4096;
     usage_.erase(to_string(server));
     if (usage_.size() >= kServersMax) usage_.clear();

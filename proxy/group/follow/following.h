@@ -45,7 +45,7 @@ class Following final : public Followed {
   void log_troubles();
 
   Lease& lease_;
-  const std::string name_;  // of the group, at its Sentinels
+  const std::string name_;  // the name under which the Sentinels know the group
   Follower follower_;
   std::set<std::pair<std::string, std::string>> troubles_;  // as last logged: address and reason
   std::uint32_t hold_timeout_ms_ = 0;

@@ -22,7 +22,7 @@ SealedDatagrams former_keys_seal(const ClusterKeys& key) {
           random_bytes(SealedDatagrams::kRandomBytes)};
 }
 
-// The name is part of the format, whichever file holds the password.
+// kConfig's name is part of the encrypted format, whichever file holds the password.
 SealedDatagrams password_seal(const ClusterKeys& key) {
   return {derive_key(key.root, "azimuth redis password v1"), saved::kConfig.name,
           random_bytes(SealedDatagrams::kRandomBytes)};

@@ -1,6 +1,6 @@
 // Group during and after `azimuth leave` (leave_driver.h). A node that has left keeps the last
-// epoch and its primary for good, so its clients keep their connections. Only gossip goes on, by
-// which the nodes find the primary's.
+// epoch and its primary for good, so its clients keep their connections. Only gossip continues, so
+// that the nodes can still find the primary's node.
 #include <utility>
 
 #include "conf/split_epoch.h"
@@ -112,7 +112,8 @@ void Group::take_leave(Instant now) {
 void Group::follow_leave() {
   const leave::Machine& machine = leave_.machine();
   const leave::Plan& plan = machine.state().plan;
-  if (!defective(Defect::kPledgeIgnored)) leadership_.set_pledge(machine.state().stage == leave::Stage::kPledged ? plan.epoch : 0);
+  if (!defective(Defect::kPledgeIgnored))
+    leadership_.set_pledge(machine.state().stage == leave::Stage::kPledged ? plan.epoch : 0);
   const NodeRecord* const leader = is_sidecar() ? gossip_.find(published_.leader) : nullptr;
   if (is_sidecar() && leader == nullptr) return;
   const bool after_leave = leader != nullptr ? leader->has_left : has_left();

@@ -23,8 +23,9 @@ Result<leave::State> load_leave_state(const StateFile& file) {
   if (!left.ok()) return left.error();
   if (!state) return file.damaged(saved::kLeaveState, "it is damaged");
   if (state->stage < leave::Stage::kLeft || !left->empty()) return std::move(*state);
-  // A Redis that was not handed back has azimuth's settings, so its own must stay on file.
-  Outcome removed = state->stage == leave::Stage::kDone ? file.remove(saved::kFoundSettings) : Done{};
+  // A Redis that was not handed back still has azimuth's settings, so keep the saved originals.
+  Outcome removed =
+      state->stage == leave::Stage::kDone ? file.remove(saved::kFoundSettings) : Done{};
   for (const SavedFile& each : saved::kOfCluster) {
     if (removed.ok()) removed = file.remove(each);
   }
@@ -65,7 +66,7 @@ void LeaveDriver::turn(Instant now, const leave::Sight& sight, bool piloted) {
       if (std::exchange(last_failure_, job.text) != job.text) {
         log_warning("leave_failed", {{"reason", job.text}});
       }
-      return;  // the machine waits before it tries again
+      return;  // the state machine waits before it tries again
     }
   }
   leave::Outbox outbox = machine_.turn(now, sight);

@@ -2,8 +2,9 @@
 // data_dir, its questions to other nodes, and a thread for each job at the local Redis
 // (leave_job.h).
 //
-// `leave.state` has the state. `left` is for people: removing it makes the node forget its cluster
-// at the next start. Owned by the control thread, which waits for the other one only in close().
+// The file `leave.state` holds the state. The file `left` is for operators: removing it makes the
+// node forget its cluster at the next start. Owned by the control thread, which waits for the job's
+// thread only in close().
 #pragma once
 
 #include <functional>

@@ -1,4 +1,4 @@
-// Group's entries for operations, and how each kind sends its request.
+// Group's entry points for operations, and how each kind of operation sends its request.
 #include <algorithm>
 #include <array>
 #include <tuple>
@@ -16,7 +16,7 @@ namespace {
 struct WishRow {
   Wish::Kind wish;
   OperationKind kind;
-  const char *asked, *refused;  // events of the log
+  const char *asked, *refused;  // names of log events
 };
 
 constexpr auto kWishEventNames = std::to_array<WishRow>({
@@ -89,7 +89,7 @@ std::string Group::why_not_pursued(const Wish& wish) const {
   if (wish.gives_up_voters() && is_sidecar()) {
     return "this node is a sidecar: ask a member that has survived";
   }
-  // An older primary would not even answer.
+  // A primary of an older release would not answer a wish about regions at all.
   const NodeRecord* const primary = gossip_.find(published_.leader);
   if (!wish.is_about_region() || primary == nullptr || primary->knows_regions) return {};
   return "the primary " + primary->id + " runs an older azimuth: upgrade all members first";
@@ -130,8 +130,8 @@ std::string Group::send_wish(const Wish& wish) {
   return {};
 }
 
-// The member that a switchover to a zone or a region means: the primary if it is there, else the
-// best one that is. A node's name, or an unknown one, is returned as it is.
+// Resolves a zone or a region to the target of a switchover: the primary if it is there, else the
+// best member there. A node's name, or an unknown name, is returned unchanged.
 std::string Group::member_at(const std::string& place) const {
   std::vector<const NodeRecord*> nodes = gossip_.nodes();
   nodes.push_back(&gossip_.self());

@@ -27,14 +27,15 @@
 
 namespace azimuth {
 
-// Who uses or manages the members' Redises past azimuth, for `status` and a switchover's warning.
-// A member knows the hosts at its own Redis; of the others, gossip says only that there are some.
+// Clients and tools that bypass azimuth to use or manage a member's Redis, for `status` and for a
+// switchover's warning. A member knows the hosts that connect to its own Redis. For other members,
+// gossip says only whether such hosts exist.
 class Bypass {
  public:
-  // Takes the latest look at the Redis of this `node`. Returns whether it shows something new.
+  // Records the direct clients of the Redis of `node`, this node. Returns true if there is news.
   bool set(const std::string& node, DirectClients found);
   const DirectClients& found() const { return found_; }
-  // Somebody else has sent REPLICAOF to this node's Redis; `text` is shown for ten minutes.
+  // Another client has sent REPLICAOF to this node's Redis; `text` is shown for ten minutes.
   void on_repointed(Instant now, std::string text);
   void describe(Instant now, const Gossip& gossip, ClusterReport& report) const;
 

@@ -1,6 +1,6 @@
-// The control thread's session with a Redis: it finds the address, connects, logs in, and gives
-// each reply to the question that it answers. Each user has a client of its own, so that a fence
-// never queues behind a long survey. The user decides when to connect and how long to wait.
+// The control thread's session with a Redis. The client finds the address, connects, logs in, and
+// matches each reply to its request. Each component has its own client, so that a fence never
+// queues behind a long survey. The owner decides when to connect and how long to wait.
 //
 // Invariants: the client never blocks; replies are bounded, and come in order. on_lost comes once
 // for each attempt or connection that fails, perhaps from within connect() or dial(), and never
@@ -42,12 +42,12 @@ class RedisClient {
     std::function<void()> on_open;
     // `error`: -errno, or 0 if Redis has closed the connection.
     std::function<void(std::string_view reason, int error)> on_lost;
-    // Set one of these three: for parsed replies that no ask() awaits, for the bytes of each reply,
-    // or for the whole stream. Only with on_reply does the client keep AUTH's reply to itself.
+    // Set one of these three: on_reply gets parsed replies that no ask() awaits, on_raw_reply the
+    // bytes of each reply, and on_stream the whole stream. The last two also get AUTH's reply.
     TakeReply on_reply = {};
     std::function<void(std::string)> on_raw_reply = {};
     std::function<void(std::string_view)> on_stream = {};
-    // Redis has refused the login, with another error than the last time.
+    // Redis has refused the login, and the error differs from the previous one.
     std::function<void(const std::string& error)> on_login_refused = {};
     std::function<void()> on_wake = {};  // see wake_in()
     // Around each bite that is read. Both may be unset.
@@ -73,16 +73,17 @@ class RedisClient {
   // Also ends the timer, which the loop frees in its next turn.
   void stop();
 
-  // Each new connection begins with this login. Without a secret it begins with none.
+  // Each new connection begins with this login. An empty `secret` means no login.
   void set_login(const std::string& user, const std::string& secret);
   bool has_login() const { return !login_.empty(); }
-  // Repeats the login. No reply to a send() may be due.
+  // Repeats the login. Requires that no reply to a send() is outstanding.
   void log_in();
-  // Sends in one write, in azimuth's own spelling. Without a connection nothing is sent.
+  // Sends the commands in one write, spelled as azimuth's own (session/own_command.h). Without a
+  // connection nothing is sent.
   void send(const Commands& commands);
   void send_bytes(std::string_view requests) { socket_.send(requests); }
-  // As send(), but `take` gets the replies, unless the connection ends first. No reply to a send()
-  // may be due.
+  // As send(), but `take` gets the replies, unless the connection ends first. Requires that no
+  // reply to a send() is outstanding.
   void ask(const Commands& commands, const TakeReply& take);
 
   bool connected() const { return socket_.connected(); }
@@ -118,7 +119,7 @@ class RedisClient {
   std::string raw_reply_;
   std::size_t reply_bytes_ = 0;   // received since the last whole reply
   std::deque<TakeReply> takers_;  // one for each reply that ask() awaits
-  std::string login_;             // the request
+  std::string login_;             // the encoded login request
   std::string login_error_;
 };
 

@@ -22,8 +22,8 @@ constexpr Duration kLookEvery = milliseconds(80);
 // A disk may take a moment, too.
 constexpr Duration kStandstillMost = milliseconds(700);
 
-// proc(5): "4711 (redis-server) S 1 ...", where a name may hold anything, blanks and brackets too;
-// utime and stime are the 14th and the 15th. schedstat: how long the main thread has run, in ns.
+// proc(5): stat reads "4711 (redis-server) S 1 ...", and the name may contain spaces and brackets.
+// utime and stime are fields 14 and 15. schedstat has the main thread's run time, in ns.
 std::optional<ProcessSight> read_process(std::uint64_t id) {
   const std::string directory = "/proc/" + std::to_string(id);
   std::ifstream stat_file(directory + "/stat"), run_file(directory + "/schedstat");

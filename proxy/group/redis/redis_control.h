@@ -132,7 +132,7 @@ class RedisControl {
   TakeOffset take_offset_;
   std::function<void(const std::string& error)> on_rewritten_;
 
-  // The process that INFO has named. 0 if /proc does not show it, as from another container.
+  // The process id from INFO. 0 if /proc does not show that process, as with another container.
   std::uint64_t process_id_ = 0;
   ProcessPulse pulse_;
   Duration silence_ = seconds(1);

@@ -113,7 +113,7 @@ bool Group::delay_stop(std::function<void()> go_on) {
   return true;
 }
 
-// Such a pod has seeds with nobody behind them, and that is no fault.
+// The only pod has seeds that lead to no node, which is not a fault.
 bool Group::is_only_pod() const {
   const std::size_t voters = published_.electorate.voters.size();
   return stateful_set_ && (voters == 0 ? gossip_.self().bootstrap_expect : voters) == 1;

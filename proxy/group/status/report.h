@@ -73,7 +73,7 @@ struct WishOutcome {
   std::string how;
 };
 
-// Of a member that copies from a source, or did (takeover/takeover_driver.h).
+// The report of a member that copies, or once copied, from a source (takeover/takeover_driver.h).
 struct SourceReport {
   std::string address;
   std::string stage;     // a TakeoverStage, or "over"
@@ -176,8 +176,8 @@ struct ShardsReport {
   struct Server {
     std::size_t shard = 0;  // an index of `slots`
     bool primary = false;
-    std::string id, endpoint, address, zone;  // if it has lost its endpoint, the id stands in
-    std::string trouble;  // empty: it is online, as far as the cluster and this node know
+    std::string id, endpoint, address, zone;  // `id` replaces an endpoint that was lost
+    std::string trouble;  // empty if both the cluster and this node see it online
     ShardCounts::Counts counts;
 
     const char* role() const { return primary ? "primary" : "replica"; }
@@ -186,7 +186,7 @@ struct ShardsReport {
   std::vector<std::vector<SlotRange>> slots;    // by shard
   std::vector<Server> servers;                  // by shard, each primary before its replicas
   std::size_t slots_served = 0;                 // by primaries without trouble
-  std::string why;                              // not all are; empty if they are
+  std::string why;                              // why some slots are not served; empty if all are
   std::map<std::string, std::string> troubles;  // by endpoint, also of servers outside the map
 };
 
@@ -198,7 +198,7 @@ struct RedisUsage {
   uint64_t evicted_keys = 0;      // since Redis started
 };
 
-// Reads INFO's default sections. Returns nothing for an error, and for a text without them.
+// Parses INFO's default sections. Returns nothing for an error reply, or if they are missing.
 std::optional<RedisUsage> read_usage(std::string_view info);
 
 // The local Redis, as of the last probe.

@@ -23,7 +23,7 @@ namespace azimuth {
 
 inline constexpr std::size_t kSourceReplyBytesMax = 64 * kMiB;  // CLIENT LIST
 
-// For the rounds at the source, and at the local Redis (source_users.h).
+// The access settings for polling the source, and the local Redis (source_users.h).
 PolledServer::Access takeover_access(const RedisSettings& login, const TlsContexts& tls);
 std::string question_of(const std::vector<std::string>& words);
 ParsedReply parsed_reply(std::string_view bytes);
@@ -42,7 +42,7 @@ class SourceWatch {
 
   SourceWatch(uv_loop_t* loop, const RedisSettings& source, const TlsContexts& tls, Hooks hooks);
   void set_login(const RedisSettings& source);
-  // Begins a round at the source unless one is open.
+  // Begins a round of requests to the source, unless one is under way.
   void poll() { source_.poll(); }
 
   // Why the source does not answer, and what to do; empty while it does.
@@ -57,7 +57,7 @@ class SourceWatch {
   bool fenced() const { return fenced_; }
   // The local ports of this process's connections to it.
   std::vector<std::uint16_t> own_ports() const;
-  // Empty until the source has listed them.
+  // Empty until the source has listed its users.
   const UserRules& users() const { return users_; }
 
   // The next round fences the source. The result is its error, or empty; nothing until it answers.

@@ -170,7 +170,7 @@ void TakeoverDriver::watch_cluster(const GroupState& state) {
           std::ranges::any_of(gossip_.nodes(), &NodeRecord::has_state);
 }
 
-// Returns true if data_dir says where this member stands. A commit is saved only after the users.
+// Returns true if the SourceMark on disk is up to date. A commit is saved only after the users.
 bool TakeoverDriver::keep_mark() {
   SourceMark wanted{report_.address, gossip_.self().bootstrap_expect, std::nullopt, over_};
   if (takeover_.committed()) wanted.committed = takeover_.own().terms;
@@ -405,8 +405,8 @@ void TakeoverDriver::on_end(std::uint64_t attempt, const ParsedReply& clients, b
   takeover_.on_end(attempt, source.replid, static_cast<std::uint64_t>(source.offset));
 }
 
-// The source is fenced only once the cluster serves, so a takeover that fails leaves it as it was.
-// Each member sends the fence, and one that restarts before it has marked the end sends it again.
+// The source is fenced only once the cluster serves, so a failed takeover leaves the source as it
+// was. Each member sends the fence, and repeats it if it restarts before it has saved the end.
 void TakeoverDriver::finish(Instant now, const GroupView& view) {
   const TakeoverTerms& terms = takeover_.own().terms;
   const bool took_part = takeover_.committed();
@@ -421,7 +421,7 @@ void TakeoverDriver::finish(Instant now, const GroupView& view) {
     if (!terms.keep_source) watch_->fence();
   }
   if (took_part) {
-    // An older release has saved no users with its commit, so a restart asks the source again.
+    // Older releases saved no users with a commit, so after a restart the source is asked again.
     const bool lacks_users = voted_ && watch_->users().empty();
     const bool lacks_fence = !terms.keep_source && !watch_->fence_result();
     if ((lacks_users || lacks_fence) && now < fence_by_) return watch_->poll();

@@ -29,20 +29,20 @@
 
 namespace azimuth {
 
-// What a member that copies from a source keeps of that in its data_dir, as one line:
+// The progress of a member that copies from a source, saved in its data_dir as one line:
 //
 //   ADDRESS MEMBERS [committed [force] [without-source] [keep-source]]   or, in the end,   over
 struct SourceMark {
   std::string address = {};                     // of the source being copied; empty: none
-  std::uint32_t members = 0;                    // the bootstrap_expect that it copies with
+  std::uint32_t members = 0;                    // bootstrap_expect at the time of the copying
   std::optional<TakeoverTerms> committed = {};  // agreed to a takeover, and may have voted
-  bool over = false;                            // there is a cluster
+  bool over = false;                            // the cluster has been founded
 
   friend bool operator==(const SourceMark&, const SourceMark&) = default;
 };
 
-// The bootstrap_expect in force. A member that has begun to copy goes on when the setting is made
-// 0, so that 0 stops only one that has lost its data_dir.
+// The bootstrap_expect in force. A member that has begun to copy keeps its saved value when the
+// setting becomes 0. So 0 stops only a member that has lost its data_dir.
 std::uint32_t founding_members(const Settings& settings, const StateFile& file);
 
 class TakeoverDriver {
@@ -119,7 +119,7 @@ class TakeoverDriver {
   SourceTunnel tunnel_;
   std::unique_ptr<SourceWatch> watch_;    // null on a node that does not copy, or no longer
   std::unique_ptr<SourceWatch> retired_;  // until the next tick: one of its hooks may be running
-  std::unique_ptr<SourceUsers> users_;    // null once watch_ is, and no user is owed
+  std::unique_ptr<SourceUsers> users_;    // null once watch_ is null and no user is owed
   Instant listen_until_{}, poll_at_{};
 
   SourceMark mark_;       // as it is on the disk

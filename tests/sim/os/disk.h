@@ -1,6 +1,6 @@
 // The data_dir of a machine: one folder of small files, which outlives the programs that use it.
 //
-// Invariants: a power cut takes only bytes that were not synced. A name changes durably at once.
+// Invariants: a power cut loses only unsynced bytes. A change of a file name is durable at once.
 #pragma once
 
 #include <functional>
@@ -12,18 +12,18 @@
 
 namespace azimuth::sim {
 
-// Azimuth only asks whether its data_dir exists. All that it opens there is on the Disk.
+// Azimuth only checks that its data_dir exists. Every file that it opens there is on the Disk.
 constexpr const char* kDataDir = "/proc";
 
 class Disk {
  public:
   struct Inode {
     std::string bytes;
-    std::size_t synced = 0;  // of `bytes`
-    bool has_block = false;  // it can be overwritten in place
+    std::size_t synced = 0;  // how many of `bytes` are synced
+    bool has_block = false;  // the file can be overwritten in place
   };
   using Files = std::map<std::string, std::string>;
-  // kInPlace: the disk is full. kNone: and it copies on write.
+  // kInPlace: the disk is full, but overwrites work. kNone: overwrites fail too (copy-on-write).
   enum class Room : std::uint8_t { kEnough, kInPlace, kNone };
 
   Files files() const {
@@ -53,9 +53,9 @@ class Disk {
 
   std::map<std::string, std::shared_ptr<Inode>> inodes;
   Room room = Room::kEnough;
-  // A program has given this name to another file, or has removed it.
+  // Called when a program has given this name to another file, or has removed the name.
   std::function<void(const std::string& name)> on_name = [](const std::string&) {};
-  // A program has changed something. It may be killed here.
+  // Called after each change to the disk. The hook may kill the program.
   std::function<void()> on_step = [] {};
 };
 

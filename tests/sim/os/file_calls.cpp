@@ -20,12 +20,12 @@ class DiskFile final : public File {
   void consume(std::size_t bytes) override { at_ += bytes; }
   ssize_t why_no_input() override { return 0; }
 
-  // A full disk may still take a part.
+  // A full disk may still accept some of the bytes.
   ssize_t write(std::string_view bytes) override {
     Disk* const disk = program_.disk;
     if (disk == nullptr) return -EIO;
-    const bool in_place = inode->has_block && at_ < inode->bytes.size() &&
-                          at_ + bytes.size() <= kDiskBlockBytes;
+    const bool in_place =
+        inode->has_block && at_ < inode->bytes.size() && at_ + bytes.size() <= kDiskBlockBytes;
     if (disk->room == Disk::Room::kNone || (disk->room == Disk::Room::kInPlace && !in_place)) {
       bytes = bytes.substr(0, at_ == 0 ? 0 : program_.tcp.random.below(bytes.size()));
       if (bytes.empty()) return -ENOSPC;
@@ -59,7 +59,9 @@ int change_disk(const std::function<int(Disk&)>& change) {
 // NOLINTBEGIN(bugprone-reserved-identifier,readability-identifier-naming): the linker's names
 extern "C" {
 
-int __wrap_open64(const char*, int, int) { return Program::current->open(std::make_shared<File>()); }
+int __wrap_open64(const char*, int, int) {
+  return Program::current->open(std::make_shared<File>());
+}
 
 int __wrap_openat64(int, const char* name, int flags, int) {
   Program& program = *Program::current;

@@ -85,7 +85,7 @@ void __wrap__ZNSt6thread15_M_start_threadESt10unique_ptrINS_6_StateESt14default_
   thread->resume_after(program.tcp.random.mostly_little(us(20), ms(5)));
 }
 
-// No time passes meanwhile, so the thread must have been told to stop.
+// No simulated time passes during a join, so the thread must already have been told to stop.
 void __wrap__ZNSt6thread4joinEv(std::thread* handle) {
   const auto thread = Program::current->threads.extract(handle->get_id());
   while (!thread.mapped()->ended()) thread.mapped()->resume();
@@ -101,7 +101,7 @@ void __wrap__ZNSt18condition_variable4waitERSt11unique_lockISt5mutexE(
   Program::current->waiting.erase(condition);
 }
 
-// The only such thread writes files, so its disk's delay is added here.
+// The only thread that waits on a condition writes files, so the disk's delay is added here.
 void __wrap__ZNSt18condition_variable10notify_oneEv(const std::condition_variable* condition) {
   Program& program = *Program::current;
   if (const auto found = program.waiting.find(condition); found != program.waiting.end())

@@ -1,7 +1,7 @@
-// A thread that the product has started. It is a real one, so blocking code runs as it is.
+// A thread that the product has started. The thread is real, so blocking code runs unchanged.
 //
-// Invariant: only one thread of the simulator runs at a time, and the scheduler says which. So a
-// seed still gives one run.
+// Invariant: only one thread of the simulator runs at a time, and the scheduler picks that thread.
+// So a seed still determines the run.
 #pragma once
 
 #include <semaphore.h>
@@ -26,7 +26,7 @@ class Thread : public std::enable_shared_from_this<Thread> {
   // --- on this thread
   // Runs `body` once the thread is resumed.
   void run(const std::function<void()>& body);
-  // Waits until it is resumed. That may be early, as any wait may end early.
+  // Blocks until the thread is resumed. As with any wait, the wakeup may be spurious.
   void suspend();
   void sleep(Time how_long);
 

@@ -15,7 +15,7 @@ namespace azimuth::sim {
 
 class Simulation;
 
-// `SET writer0 "ID BYTES"` sets the key of that write, and takes so many bytes of the stream.
+// `SET writer0 "ID BYTES"` sets the key of write ID, and takes up BYTES bytes of the stream.
 constexpr std::string_view kWritersKey = "writer0";
 
 class Writers {
@@ -30,9 +30,9 @@ class Writers {
     ~Connection() { socket->close(); }
     std::shared_ptr<Socket> socket;
     std::string input, output;
-    std::deque<WriteId> unanswered;  // 0: a setting
+    std::deque<WriteId> unanswered;  // 0 stands for AZIMUTH DURABILITY
   };
-  using Key = std::pair<std::size_t, bool>;  // the machine; `quorum`
+  using Key = std::pair<std::size_t, bool>;  // the machine, and whether writes are `quorum`
 
   void serve(Key key);
 
