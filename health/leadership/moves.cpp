@@ -54,7 +54,8 @@ std::optional<Move> Mover::wanted_move(Instant now, bool members_change) {
   std::optional<Move> move = needed_move(now, missing);
   // Standing aside after a failed hand-over belongs to the same attempt, so it skips the back-off.
   const bool completes = move && offered_ && move->cause == Move::Cause::kCutOff;
-  if (!move || (placement.is_paused(now) && !completes)) return preferred_move(now);
+  const bool urgent = move && move->cause != Move::Cause::kOther;
+  if (!move || (placement.is_paused(now, urgent) && !completes)) return preferred_move(now);
   offered_ = move->cause == Move::Cause::kUnreached;
   placement.pause_after_attempt(now, core_.times.patience);
   return move;

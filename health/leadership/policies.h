@@ -100,7 +100,10 @@ class Placement {
 
   // A move for any other cause starts at once, and the wait comes after the attempt.
   void pause_after_attempt(Instant now, Duration first);
-  bool is_paused(Instant now) const { return now < paused_until_; }
+  // A move that ends an outage (`urgent`) waits for a minute at most.
+  bool is_paused(Instant now, bool urgent) const {
+    return now < paused_until_ && (!urgent || now < attempted_at_ + seconds(60));
+  }
   void reset_back_off() { attempts_ = 0, paused_until_ = {}; }
 
   // An operator has chosen or confirmed this node as the primary, so it stays until release().

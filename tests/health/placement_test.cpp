@@ -89,6 +89,15 @@ TEST_CASE("the best member that is fit is waited for; one that is not fit is pas
   CHECK(other.on_tick(Instant{20'000}, preference, {b, c}) == "b");
 }
 
+TEST_CASE("failed moves delay a move that ends an outage by a minute at most") {
+  Placement placement;
+  const Instant now{1000};
+  for (int attempt = 0; attempt < 6; ++attempt) placement.pause_after_attempt(now, seconds(5));
+  CHECK(placement.is_paused(now + seconds(59), true));
+  CHECK_FALSE(placement.is_paused(now + seconds(60), true));
+  CHECK(placement.is_paused(now + seconds(60), false));
+}
+
 TEST_CASE("the primary goes where it is preferred, fails over to the next best, and comes back") {
   World world;
   three(world);
