@@ -130,9 +130,8 @@ void GroupWiring::mail_topology(const SocketAddress& redis) {
   if (!std::exchange(holding_, topology->holding) && holding_)
     quiet_.begin(process_.workers.size(), !topology->successor.empty());
   redis_ = redis;
-  const auto set = [shown = quiet_.shown(topology), redis, step = quiet_.hand_over()](Worker& each) {
-    each.backend().set_topology(shown, redis, step);
-  };
+  const auto set = [shown = quiet_.shown(topology), redis, step = quiet_.hand_over()](
+                       Worker& each) { each.backend().set_topology(shown, redis, step); };
   for (unsigned i = 0; i < process_.workers.size(); ++i) {
     if (!process_.workers[i]->post(set)) quiet_.say(i, quiet_.hand_over());  // the worker has ended
   }

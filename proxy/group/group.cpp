@@ -286,9 +286,10 @@ void Group::order(Instant now, const RedisOrder& wanted) {
            (defective(Defect::kStandbysNotAwaited) || !lease_.standbys.delay(wanted.epoch, now));
   };
   const bool waits = !has_say() || (wanted.kind == OrderKind::kLead && !may_lead());
-  RedisOrder now_wanted = merges_.on_round(
-      waits ? wanted.withheld() : wanted, {now, redis_.control(), leadership_.view(), leadership_.state().forks, *topology_,
-                   gossip_, leadership_.state()});
+  RedisOrder now_wanted =
+      merges_.on_round(waits ? wanted.withheld() : wanted,
+                       {now, redis_.control(), leadership_.view(), leadership_.state().forks,
+                        *topology_, gossip_, leadership_.state()});
   if (defective(Defect::kTailOverwritten)) now_wanted = wanted;
   if (redis_.order(std::move(now_wanted))) topology_stale_ = true;
   route_tunnel();
@@ -314,7 +315,8 @@ void Group::set_lease() {
   if (!takeover_.forwards() && lease_.holds(0)) lease_.set_process(Lease::kNoProcess);
   if (view.leading && has_say()) {
     lease_.quorum.set(view.epoch, std::max<std::size_t>(view.quorum_copies, 1) - 1, view.counted);
-    copies_.lead(defective(Defect::kQuorumByOwnView) ? by_gossip(view, gossip_) : view, gossip_.self().id, redis_.reported_facts().offset);
+    copies_.lead(defective(Defect::kQuorumByOwnView) ? by_gossip(view, gossip_) : view,
+                 gossip_.self().id, redis_.reported_facts().offset);
     for (const ReplicaProgress& each : leadership_.replicas()) {
       if (each.in_sync) copies_.on_grant(each.id, each.offset);
     }

@@ -120,9 +120,10 @@ void Merges::apply(std::size_t machine, const std::string& file, const merge::Pr
     for (std::size_t holders = 0, polls = 0; holders <= primary.replicas; ++polls) {
       if (polls == 100) throw merge::Failure("too few members have the result");
       const GroupView& view = world_.node(reach_primary(machine, primary)).view();
-      holders = static_cast<std::size_t>(std::ranges::count_if(view.counted, [&](const auto& voter) {
-        return is_merged_in(world_.index_of(voter), tail, tail.writes.back());
-      }));
+      holders =
+          static_cast<std::size_t>(std::ranges::count_if(view.counted, [&](const auto& voter) {
+            return is_merged_in(world_.index_of(voter), tail, tail.writes.back());
+          }));
     }
   }
   progress.update([](auto& report) { report.last.stage = merge::Stage::kDone; });

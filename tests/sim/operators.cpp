@@ -75,14 +75,15 @@ void Operators::begin(Attempt attempt) {
   attempt.give_up = world_.scheduler.now() + kForever;
   open_[number] = attempt;
   world_.scheduler.after(ms(100), [this, number] { watch(number); });
-  ask_config(node, {ConfigStep::kPrepare, {{attempt.name}}}, [this, number](const Verdict& verdict) {
-                    if (!open_.contains(number)) return;
-                    if (verdict.kind != Verdict::Kind::kDone) return repeat(number, verdict.why);
-                    Attempt& prepared = open_.at(number);
-                    prepared.prepared = verdict;
-                    prepared.give_up = world_.scheduler.now() + kCommandWithin;
-                    send(number, prepared);
-                  });
+  ask_config(node, {ConfigStep::kPrepare, {{attempt.name}}},
+             [this, number](const Verdict& verdict) {
+               if (!open_.contains(number)) return;
+               if (verdict.kind != Verdict::Kind::kDone) return repeat(number, verdict.why);
+               Attempt& prepared = open_.at(number);
+               prepared.prepared = verdict;
+               prepared.give_up = world_.scheduler.now() + kCommandWithin;
+               send(number, prepared);
+             });
 }
 
 void Operators::watch(std::uint64_t number) {
@@ -161,7 +162,8 @@ void Operators::commit(std::uint64_t number, const Attempt& attempt, ChangeId id
   Node& node = world_.node(attempt.machine);
   if (node.view().epoch != attempt.prepared.epoch) return repeat(number, "the primary has moved");
   found->second.give_up = world_.scheduler.now() + kForever;
-  ask_config(node, 
+  ask_config(
+      node,
       {ConfigStep::kCommit, {{attempt.name}}, attempt.prepared.leader, attempt.prepared.generation},
       [this, number, attempt, id](const Verdict& verdict) {
         if (verdict.kind != Verdict::Kind::kDone) return repeat(number, verdict.why);

@@ -73,8 +73,8 @@ void Restorer::load() {
   RedisServer& server = world_.server(machine_);
   redis_ = server.generation();
   const bool is_bad = world_.random.chance(0.1);
-  server.post(ms(1), [&server, copy = is_bad ? Snapshot{{}, std::string(40, 'e')} : backup_](
-                         FakeRedis& redis) {
+  server.post(ms(1), [&server, copy = is_bad ? Snapshot{{}, std::string(40, 'e')}
+                                             : backup_](FakeRedis& redis) {
     server.forgot = true;
     redis.restore(copy);
   });

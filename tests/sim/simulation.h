@@ -119,7 +119,9 @@ class Simulation {
   // A command over a connection has turned `before` into the users that this Redis has now.
   virtual void on_users_changed(std::size_t /*machine*/, const UserTable& /*before*/) {}
   // A line of azimuth's log.
-  virtual void on_log(std::size_t machine, std::string_view line) { say(machine, line.substr(line.find("event="))); }
+  virtual void on_log(std::size_t machine, std::string_view line) {
+    say(machine, line.substr(line.find("event=")));
+  }
 
  protected:
   std::vector<std::unique_ptr<RedisServer>> servers_;  // by machine, whether it runs one or not

@@ -3,8 +3,8 @@
 // that the nodes can still find the primary's node.
 #include <utility>
 
-#include "conf/split_epoch.h"
 #include "conf/defects.h"
+#include "conf/split_epoch.h"
 #include "proxy/base/clock.h"
 #include "proxy/group/group.h"
 

@@ -38,7 +38,6 @@ constexpr Duration kMergePoll = milliseconds(20);
 constexpr Duration kMergeRetryStep = milliseconds(250);
 constexpr int kMergeAttemptsMax = 50;
 
-
 merge::Reign load_reign(const StateFile& directory) {
   if (const auto reign = merge::reign_from(directory.read(saved::kReign))) return *reign;
   if (directory.set_aside(saved::kReign)) {

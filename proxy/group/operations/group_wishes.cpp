@@ -4,8 +4,8 @@
 #include <tuple>
 #include <utility>
 
-#include "conf/split_epoch.h"
 #include "conf/defects.h"
+#include "conf/split_epoch.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/group/group.h"

@@ -1,7 +1,6 @@
 // The functions of libuv that azimuth calls. Being part of the program,
 // they take the library's place when it is linked. Any other one must not be given these handles.
 #include "tests/sim/os/loop.h"
-
 #include "tests/sim/os/thread.h"
 
 namespace azimuth::sim {

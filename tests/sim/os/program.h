@@ -1,5 +1,5 @@
-// A process on a simulated machine that runs the product's own code: its descriptors, its clock, its
-// event loops and its threads. The product reaches it through the other files of this folder.
+// A process on a simulated machine that runs the product's own code: its descriptors, its clock,
+// its event loops and its threads. The product reaches it through the other files of this folder.
 //
 // Invariant: the product's code runs only while a `Running` exists.
 #pragma once

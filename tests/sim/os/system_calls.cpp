@@ -1,6 +1,6 @@
-// The system calls for sockets and clocks, answered by the running Program. The linker sends the product's
-// calls here (--wrap; tests/CMakeLists.txt finds the names in this file). Shared libraries keep
-// the real ones.
+// The system calls for sockets and clocks, answered by the running Program. The linker sends the
+// product's calls here (--wrap; tests/CMakeLists.txt finds the names in this file). Shared
+// libraries keep the real ones.
 #include <arpa/inet.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
@@ -94,7 +94,8 @@ int __wrap_close(int fd) {
 }
 
 int __wrap_getsockname(int fd, sockaddr* to, socklen_t* size) {
-  if (const auto* const port = caller().file<Backlog>(fd)) return give_address(port->address, to, size);
+  if (const auto* const port = caller().file<Backlog>(fd))
+    return give_address(port->address, to, size);
   const Socket* const socket = caller().file<Socket>(fd);
   return socket != nullptr ? give_address(socket->local(), to, size) : as_libc(-EBADF);
 }
@@ -147,9 +148,12 @@ ssize_t __wrap_sendmsg(int fd, const msghdr* message, int flags) {
   return __wrap_send(fd, joined.data(), joined.size(), flags);
 }
 
-ssize_t __wrap_write(int fd, const char* bytes, size_t size) { return __wrap_send(fd, bytes, size, 0); }
+ssize_t __wrap_write(int fd, const char* bytes, size_t size) {
+  return __wrap_send(fd, bytes, size, 0);
+}
 
-ssize_t __wrap_sendto(int fd, const char* bytes, size_t size, int, const sockaddr_in* to, socklen_t) {
+ssize_t __wrap_sendto(int fd, const char* bytes, size_t size, int, const sockaddr_in* to,
+                      socklen_t) {
   caller().send(fd, address_in(to), {bytes, size});
   return static_cast<ssize_t>(size);
 }

@@ -41,7 +41,7 @@ class RedisConnection : public std::enable_shared_from_this<RedisConnection> {
   const std::size_t machine_;
   const std::uint64_t id_;
   RedisSession session_;
-  std::shared_ptr<Wire> replica_;                     // null before PSYNC
+  std::shared_ptr<Wire> replica_;                      // null before PSYNC
   std::deque<std::pair<Time, StreamMessage>> stream_;  // unsent, each with when it is ready
   bool is_tap_ = false;
   std::string input_, output_;
