@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "conf/defects.h"
 #include "conf/split_epoch.h"
 #include "proxy/data/worker.h"
 #include "session/role_reply.h"
@@ -30,7 +31,8 @@ void QuorumWaiter::prompt_voters() {
 // resort.
 const char* QuorumWaiter::ask(Line line, bool may_ask_role, bool handing_over) {
   Worker& worker = backend_.worker();
-  const bool split = is_split_epoch(backend_.target().epoch) && can_refuse();
+  const bool split =
+      is_split_epoch(backend_.target().epoch) && can_refuse() && !defective(Defect::kQuorumInSplit);
   if (!split && safe_position() && may_ask_role) {
     prompt_voters();
     ask_offset(line, worker.now_us());

@@ -282,6 +282,7 @@ void Group::order(Instant now, const RedisOrder& wanted) {
     return;
   }
   const auto may_lead = [&] {
+    if (defective(Defect::kFenceLiftedEarly)) return true;
     return (config_.standing().may_lead || defective(Defect::kLeadsWithoutUsers)) &&
            (defective(Defect::kStandbysNotAwaited) || !lease_.standbys.delay(wanted.epoch, now));
   };

@@ -164,7 +164,7 @@ TEST_CASE("a restore is durable only once enough voters hold it, also after a sw
   const auto progress = [&] { return loader.restore_progress(Instant{world.now()}); };
   REQUIRE(loader.begin_restore(Instant{world.now()}).ok());
   REQUIRE(world.run_until([&] { return progress().stage == Stage::kFenced; }));
-  FakeRedis& redis = world.node("b2").redis;
+  test::FakeRedis& redis = world.node("b2").redis;
   redis.replid = "backup";
   redis.replid2.clear();
   redis.words = {"new"};

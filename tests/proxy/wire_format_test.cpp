@@ -310,21 +310,21 @@ TEST_CASE("the messages about users and settings keep their bytes") {
         v.flag()};
   };
   const auto question = [](Values v) {
-    return Question{Question::Kind::kRequest,
-                    v.n(),
-                    v.stamp(),
-                    v.n(),
-                    {Request::Step::kCommit,
-                     {{v.name(), v.name()},
-                      {v.text(), v.text()},
-                      v.text(),
-                      v.flag(),
-                      v.flag(),
-                      v.flag(),
-                      {{v.text(), {v.text(), v.text()}}}},
-                     "",
-                     v.n(),
-                     FilesChange{v.n(), v.n()}}};
+    return config::Question{config::Question::Kind::kRequest,
+                            v.n(),
+                            v.stamp(),
+                            v.n(),
+                            {Request::Step::kCommit,
+                             {{v.name(), v.name()},
+                              {v.text(), v.text()},
+                              v.text(),
+                              v.flag(),
+                              v.flag(),
+                              v.flag(),
+                              {{v.text(), {v.text(), v.text()}}}},
+                             "",
+                             v.n(),
+                             FilesChange{v.n(), v.n()}}};
   };
   const auto delta = [](Values v) {
     return Delta{v.stamp(),

@@ -117,6 +117,11 @@ void AzimuthProcess::call(const std::function<void()>& task) {
   loop.wake();
 }
 
+void AzimuthProcess::keep_control_busy(Time until) {
+  Time& busy_until = Loop::of(control_.get()).busy_until;
+  busy_until = std::max(busy_until, until);
+}
+
 void AzimuthProcess::open_control() {
   control_ = std::make_unique<EventLoop>(this);
   control_mail_.open(control_.get(), [this] { control_mail_.run(); });

@@ -41,6 +41,7 @@ class AzimuthProcess {
   Group* group() { return wiring_ ? &wiring_->group() : nullptr; }
   // Runs `task` on the control thread, at once.
   void call(const std::function<void()>& task);
+  void keep_control_busy(Time until);
 
   // As the watch of a single Redis does when it has found that process.
   void name_redis(const std::string& run_id);

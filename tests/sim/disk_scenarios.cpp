@@ -225,6 +225,28 @@ void silent_one_has_the_only_copy(Stage& stage) {
   recovers_unaided(stage, world.epoch_at(cast->others[1]));
 }
 
+// The same voter is heard again while the other one gets nothing. At the first `quorum` reply, both
+// nodes that have the write crash.
+void silent_one_is_heard_again(Stage& stage) {
+  World& world = stage.world;
+  const auto cast = stage.cast();
+  if (!cast) return;
+  stage.origin = cast->leader;
+  world.network.mute(cast->others[0]);
+  stage.pass(seconds_of(2) + world.random.between(0, ms(250)));
+  stage.part(cast->leader, cast->others[1]);
+  stage.pass(ms(200));
+  world.network.heal();
+  stage.part(cast->leader, cast->others[1]);
+  const std::uint64_t acked = world.checker.quorum_acked();
+  stage.wait_for(
+      seconds_of(1), [&] { return world.checker.quorum_acked() > acked; }, us(20));
+  stage.faults.crash_node(cast->others[0], seconds_of(5));
+  stage.faults.crash_machine(cast->leader, ms(100), false);
+  world.network.heal();
+  stage.pass(seconds_of(5));
+}
+
 // One member goes, and the leader loses power before it has given that one up. The third one is
 // intact, and has what the leader's AOF has lost.
 void advice_is_followed(Stage& stage) {

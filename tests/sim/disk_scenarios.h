@@ -24,6 +24,7 @@ void leader_gets_an_older_file(Stage& stage);
 void founder_is_put_back(Stage& stage);
 void voters_return_before_the_reader(Stage& stage);
 void silent_one_has_the_only_copy(Stage& stage);
+void silent_one_is_heard_again(Stage& stage);
 void advice_is_followed(Stage& stage);
 void removed_one_gets_other_data(Stage& stage);
 

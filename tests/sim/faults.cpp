@@ -24,6 +24,9 @@ std::size_t Faults::a_machine() {
 
 void Faults::kill_redis(std::size_t machine, Time down) {
   if (!world_.member(machine)) return;
+  // The workers may learn of it well before the control thread.
+  const Time late = world_.random.between(0, world_.random.chance(0.2) ? ms(60) : ms(3));
+  world_.node(machine).keep_control_busy(world_.scheduler.now() + late);
   world_.server(machine).kill();
   mend_after(down, [this, machine] { world_.server(machine).start(); });
 }

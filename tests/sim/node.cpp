@@ -132,6 +132,10 @@ void Node::on_disk_step() {
   });
 }
 
+void Node::keep_control_busy(Time until) {
+  if (running()) process_->keep_control_busy(until);
+}
+
 void Node::prepare_to_stop() {
   tell([this](Group& group) {
     world_.trace(index_, "stops in order");

@@ -56,6 +56,8 @@ class Node {
   bool has_departed() const;
   void exit();
   void pause(Time until) { standstill_.stop(until); }
+  // Only the control thread stands still, as when it waits for the disk.
+  void keep_control_busy(Time until);
   // After so many more changes that its control thread makes on the disk. 0: not at all.
   void crash_at_save(unsigned steps) { steps_to_crash_ = steps; }
   // Questions to and from it are lost.

@@ -84,7 +84,7 @@ void RedisServer::note_held() {
   }
 }
 
-void RedisServer::kill() {
+void RedisServer::kill(Time linger) {
   if (!redis_) return;
   note_held();
   world_.trace(machine_, "redis killed, " + std::to_string(redis_->data().count) + " writes");
@@ -92,6 +92,7 @@ void RedisServer::kill() {
   ++generation_;
   forgot = true;
   world_.tcp.stop_listening({machine_, kRedisPort});
+  for (const auto& each : connections_) each->linger(linger);
   connections_.clear();
   redis_->close_all();
   redis_.reset();

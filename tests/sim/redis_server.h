@@ -43,7 +43,9 @@ class RedisServer final : public RedisHost {
   ~RedisServer() override;
 
   void start();
-  void kill();
+  // `linger`: a forked child keeps azimuth's oldest connections open for that long, so the control
+  // thread does not see the end.
+  void kill(Time linger = 0);
   void shut_down();  // saves or flushes, and ends
   void lose_power();
   void save();  // BGSAVE, or BGREWRITEAOF

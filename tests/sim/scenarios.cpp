@@ -217,6 +217,7 @@ void redis_restarts_empty(Stage& stage) {
   for (int round = 0; round < 8 && stage.going(); ++round) {
     const auto cast = stage.cast();
     if (!cast) return;
+    if (round % 2 == 1) stage.world.server(cast->leader).kill(ms(400));
     stage.faults.kill_redis(cast->leader, us(100));
     stage.pass(ms(500));
   }
@@ -417,7 +418,10 @@ void replicas_restart(Stage& stage) {
   for (int round = 0; round < 10 && stage.going(); ++round) {
     const auto cast = stage.cast();
     if (!cast) return;
-    stage.faults.kill_redis(stage.world.random.pick(cast->others), us(100));
+    const std::size_t replica = stage.world.random.pick(cast->others);
+    const Time busy = stage.world.random.between(0, ms(200));
+    stage.world.node(replica).keep_control_busy(stage.now() + busy);
+    stage.faults.kill_redis(replica, us(100));
     stage.pass(ms(300));
   }
 }
@@ -467,6 +471,7 @@ std::vector<Scenario> fault_scenarios() {
       {"sole_voter_returns_empty", 2, one_and_a_reader_without_disks,
        voters_return_before_the_reader},
       {"silent_one_has_the_only_copy", 3, append_only, silent_one_has_the_only_copy},
+      {"silent_one_is_heard_again", 3, append_only, silent_one_is_heard_again},
       {"advice_is_followed", 3, append_only, advice_is_followed},
       {"removed_one_gets_other_data", 4, snapshots_without_a_fence, removed_one_gets_other_data},
       {"lease_is_lowered", 3, long_leases, lease_is_lowered},

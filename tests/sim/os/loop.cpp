@@ -155,7 +155,8 @@ void Loop::wake() {
   if (program_.killed() || std::exchange(waking_, true)) return;
   Random& random = program_.tcp.random;
   const Time delay = random.between(us(5), random.chance(0.05) ? ms(1) : us(50));
-  program_.tcp.scheduler.after(delay, [weak = weak_from_this()] {
+  Scheduler& scheduler = program_.tcp.scheduler;
+  scheduler.at(std::max(scheduler.now(), busy_until) + delay, [weak = weak_from_this()] {
     if (weak.expired()) return;
     weak.lock()->program_.standstill.run([weak] {
       const std::shared_ptr<Loop> loop = weak.lock();

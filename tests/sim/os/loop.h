@@ -36,6 +36,8 @@ class Loop : public std::enable_shared_from_this<Loop> {
 
   // More timers than that in a second count as spinning.
   unsigned timers_per_second_max = UINT_MAX;
+  // The loop takes no turn before this time, while the process's other threads run.
+  Time busy_until = 0;
 
  private:
   void run_polls();

@@ -51,6 +51,16 @@ RedisConnection::RedisConnection(Simulation& simulation, std::shared_ptr<Socket>
   session_.wake = [this] { serve_soon(); };
 }
 
+RedisConnection::~RedisConnection() {
+  if (linger_ == 0) {
+    socket_->close();
+    return;
+  }
+  socket_->on_change = [] {};
+  socket_->on_peer_write = [](std::size_t) {};
+  simulation_.scheduler.after(linger_, [socket = socket_] { socket->close(); });
+}
+
 void RedisConnection::serve_soon() {
   if (closed_ || std::exchange(due_, true)) return;
   const Time when = simulation_.scheduler.now() + simulation_.random.between(us(2), us(30));
@@ -108,6 +118,7 @@ bool RedisConnection::run_next() {
   // Azimuth's own connections to its Redis never break: that would cost a primary its role.
   if (words[0] == "CONFIG" || words[0] == "REPLCONF") socket_->spare();
   const std::string option = words[0] == "REPLCONF" ? words.at(1) : "";
+  is_control_ = is_control_ || words[0] == "CONFIG";
   is_tap_ = is_tap_ || option == "rdb-filter-only";
   if (words[0] == "PSYNC" || option == "ACK") {
     on_replica(words);

@@ -18,9 +18,11 @@ namespace azimuth::sim {
 class RedisConnection : public std::enable_shared_from_this<RedisConnection> {
  public:
   RedisConnection(Simulation& simulation, std::shared_ptr<Socket> socket, std::uint64_t id);
-  ~RedisConnection() { socket_->close(); }
+  ~RedisConnection();
 
   bool closed() const { return closed_; }
+  // If this is a connection of azimuth's control thread, its socket outlives it by that long.
+  void linger(Time how_long) { linger_ = is_control_ || is_tap_ ? how_long : 0; }
 
  private:
   // Where a write of the other end has ended, and in which epoch it was allowed.
@@ -43,7 +45,8 @@ class RedisConnection : public std::enable_shared_from_this<RedisConnection> {
   RedisSession session_;
   std::shared_ptr<Wire> replica_;                      // null before PSYNC
   std::deque<std::pair<Time, StreamMessage>> stream_;  // unsent, each with when it is ready
-  bool is_tap_ = false;
+  bool is_tap_ = false, is_control_ = false;
+  Time linger_ = 0;
   std::string input_, output_;
   std::size_t parsed_ = 0;  // of `input_`
   std::uint64_t sent_bytes_ = 0, run_bytes_ = 0;
