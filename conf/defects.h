@@ -88,13 +88,13 @@ enum class Defect : std::uint8_t {
   kSourceUsersDropped,     // only the first leader after a takeover records the source's users
   kRestoreNotCounted,      // a restore counts as durable as soon as another node leads
   kFoundNotResealed,       // the operator's masterauth stays encrypted under a former cluster key
-  kSafeBeforeFirstCopy,    // `strong` reads see a backup that only the primary has
+  kSafeBeforeFirstCopy,    // `strong` reads see restored data that only the primary has
   kSentUnsaved,            // leadership's messages go out although its state could not be saved
   kLeaseNotDropped,        // the workers keep a lease that the leader has given up
   kLeadsWithoutUsers,      // a Redis is promoted before it has the cluster's users
   kStandbysNotAwaited,     // a Redis is promoted before the subscribers have moved to it
-  kTailOverwritten,        // a former primary follows before its own writes are saved
-  kPledgeIgnored,          // a node that has pledged to leave still elects
+  kTailOverwritten,        // a former primary replicates before its own writes are saved
+  kPledgeIgnored,          // a node that has pledged to leave still takes part in elections
 };
 
 #ifdef AZIMUTH_DEFECTS

@@ -59,8 +59,8 @@ struct Job {
   void check_operator(const Way& way, const char* what) const;
   // Sleeps for a few milliseconds, between two looks at something. Throws if the node is stopping.
   void pause() const;
-  // Starts an operation on the control thread, and waits for the result. While waiting, reports
-  // `step` to the client if `step` is given, and therefore throws if the client disconnects.
+  // Starts an operation on the control thread, and waits for the result. If `step` is given, the
+  // wait reports `step` to the client, and throws if the client has disconnected.
   OperationResult operate(const std::function<void(Group&, const Operations::Answer&)>& start,
                           const char* step = nullptr) const;
 };

@@ -1,5 +1,5 @@
-// `azimuth leave` at the node that was asked, with the same guards and conversation as a restore.
-// The primary's node does the work (health/operations/leave.h), even if this thread ends.
+// Serves `azimuth leave` at the node that received the command, with a restore's checks and
+// protocol. The primary's node does the work (health/operations/leave.h), even if this thread ends.
 #include <random>
 
 #include "proxy/backup/job.h"

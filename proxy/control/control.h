@@ -168,7 +168,7 @@ class Control {
   std::unique_ptr<RedisWatch> watch_;
   std::unique_ptr<MovingRedis> moving_;       // null unless a single Redis is known by a host name
   SocketAddress redis_address_;               // as last sent to the workers
-  std::string redis_listens_at_;              // while Redis is down: listening_elsewhere()
+  std::string redis_listens_at_;              // listening_elsewhere()'s result, if Redis is down
   std::unique_ptr<GroupWiring> wiring_;       // null without a cluster
   Group* group_ = nullptr;                    // owned by wiring_
   std::unique_ptr<Followed> following_;       // null without [follow] or [shards]

@@ -1,5 +1,5 @@
-// The control thread and its group: the start, topologies, the hand-over before a stop, and
-// operators' requests.
+// The parts of Control that deal with the cluster: starting the Group, applying its topologies, the
+// switchover before a shutdown, and operators' requests.
 #include <utility>
 
 #include "proxy/base/log.h"

@@ -125,7 +125,8 @@ void Control::try_password() {
   apply(wanted);
 }
 
-// Outside a cluster, a new redis.password is the clients' password, and takes effect at once.
+// Returns `wanted` with the login for the Redis that azimuth runs. Outside a cluster, clients use
+// redis.password too, so a new password is set in that Redis at once.
 Settings Control::with_supervised_login(Settings wanted) {
   if (supervised_ == nullptr || !wanted.redis) return wanted;
   const std::string& password = wanted.redis->password;

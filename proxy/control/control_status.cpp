@@ -156,7 +156,7 @@ NodeReport Control::status_without_secrets() {
   return node;
 }
 
-// `azimuth doctor` gathers the same findings by itself.
+// `azimuth doctor` runs its own checks for the same findings.
 Findings Control::findings() const {
   Findings all = group_ ? group_->findings() : Findings{};
   if (wiring_) {

@@ -218,7 +218,7 @@ void GroupWiring::serve_workers() {
 void GroupWiring::on_worker_quiet(unsigned index, std::uint64_t hand_over) {
   if (!holding_ || !quiet_.say(index, hand_over)) return;
   for (std::size_t i = 0; i < process_.workers.size(); ++i) {
-    // A worker that has ended takes no mail, and will never report.
+    // Wait only for workers that still run. Posting an empty task fails if the worker has ended.
     if (!quiet_.is_quiet(i) && process_.workers[i]->post([](Worker&) {})) return;
   }
   if (!quiet_.announces()) return group_.on_drained();

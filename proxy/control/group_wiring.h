@@ -2,8 +2,9 @@
 // the steps of a hand-over, the local Redis's tunnel, full copies, and questions over links. The
 // simulator runs this class too.
 //
-// Invariant: the group is told that the workers are drained only after every worker has reported so
-// during the current hand-over. Owned by the control thread; destroy it after the workers end.
+// Invariant: the group is told that the workers are drained only after every worker has reported
+// itself drained during the current hand-over. Owned by the control thread; destroy this object
+// after the workers end.
 #pragma once
 
 #include <cstdint>
@@ -67,10 +68,10 @@ class GroupWiring {
   Group group_;
 
   QuietWorkers quiet_;
-  bool holding_ = false;               // as last mailed
-  SocketAddress redis_;                // likewise
+  bool holding_ = false;               // the last topology mailed holds writes for a hand-over
+  SocketAddress redis_;                // the local Redis's address, as last mailed
   std::uint64_t tunnel_wanted_ = 0;    // the epoch of the last tunnel requested
-  std::uint64_t tunnel_to_retry_ = 0;  // that epoch if its port failed to open, else 0
+  std::uint64_t tunnel_to_retry_ = 0;  // tunnel_wanted_ if its port failed to open, else 0
 };
 
 }  // namespace azimuth

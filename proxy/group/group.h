@@ -120,11 +120,12 @@ class Group {
   void on_direct_clients(DirectClients found);
   // Takes the settings that need no restart.
   void apply(const Settings& settings);
-  // True if a restart with `wanted` might change how many members must meet to found the cluster.
+  // True if a restart with `wanted` might change the number of members needed to found the cluster.
   // Always false once the cluster exists. Requires `wanted.cluster`.
   bool would_found_otherwise(const Settings& wanted) const;
 
-  // Operations (health/operations/operations.h). Each `answer` is called once, perhaps at once.
+  // Operations (health/operations/operations.h). Each `answer` is called exactly once, possibly
+  // before the function returns.
   //
   // Starts an operator's request of any kind but kRestore and kAwaitMove, under a new id. A
   // switchover names a node, a zone or a region, and succeeds if the primary is there already.
@@ -134,9 +135,9 @@ class Group {
   void step_down(Operations::Answer answer, std::optional<Duration> retry_for = {});
   // Stops copying from the source, and founds the cluster with the data copied so far.
   void take_over(const TakeoverTerms& terms, const Operations::Answer& answer);
-  // Repeats begin_restore() until it succeeds.
+  // Retries begin_restore() until it succeeds.
   void reserve_for_restore(Operations::Answer answer);
-  // Repeats ask_to_leave() until the answer is yes or no. The operation has the id of the plan.
+  // Repeats ask_to_leave() until the answer is yes or no. For cancel(), the id is `wish.plan.id`.
   void leave_cluster(const leave::Question& wish, Operations::Answer answer);
   void cancel(std::uint64_t id) { operations_.cancel(id); }
 
@@ -163,7 +164,7 @@ class Group {
   void prepare_to_stop();
   // Returns true if another node could become the primary, now or after catching up.
   bool has_successor() const;
-  // Says goodbye to the other nodes and restores Redis's settings; has_stopped() shows the end.
+  // Says goodbye to the other nodes and restores Redis's settings. Poll has_stopped() for the end.
   void stop();
   bool has_stopped() const;
   // Idempotent.
@@ -297,7 +298,8 @@ class Group {
     std::set<std::string> voters;  // the voters that could save their state when last checked
   } savers_;
 
-  std::string last_switchover_, last_change_;  // as in ClusterReport
+  // The progress of the last switchover and of the last change of members or regions, for /status.
+  std::string last_switchover_, last_change_;
 };
 
 }  // namespace azimuth

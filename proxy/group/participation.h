@@ -1,6 +1,6 @@
-// Whether this node may take part in elections and lead, which the code calls having a say. A node
-// has no say while its state cannot be saved, while another node uses its id, once it stops, and
-// after `azimuth leave`.
+// Whether this node may take part in elections and lead, which the code calls "having a say". A
+// node has no say while its state cannot be saved, while another node uses its id, once it begins
+// to stop, and after `azimuth leave`.
 //
 // Invariant: has_say() is false as long as a state passed to save() is not on disk, so no vote or
 // lease can rest on a promise that a restart would forget (I1). Owned by the control thread.

@@ -30,7 +30,8 @@ constexpr uint64_t kWireTimeMax = uint64_t{1} << 50U;  // leaves room for sums
 
 void time_field(auto& codec, auto& time) { codec.number(time, kWireTimeMax); }
 
-// The sender cuts the text to `sent_max`. A later release may send a longer text.
+// The encoder cuts the text to `sent_max`. The decoder accepts more, as a later release may send
+// it.
 void short_text(Encoder& codec, std::string_view text, size_t sent_max) {
   codec.clipped(text, sent_max);
 }
@@ -71,7 +72,7 @@ WireWriter start_message(Tag tag, const Query& query) {
 
 }  // namespace
 
-// An older release sends fewer figures, so a truncated Load does not invalidate its record.
+// A truncated Load does not invalidate its record, because an older release sends fewer figures.
 void fields(auto& codec, MaybeConst<Load> auto& m) {
   for (const Figure& figure : kFigures) tenths(codec, m.*figure.field);
 }

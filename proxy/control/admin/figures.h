@@ -57,15 +57,16 @@ struct MetricLabel {
   std::string_view name = {}, value = {};
 };
 
-// One figure summed over the workers. An empty name omits the figure from that document.
+// One figure summed over the workers, with its names in /status, INFO and /metrics. A document
+// omits the figure if the name for that document is empty.
 struct WorkerFigure {
   int64_t (*read)(WorkerMetricsView workers);
   std::string_view json;  // the path below "counters"
   std::string_view info;  // the key, without "azimuth_"
   std::string_view metric = {};
-  std::string_view help = {};  // empty: a further sample of the metric in the row above
+  std::string_view help = {};  // if empty, this row adds a sample to the previous row's metric
   MetricLabel label = {};
-  bool is_us = false;  // the metric converts microseconds to seconds
+  bool is_us = false;  // the value is in microseconds, and /metrics shows seconds
 };
 
 namespace figures {
@@ -95,8 +96,8 @@ inline int64_t local_commands(WorkerMetricsView workers) {
   return static_cast<int64_t>(commands_by_route(workers)[kLocal]);
 }
 
-// In the order of INFO's lines. Counts by kind and histograms are not rows: each document has its
-// own form for them.
+// The rows are in the order of INFO's lines. Histograms and counts by kind have no rows here,
+// because each document formats them differently.
 // clang-format off
 inline constexpr WorkerFigure kRows[] = {
     {sum<&W::connections_current>, "/clients/connected", "connected_clients",

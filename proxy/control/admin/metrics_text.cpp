@@ -22,7 +22,7 @@ Labels labels_of(const NamedCount& count) { return {{"kind", count.name}}; }
 // One metric family after another: its HELP and TYPE, then its samples.
 class Text {
  public:
-  // By Prometheus's convention, the name of a counter ends in "_total", and no other name does.
+  // A name that ends in "_total" is declared a counter, which is Prometheus's convention.
   void family(std::string_view name, std::string_view help, std::string_view type = "gauge") {
     name_ = name;
     out_.append("# HELP ").append(name).append(" ").append(help);
@@ -310,7 +310,7 @@ void append_certificates(Text& text, const NodeReport& node) {
   }
 }
 
-// All commands that the command table lacks share one name.
+// Commands that are not in the command table all get the label "(other)".
 MetricLabel command_label(size_t id) {
   return {"command", id < all_commands().size() ? all_commands()[id].name : "(other)"};
 }

@@ -98,7 +98,8 @@ Json progress_json(const CopyProgress& progress, double seconds) {
   return object;
 }
 
-// The length of an outage that the backlog covers at the measured rate. Null if nothing is written.
+// How long a replica can be disconnected before the backlog overflows, at the measured write rate.
+// Null if nothing is being written.
 Json backlog_seconds(const RedisNumbers& numbers) {
   constexpr double kYearSeconds = 86'400.0 * 365;
   if (numbers.write_bytes_per_s < 1) return nullptr;

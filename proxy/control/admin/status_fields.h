@@ -18,7 +18,7 @@ std::string text_of(const Json& object, const char* key);
 // Null if there is none; lives as long as the object.
 const Json& member(const Json& object, const char* key);
 bool is_true(const Json& object, const char* key);
-// Whether the field holds this enum value, as spelled by the to_string() that the node uses.
+// Whether the field `key` equals to_string(value), which is how the node writes an enum value.
 template <class Enum>
 bool says(const Json& object, const char* key, Enum value) {
   return text_of(object, key) == to_string(value);

@@ -19,7 +19,7 @@ namespace azimuth {
 class MovingRedis {
  public:
   struct Hooks {
-    // The watch, and the address at which it last connected.
+    // These return the RedisWatch, and the address to which it last connected.
     std::function<const RedisWatch&()> watch;
     std::function<SocketAddress()> watched;
     // The watch is to look the name up and connect anew.

@@ -157,7 +157,7 @@ void RedisWatch::on_connected() {
 
 void RedisWatch::on_lost(std::string_view reason, int error) {
   if (error == RedisClient::kUnreadable) {
-    // An unreadable list of commands would be unreadable again, so it is not asked for twice.
+    // Do not send COMMAND again after reconnecting, because its reply would be unreadable again.
     commands_due_ = false;
     return lost(reason);
   }
@@ -179,10 +179,10 @@ void RedisWatch::lost(std::string_view reason) {
   carry_out();
 }
 
-// A host that loses power or its network sends no reset, so connections to it would hang for many
-// minutes. If Redis is only busy or stopped, the host's kernel still answers. The test uses the
-// watch's own connection, which sends little: on a connection whose requests fill the peer's
-// memory, the kernel drops packets silently, and the host only seems to be gone.
+// Detects a dead host by its silence at the TCP level. A host that loses power or its network sends
+// no reset, so connections to it would hang for many minutes. If Redis is only busy or stopped, the
+// host's kernel still answers. The test uses the watch's own connection, which sends little: when
+// requests fill the peer's memory, its kernel drops packets silently, and a live host seems dead.
 uint64_t RedisWatch::machine_silent_ms() {
   const uint64_t now_ms = uv_now(loop_);
   if (remote_fd_ >= 0) {  // without a connection, the last result stands
@@ -269,7 +269,7 @@ void RedisWatch::ask_commands() {
     commands_due_ = false;
     if (hooks_.on_startup) hooks_.on_startup(std::exchange(startup_, {}));
     on_commands_reply(std::exchange(reply, {}));
-    ::malloc_trim(0);  // the reply took megabytes, in small allocations
+    ::malloc_trim(0);  // return the megabytes of small allocations that the reply took
   });
 }
 

@@ -106,14 +106,14 @@ class RedisWatch {
 
   SocketAddress found_;           // where Redis last answered; the workers use this address
   int remote_fd_ = -1;            // the connection's socket, if Redis is on another host
-  uint64_t silent_since_ms_ = 0;  // when that host fell silent; 0: it answers, or unknown
+  uint64_t silent_since_ms_ = 0;  // when that host fell silent; 0 unless it is known to be silent
   const TlsTarget tls_;
   RedisClient client_;
   bool ever_heard_ = false;
   bool answered_ = false;
   size_t probe_replies_due_ = 0;
   bool commands_due_ = false;  // COMMAND has been sent, and not answered
-  std::string commands_of_;    // the run_id whose commands are known, or were asked for
+  std::string commands_of_;    // run_id of the Redis whose commands are known or requested
   std::string modules_;        // the Modules section of INFO
   std::vector<ParsedReply> startup_;
   Instant login_again_at_{};

@@ -218,7 +218,7 @@ void SupervisedRedis::on_users(std::string_view list) {
                                      parse_conf(list, "").value_or({}));
   std::erase_if(users, [&](const Directive& user) { return changed_.contains(user[1]); });
   awaits_users_ = false;
-  // Without this file, all users count as changed.
+  // A failed write is ignored: without this file, all users count as changed.
   (void)files_->replace({kUnchangedConfName}, conf_text(users));
 }
 

@@ -123,7 +123,7 @@ Result<config::Folder> read_users_folder(const std::string& folder) {
     if (bytes.ok() && bytes->size() > config::kUserFileBytesMax) {
       bytes = make_error(ErrorCode::kInvalid, Fault::kSelf, "it is longer than 16 KiB");
     }
-    files.emplace(name, bytes);  // a copy has no spare capacity
+    files.emplace(name, bytes);  // copied, not moved, to drop the string's spare capacity
   }
   return files;
 }

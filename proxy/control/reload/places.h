@@ -1,5 +1,5 @@
-// Reads the values that settings only point to: zone and region (conf/place.h), the password, and
-// the users.
+// Reads the values that the settings refer to but do not contain: the zone and the region
+// (conf/place.h), the password, and the users.
 //
 // Owned by whoever parses settings: at the start, and the control thread at a reload.
 #pragma once
@@ -26,10 +26,10 @@ inline constexpr const char* kUsersSecret = "cluster.users_dir";
 
 // Whether this node takes its users from the folder. Only a member does.
 bool follows_users_dir(const Settings& settings);
-// Whether redis.password_file is in that folder. The file is then read only at the start, and later
-// passwords arrive as changes of the user.
+// Whether redis.password_file is in cluster.users_dir. If so, the file is read only at start-up,
+// and a later password takes effect as a change to the user that azimuth logs in as.
 bool has_password_among_users(const Settings& settings);
-// The folder and its files, for watching them.
+// The paths to watch for changes: the folder and its files.
 std::vector<std::string> users_paths(const std::string& folder);
 // Fails if the folder cannot be listed, or has too many files.
 Result<config::Folder> read_users_folder(const std::string& folder);

@@ -34,8 +34,9 @@ void copy_field(const Field& from, const Field& to) {
       from);
 }
 
-// Whether a listener keeps its running value for `row`: because its address has changed, or because
-// TLS would be turned on or off, which would surprise its clients. Certificates are still renewed.
+// Whether a reload leaves the listener's setting `row` unchanged. All settings stay if the address
+// has changed. The TLS settings stay if the reload would turn TLS on or off, which would surprise
+// the listener's clients. Certificates are still renewed.
 bool is_kept(const SettingRow& row, const ListenSettings& running, const ListenSettings& wanted) {
   const bool switches_tls = running.tls_cert_file.empty() != wanted.tls_cert_file.empty();
   return running.address != wanted.address || (switches_tls && row.key.starts_with("tls_"));

@@ -28,9 +28,9 @@ void remove_socket_files(const std::vector<Listening>& listening);
 // For a start that fails.
 void close_all(const std::vector<Listening>& listening);
 
-// For a Redis that refuses connections. Returns another address, from /proc/net, on which something
-// listens at the port of `wanted`, as "host:port". Empty if there is none, or if `wanted` is not a
-// numeric address of this machine.
+// Helps to explain why a Redis refuses connections at `wanted`. Returns another address on which
+// something listens at the same port, from /proc/net, as "host:port". Empty if there is none, or if
+// `wanted` is not a numeric address of this machine.
 std::string listening_elsewhere(const Endpoint& wanted);
 
 }  // namespace azimuth

@@ -14,10 +14,11 @@
 
 namespace azimuth {
 
-// cgroups(7): a line is "0::/path" in v2 and "4:memory:/path" in v1. A container may see its own
-// group as the root under the host's path, so every ancestor is tried.
+// cgroups(7): a line is "0::/path" in v2 and "4:memory:/path" in v1. Every ancestor of the path is
+// tried too, because a container may see the host's path while its own group is mounted as the
+// root.
 std::uint64_t memory_limit_bytes() {
-  constexpr std::uint64_t kUnlimited = std::uint64_t{1} << 60U;  // v1 shows a number above this
+  constexpr std::uint64_t kUnlimited = std::uint64_t{1} << 60U;  // v1's "no limit" is above this
   std::uint64_t lowest = kUnlimited;
   std::ifstream groups("/proc/self/cgroup");
   for (std::string line; std::getline(groups, line);) {

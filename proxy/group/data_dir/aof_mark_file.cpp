@@ -53,7 +53,8 @@ void AofMarkFile::write_changes() {
     lock.unlock();
     if (!write(saved::kAofSize, size).ok()) (void)write(saved::kAofSize, {});
     Outcome saved = write(saved::kAofReached, reached);
-    // An outdated aof.reached would count against this member. Emptying it works on a full disk.
+    // If the write failed, empty aof.reached, which works even on a full disk. An outdated offset
+    // would understate how far this member's Redis got.
     if (!saved.ok()) (void)write(saved::kAofReached, {});
     if (saved.ok()) saved = write(saved::kAofMark, text);
     if (!saved.ok() && !failing) {

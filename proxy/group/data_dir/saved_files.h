@@ -22,14 +22,15 @@ struct SavedFile {
 
 namespace saved {
 
-// Moving this file away is safe, because a node without a state waits before it votes.
+// The advice to move this file away is safe, because a node without a state waits before it votes.
 inline constexpr SavedFile kState{
     "group.state", kGroupStateFileBytesMax,
     "This node does not start, since it might vote twice in one election. Put a copy of the file "
     "back that is known to be the latest; or, if there is none, move the file away: the node then "
     "joins as one that knows nothing"};
 inline constexpr SavedFile kMembers{"group.members"};
-// The size allows for the record, the changes appended to it, and the notes on each user.
+// The size limit covers the record of users and settings, the changes appended to the record, and
+// the notes on each user.
 inline constexpr SavedFile kConfig{
     "cluster.config", 16 * config::kRecordBytesMax,
     "Move it away: the node then fetches the cluster's users and settings from the primary"};

@@ -4,7 +4,8 @@
 // Invariants: save() succeeds only after fsync of both the file and the directory. The file always
 // holds one whole state, the old or the new. If the file is damaged or belongs to another node, the
 // node does not start, since it might vote twice. A lock keeps other processes out of the data_dir.
-// Saving blocks, because no message may leave earlier and elections are rare. Owned by one thread.
+// Saving blocks, because no message may be sent before the state is on disk, and elections are
+// rare. Owned by one thread.
 #pragma once
 
 #include <memory>
@@ -56,7 +57,7 @@ class StateFile {
   const std::string data_dir_;
   const OwnedFd directory_;
   const OwnedFd lock_;
-  bool in_doubt_ = false;  // the last save failed, so the files may differ from the disk
+  bool in_doubt_ = false;  // the last save failed, so the files may not be durable
 };
 
 }  // namespace azimuth

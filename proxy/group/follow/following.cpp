@@ -12,7 +12,7 @@ namespace azimuth {
 namespace {
 
 constexpr Duration kScoutEvery = seconds(2);
-// The time for an election and a promotion after Sentinel's down-after-milliseconds, with a margin.
+// The time that Sentinel needs to elect and promote after down-after-milliseconds, plus a margin.
 constexpr std::uint64_t kSentinelFailoverMs = 2000;
 
 std::string trouble_of(const SentinelPanel& panel, const SentinelPanel::Seat& seat) {
@@ -31,7 +31,8 @@ void log_follow_change(const Topology& before, const Topology& now) {
   const Member* const old = before.primary_member();
   const Member* const primary = now.primary_member();
   if (primary == nullptr) {
-    // The first search for a primary reports several reasons in turn, and none is a fault yet.
+    // Do not warn before the first primary is found: that search passes through several reasons for
+    // having no primary, and none of them is a fault yet.
     const LogLevel level = now.starts.empty() ? LogLevel::kInfo : LogLevel::kWarn;
     if (now.why != before.why) log_event(level, "follow_vacant", {{"reason", now.why}});
     return;

@@ -22,7 +22,7 @@ SealedDatagrams former_keys_seal(const ClusterKeys& key) {
           random_bytes(SealedDatagrams::kRandomBytes)};
 }
 
-// kConfig's name is part of the encrypted format, whichever file holds the password.
+// Always uses kConfig's name, even for other files, because the encrypted format depends on it.
 SealedDatagrams password_seal(const ClusterKeys& key) {
   return {derive_key(key.root, "azimuth redis password v1"), saved::kConfig.name,
           random_bytes(SealedDatagrams::kRandomBytes)};

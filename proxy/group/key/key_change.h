@@ -35,8 +35,9 @@ class KeyChange {
   const std::shared_ptr<const KeysInForce>& in_force() const { return in_force_; }
   // `watcher` is called whenever in_force() has changed, also if only in `by_address`.
   void watch(Watcher watcher) { watchers_.push_back(std::move(watcher)); }
-  // Encrypts passwords for a saved file. `reseal` is called when a new key is in force, and must
-  // write the file anew. The key may also have changed while the node was stopped.
+  // Returns the cipher for the passwords in a saved file. `reseal` is called when a new key comes
+  // into force, and must rewrite the file. The caller must also allow for a key that changed while
+  // the node was stopped.
   config::Cipher cipher(std::function<void()> reseal);
 
   // The key file holds these keys now. `limit`, here and below: cluster.old_key_ms.

@@ -1,6 +1,6 @@
-// Carries out what health/operations/leave.h decides about `azimuth leave`: its files in
-// data_dir, its questions to other nodes, and a thread for each job at the local Redis
-// (leave_job.h).
+// Carries out what the state machine of `azimuth leave` (health/operations/leave.h) decides: writes
+// files in data_dir, sends questions to other nodes, and runs each job at the local Redis on a
+// thread (leave_job.h).
 //
 // The file `leave.state` holds the state. The file `left` is for operators: removing it makes the
 // node forget its cluster at the next start. Owned by the control thread, which waits for the job's
@@ -22,8 +22,8 @@
 
 namespace azimuth {
 
-// The saved state. If the node has left and the file `left` is gone, all that it knew of its
-// cluster is removed first. An error means that the node cannot start.
+// Returns the saved state. If the node has left and the file `left` is gone, first removes the
+// node's files about its former cluster. An error means that the node cannot start.
 Result<leave::State> load_leave_state(const StateFile& file);
 
 class LeaveDriver {
@@ -42,9 +42,10 @@ class LeaveDriver {
   leave::Machine& machine() { return machine_; }
   const leave::Machine& machine() const { return machine_; }
 
-  // Call at the machine's next_wakeup(). A job that changes Redis waits while `piloted`.
+  // Call at the machine's next_wakeup(). `piloted` means that RedisPilot still controls the local
+  // Redis; while it does, a job that would change Redis waits.
   void turn(Instant now, const leave::Sight& sight, bool piloted);
-  // `take` runs later, with nothing if `node` has not answered.
+  // Calls `take` with the answer of `node`, or with nullopt if there is none.
   void ask(const std::string& node, const leave::Question& question, TakeAnswer take);
   void close();
 

@@ -269,8 +269,9 @@ FoundSettings::FoundSettings(const StateFile& file, KeyChange& keys)
     values_[kSecretSetting] = std::move(*secret);
     if (keys.in_force()->accepted.size() > 1) reseal();
   } else {
-    // The key was replaced while the node was stopped. An orderly stop has put the login back into
-    // Redis, so both of its parts are read from there again.
+    // The password cannot be decrypted, because the key was replaced while the node was stopped.
+    // Forget masteruser too, so that both are read from Redis again: an orderly stop has put the
+    // original login back there.
     values_.erase("masteruser");
   }
 }

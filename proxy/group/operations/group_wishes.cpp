@@ -67,7 +67,7 @@ std::string Group::conflict(OperationKind kind) const {
              .dissolved = after_leave()});
 }
 
-// --- wishes, which leadership carries out --------------------------------------------------------
+// --- operators' requests (wishes), which leadership carries out ----------------------------------
 
 void Group::ask(Wish wish, const Operations::Answer& answer, std::optional<Duration> retry_for) {
   Operations::Answer logged = logged_wish(wish, answer);
@@ -89,7 +89,7 @@ std::string Group::why_not_pursued(const Wish& wish) const {
   if (wish.gives_up_voters() && is_sidecar()) {
     return "this node is a sidecar: ask a member that has survived";
   }
-  // A primary of an older release would not answer a wish about regions at all.
+  // Refuse a wish about regions here if the primary runs an older release, which would not answer.
   const NodeRecord* const primary = gossip_.find(published_.leader);
   if (!wish.is_about_region() || primary == nullptr || primary->knows_regions) return {};
   return "the primary " + primary->id + " runs an older azimuth: upgrade all members first";
@@ -130,8 +130,8 @@ std::string Group::send_wish(const Wish& wish) {
   return {};
 }
 
-// Resolves a zone or a region to the target of a switchover: the primary if it is there, else the
-// best member there. A node's name, or an unknown name, is returned unchanged.
+// Resolves a zone or a region to the target of a switchover: the primary if it is in that place,
+// else the best member in that place. A node's name, or an unknown name, is returned unchanged.
 std::string Group::member_at(const std::string& place) const {
   std::vector<const NodeRecord*> nodes = gossip_.nodes();
   nodes.push_back(&gossip_.self());
@@ -210,7 +210,8 @@ RestoreProgress Group::restore_progress() const {
   if (defective(Defect::kRestoreNotCounted) && progress.stage > RestoreProgress::Stage::kAsking &&
       progress.stage != RestoreProgress::Stage::kFailed && !leading())
     return {.stage = RestoreProgress::Stage::kDone, .durable = true};
-  // Redis is given no file before GroupState::restoring is on the disk.
+  // Fail the restore if this node has no say, because GroupState::restoring may then be unsaved.
+  // That flag must be on disk before Redis is given the backup file.
   if (progress.stage != RestoreProgress::Stage::kFenced || has_say()) return progress;
   return {RestoreProgress::Stage::kFailed, participation_.why_no_say()};
 }

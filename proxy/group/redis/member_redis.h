@@ -27,12 +27,13 @@
 
 namespace azimuth {
 
-// Clients and tools that bypass azimuth to use or manage a member's Redis, for `status` and for a
-// switchover's warning. A member knows the hosts that connect to its own Redis. For other members,
-// gossip says only whether such hosts exist.
+// Tracks the clients and tools that bypass azimuth to use or manage a member's Redis. `status`
+// shows them, and a switchover warns of them. A member knows the hosts that connect directly to its
+// own Redis. For other members, gossip says only whether any host does.
 class Bypass {
  public:
-  // Records the direct clients of the Redis of `node`, this node. Returns true if there is news.
+  // Records the direct clients of the local Redis. `node` is this node's id. Returns true if there
+  // is something new to report.
   bool set(const std::string& node, DirectClients found);
   const DirectClients& found() const { return found_; }
   // Another client has sent REPLICAOF to this node's Redis; `text` is shown for ten minutes.

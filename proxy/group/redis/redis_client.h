@@ -42,8 +42,9 @@ class RedisClient {
     std::function<void()> on_open;
     // `error`: -errno, or 0 if Redis has closed the connection.
     std::function<void(std::string_view reason, int error)> on_lost;
-    // Set one of these three: on_reply gets parsed replies that no ask() awaits, on_raw_reply the
-    // bytes of each reply, and on_stream the whole stream. The last two also get AUTH's reply.
+    // Set one of these three. on_reply gets each parsed reply that no ask() awaits. on_raw_reply
+    // gets the bytes of each reply. on_stream gets all bytes as they arrive. on_raw_reply and
+    // on_stream also get the reply to AUTH.
     TakeReply on_reply = {};
     std::function<void(std::string)> on_raw_reply = {};
     std::function<void(std::string_view)> on_stream = {};
@@ -78,8 +79,8 @@ class RedisClient {
   bool has_login() const { return !login_.empty(); }
   // Repeats the login. Requires that no reply to a send() is outstanding.
   void log_in();
-  // Sends the commands in one write, spelled as azimuth's own (session/own_command.h). Without a
-  // connection nothing is sent.
+  // Sends the commands in one write, spelled so that they can be recognized as azimuth's own
+  // (session/own_command.h). Without a connection nothing is sent.
   void send(const Commands& commands);
   void send_bytes(std::string_view requests) { socket_.send(requests); }
   // As send(), but `take` gets the replies, unless the connection ends first. Requires that no

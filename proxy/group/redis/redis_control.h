@@ -47,7 +47,7 @@ class RedisControl {
     std::function<bool()> may_ack;
     // In front of commands to Redis: the last moment to save pilot().found().
     std::function<void()> before_commands;
-    // Takes PilotOutbox::repointed. May be unset.
+    // Gets the warning that another client has sent REPLICAOF to this Redis. May be unset.
     std::function<void(const std::string& warning)> on_repointed = {};
   };
 
@@ -132,7 +132,8 @@ class RedisControl {
   TakeOffset take_offset_;
   std::function<void(const std::string& error)> on_rewritten_;
 
-  // The process id from INFO. 0 if /proc does not show that process, as with another container.
+  // Redis's process id, from INFO. 0 if /proc does not show the process, as when Redis runs in
+  // another container.
   std::uint64_t process_id_ = 0;
   ProcessPulse pulse_;
   Duration silence_ = seconds(1);

@@ -79,7 +79,7 @@ void StatefulSet::close() {
   question_.close();
 }
 
-// --- Group as a pod, and what a disruption budget may count --------------------------------------
+// --- Group as a StatefulSet's pod, and whether a PodDisruptionBudget may count the pod -----------
 
 void Group::scale(Instant now) {
   if (!stateful_set_) return;
@@ -96,7 +96,8 @@ void Group::scale(Instant now) {
         now, OperationKind::kScaling, {due->kind, random() | 1, due->node}, send,
         [&scaling](const OperationResult& end) { scaling.on_result(clock_now(), end); });
   }
-  // Members that copy from a source compare this number before they take over.
+  // Gossip the number of founding members as bootstrap_expect, because members that copy from a
+  // source check that they agree on it before a takeover.
   const std::uint32_t founders = scaling.count(now).founders;
   if (founders == 0 || gossip_.self().has_state || founders == gossip_.self().bootstrap_expect) {
     return;
@@ -113,13 +114,14 @@ bool Group::delay_stop(std::function<void()> go_on) {
   return true;
 }
 
-// The only pod has seeds that lead to no node, which is not a fault.
+// Whether this is the StatefulSet's only pod. If so, it is no fault that its seeds reach no node.
 bool Group::is_only_pod() const {
   const std::size_t voters = published_.electorate.voters.size();
   return stateful_set_ && (voters == 0 ? gossip_.self().bootstrap_expect : voters) == 1;
 }
 
-// A member that is in sync and does not vote yet cannot stand in for a voter that is stopped next.
+// Why a disruption budget must not count this member as available; empty if it may. A member that
+// is in sync but does not vote yet is not counted: it cannot stand in for the next voter to stop.
 std::string Group::why_not_counted() const {
   const GroupState& state = leadership_.state();
   if (state.electorate.version == 0 || published_.leading || has_left()) return {};

@@ -95,7 +95,7 @@ struct WayReport {
 struct PeerReport {
   std::string node, zone;
   int64_t packed_links = 0;   // links on which this node compresses
-  int64_t starved_links = 0;  // links on which it lacks the memory to compress
+  int64_t starved_links = 0;  // links on which this node lacks the memory to compress
   int64_t level = 0;          // the highest zstd level of the compressing links; 0 if none
   uint64_t skipped = 0;       // bytes sent uncompressed because they do not shrink
   uint64_t passed = 0;        // bytes sent uncompressed for lack of memory
@@ -174,20 +174,22 @@ struct FollowReport {
 // The part of the report that only a node in front of a Redis Cluster has.
 struct ShardsReport {
   struct Server {
-    std::size_t shard = 0;  // an index of `slots`
+    std::size_t shard = 0;  // the index of this server's shard in `slots`
     bool primary = false;
-    std::string id, endpoint, address, zone;  // `id` replaces an endpoint that was lost
-    std::string trouble;  // empty if both the cluster and this node see it online
+    // If the server's endpoint is unknown, the `endpoint` field holds its id.
+    std::string id, endpoint, address, zone;
+    std::string trouble;  // empty if both the Redis Cluster and this node see the server online
     ShardCounts::Counts counts;
 
     const char* role() const { return primary ? "primary" : "replica"; }
   };
 
-  std::vector<std::vector<SlotRange>> slots;    // by shard
-  std::vector<Server> servers;                  // by shard, each primary before its replicas
-  std::size_t slots_served = 0;                 // by primaries without trouble
-  std::string why;                              // why some slots are not served; empty if all are
-  std::map<std::string, std::string> troubles;  // by endpoint, also of servers outside the map
+  std::vector<std::vector<SlotRange>> slots;  // the slot ranges of each shard
+  std::vector<Server> servers;                // sorted by shard, each primary first
+  std::size_t slots_served = 0;               // slots whose primary has no trouble
+  std::string why;                            // why some slots are not served; empty if all are
+  // Each server's trouble by endpoint, including servers that are not in the shard map.
+  std::map<std::string, std::string> troubles;
 };
 
 // How full a Redis is.
@@ -198,7 +200,7 @@ struct RedisUsage {
   uint64_t evicted_keys = 0;      // since Redis started
 };
 
-// Parses INFO's default sections. Returns nothing for an error reply, or if they are missing.
+// Parses INFO's default sections. Returns nothing if `info` is an error or lacks those sections.
 std::optional<RedisUsage> read_usage(std::string_view info);
 
 // The local Redis, as of the last probe.

@@ -55,7 +55,8 @@ void SourceUsers::copy(const UserRules& users) {
 
 std::vector<std::string> SourceUsers::questions() {
   std::vector all{question_of({"INFO", "server"})};
-  // Once the cluster exists, no user is deleted here, because the cluster's record manages them.
+  // Once the cluster exists, forget unwanted users instead of deleting them from Redis, because the
+  // cluster's record of users manages them from then on.
   std::erase_if(copied_,
                 [this](auto& user) { return epoch_ != 0 && !wanted_.contains(user.first); });
   sent_ = state_.run_id.empty() ? copied_ : wanted_;
@@ -120,7 +121,8 @@ void SourceUsers::on_round(Instant now, const GroupView& view) {
   }
   try_at_ = now + pause_;
   pause_ = std::min(pause_ + pause_, kRecordPauseMax);
-  // The record also lists deleted users, so a user that an operator has deleted does not return.
+  // Stop owing the users that the record lists. The record also lists deleted users, so a user that
+  // an operator has deleted does not return.
   UserRules left = owed_;
   std::erase_if(left, [&](const auto& user) {
     return config_.record().find({config::Kind::kUser, user.first}) != nullptr;
@@ -128,8 +130,8 @@ void SourceUsers::on_round(Instant now, const GroupView& view) {
   owe(left);
   if (!view.leading || !owes()) return;
   if (defective(Defect::kSourceUsersDropped) && epoch_ > 1) return;
-  // The record takes each user from the primary's Redis, which loses its users when it restarts. So
-  // the users are copied once more before record() runs.
+  // Copy the users once more before record() runs, because the record takes each user from the
+  // primary's Redis, which loses its users when it restarts.
   recording_ = true;
   copy(owed_);
 }
@@ -137,7 +139,7 @@ void SourceUsers::on_round(Instant now, const GroupView& view) {
 void SourceUsers::record() {
   config::Request request{config::Request::Step::kCommit, {}, node_};
   UserRules left = owed_;
-  // A user that Redis lacks would be recorded as deleted.
+  // Skip the users that Redis lacks, because they would be recorded as deleted.
   std::erase_if(left, [this](const auto& user) { return !listed_.contains(user.first); });
   if (left != owed_) warn_of_unsaved_users("the primary's Redis refuses a user: " + refusal_);
   if (!owe(left) || left.empty()) return;

@@ -53,13 +53,14 @@ class SourceUsers {
   PolledServer redis_;
 
   RedisState state_;
-  UserRules wanted_, sent_, copied_;  // to be copied; in the open request; accepted by Redis
-  UserRules listed_;                  // the local Redis's last ACL LIST
-  std::string refusal_;               // the local Redis's error for a user; empty if none
+  // The users that are to be copied, those in the pending request, and those that Redis accepted.
+  UserRules wanted_, sent_, copied_;
+  UserRules listed_;     // the local Redis's last ACL LIST
+  std::string refusal_;  // the local Redis's error for a user; empty if none
 
   UserRules owed_;           // as on the disk
   bool recording_ = false;   // call record() after Redis's next replies
-  std::uint64_t epoch_ = 0;  // of the last attempt to record; 0 before the first primary
+  std::uint64_t epoch_ = 0;  // the epoch of the last attempt to record; 0 before the first primary
   Instant try_at_{};
   Duration pause_{};
 };

@@ -21,9 +21,9 @@
 
 namespace azimuth {
 
-inline constexpr std::size_t kSourceReplyBytesMax = 64 * kMiB;  // CLIENT LIST
+inline constexpr std::size_t kSourceReplyBytesMax = 64 * kMiB;  // large enough for CLIENT LIST
 
-// The access settings for polling the source, and the local Redis (source_users.h).
+// The access settings for polling the source. SourceUsers uses them for the local Redis too.
 PolledServer::Access takeover_access(const RedisSettings& login, const TlsContexts& tls);
 std::string question_of(const std::vector<std::string>& words);
 ParsedReply parsed_reply(std::string_view bytes);

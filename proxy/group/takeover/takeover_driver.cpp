@@ -170,7 +170,8 @@ void TakeoverDriver::watch_cluster(const GroupState& state) {
           std::ranges::any_of(gossip_.nodes(), &NodeRecord::has_state);
 }
 
-// Returns true if the SourceMark on disk is up to date. A commit is saved only after the users.
+// Saves the SourceMark, and returns true if the copy on disk is up to date. A commit to a takeover
+// is saved only after the source's users have been saved.
 bool TakeoverDriver::keep_mark() {
   SourceMark wanted{report_.address, gossip_.self().bootstrap_expect, std::nullopt, over_};
   if (takeover_.committed()) wanted.committed = takeover_.own().terms;
@@ -406,7 +407,7 @@ void TakeoverDriver::on_end(std::uint64_t attempt, const ParsedReply& clients, b
 }
 
 // The source is fenced only once the cluster serves, so a failed takeover leaves the source as it
-// was. Each member sends the fence, and repeats it if it restarts before it has saved the end.
+// was. Each member sends the fence, and resends it after a restart until it has saved `over`.
 void TakeoverDriver::finish(Instant now, const GroupView& view) {
   const TakeoverTerms& terms = takeover_.own().terms;
   const bool took_part = takeover_.committed();
@@ -421,7 +422,7 @@ void TakeoverDriver::finish(Instant now, const GroupView& view) {
     if (!terms.keep_source) watch_->fence();
   }
   if (took_part) {
-    // Older releases saved no users with a commit, so after a restart the source is asked again.
+    // Ask the source for its users again after a restart, because older releases did not save them.
     const bool lacks_users = voted_ && watch_->users().empty();
     const bool lacks_fence = !terms.keep_source && !watch_->fence_result();
     if ((lacks_users || lacks_fence) && now < fence_by_) return watch_->poll();

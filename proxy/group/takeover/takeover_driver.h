@@ -31,18 +31,21 @@ namespace azimuth {
 
 // The progress of a member that copies from a source, saved in its data_dir as one line:
 //
-//   ADDRESS MEMBERS [committed [force] [without-source] [keep-source]]   or, in the end,   over
+//   ADDRESS MEMBERS [committed [force] [without-source] [keep-source]]
+//
+// Once the cluster has been founded, the line is the single word "over".
 struct SourceMark {
-  std::string address = {};                     // of the source being copied; empty: none
-  std::uint32_t members = 0;                    // bootstrap_expect at the time of the copying
-  std::optional<TakeoverTerms> committed = {};  // agreed to a takeover, and may have voted
-  bool over = false;                            // the cluster has been founded
+  std::string address = {};   // the source being copied; empty if none
+  std::uint32_t members = 0;  // bootstrap_expect at the time of the copying
+  // Set once the member has agreed to a takeover, after which it may have voted.
+  std::optional<TakeoverTerms> committed = {};
+  bool over = false;  // the cluster has been founded
 
   friend bool operator==(const SourceMark&, const SourceMark&) = default;
 };
 
-// The bootstrap_expect in force. A member that has begun to copy keeps its saved value when the
-// setting becomes 0. So 0 stops only a member that has lost its data_dir.
+// The bootstrap_expect in force. If the setting becomes 0, a member that has begun to copy keeps
+// its saved value. So 0 prevents founding a cluster only on a member that has lost its data_dir.
 std::uint32_t founding_members(const Settings& settings, const StateFile& file);
 
 class TakeoverDriver {
@@ -68,8 +71,8 @@ class TakeoverDriver {
   // Call from the group's timer, outside a round.
   void on_tick();
   Instant next_wakeup() const;
-  // Returns why a takeover cannot begin. Otherwise the string is empty, and `reply` is called when
-  // the cluster has a primary or the attempt has failed.
+  // Starts a takeover, or returns why none can begin. After a start, returns an empty string, and
+  // calls `reply` when the cluster has a primary or the attempt has failed.
   std::string take_over(Instant now, const TakeoverTerms& terms, Reply reply);
 
   // This member must have no part in a first ballot yet: not before its commit is on the disk.
