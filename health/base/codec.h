@@ -93,8 +93,8 @@ struct Decoder {
   void text(std::string& value, std::size_t most) { value = in.text(most); }
   // As text(), but the encoder truncates a text that is longer than `most`.
   void clipped(std::string& value, std::size_t most) { text(value, most); }
-  // A count, then the elements of a vector, set or map. `each` encodes or decodes one element, and
-  // may be the codec itself.
+  // Decodes a count, then the elements of a vector, set or map. `each` encodes or decodes one
+  // element. Pass the codec itself as `each` for elements that need no special handling.
   template <class List>
   void list(List& values, std::uint64_t most, auto each) {
     values.clear();

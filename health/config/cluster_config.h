@@ -142,7 +142,8 @@ class ClusterConfig {
     std::pair<std::uint64_t, std::uint64_t> compared;  // the digests of its Redis and of this one
     Instant compare_at{};
     std::set<Name> differences;
-    std::string unlike;                    // summary() of how its Redis was started otherwise
+    // A summary() of how the member's Redis differs from the primary's in its startup settings.
+    std::string unlike;
     std::optional<std::set<Name>> rid_of;  // by its last survey: deleted users that it has nowhere
   };
   // A request that this node works on as the leader.
@@ -287,9 +288,11 @@ class ClusterConfig {
   bool gathered_ = false;
   Instant forget_at_{};  // of the next try
   Stamp announced_;
-  Stamp ordered_;         // the last change of a user or setting
-  Stamp needed_;          // the same among those that are saved; a member needs it to answer reads
-  Value own_user_;        // before the last change that was prepared
+  Stamp ordered_;  // the stamp of the last change to a user or setting
+  // The latest `ordered_` known to be saved. A member must have applied it to answer reads.
+  Stamp needed_;
+  // Azimuth's own Redis user, as it was before the last prepared change.
+  Value own_user_;
   Value protected_user_;  // `default` before the last ACL LOAD, if that must not open it
   std::map<std::string, Follower> followers_;
   std::map<std::uint64_t, Job> jobs_;

@@ -12,7 +12,7 @@ namespace {
 constexpr Duration kFilesRequestTimeout = seconds(10);
 constexpr Duration kFilesRetryAfter = milliseconds(500);
 constexpr std::size_t kFilesNotesMax = 20;
-// Members recognise this text in the Verdict of a leader of any release, so it must not change.
+// Do not change this text: members look for it in the leader's Verdict, across releases.
 constexpr const char* kPasswordStays =
     "default.password: it is missing, and default needs a password";
 constexpr const char* kFolderIsEmpty = "users_dir is empty, so its users stay as they are";

@@ -11,7 +11,7 @@ namespace {
 constexpr std::size_t kNamesShownMax = 4;
 constexpr std::size_t kNameShownBytesMax = 40;
 // A note names its remedy after ": run ", unless that is `azimuth align`.
-// The leader recognises this text in the Note of a member of any release, so it must not change.
+// Do not change this text: the leader looks for it in a member's Note, across releases.
 constexpr const char* kIfRefused = ": run the refused command in a form that it accepts";
 
 // "the users a, b, c, d and 7 more", or "maxmemory". Empty if `names` has none of that kind.

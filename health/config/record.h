@@ -111,7 +111,7 @@ class Record {
 // The encoding on disk and between nodes.
 void fields(auto& codec, MaybeConst<Stamp> auto& m) { codec(m.epoch, m.number); }
 
-// A kind that a later release has added is kept and passed on, and never applied.
+// Accepts any kind. An item of a kind from a later release is kept and passed on, never applied.
 void fields(auto& codec, MaybeConst<Name> auto& m) {
   codec.number(m.kind, UINT8_MAX), codec.text(m.text, kRecordBytesMax);
 }

@@ -41,7 +41,7 @@ constexpr Flag kFlags[] = {
     {67108864, &NodeRecord::marks_cursors},
 };
 
-// A text that the receiver accepts only as printable ASCII without spaces.
+// Encodes or decodes a text. The decoder accepts only printable ASCII without spaces.
 void printable_text(auto& codec, auto& text, std::size_t bytes_max) {
   codec.text(text, bytes_max);
   if constexpr (kDecodes<decltype(codec)>)

@@ -52,14 +52,15 @@ struct Question {
 };
 
 inline constexpr std::string_view kForceCommand = "AZIMUTH ELECT FORCE";
-// Follows all advice to elect by force, since the group's guarantees do not cover force (I3).
+// Appended to all advice to elect by force, since the group's guarantees do not cover force (I3).
 inline constexpr std::string_view kForceCosts =
     "; force may lose acknowledged writes, even quorum ones";
 
 // Why there is no primary, for people.
 struct Why {
   std::string fact = {};
-  // The advice to use kForceCommand, from its leading ";" or ":" on. Empty: force would not help.
+  // The advice to use kForceCommand, including its leading ";" or ":". Empty if force would not
+  // help.
   std::string force_advice = {};
 
   bool empty() const { return fact.empty(); }

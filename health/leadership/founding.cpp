@@ -9,7 +9,8 @@
 namespace azimuth::policy {
 namespace {
 
-// A pod waits for pods by name, not by count, so new pods that met only each other cannot found.
+// A pod waits for the founding pods by name, not by count, so that new pods that have met only each
+// other cannot found a group.
 Why wait_for_pods(const Core& core, PodCount pods, bool by_force) {
   const std::string& set = core.settings.stateful_set;
   const std::uint32_t founders =
@@ -23,7 +24,8 @@ Why wait_for_pods(const Core& core, PodCount pods, bool by_force) {
   for (std::uint32_t i = 0; i < founders && missing.size() < kVotersMax; ++i) {
     if (!core.alive(pod_name(set, i))) missing.push_back(pod_name(set, i));
   }
-  // Pods that were scaled away before they could be removed still hold their majority.
+  // Found no new group if a pod that has gone was in one. Pods that were scaled away before they
+  // could be removed still hold the majority of that group.
   for (const auto& [node, known] : core.peers) {
     if (by_force || !known.facts.has_state) continue;
     return {node + " is in a cluster and has gone", ": bring it back. AZIMUTH ELECT FORCE " +
@@ -56,7 +58,8 @@ Why plan_founding(const Core& core, PodCount pods, bool by_force, Names& voters)
     if (core.settings.bootstrap_expect == 0) continue;
     const std::optional<std::uint32_t> ordinal = pod_ordinal(core.settings.stateful_set, node);
     if (ordinal && pods.founders != 0 && *ordinal >= pods.founders) continue;
-    // Non-voting replicas and another StatefulSet's pods may start early. They only join.
+    // Do not count non-voting replicas or another StatefulSet's pods as founders. They may start
+    // early, but they only join the group.
     const bool apart = !facts.wants_vote || !core.settings.stateful_set.empty();
     if (apart && !ordinal && facts.member && facts.bootstrap_expect == 0) continue;
     if (!ordinal && facts.member && facts.bootstrap_expect != core.settings.bootstrap_expect) {

@@ -365,7 +365,7 @@ Position base_of(const std::vector<Fork>& forks, Position position) {
 const std::vector<Fork>& history_of(const GroupState& state, const LocalRedis& redis) {
   const std::vector<Fork>& kept = state.split.kept;
   if (kept.empty()) return state.forks;
-  // A Redis that has restarted from its AOF has an id that neither table knows.
+  // If neither table knows Redis's id, as after a restart from its AOF, use the AOF's mark instead.
   const bool is_listed = epoch_of(kept, redis.replid) + epoch_of(state.forks, redis.replid) != 0;
   const StreamOffset own = is_listed || !redis.aof_mark
                                ? StreamOffset{redis.replid, redis.offset}
@@ -374,7 +374,8 @@ const std::vector<Fork>& history_of(const GroupState& state, const LocalRedis& r
     const std::optional<Position> at = position_of(forks, own.replid, own.offset, {}, -1);
     return at ? std::optional(base_of(forks, *at)) : std::nullopt;
   };
-  // A lineage may span several epochs. If both tables have it, one table may lack the later epochs.
+  // Choose the table that gives Redis the later position. A lineage may span several epochs, and
+  // even if both tables have the lineage, one may lack its later epochs.
   return base_in(state.forks) > base_in(kept) ? state.forks : kept;
 }
 
@@ -383,7 +384,8 @@ std::optional<std::vector<Fork>> with_room_for_split(std::vector<Fork> forks, Po
   const auto split = start_of_split(forks);
   if (split == forks.begin()) return std::nullopt;
   if (forks.size() < kForksMax || split - forks.cbegin() > 1) return forks;
-  // If two epochs share a primary, dropping the second does not change where lineages diverge.
+  // Make room by dropping the second of two consecutive epochs with the same primary. That does not
+  // change where lineages diverge.
   const auto twice = std::ranges::adjacent_find(split, forks.cend(), {}, &Fork::replid);
   if (twice == forks.end()) return std::nullopt;
   forks.erase(std::next(twice));

@@ -12,7 +12,8 @@ TreeSight tree_sight(const policy::Core& core, Instant now, bool members_change)
   sight.zone = core.settings.zone;
   sight.region = core.settings.region;
   sight.wanted = core.settings.tunnel_tree;
-  // WAIT counts only voters that replicate directly from the primary, not their replicas.
+  // Enough voters must replicate directly from the primary, since WAIT does not count their
+  // replicas.
   sight.direct_needed = core.quorum_copies() - 1;
   const std::vector<std::string> count = core.counted();
   sight.quiet = core.hand_over || core.change || members_change || !core.committed();
@@ -25,7 +26,8 @@ TreeSight tree_sight(const policy::Core& core, Instant now, bool members_change)
     each.votes = std::find(count.begin(), count.end(), node) != count.end();
     each.alive = known.facts.alive;
     each.round_trip = known.round_trip.smoothed();
-    // `heard` is when the Renew was sent, and a long-distance link loses some answers.
+    // Let a distant member's Grant stay valid longer: `heard` is when the Renew was sent, and a
+    // long-distance link loses some answers.
     const Duration valid =
         std::max(core.times.lease + each.round_trip, Duration{5 * each.round_trip.ms});
     if (known.grant && now - known.heard < valid) {
@@ -158,7 +160,8 @@ void Leadership::set_preference(Instant now, Preference preference) {
 }
 
 void Leadership::on_copy_wanted(Instant now, std::string_view node, std::uint64_t dataset_bytes) {
-  // An empty dataset, as in a new group, is not worth waiting for a nearer source.
+  // Do not look for a nearer source if the dataset is empty, as in a new group: the wait would gain
+  // nothing.
   if (core_.lead && !core_.redis.empty) tree_.on_copy_wanted(now, node, dataset_bytes);
   settle(now);
 }

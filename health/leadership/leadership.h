@@ -32,7 +32,8 @@ class Leadership final : public Consensus {
   // The nodes that this one cannot connect to by TCP; the first kVotersMax count. Repeat it every
   // two seconds while there are any. The first election waits for `all_tried`: none is in doubt.
   void on_reach(Instant now, std::vector<std::string> unreached, bool all_tried);
-  // The nodes that cannot connect to `node`, by id. A node without a vote knows only its own list.
+  // The ids of the nodes that cannot connect to `node`. A node without a vote knows only which
+  // nodes it cannot reach itself.
   policy::Names unreached_by(std::string_view node) const override {
     return successors_.unreached_by(node);
   }
@@ -51,12 +52,14 @@ class Leadership final : public Consensus {
   // The members whose Redis is too old to load a full copy from this node's Redis.
   std::set<std::string> too_old() const { return {advice_.too_old.begin(), advice_.too_old.end()}; }
 
-  // Takes a wish of any kind but kRestore, at any node. A node that does not lead passes the wish
-  // on under the same id, and the leader answers. Answers come in LeadershipOutbox::results, unless
-  // a datagram is lost; a wish that is still under way may be asked again under its id.
+  // Takes a wish (an operator's command) of any kind but kRestore, at any node. A node that does
+  // not lead passes the wish on under the same id, and the leader answers. Answers come in
+  // LeadershipOutbox::results, unless a datagram is lost. A wish that is still under way may be
+  // repeated under the same id.
   //
-  // A switchover or an election by force is answered with WishStanding::kTaken, accepted or not,
-  // and its success shows in view(). kRefused follows if an accepted switchover is abandoned.
+  // A switchover or an election by force is answered with WishStanding::kTaken, whether or not it
+  // is accepted. Its success shows in view(). If an accepted switchover is abandoned, a second
+  // answer with kRefused follows.
   void ask(Instant now, const Wish& wish);
   // What this node tells the others: its setting, unless an operator has named the primary region.
   bool wants_vote() const;
@@ -148,7 +151,8 @@ class Leadership final : public Consensus {
   // The remaining fields belong to the last epoch that this node has led.
   TunnelTree tree_{Instant{}};
   policy::VoterChanges voter_changes_;
-  // The last kWishesMax answers about members, with the nodes that asked and may ask again.
+  // The last kWishesMax answers to wishes about members, each with the node that asked. They are
+  // kept because that node may ask again.
   std::deque<std::pair<std::string, WishResult>> answered_;
 };
 

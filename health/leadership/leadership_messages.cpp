@@ -18,7 +18,7 @@ void node_names(auto& codec, auto& nodes, std::size_t most) {
   codec.list(nodes, most, [&](auto& node) { codec.clipped(node, kNameBytesMax); });
 }
 
-// The receiver saves the electorate, and could not load a malformed electorate after a restart.
+// Rejects a malformed electorate. The receiver would save it, and fail to load it after a restart.
 void judge(Decoder& codec, const Electorate& electorate) { codec.check(electorate.well_formed()); }
 void judge(Encoder&, const Electorate&) {}
 

@@ -31,14 +31,14 @@ struct LeadershipSettings {
   std::string zone, region;
   bool tunnel_tree = true;  // while this node leads, replicas may replicate from each other
   bool has_redis = true;    // false: a sidecar
-  bool wants_vote = true;   // a member, or a witness
+  bool wants_vote = true;   // true for a voting member and for a witness
   std::uint32_t bootstrap_expect = 1;
   Duration lease = milliseconds(1000);
   Duration hold = milliseconds(5000);  // how long a planned hand-over may take
   // An operator's advance permission to elect by force: voters that are absent for this long are
   // given up, even if they may hold data that no other member has. 0: no permission.
   Duration force_after{0};
-  bool splits = false;  // a side without a majority goes on (splits.md)
+  bool splits = false;  // a side without a majority keeps taking writes (splits.md)
   Preference prefer = {};
   std::string stateful_set = {};  // the set that this pod belongs to (scaling.h); empty: none
 };
@@ -72,10 +72,10 @@ struct PeerFacts {
 
 // The state of the group, as the rest of the node sees it.
 struct GroupView {
-  std::uint64_t epoch = 0;    // of the leader, or the last one known
-  std::string leader;         // empty: vacant
-  bool leader_ready = false;  // promoted; commands may be sent there
-  std::string replid;         // of this epoch, once it is known
+  std::uint64_t epoch = 0;    // the leader's epoch, or the last one known
+  std::string leader;         // empty: there is no leader
+  bool leader_ready = false;  // the leader's Redis is promoted, and takes commands
+  std::string replid;         // this epoch's replication id, once it is known
   bool leading = false;       // this node is the leader
   bool handing_over = false;  // this node leads and is about to step down: no new writes
   std::string successor;      // the node that takes over this node's data; empty: none
@@ -99,8 +99,9 @@ struct GroupView {
   friend bool operator==(const GroupView&, const GroupView&) = default;
 };
 
-// The caller carries out the fields in their order. It publishes the view's lease before the sends,
-// because a released lease must be out of force when the other nodes hear of the release.
+// The caller acts on the fields in the order of their declaration. It publishes the view's lease
+// before it sends the messages, because a released lease must be out of force when the other nodes
+// hear of the release.
 struct LeadershipOutbox {
   // Save this to disk first. If the save fails, send neither these messages nor later ones, and do
   // not carry out `order`, until a state at least as new is saved.

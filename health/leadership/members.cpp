@@ -9,7 +9,8 @@
 namespace azimuth::policy {
 namespace {
 
-// A change that waits longer for its copies is abandoned for now, so other nodes get their turn.
+// A change that has waited this many leases for its copies is abandoned for now, so that changes
+// for other nodes get their turn.
 constexpr std::int64_t kChangeLeases = 10;
 
 void insert_sorted(Names& names, const std::string& name) {
@@ -115,7 +116,9 @@ Objection objection_to(const Core& core, const Successors& successors, PodCount 
                    "each member the setting that it is to have, and restart it");
   }
   if (wish.is_about_region()) return objection_to_move(core, successors, now, wish);
-  // The StatefulSet would undo such a change. A removed pod that is gone may still be forgotten.
+  // Refuse to add or remove a pod against the StatefulSet's `replicas`, which would undo the
+  // change. One kAdd is still allowed: for a removed pod that is gone, it only drops the pod from
+  // the list of removed nodes.
   const std::optional<std::uint32_t> ordinal = pod_ordinal(core.settings.stateful_set, wish.node);
   const bool is_out = core.state.electorate.removes(wish.node);
   if (ordinal && pods.replicas != 0 &&
@@ -137,20 +140,21 @@ std::optional<Electorate> VoterChanges::wanted(const Core& core, Instant now) co
     return next;
   };
   const bool full = core.state.electorate.voters.size() >= kVotersMax;
-  std::string again;  // a node whose change was given up before
+  std::string again;  // a node whose change was abandoned before; it is tried last
   if (is_to_vote(core, core.settings.node) && !core.state.electorate.has(core.settings.node) &&
       !core.removed() && !full)
-    return change_by(core.settings.node);  // an operator has elected this node by force
+    return change_by(core.settings.node);  // this node lacks a vote after an election by force
   for (const auto& [node, known] : core.peers) {
     const bool voter = core.state.electorate.has(node);
     const PeerFacts& facts = known.facts;
     if (is_to_vote(core, node) == voter || core.state.electorate.removes(node)) continue;
     if (voter && is_outside(core, node) ? needs_votes_outside(core) : !facts.alive) continue;
     if (voter) {
-      // The voter's copy stops counting when the change begins, so the others must suffice.
+      // Remove a voter only if the others suffice: its copy stops counting when the change begins.
       if (!objection_to_voters(core, now, change_by(node), node).why.empty()) continue;
     } else {
-      // `heard` is when the Renew was sent, which for another region is a long round trip ago.
+      // Accept an older Grant from another region: `heard` is when the Renew was sent, which is a
+      // long round trip ago.
       const Duration lately = facts.region == core.settings.region
                                   ? core.times.renew + core.times.renew
                                   : core.times.lease;

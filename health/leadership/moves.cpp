@@ -1,5 +1,5 @@
-// Where the primary should move without an operator's command. All causes share one guard, one
-// back-off (Placement) and one ranking of successors.
+// Where the primary should move without an operator's command. All causes of a move share the same
+// preconditions, one back-off (Placement) and one ranking of successors.
 #include <algorithm>
 #include <tuple>
 #include <utility>
@@ -29,7 +29,8 @@ std::uint32_t Preference::digest() const {
 namespace policy {
 namespace {
 
-// Connections are tried every two seconds (proxy/group/network/port_watch.h).
+// Long enough for every node to try this primary's TCP port, which each does every two seconds
+// (proxy/group/network/port_watch.h).
 constexpr Duration kAllHaveTried = seconds(3);
 
 constexpr const char* kUnreachedEvent = "primary_unreached";
@@ -52,7 +53,7 @@ std::optional<Move> Mover::wanted_move(Instant now, bool members_change) {
     return std::nullopt;
   }
   std::optional<Move> move = needed_move(now, missing);
-  // Standing aside after a failed hand-over belongs to the same attempt, so it skips the back-off.
+  // Skip the back-off when standing aside after a failed hand-over: both are one attempt.
   const bool completes = move && offered_ && move->cause == Move::Cause::kCutOff;
   const bool urgent = move && move->cause != Move::Cause::kOther;
   if (!move || (placement.is_paused(now, urgent) && !completes)) return preferred_move(now);
@@ -66,15 +67,18 @@ std::optional<Move> Mover::needed_move(Instant now, const Names& missing) const 
   using Cause = Move::Cause;
   const std::string& self = core_.settings.node;
   if (now >= cut_off_since_ + kAllHaveTried) {
-    // Replicas that cannot reach the primary usually cannot catch up, so a hand-over often fails.
-    // The primary then stands aside, and its last writes are merged afterwards.
+    // Try a hand-over first, if one would help. It often fails, because replicas that cannot reach
+    // the primary usually cannot catch up. The primary then stands aside, and its last writes are
+    // merged afterwards.
     const Event event{kUnreachedEvent, listed(missing) + " cannot reach " + self + " by TCP"};
     const std::string to = successors_.best(now).node;
     const bool helps = !to.empty() && successors_.unreached_by(to).size() < missing.size();
     if ((offered_ || !helps) && others_can_elect(missing)) return Move{{}, event, Cause::kCutOff};
     if (helps) return Move{to, event, Cause::kUnreached};
   }
-  // A lapse of the lease cuts the tunnels, and a far voter's Grants show the cut only later.
+  // Move to the primary region only after this primary has been ready for a whole lease. A lapse of
+  // the lease closes the replication tunnels, and a distant voter's Grants may still say for a
+  // while that the voter is in sync.
   if (is_outside(core_, self) && now >= unready_at_ + core_.times.lease && core_.committed() &&
       awaiting_votes(core_).empty()) {
     const std::string to = successors_.best(now, Successors::Need::kInside).node;
@@ -114,7 +118,7 @@ std::optional<Move> Mover::preferred_move(Instant now) {
 }
 
 // The nodes that answer by UDP but cannot reach this primary by TCP. A node that is silent on both
-// is cut off by a partition, which is no reason to move the primary.
+// is left out: it is behind a network partition, which is no reason to move the primary.
 Names Mover::cut_off(Instant now) const {
   if (!core_.lead || core_.in_split()) return {};
   Names nodes = successors_.unreached_by(core_.settings.node);
@@ -171,7 +175,8 @@ std::string Placement::on_tick(Instant now, const Preference& preference,
     if (each.obstacle.empty()) fit[each.id] = fit_since_.try_emplace(each.id, now).first->second;
   }
   fit_since_ = std::move(fit);
-  // Wait for the best fit member even if a worse one is ready, so that the primary moves only once.
+  // Wait for the best-ranked fit member, even if a worse one has already been fit for long enough,
+  // so that the primary moves only once.
   const Candidate& best = *std::ranges::min_element(better, {}, [this](const Candidate& each) {
     const auto since = fit_since_.find(each.id);
     const bool unfit = since == fit_since_.end();

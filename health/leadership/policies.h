@@ -36,7 +36,7 @@ class Successors {
   enum class Need : std::uint8_t {
     kOrdinary,
     kMustGo,  // the primary is being taken out, so replica-priority 0 is no obstacle
-    kInside,  // only a willing member of the primary region will do
+    kInside,  // only a member of the primary region that is not `reluctant` will do
   };
   struct Pick {
     std::string node = {};      // empty: nobody can take over
@@ -65,9 +65,9 @@ class Successors {
   };
 
   const Core& core_;
-  Names unreached_;                        // by this node
-  std::map<std::string, Report> reports_;  // by their senders
-  OffsetTrail offsets_;                    // of this leader's Redis
+  Names unreached_;                        // the nodes that this node cannot reach
+  std::map<std::string, Report> reports_;  // the other nodes' reports, keyed by sender
+  OffsetTrail offsets_;                    // recent offsets of this leader's Redis
 };
 
 // --- moves.cpp ---
@@ -75,9 +75,9 @@ class Successors {
 // When the primary may move automatically: the wait for a preferred member (cluster.prefer), and
 // the back-off that all automatic moves share.
 //
-// A move for cluster.prefer goes to a node that ranks strictly better and has the same list, so
-// such moves cannot form a cycle. Each attempt, for any cause, doubles the next wait, so a member
-// that keeps failing costs ever fewer pauses.
+// A move for cluster.prefer goes only to a node that ranks strictly better and has the same list,
+// so these moves cannot form a cycle. Each attempt, for any cause, doubles the next wait, so a
+// member that keeps failing interrupts writes less and less often.
 class Placement {
  public:
   // A wait grows to at most 2^kDoublingsMax times its initial length. It is reset once twice the
@@ -98,7 +98,8 @@ class Placement {
   // Call instead of on_tick() at all other times.
   void on_rest();
 
-  // A move for any other cause starts at once, and the wait comes after the attempt.
+  // For moves with a cause other than cluster.prefer: they start at once, and the wait comes after
+  // the attempt.
   void pause_after_attempt(Instant now, Duration first);
   // A move that ends an outage (`urgent`) waits for a minute at most.
   bool is_paused(Instant now, bool urgent) const {
@@ -167,7 +168,8 @@ bool is_outside(const Core& core, std::string_view node);
 bool is_to_vote(const Core& core, std::string_view node);
 Names members_in(const Core& core, std::string_view region);  // sorted by id; includes dead members
 Names voters_outside(const Core& core);
-Names awaiting_votes(const Core& core);  // members of the primary region
+// The members of the primary region that have yet to get their votes.
+Names awaiting_votes(const Core& core);
 // Ranks by primary region, then cluster.prefer, then the last primary's region. Lower is better.
 std::size_t place_rank(const Core& core, const std::string& node);
 Objection objection_to_move(const Core& core, const Successors& successors, Instant now,
@@ -190,7 +192,8 @@ class VoterChanges {
 
  private:
   Instant paused_until_ = kLongAgo;
-  std::set<std::string, std::less<>> given_up_;  // other nodes get their turn before these
+  // Nodes whose change was abandoned. Other nodes get their turn before these.
+  std::set<std::string, std::less<>> given_up_;
 };
 
 // --- founding.cpp ---
@@ -232,7 +235,8 @@ class Survey {
 
 // --- restore.cpp ---
 
-// Why the replica cannot begin a restore, and why the primary cannot make way; empty if they can.
+// Why the replica cannot begin a restore, and why the primary cannot step down for that replica.
+// Each result is empty if there is no obstacle.
 std::string why_no_restore(const Core& core, Instant now);
 std::string why_not_make_way(const Core& core, Instant now, const std::string& node);
 
@@ -256,9 +260,10 @@ class Restorer {
   std::uint64_t wish_;
   std::string run_id_;
   Instant next_ask_{}, ask_until_{};
-  bool agreed_ = false;                        // a primary has begun to step down
-  std::string refusal_;                        // the primary's last answer; empty if it agreed
-  std::map<std::string, Position> positions_;  // of the members, while another node leads
+  bool agreed_ = false;  // a primary has begun to step down
+  std::string refusal_;  // the primary's last answer; empty if it agreed
+  // The members' positions, probed while another node leads.
+  std::map<std::string, Position> positions_;
 };
 
 // --- advice.cpp ---
@@ -290,7 +295,7 @@ class Advice {
 
  private:
   const Core& core_;
-  bool overruled_ = false, stayed_out_ = false;  // as last logged
+  bool overruled_ = false, stayed_out_ = false;  // whether each warning applied at the last call
 };
 
 }  // namespace azimuth::policy

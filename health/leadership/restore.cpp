@@ -29,7 +29,8 @@ std::string why_not_make_way(const Core& core, Instant now, const std::string& n
   const std::optional<Grant>& grant = core.known_of(node).grant;
   if (!grant || !core.state.electorate.has(node)) return node + " does not vote";
   if (grant->in_sync) return node + " follows the primary";
-  // A forced ballot counts voters that have lost their state, which only a person may allow.
+  // Refuse while a live voter has lost its state. The restore's forced ballot would count that
+  // voter, and only an operator may allow that.
   for (const auto& [voter, each] : core.peers) {
     if (each.facts.alive && core.has_forgotten(voter, each, is_to_vote(core, voter)))
       return voter + " has lost its state, and has not been admitted again";
@@ -54,8 +55,8 @@ void Restorer::on_reply(std::string_view from, const ProbeReply& reply) {
     positions_[std::string(from)] = std::max(reply.position, reply.at_least);
 }
 
-// First asks the primary to make way. Later, if another node takes over from this one, Grants no
-// longer arrive here, so each member is probed for its position.
+// First asks the primary to step down for the restore. If another node later takes over from this
+// one, probes each member for its position, because Grants no longer arrive here.
 Sends Restorer::take_questions(Instant now) {
   if (core_.lead || !core_.follows(now) || now < next_ask_) return {};
   Sends sends;
@@ -112,7 +113,7 @@ RestoreProgress Restorer::spreading(Instant now) const {
                             : known.facts.redis_loading;
   }
   std::ranges::sort(spread.holders);
-  // quorum_copies() includes this leader's own copy, even if the leader has no vote.
+  // Count this leader's own copy even if the leader has no vote, as quorum_copies() does.
   const auto copies = std::ranges::count_if(spread.holders, [&](const std::string& node) {
     return core_.state.electorate.has(node) || (core_.lead && core_.is_self(node));
   });

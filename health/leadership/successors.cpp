@@ -1,8 +1,9 @@
 // Which members could take over from this primary, and how they rank.
 //
-// A member that others hear by UDP and cannot reach by TCP could lead, but the others could neither
-// write to it nor replicate from it. Every rule compares two members by how many nodes cannot reach
-// them. So a node that reaches nobody favours no member, and the primary's moves form no cycle.
+// A member that others hear by UDP but cannot reach by TCP could lead, but the others could neither
+// write to it nor replicate from it. Every rule about reachability therefore compares two members
+// by how many nodes cannot reach them. With this comparison, a node that reaches nobody favours no
+// member, and the primary's moves form no cycle.
 #include <algorithm>
 #include <tuple>
 #include <utility>
@@ -13,7 +14,8 @@
 namespace azimuth::policy {
 namespace {
 
-// Connections are tried every two seconds (proxy/group/network/port_watch.h).
+// A report lasts for three connection attempts, which come every two seconds
+// (proxy/group/network/port_watch.h).
 constexpr Duration kReportLasts = seconds(6);
 
 }  // namespace
@@ -50,7 +52,8 @@ Sends Successors::on_reach(Names unreached) {
   Sends sends;
   if (unreached_.empty() && before.empty()) return sends;
   for (const auto& [node, known] : core_.peers) {
-    // A node cannot detect that others fail to reach it, so it is told even if it has no vote.
+    // Also tell a node that the report names, even if it has no vote. A node cannot detect by
+    // itself that others fail to reach it.
     const bool named = std::ranges::count(unreached_, node) + std::ranges::count(before, node) != 0;
     const bool listens = known.facts.alive && known.facts.tries_tcp;
     if (listens && (known.facts.wants_vote || named))
@@ -150,7 +153,8 @@ Successors::Pick Successors::choose(Instant now, const std::string& to, Need nee
   if (to.empty()) return best(now, need);
   if (core_.is_self(to)) return {{}, to + " is the primary already"};
   if (std::string flaw = unfit(now, to, need); !flaw.empty()) return {{}, std::move(flaw)};
-  // Only this primary's Redis may be too old for the successor, since it can be upgraded next.
+  // Refuse a successor whose full copy another member's Redis is too old to load. This primary's
+  // own Redis is exempt, since it can be upgraded next.
   Names older = too_old_for(core_, to);
   std::erase(older, core_.settings.node);
   if (!older.empty()) return {{}, why_too_old(older, to) + " first, or switch over to it"};

@@ -89,7 +89,8 @@ std::string Leadership::switch_by_hand(Instant now, std::string_view from, const
     mover_.placement.pin();
     return {};
   }
-  // A primary that shuts down hands over the same way, but no operator has chosen its successor.
+  // A primary that shuts down also gets here. Unless a successor is named, that hand-over is not
+  // `by_hand`, since no operator has chosen the successor.
   std::string obstacle =
       begin_hand_over(now, {.to = wish.node, .by_hand = !core_.leaving || !wish.node.empty()});
   if (obstacle.empty()) hands_over_for_ = Wished{wish, std::string(from)};
@@ -211,8 +212,9 @@ void Leadership::answer_wished(const Objection& said) {
   answer_wish(done.by, std::move(result));
 }
 
-// The wish is repeated under one id until it has a final answer. A Probe changes nothing, so a wish
-// that is refused or not confirmed leaves no trace.
+// Handles a wish to give up lost voters. The wish is repeated under one id until it has a final
+// answer. Until it is confirmed and accepted, only Probes are sent. They change nothing, so a
+// refused or unconfirmed wish leaves no trace.
 void Leadership::on_loss_wish(Instant now, const Wish& wish) {
   const auto answer = [&](const Objection& said) { add_result(result_of(wish, said)); };
   if (loss_wish_ == wish.id) {

@@ -80,7 +80,7 @@ void append_commands(std::vector<Command>& commands, const std::string& key, con
 struct Share {
   UnitId unit = 0;
   bool atomic = false;  // false: only single writes, which came after a unit
-  // Single writes have replaced the unit's writes, and are never filed with the unit.
+  // Single writes have replaced the unit's writes. They never go to the conflict log with the unit.
   bool stands_alone = false;
   bool leaves_ttl = false;             // other units changed the key's TTL
   std::vector<UnitId> builds_on = {};  // the units that incremented the same counters just before

@@ -1,8 +1,8 @@
 // The rules for a stream that both sides have written.
 //
-// Invariants: no entry of the winner is removed or skipped. No group is given an entry again that
-// it has acknowledged on the loser, unless that entry is older than the fork and the group cannot
-// be moved past it. Pure.
+// Invariants: no entry of the winning side is removed or skipped. An entry that a consumer group
+// has acknowledged on the losing side is not delivered to that group again, unless the entry is
+// older than the fork and the group cannot be moved past it. Pure.
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>

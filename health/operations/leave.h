@@ -85,7 +85,7 @@ std::optional<Answer> decode_answer(std::string_view bytes);
 // Work at this node's Redis.
 struct Job {
   enum class Kind : std::uint8_t {
-    kCheck,    // changes nothing; at the primary, fills in the plan's Redis
+    kCheck,    // changes nothing; at the primary, describes its Redis in the plan
     kUnfence,  // at the primary, as soon as the cluster has ended
     kFinish,   // at the primary, only after all replicas
   };
@@ -171,7 +171,8 @@ class Machine {
   State state_;
   bool unsaved_ = false;
   bool unfenced_ = false;
-  // A pledge was made after kOutcome was asked, so that answer may concern an earlier attempt.
+  // This node has pledged again since it asked kOutcome, so the answer to that question may concern
+  // an earlier attempt.
   bool pledged_anew_ = false;
   Instant wakeup_{};
 

@@ -24,12 +24,12 @@ constexpr Duration kMovePatience = seconds(60);
 
 OperationTimes times_of(OperationKind kind) {
   switch (kind) {
-    // The retries give a new member a few lease renewals to be seen in sync. The patience counts
+    // `retry_for` gives a new member a few lease renewals to be seen in sync. `patience` counts
     // from the last request, and is longer than a hand-over plus an election.
     case OperationKind::kSwitchOver:
     case OperationKind::kForce:
       return {milliseconds(50), milliseconds(1500), seconds(10)};
-    // The retries cover an election. The patience also covers a hand-over and the wait for copies.
+    // `retry_for` covers an election. `patience` also covers a hand-over and the wait for copies.
     case OperationKind::kMemberChange:
     case OperationKind::kRegionMove:
       return {milliseconds(200), seconds(6), seconds(12), true};

@@ -46,13 +46,14 @@ struct OperationResult {
 struct UnderWay {
   std::string node;
   bool takeover = false;    // the source is still the primary
-  bool switchover = false;  // or an election
+  bool switchover = false;  // a switchover or an election is under way
   bool restore = false;
   bool leave = false;  // the node has pledged to leave
   bool dissolved = false;
 };
-// Why an operation of this kind must not begin now; empty if it may. The primary's Leadership also
-// refuses a second hand-over or change of members, since only the primary knows of the first.
+// Why an operation of this kind must not begin now; empty if it may. A second hand-over or change
+// of members is refused by the primary's Leadership instead, since only the primary knows of the
+// first.
 std::string conflict_of(OperationKind kind, const UnderWay& under_way);
 
 class Operations {
@@ -68,7 +69,7 @@ class Operations {
   // Sends the requests that are due.
   void ask_due(Instant now, const GroupView& view);
   void on_reply(Instant now, const WishResult& reply);
-  // Answers the operations that have ended, by a reply, by `view` or by their deadline.
+  // Answers the operations that have ended, whether a reply, `view` or their deadline ended them.
   void on_view(Instant now, const GroupView& view);
   // Stops asking, and gives no answer. A request that was sent already may still take effect.
   void cancel(std::uint64_t id);
@@ -84,7 +85,8 @@ class Operations {
     Wish wish;
     Ask ask;
     Answer answer;
-    Instant ask_at;       // kNever while a request that is not repeated awaits its reply
+    // When to send the next request. kNever while a request that is not repeated awaits its reply.
+    Instant ask_at;
     Instant retry_until;  // after this time, an obstacle ends the operation
     Instant deadline;
     // Requests in a row without a reply. With two or more, a primary may have acted and then died.

@@ -28,8 +28,9 @@ PodLife life_of(const PodLives& pods, std::uint32_t ordinal) {
   return found == pods.end() ? PodLife{} : found->second;
 }
 
-// Dead pods go first: a dead voter weakens the majority, and a region move waits for the vote of a
-// dead member. The primary goes last, so that its successor is a member that stays.
+// Dead pods are removed first: a dead voter weakens the majority, and a region move waits for a
+// dead member to get its vote. The primary is removed last, so that its successor is a member that
+// stays.
 std::vector<std::string> pods_to_remove(std::string_view set, const ScaleAnswer& answer,
                                         PodLives pods, const GroupView& view) {
   bool one_votes = false, one_stays = false;
@@ -92,7 +93,8 @@ void Scaling::on_view(Instant now, const GroupView& view) {
   // An earlier primary may have acted on a later answer than this pod has.
   if (view.epoch != view_.epoch) epoch_since_ = now;
   view_ = view;
-  // Drop dead pods that were removed. The group may forget them, and must not remove them again.
+  // Stop tracking dead pods that were removed. The group may later drop them from its list of
+  // removed nodes, and they must not be removed a second time.
   std::erase_if(pods_, [this](const auto& pod) {
     return !pod.second.alive && view_.electorate.removes(pod_name(set_, pod.first));
   });

@@ -13,9 +13,9 @@ namespace {
 // After the load. An AOF that is still off then may stay so.
 constexpr Duration kAofSwitchedOnWithin = seconds(3);
 
-// A returning replica receives the missed writes faster than they were written. It counts as
-// catching up for kCatchingUpFor, and until its lag is within kAbreastSeconds of writes or within
-// kAbreastBytes.
+// A replica that is catching up is not used to measure the write rate, because it receives the
+// missed writes faster than they were written. It counts as catching up for kCatchingUpFor, and
+// until its lag is within kAbreastSeconds of writes or within kAbreastBytes.
 constexpr Duration kCatchingUpFor = seconds(5);
 constexpr double kAbreastSeconds = 2;
 constexpr double kAbreastBytes = 1 * kMiB;
@@ -131,7 +131,7 @@ RedisNumbers RedisPilot::numbers() const {
   numbers.backlog_first = m.extras.number("repl_backlog_first_byte_offset");
   numbers.backlog_held = m.extras.number("repl_backlog_histlen");
   numbers.write_bytes_per_s = m.writes.bytes_per_s();
-  // used_memory_dataset wraps around when Redis overestimates its overhead.
+  // Cap used_memory_dataset, which wraps around when Redis overestimates its overhead.
   numbers.dataset_bytes =
       std::min(m.extras.number("used_memory_dataset"), m.extras.number("used_memory"));
   numbers.aof_bytes = m.facts.aof_bytes;

@@ -12,10 +12,12 @@ Consensus::Consensus(LeadershipSettings given, GroupState saved, std::uint64_t t
   if (settings.bootstrap_expect == 1) next_bootstrap_ = now + times.ballot;
   state.cluster = settings.cluster;
   state.node = settings.node;
-  // The node may have crashed between saving group.state and saving group.members.
+  // Drop committed ranges that are newer than the saved electorate. The node may have crashed
+  // between saving group.state and saving group.members.
   std::erase_if(state.members.committed,
                 [&](const VersionRange& range) { return range.last > state.electorate.version; });
-  // This node may have granted a lease before its restart, unless it was the leader itself.
+  // Stay out of elections at first, because this node may have granted a lease before its restart.
+  // The former leader has granted none, so it need not wait.
   if (in_group() && state.leader != settings.node && !defective(Defect::kNoWaitAfterBoot))
     resting_until = now + LeaseTimes(std::max(times.lease, {state.members.lease_ms})).grant;
 }
@@ -64,8 +66,8 @@ bool ConsensusState::hears_majority() const {
   return state.electorate.voters.size() - silent_voters().size() >= state.electorate.majority();
 }
 
-// Epochs of two groups cannot be compared, and a group that followed the other would lose its data
-// (I5). So each group ignores the other until an operator has decided.
+// Two groups with the same name ignore each other until an operator has chosen one. Their epochs
+// cannot be compared, and a group that followed the other would lose its data (I5).
 bool Consensus::is_foreign(std::string_view from, std::uint32_t founding) {
   if (founding == 0 || state.founding == 0 || founding == state.founding) {
     if (const auto found = foreign.find(from); found != foreign.end()) foreign.erase(found);
@@ -113,16 +115,18 @@ bool Consensus::receive(Instant now, std::string_view from, const GroupMessage& 
 
 void Consensus::on_peer(Instant now, std::string_view node, const PeerFacts& facts) {
   if (is_self(node)) return;
-  // A sidecar that has gone is forgotten.
+  // Erase the entry of a sidecar that has gone.
   if (!facts.alive && !facts.member && !state.electorate.has(node)) {
     if (const auto found = peers.find(node); found != peers.end()) peers.erase(found);
   } else {
     PeerFacts& known = peers[std::string(node)].facts;
-    // A ballot may have failed because this voter was away, so the next one comes sooner.
+    // When a voter returns, try the next ballot sooner: the last may have failed for lack of that
+    // voter.
     const bool back = facts.alive && (!known.alive || known.boot != facts.boot);
     if (back && state.electorate.has(node)) {
       search_.next = earlier_of(search_.next, now + times.renew);
-      absent_since_.reset();  // the voter's Redis may need time to load
+      // Restart the `force_after` timer, since the voter's Redis may need time to load.
+      absent_since_.reset();
       awaits_since_ = now;
     }
     known = facts;
@@ -135,7 +139,8 @@ void Consensus::on_redis(Instant now, const LocalRedis& facts) {
   const bool back = facts.alive && !facts.loading && !ready_redis();
   redis = facts;
   redis_seen_ |= facts.alive;
-  // A ballot may have failed because this Redis was away, so the next one comes at once.
+  // When Redis returns, try the next ballot at once: the last may have failed for lack of this
+  // Redis.
   if (back) search_.next = earlier_of(search_.next, now);
   settle(now);
 }
@@ -158,7 +163,8 @@ void Consensus::on_leaving(Instant now) {
 void Consensus::on_followed(Instant now, std::uint64_t epoch) {
   const bool asks_for_era = epoch == era_end(epoch);
   if (epoch <= followed_ || (is_beyond_era(epoch) && !asks_for_era)) return;
-  // Two sides of a split that hear the same sidecar must not keep outbidding each other's epoch.
+  // During a split, do not move past another side's epoch. Two sides that hear the same sidecar
+  // would otherwise keep outbidding each other.
   const bool is_other_side = in_split() && is_split_epoch(epoch);
   if (is_other_side || !asks_for_era) see(epoch);
   if (is_other_side) return;
@@ -191,7 +197,7 @@ void Consensus::election_progress(Instant now) {
   ballot_progress(now);
   search_progress(now);
   bootstrap_progress(now);
-  answer_pending(now);  // this node's own promise, if its ballot has just begun
+  answer_pending(now);  // answers this node's own Prepare, if its ballot has just begun
   ballot_progress(now);
   order = wanted_order(now);
   const bool may_spare = order.kind == OrderKind::kFence || order.kind == OrderKind::kLead;
@@ -270,12 +276,14 @@ GroupView Consensus::present_view(Instant now) const {
     const bool is_behind = counted_to(node) != Position{} || known_of(node).uncounted;
     return is_behind && !defective(Defect::kBehindStillCounted);
   });
-  // A split demands a second copy but counts none, so no `quorum` write is acknowledged (I3).
+  // During a split, demand a second copy but count no replica, so that no `quorum` write is
+  // acknowledged (I3).
   if (in_split() && !defective(Defect::kQuorumInSplit)) {
     seen.quorum_copies = std::max<std::size_t>(seen.quorum_copies, 2);
     seen.counted.clear();
   }
-  // Only the leader knows whether a change of voters demands more copies.
+  // A follower also honours the leader's number, because only the leader knows whether a change of
+  // voters demands more copies.
   if (!lead && news.epoch == state.accepted)
     seen.quorum_copies = std::max(seen.quorum_copies, news.quorum_copies);
   seen.isolated = votes() && !hears_majority();
@@ -293,7 +301,7 @@ std::string Consensus::neighbour() const {
   return {};
 }
 
-// Times up to `last_now` have been dealt with already.
+// Ignores times up to `last_now`, which have been dealt with already.
 Instant Consensus::next_wakeup() const {
   Instant due = kNever;
   const auto at = [&](Instant when) {

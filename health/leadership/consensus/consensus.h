@@ -33,8 +33,9 @@ class Consensus : private ConsensusState {
   // Reports that a node without a vote has followed `epoch`, perhaps in an earlier group with the
   // same voters. The leader then moves to a later epoch.
   void on_followed(Instant now, std::uint64_t epoch);
-  // While this node follows `epoch`, its grant never expires, so it helps to elect nobody unless
-  // the leader itself gives up the lease (leave.h). An epoch of 0 ends the pledge.
+  // Pledges this node to the leader of `epoch` (leave.h). While this node follows `epoch`, its
+  // grant never expires, so it helps to elect nobody unless the leader itself gives up the lease.
+  // An epoch of 0 ends the pledge.
   void set_pledge(std::uint64_t epoch) { pledged_epoch = epoch; }
   // Reports that this node is about to stop, so that no leader hands over to it.
   void on_leaving(Instant now);
@@ -88,13 +89,13 @@ class Consensus : private ConsensusState {
   void hand_over_progress(Instant now);
   void finish_restore();
   void readmit(Instant now);
-  void election_progress(Instant now);  // also decides the order to Redis
-  void publish(Instant now);            // renews `view`
+  void election_progress(Instant now);  // also decides the RedisOrder
+  void publish(Instant now);            // updates `view`
 
  private:
   // Runs after every input, and takes all the steps that the input has made possible.
   virtual void settle(Instant now) = 0;
-  // This node begins to lead an epoch. `by_hand`: as in Transfer.
+  // Called when this node begins to lead an epoch. `by_hand` is Transfer::by_hand.
   virtual void on_lead_begins(Instant now, bool by_hand) = 0;
   virtual void on_hand_over_failed(const std::string& failure) = 0;
   // Called only while no group exists. Fills in the first ballot, or says why it cannot be held.
@@ -123,9 +124,10 @@ class Consensus : private ConsensusState {
   // --- the local Redis ---
 
   bool redis_seen_ = false;
-  std::string copying_run_id_;     // the Redis that was intact until a full copy began
-  bool copied_nearby_ = false;     // the copy comes from another replica
-  Position diverged_at_;           // as in a Promise
+  // The run id of the Redis process that was intact until a full copy began.
+  std::string copying_run_id_;
+  bool copied_nearby_ = false;     // the full copy comes from another replica
+  Position diverged_at_;           // reported as Promise::diverged_at
   Instant in_sync_at_ = started_;  // when Redis was last in sync
 
   // --- a follower ---
@@ -146,7 +148,7 @@ class Consensus : private ConsensusState {
     Instant since{};
     std::optional<Promise> answer = {};
     bool shown = false;       // the answer was measured after Redis was fenced
-    std::string run_id = {};  // of the Redis that the answer is about
+    std::string run_id = {};  // the run id of the Redis that the answer describes
   };
   std::optional<Pending> pending_;
   Instant quiet_until_{};  // until then, this node waits for another coordinator's ballot
@@ -154,8 +156,9 @@ class Consensus : private ConsensusState {
   // --- a coordinator ---
 
   Instant last_re_election_ = kLongAgo;
-  Instant reluctant_until_ = kLongAgo;  // avoids leading, as after a failed promotion
-  Instant awaits_since_ = started_;     // when the wait for non-voting members began
+  // Until then this node avoids leading, for example after a failed promotion.
+  Instant reluctant_until_ = kLongAgo;
+  Instant awaits_since_ = started_;  // when the wait for non-voting members began
   struct Search {
     Instant next{};
     std::map<std::string, Instant, std::less<>> free_at = {};
@@ -171,7 +174,7 @@ class Consensus : private ConsensusState {
     Electorate electorate = {};
     // The voters that answered the Probe; empty if no Probe was sent.
     std::set<std::string, std::less<>> expected = {};
-    unsigned attempt = 0;  // repetitions because of rivals
+    unsigned attempt = 0;  // how often the ballot was repeated because of a rival coordinator
   };
   struct Ballot : BallotPlan {
     std::uint64_t epoch = 0, released = 0;
@@ -184,7 +187,7 @@ class Consensus : private ConsensusState {
       return electorate.has(node) && (refuser == refusers.end() || !refuser->second.empty());
     }
     Promises promises = {};
-    Holdings others = {};  // of members without a vote
+    Holdings others = {};  // the data held by members without a vote
     // Maps each voter that refused to the coordinator that it has promised, if any.
     std::map<std::string, std::string, std::less<>> refusers = {};
     std::map<std::string, Instant, std::less<>> ask_at = {};
@@ -201,7 +204,9 @@ class Consensus : private ConsensusState {
     Instant cut_off_since = kNever, claims_since = kNever;
     Instant next_claim = kLongAgo;
     Instant outbid_until = kLongAgo;  // until then, this node defers to a better Claim
-    std::uint64_t joined = 0;         // the epoch of a split that the local Redis may follow
+    // The split epoch whose leader the local Redis has been cleared to replicate from
+    // (may_follow_split).
+    std::uint64_t joined = 0;
   } side_;
 
   // --- consensus.cpp ---
@@ -215,7 +220,8 @@ class Consensus : private ConsensusState {
   // Whether the sender belongs to another group with the same name (GroupState::founding).
   bool is_foreign(std::string_view from, std::uint32_t founding);
   Duration jitter(Duration most);
-  // Voters that were given up must not outbid those that have replaced them (I1).
+  // Epochs of a later era are ignored, so that voters that an operator has given up cannot outbid
+  // the voters that replaced them (I1).
   bool is_beyond_era(std::uint64_t epoch) const { return in_group() && era_of(epoch) > era(); }
   void see(std::uint64_t epoch) {
     if (!is_beyond_era(epoch)) highest_ = std::max(highest_, epoch);
@@ -252,7 +258,7 @@ class Consensus : private ConsensusState {
   void forget(const std::function<bool(const std::string&)>& is_gone);
   void memory_progress(Instant now);
   void watch_behind(Instant now);
-  Position counted_to(std::string_view node) const;  // {}: not recorded as behind
+  Position counted_to(std::string_view node) const;  // {} if `node` is not recorded as behind
   void note_committed();
   // Whether another node's history conflicts with this node's. `electorate` has version 0 if that
   // node sent none.
@@ -308,7 +314,7 @@ class Consensus : private ConsensusState {
   void start_ballot(Instant now, const BallotPlan& plan);
   void ballot_progress(Instant now);
   void send_prepares(Instant now);
-  std::vector<std::string> others_asked() const;  // by the ballot
+  std::vector<std::string> others_asked() const;  // the other nodes that get this ballot's Prepare
   Choice choose_winner(std::vector<std::string> awaited) const;
   std::vector<std::string> others_to_hear(Instant now) const;
   bool may_show_more(const Promise& promise) const;
@@ -332,7 +338,8 @@ class Consensus : private ConsensusState {
 
   bool copies_are_there(Instant now);
   void outrun_sidecars(Instant now);
-  // Enters the era of `message`, if that era is later. False: the caller must drop the message.
+  // Enters the era of `message`, if that era is later. Returns false if the caller must drop the
+  // message.
   bool meets_era(Instant now, std::string_view from, const GroupMessage& message);
   void era_progress(Instant now);
 

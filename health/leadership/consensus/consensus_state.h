@@ -38,14 +38,17 @@ struct LeaseTimes {
   Duration rank_step{std::max<std::int64_t>(lease.ms / 25, 1)};   // between coordinators' turns
   // A ballot's time limit, which keeps old promises from being used.
   Duration ballot = std::max(lease, kTimesFloor);
-  // How long a majority waits for the other voters' positions.
+  // How long a coordinator that has a majority waits for the other voters' positions.
   Duration grace{lease.ms * 4 / 10};
-  // How long a majority that may lack a `quorum` write waits for non-voters.
+  // How long a coordinator waits for non-voters if its majority may lack a `quorum` write.
   Duration hearing{ballot.ms * 8 / 10};
-  Duration fence_wait{ballot.ms * 3 / 10};    // for a fenced Redis to show its last offset
-  Duration promotion{ballot.ms * 2};          // for the winner's Redis to take writes
-  Duration readmission{ballot.ms * 13 / 10};  // until the promises that a voter forgot are void
-  // How long a wish stays valid, and how long a failed leader is passed over.
+  // How long to wait for a fenced Redis to show its last offset.
+  Duration fence_wait{ballot.ms * 3 / 10};
+  // How long to wait for the winner's Redis to take writes.
+  Duration promotion{ballot.ms * 2};
+  // How long until the promises of a voter that has lost its state are void.
+  Duration readmission{ballot.ms * 13 / 10};
+  // How long an operator's wish stays valid, and how long a failed leader is passed over.
   Duration patience{ballot.ms * 5};
   // How long one side of a split waits for a majority before it continues alone.
   Duration split{lease.ms * 2};
@@ -101,10 +104,12 @@ struct ConsensusState {
     bool ready = false;
     std::string run_id;  // of the Redis that won
     bool claimed = false;
-    std::optional<Position> from;  // where that Redis's history ended when it won
-    std::vector<Fork> history;     // the table that `from` refers to
+    // Where that Redis's history ended when it won.
+    std::optional<Position> from;
+    std::vector<Fork> history;  // the fork table that `from` refers to
     Instant promote_by = kNever;
-    LeaseTimes pace{Duration{}};  // based on the shortest lease that any node has reported
+    // The timing of the rounds, based on the shortest lease that any node has reported.
+    LeaseTimes pace{Duration{}};
     Instant round{}, next_round{}, next_again{};
     Instant refused_since = kNever;
     std::optional<Electorate> before;  // the electorate before this leader's last change
@@ -114,12 +119,13 @@ struct ConsensusState {
   // A proposed electorate that is not saved yet.
   struct Change {
     Electorate next = {};
-    std::string node = {};  // the voter that comes or goes; empty: the voters stay
+    std::string node = {};  // the voter to add or remove; empty: the voters do not change
     Instant since{};
-    // When the view began to demand as many copies as `next` needs. Writes that were acknowledged
-    // later have that many copies, and earlier writes were in Redis by then.
+    // When the view began to demand as many copies as `next` needs. Writes acknowledged after this
+    // time have that many copies. Earlier writes were already in Redis at this time.
     std::optional<Instant> told_at = {};
-    std::optional<std::uint64_t> copied_at = {};  // copies are counted from this offset on
+    // A voter counts as a copy once it has reached this offset.
+    std::optional<std::uint64_t> copied_at = {};
     Instant counted_from{};
   };
 
@@ -132,7 +138,8 @@ struct ConsensusState {
 
   // The leader's last Renew, and this follower's answer.
   struct News {
-    struct BootLeft {  // an earlier process of this epoch's leader, ignored for a time
+    // An earlier process of this epoch's leader. Its source orders are ignored until `until`.
+    struct BootLeft {
       std::uint64_t boot = 0;
       Instant until{};
     };
@@ -140,13 +147,14 @@ struct ConsensusState {
     Instant valid_until{};
     bool ready = false;
     std::uint64_t offset = 0;
-    unsigned since_sync = 0;  // Renews heard since the first sync of this epoch was over
+    unsigned since_sync = 0;  // Renews received since the first sync of this epoch ended
     std::uint64_t whole_at = 0;
     Position counted_to;  // copied from the Renew, and cleared once this Redis is in sync
     std::uint64_t leader_boot = 0, asked_ms = 0;
     std::size_t quorum_copies = 0;
     bool told_in_sync = false, told_intact = false, told_leaving = false;
-    // The node to replicate from, by the newest order from the leader's process `source_boot`.
+    // The node to replicate from, according to the leader's newest SourceOrder. `source_boot`
+    // identifies the leader's process that sent the order.
     std::string source;
     std::uint64_t source_version = 0, source_boot = 0;
     std::deque<BootLeft> boots_left;
@@ -158,7 +166,9 @@ struct ConsensusState {
     std::uint64_t epoch = 0;  // the epoch for which this node was elected; 0: not yet
   };
 
-  struct PutBack {  // a leader that is not followed, since its history contradicts this node's
+  // A leader that this node refuses to follow, because their histories contradict each other: one
+  // of their disks was put back in time.
+  struct PutBack {
     std::string node;
     Instant until = kLongAgo;
   };
@@ -177,7 +187,7 @@ struct ConsensusState {
   std::optional<HandOver> hand_over;
   News news;
   std::optional<Restore> restore;
-  std::uint64_t pledged_epoch = 0;  // set_pledge()
+  std::uint64_t pledged_epoch = 0;  // see Consensus::set_pledge()
   bool leaving = false;
   bool stays_out = false;  // the local Redis holds unknown data, which following would erase
   Why why;                 // the reason for the last failure, or for the current wait
@@ -212,7 +222,8 @@ struct ConsensusState {
   std::optional<Position> own_position() const;
   const Fork* fork_of(std::uint64_t epoch) const;
   std::uint64_t era() const { return era_of(state.promised); }
-  std::uint64_t draw_era(std::uint64_t after) const;  // picks an era later than the epoch `after`
+  // Picks an era later than the epoch `after`.
+  std::uint64_t draw_era(std::uint64_t after) const;
 
   // --- the others ---
 
@@ -222,7 +233,7 @@ struct ConsensusState {
   std::string_view region_of(std::string_view node) const;  // empty: none, or not known
   std::vector<std::string> silent_voters() const;
   bool hears_majority() const;
-  // Whether a voter, or a node that is to become one, has lost its state.
+  // Whether `node` has lost its state, and is a voter or is to become one.
   bool has_forgotten(std::string_view node, const Peer& known, bool is_to_vote) const;
   std::string other_group(const std::vector<std::string>& nodes) const;
   std::string put_back_in_words() const;

@@ -15,8 +15,8 @@ constexpr unsigned kBackoffSteps = 10;
 constexpr unsigned kVacantAfter = 5;
 // How many times a coordinator repeats its ballot at once when it meets a rival.
 constexpr unsigned kAttempts = 3;
-// If a majority has lost its disks, epochs and versions of the electorate may be forgotten. An
-// election by force skips this many of each, so that no number is used twice.
+// An election by force skips this many epochs and electorate versions, so that no number is used
+// twice. A majority that has lost its disks may no longer know the latest numbers.
 constexpr std::uint64_t kForcedStep = 100;
 // How long an absent member without a vote may hold up an election.
 constexpr Duration kAwaitNonVoters = seconds(60);
@@ -37,7 +37,7 @@ bool Consensus::may_search(Instant now) const {
 // connected node cannot unseat a leader.
 void Consensus::search_progress(Instant now) {
   if (!may_search(now)) {
-    // The answers so far would be outdated when the search resumes.
+    // Drop the answers so far, which would be outdated when the search resumes.
     search_.free_at.clear();
     search_.ballot_at = kNever;
     return;
@@ -61,7 +61,7 @@ void Consensus::on_probe_reply(Instant now, std::string_view from, const ProbeRe
   if (!is_stranger) see(std::max(reply.promised, reply.accepted));
   if (Peer* const known = peer(from)) known->forgetful = reply.forgetful;
   if (ballot_ && reply.epoch == ballot_->epoch && !ballot_->has_vote(from)) {
-    // A position in another group's history means nothing here.
+    // Ignore the data of another group's node, since its position means nothing in this history.
     const Holding holding{reply.position, reply.unplaced, reply.restarted, reply.at_least};
     ballot_->others.insert_or_assign(std::string(from), is_stranger ? Holding{} : holding);
     return;
@@ -76,7 +76,7 @@ void Consensus::on_probe_reply(Instant now, std::string_view from, const ProbeRe
   std::sort(free.begin(), free.end());
   const Instant majority = needed == 0 ? now : free[needed - 1];
   if (majority > now) {
-    // A majority's grants run out at that time, unless the leader renews them. Ask again then.
+    // Ask again when a majority's grants run out. The leader may have renewed them by then.
     search_.next = earlier_of(search_.next, majority);
     return;
   }
@@ -106,7 +106,7 @@ Duration Consensus::force(Instant now, const std::string& node) {
   return {};
 }
 
-// A leader gives up its lease by holding a ballot.
+// If this node leads, starting a ballot gives up its lease.
 void Consensus::start_ballot(Instant now, const BallotPlan& plan) {
   std::string cause;
   if (!plan.forced.empty())
@@ -145,7 +145,8 @@ void Consensus::send_prepares(Instant now) {
   if (all) ballot_->next_send = now + times.again;
   for (const std::string& voter : others_asked()) {
     const auto promised = ballot_->promises.find(voter);
-    // A voter sends a late position only once. That datagram may be lost, so ask the voter again.
+    // Keep asking a voter that may still report its final position. The voter sends that late
+    // report only once, and the datagram may be lost.
     const bool told_all = promised != ballot_->promises.end() && !may_show_more(promised->second);
     if (told_all || ballot_->refusers.count(voter) != 0) continue;
     const auto later = ballot_->ask_at.find(voter);
@@ -159,7 +160,8 @@ void Consensus::send_prepares(Instant now) {
 }
 
 // The members that have no vote or have lost their state, and have not reported their data yet.
-// Their data matters if the voters have lost theirs. At the first ballot the group has no data.
+// Their data matters if the voters have lost theirs. The first ballot asks none of these members,
+// because the group has no data yet.
 std::vector<std::string> Consensus::others_to_hear(Instant now) const {
   if (ballot_->bootstrap || !ballot_->forced.empty()) return {};
   std::set<std::string> members;
@@ -201,7 +203,7 @@ void Consensus::ballot_progress(Instant now) {
     return fail_ballot(now, {ballot_->forced + " was taken out of the cluster"});
   std::vector<std::string> unheard = others_to_hear(now);
   const bool any_unheard = !unheard.empty();
-  // After an orderly stop a loss is unlikely, so absent members are waited for only briefly.
+  // After an orderly stop, wait only briefly for absent members, since data loss is unlikely.
   const bool rested = std::ranges::any_of(ballot_->promises, [&](const auto& entry) {
     return entry.second.rested && entry.second.known && entry.second.led >= state.accepted;
   });
@@ -209,7 +211,7 @@ void Consensus::ballot_progress(Instant now) {
   const Choice choice = choose_winner(std::move(unheard));
   // Members without a vote are waited for if the voters may have lost data.
   const bool waits = !choice.whole && any_unheard;
-  // The successor of a hand-over is waited for too, if its promise comes from another region.
+  // Also wait for the promise of a hand-over's successor that is in another region.
   const bool far = !ballot_->preferred.empty() &&
                    region_of(ballot_->preferred) != settings.region &&
                    !ballot_->promises.contains(ballot_->preferred);
@@ -236,7 +238,8 @@ void Consensus::ballot_progress(Instant now) {
       event("elect_force", "given in advance: " + why.text());
       return announce(now, choice.without_absent);
     }
-    // A voter that promised a rival is alive and may hold the most data, so give no new advice.
+    // Give no new advice to use force if a voter has promised a rival coordinator. That voter is
+    // alive and may hold the most data.
     if (!lowest_rival().empty())
       return fail_ballot(now, why.force_advice.empty() ? Why{choice.why.fact} : why);
     return fail_ballot(now, choice.why);
@@ -256,13 +259,15 @@ bool Consensus::gives_up_absent(Instant now, const Choice& choice) {
          lowest_rival().empty() && all_heard();
 }
 
-// A Redis under load may report its last offset only after its node has promised. A restarted Redis
-// never reports that offset, but the coordinator cannot tell the two cases apart.
+// Whether the voter may still send a better report. A Redis under load may report its last offset
+// only after its node has promised. A restarted Redis never reports that offset, but the
+// coordinator cannot tell the two cases apart.
 bool Consensus::may_show_more(const Promise& promise) const {
   return !ballot_->bootstrap && ballot_->forced.empty() && promise.alive && !promise.intact;
 }
 
-// A live voter outside the majority may hold more, so its answer is worth waiting for.
+// Whether every live voter has answered. A voter outside the majority may hold more data, so its
+// answer is worth waiting for.
 bool Consensus::all_heard() const {
   return std::ranges::all_of(ballot_->electorate.voters, [&](const std::string& voter) {
     return ballot_->promises.contains(voter) || ballot_->refusers.contains(voter) || !alive(voter);
@@ -288,9 +293,10 @@ std::string Consensus::lowest_rival() const {
   return lowest;
 }
 
-// Whether to repeat a won ballot, because a live voter that promised a rival may hold the most.
-// That voter can answer only in a later epoch. If the majority has every `quorum` write (`whole`),
-// one repetition is enough. A forced ballot waits for nobody.
+// Whether to repeat a ballot that has a winner, because a live voter that promised a rival
+// coordinator may hold the most data. That voter can answer only in a later epoch. If the majority
+// has every `quorum` write (`whole`), one repetition is enough. A forced ballot is never repeated
+// for this reason.
 bool Consensus::rival_may_know(bool whole) const {
   const auto is_asked_again = [&](auto& one) { return !one.second.empty() && alive(one.first); };
   return std::ranges::any_of(ballot_->refusers, is_asked_again) && ballot_->forced.empty() &&
@@ -311,13 +317,14 @@ void Consensus::try_again_or_yield(Instant now) {
 
 void Consensus::on_promise(Instant now, std::string_view from, const Promise& promise) {
   if (!ballot_ || promise.epoch != ballot_->epoch || !ballot_->winner.empty()) return;
-  // After this time the other nodes may assume that the ballot has failed.
+  // Ignore a promise after the time limit: the other nodes may assume that the ballot has failed.
   if (now >= ballot_->since + times.ballot) return;
-  // The sender's disk is an old copy, so the sender knows neither the voters nor its own promises.
+  // Treat a promise with a contradicting history as a refusal. The sender's disk is an old copy, so
+  // the sender knows neither the voters nor its own promises.
   if (contradicts(promise.electorate, promise.committed)) {
     if (!ballot_->asks(from)) return;
     ballot_->refusers.insert_or_assign(std::string(from), "");
-    ballot_->others.insert_or_assign(std::string(from), Holding{});  // its position says nothing
+    ballot_->others.insert_or_assign(std::string(from), Holding{});  // ignore its position
     return;
   }
   if (!ballot_->bootstrap && adopt(promise.electorate)) {
@@ -413,20 +420,23 @@ void Consensus::on_ballot_over(Instant now, std::string_view from, const BallotO
   if (over.epoch != state.promised || state.promised_to != from || state.accepted == over.epoch)
     return;
   why = Why::from_text(over.why);
-  // The same coordinator tries again first, unless it has gone.
+  // Stay quiet a little longer, so that the same coordinator can try again first if it is alive.
   quiet_until_ = earlier_of(quiet_until_, now + times.renew + times.renew);
 }
 
 bool Consensus::adopt(const Electorate& electorate) {
   if (electorate.version == 0 || !electorate.newer_than(state.electorate)) return false;
-  // A node outside any group records epochs of every era. On joining, it drops those of later eras.
+  // On joining a group, drop any epoch seen from an era later than the group's. A node outside any
+  // group records epochs of every era.
   const std::uint64_t own = std::max(state.promised, electorate.epoch);
   if (!in_group() && era_of(highest_) > era_of(own)) highest_ = own, followed_ = 0;
   const bool is_pod = !settings.stateful_set.empty();
-  // A pod may have been removed before its settings named the StatefulSet.
+  // A removed pod whose Redis was intact counts as adopted again. The pod may have been removed,
+  // and so have lost `adopted`, before its settings named the StatefulSet.
   if (is_pod && removed() && !state.intact_run_id.empty()) state.adopted = true;
   state.electorate = electorate;
-  // A removed node's Redis may be put to another use. A pod's volume is kept for that pod alone.
+  // A removed node's Redis no longer belongs to the group, since an operator may reuse it. A pod is
+  // the exception, because its volume is kept for that pod alone.
   if (removed() && !is_pod) state.adopted = false;
   dirty_ = true;
   return true;

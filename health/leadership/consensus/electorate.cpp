@@ -38,7 +38,8 @@ std::pair<const Electorate&, const Electorate&> ConsensusState::electorates() co
   return {state.electorate, state.electorate};
 }
 
-// A leader that was elected by force may have no vote. Its own copy is then needed in addition.
+// Like copies_for(), plus one if this node leads without a vote, as it may after an election by
+// force. The leader's own copy is then not one of the voters' copies.
 std::size_t ConsensusState::copies_beside(const Electorate& electorate) const {
   return copies_for(electorate) + (lead && !electorate.has(settings.node));
 }
@@ -100,10 +101,11 @@ bool Consensus::complete_change(Instant now) {
   return true;
 }
 
-// From the proposal on, view.quorum_copies demands as many copies as the next electorate needs.
-// Earlier `quorum` writes must reach that many copies too. Every node acknowledges a write under
-// the view that was in force when the node read Redis's answer (proxy/base/quorum_count.h). So an
-// offset that Redis reported after the new view lies beyond all those earlier writes.
+// Whether enough voters of the next electorate hold all earlier writes. From the proposal on,
+// view.quorum_copies demands as many copies as that electorate needs, and earlier `quorum` writes
+// must reach that many copies too. The voters must reach an offset that Redis reported after the
+// new view. That offset lies beyond all the earlier writes, because every node acknowledges a write
+// under the view that was in force when the node read Redis's answer (proxy/base/quorum_count.h).
 bool Consensus::copies_are_there(Instant now) {
   if (!change->copied_at) {
     if (!change->told_at || redis.asked.at <= *change->told_at) return false;
@@ -114,7 +116,8 @@ bool Consensus::copies_are_there(Instant now) {
   std::size_t live = copies;
   bool fit = true;
   for (const auto& [node, known] : peers) {
-    // An answer to an earlier Renew does not show that the node is still alive.
+    // Count only answers to Renews sent after `counted_from`: older ones do not prove the node
+    // alive.
     const bool answers = known.grant && known.grant->granted && known.heard > change->counted_from;
     const bool copied = answers && known.grant->has_redis && known.grant->in_sync &&
                         known.grant->offset >= *change->copied_at;
@@ -133,12 +136,13 @@ bool ConsensusState::has_forgotten(std::string_view node, const Peer& known,
          (known.facts.alive && is_to_vote && !state.electorate.removes(node));
 }
 
-// A voter that has lost its state may have given a promise that only one coordinator knows of. The
-// voter may vote again once such ballots are over, and a majority without it has promised a later
-// epoch.
+// Lets a voter that has lost its state vote again. Before the loss, the voter may have given a
+// promise that only one coordinator knows of. So the voter waits until any ballot with that promise
+// is over, and a majority without the voter has promised a later epoch.
 void Consensus::readmit(Instant now) {
   if (!leads_undisturbed(now)) return;
-  Duration longest = times.lease;  // any voter may have held such a ballot
+  // The longest lease, since any voter may have been the coordinator.
+  Duration longest = times.lease;
   for (const auto& [node, known] : peers)
     if (known.grant) longest = std::max(longest, {known.grant->lease_ms});
   const Duration readmission = LeaseTimes(longest).readmission;
@@ -150,7 +154,7 @@ void Consensus::readmit(Instant now) {
     due.push_back(&known);
   }
   if (due.empty()) return;
-  // This epoch's ballot excluded these voters. If it began late enough, no new ballot is needed.
+  // No new ballot is needed if this epoch's ballot, which excluded these voters, began late enough.
   if (std::all_of(due.begin(), due.end(), [&](const Peer* known) {
         return lead->balloted >= known->forgetful_since + readmission;
       })) {
@@ -163,8 +167,8 @@ void Consensus::readmit(Instant now) {
 
 // --- eras ----------------------------------------------------------------------------------------
 
-// Each node of a group draws a different era. The digest keeps the eras apart even if the nodes
-// know different peers.
+// Each node of a group draws a different era, based on its place in the sorted list of nodes. The
+// list's digest is added to keep the eras apart even if the nodes know different peers.
 std::uint64_t ConsensusState::draw_era(std::uint64_t after) const {
   std::vector<std::string> everybody{settings.node};
   for (const auto& [node, known] : peers) everybody.push_back(node);
@@ -173,8 +177,9 @@ std::uint64_t ConsensusState::draw_era(std::uint64_t after) const {
   return next_era(after, digest(everybody) + static_cast<std::uint64_t>(place));
 }
 
-// Sidecars never go back to an earlier epoch, and may have followed an earlier group. To get past
-// an era of that group, the same voters begin a new era.
+// Moves to an epoch later than any that the sidecars have followed, perhaps in an earlier group,
+// because sidecars never go back to an earlier epoch. If a whole era of that group must be passed,
+// the same voters begin a new era.
 void Consensus::outrun_sidecars(Instant now) {
   const std::string_view reason =
       "sidecars have followed a later epoch, of a cluster before this one";
@@ -204,8 +209,9 @@ void Consensus::enter_era(Instant now, const Electorate& electorate) {
   event("voters_replaced", "the voters are " + listed(electorate.voters));
 }
 
-// An electorate's era is derived from its version. Its epoch would be unreliable: an older release
-// continues from any epoch that it hears of, but never from another electorate's version.
+// An electorate's era is derived from its version, not from its epoch. The epoch is unreliable: an
+// older release continues from any epoch that it hears of, but never from another electorate's
+// version.
 bool Consensus::meets_era(Instant now, std::string_view from, const GroupMessage& message) {
   if (!in_group()) return true;
   const auto check = [&](const auto& got) {

@@ -29,7 +29,7 @@ void Consensus::on_drained(Instant now) {
 }
 
 void Consensus::hand_over_progress(Instant now) {
-  // A Redis whose disk fails takes no writes, so it comes last among equals in a ballot.
+  // Put this node last among equals in a ballot while its disk fails: its Redis takes no writes.
   if (!redis.disk_trouble.empty()) reluctant_until_ = later_of(reluctant_until_, now + times.lease);
   if (!hand_over || !lead) return;
   HandOver& plan = *hand_over;
@@ -56,9 +56,11 @@ void Consensus::hand_over_progress(Instant now) {
   const bool standing = redis.done == OrderKind::kStand && redis.done_epoch == lead->epoch;
   if (plan.stage == Stage::kStanding && standing) plan.target = redis.offset;
   const bool needs_nothing = plan.restores && (standing || !redis.master);
-  // A second round trip is needed only if the offset has grown since the first.
+  // Only standing requires an answer to a Renew sent during the stage. Demoting needs another round
+  // trip only if the offset has grown since that answer.
   const bool fresh = plan.stage == Stage::kDemoting || successor.heard >= plan.stage_since;
-  // Redis may have sent a ping after the target was read, which moves the offset.
+  // Raise the target to the final offset. Redis may have sent a ping after the target was read, and
+  // a ping moves the offset.
   if (plan.stage == Stage::kDemoting && !redis.master)
     plan.target = std::max(plan.target, redis.offset);
   const bool caught_up = defective(Defect::kHandOverWithoutTarget) || needs_nothing ||

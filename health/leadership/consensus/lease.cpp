@@ -9,7 +9,8 @@
 namespace azimuth {
 namespace {
 
-// No datagram stays in flight through this many restarts of a leader in one epoch.
+// How many earlier processes of the leader a follower remembers. No datagram stays in flight
+// through this many restarts of a leader in one epoch.
 constexpr std::size_t kBootsLeftMost = 8;
 
 }  // namespace
@@ -81,7 +82,8 @@ void Consensus::lead_progress(Instant now) {
   if (now < may_re_elect_at()) return;
   if (lead->refused_since != kNever && now >= lead->refused_since + times.fence_wait)
     return re_elect(now, "a voter has voted in a later epoch");
-  // A new era overrules every other electorate, so a majority must have saved the present one.
+  // Begin a new era only after a majority has saved the present electorate, because a new era
+  // overrules every other electorate.
   const bool may_outrun = followed_ != era_end(followed_) || (committed() && !in_split());
   if (followed_ > lead->epoch && may_outrun && lead->ready) outrun_sidecars(now);
 }
@@ -142,7 +144,8 @@ void Consensus::hold_or_lose(Instant now) {
       state.electorate.voters, [&](const std::string& voter) { return !known_of(voter).refuses; });
   if (std::cmp_less(willing, state.electorate.majority()))
     end_lead(now, "a majority has gone on to a later epoch");
-  // Stop asking: voters whose answers are lost would keep renewing their grants, and never elect.
+  // Stop asking for the lease. Otherwise voters whose answers are lost would keep renewing their
+  // grants, and would never elect another leader.
   else if (now >= gives_up_at())
     end_lead(now, "no majority of the voters has answered for long");
 }
@@ -186,8 +189,9 @@ void Consensus::send_rounds(Instant now) {
     receivers.erase(settings.node);
     for (const std::string& node : receivers) send_renew(now, node);
   } else if (now >= lead->next_again) {
-    // Once this round has renewed the lease, the other voters can wait for the next round. During a
-    // change they are still asked, since the lease may soon rest on the grants of far voters.
+    // Repeat the Renew to voters that have not granted, until this round has renewed the lease.
+    // During a change of voters keep repeating, since the lease may soon need distant voters'
+    // grants.
     lead->next_again = kNever;
     if (lead->lease_until >= lead->round + lead->pace.lease && !change) return;
     lead->next_again = now + lead->pace.again;
@@ -231,7 +235,7 @@ void Consensus::send_renew(Instant now, std::string_view node) {
     renew.counted_to = counted_to(node);
     renew.committed = state.members.committed;
   }
-  // With the longest names not everything fits into a datagram. The next Renew brings the rest.
+  // With the longest names a Renew may not fit into a datagram. Leave parts for the next Renew.
   if (renew.electorate.version != 0 || !renew.forks.empty()) {
     if (!fits(renew)) renew.forks.clear();
     if (!fits(renew)) renew.committed.clear();
@@ -349,7 +353,8 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   adopt(renew.electorate);
   if (!renew.forks.empty() && renew.forks != state.forks) take_forks(renew.forks, renew.restored);
   std::vector<VersionRange>& committed = state.members.committed;
-  // Store the ranges only once this node has their electorate: an older one would contradict them.
+  // Store the committed ranges only once this node has the electorate that they describe. An older
+  // electorate would contradict the ranges.
   if (!renew.committed.empty() && renew.committed.back().last <= state.electorate.version &&
       (committed.empty() || committed.back().last < renew.committed.back().last))
     store(committed, renew.committed);
@@ -375,9 +380,10 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   return true;
 }
 
-// Datagrams can be reordered, so an older order from the same process of the leader is ignored.
-// Orders from a replaced process are ignored too, but only as long as a datagram may be in flight.
-// The ban is temporary because the apparent replacement may itself be an old process, heard late.
+// Takes the leader's order on which node to replicate from. Datagrams can be reordered, so an older
+// order from the same leader process is ignored. Orders from a replaced leader process are ignored
+// too, but only as long as a datagram may be in flight: the process that seemed to replace it may
+// itself be an old one whose datagram came late.
 void Consensus::take_source(Instant now, const Renew& renew) {
   if (renew.boot == news.source_boot) {
     if (renew.source_version <= news.source_version) return;
@@ -427,7 +433,7 @@ void Consensus::on_grant(Instant now, std::string_view from, const Grant& grant)
     known->forgetful_boot = grant.boot;
     known->forgetful_since = now;
   }
-  // A replica needs two Renews after its sync to become intact, so send them early.
+  // Send the next Renew early, because a replica needs two Renews after its sync to become intact.
   if (grant.in_sync && !grant.intact && !in_split() && now >= known->hastened + times.again) {
     known->hastened = now;
     send_renew(now, from);
@@ -439,8 +445,8 @@ void Consensus::on_grant(Instant now, std::string_view from, const Grant& grant)
 void Consensus::on_refuse(Instant now, std::string_view from, const Refuse& refuse) {
   see(refuse.promised);
   if (!lead || refuse.epoch != lead->epoch) return;
-  // A refusal by a member without a vote counts too. That member could otherwise never follow this
-  // epoch, nor learn that it was taken out.
+  // A refusal by a member without a vote also triggers a new election. That member could otherwise
+  // never follow this leader, nor learn that it was taken out.
   Peer* known = peer(from);
   if (!known || (!state.electorate.has(from) && !known->facts.member && !known->facts.wants_vote))
     return;

@@ -26,7 +26,8 @@ void Consensus::memory_progress(Instant now) {
   }
   if (!leading(now) || in_split()) return;
   if (lead->ready) watch_behind(now);
-  // Record the commit one round later, so that a failover does not wait for this save.
+  // A new leader waits one round before it records the committed electorate, so that a failover
+  // does not wait for this save.
   const bool settled = state.electorate.voters.size() == 1 || now >= lead->since + times.renew;
   if (settled && committed()) note_committed();
 }
@@ -51,9 +52,9 @@ void Consensus::forget(const std::function<bool(const std::string&)>& is_gone) {
 
 // --- voters that are behind ----------------------------------------------------------------------
 
-// The leader first stops counting a voter's copies, and then records its own offset, which lies
-// beyond every counted write. That record is erased from the disk before the view counts the voter
-// again (I3).
+// Records the voters that are behind. The leader first stops counting such a voter's copies. It
+// then records its own offset, which lies beyond every write for which the voter was counted. That
+// record is erased from the disk before the view counts the voter again (I3).
 void Consensus::watch_behind(Instant now) {
   std::vector<Behind>& behind = state.members.behind;
   dirty_ |= std::erase_if(behind, [&](auto& one) { return !state.electorate.has(one.node); }) > 0;
@@ -97,8 +98,8 @@ void Consensus::note_committed() {
   dirty_ = true;
 }
 
-// A legitimate leader builds on every electorate that a majority has saved. Any other leader was
-// elected by voters with outdated disks, and following that leader would erase later writes (I5).
+// A legitimate leader builds on every electorate that a majority has saved. A leader that does not
+// was elected by voters with outdated disks, and following it would erase later writes (I5).
 bool Consensus::contradicts(const Electorate& electorate,
                             const std::vector<VersionRange>& committed) const {
   if (defective(Defect::kAnyLeaderFollowed)) return false;
@@ -111,8 +112,9 @@ bool Consensus::contradicts(const Electorate& electorate,
   });
 }
 
-// While a node is the only voter, no other node can add voters. So if the node hears of voters that
-// it does not remember, its own disk is outdated. It continues as a voter that has lost its state.
+// Detects that this node's disk was put back to the time when the node was the only voter. No other
+// node can add voters to a sole voter, so hearing of unknown voters proves that the disk is
+// outdated. The node then continues as a voter that has lost its state.
 void Consensus::notice_put_back(Instant now, std::string_view from, const Electorate& electorate) {
   std::vector<VersionRange>& own = state.members.committed;
   if (own.size() != 1 || electorate.version < own.front().first || !is_self(state.leader)) return;

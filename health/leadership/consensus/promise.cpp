@@ -36,8 +36,9 @@ bool Consensus::intact() const {
          own_position();
 }
 
-// Whether Redis's data comes from its disk alone. Such a Redis either is still parked, or still has
-// the replication id that it generated at its start, even if it was told to follow.
+// Whether Redis's data comes from its disk alone. Such a Redis either is still parked
+// (health/redis/parked.h), or still has the replication id that it generated at its start, even if
+// it was told to follow.
 bool Consensus::restarted() const {
   return ready_redis() && redis.run_id != state.intact_run_id &&
          (epoch_of(history(), redis.replid) == 0 || redis.primary == kParkedPrimary);
@@ -63,10 +64,11 @@ void Consensus::watch_intactness() {
   }
   if (ready_redis()) copied_nearby_ = false;
   if (!in_sync()) news.since_sync = 0;
-  // The second Renew after the sync was certainly sent after the sync. At that Renew's offset,
-  // Redis holds every write that its former process had acknowledged.
+  // Redis becomes intact when it reaches the offset in the second Renew after its sync. That Renew
+  // was certainly sent after the sync, so its offset covers every write that the former Redis
+  // process had acknowledged.
   if (!in_sync() || news.since_sync < 2 || redis.offset < news.whole_at) return;
-  // The leader of a split may itself lack those writes.
+  // Redis does not become intact during a split, whose leader may itself lack those writes.
   if (!in_split()) store(state.intact_run_id, redis.run_id);
 }
 
@@ -74,7 +76,7 @@ void Consensus::watch_intactness() {
 bool Consensus::may_adopt() {
   if (state.adopted) return true;
   if (!ready_redis()) return false;
-  // An empty Redis may get a write at any moment, unless it is fenced.
+  // Adopt an empty Redis only once it is fenced, since until then it may get a write at any moment.
   if (redis.empty && !own_position() && !redis.fenced && redis.trouble.empty()) return false;
   // Writes under Redis's own replication id are foreign, even if its earlier data is the group's.
   const bool wrote_since = epoch_of(history(), redis.replid) == 0 &&
@@ -88,8 +90,9 @@ bool Consensus::may_adopt() {
   return true;
 }
 
-// I13: Redis needs no fence if no other Redis can become the primary of its data. Either the group
-// has not taken the data yet, or this node led last and is the only voter.
+// Whether Redis may stay unfenced, because no other Redis can become the primary of its data (I13).
+// That holds if the group has not adopted the data yet, or if this node led last and is the only
+// voter.
 bool Consensus::spares_redis() const {
   if (removed()) return false;
   const bool is_to_follow = redis.empty && !state.leader.empty() && !is_self(state.leader);
@@ -99,7 +102,7 @@ bool Consensus::spares_redis() const {
   return voters.size() == 1 && is_self(voters.front()) && is_self(state.leader) && !makes_way;
 }
 
-// A Redis that has restarted or taken another copy has another replication id.
+// Compares replication ids, because the id changes if Redis restarts or takes another copy.
 bool ConsensusState::holds_backup() const {
   return is_restoring() && ready_redis() && !restore->replid.empty() &&
          redis.replid == restore->replid;
@@ -111,7 +114,8 @@ void Consensus::reserve_for_restore() {
 }
 
 void Consensus::finish_restore() {
-  // The append-only file has the backup until the rewrite that follows a full copy has ended.
+  // Clear `restoring` only after the AOF rewrite that follows a full copy. Until then the
+  // append-only file still holds the backup.
   if (!is_restoring() && in_sync() && !redis.aof_uncertain) store(state.restoring, false);
   if (is_restoring() && !restore->replid.empty() && lead && lead->ready)
     restore->epoch = lead->epoch;
@@ -154,8 +158,9 @@ ProbeReply Consensus::reply_to(Instant now, std::string_view from, const Probe& 
   reply.accepted = state.accepted;
   reply.promised = state.promised;
   Duration wait = std::max(busy(now, from, probe.released), quiet_until_ - now);
-  // A node that has promised, but has heard of no leader since, has forgotten nothing: the winner
-  // of the first ballot may be the only node that knows that the group exists.
+  // A node outside any group is not reported as forgetful if it remembers a promise. It has only
+  // heard of no leader yet: the first ballot's winner may be the only node that knows that the
+  // group exists.
   reply.forgetful = state.forgetful || (!in_group() && state.promised == 0);
   if (reply.forgetful) wait = times.lease;
   reply.founding = state.founding;
@@ -186,9 +191,10 @@ std::optional<Reject> Consensus::objection(Instant now, std::string_view from,
     if ((settings.has_redis && !ready_redis()) || !all_ports_tried_)
       return reject(RejectReason::kNotReady, times.again);
   } else if (!in_group()) {
-    // This node may have missed the first ballot's result. Any winner needed this node's promise,
-    // since that ballot needs all voters. So an electorate from a later epoch than that promise
-    // shows that the group has moved on, and that this node lost later promises with its disk.
+    // Accept the Prepare if this node may merely have missed the first ballot's result. That ballot
+    // needs all voters, so any winner had this node's promise. An electorate from a later epoch
+    // than that promise shows instead that the group has moved on, and that this node lost later
+    // promises with its disk.
     const bool first = state.promised > 0 && prepare.electorate.epoch <= state.promised;
     if (!first && !prepare.forced) return reject(RejectReason::kForgetful);
   } else if (state.forgetful && !prepare.forced) {
@@ -217,7 +223,7 @@ void Consensus::on_prepare(Instant now, std::string_view from, const Prepare& pr
   if (is_split_epoch(prepare.epoch)) return;  // an older release has counted up to it
   if (const std::optional<Reject> reject = objection(now, from, prepare)) {
     send(from, *reject);
-    // The rival with the lower id will try again in a later epoch, so this ballot makes way.
+    // Give up this ballot for a rival with a lower id, which will try again in a later epoch.
     const bool rival = prepare.epoch == state.promised && is_self(state.promised_to);
     if (rival && from < settings.node && ballot_ && ballot_->winner.empty()) {
       event("ballot_yielded",
@@ -259,8 +265,9 @@ void Consensus::answer_pending(Instant now) {
   const bool shown = !settings.has_redis || (ready_redis() && stands);
   const bool may_show = settings.has_redis && (ready_redis() || !redis_seen_);
   if (pending_->answer) {
-    // A Redis under load may report its offset late, and a second answer counts while the ballot is
-    // open. Both answers must describe the same Redis process, which may already have won.
+    // Send a second answer if Redis reports its offset late, as it may under load. That answer
+    // counts while the ballot is open. It must describe the same Redis process as the first answer,
+    // because that process may already have won.
     if (!shown || (pending_->answer->alive && redis.run_id != pending_->run_id)) return;
   } else if (may_show && !shown && now < pending_->since + times.fence_wait) {
     return;
@@ -290,7 +297,8 @@ Promise Consensus::stated(bool shown) const {
     promise.keyless = redis.empty;
     promise.appended = place(mark.replid, mark.offset);
     if (mark.start) {
-      // An end below the mark, or below zero, comes from a rewrite that azimuth did not see.
+      // Ignore an end below the mark or below zero: it comes from a rewrite that azimuth did not
+      // see.
       const std::uint64_t end = mark.start->offset + redis.aof_bytes;
       const Position at_end = end <= INT64_MAX ? place(mark.start->replid, end) : Position{};
       if (at_end >= promise.appended) promise.aof_end = at_end;

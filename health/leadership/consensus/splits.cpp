@@ -90,9 +90,11 @@ void Consensus::lead_split(Instant now) {
 
 void Consensus::on_split_renew(Instant now, std::string_view from, const Renew& renew) {
   if (!is_cut_off(now)) return;
-  // When two leaders meet, the later epoch wins. Send no Refuse: the sender would raise its epoch.
+  // When two split leaders meet, the later epoch wins. Ignore the earlier one without a Refuse,
+  // which would make the sender raise its epoch.
   if (renew.epoch < state.promised && (lead || follows(now))) return;
-  // A third fork table must wait for Redis, whose position shows which of the other two to keep.
+  // If this node already has two fork tables, accept a third only once Redis is ready. Redis's
+  // position shows which of the two earlier tables to keep.
   const bool brings_table = !renew.forks.empty() && renew.forks != state.forks;
   if (brings_table && !state.split.kept.empty() && !ready_redis()) return;
   on_renew(now, from, renew);
@@ -163,7 +165,7 @@ void Consensus::add_fork(std::vector<Fork> forks, const std::optional<Position>&
 // A Redis that is in sync holds its leader's history and nothing else.
 void Consensus::note_rejoined() {
   if (lead || !in_sync()) return;
-  // The AOF belongs to the old fork table until its rewrite has ended.
+  // Keep the old fork table while the AOF belongs to it, which is until the AOF has been rewritten.
   if (redis.aof_mark && epoch_of(state.forks, redis.aof_mark->replid) == 0 &&
       epoch_of(state.split.kept, redis.aof_mark->replid) != 0)
     return;
