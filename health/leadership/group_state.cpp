@@ -374,8 +374,8 @@ const std::vector<Fork>& history_of(const GroupState& state, const LocalRedis& r
     const std::optional<Position> at = position_of(forks, own.replid, own.offset, {}, -1);
     return at ? std::optional(base_of(forks, *at)) : std::nullopt;
   };
-  // Choose the table that gives Redis the later position. A lineage may span several epochs, and
-  // even if both tables have the lineage, one may lack its later epochs.
+  // Choose the table that gives Redis the later position. A lineage may span several epochs. Both
+  // tables may have the lineage, but one may lack its later epochs.
   return base_in(state.forks) > base_in(kept) ? state.forks : kept;
 }
 

@@ -26,8 +26,8 @@ TreeSight tree_sight(const policy::Core& core, Instant now, bool members_change)
     each.votes = std::find(count.begin(), count.end(), node) != count.end();
     each.alive = known.facts.alive;
     each.round_trip = known.round_trip.smoothed();
-    // Let a distant member's Grant stay valid longer: `heard` is when the Renew was sent, and a
-    // long-distance link loses some answers.
+    // Let a distant member's Grant stay valid longer. `heard` is the time when the Renew was sent.
+    // A long-distance link also loses some answers.
     const Duration valid =
         std::max(core.times.lease + each.round_trip, Duration{5 * each.round_trip.ms});
     if (known.grant && now - known.heard < valid) {

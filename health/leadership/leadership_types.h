@@ -35,8 +35,8 @@ struct LeadershipSettings {
   std::uint32_t bootstrap_expect = 1;
   Duration lease = milliseconds(1000);
   Duration hold = milliseconds(5000);  // how long a planned hand-over may take
-  // An operator's advance permission to elect by force: voters that are absent for this long are
-  // given up, even if they may hold data that no other member has. 0: no permission.
+  // An operator's advance permission to elect by force. Voters are given up after an absence of
+  // this length, even if they may hold the only copy of some data. 0: no permission.
   Duration force_after{0};
   bool splits = false;  // a side without a majority keeps taking writes (splits.md)
   Preference prefer = {};
@@ -46,7 +46,7 @@ struct LeadershipSettings {
 // What a pod knows of the size of its StatefulSet. 0: not known.
 struct PodCount {
   std::uint32_t replicas = 0;
-  std::uint32_t founders = 0;  // the pods below this ordinal may found the group together
+  std::uint32_t founders = 0;  // the pods below this ordinal may create the group together
 
   friend bool operator==(const PodCount&, const PodCount&) = default;
 };
@@ -80,9 +80,9 @@ struct GroupView {
   bool handing_over = false;  // this node leads and is about to step down: no new writes
   std::string successor;      // the node that takes over this node's data; empty: none
   Instant lease_until{};      // while leading: writes may go to Redis before this instant
-  // How many copies of a `quorum` write, including the primary's, must exist before the write is
-  // acknowledged. The number may grow while a write waits. The value that applies is the one in
-  // force when the write's copies have arrived.
+  // A `quorum` write needs this many copies before it is acknowledged, including the primary's. The
+  // number may grow while a write waits. A write is judged by the value in force when its copies
+  // have arrived.
   std::size_t quorum_copies = 1;
   // At the leader: the ids of the nodes whose copies are counted. Acknowledgements from all other
   // nodes are ignored.
@@ -92,19 +92,19 @@ struct GroupView {
   // At a follower: the node that the tunnel should lead to; empty: the leader.
   std::string source;
   Electorate electorate;
-  // For people: why there is no leader ("waiting for 1 more member (b2 ...)"), or why this node
-  // takes no part in a group that has a leader.
+  // For people: why there is no leader ("waiting for 1 more member (b2 ...)"). If the group has a
+  // leader: why this node takes no part in it.
   std::string why;
 
   friend bool operator==(const GroupView&, const GroupView&) = default;
 };
 
 // The caller acts on the fields in the order of their declaration. It publishes the view's lease
-// before it sends the messages, because a released lease must be out of force when the other nodes
-// hear of the release.
+// before it sends the messages. A released lease must be out of force before the other nodes hear
+// of the release.
 struct LeadershipOutbox {
   // Save this to disk first. If the save fails, send neither these messages nor later ones, and do
-  // not carry out `order`, until a state at least as new is saved.
+  // not carry out `order`. Resume once a state at least as new is saved.
   std::optional<GroupState> save;
   struct Send {
     std::string to;  // node id

@@ -29,7 +29,7 @@ std::uint32_t Preference::digest() const {
 namespace policy {
 namespace {
 
-// Long enough for every node to try this primary's TCP port, which each does every two seconds
+// Long enough for every node to try this primary's TCP port. Each node tries it every two seconds
 // (proxy/group/network/port_watch.h).
 constexpr Duration kAllHaveTried = seconds(3);
 
@@ -53,7 +53,7 @@ std::optional<Move> Mover::wanted_move(Instant now, bool members_change) {
     return std::nullopt;
   }
   std::optional<Move> move = needed_move(now, missing);
-  // Skip the back-off when standing aside after a failed hand-over: both are one attempt.
+  // Skip the back-off for stand_aside() after a failed hand-over. The two count as one attempt.
   const bool completes = move && offered_ && move->cause == Move::Cause::kCutOff;
   const bool urgent = move && move->cause != Move::Cause::kOther;
   if (!move || (placement.is_paused(now, urgent) && !completes)) return preferred_move(now);
@@ -67,9 +67,9 @@ std::optional<Move> Mover::needed_move(Instant now, const Names& missing) const 
   using Cause = Move::Cause;
   const std::string& self = core_.settings.node;
   if (now >= cut_off_since_ + kAllHaveTried) {
-    // Try a hand-over first, if one would help. It often fails, because replicas that cannot reach
-    // the primary usually cannot catch up. The primary then stands aside, and its last writes are
-    // merged afterwards.
+    // Try a hand-over first, if one would help. It often fails, because replicas usually cannot
+    // catch up with an unreachable primary. The primary then stops leading (stand_aside()), and its
+    // last writes are merged afterwards.
     const Event event{kUnreachedEvent, listed(missing) + " cannot reach " + self + " by TCP"};
     const std::string to = successors_.best(now).node;
     const bool helps = !to.empty() && successors_.unreached_by(to).size() < missing.size();
@@ -77,8 +77,8 @@ std::optional<Move> Mover::needed_move(Instant now, const Names& missing) const 
     if (helps) return Move{to, event, Cause::kUnreached};
   }
   // Move to the primary region only after this primary has been ready for a whole lease. A lapse of
-  // the lease closes the replication tunnels, and a distant voter's Grants may still say for a
-  // while that the voter is in sync.
+  // the lease closes the replication tunnels. For a while after that, a distant voter's Grants may
+  // still report it as in sync.
   if (is_outside(core_, self) && now >= unready_at_ + core_.times.lease && core_.committed() &&
       awaiting_votes(core_).empty()) {
     const std::string to = successors_.best(now, Successors::Need::kInside).node;
@@ -117,8 +117,8 @@ std::optional<Move> Mover::preferred_move(Instant now) {
   return Move{to, {kPreferredEvent, to + " comes before " + self + " in cluster.prefer"}};
 }
 
-// The nodes that answer by UDP but cannot reach this primary by TCP. A node that is silent on both
-// is left out: it is behind a network partition, which is no reason to move the primary.
+// The nodes that answer by UDP but cannot reach this primary by TCP. A node is left out if it is
+// silent on both. Such a node is behind a split, and a split is no reason to move the primary.
 Names Mover::cut_off(Instant now) const {
   if (!core_.lead || core_.in_split()) return {};
   Names nodes = successors_.unreached_by(core_.settings.node);
@@ -130,7 +130,8 @@ Names Mover::cut_off(Instant now) const {
 }
 
 // Whether an election without this primary would find a better one. A majority of the voters must
-// be intact and unable to reach the primary, and one of them must be current enough (choice.h).
+// be unable to reach the primary. Each of them must report Grant::intact, unless it is a witness.
+// One of them must also be current enough (choice.h).
 bool Mover::others_can_elect(const Names& missing) const {
   std::size_t voters = 0;
   bool better = false;
@@ -175,8 +176,8 @@ std::string Placement::on_tick(Instant now, const Preference& preference,
     if (each.obstacle.empty()) fit[each.id] = fit_since_.try_emplace(each.id, now).first->second;
   }
   fit_since_ = std::move(fit);
-  // Wait for the best-ranked fit member, even if a worse one has already been fit for long enough,
-  // so that the primary moves only once.
+  // Wait for the best-ranked fit member, so that the primary moves only once. A worse member is
+  // passed over even if it has already been fit for long enough.
   const Candidate& best = *std::ranges::min_element(better, {}, [this](const Candidate& each) {
     const auto since = fit_since_.find(each.id);
     const bool unfit = since == fit_since_.end();

@@ -72,12 +72,12 @@ class Successors {
 
 // --- moves.cpp ---
 
-// When the primary may move automatically: the wait for a preferred member (cluster.prefer), and
-// the back-off that all automatic moves share.
+// When the primary may move automatically. This covers the wait for a preferred member
+// (cluster.prefer), and the back-off shared by all automatic moves.
 //
-// A move for cluster.prefer goes only to a node that ranks strictly better and has the same list,
-// so these moves cannot form a cycle. Each attempt, for any cause, doubles the next wait, so a
-// member that keeps failing interrupts writes less and less often.
+// A move for cluster.prefer goes only to a node with a strictly better rank and the same list. So
+// these moves cannot form a cycle. Each attempt, for any cause, doubles the next wait. A member
+// that keeps failing therefore interrupts writes less and less often.
 class Placement {
  public:
   // A wait grows to at most 2^kDoublingsMax times its initial length. It is reset once twice the
@@ -93,7 +93,7 @@ class Placement {
   };
 
   // Call regularly while this node is the primary and free to hand over. Returns the node to switch
-  // over to now, which counts as an attempt, or nothing.
+  // over to now, or nothing. Returning a node counts as an attempt.
   std::string on_tick(Instant now, const Preference& preference, std::vector<Candidate> better);
   // Call instead of on_tick() at all other times.
   void on_rest();
@@ -127,7 +127,7 @@ class Placement {
 struct Move {
   enum class Cause : std::uint8_t {
     kUnreached,  // other nodes cannot reach the primary by TCP
-    kCutOff,     // as kUnreached, but no hand-over works: the primary stands aside
+    kCutOff,     // as kUnreached, but no hand-over works: the primary calls stand_aside()
     kOther,
   };
   std::string to;    // empty: any successor will do
@@ -140,8 +140,8 @@ class Mover {
  public:
   Mover(const Core& core, const Successors& successors) : core_(core), successors_(successors) {}
 
-  // The move to begin now, which counts as an attempt. `members_change`: an operator's change of
-  // members is under way.
+  // The move to begin now. Returning a move counts as an attempt. `members_change`: an operator's
+  // change of members is under way.
   std::optional<Move> wanted_move(Instant now, bool members_change);
 
   Placement placement;
@@ -183,11 +183,11 @@ Electorate electorate_by(const Core& core, const Wish& wish);
 Objection objection_to(const Core& core, const Successors& successors, PodCount pods, Instant now,
                        const Wish& wish);
 
-// Adds and removes voters, one at a time, until the voters are the nodes that should vote.
+// Adds and removes voters, one at a time, until exactly the right nodes vote.
 class VoterChanges {
  public:
   std::optional<Electorate> wanted(const Core& core, Instant now) const;
-  // Whether the change that is under way is to be withdrawn.
+  // Whether to withdraw the current change.
   bool gives_up(const Core& core, Instant now);
 
  private:
@@ -201,7 +201,7 @@ class VoterChanges {
 // Fills in the voters of the first ballot, or says why this node is not to hold that ballot.
 // `by_force`: an operator has named the winner.
 Why plan_founding(const Core& core, PodCount pods, bool by_force, Names& voters);
-// The node that would hold the first ballot, and so must be told of an election by force.
+// The node that would hold the first ballot. It must be told of an election by force.
 std::string founding_coordinator(const Core& core);
 
 // --- lost_voters.cpp ---

@@ -15,7 +15,7 @@ namespace azimuth::policy {
 namespace {
 
 // Why no primary region can be named; empty if every member's release supports regions. An older
-// member would report its own vote wrongly, and as the primary it would hand the votes back.
+// member would report its own vote wrongly. As the primary, it would also hand the votes back.
 std::string older_members(const Core& core) {
   Names older;
   for (const auto& [node, known] : core.peers) {

@@ -55,8 +55,8 @@ void Restorer::on_reply(std::string_view from, const ProbeReply& reply) {
     positions_[std::string(from)] = std::max(reply.position, reply.at_least);
 }
 
-// First asks the primary to step down for the restore. If another node later takes over from this
-// one, probes each member for its position, because Grants no longer arrive here.
+// First asks the primary to step down for the restore. Another node may later take over from this
+// one. Grants then no longer arrive here, so each member is probed for its position.
 Sends Restorer::take_questions(Instant now) {
   if (core_.lead || !core_.follows(now) || now < next_ask_) return {};
   Sends sends;
@@ -113,7 +113,7 @@ RestoreProgress Restorer::spreading(Instant now) const {
                             : known.facts.redis_loading;
   }
   std::ranges::sort(spread.holders);
-  // Count this leader's own copy even if the leader has no vote, as quorum_copies() does.
+  // Count this leader's own copy even if the leader has no vote. quorum_copies() does the same.
   const auto copies = std::ranges::count_if(spread.holders, [&](const std::string& node) {
     return core_.state.electorate.has(node) || (core_.lead && core_.is_self(node));
   });

@@ -1,9 +1,9 @@
 // Which members could take over from this primary, and how they rank.
 //
-// A member that others hear by UDP but cannot reach by TCP could lead, but the others could neither
-// write to it nor replicate from it. Every rule about reachability therefore compares two members
-// by how many nodes cannot reach them. With this comparison, a node that reaches nobody favours no
-// member, and the primary's moves form no cycle.
+// The other nodes may hear a member by UDP but fail to reach it by TCP. That member could lead, but
+// the others could neither write to it nor replicate from it. Every rule about reachability
+// therefore compares two members by how many nodes cannot reach them. If a node reaches nobody,
+// this comparison favours no member. It also keeps the primary's moves from forming a cycle.
 #include <algorithm>
 #include <tuple>
 #include <utility>
@@ -52,7 +52,7 @@ Sends Successors::on_reach(Names unreached) {
   Sends sends;
   if (unreached_.empty() && before.empty()) return sends;
   for (const auto& [node, known] : core_.peers) {
-    // Also tell a node that the report names, even if it has no vote. A node cannot detect by
+    // Also tell each node named in the report, even one without a vote. A node cannot detect by
     // itself that others fail to reach it.
     const bool named = std::ranges::count(unreached_, node) + std::ranges::count(before, node) != 0;
     const bool listens = known.facts.alive && known.facts.tries_tcp;
@@ -153,8 +153,8 @@ Successors::Pick Successors::choose(Instant now, const std::string& to, Need nee
   if (to.empty()) return best(now, need);
   if (core_.is_self(to)) return {{}, to + " is the primary already"};
   if (std::string flaw = unfit(now, to, need); !flaw.empty()) return {{}, std::move(flaw)};
-  // Refuse a successor whose full copy another member's Redis is too old to load. This primary's
-  // own Redis is exempt, since it can be upgraded next.
+  // Refuse a successor if another member's Redis is too old to load a full copy from it. This
+  // primary's own Redis is exempt, since it can be upgraded next.
   Names older = too_old_for(core_, to);
   std::erase(older, core_.settings.node);
   if (!older.empty()) return {{}, why_too_old(older, to) + " first, or switch over to it"};

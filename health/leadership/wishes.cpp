@@ -1,6 +1,6 @@
-// Operators' commands (Wish): the policies judge them, Consensus carries them out, and the node
-// that asked gets the answer. The asking node repeats a change of members until it is answered, so
-// the leader needs to remember only its last answers.
+// Operators' commands (Wish). The policies judge them, Consensus carries them out, and the asking
+// node gets the answer. That node repeats a change of members until it is answered. So the leader
+// needs to remember only its last answers.
 #include <algorithm>
 #include <utility>
 
@@ -89,8 +89,8 @@ std::string Leadership::switch_by_hand(Instant now, std::string_view from, const
     mover_.placement.pin();
     return {};
   }
-  // A primary that shuts down also gets here. Unless a successor is named, that hand-over is not
-  // `by_hand`, since no operator has chosen the successor.
+  // A primary also gets here when it shuts down. That hand-over is `by_hand` only if a successor is
+  // named. Otherwise no operator has chosen the successor.
   std::string obstacle =
       begin_hand_over(now, {.to = wish.node, .by_hand = !core_.leaving || !wish.node.empty()});
   if (obstacle.empty()) hands_over_for_ = Wished{wish, std::string(from)};

@@ -171,7 +171,7 @@ class Machine {
   State state_;
   bool unsaved_ = false;
   bool unfenced_ = false;
-  // This node has pledged again since it asked kOutcome, so the answer to that question may concern
+  // This node has pledged again since it asked kOutcome. So the answer to that question may concern
   // an earlier attempt.
   bool pledged_anew_ = false;
   Instant wakeup_{};

@@ -196,8 +196,8 @@ void Operations::Pending::on_member_reply(Instant now, const WishResult& reply) 
       (reply.standing != WishStanding::kAlready || !may_be_own)) {
     result = OperationResult::refused(reply.text);
   } else if (wish.kind == Wish::Kind::kMove || wish.kind == Wish::Kind::kMoveToFewer) {
-    // The move has begun. The request that awaits its end needs a new id, since the primary would
-    // repeat its reply to the old id.
+    // The move has begun. The next request awaits its end, and needs a new id. Under the old id,
+    // the primary would repeat its reply.
     wish = {Wish::Kind::kAwaitMove, (reply.id + 2) | 1, wish.node};
     retry_until = kNever;
     deadline = now + kMovePatience;

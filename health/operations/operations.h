@@ -1,6 +1,6 @@
-// The operations that were requested at this node and have not ended yet. One loop sends their
-// requests, retries them and times them out. operations.cpp has each kind's time limits, the rules
-// for when an operation is done, and the table of the kinds that must not overlap.
+// The unfinished operations that were requested at this node. One loop sends their requests,
+// retries them and times them out. operations.cpp has each kind's time limits and its rule for
+// completion. It also has the table of the kinds that must not overlap.
 //
 // Invariants: each operation is answered once, unless it is cancelled. At most kWishesMax of a kind
 // wait. Pure; owned by the control thread.
@@ -51,9 +51,9 @@ struct UnderWay {
   bool leave = false;  // the node has pledged to leave
   bool dissolved = false;
 };
-// Why an operation of this kind must not begin now; empty if it may. A second hand-over or change
-// of members is refused by the primary's Leadership instead, since only the primary knows of the
-// first.
+// Why an operation of this kind must not begin now; empty if it may. This does not cover a second
+// hand-over or change of members. The primary's Leadership refuses those, since only the primary
+// knows of the first.
 std::string conflict_of(OperationKind kind, const UnderWay& under_way);
 
 class Operations {
@@ -69,7 +69,7 @@ class Operations {
   // Sends the requests that are due.
   void ask_due(Instant now, const GroupView& view);
   void on_reply(Instant now, const WishResult& reply);
-  // Answers the operations that have ended, whether a reply, `view` or their deadline ended them.
+  // Answers the operations that have ended. A reply, `view` or a deadline can end an operation.
   void on_view(Instant now, const GroupView& view);
   // Stops asking, and gives no answer. A request that was sent already may still take effect.
   void cancel(std::uint64_t id);
@@ -85,7 +85,7 @@ class Operations {
     Wish wish;
     Ask ask;
     Answer answer;
-    // When to send the next request. kNever while a request that is not repeated awaits its reply.
+    // When to send the next request. kNever while a request without repeats awaits its reply.
     Instant ask_at;
     Instant retry_until;  // after this time, an obstacle ends the operation
     Instant deadline;

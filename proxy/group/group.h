@@ -3,11 +3,11 @@
 //
 //   datagrams, Redis's state, time, operators' requests -> machines -> save, send, order, publish
 //
-// Invariants: leadership's messages, orders and leases take effect only after the state that they
-// depend on is on disk. A node that may not vote (has_say() in participation.h) sends no leadership
-// messages, fences its Redis and drops its lease (I1, I2). The lease is published before the
-// topology that needs it. Owned by the control thread; destroy it after close(), once the loop has
-// ended.
+// Invariants: leadership's messages, orders and leases depend on a state. They take effect only
+// after that state is on disk. A node that may not vote (has_say() in participation.h) sends no
+// leadership messages, fences its Redis and drops its lease (I1, I2). The lease is published before
+// the topology that needs it. Owned by the control thread; destroy it after close(), once the loop
+// has ended.
 //
 // Large because Group owns all the state machines, and the parts that do their I/O.
 #pragma once
@@ -120,8 +120,8 @@ class Group {
   void on_direct_clients(DirectClients found);
   // Takes the settings that need no restart.
   void apply(const Settings& settings);
-  // True if a restart with `wanted` might change the number of members needed to found the cluster.
-  // Always false once the cluster exists. Requires `wanted.cluster`.
+  // True if a restart with `wanted` might change the number of members needed to create the
+  // cluster. Always false once the cluster exists. Requires `wanted.cluster`.
   bool would_found_otherwise(const Settings& wanted) const;
 
   // Operations (health/operations/operations.h). Each `answer` is called exactly once, possibly
@@ -133,7 +133,7 @@ class Group {
   void ask(Wish wish, const Operations::Answer& answer, std::optional<Duration> retry_for = {});
   // Starts a switchover to any other member, without logging an operator's request.
   void step_down(Operations::Answer answer, std::optional<Duration> retry_for = {});
-  // Stops copying from the source, and founds the cluster with the data copied so far.
+  // Stops copying from the source, and creates the cluster with the data copied so far.
   void take_over(const TakeoverTerms& terms, const Operations::Answer& answer);
   // Retries begin_restore() until it succeeds.
   void reserve_for_restore(Operations::Answer answer);

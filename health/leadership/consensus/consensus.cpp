@@ -8,7 +8,7 @@ namespace azimuth {
 Consensus::Consensus(LeadershipSettings given, GroupState saved, std::uint64_t this_boot,
                      Instant now)
     : ConsensusState(std::move(given), std::move(saved), now), boot_(this_boot) {
-  // A node that could found a group alone first listens for an existing group.
+  // If this node could create a group alone, it first listens for an existing group.
   if (settings.bootstrap_expect == 1) next_bootstrap_ = now + times.ballot;
   state.cluster = settings.cluster;
   state.node = settings.node;
@@ -67,7 +67,7 @@ bool ConsensusState::hears_majority() const {
 }
 
 // Two groups with the same name ignore each other until an operator has chosen one. Their epochs
-// cannot be compared, and a group that followed the other would lose its data (I5).
+// cannot be compared. If one group followed the other, it would lose its data (I5).
 bool Consensus::is_foreign(std::string_view from, std::uint32_t founding) {
   if (founding == 0 || state.founding == 0 || founding == state.founding) {
     if (const auto found = foreign.find(from); found != foreign.end()) foreign.erase(found);
@@ -163,8 +163,8 @@ void Consensus::on_leaving(Instant now) {
 void Consensus::on_followed(Instant now, std::uint64_t epoch) {
   const bool asks_for_era = epoch == era_end(epoch);
   if (epoch <= followed_ || (is_beyond_era(epoch) && !asks_for_era)) return;
-  // During a split, do not move past another side's epoch. Two sides that hear the same sidecar
-  // would otherwise keep outbidding each other.
+  // During a split, do not move past another side's epoch. Otherwise two sides could keep
+  // outbidding each other through a sidecar that both hear.
   const bool is_other_side = in_split() && is_split_epoch(epoch);
   if (is_other_side || !asks_for_era) see(epoch);
   if (is_other_side) return;
@@ -276,14 +276,14 @@ GroupView Consensus::present_view(Instant now) const {
     const bool is_behind = counted_to(node) != Position{} || known_of(node).uncounted;
     return is_behind && !defective(Defect::kBehindStillCounted);
   });
-  // During a split, demand a second copy but count no replica, so that no `quorum` write is
+  // During a split, demand a second copy but count no replica. No `quorum` write can then be
   // acknowledged (I3).
   if (in_split() && !defective(Defect::kQuorumInSplit)) {
     seen.quorum_copies = std::max<std::size_t>(seen.quorum_copies, 2);
     seen.counted.clear();
   }
-  // A follower also honours the leader's number, because only the leader knows whether a change of
-  // voters demands more copies.
+  // A follower also honours the leader's number. A change of voters may demand more copies, and
+  // only the leader knows of that.
   if (!lead && news.epoch == state.accepted)
     seen.quorum_copies = std::max(seen.quorum_copies, news.quorum_copies);
   seen.isolated = votes() && !hears_majority();

@@ -1,8 +1,8 @@
 // Promises, the lease and the electorate: the code on which safety rests (../README.md).
 //
-// Invariants: every change of `state` sets `dirty_`, so the state is saved before any message that
-// depends on it is sent. At most one of `lead`, `ballot_` and a lease granted to another node
-// exists at a time. A command does nothing if it would be unsafe at that moment. Pure.
+// Invariants: every change of `state` sets `dirty_`. The state is therefore saved before any
+// dependent message is sent. Only one of these exists at a time: `lead`, `ballot_`, or a lease
+// granted to another node. A command does nothing if it would be unsafe at that moment. Pure.
 #pragma once
 
 #include <algorithm>
@@ -34,13 +34,13 @@ class Consensus : private ConsensusState {
   // same voters. The leader then moves to a later epoch.
   void on_followed(Instant now, std::uint64_t epoch);
   // Pledges this node to the leader of `epoch` (leave.h). While this node follows `epoch`, its
-  // grant never expires, so it helps to elect nobody unless the leader itself gives up the lease.
-  // An epoch of 0 ends the pledge.
+  // grant never expires. The node then helps to elect nobody, unless the leader itself gives up the
+  // lease. An epoch of 0 ends the pledge.
   void set_pledge(std::uint64_t epoch) { pledged_epoch = epoch; }
   // Reports that this node is about to stop, so that no leader hands over to it.
   void on_leaving(Instant now);
-  // Reports that this node stops now, and that no more writes will reach its Redis. The caller must
-  // save the final state.
+  // Reports that this node stops now. No more writes will reach its Redis. The caller must save the
+  // final state.
   void on_rest(Instant now);
   // If this node leads, sends `node` a Renew without waiting for the next round.
   void ask_again(Instant now, std::string_view node);
@@ -124,7 +124,7 @@ class Consensus : private ConsensusState {
   // --- the local Redis ---
 
   bool redis_seen_ = false;
-  // The run id of the Redis process that was intact until a full copy began.
+  // The value of state.intact_run_id before the current full copy began.
   std::string copying_run_id_;
   bool copied_nearby_ = false;     // the full copy comes from another replica
   Position diverged_at_;           // reported as Promise::diverged_at
@@ -188,7 +188,7 @@ class Consensus : private ConsensusState {
     }
     Promises promises = {};
     Holdings others = {};  // the data held by members without a vote
-    // Maps each voter that refused to the coordinator that it has promised, if any.
+    // The voters that refused. Each maps to the coordinator that has its promise, if any.
     std::map<std::string, std::string, std::less<>> refusers = {};
     std::map<std::string, Instant, std::less<>> ask_at = {};
     std::string winner = {};
@@ -204,8 +204,8 @@ class Consensus : private ConsensusState {
     Instant cut_off_since = kNever, claims_since = kNever;
     Instant next_claim = kLongAgo;
     Instant outbid_until = kLongAgo;  // until then, this node defers to a better Claim
-    // The split epoch whose leader the local Redis has been cleared to replicate from
-    // (may_follow_split).
+    // The last split epoch in which may_follow_split() allowed the local Redis to replicate from
+    // the leader.
     std::uint64_t joined = 0;
   } side_;
 
@@ -220,8 +220,8 @@ class Consensus : private ConsensusState {
   // Whether the sender belongs to another group with the same name (GroupState::founding).
   bool is_foreign(std::string_view from, std::uint32_t founding);
   Duration jitter(Duration most);
-  // Epochs of a later era are ignored, so that voters that an operator has given up cannot outbid
-  // the voters that replaced them (I1).
+  // Epochs of a later era are ignored. An operator may have replaced some voters, and those voters
+  // must not outbid their replacements (I1).
   bool is_beyond_era(std::uint64_t epoch) const { return in_group() && era_of(epoch) > era(); }
   void see(std::uint64_t epoch) {
     if (!is_beyond_era(epoch)) highest_ = std::max(highest_, epoch);
@@ -260,8 +260,8 @@ class Consensus : private ConsensusState {
   void watch_behind(Instant now);
   Position counted_to(std::string_view node) const;  // {} if `node` is not recorded as behind
   void note_committed();
-  // Whether another node's history conflicts with this node's. `electorate` has version 0 if that
-  // node sent none.
+  // Whether another node's history conflicts with this node's. If that node sent no electorate,
+  // `electorate` has version 0.
   bool contradicts(const Electorate& electorate, const std::vector<VersionRange>& committed) const;
   void notice_put_back(Instant now, std::string_view from, const Electorate& electorate);
 
@@ -334,7 +334,8 @@ class Consensus : private ConsensusState {
   void on_ballot_over(Instant now, std::string_view from, const BallotOver& over);
   bool adopt(const Electorate& electorate);
 
-  // --- electorate.cpp ---
+  // Enters the era of `message`, if that era is later. A result of false tells the caller to drop
+  // the message.
 
   bool copies_are_there(Instant now);
   void outrun_sidecars(Instant now);

@@ -1,4 +1,4 @@
-// The part of Consensus that other code may read. That code gets only a const reference, so nothing
+// The part of Consensus that other code may read. That code gets only a const reference. So nothing
 // outside this folder can change a promise, the lease or the electorate. Pure.
 #pragma once
 
@@ -40,13 +40,13 @@ struct LeaseTimes {
   Duration ballot = std::max(lease, kTimesFloor);
   // How long a coordinator that has a majority waits for the other voters' positions.
   Duration grace{lease.ms * 4 / 10};
-  // How long a coordinator waits for non-voters if its majority may lack a `quorum` write.
+  // How long a coordinator waits for non-voters. Applies if its majority may lack a `quorum` write.
   Duration hearing{ballot.ms * 8 / 10};
   // How long to wait for a fenced Redis to show its last offset.
   Duration fence_wait{ballot.ms * 3 / 10};
   // How long to wait for the winner's Redis to take writes.
   Duration promotion{ballot.ms * 2};
-  // How long until the promises of a voter that has lost its state are void.
+  // A voter may lose its state. Its earlier promises are void after this long.
   Duration readmission{ballot.ms * 13 / 10};
   // How long an operator's wish stays valid, and how long a failed leader is passed over.
   Duration patience{ballot.ms * 5};
@@ -56,7 +56,7 @@ struct LeaseTimes {
   Duration claims{lease.ms * 6 / 10};
 };
 
-// The leader's order that tells a replica which node to replicate from.
+// The leader's order to a replica. It names the node to replicate from.
 struct SourceOrder {
   std::uint64_t version = 0;  // counts the leader's orders; 0: no order
   std::string source = {};    // empty: the leader
@@ -88,7 +88,7 @@ struct ConsensusState {
     RoundTrip round_trip;
     Instant hastened = kLongAgo;  // when the peer was last sent an extra Renew
     bool refuses = false;
-    // The boot id of the peer's process that lost its state, and when this node learned of that.
+    // The boot id of the peer's process that lost its state, and the time when this node found out.
     std::uint64_t forgetful_boot = 0;
     Instant forgetful_since{};
     std::uint64_t readmitted = 0;  // the boot id of the process that may vote again
@@ -166,8 +166,8 @@ struct ConsensusState {
     std::uint64_t epoch = 0;  // the epoch for which this node was elected; 0: not yet
   };
 
-  // A leader that this node refuses to follow, because their histories contradict each other: one
-  // of their disks was put back in time.
+  // A leader whose history contradicts this node's. This node refuses to follow it. One of the two
+  // disks has been replaced by an older copy.
   struct PutBack {
     std::string node;
     Instant until = kLongAgo;

@@ -159,9 +159,9 @@ void Consensus::send_prepares(Instant now) {
     send(node, Probe{ballot_->epoch, ballot_->released});
 }
 
-// The members that have no vote or have lost their state, and have not reported their data yet.
-// Their data matters if the voters have lost theirs. The first ballot asks none of these members,
-// because the group has no data yet.
+// The members that have yet to report their data, among those without a vote or without their
+// state. Their data matters if the voters have lost theirs. The first ballot asks none of these
+// members, because the group has no data yet.
 std::vector<std::string> Consensus::others_to_hear(Instant now) const {
   if (ballot_->bootstrap || !ballot_->forced.empty()) return {};
   std::set<std::string> members;
@@ -247,7 +247,7 @@ void Consensus::ballot_progress(Instant now) {
   send_prepares(now);
 }
 
-// Whether `force_after` has passed, so that absent voters are given up. Every live voter must still
+// Whether `force_after` has passed. Absent voters are then given up. Every live voter must still
 // have answered this ballot.
 bool Consensus::gives_up_absent(Instant now, const Choice& choice) {
   if (choice.without_absent.empty()) {
@@ -285,7 +285,7 @@ bool Consensus::hopeless() const {
   return static_cast<std::size_t>(possible) < ballot_->electorate.majority();
 }
 
-// The lowest id among the other coordinators that voters have promised; empty if there is none.
+// The lowest id of a rival coordinator that has a voter's promise; empty if there is none.
 std::string Consensus::lowest_rival() const {
   std::string lowest;
   for (const auto& [voter, rival] : ballot_->refusers)
@@ -293,18 +293,18 @@ std::string Consensus::lowest_rival() const {
   return lowest;
 }
 
-// Whether to repeat a ballot that has a winner, because a live voter that promised a rival
-// coordinator may hold the most data. That voter can answer only in a later epoch. If the majority
-// has every `quorum` write (`whole`), one repetition is enough. A forced ballot is never repeated
-// for this reason.
+// Whether to repeat a ballot although it has a winner. A live voter may have given its promise to a
+// rival coordinator. That voter may hold the most data, but it can answer only in a later epoch. If
+// the majority has every `quorum` write (`whole`), one repetition is enough. A forced ballot is
+// never repeated for this reason.
 bool Consensus::rival_may_know(bool whole) const {
   const auto is_asked_again = [&](auto& one) { return !one.second.empty() && alive(one.first); };
   return std::ranges::any_of(ballot_->refusers, is_asked_again) && ballot_->forced.empty() &&
          lowest_rival() > settings.node && ballot_->attempt < (whole ? 1 : kAttempts);
 }
 
-// Two coordinators that begin together refuse each other. The one with the lower id tries again at
-// once in a later epoch, and the other one waits.
+// Two coordinators refuse each other if they begin together. The one with the lower id tries again
+// at once in a later epoch. The other one waits.
 void Consensus::try_again_or_yield(Instant now) {
   const bool first = !ballot_->forced.empty() || lowest_rival() > settings.node;
   if (!first || ballot_->attempt >= kAttempts) {
@@ -420,7 +420,7 @@ void Consensus::on_ballot_over(Instant now, std::string_view from, const BallotO
   if (over.epoch != state.promised || state.promised_to != from || state.accepted == over.epoch)
     return;
   why = Why::from_text(over.why);
-  // Stay quiet a little longer, so that the same coordinator can try again first if it is alive.
+  // Stay quiet a little longer. If the same coordinator is alive, it can then try again first.
   quiet_until_ = earlier_of(quiet_until_, now + times.renew + times.renew);
 }
 
@@ -431,8 +431,8 @@ bool Consensus::adopt(const Electorate& electorate) {
   const std::uint64_t own = std::max(state.promised, electorate.epoch);
   if (!in_group() && era_of(highest_) > era_of(own)) highest_ = own, followed_ = 0;
   const bool is_pod = !settings.stateful_set.empty();
-  // A removed pod whose Redis was intact counts as adopted again. The pod may have been removed,
-  // and so have lost `adopted`, before its settings named the StatefulSet.
+  // A removed pod counts as adopted again if it has an `intact_run_id`. Its removal may have
+  // cleared `adopted` at a time when its settings did not name the StatefulSet yet.
   if (is_pod && removed() && !state.intact_run_id.empty()) state.adopted = true;
   state.electorate = electorate;
   // A removed node's Redis no longer belongs to the group, since an operator may reuse it. A pod is

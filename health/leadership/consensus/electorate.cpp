@@ -38,8 +38,8 @@ std::pair<const Electorate&, const Electorate&> ConsensusState::electorates() co
   return {state.electorate, state.electorate};
 }
 
-// Like copies_for(), plus one if this node leads without a vote, as it may after an election by
-// force. The leader's own copy is then not one of the voters' copies.
+// Like copies_for(), plus one if this node leads without a vote. That can happen after an election
+// by force. The leader's own copy is then not one of the voters' copies.
 std::size_t ConsensusState::copies_beside(const Electorate& electorate) const {
   return copies_for(electorate) + (lead && !electorate.has(settings.node));
 }
@@ -50,9 +50,9 @@ std::size_t ConsensusState::quorum_copies() const {
 }
 
 // The voters whose copies count: those in both electorates. A new voter counts once a majority
-// knows of it. A leaving voter stops counting when the change begins, and the others must then get
-// every write that it has acknowledged (copies_are_there). Where one copy is enough, a new voter
-// counts at once: if the change is abandoned, no write needs that voter's copy.
+// knows of it. A leaving voter stops counting when the change begins. The others must then get all
+// of its acknowledged writes (copies_are_there). Where one copy is enough, a new voter counts at
+// once. No write then needs that voter's copy, even if the change is abandoned.
 std::vector<std::string> ConsensusState::counted() const {
   const auto& [before, next] = electorates();
   std::vector<std::string> nodes = next.voters;
@@ -102,10 +102,11 @@ bool Consensus::complete_change(Instant now) {
 }
 
 // Whether enough voters of the next electorate hold all earlier writes. From the proposal on,
-// view.quorum_copies demands as many copies as that electorate needs, and earlier `quorum` writes
-// must reach that many copies too. The voters must reach an offset that Redis reported after the
-// new view. That offset lies beyond all the earlier writes, because every node acknowledges a write
-// under the view that was in force when the node read Redis's answer (proxy/base/quorum_count.h).
+// view.quorum_copies demands that electorate's number of copies. Earlier `quorum` writes must reach
+// that many copies too. So the voters must reach an offset that Redis reported after the new view.
+// That offset lies beyond all the earlier writes, for this reason: a node reads Redis's answer to a
+// write, and acknowledges the write under the view in force at that moment
+// (proxy/base/quorum_count.h).
 bool Consensus::copies_are_there(Instant now) {
   if (!change->copied_at) {
     if (!change->told_at || redis.asked.at <= *change->told_at) return false;
@@ -123,7 +124,7 @@ bool Consensus::copies_are_there(Instant now) {
                         known.grant->offset >= *change->copied_at;
     if (answers && change->next.has(node)) ++live;
     if (copied && change->next.has(node)) ++copies;
-    // A new voter must hold every earlier write, or it could complete a majority that lacks one.
+    // A new voter must hold every earlier write. Otherwise a majority with it could lack a write.
     if (node == change->node && known.facts.member && change->next.has(node)) fit = copied;
   }
   return fit && copies >= copies_for(change->next) && live >= change->next.majority();
@@ -136,9 +137,9 @@ bool ConsensusState::has_forgotten(std::string_view node, const Peer& known,
          (known.facts.alive && is_to_vote && !state.electorate.removes(node));
 }
 
-// Lets a voter that has lost its state vote again. Before the loss, the voter may have given a
-// promise that only one coordinator knows of. So the voter waits until any ballot with that promise
-// is over, and a majority without the voter has promised a later epoch.
+// Gives a voter its vote back after it has lost its state. Before the loss, the voter may have
+// given a promise that only one coordinator knows of. So the voter waits for two things. Any ballot
+// with that promise must be over. A majority without the voter must have promised a later epoch.
 void Consensus::readmit(Instant now) {
   if (!leads_undisturbed(now)) return;
   // The longest lease, since any voter may have been the coordinator.
@@ -154,7 +155,7 @@ void Consensus::readmit(Instant now) {
     due.push_back(&known);
   }
   if (due.empty()) return;
-  // No new ballot is needed if this epoch's ballot, which excluded these voters, began late enough.
+  // This epoch's ballot excluded these voters. If it began late enough, no new ballot is needed.
   if (std::all_of(due.begin(), due.end(), [&](const Peer* known) {
         return lead->balloted >= known->forgetful_since + readmission;
       })) {
@@ -168,7 +169,7 @@ void Consensus::readmit(Instant now) {
 // --- eras ----------------------------------------------------------------------------------------
 
 // Each node of a group draws a different era, based on its place in the sorted list of nodes. The
-// list's digest is added to keep the eras apart even if the nodes know different peers.
+// nodes may know different peers, so the list's digest is added to keep the eras apart.
 std::uint64_t ConsensusState::draw_era(std::uint64_t after) const {
   std::vector<std::string> everybody{settings.node};
   for (const auto& [node, known] : peers) everybody.push_back(node);
@@ -177,9 +178,9 @@ std::uint64_t ConsensusState::draw_era(std::uint64_t after) const {
   return next_era(after, digest(everybody) + static_cast<std::uint64_t>(place));
 }
 
-// Moves to an epoch later than any that the sidecars have followed, perhaps in an earlier group,
-// because sidecars never go back to an earlier epoch. If a whole era of that group must be passed,
-// the same voters begin a new era.
+// Moves past every epoch that the sidecars have followed, perhaps in an earlier group. Sidecars
+// never go back to an earlier epoch. If a whole era of that group must be passed, the same voters
+// begin a new era.
 void Consensus::outrun_sidecars(Instant now) {
   const std::string_view reason =
       "sidecars have followed a later epoch, of a cluster before this one";
@@ -190,7 +191,7 @@ void Consensus::outrun_sidecars(Instant now) {
   enter_era(now, same);
 }
 
-// Messages of earlier eras are dropped from here on. A current grant must still expire first, so
+// Messages of earlier eras are dropped from here on. A current grant must still expire first. So
 // two eras with the same voters follow each other like any two epochs.
 void Consensus::enter_era(Instant now, const Electorate& electorate) {
   end_lead(now, "an operator has given up the voters");
@@ -209,9 +210,9 @@ void Consensus::enter_era(Instant now, const Electorate& electorate) {
   event("voters_replaced", "the voters are " + listed(electorate.voters));
 }
 
-// An electorate's era is derived from its version, not from its epoch. The epoch is unreliable: an
-// older release continues from any epoch that it hears of, but never from another electorate's
-// version.
+// An electorate's era is derived from its version, not from its epoch. The epoch is unreliable,
+// because an older release continues from any epoch that it hears of. Such a release never
+// continues from another electorate's version.
 bool Consensus::meets_era(Instant now, std::string_view from, const GroupMessage& message) {
   if (!in_group()) return true;
   const auto check = [&](const auto& got) {
@@ -229,8 +230,8 @@ bool Consensus::meets_era(Instant now, std::string_view from, const GroupMessage
   return std::visit(check, message);
 }
 
-// Announces this era to each node that gossip shows in an earlier era: survivors, and lost voters
-// that return.
+// Announces this era to the nodes that gossip shows in an earlier era. These are survivors and
+// returning lost voters.
 void Consensus::era_progress(Instant now) {
   const std::uint64_t own = era_of(state.electorate.version);
   if (own == 0 || now < next_era_news_) return;

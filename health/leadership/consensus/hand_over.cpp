@@ -1,8 +1,8 @@
 // A leader gives up its lease on purpose. A planned hand-over has three stages, and then a ballot:
 //
-//   draining: new writes are held, and the writes in flight end
-//   standing: Redis is fenced, and the successor catches up with its offset
-//   demoting: Redis becomes a replica, so that its offset stops; the successor catches up again
+//   Stage::kDraining: new writes are held, and the writes in flight end
+//   Stage::kStanding: Redis is fenced, and the successor catches up with its offset
+//   Stage::kDemoting: Redis becomes a replica, so its offset stops; the successor catches up again
 #include <algorithm>
 
 #include "health/leadership/consensus/consensus.h"
@@ -56,11 +56,11 @@ void Consensus::hand_over_progress(Instant now) {
   const bool standing = redis.done == OrderKind::kStand && redis.done_epoch == lead->epoch;
   if (plan.stage == Stage::kStanding && standing) plan.target = redis.offset;
   const bool needs_nothing = plan.restores && (standing || !redis.master);
-  // Only standing requires an answer to a Renew sent during the stage. Demoting needs another round
-  // trip only if the offset has grown since that answer.
+  // Only Stage::kStanding requires an answer to a Renew sent during the stage. Stage::kDemoting
+  // needs another round trip only if the offset has grown since that answer.
   const bool fresh = plan.stage == Stage::kDemoting || successor.heard >= plan.stage_since;
-  // Raise the target to the final offset. Redis may have sent a ping after the target was read, and
-  // a ping moves the offset.
+  // Raise the target to the final offset. Redis may have sent a ping after the target was read. A
+  // ping moves the offset.
   if (plan.stage == Stage::kDemoting && !redis.master)
     plan.target = std::max(plan.target, redis.offset);
   const bool caught_up = defective(Defect::kHandOverWithoutTarget) || needs_nothing ||

@@ -17,9 +17,9 @@ constexpr std::size_t kBootsLeftMost = 8;
 
 void Consensus::start_leading(Instant now, std::uint64_t epoch, std::string run_id, bool by_hand) {
   if (state.accepted != epoch || state.leader != settings.node) accept(epoch, settings.node);
-  // The leader stamps the electorate with its epoch, which overrules an older leader's unfinished
-  // change. A voter needs the electorate in order to grant, so a majority has the stamp by the time
-  // of the first lease.
+  // The leader stamps the electorate with its epoch. The stamp overrules an older leader's
+  // unfinished change. A voter cannot grant without the electorate. So a majority has the stamp by
+  // the time of the first lease.
   if (state.electorate.epoch != epoch && !in_split()) {
     state.electorate.epoch = epoch;
     ++state.electorate.version;
@@ -72,8 +72,8 @@ void Consensus::lead_progress(Instant now) {
   const bool done = redis.done == OrderKind::kLead && redis.done_epoch == lead->epoch;
   if (!lead->ready && lead->claimed && done) become_ready(now);
   if (!lead) return;
-  // A leader whose promotion fails lets another member try. The exception is the only Redis with
-  // data: no other can replace it, and its promotion may have to wait for a snapshot.
+  // If its promotion fails, a leader lets another member try. The exception is the only Redis with
+  // data. No other Redis can replace it, and its promotion may have to wait for a snapshot.
   const bool late = now >= lead->promote_by && (state.adopted || !redis.spared || redis.empty);
   if (!lead->ready && (late || !redis.trouble.empty())) {
     reluctant_until_ = now + times.patience;
@@ -82,13 +82,13 @@ void Consensus::lead_progress(Instant now) {
   if (now < may_re_elect_at()) return;
   if (lead->refused_since != kNever && now >= lead->refused_since + times.fence_wait)
     return re_elect(now, "a voter has voted in a later epoch");
-  // Begin a new era only after a majority has saved the present electorate, because a new era
-  // overrules every other electorate.
+  // Begin a new era only after a majority has saved the present electorate. A new era overrules
+  // every other electorate.
   const bool may_outrun = followed_ != era_end(followed_) || (committed() && !in_split());
   if (followed_ > lead->epoch && may_outrun && lead->ready) outrun_sidecars(now);
 }
 
-// Why the Redis that won the election cannot be the primary any more; empty if it can.
+// Why the elected Redis cannot be the primary any more; empty if it can.
 std::string Consensus::redis_lost() const {
   if (!lead->claimed) {
     const bool another = ready_redis() && redis.run_id != lead->run_id;
@@ -137,15 +137,15 @@ void Consensus::hold_or_lose(Instant now) {
   }
   if (leased && !in_split() && state.founding == 0 && state.electorate.version == 1) {
     store(state.founding, std::max(1U, static_cast<std::uint32_t>(boot_ ^ (boot_ >> 32U))));
-    lead->next_round = now;  // tells the others the founding number
+    lead->next_round = now;  // tells the others GroupState::founding
   }
   if (leased) return;
   const auto willing = std::ranges::count_if(
       state.electorate.voters, [&](const std::string& voter) { return !known_of(voter).refuses; });
   if (std::cmp_less(willing, state.electorate.majority()))
     end_lead(now, "a majority has gone on to a later epoch");
-  // Stop asking for the lease. Otherwise voters whose answers are lost would keep renewing their
-  // grants, and would never elect another leader.
+  // Stop asking for the lease. The voters' answers may be getting lost. Further requests would keep
+  // renewing their grants, and they would never elect another leader.
   else if (now >= gives_up_at())
     end_lead(now, "no majority of the voters has answered for long");
 }
@@ -189,8 +189,8 @@ void Consensus::send_rounds(Instant now) {
     receivers.erase(settings.node);
     for (const std::string& node : receivers) send_renew(now, node);
   } else if (now >= lead->next_again) {
-    // Repeat the Renew to voters that have not granted, until this round has renewed the lease.
-    // During a change of voters keep repeating, since the lease may soon need distant voters'
+    // Until this round has renewed the lease, repeat the Renew to the voters without a grant.
+    // During a change of voters, keep repeating even then. The lease may soon need distant voters'
     // grants.
     lead->next_again = kNever;
     if (lead->lease_until >= lead->round + lead->pace.lease && !change) return;
@@ -325,8 +325,8 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
     const bool was = renew.electorate.has(settings.node) || renew.electorate.removes(settings.node);
     state.forgetful = state.promised == 0 && was && !defective(Defect::kAmnesiacVotes);
     // A voter's Redis belongs to the group: the voter agreed in the first ballot, or was a member
-    // before. The exception is an unfenced Redis, which may have got writes since it was reported
-    // empty.
+    // before. The exception is an unfenced Redis. It was reported empty, but may have got writes
+    // since.
     const bool agreed =
         pending_ && pending_->answer && (!pending_->answer->empty || pending_->prepare.forced);
     const bool open = settings.has_redis && state.promised != 0 && (!redis_seen_ || redis.spared);
@@ -382,8 +382,8 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
 
 // Takes the leader's order on which node to replicate from. Datagrams can be reordered, so an older
 // order from the same leader process is ignored. Orders from a replaced leader process are ignored
-// too, but only as long as a datagram may be in flight: the process that seemed to replace it may
-// itself be an old one whose datagram came late.
+// too, but only as long as a datagram may be in flight. The limit is needed because a late datagram
+// can make an old process look like the replacement.
 void Consensus::take_source(Instant now, const Renew& renew) {
   if (renew.boot == news.source_boot) {
     if (renew.source_version <= news.source_version) return;
@@ -433,7 +433,7 @@ void Consensus::on_grant(Instant now, std::string_view from, const Grant& grant)
     known->forgetful_boot = grant.boot;
     known->forgetful_since = now;
   }
-  // Send the next Renew early, because a replica needs two Renews after its sync to become intact.
+  // Send the next Renew early. After its sync, a replica needs two Renews before intact() holds.
   if (grant.in_sync && !grant.intact && !in_split() && now >= known->hastened + times.again) {
     known->hastened = now;
     send_renew(now, from);
@@ -445,8 +445,8 @@ void Consensus::on_grant(Instant now, std::string_view from, const Grant& grant)
 void Consensus::on_refuse(Instant now, std::string_view from, const Refuse& refuse) {
   see(refuse.promised);
   if (!lead || refuse.epoch != lead->epoch) return;
-  // A refusal by a member without a vote also triggers a new election. That member could otherwise
-  // never follow this leader, nor learn that it was taken out.
+  // A refusal by a member without a vote also triggers a new election. Otherwise that member could
+  // never follow this leader, nor learn of its own removal.
   Peer* known = peer(from);
   if (!known || (!state.electorate.has(from) && !known->facts.member && !known->facts.wants_vote))
     return;
@@ -455,7 +455,7 @@ void Consensus::on_refuse(Instant now, std::string_view from, const Refuse& refu
 }
 
 // The leader itself holds the ballot for a new epoch. This is the fastest way, since the leader can
-// give up its lease, while any other node would have to wait for the lease to run out.
+// give up its lease. Any other node would have to wait for the lease to run out.
 void Consensus::re_elect(Instant now, std::string_view reason) {
   last_re_election_ = now;
   event("re_election", std::string(reason));

@@ -1,5 +1,5 @@
-// What a node remembers of the others (MembersState), so that a later election waits only for the
-// members that may hold needed writes.
+// What a node remembers of the others (MembersState). With this record, a later election waits only
+// for the members that may hold needed writes.
 #include <algorithm>
 
 #include "conf/limits.h"
@@ -26,8 +26,8 @@ void Consensus::memory_progress(Instant now) {
   }
   if (!leading(now) || in_split()) return;
   if (lead->ready) watch_behind(now);
-  // A new leader waits one round before it records the committed electorate, so that a failover
-  // does not wait for this save.
+  // A new leader waits one round before it records the committed electorate. This keeps the save
+  // from delaying a failover.
   const bool settled = state.electorate.voters.size() == 1 || now >= lead->since + times.renew;
   if (settled && committed()) note_committed();
 }
@@ -53,8 +53,8 @@ void Consensus::forget(const std::function<bool(const std::string&)>& is_gone) {
 // --- voters that are behind ----------------------------------------------------------------------
 
 // Records the voters that are behind. The leader first stops counting such a voter's copies. It
-// then records its own offset, which lies beyond every write for which the voter was counted. That
-// record is erased from the disk before the view counts the voter again (I3).
+// then records its own offset. The voter was counted for no write beyond that offset. The record is
+// erased from the disk before the view counts the voter again (I3).
 void Consensus::watch_behind(Instant now) {
   std::vector<Behind>& behind = state.members.behind;
   dirty_ |= std::erase_if(behind, [&](auto& one) { return !state.electorate.has(one.node); }) > 0;
@@ -98,8 +98,8 @@ void Consensus::note_committed() {
   dirty_ = true;
 }
 
-// A legitimate leader builds on every electorate that a majority has saved. A leader that does not
-// was elected by voters with outdated disks, and following it would erase later writes (I5).
+// A legitimate leader builds on every electorate that a majority has saved. Any other leader was
+// elected by voters with outdated disks. Following it would erase later writes (I5).
 bool Consensus::contradicts(const Electorate& electorate,
                             const std::vector<VersionRange>& committed) const {
   if (defective(Defect::kAnyLeaderFollowed)) return false;
@@ -112,9 +112,9 @@ bool Consensus::contradicts(const Electorate& electorate,
   });
 }
 
-// Detects that this node's disk was put back to the time when the node was the only voter. No other
-// node can add voters to a sole voter, so hearing of unknown voters proves that the disk is
-// outdated. The node then continues as a voter that has lost its state.
+// Detects that this node's disk is an old copy, from its time as the only voter. No other node can
+// add voters to a sole voter. So news of unknown voters proves that the disk is outdated. The node
+// then continues as a voter that has lost its state.
 void Consensus::notice_put_back(Instant now, std::string_view from, const Electorate& electorate) {
   std::vector<VersionRange>& own = state.members.committed;
   if (own.size() != 1 || electorate.version < own.front().first || !is_self(state.leader)) return;

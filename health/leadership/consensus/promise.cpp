@@ -21,24 +21,25 @@ bool Consensus::has_mark() const {
   return redis.aof_mark && in_group() && restarted() && !state.restoring;
 }
 
-// Whether Redis may hold data of the group at an unknown position: Redis is silent, is taking a
-// copy, or has restarted from a file without a replication id. A Redis that is `loading` but not
-// `copying` has dropped its data for a copy that broke off.
+// Whether Redis may hold data of the group at an unknown position. That is so if Redis is silent,
+// is taking a copy, or has restarted from a file without a replication id. If Redis is `loading`
+// but not `copying`, a copy has broken off and the old data is gone.
 bool Consensus::holds_unplaced() const {
   if (!settings.has_redis || !state.adopted) return false;
   if (!redis.alive || redis.copying) return true;
   return !redis.loading && !redis.empty && !own_position() && !state.restoring;
 }
 
-// Whether Redis is still the process that was last known to hold every write that it acknowledged.
+// Whether Redis still runs as the process in state.intact_run_id. That is the last process known to
+// hold all of its acknowledged writes.
 bool Consensus::intact() const {
   return ready_redis() && !redis.run_id.empty() && redis.run_id == state.intact_run_id &&
          own_position();
 }
 
-// Whether Redis's data comes from its disk alone. Such a Redis either is still parked
-// (health/redis/parked.h), or still has the replication id that it generated at its start, even if
-// it was told to follow.
+// Whether Redis's data comes from its disk alone. Such a Redis may still be parked
+// (health/redis/parked.h). Otherwise it still has the replication id from its own start. This can
+// be so even after an order to follow.
 bool Consensus::restarted() const {
   return ready_redis() && redis.run_id != state.intact_run_id &&
          (epoch_of(history(), redis.replid) == 0 || redis.primary == kParkedPrimary);
@@ -50,9 +51,10 @@ void Consensus::watch_intactness() {
   else if (diverged_at_ == Position{})
     diverged_at_ = own_position().value_or(kNoLimit);
   if (!settings.has_redis || lead) return;
-  // A full copy destroys the old data before it is complete, so Redis is not intact meanwhile. A
-  // complete copy from the leader has every acknowledged write, so Redis is intact again if azimuth
-  // has watched the whole copy without a restart. A copy from another replica may be behind.
+  // A full copy destroys the old data before it is complete, so intact() is false meanwhile. A
+  // complete copy from the leader has every acknowledged write. It makes intact() true again, if
+  // azimuth has watched the whole copy without a restart. A copy from another replica may be
+  // behind.
   if (redis.alive && redis.loading && !carried_source().source.empty()) copied_nearby_ = true;
   if (redis.alive && redis.loading && !state.intact_run_id.empty()) {
     copying_run_id_ = std::exchange(state.intact_run_id, {});
@@ -64,11 +66,11 @@ void Consensus::watch_intactness() {
   }
   if (ready_redis()) copied_nearby_ = false;
   if (!in_sync()) news.since_sync = 0;
-  // Redis becomes intact when it reaches the offset in the second Renew after its sync. That Renew
-  // was certainly sent after the sync, so its offset covers every write that the former Redis
-  // process had acknowledged.
+  // intact() becomes true when Redis reaches the offset in the second Renew after its sync. That
+  // Renew was certainly sent after the sync. So its offset covers every write acknowledged by the
+  // former Redis process.
   if (!in_sync() || news.since_sync < 2 || redis.offset < news.whole_at) return;
-  // Redis does not become intact during a split, whose leader may itself lack those writes.
+  // intact() does not become true during a split. The split's leader may itself lack those writes.
   if (!in_split()) store(state.intact_run_id, redis.run_id);
 }
 
@@ -76,7 +78,7 @@ void Consensus::watch_intactness() {
 bool Consensus::may_adopt() {
   if (state.adopted) return true;
   if (!ready_redis()) return false;
-  // Adopt an empty Redis only once it is fenced, since until then it may get a write at any moment.
+  // Adopt an empty Redis only once it is fenced. Until then it may get a write at any moment.
   if (redis.empty && !own_position() && !redis.fenced && redis.trouble.empty()) return false;
   // Writes under Redis's own replication id are foreign, even if its earlier data is the group's.
   const bool wrote_since = epoch_of(history(), redis.replid) == 0 &&
@@ -90,9 +92,9 @@ bool Consensus::may_adopt() {
   return true;
 }
 
-// Whether Redis may stay unfenced, because no other Redis can become the primary of its data (I13).
-// That holds if the group has not adopted the data yet, or if this node led last and is the only
-// voter.
+// Whether Redis may stay unfenced. It may if no other Redis can become the primary of its data
+// (I13). There are two such cases. Either the group has not adopted the data yet, or this node led
+// last and is the only voter.
 bool Consensus::spares_redis() const {
   if (removed()) return false;
   const bool is_to_follow = redis.empty && !state.leader.empty() && !is_self(state.leader);
@@ -158,9 +160,8 @@ ProbeReply Consensus::reply_to(Instant now, std::string_view from, const Probe& 
   reply.accepted = state.accepted;
   reply.promised = state.promised;
   Duration wait = std::max(busy(now, from, probe.released), quiet_until_ - now);
-  // A node outside any group is not reported as forgetful if it remembers a promise. It has only
-  // heard of no leader yet: the first ballot's winner may be the only node that knows that the
-  // group exists.
+  // A node outside any group is not reported as `forgetful` if it remembers a promise. It has
+  // merely heard of no leader yet. So far, only the first ballot's winner may know of the group.
   reply.forgetful = state.forgetful || (!in_group() && state.promised == 0);
   if (reply.forgetful) wait = times.lease;
   reply.founding = state.founding;
@@ -192,8 +193,8 @@ std::optional<Reject> Consensus::objection(Instant now, std::string_view from,
       return reject(RejectReason::kNotReady, times.again);
   } else if (!in_group()) {
     // Accept the Prepare if this node may merely have missed the first ballot's result. That ballot
-    // needs all voters, so any winner had this node's promise. An electorate from a later epoch
-    // than that promise shows instead that the group has moved on, and that this node lost later
+    // needs all voters, so any winner had this node's promise. But the electorate may be from a
+    // later epoch than that promise. Then the group has moved on, and this node has lost later
     // promises with its disk.
     const bool first = state.promised > 0 && prepare.electorate.epoch <= state.promised;
     if (!first && !prepare.forced) return reject(RejectReason::kForgetful);
@@ -205,8 +206,8 @@ std::optional<Reject> Consensus::objection(Instant now, std::string_view from,
        !defective(Defect::kPromiseToAnyone)))
     return reject(RejectReason::kPromised);
   if (prepare.epoch == state.promised) return std::nullopt;  // asked again
-  // A forced ballot also takes the promise of a voter that has lost its state, but only after any
-  // lease that the voter granted before its restart has run out.
+  // A forced ballot also takes the promise of a voter that has lost its state. That voter may have
+  // granted a lease before its restart, and the lease must run out first.
   const bool forgot = !prepare.bootstrap && (!in_group() || state.forgetful);
   if (forgot && now < started_ + times.grant)
     return reject(RejectReason::kWaiting, started_ + times.grant - now);
@@ -265,7 +266,7 @@ void Consensus::answer_pending(Instant now) {
   const bool shown = !settings.has_redis || (ready_redis() && stands);
   const bool may_show = settings.has_redis && (ready_redis() || !redis_seen_);
   if (pending_->answer) {
-    // Send a second answer if Redis reports its offset late, as it may under load. That answer
+    // Under load, Redis may report its offset late. Send a second answer in that case. That answer
     // counts while the ballot is open. It must describe the same Redis process as the first answer,
     // because that process may already have won.
     if (!shown || (pending_->answer->alive && redis.run_id != pending_->run_id)) return;

@@ -90,8 +90,8 @@ void Consensus::lead_split(Instant now) {
 
 void Consensus::on_split_renew(Instant now, std::string_view from, const Renew& renew) {
   if (!is_cut_off(now)) return;
-  // When two split leaders meet, the later epoch wins. Ignore the earlier one without a Refuse,
-  // which would make the sender raise its epoch.
+  // When two split leaders meet, the later epoch wins. Ignore the earlier one, and send no Refuse.
+  // A Refuse would make the sender raise its epoch.
   if (renew.epoch < state.promised && (lead || follows(now))) return;
   // If this node already has two fork tables, accept a third only once Redis is ready. Redis's
   // position shows which of the two earlier tables to keep.
@@ -165,7 +165,7 @@ void Consensus::add_fork(std::vector<Fork> forks, const std::optional<Position>&
 // A Redis that is in sync holds its leader's history and nothing else.
 void Consensus::note_rejoined() {
   if (lead || !in_sync()) return;
-  // Keep the old fork table while the AOF belongs to it, which is until the AOF has been rewritten.
+  // Keep the old fork table until the AOF has been rewritten. Until then the AOF belongs to it.
   if (redis.aof_mark && epoch_of(state.forks, redis.aof_mark->replid) == 0 &&
       epoch_of(state.split.kept, redis.aof_mark->replid) != 0)
     return;

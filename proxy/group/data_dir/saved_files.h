@@ -49,8 +49,8 @@ inline constexpr SavedFile kLeaveState{
     "leave.state", 2 * kMiB,
     "This node cannot tell whether its cluster was dissolved. If it was not, remove the file"};
 
-// The files that are removed before a node of a dissolved cluster may join a new one. kLeaveState
-// comes last, so that after an interrupted start, the next start removes the remaining files.
+// A node of a dissolved cluster removes these files before it may join a new one. kLeaveState comes
+// last. If a start is interrupted, the next start therefore removes the remaining files.
 inline constexpr std::array kOfCluster{kState,      kMembers,     kConfig,     kAofMark,
                                        kAofReached, kAofSize,     kDivergence, kReign,
                                        kPast,       kSourceUsers, kLeaveState};

@@ -2,10 +2,10 @@
 // the other files of saved_files.h.
 //
 // Invariants: save() succeeds only after fsync of both the file and the directory. The file always
-// holds one whole state, the old or the new. If the file is damaged or belongs to another node, the
-// node does not start, since it might vote twice. A lock keeps other processes out of the data_dir.
-// Saving blocks, because no message may be sent before the state is on disk, and elections are
-// rare. Owned by one thread.
+// holds one whole state, the old or the new. The node does not start if the file is damaged or
+// belongs to another node. Otherwise it might vote twice. A lock keeps other processes out of the
+// data_dir. Saving blocks, because no message may be sent before the state is on disk. Elections
+// are rare, so this is acceptable. Owned by one thread.
 #pragma once
 
 #include <memory>

@@ -1,6 +1,6 @@
-// What Group does during and after `azimuth leave` (leave_driver.h). A node that has left keeps the
-// last epoch and primary permanently, so its clients keep their connections. Only gossip continues,
-// so that the nodes can still find the primary's node.
+// What Group does during and after `azimuth leave` (leave_driver.h). After leaving, a node keeps
+// the last epoch and primary permanently. Its clients therefore keep their connections. Only gossip
+// continues, so that the nodes can still find the primary's node.
 #include <utility>
 
 #include "conf/defects.h"

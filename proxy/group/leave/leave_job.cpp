@@ -269,9 +269,9 @@ FoundSettings::FoundSettings(const StateFile& file, KeyChange& keys)
     values_[kSecretSetting] = std::move(*secret);
     if (keys.in_force()->accepted.size() > 1) reseal();
   } else {
-    // The password cannot be decrypted, because the key was replaced while the node was stopped.
-    // Forget masteruser too, so that both are read from Redis again: an orderly stop has put the
-    // original login back there.
+    // The password cannot be decrypted: the key was replaced while the node was stopped. Forget
+    // masteruser too, so that both are read from Redis again. An orderly stop has put the original
+    // login back there.
     values_.erase("masteruser");
   }
 }

@@ -89,7 +89,7 @@ std::string Group::why_not_pursued(const Wish& wish) const {
   if (wish.gives_up_voters() && is_sidecar()) {
     return "this node is a sidecar: ask a member that has survived";
   }
-  // Refuse a wish about regions here if the primary runs an older release, which would not answer.
+  // Refuse a wish about regions here if the primary runs an older release. It would not answer.
   const NodeRecord* const primary = gossip_.find(published_.leader);
   if (!wish.is_about_region() || primary == nullptr || primary->knows_regions) return {};
   return "the primary " + primary->id + " runs an older azimuth: upgrade all members first";
@@ -113,8 +113,8 @@ void Group::pursue(Wish wish, Operations::Answer answer, std::optional<Duration>
   turns_.run();
 }
 
-// A sidecar takes no part in leadership, so it forwards the wish to the leader or, if there is
-// none, to any live voter.
+// A sidecar takes no part in leadership, so it forwards the wish to the leader. If there is no
+// leader, the wish goes to any live voter.
 std::string Group::send_wish(const Wish& wish) {
   if (!has_say()) return participation_.why_no_say();
   if (!is_sidecar()) {
@@ -130,8 +130,9 @@ std::string Group::send_wish(const Wish& wish) {
   return {};
 }
 
-// Resolves a zone or a region to the target of a switchover: the primary if it is in that place,
-// else the best member in that place. A node's name, or an unknown name, is returned unchanged.
+// Resolves a zone or a region to the target of a switchover. The target is the primary if it is in
+// that place. Otherwise it is the best member there. A node's name, or an unknown name, is returned
+// unchanged.
 std::string Group::member_at(const std::string& place) const {
   std::vector<const NodeRecord*> nodes = gossip_.nodes();
   nodes.push_back(&gossip_.self());
@@ -210,8 +211,8 @@ RestoreProgress Group::restore_progress() const {
   if (defective(Defect::kRestoreNotCounted) && progress.stage > RestoreProgress::Stage::kAsking &&
       progress.stage != RestoreProgress::Stage::kFailed && !leading())
     return {.stage = RestoreProgress::Stage::kDone, .durable = true};
-  // Fail the restore if this node has no say, because GroupState::restoring may then be unsaved.
-  // That flag must be on disk before Redis is given the backup file.
+  // GroupState::restoring must be on disk before Redis is given the backup file. While has_say() is
+  // false, that flag may be unsaved. So fail the restore in that case.
   if (progress.stage != RestoreProgress::Stage::kFenced || has_say()) return progress;
   return {RestoreProgress::Stage::kFailed, participation_.why_no_say()};
 }

@@ -3,7 +3,7 @@
 // queues behind a long survey. The owner decides when to connect and how long to wait.
 //
 // Invariants: the client never blocks; replies are bounded, and come in order. on_lost comes once
-// for each attempt or connection that fails, perhaps from within connect() or dial(), and never
+// for each failed attempt or connection. It may come from within connect() or dial(), but never
 // after close(). A hook may call close(), but not destroy this object. Owned by its loop's thread.
 #pragma once
 
@@ -79,7 +79,7 @@ class RedisClient {
   bool has_login() const { return !login_.empty(); }
   // Repeats the login. Requires that no reply to a send() is outstanding.
   void log_in();
-  // Sends the commands in one write, spelled so that they can be recognized as azimuth's own
+  // Sends the commands in one write. Their spelling marks them as azimuth's own
   // (session/own_command.h). Without a connection nothing is sent.
   void send(const Commands& commands);
   void send_bytes(std::string_view requests) { socket_.send(requests); }

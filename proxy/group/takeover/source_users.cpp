@@ -55,7 +55,7 @@ void SourceUsers::copy(const UserRules& users) {
 
 std::vector<std::string> SourceUsers::questions() {
   std::vector all{question_of({"INFO", "server"})};
-  // Once the cluster exists, forget unwanted users instead of deleting them from Redis, because the
+  // Once the cluster exists, forget unwanted users instead of deleting them from Redis. The
   // cluster's record of users manages them from then on.
   std::erase_if(copied_,
                 [this](auto& user) { return epoch_ != 0 && !wanted_.contains(user.first); });
@@ -121,8 +121,8 @@ void SourceUsers::on_round(Instant now, const GroupView& view) {
   }
   try_at_ = now + pause_;
   pause_ = std::min(pause_ + pause_, kRecordPauseMax);
-  // Stop owing the users that the record lists. The record also lists deleted users, so a user that
-  // an operator has deleted does not return.
+  // Remove from `owed_` the users that the record lists. The record also lists deleted users. So a
+  // user does not return after an operator has deleted it.
   UserRules left = owed_;
   std::erase_if(left, [&](const auto& user) {
     return config_.record().find({config::Kind::kUser, user.first}) != nullptr;
@@ -130,8 +130,8 @@ void SourceUsers::on_round(Instant now, const GroupView& view) {
   owe(left);
   if (!view.leading || !owes()) return;
   if (defective(Defect::kSourceUsersDropped) && epoch_ > 1) return;
-  // Copy the users once more before record() runs, because the record takes each user from the
-  // primary's Redis, which loses its users when it restarts.
+  // Copy the users once more before record() runs. The record takes each user from the primary's
+  // Redis, and that Redis loses its users in a restart.
   recording_ = true;
   copy(owed_);
 }

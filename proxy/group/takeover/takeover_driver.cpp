@@ -274,7 +274,7 @@ TakeoverDriver::Hindrance TakeoverDriver::why_not_following(Instant now) const {
 }
 
 // Checks the conditions for the first ballot, as in health/leadership/founding.cpp. Also checks
-// that the ballot would leave out no member that forwards to the source.
+// that the ballot would include every member that forwards to the source.
 std::string TakeoverDriver::why_no_ballot() const {
   std::vector<std::string> away, left;
   const std::size_t expected = gossip_.self().bootstrap_expect;
@@ -406,8 +406,8 @@ void TakeoverDriver::on_end(std::uint64_t attempt, const ParsedReply& clients, b
   takeover_.on_end(attempt, source.replid, static_cast<std::uint64_t>(source.offset));
 }
 
-// The source is fenced only once the cluster serves, so a failed takeover leaves the source as it
-// was. Each member sends the fence, and resends it after a restart until it has saved `over`.
+// The source is fenced only once the cluster serves. A failed takeover therefore leaves the source
+// unchanged. Each member sends the fence, and resends it after a restart until it has saved `over`.
 void TakeoverDriver::finish(Instant now, const GroupView& view) {
   const TakeoverTerms& terms = takeover_.own().terms;
   const bool took_part = takeover_.committed();

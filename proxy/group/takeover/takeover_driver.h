@@ -33,19 +33,20 @@ namespace azimuth {
 //
 //   ADDRESS MEMBERS [committed [force] [without-source] [keep-source]]
 //
-// Once the cluster has been founded, the line is the single word "over".
+// Once the cluster has been created, the line is the single word "over".
 struct SourceMark {
   std::string address = {};   // the source being copied; empty if none
   std::uint32_t members = 0;  // bootstrap_expect at the time of the copying
-  // Set once the member has agreed to a takeover, after which it may have voted.
+  // Set once the member has agreed to a takeover. From then on it may have voted.
   std::optional<TakeoverTerms> committed = {};
-  bool over = false;  // the cluster has been founded
+  bool over = false;  // the cluster has been created
 
   friend bool operator==(const SourceMark&, const SourceMark&) = default;
 };
 
-// The bootstrap_expect in force. If the setting becomes 0, a member that has begun to copy keeps
-// its saved value. So 0 prevents founding a cluster only on a member that has lost its data_dir.
+// The bootstrap_expect in force. Once a member has begun to copy, it keeps its saved value even if
+// the setting becomes 0. So 0 stops a member from creating a cluster only if it has lost its
+// data_dir.
 std::uint32_t founding_members(const Settings& settings, const StateFile& file);
 
 class TakeoverDriver {
@@ -71,8 +72,8 @@ class TakeoverDriver {
   // Call from the group's timer, outside a round.
   void on_tick();
   Instant next_wakeup() const;
-  // Starts a takeover, or returns why none can begin. After a start, returns an empty string, and
-  // calls `reply` when the cluster has a primary or the attempt has failed.
+  // Starts a takeover, or returns why none can begin. After a start, returns an empty string.
+  // `reply` is then called when the cluster has a primary or the attempt has failed.
   std::string take_over(Instant now, const TakeoverTerms& terms, Reply reply);
 
   // This member must have no part in a first ballot yet: not before its commit is on the disk.
