@@ -136,7 +136,8 @@ if(build MATCHES "release|dev")
   target_link_libraries(sim PRIVATE azimuth_proxy)
   # The product's calls of F go to the simulator's __wrap_F, or to its own F (sim/stand_ins.cpp).
   target_link_options(sim PRIVATE LINKER:--allow-multiple-definition)
-  set(wrappers sim/os/system_calls.cpp sim/os/file_calls.cpp sim/os/thread.cpp sim/simulation.cpp sim/stand_ins.cpp)
+  set(wrappers sim/os/system_calls.cpp sim/os/file_calls.cpp sim/os/thread.cpp sim/simulation.cpp sim/stand_ins.cpp
+               sim/traffic/memory_watch.cpp)
   set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${wrappers})
   foreach(source ${wrappers})
     file(READ ${source} text)

@@ -1,9 +1,9 @@
 // Which members could take over from this primary, and how they rank.
 //
 // The other nodes may hear a member by UDP but fail to reach it by TCP. That member could lead, but
-// the others could neither write to it nor replicate from it. Every rule about reachability
-// therefore compares two members by how many nodes cannot reach them. If a node reaches nobody,
-// this comparison favours no member. It also keeps the primary's moves from forming a cycle.
+// the others could neither write to it nor replicate from it. So each rule about reachability
+// counts the nodes that cannot reach a member, and compares two members' counts. A node that
+// reaches nobody raises both counts. Comparing counts also keeps moves from forming a cycle.
 #include <algorithm>
 #include <tuple>
 #include <utility>

@@ -300,7 +300,8 @@ def it_takes_both_logins_and_the_nodes_can_form_a_cluster_again(stage: Stage) ->
 
 @only_azimuth
 def the_former_login_outlives_a_change_of_the_cluster_key(stage: Stage) -> None:
-    with Cluster(stage, members=1, start=False, redis=("--requirepass", "sesame", "--masterauth", "earlier")) as cluster:
+    login = ("--requirepass", "sesame", "--masterauth", "earlier")
+    with Cluster(stage, members=1, start=False, redis=login) as cluster:
         node = cluster.nodes[0]
         node.redis_text = 'password = "sesame"'
         give_key(node, "1" * 64)

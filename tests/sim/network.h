@@ -42,6 +42,9 @@ class Network {
     muted_.clear();
     for (auto& row : cut_) row.assign(row.size(), false);
   }
+  bool is_far(std::size_t from, std::size_t to) const {
+    return from < regions.size() && to < regions.size() && regions[from] != regions[to];
+  }
   bool open(std::size_t from, std::size_t to) const { return !cut_[from][to]; }
   Time delay() { return weather.delay + random_.mostly_little(0, weather.jitter); }
   // Over TCP, which sends a lost packet again and doubles its wait with each loss in a row. The
@@ -78,9 +81,6 @@ class Network {
   }
   bool loses_afar(std::size_t from, std::size_t to) {
     return is_far(from, to) && weather.far_loss > 0 && random_.chance(weather.far_loss);
-  }
-  bool is_far(std::size_t from, std::size_t to) const {
-    return from < regions.size() && to < regions.size() && regions[from] != regions[to];
   }
 
   Scheduler& scheduler_;

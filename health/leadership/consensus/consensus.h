@@ -334,9 +334,6 @@ class Consensus : private ConsensusState {
   void on_ballot_over(Instant now, std::string_view from, const BallotOver& over);
   bool adopt(const Electorate& electorate);
 
-  // Enters the era of `message`, if that era is later. A result of false tells the caller to drop
-  // the message.
-
   bool copies_are_there(Instant now);
   void outrun_sidecars(Instant now);
   // Enters the era of `message`, if that era is later. Returns false if the caller must drop the

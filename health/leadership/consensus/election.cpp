@@ -159,9 +159,9 @@ void Consensus::send_prepares(Instant now) {
     send(node, Probe{ballot_->epoch, ballot_->released});
 }
 
-// The members that have yet to report their data, among those without a vote or without their
-// state. Their data matters if the voters have lost theirs. The first ballot asks none of these
-// members, because the group has no data yet.
+// The members that cannot vote in this ballot and have not yet reported their data. Such a member
+// is a non-voter, or a voter that has lost its state. Its data matters if the voters have lost
+// their own copies. The first ballot asks none of them, because the group has no data yet.
 std::vector<std::string> Consensus::others_to_hear(Instant now) const {
   if (ballot_->bootstrap || !ballot_->forced.empty()) return {};
   std::set<std::string> members;

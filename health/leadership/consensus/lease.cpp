@@ -189,9 +189,9 @@ void Consensus::send_rounds(Instant now) {
     receivers.erase(settings.node);
     for (const std::string& node : receivers) send_renew(now, node);
   } else if (now >= lead->next_again) {
-    // Until this round has renewed the lease, repeat the Renew to the voters without a grant.
-    // During a change of voters, keep repeating even then. The lease may soon need distant voters'
-    // grants.
+    // Repeat the Renew to the voters that have not yet granted this round. Stop once the round has
+    // renewed the lease, unless the voters are being changed: after the change, the lease may need
+    // grants from distant voters.
     lead->next_again = kNever;
     if (lead->lease_until >= lead->round + lead->pace.lease && !change) return;
     lead->next_again = now + lead->pace.again;
@@ -324,9 +324,9 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
     // A voter that knows of no promise has lost its state.
     const bool was = renew.electorate.has(settings.node) || renew.electorate.removes(settings.node);
     state.forgetful = state.promised == 0 && was && !defective(Defect::kAmnesiacVotes);
-    // A voter's Redis belongs to the group: the voter agreed in the first ballot, or was a member
-    // before. The exception is an unfenced Redis. It was reported empty, but may have got writes
-    // since.
+    // Adopt a voter's Redis into the group: the voter either agreed to that in the first ballot, or
+    // was a member before. Do not adopt it yet if it was reported as empty and may still be
+    // unfenced. That Redis may have taken writes since the report.
     const bool agreed =
         pending_ && pending_->answer && (!pending_->answer->empty || pending_->prepare.forced);
     const bool open = settings.has_redis && state.promised != 0 && (!redis_seen_ || redis.spared);

@@ -2,6 +2,7 @@
 // product's calls here (--wrap; tests/CMakeLists.txt finds the names in this file). Shared
 // libraries keep the real ones.
 #include <arpa/inet.h>
+#include <netinet/tcp.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <sys/timerfd.h>
@@ -46,6 +47,18 @@ int give_address(Address address, sockaddr* to, socklen_t* size) {
   text.sin_port = htons(address.port);
   text.sin_addr.s_addr = htonl(kSimulatedNet + static_cast<std::uint32_t>(address.machine));
   std::memcpy(to, &text, *size = sizeof text);
+  return 0;
+}
+
+// Only the round trip is told, and only between regions: a link's timeouts follow it.
+int describe_tcp(int fd, void* to) {
+  const auto socket = caller().file<Socket>(fd);
+  const Network& network = caller().tcp.network;
+  if (!socket->connected() || !network.is_far(socket->local().machine, socket->remote().machine))
+    return as_libc(-ENOPROTOOPT);
+  tcp_info& info = *static_cast<tcp_info*>(to);
+  info.tcpi_state = TCP_ESTABLISHED;
+  info.tcpi_rtt = static_cast<std::uint32_t>(network.weather.far_round_trip / us(1));
   return 0;
 }
 
@@ -109,6 +122,7 @@ int __wrap_getpeername(int fd, sockaddr* to, socklen_t* size) {
 int __wrap_setsockopt(int, int, int, const void*, socklen_t) { return 0; }
 
 int __wrap_getsockopt(int fd, int level, int option, int* value, socklen_t*) {
+  if (level == IPPROTO_TCP && option == TCP_INFO) return describe_tcp(fd, value);
   if (level != SOL_SOCKET || option != SO_ERROR) return as_libc(-ENOPROTOOPT);
   *value = caller().file<Socket>(fd)->take_error();
   return 0;

@@ -3,8 +3,6 @@
 // hold next to nothing, so what grows is azimuth's. Under a sanitizer the heap is not seen.
 #pragma once
 
-#include <malloc.h>
-
 #include "conf/limits.h"
 #include "tests/sim/simulation.h"
 
@@ -12,10 +10,9 @@ namespace azimuth::sim {
 
 constexpr std::size_t kBufferedBytesMax = 24 * kMiB;  // limits.buffered_bytes_max
 
-inline std::size_t heap_bytes() {
-  const struct mallinfo2 heap = ::mallinfo2();
-  return heap.uordblks + heap.hblkhd;
-}
+// Without zstd's contexts. The links of all nodes share this heap, and each new one that compresses
+// takes some megabytes, whatever the clients do.
+std::size_t heap_bytes();
 
 inline void watch_memory(Simulation& simulation, std::size_t machine, Time until,
                          std::size_t before = heap_bytes()) {
