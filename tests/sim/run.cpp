@@ -25,7 +25,8 @@ class Run {
 
   RunResult go() {
     begin();
-    if (plan_.has_source || expect_whole("at the start")) trouble();
+    has_begun_ = plan_.has_source || expect_whole("at the start");
+    if (has_begun_) trouble();
     if (going() && !stage_.has_ended) finish();
     RunResult result = result_of(world_);
     result.plan = describe(plan_);
@@ -70,7 +71,8 @@ class Run {
     if (plan_.trouble == Trouble::kChaos || plan_.trouble == Trouble::kMild) {
       world_.traffic.slow_reads = 1;
       world_.traffic.floods = random.chance(0.2) ? 1 : 0;
-      cut_connections(random.chance(0.5) ? ms(100) : seconds_of(1));
+      cut_every_ = random.chance(0.5) ? ms(100) : seconds_of(1);
+      cut_connections();
     }
     for (std::size_t i = 0; i < plan_.sessions; ++i) {
       Promises promises;
@@ -86,11 +88,11 @@ class Run {
       start_stateful_sessions(world_, world_.traffic, false, world_.stateful_sessions);
   }
 
-  void cut_connections(Time every) {
+  // A far tunnel takes seconds to come back, so a cluster with many would never be whole at first.
+  void cut_connections() {
     if (healed_) return;
-    world_.tcp.cut_any();
-    world_.scheduler.after(world_.random.between(0, 2 * every),
-                           [this, every] { cut_connections(every); });
+    if (has_begun_ || !plan_.has_far_regions) world_.tcp.cut_any();
+    world_.scheduler.after(world_.random.between(0, 2 * cut_every_), [this] { cut_connections(); });
   }
 
   void next_write() {
@@ -356,6 +358,8 @@ class Run {
   Stage stage_;
   Faults& faults_;
   bool joined_ = false, healed_ = false;
+  bool has_begun_ = false;
+  Time cut_every_ = 0;
   bool forced_ = false;
 };
 
