@@ -121,7 +121,8 @@ def who_blocks_while_the_primary_comes_to_his_own_node_goes_on(stage):
             assert operator.pipeline(["DEL", "q"], ["RPUSH", "q", "job"])[1] == 1
             popped = reply_or_disconnect(client)
             assert popped in ([b"q", b"job"], DISCONNECTED), popped
-            assert operator.cmd("LLEN", "q") == (popped == DISCONNECTED)
+            last_writer = operator if popped == DISCONNECTED else client
+            assert last_writer.cmd("LLEN", "q") == (popped == DISCONNECTED)
         return popped != DISCONNECTED  # azimuth waits only three seconds for those words
 
     with Cluster(stage, members=3, start=False) as cluster, BetweenAll(cluster) as between:
