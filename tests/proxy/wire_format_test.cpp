@@ -314,7 +314,7 @@ TEST_CASE("the messages about users and settings keep their bytes") {
                             v.n(),
                             v.stamp(),
                             v.n(),
-                            {Request::Step::kCommit,
+                            {config::Request::Step::kCommit,
                              {{v.name(), v.name()},
                               {v.text(), v.text()},
                               v.text(),
