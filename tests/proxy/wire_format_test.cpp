@@ -195,7 +195,8 @@ std::string saved(config::Store& store) {
 
 std::string store_file(Values v) {
   config::Store store;
-  store.record.put(v.name(), {v.text(), v.stamp(), v.stamp()});
+  const config::Name first = v.name();  // compilers evaluate arguments in different orders
+  store.record.put(first, {v.text(), v.stamp(), v.stamp()});
   store.record.put({config::Kind::kPassword, ""}, {v.text(), v.stamp(), v.stamp()});
   store.memory.set_process("id", "v7");
   store.memory.set_saves({v.n(), v.n()});
