@@ -12,7 +12,7 @@
 namespace azimuth::settings_test {
 namespace {
 
-TEST_CASE("the file that DESIGN shows is read") {
+TEST_CASE("a whole settings file is read") {
   const Settings settings = parsed(R"([node]
 id = "a1"
 region = "us-east-1"

@@ -174,7 +174,7 @@ TEST_CASE("no write may be served by any but the primary") {
   }
 }
 
-// REDIS-FACTS part 2, section 2, A: neither write nor readonly, and not safe on a replica.
+// Redis flags these as neither write nor readonly, and they are not safe on a replica.
 TEST_CASE("what is silently wrong on a replica goes to the primary") {
   expect_place(Place::kPrimary,
                {"publish", "spublish", "subscribe", "psubscribe", "ssubscribe", "eval", "evalsha",

@@ -407,10 +407,24 @@ def check_manual_has_no_private_words():
     for page in sorted(MANUAL.glob("*.md")):
         prose = re.sub(r"`[^`]*`|\]\([^)]*\)", "", without_code(text_of(page)))
         words = PRIVATE_WORDS.findall(PUBLIC_PHRASES.sub("", prose))
-        if page.name != "consistency.md":
-            words += re.findall(r"\bI\d\d?\b", prose)
+        words += re.findall(r"\bI\d\d?\b", prose)
         for word in sorted(set(words)):
             find(relative(page), f"has a private word, for which glossary.md or plain English has another: {word}")
+
+
+def check_guarantees_agree():
+    """The manual states the guarantees. The README quotes some with their modes, and the invariants quote all."""
+    stated = {row[0]: row[1] for row in table_rows("consistency.md", "The guarantees")[2:]}
+    quoted = table_rows(REPOSITORY / "README.md", "Guarantees and limits")[2:]
+    if len(stated) < 10 or not quoted:
+        find("tests/tidy", "finds too few guarantees: consistency.md or the README looks different now")
+    for guarantee, modes in quoted:
+        if stated.get(guarantee) != modes:
+            find("README.md", f"has a guarantee that the manual does not give for these modes: {guarantee}")
+    numbered = {sentence for row in table_rows(REPOSITORY / "session/invariants.md")[2:]
+                for sentence in re.split(r"(?<=\.) ", row[1])}
+    for guarantee in sorted(numbered ^ set(stated)):
+        find("session/invariants.md", f"differs from the manual in this guarantee: {guarantee}")
 
 
 def check_nothing_of_this_machine():
