@@ -1,5 +1,6 @@
-// The commands that change a running cluster: `switchover`, `elect`, `member`, `align` and
-// `takeover`.
+// The commands that change a running cluster: `switchover`, `elect`, `member`, `region`, `align`
+// and `takeover`.
+#include "conf/text.h"
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
 #include "proxy/tools/status_client.h"
@@ -16,8 +17,25 @@ void add_member_change(Command& command, bool add) {
   });
 }
 
+void add_member_lost(Commands& commands) {
+  Command& command = commands.add(
+      "member lost", "Go on without voters that are lost for good; writes may be lost");
+  command.examples = {"member lost b1 c1", "member lost eu --yes  # all members of the region eu"};
+  command.notes =
+      "Run it at a surviving member. It shows what may be lost, and asks for confirmation.\n"
+      "The former name, azimuth region lost, still works.";
+  auto& names = command.keep<std::vector<std::string>>();
+  auto& confirmed = command.keep<bool>();
+  command.list("", "NAME", "A lost node or region", names).required().not_empty();
+  command.flag("--yes", "Do not ask", confirmed);
+  ask_node(command, [&](const std::string& address) {
+    return run_region_lost(address, joined(names, " "), confirmed);
+  });
+}
+
 void add_member_commands(Commands& commands) {
-  Command& member = commands.add("member", "List the members, take one out, or let it in again");
+  Command& member =
+      commands.add("member", "List, remove or add members, or go on without lost ones");
   member.examples = {"member list", "member remove c1"};
   member.advice = {{{"rm", "delete", "del", "forget"}, "Did you mean: azimuth member remove"},
                    {{"ls", "show", "status"}, "Did you mean: azimuth member list"}};
@@ -26,15 +44,37 @@ void add_member_commands(Commands& commands) {
   list.examples = {"member list"};
   auto& as_json = list.keep<bool>();
   ask_node(list, [&](const std::string& address) { return run_status(address, as_json); });
-  list.flag("--json", "Print the document itself, as GET /status gives it", as_json);
+  list.flag("--json", "Print the JSON of GET /status", as_json);
 
+  add_member_change(commands.add("member remove",
+                                 "Remove a member, even a dead one; a primary switches over first"),
+                    false);
   add_member_change(
-      commands.add("member remove",
-                   "Take a member or a witness out, a dead one too; the primary hands over first"),
-      false);
-  add_member_change(
-      commands.add("member add", "Let one that was taken out in again; a new one joins by itself"),
+      commands.add("member add",
+                   "Let a removed member join again; a new one needs only azimuth join"),
       true);
+  add_member_lost(commands);
+}
+
+void add_region_commands(Commands& commands) {
+  commands.add("region", "Change the primary region").examples = {"region move us"};
+
+  Command& command = commands.add(
+      "region move", "Move the votes and the primary to a region, without loss or an error");
+  command.examples = {"region move us"};
+  command.notes = "Afterwards only that region's members vote, whatever cluster.voter says.";
+  auto& region = command.keep<std::string>();
+  auto& fewer_voters = command.keep<bool>();
+  command.text("", "REGION", "The node.region of the members that are to vote", region).required();
+  command.flag("--fewer-voters", "Even if it has fewer members than vote now", fewer_voters);
+  ask_node(command, [&](const std::string& address) {
+    return run_region_move(address, region, fewer_voters);
+  });
+
+  Command& reset =
+      commands.add("region reset", "Let cluster.voter decide again which members vote");
+  reset.examples = {"region reset"};
+  ask_node(reset, run_region_reset);
 }
 
 void add_takeover(Commands& commands) {
@@ -43,7 +83,7 @@ void add_takeover(Commands& commands) {
   command.examples = {"takeover"};
   command.notes = "Writes are held for a moment. Afterwards the source refuses writes.";
   auto& terms = command.keep<TakeoverTerms>();
-  command.flag("--force", "In spite of clients that go straight to the source, or could not log in",
+  command.flag("--force", "Even if clients still use the source directly, or could not log in here",
                terms.force);
   command.flag("--keep-source", "Leave the source writable", terms.keep_source);
   command.flag("--without-source", "The source is lost; so are writes that were not copied",
@@ -56,9 +96,10 @@ void add_takeover(Commands& commands) {
 void add_cluster_commands(Commands& commands) {
   Command& switchover =
       commands.add("switchover", "Make another member the primary, without loss or an error");
-  switchover.examples = {"switchover  # to the fittest member", "switchover b1"};
+  switchover.examples = {"switchover  # azimuth chooses the member", "switchover b1"};
   auto& successor = switchover.keep<std::string>();
-  switchover.text("--to", "NAME", "A member, zone or region; without it, the fittest", successor)
+  switchover
+      .text("--to", "NAME", "A member, zone or region; without it, azimuth chooses", successor)
       .bare();
   ask_node(switchover,
            [&](const std::string& address) { return run_switchover(address, successor); });
@@ -73,6 +114,7 @@ void add_cluster_commands(Commands& commands) {
   ask_node(elect, [&](const std::string& address) { return run_elect_force(address, forced); });
 
   add_member_commands(commands);
+  add_region_commands(commands);
 
   Command& align = commands.add("align", "Give all members the primary's users and Redis settings");
   align.examples = {"align"};

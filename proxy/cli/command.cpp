@@ -99,6 +99,8 @@ Command& Commands::add(std::string name, std::string summary) {
 }
 
 const Command* Commands::find(std::string_view name) const {
+  if (name == "losers") name = "conflicts";
+  if (name == "region lost") name = "member lost";
   for (const Command& command : commands_) {
     if (command.name == name) return &command;
   }

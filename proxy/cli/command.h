@@ -84,6 +84,7 @@ class Commands {
  public:
   // --help lists commands in the order in which they are added. The name "" is the program itself.
   Command& add(std::string name, std::string summary);
+  // Also knows the names of earlier releases, which --help does not list.
   const Command* find(std::string_view name) const;
   // The commands whose name is that of `parent` and one word more.
   std::vector<const Command*> below(const Command& parent) const;

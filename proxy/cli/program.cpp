@@ -9,9 +9,9 @@ void add_program(Commands& commands) {
       "", "Azimuth gives stock Redis and Valkey automatic failover, and reads in the local zone.");
   program.examples = {
       "dev --zones 3  # try a cluster on this machine",
-      "init  # found a cluster; it prints the line for the other machines",
+      "init  # create a cluster; it prints the line for the other machines",
       "run --redis 127.0.0.1:6379  # serve clients in front of one Redis",
-      "status  # see how the node and its cluster are",
+      "status  # show the state of the node and its cluster",
       "switchover b1  # make b1 the primary",
   };
   program.notes = std::string("A command without --config or --addr reads ") + kUsualSettingsFile +
@@ -21,7 +21,7 @@ void add_program(Commands& commands) {
   program.advice = {
       {{"start", "serve", "server", "up", "proxy"}, "To start a node: azimuth run"},
       {{"stop", "down", "shutdown", "restart"},
-       "SIGTERM stops a node, and a primary hands over first: systemctl stop azimuth"},
+       "SIGTERM stops a node, and a primary switches over first: systemctl stop azimuth"},
       {{"reload"}, "SIGHUP makes a node read its settings again: systemctl reload azimuth"},
       {{"log", "logs"}, "A node logs to standard error: journalctl -u azimuth"},
       {{"failover", "promote"}, "To change the primary: azimuth switchover NODE"},
@@ -29,6 +29,7 @@ void add_program(Commands& commands) {
        "To see the node and its cluster: azimuth status"},
       {{"validate", "test", "verify", "configtest"}, "To check settings: azimuth check FILE"},
       {{"config", "settings", "defaults"}, "To see all settings: azimuth run --print-defaults"},
+      {{"merge", "merges"}, "To see the writes that merges did not keep: azimuth conflicts"},
       {{"get", "set", "cli"}, "Send Redis commands with any client: redis-cli -p 6380"},
   };
 }

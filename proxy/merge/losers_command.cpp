@@ -114,13 +114,14 @@ class LosersPrinter {
       options_.restore ? restore(group) : list(group);
     }
     if (inherited == 0) return;
-    std::cerr << "azimuth losers: left out " << inherited << (inherited == 1 ? " line" : " lines")
+    std::cerr << "azimuth conflicts: left out " << inherited
+              << (inherited == 1 ? " line" : " lines")
               << " with the reason inherited: another node merges such writes. If it never will, "
                  "restore them with --reason inherited\n";
   }
 
   void complain(const std::string& text) {
-    std::cerr << "azimuth losers: " << text << '\n';
+    std::cerr << "azimuth conflicts: " << text << '\n';
     failed_ = true;
   }
   bool failed() const { return failed_; }

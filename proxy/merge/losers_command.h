@@ -1,4 +1,4 @@
-// `azimuth losers`: lists the file of losers, or prints the commands that restore them. It needs no
+// `azimuth conflicts`: lists the conflict log, or prints the commands that restore it. It needs no
 // running node. The lines of a unit are listed together, and restored in one transaction.
 #pragma once
 

@@ -27,7 +27,8 @@ WORKING = [
     ("--addr ADMIN status", "a1"), ("member list", "c1"), ("top --once -c FILE", "b1"),
     ("status --json=true", '"node"'), ("status --json=1", '"node"'), ("status --json=Yes", '"node"'),
     ("status --json=false", "in sync"), ("status --json=0", "in sync"), ("status --json --json=off", "in sync"),
-    ("run --print-defaults", "20 settings"), ("losers -c FILE", ""),
+    ("run --print-defaults", "20 settings"), ("conflicts -c FILE", ""), ("losers -c FILE", ""),
+    ("losers --help", "azimuth conflicts"), ("member lost -h", "NAME"), ("help region lost", "azimuth member lost"),
 ]
 MISTAKEN = [
     ("", "Examples:"), ("stauts", "azimuth status"), ("Status", "azimuth status"), ("swichover b1", "switchover"),
@@ -49,6 +50,7 @@ MISTAKEN = [
     ("elect", "--force NODE"), ("backup", "FILE is missing"), ("backup -o x.rdb", "azimuth backup FILE"),
     ("dev --zones three", "from 1 to 9"), ("dev --nodes 3", "--zones"), ("losers --unit 1", "--merge"),
     ("losers --json --restore", "choose one"), ("keygen my.key", "keygen > "), ("'\x1b[2J'", "no command"),
+    ("member lost", "NAME is missing"), ("region lost", "NAME is missing"), ("lost b1", "azimuth member lost"),
 ]
 
 

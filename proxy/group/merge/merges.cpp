@@ -176,7 +176,7 @@ void Merges::add_findings(Findings& all) const {
     all.push_back({Finding::Level::kProblem, "data_not_kept", id,
                    "this member keeps its data and does not follow: " + rejoin_.why +
                        "; no snapshot: " + rejoin_.stuck,
-                   "make room, or give that data up by `azimuth losers --data-dir " +
+                   "make room, or give that data up by `azimuth conflicts --data-dir " +
                        data_dir_.string() + " --merge " + id + " --discard`"});
   }
   for (const std::filesystem::path& file : merge::merge_files(data_dir_, ".rdb")) {
