@@ -63,7 +63,8 @@ void Leadership::settle(Instant now) {
   membership_progress(now);
   election_progress(now);
   for (const Event& each : advice_.take_warnings(now)) event(each.name, each.text, each.level);
-  if (core_.removed() && !core_.view.removed) event("taken_out", policy::taken_out(core_, pods_));
+  if (core_.removed() && !core_.view.removed)
+    event("taken_out", policy::taken_out(core_, pods_), LogLevel::kWarn);
   if (!core_.removed() && core_.view.removed) event("taken_in", core_.settings.node);
   publish(now);
 }

@@ -61,21 +61,23 @@ Objection objection_to_add(const Core& core, const std::string& node) {
                 " is in the cluster already, and votes once its copy is whole, if it wants a vote; "
                 "azimuth status there says what it waits for"};
   }
-  return refusal("no node " + node + " has been taken out; a new one needs no word: start it " +
+  return refusal("no node " + node + " was removed. A new member needs no command: start it " +
                  "with the cluster's key and its seeds, and it joins by itself");
 }
 
 Objection objection_to_removal(const Core& core, Instant now, const std::string& node) {
   if (core.state.electorate.removes(node))
-    return {WishStanding::kAlready, node + " has been taken out of the cluster already"};
+    return {WishStanding::kAlready, node + " was removed from the cluster already"};
   const bool voter = core.state.electorate.has(node);
   const auto found = core.peers.find(node);
   const bool is_member = core.is_self(node) || voter ||
                          std::ranges::binary_search(core.state.members.with_redis, node);
   if (!is_member && found == core.peers.end())
-    return refusal("no member or witness " + node + " is known here; a sidecar is just stopped");
+    return refusal("no member or witness " + node +
+                   " is known here; a client node only needs to be stopped");
   if (!is_member && !found->second.facts.member && !found->second.facts.wants_vote)
-    return refusal(node + " is a sidecar: it has neither a Redis nor a vote; just stop it");
+    return refusal(node +
+                   " is a client node (sidecar): it has neither a Redis nor a vote; just stop it");
   if (!core.state.electorate.has_room_to_remove(node)) {
     return refusal("no more nodes can be kept out than " + listed(core.state.electorate.removed) +
                    ": forget one whose process is gone for good by `azimuth member add NODE`");

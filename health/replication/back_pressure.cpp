@@ -239,7 +239,8 @@ void BackPressure::tell_slowness(Instant now) {
     if (worst == replicas_.end()) return;
     event("writes_slowed", worst->first,
           size_in_words(worst->second.lag_bytes) + " behind, which is " +
-              std::to_string(worst->second.behind.ms) + " ms of writing");
+              std::to_string(worst->second.behind.ms) + " ms of writing",
+          LogLevel::kWarn);
   } else if (slow_told_ && now >= quick_since_ + kQuietBeforeNews) {
     slow_told_ = false;
     event("writes_free", "", "after " + std::to_string((quick_since_ - slow_since_).ms) + " ms");

@@ -9,6 +9,7 @@
 #include <ctime>
 #include <map>
 #include <mutex>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -18,7 +19,10 @@ namespace azimuth {
 
 namespace {
 
-constexpr auto kWindow = std::chrono::seconds(1);
+// Each connection to a replica logs this event for itself, so one stall brings dozens of equal
+// lines. A node's log shows each reason once a minute, and counts the rest.
+constexpr std::string_view kFoldedName = "replica_given_up";
+constexpr std::chrono::seconds kWindow{1}, kFoldedWindow{60};
 
 bool needs_no_quotes(std::string_view text) {
   if (text.empty()) return false;
@@ -116,10 +120,11 @@ std::string_view LoggedEvent::field(std::string_view key) const {
 class EventLog::Sink {
  public:
   Sink(Write write, Now now) : write_(std::move(write)), now_(std::move(now)) {}
+  void fold_repeats() { folds_ = true; }
 
   void write(LogLevel level, std::string_view event, LogFields fields) {
     const std::lock_guard lock(mutex_);
-    if (!admit(event)) return;
+    if (!admit(level, event, fields)) return;
     std::string line;
     line.reserve(256);
     line += "level=";
@@ -164,21 +169,23 @@ class EventLog::Sink {
     const std::lock_guard lock(mutex_);
     const auto now = now_();
     for (auto& [name, bucket] : buckets_) {
-      if (bucket.suppressed == 0 || (!even_open_windows && now - bucket.start < kWindow)) continue;
-      report_bucket(name, bucket);
+      if (even_open_windows || now >= bucket.end) report_bucket(name, bucket);
     }
   }
 
  private:
   // The current rate-limit window of one event name.
   struct Bucket {
-    Clock::time_point start;
+    Clock::time_point end;
     unsigned lines = 0;
     uint64_t suppressed = 0;
+    LogLevel level = LogLevel::kDebug;   // the highest of the suppressed lines
+    std::set<std::string> reasons = {};  // of the lines of kFoldedName
   };
 
-  bool admit(std::string_view event) {
+  bool admit(LogLevel level, std::string_view event, LogFields fields) {
     const auto now = now_();
+    const bool folded = folds_ && event == kFoldedName && fields.size() != 0;
     auto it = buckets_.find(event);
     if (it == buckets_.end()) {
       // Event names are a small fixed set. If a caller generates names, the excess share a bucket.
@@ -186,14 +193,16 @@ class EventLog::Sink {
       it = buckets_.try_emplace(std::string(event), Bucket{now}).first;
     }
     Bucket& bucket = it->second;
-    if (now - bucket.start >= kWindow) {
-      if (bucket.suppressed > 0) report_bucket(it->first, bucket);
-      bucket.start = now;
-      bucket.lines = 0;
+    if (now >= bucket.end) {
+      report_bucket(it->first, bucket);
+      bucket = {now + (folded ? kFoldedWindow : kWindow)};
     }
-    if (bucket.lines >=
-        (event == kRedisLogEvent ? kRedisLogLinesPerSecondMax : kLogLinesPerEventAndSecondMax)) {
+    const auto most =
+        event == kRedisLogEvent ? kRedisLogLinesPerSecondMax : kLogLinesPerEventAndSecondMax;
+    if (bucket.lines >= most ||
+        (folded && !bucket.reasons.insert(fields.begin()->value.plain()).second)) {
       ++bucket.suppressed;
+      bucket.level = std::max(bucket.level, level);
       return false;
     }
     ++bucket.lines;
@@ -201,11 +210,11 @@ class EventLog::Sink {
   }
 
   void report_bucket(std::string_view name, Bucket& bucket) {
-    std::string line = "level=warn event=log_suppressed name=";
+    if (bucket.suppressed == 0) return;
+    std::string line =
+        "level=" + std::string(to_string(bucket.level)) + " event=log_suppressed name=";
     append_log_value(line, name);
-    line += " count=" + std::to_string(bucket.suppressed);
-    bucket.suppressed = 0;
-    emit(line);
+    emit(line + " count=" + std::to_string(std::exchange(bucket.suppressed, 0)));
   }
 
   // Writes a line with the time, or counts it as dropped. Earlier drops are reported first.
@@ -224,11 +233,14 @@ class EventLog::Sink {
   std::map<std::string, Bucket, std::less<>> buckets_;
   std::vector<LoggedEvent> recent_;
   uint64_t dropped_ = 0;
+  bool folds_ = false;
 };
 
 EventLog::EventLog(int fd)
     : EventLog([fd](std::string_view line) { return write_at_once(fd, line); },
-               [] { return Clock::now(); }) {}
+               [] { return Clock::now(); }) {
+  sink_->fold_repeats();
+}
 
 EventLog::EventLog(Write write, Now now)
     : sink_(std::make_unique<Sink>(std::move(write), std::move(now))) {}

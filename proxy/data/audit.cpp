@@ -120,12 +120,12 @@ void Audit::on_error(const Client& client, uint16_t command, std::string_view re
   worker_.metrics().count_refusal(RefusalCause::kPermission);
   if (!is_news(client, command)) return;
   // Redis's text may name the key.
-  log_warning("command_denied",
-              {{"addr", client.wire.peer_text()},
-               {"user", client.identity->user},
-               {"name", client.session.name()},
-               {"command", command < kCommandCount ? all_commands()[command].name : "(unknown)"},
-               {"reason", reply.substr(1, reply.find(' ') - 1)}});
+  log_info("command_denied",
+           {{"addr", client.wire.peer_text()},
+            {"user", client.identity->user},
+            {"name", client.session.name()},
+            {"command", command < kCommandCount ? all_commands()[command].name : "(unknown)"},
+            {"reason", reply.substr(1, reply.find(' ') - 1)}});
 }
 
 void Audit::on_failed_login(const Client& client, std::string_view user) {

@@ -21,8 +21,10 @@ void Upstream::lost(std::string_view why, bool planned) {
     const bool known = queue_.empty() && io_.wire() != nullptr && io_.wire()->given_up();
     loss_logged_ = !planned && !known;
     if (planned) backend_.log_planned_loss(why);
+    // Redis's `timeout` closes idle connections, too, and no client notices.
+    const LogLevel level = was_ready && queue_.empty() ? LogLevel::kInfo : LogLevel::kWarn;
     if (loss_logged_)
-      log_warning("upstream_lost", {{"reason", why}, {"outstanding", queue_.size()}});
+      log_event(level, "upstream_lost", {{"reason", why}, {"outstanding", queue_.size()}});
   }
   disconnect();
   if (!backend_.holding()) release();  // a far node's hold ends with its stream

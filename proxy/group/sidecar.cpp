@@ -17,7 +17,8 @@ void Sidecar::choose_group(GroupView& view, NodeRecord& record) {
     const NodeRecord* const leader = gossip_.find(view.leader);
     if (record.founding == 0 && leader != nullptr) record.founding = leader->founding;
   } else if (const std::uint32_t anew = founded_anew(gossip_.nodes(), voters_, record.founding)) {
-    log_warning("follows", {{"text", "the cluster that most of its voters have founded anew"}});
+    log_warning("follows",
+                {{"text", "the new cluster that most of the former voters have created"}});
     record.founding = anew;
     voters_.clear();
     // Sessions must not mistake an epoch of the new group for one of the old. The new leader sees

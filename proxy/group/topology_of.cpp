@@ -214,13 +214,13 @@ GroupView view_by_gossip(const std::vector<const NodeRecord*>& others, std::uint
   if (view.isolated && foreign != nullptr) {
     view.why = foreign->id +
                " is of another cluster of this name than the one that this node followed, of which "
-               "nobody answers (if the cluster was founded anew, restart this node)";
+               "nobody answers (if the cluster was created again, restart this node)";
   } else if (view.isolated) {
     view.why = "no node that votes answers";
   } else if (view.leader.empty() && behind != nullptr) {
     view.why = behind->leader + " leads epoch " + std::to_string(behind->epoch) +
                ", and this node has heard of epoch " + std::to_string(known) +
-               " (if the cluster was founded anew, restart this node)";
+               " (if the cluster was created again, restart this node)";
   } else if (view.leader.empty()) {
     view.why = "no member knows of a primary";
   } else if (leader == others.end()) {

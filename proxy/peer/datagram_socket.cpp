@@ -105,7 +105,7 @@ Result<std::unique_ptr<DatagramSocket>> DatagramSocket::open(uv_loop_t* loop,
   sockaddr_storage bound{};
   if (!socket_address(address, bound)) {
     return make_error(ErrorCode::kInvalid, Fault::kSelf,
-                      to_string(address) + " is no numeric address to receive datagrams at");
+                      to_string(address) + " is not a numeric address, which UDP needs");
   }
   auto made = std::make_unique<DatagramSocket>();
   made->on_datagram_ = std::move(on_datagram);

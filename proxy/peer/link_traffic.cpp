@@ -29,22 +29,29 @@ void WayTraffic::add(const KindBytes& plain_bytes, std::size_t wire_bytes) {
   }
 }
 
-PeerTraffic& LinkTraffic::of(std::string_view node, std::string_view zone, bool member) {
-  const std::size_t n = size_.load(std::memory_order_relaxed);
-  for (std::size_t i = 0; i < n; ++i) {
-    if (peers_[i]->node == node && peers_[i]->zone == zone) return *peers_[i];
+std::shared_ptr<PeerTraffic> LinkTraffic::of(std::string_view node, std::string_view zone,
+                                             bool member) {
+  const std::lock_guard lock(mutex_);
+  for (const auto& each : peers_) {
+    if (each->node == node && each->zone == zone) return each;
   }
-  const std::size_t named = n - (others_ != nullptr ? 1 : 0);
-  if (named < (member ? kLinkPeersCountedMax : kLinkPeersCountedMax / 2)) return add(node, zone);
-  if (others_ == nullptr) others_ = &add(kOtherPeers, "");
-  return *others_;
+  if (peers_.size() >= (member ? kLinkPeersCountedMax : kLinkPeersCountedMax / 2)) {
+    const auto unused =
+        std::ranges::find_if(peers_, [](const auto& each) { return each.use_count() == 1; });
+    if (unused == peers_.end()) {
+      if (!others_) others_ = std::make_shared<PeerTraffic>(std::string(kOtherPeers), "");
+      return others_;
+    }
+    peers_.erase(unused);
+  }
+  return peers_.emplace_back(std::make_shared<PeerTraffic>(std::string(node), std::string(zone)));
 }
 
-PeerTraffic& LinkTraffic::add(std::string_view node, std::string_view zone) {
-  const std::size_t n = size_.load(std::memory_order_relaxed);
-  peers_[n] = std::make_unique<PeerTraffic>(std::string(node), std::string(zone));
-  size_.store(n + 1, std::memory_order_release);
-  return *peers_[n];
+std::vector<std::shared_ptr<const PeerTraffic>> LinkTraffic::all() const {
+  const std::lock_guard lock(mutex_);
+  std::vector<std::shared_ptr<const PeerTraffic>> entries(peers_.begin(), peers_.end());
+  if (others_) entries.push_back(others_);
+  return entries;
 }
 
 void LinkMeter::book_out(std::size_t wire_bytes) {

@@ -5,18 +5,19 @@
 // proportion to what each put in. The wire is TLS's: the headers of TCP and IP are not counted.
 //
 // Invariants: one writer, the worker; anyone may read at any time, and reads values that are each
-// true, though not all of one instant. A peer's entry stays, with its name, once it is there; there
-// are at most kLinkPeersCountedMax, what is beyond is counted under kOtherPeers.
+// true, though not all of one instant. There are at most kLinkPeersCountedMax entries. When they
+// run out, the oldest that no link uses makes room; failing that, a peer counts under kOtherPeers.
 #pragma once
 
 #include <array>
-#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <mutex>
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "conf/limits.h"
 #include "proxy/base/metrics.h"
@@ -58,18 +59,14 @@ struct PeerTraffic {
 
 class LinkTraffic {
  public:
-  // The writer's. `member`: it has a place of its own in any case.
-  PeerTraffic& of(std::string_view node, std::string_view zone, bool member);
-
-  std::size_t size() const { return size_.load(std::memory_order_acquire); }
-  const PeerTraffic& at(std::size_t index) const { return *peers_[index]; }
+  // For the writer, once for each link. Only a `member` may use the second half of the entries.
+  std::shared_ptr<PeerTraffic> of(std::string_view node, std::string_view zone, bool member);
+  std::vector<std::shared_ptr<const PeerTraffic>> all() const;
 
  private:
-  PeerTraffic& add(std::string_view node, std::string_view zone);
-
-  std::array<std::unique_ptr<PeerTraffic>, kLinkPeersCountedMax + 1> peers_;
-  PeerTraffic* others_ = nullptr;
-  std::atomic<std::size_t> size_{0};
+  mutable std::mutex mutex_;                         // guards the list, not the counters
+  std::vector<std::shared_ptr<PeerTraffic>> peers_;  // oldest first
+  std::shared_ptr<PeerTraffic> others_;              // null until it is needed
 };
 
 // Counts the bytes of one link. Plain bytes are gathered by kind until their size on the wire is
@@ -77,7 +74,7 @@ class LinkTraffic {
 class LinkMeter {
  public:
   // The peer is known from its HELLO on. The handshake's bytes are booked then.
-  void set_peer(PeerTraffic& peer) { peer_ = &peer; }
+  void set_peer(std::shared_ptr<PeerTraffic> peer) { peer_ = std::move(peer); }
   PeerTraffic& peer() const { return *peer_; }
 
   void count_out(LinkKind kind, std::size_t n) { out_[static_cast<std::size_t>(kind)] += n; }
@@ -91,7 +88,7 @@ class LinkMeter {
   std::size_t stream_bytes_in() const;
 
  private:
-  PeerTraffic* peer_ = nullptr;
+  std::shared_ptr<PeerTraffic> peer_;
   KindBytes out_{}, in_{};
   std::size_t wire_in_ = 0;
 };

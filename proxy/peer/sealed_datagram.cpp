@@ -33,7 +33,7 @@ constexpr std::array<std::string_view, kDatagramFaults> kFaultNames = {
     "other_cluster", "forged",    "replayed",      "rationed"};
 constexpr std::array<std::string_view, kDatagramFaults> kExplanations = {
     "accepted",
-    "it is no datagram of azimuth's: something else sends to peer.address",
+    "it is not from azimuth: something else sends to peer.address",
     "its format is of another release: bring both nodes to the same one",
     "its sender has another cluster key: every node needs the same key_file",
     "its sender has this cluster's key and another cluster.name: give each cluster its own key",

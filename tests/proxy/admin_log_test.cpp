@@ -2,6 +2,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <string>
 #include <thread>
 #include <vector>
@@ -90,14 +91,33 @@ TEST_CASE("a flood of one event is held back, counted, and does not hide another
   CHECK(r.lines.size() == azimuth::kLogLinesPerEventAndSecondMax + 1);
   r.now += std::chrono::seconds(1);
   r.log.on_tick();
-  CHECK(r.last() == "level=warn event=log_suppressed name=client_cut count=990\n");
+  CHECK(r.last() == "level=info event=log_suppressed name=client_cut count=990\n");
 
-  for (int i = 0; i < 12; ++i) r.log.write(LogLevel::kInfo, "client_cut", {{"n", i}});
+  for (int i = 0; i < 12; ++i) {  // the count has the highest level of the lines that it stands for
+    r.log.write(i == 10 ? LogLevel::kWarn : LogLevel::kInfo, "client_cut", {{"n", i}});
+  }
   r.log.flush();
   CHECK(r.last() == "level=warn event=log_suppressed name=client_cut count=2\n");
   const auto before = r.lines.size();
   r.log.flush();
   CHECK(r.lines.size() == before);
+}
+
+TEST_CASE("connections that give up a replica for one reason share a line") {
+  int ends[2];
+  REQUIRE(pipe2(ends, O_CLOEXEC) == 0);
+  EventLog log(ends[1]);
+  for (int i = 0; i < 6; ++i) {
+    log.write(LogLevel::kInfo, "replica_given_up", {{"reason", i < 5 ? "silent" : "closed"}, {"outstanding", i}});
+  }
+  log.flush();
+  std::string text(4096, '\0');
+  CHECK(read(ends[0], text.data(), text.size()) > 0);
+  close(ends[0]);
+  close(ends[1]);
+  CHECK(std::ranges::count(text, '\n') == 3);
+  CHECK_THAT(text, Catch::Contains("reason=closed outstanding=5"));
+  CHECK_THAT(text, Catch::Contains("level=info event=log_suppressed name=replica_given_up count=4"));
 }
 
 TEST_CASE("a stalled reader costs lines, and is told how many") {

@@ -234,7 +234,7 @@ TEST_CASE("the Prometheus text is well formed, every family once, histograms cum
   CHECK(samples.at(name + "_sum{route=\"reads\"}") == "100.00103");
 }
 
-TEST_CASE("/status says what DESIGN promises") {
+TEST_CASE("/status has its released fields") {
   Node node;
   node.first->count_read(Reason::kOnlyNode);
   auto status = nlohmann::json::parse(status_json(node.status, node.workers));
@@ -357,7 +357,7 @@ TEST_CASE("how much of a copy has come is a metric only where it is no guess") {
 
 TEST_CASE("what the links have carried is told peer by peer, added up over the workers") {
   LinkTraffic first, second;
-  PeerTraffic& there = first.of("b1", "z2", true);
+  PeerTraffic& there = *first.of("b1", "z2", true);
   there.out.add({8, 0, 0, 1000}, 210);
   there.out.zstd_ns.add(1'500'000'000);
   there.packed.add(1);
@@ -365,11 +365,11 @@ TEST_CASE("what the links have carried is told peer by peer, added up over the w
   there.skipped.add(77);
   there.passed.add(99);
   there.starved.add(1);
-  PeerTraffic& again = second.of("b1", "z2", true);
+  PeerTraffic& again = *second.of("b1", "z2", true);
   again.in.add({0, 500, 0, 0}, 100);
   again.packed.add(1);
   again.level.set(3);
-  second.of("c1", "z1", true).out.add({16, 0, 0, 0}, 38);
+  second.of("c1", "z1", true)->out.add({16, 0, 0, 0}, 38);
   Node node;
   ClusterReport& cluster = node.status.cluster.emplace();
   add_traffic(cluster.peers, first);
@@ -405,6 +405,36 @@ TEST_CASE("what the links have carried is told peer by peer, added up over the w
   REQUIRE(table.ok());
   CHECK(table->find("level 5") != std::string::npos);
   CHECK(table->find("1.0 kB as 210 B") != std::string::npos);
+}
+
+TEST_CASE("only peers that live stay in the report") {
+  std::vector<PeerReport> peers = {{"gone", "z"}, {"b1", "z"}, {std::string(kOtherPeers), ""}};
+  drop_departed(peers, {{"b1", "10.0.0.2:7380"}});
+  REQUIRE(peers.size() == 2);
+  CHECK(peers[0].node == "b1");
+}
+
+TEST_CASE("Redis's figures are metrics only while that Redis answers") {
+  Node node;
+  const auto samples = [&] { return samples_of(prometheus_text(node.status, node.workers)); };
+  const RedisUsage usage = read_usage(
+      "used_memory:900\r\nmaxmemory:1000\r\nmaxmemory_policy:noeviction\r\nevicted_keys:4\r\n"
+      "keyspace_hits:5\r\nkeyspace_misses:6\r\ndb0:keys=7,expires=1\r\n").value();
+  node.status.redis->usage = usage;
+  CHECK(samples().at("azimuth_redis_memory_bytes") == "900");
+  CHECK(samples().at("azimuth_redis_maxmemory_bytes{policy=\"noeviction\"}") == "1000");
+  CHECK(samples().at("azimuth_redis_evicted_keys_total") == "4");
+  CHECK(samples().at("azimuth_redis_hits_total") == "5");
+  CHECK(samples().at("azimuth_redis_misses_total") == "6");
+  CHECK(samples().at("azimuth_redis_keys") == "7");
+  node.status.redis->status = "down";
+  CHECK_FALSE(samples().contains("azimuth_redis_keys"));
+
+  node.status.usage = {{"up:1", usage}, {"down:1", usage}, {"gone:1", usage}};
+  node.status.follow.emplace().servers = {{"up:1", true, ""}, {"down:1", false, "refused"}};
+  CHECK(samples().at("azimuth_redis_keys{server=\"up:1\"}") == "7");
+  CHECK_FALSE(samples().contains("azimuth_redis_keys{server=\"down:1\"}"));
+  CHECK_FALSE(samples().contains("azimuth_redis_keys{server=\"gone:1\"}"));
 }
 
 TEST_CASE("a query's value is found by its whole name, and decoded") {

@@ -139,19 +139,30 @@ TEST_CASE("wire bytes are shared out in proportion, to the last one") {
 
 TEST_CASE("peers are counted one by one as long as there is room, members in any case") {
   LinkTraffic all;
-  for (std::size_t i = 0; i < 2 * kLinkPeersCountedMax; ++i) {
-    all.of("sidecar" + std::to_string(i), "z", false);
-  }
-  CHECK(all.size() == kLinkPeersCountedMax / 2 + 1);
-  CHECK(&all.of("sidecar9999", "z", false) == &all.of("sidecar9998", "z", false));
+  std::vector<std::shared_ptr<PeerTraffic>> links;
+  const auto link = [&](const std::string& node, bool member) {
+    return links.emplace_back(all.of(node, "z", member)).get();
+  };
+  for (std::size_t i = 0; i < 2 * kLinkPeersCountedMax; ++i) link("sidecar" + std::to_string(i), false);
+  CHECK(all.all().size() == kLinkPeersCountedMax / 2 + 1);
+  CHECK(link("sidecar9999", false) == link("sidecar9998", false));
   for (std::size_t i = 0; i < kMembersMax; ++i) {
-    CHECK(all.of("member" + std::to_string(i), "z", true).node == "member" + std::to_string(i));
+    CHECK(link("member" + std::to_string(i), true)->node == "member" + std::to_string(i));
   }
-  for (std::size_t i = 0; i < kLinkPeersCountedMax; ++i) {
-    all.of("more" + std::to_string(i), "z", true);
+  for (std::size_t i = 0; i < kLinkPeersCountedMax; ++i) link("more" + std::to_string(i), true);
+  CHECK(all.all().size() <= kLinkPeersCountedMax + 1);
+  CHECK(link("member3", true) == link("member3", false));
+}
+
+TEST_CASE("departed peers make room for new ones, and linked ones keep their counts") {
+  LinkTraffic all;
+  const auto stays = all.of("stays", "z", false);
+  for (std::size_t i = 0; i < 2 * kLinkPeersCountedMax; ++i) {
+    const std::string node = "sidecar" + std::to_string(i);
+    CHECK(all.of(node, "z", false)->node == node);
   }
-  CHECK(all.size() <= kLinkPeersCountedMax + 1);
-  CHECK(&all.of("member3", "z", true) == &all.of("member3", "z", false));
+  CHECK(all.all().size() == kLinkPeersCountedMax / 2);
+  CHECK(all.of("stays", "z", false) == stays);
 }
 
 TEST_CASE("replication waits for more of its kind, not when a write waits for it") {

@@ -28,8 +28,8 @@ inline std::string lines(std::size_t size) {
 }
 
 inline const PeerTraffic* traffic(const Node& node, std::string_view peer) {
-  for (std::size_t i = 0; i < node.metrics.traffic.size(); ++i) {
-    if (node.metrics.traffic.at(i).node == peer) return &node.metrics.traffic.at(i);
+  for (const auto& each : node.metrics.traffic.all()) {
+    if (each->node == peer) return each.get();
   }
   return nullptr;
 }

@@ -15,6 +15,7 @@
 #include "conf/settings.h"
 #include "proxy/backup/jobs.h"
 #include "proxy/control/admin/http_server.h"
+#include "proxy/control/admin/last_backup.h"
 #include "proxy/control/admin/status.h"
 
 namespace azimuth {
@@ -32,6 +33,7 @@ class AdminServer {
   // POST /transfer hands its connection to a backup or a restore (proxy/backup).
   struct Transfers {
     std::function<backup::Surroundings()> surroundings;  // unset: there is no such path
+    LastBackup last_backup;                              // outlives the jobs
     backup::Jobs jobs;
   };
 

@@ -136,17 +136,17 @@ inline constexpr WorkerFigure kRows[] = {
     {sum<&W::upstream_bytes_out>, "/upstream/bytes_out", "",
      "azimuth_upstream_bytes_total", "", {"direction", "out"}},
     {highest<&W::write_delay_now_us>, "/writes_delayed/now_us", "", "azimuth_write_delay_seconds",
-     "How long each write waits now, since a replica does not keep up.", {}, true},
+     "The current delay of each write, for a slow replica.", {}, true},
     {sum<&W::writes_delayed>, "/writes_delayed/count", "",
-     "azimuth_writes_delayed_total", "Times that a client's writes were made to wait so."},
+     "azimuth_writes_delayed_total", "Writes that were delayed for a slow replica."},
     {sum<&W::write_delay_us>, "/writes_delayed/us", "",
-     "azimuth_write_delay_seconds_total", "How long they have waited so, in all.", {}, true},
+     "azimuth_write_delay_seconds_total", "The total delay of those writes.", {}, true},
     {sum<&W::scripts_reloaded>, "/scripts_reloaded", "",
      "azimuth_scripts_reloaded_total", "Scripts loaded again after NOSCRIPT."},
     {sum<&W::floors_lost>, "/floors_lost", "", "azimuth_floors_lost_total",
-     "Sessions of which a failover has lost something that they had written or read."},
+     "Sessions that lost data in a failover."},
     {sum<&W::gates_closed>, "/gates_closed", "", "azimuth_gates_closed_total",
-     "Times that a replica was not to be believed, and its reads went to the primary."},
+     "Times that reads moved to the primary, because a replica's data could not be trusted."},
 };
 // clang-format on
 

@@ -121,7 +121,7 @@ class HttpServer::Connection {
         case Event::kEnd:
           return respond();
         case Event::kFailed:
-          if (reader_.failure().status == 400) return refuse(400, "This is no HTTP request.\n");
+          if (reader_.failure().status == 400) return refuse(400, "This is not an HTTP request.\n");
           return refuse(431, "The request's header is too large.\n");
       }
     }

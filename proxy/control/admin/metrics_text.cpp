@@ -86,16 +86,19 @@ void append_node_facts(Text& text, const NodeReport& node) {
                   {"role", node.role}});
   text.single("azimuth_uptime_seconds", "Seconds since the process began.", node.uptime_s);
   text.single("azimuth_ready", "Whether the node can serve clients.", node.ready);
-  text.single("azimuth_epoch", "The leadership's number; 0 without a cluster.", node.epoch);
+  text.single("azimuth_epoch", "The current epoch; 0 without a cluster.", node.epoch);
   if (node.redis) {
     text.single("azimuth_redis_up", "Whether the local Redis answers.", node.redis->status == "up");
     text.single("azimuth_redis_loading", "Whether the local Redis loads its data set.",
                 node.redis->loading);
-    text.single(
-        "azimuth_redis_writes_fail",
-        "Whether the local Redis takes no writes, or would take none as the primary, for want "
-        "of disk or memory.",
-        node.redis->writes_fail);
+    text.single("azimuth_redis_writes_fail", "Whether Redis lacks disk or memory for writes.",
+                node.redis->writes_fail);
+  }
+  // A 0 says that backups are missing. Other nodes cannot know that, so they say nothing.
+  if (node.last_backup_unix_s != 0 || (node.cluster && node.redis)) {
+    text.single("azimuth_last_backup_timestamp_seconds",
+                "When a backup last succeeded at this node, in seconds since 1970; 0 if none has.",
+                node.last_backup_unix_s);
   }
   text.single("process_resident_memory_bytes", "Resident memory size in bytes.",
               node.process.resident_bytes);
@@ -104,6 +107,43 @@ void append_node_facts(Text& text, const NodeReport& node) {
   text.single("process_open_fds", "Number of open file descriptors.", node.process.open_files);
   text.single("process_start_time_seconds", "Start time of the process, in seconds since 1970.",
               node.process.start_unix_time_s);
+}
+
+// This node's Redis, or else the followed servers, which get a label. Servers that are down or
+// gone are left out, because their last figures may be of any age.
+void append_usage(Text& text, const NodeReport& node) {
+  std::vector<std::pair<Labels, const RedisUsage*>> servers;
+  const auto add = [&](const std::string& server) {
+    const auto known = node.usage.find(server);
+    if (known != node.usage.end()) servers.emplace_back(Labels{{"server", server}}, &known->second);
+  };
+  if (node.follow) {
+    for (const FollowReport::Polled& each : node.follow->servers) {
+      if (each.answers) add(each.address);
+    }
+  } else if (node.shards) {
+    for (const ShardsReport::Server& each : node.shards->servers) {
+      if (each.trouble.empty()) add(each.endpoint);
+    }
+  } else if (node.redis && node.redis->status == "up" && node.redis->usage) {
+    servers.emplace_back(Labels(), &*node.redis->usage);
+  }
+  if (servers.empty()) return;
+  const auto figure = [&](std::string_view name, std::string_view help, auto field) {
+    text.family(name, help);
+    for (const auto& [labels, usage] : servers) text.sample(usage->*field, labels);
+  };
+  figure("azimuth_redis_memory_bytes", "Redis's used_memory.", &RedisUsage::memory_bytes);
+  figure("azimuth_redis_keys", "Keys in all databases.", &RedisUsage::keys);
+  figure("azimuth_redis_hits_total", "Lookups that found their key.", &RedisUsage::hits);
+  figure("azimuth_redis_misses_total", "Lookups that found no key.", &RedisUsage::misses);
+  figure("azimuth_redis_evicted_keys_total", "Keys evicted at maxmemory.",
+         &RedisUsage::evicted_keys);
+  text.family("azimuth_redis_maxmemory_bytes", "Redis's maxmemory; 0 means no limit.");
+  for (auto& [labels, usage] : servers) {
+    labels.push_back({"policy", usage->policy});
+    text.sample(usage->memory_bytes_max, labels);
+  }
 }
 
 // What the links have carried, by the peer at their other end.
@@ -126,13 +166,9 @@ void append_peers(Text& text, const std::vector<PeerReport>& peers) {
       }
     });
   };
-  bytes("azimuth_peer_bytes_total",
-        "Bytes between the nodes before compression and encryption, by what they are for.",
-        &WayReport::plain);
+  bytes("azimuth_peer_bytes_total", "Bytes between nodes, before compression.", &WayReport::plain);
   bytes("azimuth_peer_wire_bytes_total",
-        "Bytes between the nodes on the wire (without TCP's and IP's headers); what several kinds "
-        "sent in one turn is shared out in proportion.",
-        &WayReport::wire);
+        "Bytes between nodes on the wire, without TCP and IP headers.", &WayReport::wire);
   text.family("azimuth_peer_compression_seconds_total",
               "CPU time spent in zstd: compressing (out), decompressing (in).");
   both_ways([&](const PeerReport& peer, const WayReport& way, std::string_view direction) {
@@ -140,20 +176,15 @@ void append_peers(Text& text, const std::vector<PeerReport>& peers) {
                 {{"peer", peer.node}, {"zone", peer.zone}, {"direction", direction}});
   });
   text.each("azimuth_peer_compression_skipped_bytes_total",
-            "Bytes to another zone that were not compressed, since they do not shrink.", peers,
-            &PeerReport::skipped);
+            "Bytes sent uncompressed, because they do not shrink.", peers, &PeerReport::skipped);
   text.each("azimuth_peer_compression_without_memory_bytes_total",
-            "Bytes to another zone that were not compressed, since all memory for that was used.",
-            peers, &PeerReport::passed);
-  text.each("azimuth_peer_compression_level",
-            "The level of zstd in use towards a peer; 0: nothing is compressed.", peers,
+            "Bytes sent uncompressed, because memory is short.", peers, &PeerReport::passed);
+  text.each("azimuth_peer_compression_level", "The zstd level towards a peer; 0 if off.", peers,
             &PeerReport::level);
 }
 
 void append_syncs(Text& text, const SyncsReport& syncs) {
-  text.family("azimuth_syncs_total",
-              "How replicas have caught up: this node's Redis with the primary (got), others with "
-              "it (given).");
+  text.family("azimuth_syncs_total", "Syncs of this Redis (got) and from it (given).");
   const auto samples = [&](std::string_view side, const SyncCounts& counts) {
     text.sample(counts.partial, {{"side", side}, {"how", "partial"}});
     text.sample(counts.full, {{"side", side}, {"how", "full"}});
@@ -161,31 +192,28 @@ void append_syncs(Text& text, const SyncsReport& syncs) {
   };
   samples("got", syncs.got);
   samples("given", syncs.given);
-  text.single("azimuth_copies_waited_total",
-              "Full copies of this node's Redis that had to wait for another one.",
-              syncs.given.waited);
+  text.single("azimuth_copies_waited_total", "Full copies that had to wait.", syncs.given.waited);
   const auto waiting = static_cast<uint64_t>(
       std::count_if(syncs.copies.begin(), syncs.copies.end(),
                     [](const CopyReport& each) { return each.state == CopyState::kWaits; }));
   text.family("azimuth_copies", "Full copies of this node's Redis now.");
   text.sample(syncs.copies.size() - waiting, {{"state", "copying"}});
   text.sample(waiting, {{"state", "waiting"}});
-  text.family("azimuth_copy_bytes", "How much of a full copy is out, by replica.");
+  text.family("azimuth_copy_bytes", "Bytes sent of a full copy, by replica.");
   for (const CopyReport& each : syncs.copies) {
     text.sample(each.progress.bytes(), {{"member", each.node}});
   }
   const bool goes_on = syncs.state >= CatchUpState::kAsking && syncs.state < CatchUpState::kDone;
   text.single("azimuth_sync_in_progress", "Whether this node's Redis is catching up.", goes_on);
-  text.single("azimuth_sync_bytes", "What the last, or present, catching up has brought.",
-              syncs.progress.bytes());
-  text.family("azimuth_sync_percent", "Of it, where its size is known.");
+  text.single("azimuth_sync_bytes", "Bytes of the latest sync.", syncs.progress.bytes());
+  text.family("azimuth_sync_percent", "Progress of the latest sync, if its size is known.");
   const auto percent = syncs.progress.percent();
   if (percent && !syncs.progress.is_estimate()) text.sample(*percent);
   text.single("azimuth_backlog_bytes", "The backlog of this node's Redis.",
               syncs.redis.backlog_bytes);
-  text.single("azimuth_backlog_wanted_bytes", "What it is to be, by the measured rate of writes.",
+  text.single("azimuth_backlog_wanted_bytes", "The backlog's target size.",
               syncs.redis.backlog_wanted);
-  text.single("azimuth_write_bytes_per_second", "The rate of writes that it is measured by.",
+  text.single("azimuth_write_bytes_per_second", "The write rate.",
               static_cast<uint64_t>(syncs.redis.write_bytes_per_s));
 }
 
@@ -196,15 +224,14 @@ void append_merges(Text& text, const merge::MergeReport& merges) {
   text.family("azimuth_merges_total", "Merges that have ended, by outcome.");
   text.sample(merges.done, {{"outcome", "done"}});
   text.sample(merges.failed, {{"outcome", "failed"}});
-  text.counters("azimuth_merge_keys_total", "Their keys, by outcome.", "outcome",
+  text.counters("azimuth_merge_keys_total", "Keys of merges, by outcome.", "outcome",
                 merge::kVerdictNames, merges.counts);
   text.single("azimuth_merge_losers_total", "Lines added to the conflict log.", merges.losers);
 }
 
 void append_member_facts(Text& text, const NodeReport& node) {
-  text.single("azimuth_vacant", "Whether the cluster has no primary, as far as the node knows.",
-              !node.primary);
-  text.each("azimuth_member_alive", "Whether a member lives, as this node sees it.", node.members,
+  text.single("azimuth_vacant", "Whether this node knows of no primary.", !node.primary);
+  text.each("azimuth_member_alive", "Whether a member is alive.", node.members,
             &MemberStatus::alive);
   text.each("azimuth_member_ready", "Whether a member is the primary or in sync with it.",
             node.members, &MemberStatus::ready);
@@ -253,15 +280,14 @@ void append_group_facts(Text& text, const NodeReport& node) {
   text.single("azimuth_isolated", "Whether the node hears from no majority.", node.isolated);
   text.single("azimuth_members_differ", "Whether members differ in users or Redis settings.",
               !std::ranges::all_of(node.cluster->config, &config::Note::is_limit));
-  text.single("azimuth_split", "Whether the node is on a side that went on without a majority.",
+  text.single("azimuth_split", "Whether this side takes writes without a majority.",
               is_split_epoch(node.epoch));
   if (node.cluster->clock_ahead_ms) {
     text.single("azimuth_clock_ahead_seconds",
                 "How far this machine's clock is ahead of the primary's.",
                 static_cast<double>(*node.cluster->clock_ahead_ms) / 1000);
   }
-  text.family("azimuth_member_round_trip_seconds",
-              "The round trip from this node to a member or witness, as gossip measures it.");
+  text.family("azimuth_member_round_trip_seconds", "The round trip from this node to a member.");
   const auto round_trip = [&](const auto& each) {
     if (!each.round_trip_ms) return;
     text.sample(static_cast<double>(*each.round_trip_ms) / 1000,
@@ -270,28 +296,20 @@ void append_group_facts(Text& text, const NodeReport& node) {
   std::ranges::for_each(node.members, round_trip);
   std::ranges::for_each(node.cluster->witnesses, round_trip);
   if (node.role == "primary") {
-    text.family("azimuth_replica_counts",
-                "As the primary has it: whether writes wait for that replica; 0 when it is "
-                "hopeless, drowned, away, without a vote or has yet to catch up.");
+    text.family("azimuth_replica_counts", "Whether the primary delays writes for this replica.");
     for (const MemberStatus& each : node.members) {
       if (each.pressure) text.sample(each.pressure->standing == "counts", labels_of(each));
     }
   }
-  text.family("azimuth_tunnel_source",
-              "1 for the node from whose Redis a member's takes the stream; of all members at the "
-              "primary, of itself elsewhere.");
+  text.family("azimuth_tunnel_source", "1 for the member that a member replicates from.");
   for (const auto& [member, source] : node.cluster->sources) {
     text.sample(1, {{"member", member}, {"source", source}});
   }
-  text.single("azimuth_tunnel_source_changes_total",
-              "Members that this node, as the primary, has told to take the stream elsewhere.",
+  text.single("azimuth_tunnel_source_changes_total", "Changes of source that this node ordered.",
               node.cluster->source_changes);
-  text.each("azimuth_datagrams_total",
-            "Datagrams between the nodes: sent, received, and dropped by reason.",
+  text.each("azimuth_datagrams_total", "Datagrams between nodes, by outcome.",
             node.cluster->datagrams, &NamedCount::count);
-  text.each("azimuth_peer_links",
-            "Links between the nodes, streams on them, relays to the local Redis; and counts since "
-            "the start.",
+  text.each("azimuth_peer_links", "TCP links between nodes: current figures and totals.",
             node.cluster->links, &NamedCount::count);
   append_peers(text, node.cluster->peers);
   if (node.cluster->syncs) append_syncs(text, *node.cluster->syncs);
@@ -302,8 +320,7 @@ void append_certificates(Text& text, const NodeReport& node) {
   const auto of_links = node.cluster ? node.cluster->certificate_ends_unix_s : std::nullopt;
   if (!of_links && node.certificates.empty()) return;
   text.family("azimuth_tls_certificate_expiry_timestamp_seconds",
-              "When a certificate of this node, or a CA above it, ends: seconds since 1970. "
-              "Without a label, the one for links.");
+              "When a certificate or its CA expires. Without a label: the one between nodes.");
   if (of_links) text.sample(*of_links);
   for (const CertificateExpiry& each : node.certificates) {
     text.sample(each.ends_unix_s, {{"use", each.use}});
@@ -316,9 +333,7 @@ MetricLabel command_label(size_t id) {
 }
 
 void append_command_counts(Text& text, WorkerMetricsView workers) {
-  text.family("azimuth_commands_total",
-              "Commands by name and by the way they went: reads and writes on shared connections, "
-              "on dedicated ones, or answered locally.");
+  text.family("azimuth_commands_total", "Commands received, by name and route.");
   for (size_t id = 0; id < kCommandIdCount; ++id) {
     for (size_t route = 0; route < kCommandRouteNames.size(); ++route) {
       uint64_t count = 0;
@@ -350,12 +365,10 @@ void append_histogram(Text& text, MetricLabel label, const HistogramTotal& histo
 }
 
 void append_latency(Text& text, WorkerMetricsView workers) {
-  text.family("azimuth_command_duration_seconds", "From a request framed to its reply framed.",
-              "histogram");
+  text.family("azimuth_command_duration_seconds", "From request to reply, by route.", "histogram");
   append_histogram(text, {"route", "reads"}, total_of(workers, &WorkerMetrics::read_latency));
   append_histogram(text, {"route", "writes"}, total_of(workers, &WorkerMetrics::write_latency));
-  text.family("azimuth_command_latency_seconds",
-              "From a request framed to its reply framed, by command.", "histogram");
+  text.family("azimuth_command_latency_seconds", "From request to reply, by command.", "histogram");
   for (size_t id = 0; id < kCommandIdCount; ++id) {
     HistogramTotal sum;
     for (const WorkerMetrics* worker : workers) sum.add(worker->command_latency[id]);
@@ -402,6 +415,7 @@ void append_figures(Text& text, WorkerMetricsView workers) {
 std::string prometheus_text(const NodeReport& node, WorkerMetricsView workers) {
   Text text;
   append_node_facts(text, node);
+  append_usage(text, node);
   if (node.cluster || node.follow) append_member_facts(text, node);
   if (node.follow) append_sentinels(text, *node.follow);
   if (node.shards) append_shard_facts(text, *node.shards);

@@ -45,7 +45,7 @@ Operations::Answer logged_wish(const Wish& wish, Operations::Answer answer) {
   const char* const key = row.kind == OperationKind::kMemberChange ? "node" : "to";
   log_info(row.asked, {{key, wish.node}});
   return [&row, key, node = wish.node, answer = std::move(answer)](const OperationResult& result) {
-    if (!result.done()) log_warning(row.refused, {{key, node}, {"reason", result.text}});
+    if (!result.done()) log_info(row.refused, {{key, node}, {"reason", result.text}});
     answer(result);
   };
 }
@@ -87,7 +87,7 @@ void Group::step_down(Operations::Answer answer, std::optional<Duration> retry_f
 std::string Group::why_not_pursued(const Wish& wish) const {
   if (std::string why = conflict(row_of(wish.kind).kind); !why.empty()) return why;
   if (wish.gives_up_voters() && is_sidecar()) {
-    return "this node is a sidecar: ask a member that has survived";
+    return "this is a client node (sidecar): ask a member that has survived";
   }
   // Refuse a wish about regions here if the primary runs an older release. It would not answer.
   const NodeRecord* const primary = gossip_.find(published_.leader);
@@ -170,7 +170,7 @@ void Group::take_over(const TakeoverTerms& terms, const Operations::Answer& answ
                                });
   };
   const auto logged = [answer](const OperationResult& result) {
-    if (!result.done()) log_warning("takeover_refused", {{"reason", result.text}});
+    if (!result.done()) log_info("takeover_refused", {{"reason", result.text}});
     answer(result);
   };
   operations_.add(clock_now(), OperationKind::kTakeover, {{}, random() | 1, {}}, begin, logged);

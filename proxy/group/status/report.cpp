@@ -18,8 +18,8 @@ void add_direction(WayReport& to, const WayTraffic& way) {
 }  // namespace
 
 void add_traffic(std::vector<PeerReport>& peers, const LinkTraffic& traffic) {
-  for (size_t i = 0; i < traffic.size(); ++i) {
-    const PeerTraffic& each = traffic.at(i);
+  for (const auto& entry : traffic.all()) {
+    const PeerTraffic& each = *entry;
     auto to = std::ranges::find_if(peers, [&](const PeerReport& known) {
       return known.node == each.node && known.zone == each.zone;
     });
@@ -35,11 +35,23 @@ void add_traffic(std::vector<PeerReport>& peers, const LinkTraffic& traffic) {
   }
 }
 
+void drop_departed(std::vector<PeerReport>& peers, const std::vector<PeerNode>& living) {
+  std::erase_if(peers, [&](const PeerReport& peer) {
+    return peer.node != kOtherPeers && std::ranges::count(living, peer.node, &PeerNode::id) == 0;
+  });
+}
+
 std::optional<RedisUsage> read_usage(std::string_view info) {
   const InfoFields fields(info);
-  const RedisUsage usage{fields.number("used_memory"), fields.number("maxmemory"), fields.keys(),
-                         fields.number("evicted_keys")};
-  return usage.memory_bytes != 0 ? std::optional(usage) : std::nullopt;
+  RedisUsage usage{fields.number("used_memory"),
+                   fields.number("maxmemory"),
+                   fields.keys(),
+                   fields.number("evicted_keys"),
+                   fields.number("keyspace_hits"),
+                   fields.number("keyspace_misses"),
+                   fields.text("maxmemory_policy")};
+  if (usage.memory_bytes == 0) return std::nullopt;
+  return usage;
 }
 
 }  // namespace azimuth

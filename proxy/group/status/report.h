@@ -23,6 +23,7 @@
 #include "proxy/base/shard_counts.h"
 #include "proxy/merge/progress.h"
 #include "proxy/peer/link_traffic.h"
+#include "proxy/peer/peer_node.h"
 #include "router/shard_map.h"
 
 namespace azimuth {
@@ -104,6 +105,8 @@ struct PeerReport {
 
 // Adds one worker's counters to `peers`. New peers are appended in the order of first contact.
 void add_traffic(std::vector<PeerReport>& peers, const LinkTraffic& traffic);
+// Removes the peers that have left or died. Client nodes come and go under ever new names.
+void drop_departed(std::vector<PeerReport>& peers, const std::vector<PeerNode>& living);
 
 // How replicas catch up: the syncs that this node's Redis has served and received, and the
 // replication backlog that lets a replica avoid a full copy.
@@ -128,7 +131,8 @@ struct ClusterReport {
   std::vector<std::string> removed;  // taken out by an operator
   std::string primary_region;        // named by an operator; empty: none
   std::vector<WitnessStatus> witnesses;
-  uint64_t sidecars = 0;            // known other nodes that do not vote
+  std::map<std::string, std::string> addresses;  // the peer address of each member, by id
+  uint64_t sidecars = 0;                         // known other nodes that do not vote
   std::string switchover;           // outcome of the last switchover requested at this node
   std::string change;               // outcome of the last membership change requested here
   std::vector<WishOutcome> wishes;  // the most recent requests made by POST
@@ -192,12 +196,13 @@ struct ShardsReport {
   std::map<std::string, std::string> troubles;
 };
 
-// How full a Redis is.
+// How full a Redis is, and how its lookups fare.
 struct RedisUsage {
   uint64_t memory_bytes = 0;
-  uint64_t memory_bytes_max = 0;  // 0: no limit
-  uint64_t keys = 0;              // of all databases
-  uint64_t evicted_keys = 0;      // since Redis started
+  uint64_t memory_bytes_max = 0;                    // 0: no limit
+  uint64_t keys = 0;                                // of all databases
+  uint64_t evicted_keys = 0, hits = 0, misses = 0;  // since Redis started
+  std::string policy = {};                          // maxmemory-policy
 };
 
 // Parses INFO's default sections. Returns nothing if `info` is an error or lacks those sections.
@@ -255,7 +260,8 @@ struct NodeReport {
   std::optional<ClusterReport> cluster;
   std::optional<FollowReport> follow;
   std::optional<ShardsReport> shards;
-  UsageByServer usage;  // of followed servers, or of those of a Redis Cluster
+  UsageByServer usage;             // of followed servers, or of those of a Redis Cluster
+  int64_t last_backup_unix_s = 0;  // of the backups taken at this node; 0: none
   ProcessFacts process;
   Findings findings;  // warnings and problems
 };

@@ -1,0 +1,35 @@
+#include "proxy/control/admin/last_backup.h"
+
+#include <algorithm>
+#include <ctime>
+#include <fstream>
+
+namespace azimuth {
+namespace {
+
+// Empty unless the node is a member. A file of that name can be neither read nor written.
+std::string last_backup_file(const Settings& settings) {
+  return settings.cluster && settings.redis ? settings.node.data_dir + "/backup.time" : "";
+}
+
+}  // namespace
+
+int64_t LastBackup::unix_s(const Settings& settings) {
+  if (int64_t known = unix_s_; known == kUnread) {
+    int64_t saved = 0;
+    std::ifstream(last_backup_file(settings)) >> saved;
+    unix_s_.compare_exchange_strong(known, std::max<int64_t>(saved, 0));
+  }
+  return unix_s_;
+}
+
+// If the file cannot be written, a restart makes the backup seem older, which is the safe side.
+std::function<void()> LastBackup::recorder(const Settings& settings) {
+  return [this, file = last_backup_file(settings)] {
+    const int64_t now_s = std::time(nullptr);
+    std::ofstream(file) << now_s << '\n';
+    unix_s_ = now_s;
+  };
+}
+
+}  // namespace azimuth
