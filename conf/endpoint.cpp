@@ -158,10 +158,10 @@ std::optional<Error> bad_host(std::string_view host, std::string_view port) {
       std::all_of(host.begin(), host.end(), [](char c) { return is_digit(c) || c == '.'; });
   if (numeric && !parse_ipv4(host)) {
     return bad(quoted_in_error(host) +
-               " is no IPv4 address: four numbers from 0 to 255, without leading zeros");
+               " is not an IPv4 address: four numbers from 0 to 255, without leading zeros");
   }
   if (!is_dns_name(host)) {
-    return bad(quoted_in_error(host) + " is no host name: write \"127.0.0.1" + with_port);
+    return bad(quoted_in_error(host) + " is not a host name: write \"127.0.0.1" + with_port);
   }
   return std::nullopt;
 }

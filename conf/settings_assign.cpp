@@ -72,17 +72,18 @@ std::string check_text(const SettingRow& row, std::string_view text) {
   }
   if (row.text == TextRule::kOrigin && text != "*" && !is_web_origin(text)) {
     return key + " holds " + quoted_in_error(text) +
-           ", which is no origin: write scheme and host in lower case, without a path or a final "
+           ", which is not an origin: write scheme and host in lower case, without a path or a "
+           "final "
            "slash, such as " +
            example_text(row);
   }
   if (row.text == TextRule::kSha256 && plain_fingerprint(text).empty()) {
     return key + " holds " + quoted_in_error(text) +
-           ", which is no SHA-256 fingerprint: write what `openssl x509 -noout -fingerprint "
+           ", which is not a SHA-256 fingerprint: write what `openssl x509 -noout -fingerprint "
            "-sha256` prints";
   }
   if (row.text == TextRule::kDomain && (!is_dns_name(text) || text.size() > kDomainBytesMax)) {
-    return key + " holds " + quoted_in_error(text) + ", which is no domain name of at most " +
+    return key + " holds " + quoted_in_error(text) + ", which is not a domain name of at most " +
            std::to_string(kDomainBytesMax) + " bytes" + instead;
   }
   const bool folder = row.text == TextRule::kFolder;
@@ -99,7 +100,7 @@ std::string check_text(const SettingRow& row, std::string_view text) {
     return fault.empty() ? "" : key + " = " + quoted_in_error(text) + ' ' + std::string(fault);
   }
   if (!is_name(text)) {
-    return key + " = " + quoted_in_error(text) + " is no name: write 1 to " +
+    return key + " = " + quoted_in_error(text) + " is not a valid name: write 1 to " +
            std::to_string(kNameBytesMax) +
            " letters (a to z), digits, dots, underscores and hyphens, such as " + example_text(row);
   }
@@ -141,7 +142,7 @@ std::string check_endpoint(const SettingRow& row, std::string_view name, const E
   const std::string instead = ": write one such as " + example_text(row);
   const bool peers = row.endpoint == EndpointRule::kPeer || row.endpoint == EndpointRule::kReached;
   if (endpoint.kind == Endpoint::Kind::kUnix) {
-    return peers ? start + " is no address that another machine can reach" + instead : "";
+    return peers ? start + " is not an address that another machine can reach" + instead : "";
   }
   if (row.endpoint != EndpointRule::kListen && endpoint.port == 0) {
     return start + " has the port 0, which only a listener may have" + instead;
@@ -209,7 +210,8 @@ std::optional<DocumentError> read_into(FollowedNode& out, const SettingRow& row,
     } else if (is_name(member.text)) {
       out.zone = member.text;
     } else {
-      return at(member, "the zone of " + start + " is no name: write one such as \"use1-az1\"");
+      return at(member,
+                "the zone of " + start + " is not a valid name: write one such as \"use1-az1\"");
     }
   }
   if (out.address != Endpoint{}) return std::nullopt;

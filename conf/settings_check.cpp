@@ -55,7 +55,7 @@ class Checker {
     const bool cluster = settings_.cluster || origins_.given("cluster", 0, "name");
     if (!settings_.redis && !origins_.given("redis", 0) && !cluster) {
       say("", "",
-          "no [redis], and no [cluster] whose sidecar this could be: write [redis] and address = "
+          "no [redis], and no [cluster] to join as a client node: write [redis] and address = "
           "\"127.0.0.1:6379\" under it");
     }
     if (settings_.cluster && !settings_.peer && !origins_.given("peer", 0)) {

@@ -214,7 +214,7 @@ std::string explain(std::string_view description, std::string_view line,
     return description.find(words) != std::string_view::npos;
   };
   constexpr std::string_view kPreamble = "Error while parsing ";
-  std::string words = "no TOML: ";
+  std::string words = "invalid TOML: ";
   words += description.starts_with(kPreamble) ? description.substr(kPreamble.size()) : description;
   if (says("cannot redefine existing table") || says("cannot redefine existing array")) {
     return words + ": write each table once ([[listen]] alone may be repeated)";
@@ -223,17 +223,18 @@ std::string explain(std::string_view description, std::string_view line,
   if (is_repetition(description)) return words + ": write each key once in its table";
   for (const std::string_view key : secret_keys) {
     if (line.find(key) == std::string_view::npos) continue;
-    return "no TOML: write " + std::string(key) +
+    return "invalid TOML: write " + std::string(key) +
            " = '...', the text in straight quotes (the line is not shown: it may hold a secret)";
   }
   if (says("saw '\\u00A0'")) {
-    return "no TOML: a no-break space (U+00A0), as web pages have them: write a plain one";
+    return "invalid TOML: a no-break space (U+00A0), as web pages have them: write a plain one";
   }
   if (!value_fault.empty()) return value_fault;
   if (says("could not determine value type")) {
-    return "no TOML: write text in quotes, a number in digits alone, a switch as true or false";
+    return "invalid TOML: write text in quotes, a number in digits alone, a switch as true or "
+           "false";
   }
-  if (says("not representable")) return "no TOML: the number is too large";
+  if (says("not representable")) return "invalid TOML: the number is too large";
   for (const auto& [said, advice] : kAdvice) {
     if (says(said)) return words + ": " + std::string(advice);
   }

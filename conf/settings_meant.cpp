@@ -95,7 +95,7 @@ std::string explain_value(std::string_view section, std::string_view key, std::s
       typed.substr(std::min(typed.find_first_not_of("[ "), typed.size()));
   const std::string_view fault = has_typographic_quotes(first) ? " has typographic quotes: "
                                  : takes_quotes(*row)          ? " has no quotes: "
-                                                               : " is no TOML: ";
+                                                               : " is not valid TOML: ";
   return std::string(key) + " = " + printable(typed, kQuotedInErrorBytesMax) + std::string(fault) +
          write_instead(*row, typed);
 }

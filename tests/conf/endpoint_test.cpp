@@ -81,14 +81,14 @@ TEST_CASE("what is no address is told apart, with what to write instead") {
       {"127.0.0.1:+1", "has the port \"+1\""},
       {"127.0.0.1: 1", "has the port \" 1\""},
       {"127.0.0.1:redis", "has the port \"redis\""},
-      {"256.0.0.1:1", "\"256.0.0.1\" is no IPv4 address"},
+      {"256.0.0.1:1", "\"256.0.0.1\" is not an IPv4 address"},
       {"127.0.0.01:1", "without leading zeros"},
-      {"127.0.1:1", "is no IPv4 address"},
-      {"1.2.3.4.5:1", "is no IPv4 address"},
-      {"a b:1", "\"a b\" is no host name"},
-      {"a..b:1", "is no host name"},
-      {"-a:1", "is no host name"},
-      {std::string("a\0b:1", 5), "\"a\\u0000b\" is no host name"},
+      {"127.0.1:1", "is not an IPv4 address"},
+      {"1.2.3.4.5:1", "is not an IPv4 address"},
+      {"a b:1", "\"a b\" is not a host name"},
+      {"a..b:1", "is not a host name"},
+      {"-a:1", "is not a host name"},
+      {std::string("a\0b:1", 5), "\"a\\u0000b\" is not a host name"},
       {"[::1:6379", "holds no IPv6 address"},
       {"[::1]6379", "holds no IPv6 address"},
       {"[]:1", "holds no IPv6 address"},
@@ -108,7 +108,7 @@ TEST_CASE("what is no address is told apart, with what to write instead") {
   };
   for (const Unsound& one : cases) check_refused(one);
   const std::string long_host(300, 'a');
-  check_refused({long_host + ":1", "is no host name"});
+  check_refused({long_host + ":1", "is not a host name"});
 }
 
 TEST_CASE("of a URL the address is what is to be written") {

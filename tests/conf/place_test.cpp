@@ -42,12 +42,12 @@ TEST_CASE("what is found there is trimmed, of a path the last part") {
   CHECK(found("projects/1234/zones/europe-west1-b\n") == "europe-west1-b");
   CHECK(found("") == "! it is empty");
   CHECK(found(" \n") == "! it is empty");
-  CHECK(found("zones/").starts_with("! it holds \"zones/\", which is no name"));
-  CHECK(found("two words").starts_with("! it holds \"two words\", which is no name"));
+  CHECK(found("zones/").starts_with("! it holds \"zones/\", which is not a valid name"));
+  CHECK(found("two words").starts_with("! it holds \"two words\", which is not a valid name"));
   CHECK(found("{\"zone\":\"a\"}").starts_with("! "));
   CHECK(found(std::string(kNameBytesMax + 1, 'x')).starts_with("! "));
   CHECK(found(std::string(1, '\0')).starts_with("! it holds \"\\"));
-  CHECK(found("z\xC3\xBCrich \xFF").starts_with("! it holds \"z??rich ?\", which is no name"));
+  CHECK(found("z\xC3\xBCrich \xFF").starts_with("! it holds \"z??rich ?\", which is not a valid name"));
 }
 
 TEST_CASE("the settings keep the source, and its place in the text") {
@@ -65,7 +65,7 @@ TEST_CASE("the settings keep the source, and its place in the text") {
       "address = \"127.0.0.1:2\"\n",
       "f", {}, "host");
   REQUIRE(wrong.errors.size() == 2);
-  CHECK(to_string(wrong.errors[0]).starts_with("f:2:6: id = \"env:AZ\" is no name"));
+  CHECK(to_string(wrong.errors[0]).starts_with("f:2:6: id = \"env:AZ\" is not a valid name"));
   CHECK(to_string(wrong.errors[1]) ==
         "f:3:8: zone = \"env:\" names no environment variable: write letters, digits and "
         "underscores, such as \"env:AZ\"");

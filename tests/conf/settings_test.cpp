@@ -180,7 +180,7 @@ TEST_CASE("each mistake is told with its position and what to write instead") {
       {"unix_mode = 660", "5:13: unix_mode = 660 is a decimal number: write unix_mode = 0o660"},
       // texts
       {"[node]\nid = \"a b\"",
-       "6:6: id = \"a b\" is no name: write 1 to 64 letters (a to z), digits, dots, "
+       "6:6: id = \"a b\" is not a valid name: write 1 to 64 letters (a to z), digits, dots, "
        "underscores and hyphens, "
        "such as \"a1\""},
       {"[node]\ndata_dir = \"\"", "6:12: data_dir is empty: write data_dir = \"/var/lib/azimuth\""},
@@ -214,28 +214,28 @@ TEST_CASE("each mistake is told with its position and what to write instead") {
       // no TOML
       {"[node]\nid = a1", "6:6: id = a1 has no quotes: write id = \"a1\""},
       {"[cluster]\nhold_timeout_ms = 5mb",
-       "6:20: hold_timeout_ms = 5mb is no TOML: write one such as hold_timeout_ms = 5000"},
-      {"[node]\nid =", "6:5: no TOML: key-value pair: encountered end-of-file: write key = value"},
+       "6:20: hold_timeout_ms = 5mb is not valid TOML: write one such as hold_timeout_ms = 5000"},
+      {"[node]\nid =", "6:5: invalid TOML: key-value pair: encountered end-of-file: write key = value"},
       {"[log]\nlevel = \"info\"\nlevel = \"warn\"",
-       "7:9: no TOML: key-value pair: cannot redefine existing string 'level': write each key once "
+       "7:9: invalid TOML: key-value pair: cannot redefine existing string 'level': write each key once "
        "in its table"},
       {"[redis]\nusername = \"a\"",
-       "5:1: no TOML: table header: cannot redefine existing table 'redis': write each table once "
+       "5:1: invalid TOML: table header: cannot redefine existing table 'redis': write each table once "
        "([[listen]] alone may be repeated)"},
-      {"[log", "5:5: no TOML: table header: encountered end-of-file: write [table] or [[listen]]"},
+      {"[log", "5:5: invalid TOML: table header: encountered end-of-file: write [table] or [[listen]]"},
       {"[node]\n\u00E9 = 1",
-       "6:1: no TOML: root table: expected keys, tables, whitespace or comments, saw '\u00E9'"},
+       "6:1: invalid TOML: root table: expected keys, tables, whitespace or comments, saw '\u00E9'"},
       {"[node]\nzone = \u021C",
        "6:8: zone = \u021C has no quotes: write one such as zone = \"use1-az1\""},
       {"[=\nx = 1",
-       "5:2: no TOML: key: expected bare key starting character or string delimiter, saw '=': "
+       "5:2: invalid TOML: key: expected bare key starting character or string delimiter, saw '=': "
        "write [table] or [[listen]]"},
       {"[[[a]]]",
-       "5:3: no TOML: key: expected bare key starting character or string delimiter, saw '[': "
+       "5:3: invalid TOML: key: expected bare key starting character or string delimiter, saw '[': "
        "write [table] or [[listen]]"},
-      {"[", "5:2: no TOML: table header: encountered end-of-file: write [table] or [[listen]]"},
+      {"[", "5:2: invalid TOML: table header: encountered end-of-file: write [table] or [[listen]]"},
       {"[node]\nid = \"a1\nzone = \"z\"",
-       "6:9: no TOML: string: unescaped control characters other than TAB (U+0009) are explicitly "
+       "6:9: invalid TOML: string: unescaped control characters other than TAB (U+0009) are explicitly "
        "prohibited: a closing quote is missing"},
   };
   for (const Mistake& one : cases) {
@@ -246,19 +246,19 @@ TEST_CASE("each mistake is told with its position and what to write instead") {
 
 TEST_CASE("a value that was typed as elsewhere is told with what was meant") {
   const std::vector<Mistake> cases = {
-      {"[cluster]\nvoter = no", "6:10: voter = no is no TOML: write voter = false"},
+      {"[cluster]\nvoter = no", "6:10: voter = no is not valid TOML: write voter = false"},
       {"allow_sync = \"no\"",
        "5:14: allow_sync takes true or false, not the text \"no\": write allow_sync = false"},
-      {"allow_sync = Yes # for now", "5:14: allow_sync = Yes is no TOML: write allow_sync = true"},
+      {"allow_sync = Yes # for now", "5:14: allow_sync = Yes is not valid TOML: write allow_sync = true"},
       {"[admin]\naddress = 127.0.0.1:9380",
        "6:13: address = 127.0.0.1:9380 has no quotes: write address = \"127.0.0.1:9380\""},
       {"[node]\nid = \u201Ca1\u201D",
        "6:6: id = \u201Ca1\u201D has typographic quotes: write id = \"a1\""},
       {"[limits]\nclients_max = 20,000",
-       "6:17: clients_max = 20,000 is no TOML: write clients_max = 20000"},
+       "6:17: clients_max = 20,000 is not valid TOML: write clients_max = 20000"},
       {"[node]\nid =\u00A0\"a1\"",
-       "6:5: no TOML: a no-break space (U+00A0), as web pages have them: write a plain one"},
-      {"unix_mode = 0660", "5:17: unix_mode = 0660 is no TOML: write unix_mode = 0o660"},
+       "6:5: invalid TOML: a no-break space (U+00A0), as web pages have them: write a plain one"},
+      {"unix_mode = 0660", "5:17: unix_mode = 0660 is not valid TOML: write unix_mode = 0o660"},
       {"[cluster]\nseeds = [10.0.1.5:7380, 10.0.2.5:7380]",
        "6:12: seeds = [10.0.1.5:7380, 10.0.2.5:7380] has no quotes: write seeds = "
        "[\"10.0.1.5:7380\", \"10.0.2.5:7380\"]"},
@@ -281,7 +281,7 @@ TEST_CASE("blanks around an address are none of it") {
 TEST_CASE("what a text must have at least") {
   CHECK(errors_of("") ==
         Errors{"f:1:1: no [[listen]]: write [[listen]] and address = \"127.0.0.1:6380\" under it",
-               "f:1:1: no [redis], and no [cluster] whose sidecar this could be: write [redis] and "
+               "f:1:1: no [redis], and no [cluster] to join as a client node: write [redis] and "
                "address = \"127.0.0.1:6379\" under it"});
   CHECK(errors_of("[redis]\nadress = \"127.0.0.1:6379\"\n[[listen]]\naddress = \"[::]:1\"\n") ==
         Errors{"f:2:1: unknown key \"adress\" in [redis]: write address"});
@@ -367,7 +367,7 @@ TEST_CASE("a cluster has what it needs") {
         Errors{"--set redis.address=127.0.0.1:0: address = \"127.0.0.1:0\" has the port 0, which "
                "only a listener may have: write one such as \"127.0.0.1:6379\""});
   CHECK(errors_of(kCluster + three, {"peer.address=unix:/p"}) ==
-        Errors{"--set peer.address=unix:/p: address = \"unix:/p\" is no address that another "
+        Errors{"--set peer.address=unix:/p: address = \"unix:/p\" is not an address that another "
                "machine can reach: write one such as \"0.0.0.0:7380\""});
 }
 
@@ -422,7 +422,7 @@ TEST_CASE("all mistakes are told at once, in the order of the text") {
                   {"log.level=loud", "limits.clients_max=0"}) ==
         Errors{"f:2:11: workers = 99 is out of range: write a number from 1 to 64",
                "f:3:8: zone = use1-az1 has no quotes: write zone = \"use1-az1\"",
-               "f:4:7: no TOML: table header: expected ']', saw '\\n': write [table] or [[listen]]",
+               "f:4:7: invalid TOML: table header: expected ']', saw '\\n': write [table] or [[listen]]",
                "f:8:11: address has no port: write \"x:6380\"",
                "f:9:14: durability = sync has no quotes: write durability = \"async\"",
                "f:11:1: unknown key \"entries\" in [slowlog]: write entries_max",

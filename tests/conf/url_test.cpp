@@ -148,7 +148,7 @@ TEST_CASE("keys for TLS, following and DNS are refused where they would do nothi
       {kWhole + "[[listen]]\naddress = 'unix:/s'\n" + certificate, "does not speak TLS"},
       {kOnlyListener + "[redis]\naddress = 'h:1'\ntls_ca_file = 'c'", "write tls = true"},
       {kWhole + "cors_origins = ['*']", "is for HTTP"},
-      {kWhole + "protocol = 'rest'\ncors_origins = ['https://a.example/']", "no origin"},
+      {kWhole + "protocol = 'rest'\ncors_origins = ['https://a.example/']", "not an origin"},
       {kWhole + "[follow]\nnodes = ['a:1']", "write no address"},
       {kWhole + "protocol = 'sentinel'", "write another [[listen]]"},
       {follow, "names no server"},
@@ -156,7 +156,7 @@ TEST_CASE("keys for TLS, following and DNS are refused where they would do nothi
       {follow + "nodes = [{zone = 'z'}]", "lacks its address"},
       {follow + "nodes = [{address = 'a:1', az = 'z'}]", "unknown key \"az\""},
       {follow + "nodes = ['localhost:6380']", "azimuth itself listens"},
-      {kWhole + "[dns]\naddress = ':53'\nname = 'a..b'", "no domain name"},
+      {kWhole + "[dns]\naddress = ':53'\nname = 'a..b'", "not a domain name"},
   };
   for (const Mistake& mistake : mistakes) {
     INFO(mistake.text);

@@ -494,7 +494,7 @@ def a_zone_comes_from_the_surroundings(stage):
     assert check(stage, good) == (
         2, 'f:6:8: zone = "env:AZIMUTH_TEST_ZONE": there is no such variable in the environment\n')
     code, said = check(stage, good, {"AZIMUTH_TEST_ZONE": "no name"})
-    assert code == 2 and said.startswith('f:6:8: zone = "env:AZIMUTH_TEST_ZONE": it holds "no name", which is no name'), said
+    assert code == 2 and said.startswith('f:6:8: zone = "env:AZIMUTH_TEST_ZONE": it holds "no name", which is not a valid name'), said
     code, said = check(stage, good, {"AZIMUTH_TEST_ZONE": ""})
     assert code == 2 and said == 'f:6:8: zone = "env:AZIMUTH_TEST_ZONE": it is empty\n', said
     code, said = check(stage, base + 'zone = "file:/no/such/file"\n')
