@@ -97,7 +97,7 @@ void Leadership::move_progress(Instant now) {
   successors_.note_offset(now);
   const std::optional<policy::Move> move = mover_.wanted_move(now, wished_.has_value());
   if (!move) return;
-  if (!move->event.name.empty()) event(move->event.name, move->event.text);
+  if (!move->event.name.empty()) event(move->event.name, move->event.text, move->event.level);
   if (move->cause == policy::Move::Cause::kCutOff) return stand_aside(now, move->event.text);
   if (const std::string obstacle = begin_hand_over(now, {move->to}); !obstacle.empty())
     event("hand_over_failed", "to " + move->to + ": " + obstacle);

@@ -70,7 +70,8 @@ std::optional<Move> Mover::needed_move(Instant now, const Names& missing) const 
     // Try a hand-over first, if one would help. It often fails, because replicas usually cannot
     // catch up with an unreachable primary. The primary then stops leading (stand_aside()), and its
     // last writes are merged afterwards.
-    const Event event{kUnreachedEvent, listed(missing) + " cannot reach " + self + " by TCP"};
+    const Event event{kUnreachedEvent, listed(missing) + " cannot reach " + self + " by TCP",
+                      LogLevel::kWarn};
     const std::string to = successors_.best(now).node;
     const bool helps = !to.empty() && successors_.unreached_by(to).size() < missing.size();
     if ((offered_ || !helps) && others_can_elect(missing)) return Move{{}, event, Cause::kCutOff};
@@ -86,7 +87,8 @@ std::optional<Move> Mover::needed_move(Instant now, const Names& missing) const 
   }
   const LocalRedis& redis = core_.redis;
   if (!redis.disk_trouble.empty() && has_better_successor(now))
-    return Move{{}, {kDiskEvent, "the Redis of " + self + ": " + redis.disk_trouble}};
+    return Move{{},
+                {kDiskEvent, "the Redis of " + self + ": " + redis.disk_trouble, LogLevel::kWarn}};
   if (redis.priority_zero && voters_outside(core_).empty() && has_better_successor(now))
     return Move{{}, {kPreferredEvent, "the Redis of " + self + " has replica-priority 0"}};
   return std::nullopt;
