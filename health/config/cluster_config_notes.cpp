@@ -102,6 +102,11 @@ std::vector<Note> ClusterConfig::group_notes(Instant now) const {
                            "reads only if it is cut off"});
     }
   }
+  // An argument that repeats what Redis started with before is no edit, so it cannot win.
+  if (const std::string names = listed(local_.overridden(), Kind::kSetting); !names.empty()) {
+    notes.push_back({Note::Kind::kLimit,
+                     "an earlier CONFIG SET overrides Redis's arguments or defaults for " + names});
+  }
   std::ranges::stable_sort(notes, {}, &Note::kind);
   return notes;
 }

@@ -65,13 +65,10 @@ Command command_for(const Name& name, const Value& value, std::string_view versi
 
 // A survey may come between an ACL LOAD and its reading. It forgets a user that the file has
 // dropped, unless the user's entry holds more than the file's value.
-void remember_users(const std::map<Name, std::uint64_t>& present, Memory& memory) {
-  std::set<Name> names;
-  for (const auto& each : present) names.insert(each.first);
-  for (const auto& each : memory.entries()) names.insert(each.first);
-  for (const Name& name : names) {
+void remember(const std::set<Name>& users, Memory& memory) {
+  for (const Name& name : users) {
     Memory::Entry entry = memory.get(name);
-    if (name.kind != Kind::kUser || entry.applied != Stamp{}) continue;
+    if (entry.applied != Stamp{}) continue;
     entry.seen = Memory::kUnknown;
     memory.set(name, entry);
   }
@@ -168,6 +165,7 @@ void LocalConfig::identify() {
        [this](const Reply& reply) { has_acl_file_ = !setting_of(reply).value_or("").empty(); });
   send({"INFO", "server"}, [this](const Reply& reply) {
     run_id_ = info_value(reply.text, "run_id");
+    has_only_arguments_ = reply.text.find("\nconfig_file:\r") != std::string::npos;
     const std::string valkey(info_value(reply.text, "valkey_version"));
     version_ =
         valkey.empty() ? std::string(info_value(reply.text, "redis_version")) : "Valkey " + valkey;
@@ -269,6 +267,14 @@ bool LocalConfig::lacks_users() const {
 bool LocalConfig::unsaved(const Name& name) const {
   const Memory::Entry entry = memory_.get(name);
   return entry.applied != Stamp{} && !entry.kept && entry.filed != entry.seen;
+}
+
+std::set<Name> LocalConfig::overridden() const {
+  std::set<Name> names;
+  for (const Name& name : restored_) {
+    if (has_only_arguments_ && name.kind == Kind::kSetting && unsaved(name)) names.insert(name);
+  }
+  return names;
 }
 
 bool LocalConfig::may_apply(const Name& name) const {
@@ -430,12 +436,7 @@ void LocalConfig::read(const Change& change, bool has_run,
   }
   if (all_users) {
     // A user that the file has dropped was remembered before the command, or surveyed since.
-    for (const auto& each : present_) {
-      if (each.first.kind == Kind::kUser) names.push_back(each.first);
-    }
-    for (const auto& each : memory_.entries()) {
-      if (each.first.kind == Kind::kUser) names.push_back(each.first);
-    }
+    for (const Name& user : known_names(Kind::kUser)) names.push_back(user);
     to_refile_.insert(Kind::kUser);
     surveying_ = false;
   }
@@ -448,7 +449,7 @@ void LocalConfig::read(const Change& change, bool has_run,
        all_users,
        std::move(first),
        [this, before_load, done = std::move(done)](const std::string&, const Values& values) {
-         if (before_load) remember_users(present_, memory_);
+         if (before_load) remember(known_names(Kind::kUser), memory_);
          done(values);
        },
        change.given,

@@ -89,6 +89,8 @@ class LocalConfig {
   const std::map<Name, Value>& drift() const { return drift_; }
   // Whether Redis would start with another value than the cluster's.
   bool unsaved(const Name& name) const;
+  // The settings that a Redis without a configuration file was started with, and has lost again.
+  std::set<Name> overridden() const;
 
   // --- what Redis has
   // Calls `done` with the values of what `change` names, unless the connection is lost first.
@@ -179,6 +181,7 @@ class LocalConfig {
   bool shows_edit(const Name& name, const Item& item) const;
   void judge_restart(const Name& name, const Item& item);
   void refile(Kind kind, bool restarted);
+  std::set<Name> known_names(Kind kind) const;
   std::uint64_t present_hash(const Name& name) const;
   static std::uint64_t compared_hash(const Name& name, const Value& value);
 
@@ -206,7 +209,7 @@ class LocalConfig {
   std::string why_no_users_;
   std::map<Name, std::uint64_t> present_;
   std::uint64_t digest_ = 0, digest_also_ = 0;
-  bool has_acl_file_ = false;
+  bool has_acl_file_ = false, has_only_arguments_ = false;
 
   bool files_checked_ = false;  // since the last batch of work
   bool surveyed_ = false;       // once on this connection

@@ -26,6 +26,15 @@ std::string described(const Name& name) {
 
 }  // namespace
 
+// The names of this kind that Redis has, or that the member remembers.
+std::set<Name> LocalConfig::known_names(Kind kind) const {
+  std::set<Name> names;
+  for (const auto& each : present_) names.insert(each.first);
+  for (const auto& each : memory_.entries()) names.insert(each.first);
+  std::erase_if(names, [&](const Name& name) { return name.kind != kind; });
+  return names;
+}
+
 std::uint64_t LocalConfig::present_hash(const Name& name) const {
   const auto found = present_.find(name);
   return found == present_.end() ? 0 : found->second;
@@ -241,11 +250,8 @@ void LocalConfig::judge_restart(const Name& name, const Item& item) {
 // Redis's file for this kind holds what Redis has now.
 void LocalConfig::refile(Kind kind, bool restarted) {
   if (kind == Kind::kUser && !why_no_users_.empty()) return;
-  std::set<Name> names;
-  for (const auto& each : present_) names.insert(each.first);
-  for (const auto& each : memory_.entries()) names.insert(each.first);
-  for (const Name& name : names) {
-    if (name.kind != kind || (restarted && hides_file(name))) continue;
+  for (const Name& name : known_names(kind)) {
+    if (restarted && hides_file(name)) continue;
     Memory::Entry entry = memory_.get(name);
     const bool applied = entry.applied != Stamp{};
     const bool moved = present_hash(name) != (applied ? entry.seen : entry.filed);

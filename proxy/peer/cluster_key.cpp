@@ -10,6 +10,7 @@
 #include <openssl/params.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <sys/sysmacros.h>
 #include <sys/vfs.h>
 #include <unistd.h>
 
@@ -17,6 +18,7 @@
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
+#include <fstream>
 
 #include "conf/letters.h"
 #include "conf/plain_text.h"
@@ -37,11 +39,26 @@ Error bad_key(std::string message) {
 
 void* mutable_bytes(std::string_view text) { return const_cast<char*>(text.data()); }
 
+// Older releases of gVisor leave a mount's flags out of statfs, but list them here.
+bool is_listed_read_only(dev_t device) {
+  const std::string wanted = std::to_string(major(device)) + ':' + std::to_string(minor(device));
+  std::ifstream mounts("/proc/self/mountinfo");
+  std::string other, number, options;
+  while (mounts >> other >> other >> number >> other >> other >> options) {
+    if (number == wanted) return options.starts_with("ro");
+    std::getline(mounts, other);
+  }
+  return false;
+}
+
 // A container's runtime mounts a secret read-only from memory, for that container alone. Its files
-// belong to root, so they have to be readable by others.
-bool is_mounted_secret(int fd) {
+// belong to root, so they have to be readable by others. Under gVisor every volume is of type 9p.
+// A read-only disk does not count, since systemd's ProtectSystem makes /etc one.
+bool is_mounted_secret(int fd, dev_t device) {
   struct statfs mount {};
-  return ::fstatfs(fd, &mount) == 0 && mount.f_type == TMPFS_MAGIC &&
+  if (::fstatfs(fd, &mount) != 0) return false;
+  if (mount.f_type == V9FS_MAGIC) return is_listed_read_only(device);
+  return (mount.f_type == TMPFS_MAGIC || mount.f_type == RAMFS_MAGIC) &&
          (static_cast<unsigned long>(mount.f_flags) & ST_RDONLY) != 0;
 }
 
@@ -122,10 +139,8 @@ std::array<std::uint8_t, 32> keyed_digest(std::string_view key, std::string_view
 
 ClusterKeys keys_of(const SecretKey& root) {
   const SecretKey name = derive_key(root, "azimuth id v1");
-  std::string id;
-  for (const char c : name.view().substr(0, 8)) {
-    id += "0123456789abcdef"[static_cast<unsigned char>(c) % 16];
-  }
+  std::string id(name.view().substr(0, 8));
+  for (char& c : id) c = "0123456789abcdef"[static_cast<unsigned char>(c) % 16];
   return {derive_key(root, "azimuth datagram v1"), derive_key(root, "azimuth link v1"),
           derive_key(root, "azimuth token v1"), root, id};
 }
@@ -154,7 +169,7 @@ Result<KeyList> read_cluster_key(const std::string& path) {
   struct stat info {};
   if (::fstat(fd, &info) != 0) return system("cannot be looked at");
   if (!S_ISREG(info.st_mode)) return named("is no file");
-  if ((info.st_mode & 077U) != 0 && !is_mounted_secret(fd)) {
+  if ((info.st_mode & 077U) != 0 && !is_mounted_secret(fd, info.st_dev)) {
     char mode[8];
     std::snprintf(mode, sizeof mode, "%04o", info.st_mode & 07777U);
     return named("has mode " + std::string(mode) +

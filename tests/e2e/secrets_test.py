@@ -247,11 +247,11 @@ def a_key_that_is_mounted_as_a_secret_may_be_readable(stage: Stage) -> None:
         os.mkdir(folder)
         node.key = os.path.join(folder, "key")
         node.write()
-        script = ('mount -t tmpfs none "$1" && install -m 0644 "$2" "$1/key" && mount -o remount,bind,"$3" "$1" && '
+        script = ('mount -t "$6" none "$1" && install -m 0644 "$2" "$1/key" && mount -o remount,bind,"$3" "$1" && '
                   'exec "$4" check --config "$5"')
-        for access, code in (("ro", 0), ("rw", 2)):
+        for kind, access, code in (("tmpfs", "ro", 0), ("tmpfs", "rw", 2), ("ramfs", "ro", 0), ("ramfs", "rw", 2)):
             done = subprocess.run(["unshare", "--mount", "sh", "-c", script, "-", folder, cluster.key_file, access,
-                                   stage.binary, node.file], capture_output=True, timeout=30)
+                                   stage.binary, node.file, kind], capture_output=True, timeout=30)
             assert done.returncode == code, done
 
 

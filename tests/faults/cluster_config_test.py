@@ -12,9 +12,9 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 import harness  # noqa: E402
 from cluster import Cluster, ClusterNode  # noqa: E402
 from cluster_config import (FENCE_LINE, SALARY, Reused, ask, change, cluster_with_files, direct,  # noqa: E402
-                            local_reader, logged_in, never_reads_the_salary, reads_locally, refused, restart_all,
-                            restart_redis, setting_at, setting_everywhere, switch_over, user_everywhere, users_at,
-                            wait_alike, wait_reported, wait_serving)
+                            local_reader, logged_in, never_reads_the_salary, reads_locally, refused, reported,
+                            restart_all, restart_redis, setting_at, setting_everywhere, switch_over, user_everywhere,
+                            users_at, wait_alike, wait_reported, wait_serving)
 from harness import Stage, freeze, held, only_azimuth, wait_until  # noqa: E402
 from load import DISCONNECTED, Loop, Loops, ask_anew, reply_or_disconnect  # noqa: E402
 from reading import replicas_of  # noqa: E402
@@ -256,6 +256,22 @@ def an_edited_file_wins(stage: Stage) -> None:
         for node in cluster.members():
             check(node)
         wait_alike(cluster)
+
+
+@only_azimuth
+def a_config_set_that_overrides_an_argument_is_shown(stage: Stage) -> None:
+    """The new argument is Redis's default, so Redis starts with the same value as before."""
+    with Cluster(stage, members=1) as cluster:
+        node = cluster.wait_whole()
+        change(node, "CONFIG SET maxmemory-policy allkeys-lru")
+        node.redis.options += ["--maxmemory-policy", "noeviction"]
+        node.redis.kill()
+        node.redis.restart()
+        wait_reported(node, "limits", "CONFIG SET overrides", "maxmemory-policy")
+        assert setting_at(node, "maxmemory-policy") == "allkeys-lru"
+        cluster.wait_whole()
+        change(node, "CONFIG SET maxmemory-policy noeviction")
+        wait_until(lambda: "CONFIG SET overrides" not in reported(node, "limits"), what="nothing is overridden")
 
 
 @only_azimuth
