@@ -2,6 +2,6 @@
 # Prints the chart as plain manifests. Its arguments are Helm's, such as --set auth.existingSecret=orders-auth.
 #   examples/kubernetes/generate.sh > examples/kubernetes/overlays/members/statefulset.yaml
 set -eu
-manifests=$(helm template orders "$(dirname "$0")/chart" --kube-version 1.31.0 "$@")
+manifests=$(helm template orders "$(dirname "$0")/chart" --kube-version 1.31.0 --namespace default "$@")
 echo "# Generated from the chart by examples/kubernetes/generate.sh: do not edit."
 printf '%s\n' "$manifests" | grep -v -e '^# Source: ' -e '^$'

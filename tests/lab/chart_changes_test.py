@@ -11,7 +11,7 @@ from harness import test
 from helm_release import CHART, Release, new_release, put_secret
 from pki import Authority, Identity
 
-FORMER_RELEASE = "3bb39f7"
+CHART_0_1, CHART_0_2 = "3bb39f7", "f9634793"
 
 
 def admits(release: Release, password: str, user: str = "default") -> set[bool]:
@@ -23,9 +23,10 @@ def admits(release: Release, password: str, user: str = "default") -> set[bool]:
     return answers
 
 
-def former_samples() -> Path:
-    folder = Path(harness.directory())
-    archive = subprocess.run(["git", "-c", "safe.directory=*", "-C", REPOSITORY, "archive", FORMER_RELEASE,
+def former_samples(commit: str = CHART_0_1) -> Path:
+    folder = Path(harness.directory(), commit)
+    folder.mkdir(exist_ok=True)
+    archive = subprocess.run(["git", "-c", "safe.directory=*", "-C", REPOSITORY, "archive", commit,
                               "examples/kubernetes"], capture_output=True, check=True).stdout
     subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
     return folder / "examples/kubernetes"
@@ -48,8 +49,7 @@ def voters_follow_the_replicas_and_nothing_restarts(stage: Any) -> None:
         for replicas, allowed in ((3, 1), (7, 2), (3, 1), (5, 1), (1, 0), (3, 1)):
             with release.writers(f"to {replicas}"):
                 release.helm("upgrade", replicas=replicas)
-            wait_patiently(lambda: release.ns.get("pdb", "orders")["status"]["disruptionsAllowed"] == allowed,
-                           f"the budget allows {allowed}")
+            wait_patiently(lambda: release.budget()[1] == allowed, f"the budget allows {allowed}")
         with release.writers("kubectl scale, to 5 and back, and then a drain"):
             for replicas in (5, 3):
                 release.ns.kubectl("scale", "statefulset/orders", f"--replicas={replicas}")
@@ -184,6 +184,39 @@ def an_upgrade_from_the_former_chart_keeps_data_and_claims_and_adds_no_password(
         with release.writers("3 to 5 to 3"):
             release.upgrade(replicas=5)
             release.helm("upgrade", replicas=3)
+
+
+@test
+def an_upgrade_from_chart_0_2_keeps_data_password_images_and_endpoints(stage: Any) -> None:
+    """That chart ignored the global values, and its pods lack the label that the Services select now."""
+    def keeps_endpoints_until_rolled_out() -> bool:
+        found = release.endpoints()
+        seen.append([len(found[f"orders-{each}"] & members) for each in ("redis", "nodes")])
+        return release.is_rolled_out()
+
+    with new_release(stage) as release:
+        release.chart = former_samples(CHART_0_2) / "chart"
+        release.helm("install", **{"global": {"imageRegistry": "mirror.invalid", "storageClass": "absent",
+                                              "redis": {"password": "ignored"}}})
+        release.add_namesake()
+        release.wait_whole()
+        members, password, volumes = set(release.pods()), release.secret(), claims(release)
+        seen: list[list[int]] = []
+        release.chart = CHART
+        with release.writers("the new chart with the old values"):
+            notes = release.ns.helm("upgrade", "orders", CHART, "--reuse-values")
+            assert "once more" in notes and "useGlobals" in notes, notes
+            wait_patiently(lambda: release.budget()[0] <= 3, "the budget counts the members alone")
+            wait_patiently(keeps_endpoints_until_rolled_out, "all pods are replaced", 600)
+            before = release.starts()
+            assert "once more" not in release.helm("upgrade")
+            wanted = {"orders-redis": members, "orders-nodes": members,
+                      **{f"orders-seed-{n}": {f"orders-{n}"} for n in range(3)}}
+            wait_patiently(lambda: keeps_endpoints_until_rolled_out() and release.endpoints() == wanted,
+                           "the Services lead to the members alone")
+        assert all(map(all, seen)), f"a Service had no endpoint: {seen}"
+        assert (release.starts(), release.secret(), claims(release)) == (before, password, volumes)
+        assert admits(release, str(password)) == {True} and admits(release, "ignored") == {False}
 
 
 @test

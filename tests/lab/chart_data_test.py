@@ -6,10 +6,7 @@ from typing import Any
 from lab import Writers, wait_patiently
 import harness
 from harness import test
-from helm_release import Release, new_release, put_secret
-
-RESTRICTED = {"runAsNonRoot": True, "runAsUser": 999, "allowPrivilegeEscalation": False,
-              "capabilities": {"drop": ["ALL"]}, "seccompProfile": {"type": "RuntimeDefault"}}
+from helm_release import CHART, RESTRICTED, Release, new_release, put_secret
 
 
 def back_up(release: Release, job: str) -> str:
@@ -41,7 +38,8 @@ def backups_are_kept_and_uploaded_and_a_new_release_starts_from_one(stage: Any) 
         with copy.client() as client:
             assert client.cmd("GET", "number") == b"later"
         copy.ns.helm("uninstall", "copy")
-        assert "has volumes already" in copy.refusal("install")
+        said = copy.refusal("install")
+        assert "has volumes already" in said and "delete pvc azimuth-data-copy-0 " in said, said
 
         older = Release(release.kube, release.ns, "older")
         older.install(replicas=1, redis={"args": ["--appendonly", "yes"]}, backup={"schedule": "0 0 1 1 *"},
@@ -49,6 +47,30 @@ def backups_are_kept_and_uploaded_and_a_new_release_starts_from_one(stage: Any) 
         with older.client() as client:
             assert client.cmd("GET", "number") == b"1"
         assert "checked" in back_up(older, "of-one")
+
+
+@test
+def a_scheduled_backup_is_recovered_into_a_new_namespace(stage: Any) -> None:
+    """By the manual's steps. The name is too long for a CronJob."""
+    with new_release(stage) as new, new.kube.namespace() as old_ns:
+        old = Release(new.kube, old_ns, "payments-settlement-production-eu-central-1-sessions")
+        new.helm("install")
+        old.install(replicas=1, backup={"schedule": "0 0 1 1 *"})
+        with old.client() as client:
+            assert client.cmd("SET", "kept", "yes") == "OK"
+        [cron_job] = old_ns.kubectl("get", "cronjobs", "--output=name").split()
+        old_ns.kubectl("create", "job", "now", f"--from={cron_job}")
+        old_ns.kubectl("wait", "job/now", "--for=condition=Complete", "--timeout=300s")
+        reader = (CHART.parent / "backup-reader.yaml").read_text().replace("orders", old.name)
+        old_ns.kubectl("apply", "--filename=-", input=reader)
+        old_ns.kubectl("wait", "--for=condition=Ready", "pod/backup-reader", "--timeout=300s")
+        new.wait_whole()
+        new.kube.box.run("bash", "-o", "pipefail", "-c", f"""
+            kubectl -n {old_ns.name} exec backup-reader -- cat /backups/latest |
+            kubectl -n {new.ns.name} exec -i orders-0 -c azimuth -- \\
+                env REDISCLI_AUTH={new.secret()} azimuth restore - --yes""")
+        with new.client() as client:
+            assert client.pipeline(("SET", "later", "yes"), ("GET", "kept")) == ["OK", b"yes"]
 
 
 @test

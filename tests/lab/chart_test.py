@@ -8,7 +8,7 @@ from typing import Any
 from lab import wait_patiently
 import harness
 from harness import test
-from helm_release import Release, containers_of, new_release
+from helm_release import Release, containers_of, new_release, put_secret
 from resp import RespError
 
 
@@ -20,10 +20,6 @@ def fill(release: Release) -> list[str]:
             keys.append(f"filler:{len(keys)}")
     assert reply.startswith("OOM") and keys, reply
     return keys
-
-
-def allowed_disruptions(release: Release) -> int:
-    return int(release.ns.get("poddisruptionbudget", release.name)["status"]["disruptionsAllowed"])
 
 
 @test
@@ -104,7 +100,7 @@ def nodes_are_drained_and_powered_off(stage: Any) -> None:
         kube, node = release.kube, release.pods()["orders-0"]["spec"]["nodeName"]
         second, third = sorted(kube.nodes.keys() - {node})
         with release.writers("the primary's node is drained", node=third):
-            wait_patiently(lambda: allowed_disruptions(release) == 1, "the budget has room")
+            wait_patiently(lambda: release.budget() == (3, 1), "the budget has room")
             kube.kubectl("drain", node, "--timeout=120s", "--pod-selector=app=orders")
             said = kube.kubectl("drain", second, "--timeout=5s", "--pod-selector=app=orders", check=False)
             assert "disruption budget" in said, said
@@ -116,6 +112,50 @@ def nodes_are_drained_and_powered_off(stage: Any) -> None:
             writers.wait_for_writes()
             kube.nodes[node].power_on()
             wait_patiently(lambda: all(release.status(n).get("ready") for n in range(3)), "its pod runs again")
+
+
+@test
+def a_drain_of_two_nodes_beside_an_application_of_the_same_name_is_refused(stage: Any) -> None:
+    with new_release(stage) as release:
+        release.helm("install")
+        release.add_namesake()
+        release.wait_whole()
+        members = set(release.pods())
+        wait_patiently(lambda: release.budget() == (3, 1), "the budget counts the members alone")
+        wait_patiently(lambda: all(release.endpoints()[f"orders-{each}"] == members for each in ("redis", "nodes")),
+                       "the Services lead to the members alone")
+        with release.writers("n2 and n3 are drained") as writers:
+            said = release.kube.kubectl("drain", "n2", "n3", "--timeout=20s", "--pod-selector=app=orders", check=False)
+            assert "disruption budget" in said, said
+            assert release.budget() == (2, 0)
+            writers.wait_for_writes()
+            release.kube.kubectl("uncordon", "n2", "n3")
+
+
+@test
+def a_sentinel_an_admin_password_and_global_values_work(stage: Any) -> None:
+    with new_release(stage) as release:
+        put_secret(release.ns, "logins", {"admin": "for-admins", "password": "for-sentinels"})
+        node, globals_ = release.kube.nodes["n1"], {"storageClass": "local", "redis": {"password": "first"}}
+        release.helm("install", replicas=1, sentinel={"enabled": True, "existingSecret": "logins"},
+                     admin={"existingSecret": "logins", "existingSecretPasswordKey": "admin"}, **{"global": globals_})
+        wait_patiently(release.is_rolled_out, "the pod is ready")
+        pod = release.pods()["orders-0"]["status"]["podIP"]
+        assert release.kube.box.http_get((pod, 9380), "/metrics")[0] == 401
+        assert "admin.password" not in release.azimuth("doctor")
+        with release.client("first") as client:
+            assert client.cmd("CONFIG", "SET", "maxmemory-policy", "allkeys-lru") == "OK"
+        sentinel = release.ns.get("service", "orders-sentinel")["spec"]["clusterIP"], 26379
+        with node.client(sentinel) as client:
+            asked = "SENTINEL", "get-master-addr-by-name", "mymaster"
+            assert client.cmd(*asked).startswith("NOAUTH")
+            assert client.pipeline(("AUTH", "for-sentinels"), asked) == ["OK", [pod.encode(), b"6380"]]
+
+        release.helm("upgrade", redis={"args": ["--maxmemory-policy", "noeviction"]},
+                     **{"global": {"storageClass": "another", "redis": {"password": "second"}}})
+        wait_patiently(release.is_rolled_out, "the pod is replaced")
+        release.client("second").close()
+        wait_patiently(lambda: "maxmemory-policy" in release.azimuth("status"), "the CONFIG SET is shown")
 
 
 @test

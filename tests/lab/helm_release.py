@@ -2,6 +2,7 @@
 import base64
 import contextlib
 import json
+import re
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -12,6 +13,8 @@ from common import EXAMPLES
 
 CHART = EXAMPLES / "kubernetes/chart"
 QUORUM = ["listen.0.durability=quorum"]
+RESTRICTED = {"runAsNonRoot": True, "runAsUser": 999, "allowPrivilegeEscalation": False,
+              "capabilities": {"drop": ["ALL"]}, "seccompProfile": {"type": "RuntimeDefault"}}
 
 
 class Release:
@@ -43,7 +46,30 @@ class Release:
 
     def pods(self) -> dict[str, Any]:
         return {pod["metadata"]["name"]: pod for pod in self.ns.get("pods")["items"]
-                if pod["metadata"].get("labels", {}).get("app") == self.name}
+                if re.fullmatch(rf"{self.name}-\d+", pod["metadata"]["name"])}
+
+    def endpoints(self) -> dict[str, set[str]]:
+        """For each Service of the namespace, the pods that it counts as ready."""
+        found: dict[str, set[str]] = {}
+        for each in self.ns.get("endpointslices")["items"]:
+            found.setdefault(each["metadata"]["labels"]["kubernetes.io/service-name"], set()).update(
+                end["targetRef"]["name"] for end in each["endpoints"] or [] if end["conditions"]["ready"])
+        return found
+
+    def add_namesake(self) -> None:
+        """Three ready pods on n1 with the label that `kubectl create deployment NAME` gives them."""
+        labels = {"app": self.name}
+        pod = {"nodeName": "n1", "containers": [
+            {"name": "app", "image": "redis:8.8", "command": ["sleep", "infinity"], "securityContext": RESTRICTED}]}
+        self.ns.apply({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": {"name": self.name},
+                       "spec": {"replicas": 3, "selector": {"matchLabels": labels},
+                                "template": {"metadata": {"labels": labels}, "spec": pod}}})
+        self.ns.kubectl("rollout", "status", f"deployment/{self.name}", "--timeout=300s")
+
+    def budget(self) -> tuple[int, int]:
+        """The healthy pods that the disruption budget counts, and the evictions that it allows."""
+        status = self.ns.get("poddisruptionbudget", self.name)["status"]
+        return status["currentHealthy"], status["disruptionsAllowed"]
 
     def starts(self) -> dict[str, tuple[str, int]]:
         """For each pod, what changes when it is replaced or one of its containers restarts."""

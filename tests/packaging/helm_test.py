@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """Renders the Helm chart without a cluster: its values, its refusals, and the manifests that are generated from it."""
-# load: 10 s, 60 % of a core
+# load: 15 s, 60 % of a core
 # checks: release
 import json
 import os
@@ -30,14 +30,14 @@ FORMER_VALUES: dict[str, Any] = {  # all that chart 0.1.0 had
     "redis": {"image": "redis:7", "args": ["--maxclients", 1000000], "storage": "1Gi", "resources": None}}
 
 
-def helm_template(values: object, *options: str) -> subprocess.CompletedProcess[str]:
-    return subprocess.run(["helm", "template", "jobs", CHART, "--kube-version=1.31.0", "--values=-", *options],
+def helm_template(values: object, *options: str, release: str = "jobs") -> subprocess.CompletedProcess[str]:
+    return subprocess.run(["helm", "template", release, CHART, "--kube-version=1.31.0", "--values=-", *options],
                           input=json.dumps(values), capture_output=True, text=True, timeout=120, env=ENVIRONMENT)
 
 
-def render(values: object, *options: str) -> dict[str, Any]:
+def render(values: object, *options: str, release: str = "jobs") -> dict[str, Any]:
     """The objects by "KIND/NAME", checked against the API's schema."""
-    done = helm_template(values, *options)
+    done = helm_template(values, *options, release=release)
     assert done.returncode == 0 and not done.stderr, done.stderr
     objects = [each for each in yaml.safe_load_all(done.stdout) if each]
     faults = [fault for each in objects if each["kind"] not in CUSTOM_KINDS for fault in SCHEMA.faults(each)]
@@ -48,7 +48,7 @@ def render(values: object, *options: str) -> dict[str, Any]:
 def containers(objects: dict[str, Any]) -> tuple[Any, Any]:
     """Redis's and azimuth's."""
     pod = objects["StatefulSet/jobs"]["spec"]["template"]["spec"]
-    return pod["initContainers"][0], pod["containers"][0]
+    return pod["initContainers"][-1], pod["containers"][0]
 
 
 def check_settings(stage: Any, objects: dict[str, Any], address: str = "192.0.2.9") -> None:
@@ -60,8 +60,9 @@ def check_settings(stage: Any, objects: dict[str, Any], address: str = "192.0.2.
     Path(harness.directory(), "azimuth.toml").write_text(objects["ConfigMap/jobs-cluster"]["data"]["azimuth.toml"])
     Path(harness.directory(), "default.password").write_text("secret")
     azimuth = containers(objects)[1]
-    run(stage.binary, "check", *map(expanded, azimuth["args"][1:]),
-        env={each["name"]: expanded(each["value"]) for each in azimuth["env"] if "value" in each})
+    variables = {each["name"]: expanded(each.get("value", "from-a-secret")) for each in azimuth["env"]}
+    for arguments in (azimuth["args"][1:], azimuth["args"][1:2]):  # as it runs, and as `kubectl exec` sees it
+        run(stage.binary, "check", *map(expanded, arguments), env=variables)
 
 
 def argument(container: Any, option: str) -> str:
@@ -83,8 +84,10 @@ def the_schema_and_the_commented_values_name_the_same_keys(_: Any) -> None:
             if value and schema["properties"][key].get("additionalProperties") is False:
                 compare(value, schema["properties"][key], set())
 
-    compare(yaml.safe_load((CHART / "values.yaml").read_text()), json.loads((CHART / "values.schema.json").read_text()),
+    given = yaml.safe_load((CHART / "values.yaml").read_text())
+    compare(given, json.loads((CHART / "values.schema.json").read_text()),
             {"global", "enabled"})  # what a parent chart passes
+    assert not given.keys() - set(re.findall(r"`(\w+)[`.]", (CHART / "README.md").read_text()))
 
 
 @test
@@ -130,11 +133,17 @@ def every_option_at_once_is_valid(stage: Any) -> None:
     values: dict[str, Any] = {
         "auth": {"password": 'a "b": $(c) #\n', "users": {"Job_1": {"permissions": "+get", "existingSecret": "s"}}},
         "imagePullSecrets": ["a", {"name": "b"}], "storageClass": "fast", "storage": "3Gi",
-        "service": {"type": "LoadBalancer", "port": 7000, "annotations": {"a": "b"}},
+        "service": {"type": "LoadBalancer", "port": 7000, "annotations": {"a": "b"}, "nodePort": 30000,
+                    "loadBalancerSourceRanges": ["192.0.2.0/24"]},
+        "sentinel": {"enabled": True, "masterSet": "1", "existingSecret": "s"}, "admin": {"existingSecret": "a"},
+        "settings": ["listen.1.address=0.0.0.0:6381"], "commonLabels": {"team": 7}, "runtimeClassName": "gvisor",
+        "readinessProbe": {"periodSeconds": 2}, "livenessProbe": {"initialDelaySeconds": 9},
+        "terminationGracePeriodSeconds": 600, "extraInitContainers": [{"name": "first", "image": "first"}],
         "backup": {"schedule": "@daily", "existingClaim": "c", "upload": {"image": "up", "volumeMounts": [mount]}},
         "bootstrap": {"redis": {"address": "old:6379"}},
         "serviceMonitor": {"enabled": True, "labels": {"release": "prometheus"}},
-        "networkPolicy": {"extraIngress": [{"ports": [{"port": 9121}]}]}, "serviceAccount": {"annotations": {"a": "b"}},
+        "networkPolicy": {"extraIngress": [{"ports": [{"port": 9121}]}], "clientsFrom": [{"podSelector": {}}]},
+        "serviceAccount": {"annotations": {"a": "b"}},
         "nodeSelector": {"a": "b"}, "tolerations": [{"operator": "Exists"}], "priorityClassName": "high",
         "podLabels": {"a": 1}, "podAnnotations": {"prometheus.io/scrape": False},
         "podSecurityContext": {"runAsNonRoot": True}, "securityContext": {"privileged": False},
@@ -142,15 +151,106 @@ def every_option_at_once_is_valid(stage: Any) -> None:
         "extraVolumeMounts": [mount], "extraContainers": [{"name": "exporter", "image": "exporter"}]}
     check_settings(stage, render(values))
     check_settings(stage, render({"ipv6": True}), "2001:db8::9")
-    objects = render({**values, "tls": {"enabled": True, "certManager": {"issuerRef": {"name": "ca"}}}})
+    objects = render({**values, "tls": {"enabled": True, "certManager": {"issuerRef": {"name": "ca"}}}}, "-n", "prod")
+    assert {(each["metadata"]["namespace"], each["metadata"]["labels"]["team"])
+            for each in objects.values()} == {("prod", "7")}
+    azimuth = containers(objects)[1]
+    assert {"--set=listen.2.protocol=sentinel", "--set=listen.2.tls_key_file=/run/tls/tls.key"} <= set(azimuth["args"])
+    assert (azimuth["readinessProbe"]["periodSeconds"], azimuth["readinessProbe"]["failureThreshold"]) == (2, 5)
+    assert objects["Service/jobs-redis"]["spec"]["loadBalancerSourceRanges"] == ["192.0.2.0/24"]
+    assert objects["NetworkPolicy/jobs"]["spec"]["ingress"][0] == {"from": [{"podSelector": {}}],
+                                                                   "ports": [{"port": 6380}, {"port": 26379}]}
     assert objects["Secret/jobs-auth"]["data"] == {"password": "YSAiYiI6ICQoYykgIwo="}
     volumes = objects["StatefulSet/jobs"]["spec"]["template"]["spec"]["volumes"]
     certificate = objects["Certificate/jobs"]["spec"]
     assert certificate["secretName"] in [volume.get("secret", {}).get("secretName") for volume in volumes]
-    assert "jobs-redis.default.svc" in certificate["dnsNames"]
+    assert "jobs-redis.prod.svc" in certificate["dnsNames"]
     selector = objects["ServiceMonitor/jobs"]["spec"]["selector"]["matchLabels"]
     assert [name for name, each in objects.items()
             if selector.items() <= each["metadata"]["labels"].items()] == ["Service/jobs-nodes"]
+
+
+@test
+def the_service_monitor_logs_in_with_the_admin_password(_: Any) -> None:
+    secret = {"name": "a", "key": "password"}
+    variable = {"name": "AZIMUTH_ADMIN_PASSWORD", "valueFrom": {"secretKeyRef": secret}}
+    cases: list[dict[str, Any]] = [{"admin": {"existingSecret": "a"}},
+                                   {"extraEnv": [variable], "settings": ["admin.password=env:AZIMUTH_ADMIN_PASSWORD"]}]
+    for values in cases:
+        objects = render({"serviceMonitor": {"enabled": True}, **values})
+        assert objects["ServiceMonitor/jobs"]["spec"]["endpoints"][0]["authorization"]["credentials"] == secret
+        *_, password, settings = containers(objects)[1]["env"]
+        assert password == variable and "admin.password=env:AZIMUTH_ADMIN_PASSWORD\n" in settings["value"]
+
+
+@test
+def selectors_match_the_members_and_no_application_of_the_same_name(_: Any) -> None:
+    def selecting(objects: dict[str, Any], labels: dict[str, str]) -> set[str]:
+        pod = objects["StatefulSet/jobs"]["spec"]["template"]["spec"]
+        selectors = {"budget": objects["PodDisruptionBudget/jobs"]["spec"]["selector"],
+                     "policy": objects["NetworkPolicy/jobs"]["spec"]["podSelector"],
+                     "spread": pod["topologySpreadConstraints"][0]["labelSelector"],
+                     **{each: {"matchLabels": objects[f"Service/jobs-{each}"]["spec"]["selector"]}
+                        for each in ("redis", "nodes")}}
+        return {name for name, each in selectors.items() if each["matchLabels"].items() <= labels.items()
+                and all(labels.get(rule["key"]) in rule["values"] for rule in each.get("matchExpressions", []))}
+
+    everything, pod_name = {"budget", "policy", "spread", "redis", "nodes"}, "statefulset.kubernetes.io/pod-name"
+    older_member, application = {"app": "jobs", pod_name: "jobs-2"}, {"app": "jobs", pod_name: "jobs-web-2"}
+    usual, strict = render({}), render({"strictSelectors": True})
+    template = usual["StatefulSet/jobs"]["spec"]["template"]
+    assert strict["StatefulSet/jobs"]["spec"]["template"] == template
+    assert selecting(usual, older_member) == everything and selecting(usual, application) == {"redis", "nodes"}
+    assert selecting(strict, older_member | template["metadata"]["labels"]) == everything
+    assert not selecting(strict, application)
+
+
+@test
+def global_values_apply_where_the_charts_own_say_nothing(_: Any) -> None:
+    def effect(values: dict[str, Any]) -> tuple[Any, ...]:
+        objects = render(values)
+        spec = objects["StatefulSet/jobs"]["spec"]
+        return ([each["image"] for each in containers(objects)],
+                [each["name"] for each in spec["template"]["spec"].get("imagePullSecrets", [])],
+                {each["spec"].get("storageClassName") for each in spec["volumeClaimTemplates"]},
+                objects.get("Secret/jobs-auth", {}).get("data"))
+
+    given = {"global": {"imageRegistry": "m.example", "imagePullSecrets": ["a", {"name": "b"}], "storageClass": "fast",
+                        "redis": {"password": "abc"}, "other": 1}}
+    assert effect({**given, "redis": {"image": "valkey/valkey:9"}}) == (
+        ["m.example/valkey/valkey:9", "m.example/azimuth:latest"], ["a", "b"], {"fast"}, {"password": "YWJj"})
+    assert effect({**given, "image": "localhost:5000/a:1", "redis": {"image": {"registry": "r.example"}},
+                   "imagePullSecrets": ["b"], "storageClass": "own", "auth": {"existingSecret": "s"}}) == (
+        ["r.example/redis:8.8", "localhost:5000/a:1"], ["b", "a"], {"own"}, None)
+    of_another_chart = {"global": {"redis": {"password": {"secret": "s"}}, "imagePullSecrets": {"a": 1}}}
+    assert effect({**given, "useGlobals": False}) == effect(of_another_chart) == effect({})
+
+
+@test
+def a_long_name_fits_or_is_refused(_: Any) -> None:
+    backup = {"backup": {"schedule": "@daily", "existingClaim": "c"}, "sentinel": {"enabled": True}}
+    cron_jobs = set()
+    for release in ("a" * 45, "a" * 52, "a" * 51 + "b"):
+        for kind, _, name in (each.partition("/") for each in render(backup, release=release)):
+            assert len(name) <= {"StatefulSet": 52, "CronJob": 52}.get(kind, 63), name
+            cron_jobs |= {name} if kind == "CronJob" else set()
+    assert len(cron_jobs) == 3 and "a" * 45 + "-backup" in cron_jobs
+    assert "fullnameOverride" in helm_template({}, release="a" * 53).stderr
+    assert "StatefulSet/" + "a" * 53 in render({}, "--is-upgrade", release="a" * 53)
+
+
+@test
+def redis_6_takes_the_arguments(_: Any) -> None:
+    arguments = containers(render({}))[0]["args"]
+    server = harness.RedisServer(*arguments[arguments.index("--min-replicas-to-write"):], start=False)
+    server.options[server.options.index("/data")] = server.dir
+    server.program = harness.server_folder("redis-6.0") + "/redis-server"
+    try:
+        with server.start().connect() as client:
+            assert client.cmd("CONFIG", "GET", "save")[1] == b"60 1"
+            assert b"slave 104018739 0 0" in client.cmd("CONFIG", "GET", "client-output-buffer-limit")[1]
+    finally:
+        server.kill()
 
 
 @test
@@ -172,7 +272,9 @@ def mistakes_are_refused_with_their_cause(_: Any) -> None:
                          ("auth.users.a.password=b", "permissions"), ("tls.enabled=true", "tls.existingSecret"),
                          ("tls.existingSecret=a", "tls.enabled"), ("redis.maxmemory=1Gi", "must be below"),
                          ("redis.resources.limits.memory=16Mi", "too little"),
-                         ("bootstrap.backup.claim=a", "helm install"), ("backup.schedule=@daily", "existingClaim")):
+                         ("bootstrap.backup.claim=a", "helm install"), ("backup.schedule=@daily", "existingClaim"),
+                         ("service.loadBalancerSourceRanges={10.0.0.0/8}", "service.type"),
+                         ("commonLabels.app=a", "commonLabels"), ("readinessProbe.exec=1", "exec")):
         done = helm_template({}, "--set", given)
         assert done.returncode != 0 and words in done.stderr, (given, done.stderr)
 

@@ -1,8 +1,14 @@
-# examples/manual/kubernetes.md has the procedures. Where a value is empty, its comment says what you get.
+# README.md lists the values by subject, and examples/manual/kubernetes.md has the procedures.
+# Where a value is empty, its comment says what you get.
 
 replicas: 3                             # 1, 3, 5, 7 or 9
-fullnameOverride: ""                    # NAME below. Empty: the release's name. Set it in a subchart
+fullnameOverride: ""                    # NAME below, of up to 52 characters. Empty: the release's name. Set it in a subchart
 allowOutage: false                      # upgrade even if that would end the majority
+strictSelectors: false                  # for `helm template` only: true once all pods are from chart 0.3.0 or later
+commonLabels: {}                        # of every object and pod
+
+# Whether global.imageRegistry, global.imagePullSecrets, global.storageClass and global.redis.password apply. The values below win.
+useGlobals:                             # empty: true, except in a release from before chart 0.3.0 that has global.imageRegistry
 
 # Azimuth's image: "NAME:TAG", or {registry, repository, tag, digest, pullPolicy}. Empty: azimuth:latest.
 image:
@@ -51,7 +57,22 @@ ipv6: false                             # true where a pod's first address is on
 service:
   type: ClusterIP                       # LoadBalancer and NodePort need a password, or auth.enabled=false
   port: 6379
+  nodePort: 0                           # 0: Kubernetes chooses
+  loadBalancerSourceRanges: []          # such as [10.0.0.0/8]. Empty: any address
   annotations: {}
+
+# The Service NAME-sentinel, for clients that ask a Sentinel. It has TLS if the clients' port has.
+sentinel:
+  enabled: false
+  port: 26379
+  masterSet: ""                         # the master name. Empty: both mymaster and NAME
+  existingSecret: ""                    # with the Sentinel's password. Empty: anybody may list the pods
+  existingSecretPasswordKey: ""         # empty: password
+
+# The admin port's password. The ServiceMonitor and `kubectl exec ... azimuth` log in with it.
+admin:
+  existingSecret: ""                    # empty: no password
+  existingSecretPasswordKey: ""         # empty: password
 
 # Where a new cluster's data comes from. Give at most one.
 bootstrap:
@@ -76,6 +97,7 @@ monitoringNamespace: monitoring         # the only namespace that may reach the 
 
 networkPolicy:
   enabled: true
+  clientsFrom: []                       # who may reach the clients' ports, such as [{podSelector: {}}]. Empty: anybody
   extraIngress: []
 podDisruptionBudget:
   enabled: true
@@ -94,6 +116,12 @@ affinity: {}                            # empty: the pods prefer different zones
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
+runtimeClassName: ""                    # such as gvisor
+
+# Any of initialDelaySeconds, periodSeconds, timeoutSeconds, successThreshold and failureThreshold.
+readinessProbe: {}                      # empty: every second, and unready after 5 failures
+livenessProbe: {}                       # empty: every 5 s with a timeout of 5 s, and a restart after 3 failures
+terminationGracePeriodSeconds: 120      # for the hand-over, and then for Redis to save
 
 podLabels: {}
 podAnnotations: {}
@@ -102,4 +130,5 @@ securityContext: {}                     # of each container. Empty: no capabilit
 extraEnv: []                            # of azimuth and Redis
 extraVolumes: []
 extraVolumeMounts: []                   # of azimuth and Redis
+extraInitContainers: []
 extraContainers: []

@@ -11,13 +11,104 @@ templates reach them as (.Values.tls).enabled, and repeat the defaults that are 
 {{ (.Values.serviceAccount).name | default (print (include "azimuth.name" .) "-member") | quote }}
 {{- end }}
 
-{{/* An object's metadata. Argument: (list ROOT SUFFIX). */}}
+{{/* Kubernetes allows a CronJob 52 characters. The hash keeps apart two names that begin alike. */}}
+{{- define "azimuth.cronJobName" -}}
+{{- $name := include "azimuth.name" . }}
+{{- if gt (len $name) 45 }}{{ trunc 38 $name }}-{{ sha256sum $name | trunc 6 }}{{ else }}{{ $name }}{{ end }}-backup
+{{- end }}
+
+{{/* The labels of everything. Argument: (list ROOT LABELS...), where later labels win. */}}
+{{- define "azimuth.labels" -}}
+{{- $standard := dict "app.kubernetes.io/name" "azimuth" "app.kubernetes.io/instance" (first .).Release.Name }}
+{{- $labels := dict }}
+{{- range concat (list (first .).Values.commonLabels $standard) (rest .) }}
+{{- range $key, $value := . }}{{ $_ := set $labels $key (include "azimuth.text" $value) }}{{ end }}
+{{- end }}
+{{- toYaml $labels }}
+{{- end }}
+
+{{/*
+An object's metadata. Argument: (list ROOT SUFFIX LABELS...).
+"default" is also what `helm template` assumes without --namespace. It is left out, so that `kubectl apply -n` can still choose.
+*/}}
 {{- define "azimuth.metadata" -}}
 {{- $root := first . -}}
-name: {{ print (include "azimuth.name" $root) (last .) | quote }}
-labels:
-  app.kubernetes.io/name: azimuth
-  app.kubernetes.io/instance: {{ quote $root.Release.Name }}
+name: {{ print (include "azimuth.name" $root) (index . 1) | quote }}
+{{- if ne $root.Release.Namespace "default" }}
+namespace: {{ quote $root.Release.Namespace }}
+{{- end }}
+labels: {{- include "azimuth.labels" (prepend (slice . 2) $root) | nindent 2 }}
+{{- end }}
+
+{{/*
+Not empty if selectors may use the label azimuth/member-of. Pods from charts before 0.3.0 lack it, and a Service that asked for it
+would have no endpoints until they are replaced. `helm template` cannot see the pods, so there a value decides.
+*/}}
+{{- define "azimuth.podsHaveLabel" -}}
+{{- $name := include "azimuth.name" . }}
+{{- $all := .Values.strictSelectors }}
+{{- if lookup "v1" "Service" .Release.Namespace "" }}
+{{- $live := (lookup "apps/v1" "StatefulSet" .Release.Namespace $name).spec | default dict }}
+{{- $pods := list $live.template }}
+{{- range until (max 9 $live.replicas | int) }}
+{{- $pods = append $pods (lookup "v1" "Pod" $.Release.Namespace (print $name "-" .)) }}
+{{- end }}
+{{- $all = true }}
+{{- range compact $pods }}{{ $all = and $all (hasKey (.metadata.labels | default dict) "azimuth/member-of") }}{{ end }}
+{{- end }}
+{{- if $all }}yes{{ end }}
+{{- end }}
+
+{{/*
+A selector of the first pods by their names, which pods of every version of the chart have as a label. An application may have the
+label `app` too. Argument: (list NAME COUNT).
+*/}}
+{{- define "azimuth.podsByName" -}}
+{{- $name := first . -}}
+matchLabels: {app: {{ quote $name }}}
+matchExpressions:
+  - key: statefulset.kubernetes.io/pod-name
+    operator: In
+    values: [{{ range until (last . | int) }}{{ if . }}, {{ end }}{{ print $name "-" . | quote }}{{ end }}]
+{{- end }}
+
+{{/*
+The values under `global` that are in force. Other charts may give these names other shapes, which are ignored. Charts before 0.3.0
+ignored them all, so a release from then that has a registry among them goes on as it is. The plan guards passwords and volumes.
+*/}}
+{{- define "azimuth.globals" }}
+{{- $global := .Values.global | default dict }}
+{{- $used := true }}
+{{- if kindIs "bool" .Values.useGlobals }}{{ $used = .Values.useGlobals }}
+{{- else if $global.imageRegistry }}
+{{- with lookup "v1" "ConfigMap" .Release.Namespace (print (include "azimuth.name" .) "-cluster") }}
+{{- $used = hasKey (.metadata.annotations | default dict) "azimuth/globals" }}
+{{- end }}
+{{- end }}
+used: {{ $used }}
+{{- if $used }}
+{{- $redis := kindIs "map" $global.redis | ternary $global.redis dict }}
+{{- range $key, $value := dict "registry" $global.imageRegistry "class" $global.storageClass "password" $redis.password }}
+{{- if has (kindOf $value) (list "string" "int64" "float64") }}
+{{ $key }}: {{ include "azimuth.text" $value | toJson }}
+{{- end }}
+{{- end }}
+{{- if kindIs "slice" $global.imagePullSecrets }}
+pullSecrets: {{ toJson $global.imagePullSecrets }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The Secret with the admin port's password as {name, key}, or nothing. */}}
+{{- define "azimuth.adminSecret" -}}
+{{- $found := dict }}
+{{- range .Values.extraEnv }}
+{{- if eq .name "AZIMUTH_ADMIN_PASSWORD" }}{{ $found = pick ((.valueFrom).secretKeyRef | default dict) "name" "key" }}{{ end }}
+{{- end }}
+{{- with (.Values.admin).existingSecret }}
+{{- $found = dict "name" . "key" ($.Values.admin.existingSecretPasswordKey | default "password") }}
+{{- end }}
+{{- with $found }}{{ toJson . }}{{ end }}
 {{- end }}
 
 {{/*
@@ -50,22 +141,26 @@ annotations:
 {{ div (add . 1073741823) 1073741824 }}Gi
 {{- end }}
 
-{{/* A container's image and its pull policy. Argument: (list VALUE DEFAULT-REPOSITORY DEFAULT-TAG). */}}
+{{/* A container's image and its pull policy. Argument: (list ROOT VALUE DEFAULT-REPOSITORY DEFAULT-TAG). */}}
 {{- define "azimuth.image" -}}
-{{- $image := first . | default dict }}
-{{- if kindIs "string" $image -}}
-image: {{ quote $image }}
-imagePullPolicy: IfNotPresent
-{{- else -}}
-{{- $repository := list $image.registry ($image.repository | default (index . 1)) | compact | join "/" -}}
-{{- $tag := $image.tag | default (ternary (last .) "latest" (hasSuffix (index . 1) $repository)) -}}
-image: "{{ $repository }}{{ with $image.digest }}@{{ . }}{{ else }}:{{ include "azimuth.text" $tag }}{{ end }}"
-imagePullPolicy: {{ $image.pullPolicy | default "IfNotPresent" }}
+{{- $image := index . 1 | default dict }}
+{{- $policy := "IfNotPresent" }}
+{{- if not (kindIs "string" $image) }}
+{{- $repository := list $image.registry ($image.repository | default (index . 2)) | compact | join "/" }}
+{{- $tag := $image.tag | default (ternary (last .) "latest" (hasSuffix (index . 2) $repository)) }}
+{{- $policy = $image.pullPolicy | default $policy }}
+{{- $image = print $repository (empty $image.digest | ternary (print ":" (include "azimuth.text" $tag)) (print "@" $image.digest)) }}
 {{- end }}
+{{- /* An image that names a registry keeps it. */}}
+{{- with and (not (regexMatch "^(localhost|[^/]*[.:][^/]*)/" $image)) (include "azimuth.globals" (first .) | fromYaml).registry }}
+{{- $image = print (trimSuffix "/" .) "/" $image }}
+{{- end -}}
+image: {{ quote $image }}
+imagePullPolicy: {{ $policy }}
 {{- end }}
 
-{{- define "azimuth.ownImage" }}{{ include "azimuth.image" (list .Values.image "azimuth" "latest") }}{{ end }}
-{{- define "azimuth.redisImage" }}{{ include "azimuth.image" (list .Values.redis.image "redis" "8.8") }}{{ end }}
+{{- define "azimuth.ownImage" }}{{ include "azimuth.image" (list . .Values.image "azimuth" "latest") }}{{ end }}
+{{- define "azimuth.redisImage" }}{{ include "azimuth.image" (list . .Values.redis.image "redis" "8.8") }}{{ end }}
 
 {{/* A scalar as text. Helm would write 1000000 from a values file as 1e+06. */}}
 {{- define "azimuth.text" }}{{ kindIs "string" . | ternary . (toJson .) }}{{ end }}
@@ -104,13 +199,14 @@ securityContext:
   fsGroup: 65532
   seccompProfile: {type: RuntimeDefault}
   {{- end }}
-{{- with .Values.imagePullSecrets }}
-imagePullSecrets:
-  {{- range . }}
-  - {{ kindIs "string" . | ternary (dict "name" .) . | toJson }}
-  {{- end }}
+{{- $secrets := list }}
+{{- range concat (.Values.imagePullSecrets | default list) ((include "azimuth.globals" . | fromYaml).pullSecrets | default list) }}
+{{- $secrets = append $secrets (kindIs "string" . | ternary (dict "name" .) .) }}
 {{- end }}
-{{- range $key := list "nodeSelector" "tolerations" "priorityClassName" }}
+{{- with uniq $secrets }}
+imagePullSecrets: {{ toJson . }}
+{{- end }}
+{{- range $key := list "nodeSelector" "tolerations" "priorityClassName" "runtimeClassName" }}
 {{- with get $.Values $key }}
 {{ $key }}: {{ toJson . }}
 {{- end }}

@@ -14,6 +14,7 @@ cluster, and cannot tell the two apart or keep a secret, so it generates nothing
 {{- $halfRepaired := hasKey (($live.metadata).annotations | default dict) "helm.sh/hook" }}
 {{- $broken := or $halfRepaired (and ($live.spec).replicas (not ($live.status).readyReplicas)) }}
 {{- $oldClaim := lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "azimuth-data-%s-0" $name) }}
+{{- $global := include "azimuth.globals" . | fromYaml }}
 name: {{ quote $name }}
 connected: {{ $connected }}
 new: {{ $new }}
@@ -32,6 +33,15 @@ keySecret: {{ .Values.keySecret | default (dir ($former.key | default (print $na
 
 {{- /* Logins. The first is the default user's. */}}
 {{- $auth := deepCopy (.Values.auth | default dict) }}
+{{- /* The global password neither replaces one that the release has, nor closes a running Redis unasked. */}}
+{{- if and $global.password (not (or $auth.password $auth.existingSecret)) (or (not $before) $auth.enabled (hasKey $noted "azimuth/password")) }}
+{{- $own := print $name "-auth" }}
+{{- $secret := lookup "v1" "Secret" .Release.Namespace $own }}
+{{- if and (eq (dir ($former.password | default (print $own "/"))) $own) (or (not $secret) (dig "metadata" "annotations" "azimuth/global" "" $secret)) }}
+{{- $_ := set $auth "password" $global.password }}
+globalPassword: true
+{{- end }}
+{{- end }}
 {{- $wanted := or $new $auth.password $auth.existingSecret (hasKey $noted "azimuth/password") }}
 {{- with and (not (or $auth.password $auth.existingSecret)) $former.password }}
 {{- $auth = mergeOverwrite $auth (dict "existingSecret" (dir .) "existingSecretPasswordKey" (base .)) }}
@@ -82,6 +92,8 @@ Volumes. Redis writes a new snapshot beside the old one. Azimuth needs twice the
 {{- if $sized }}
 {{- $sizes = dict "azimuth-data" (include "azimuth.gibibytes" $azimuth) "redis-data" (include "azimuth.gibibytes" $redis) }}
 {{- end }}
+{{- /* The global class is for a release that has no volumes of another class. */}}
+{{- $globalClass := and (or (not ($oldClaim.spec).volumeName) (eq ($oldClaim.spec.storageClassName | default "") ($global.class | default ""))) $global.class }}
 sized: {{ $sized }}
 claims:
 {{- range $claim, $size := dict "azimuth-data" .Values.storage "redis-data" .Values.redis.storage }}
@@ -90,7 +102,7 @@ claims:
   {{- $hasSize := (($has.resources).requests).storage }}
   {{ $claim }}:
     size: {{ include "azimuth.text" ($size | default $hasSize | default (get $sizes $claim)) | quote }}
-    class: {{ $.Values.storageClass | default (and (not $broken) $has.storageClassName) | default "" | quote }}
+    class: {{ $.Values.storageClass | default (or $broken (not $has) | empty | ternary $has.storageClassName $globalClass) | default "" | quote }}
     needs: "{{ get $needs $claim }}"
     {{- if $has }}
     has: {size: {{ quote $hasSize }}, class: {{ $has.storageClassName | default "" | quote }}}

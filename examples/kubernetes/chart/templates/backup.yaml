@@ -4,17 +4,18 @@
 {{- $keep := $backup.keep | default 7 }}
 {{- $claim := $backup.existingClaim | default (print $plan.name "-backups") }}
 {{- if not (or $backup.existingClaim (include "azimuth.claimToKeep" (list $ $claim))) }}
+{{- $class := $.Values.storageClass | default (include "azimuth.globals" $ | fromYaml).class }}
 {{- $enough := include "azimuth.gibibytes" (mul (add1 $keep) (int64 $plan.maxmemory | default 1073741824)) }}
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata: {{- include "azimuth.madeOnce" (list $ "-backups") | nindent 2 }}
-spec: {{- include "azimuth.claim" (dict "size" ($backup.storage | default $enough) "class" $.Values.storageClass) | nindent 2 }}
+spec: {{- include "azimuth.claim" (dict "size" ($backup.storage | default $enough) "class" $class) | nindent 2 }}
 {{- end }}
 ---
 apiVersion: batch/v1
 kind: CronJob
-metadata: {{- include "azimuth.metadata" (list $ "-backup") | nindent 2 }}
+metadata: {{ include "azimuth.metadata" (list $ "") | fromYaml | merge (dict "name" (include "azimuth.cronJobName" $)) | toJson }}
 spec:
   schedule: {{ quote . }}
   concurrencyPolicy: Forbid
@@ -22,6 +23,10 @@ spec:
     spec:
       backoffLimit: 2
       template:
+        {{- with $.Values.commonLabels }}
+        metadata:
+          labels: {{- include "azimuth.labels" (list $) | nindent 12 }}
+        {{- end }}
         spec:
           {{- include "azimuth.pod" $ | nindent 10 }}
           {{- with ($.Values.serviceAccount).name }}

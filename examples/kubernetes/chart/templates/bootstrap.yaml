@@ -25,6 +25,10 @@ metadata:
 spec:
   backoffLimit: 0
   template:
+    {{- with $.Values.commonLabels }}
+    metadata:
+      labels: {{- include "azimuth.labels" (list $) | nindent 8 }}
+    {{- end }}
     spec:
       {{- include "azimuth.pod" $ | nindent 6 }}
       {{- with $.Values.affinity }}

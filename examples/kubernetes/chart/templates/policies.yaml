@@ -1,4 +1,10 @@
 {{- $name := include "azimuth.name" . }}
+{{- $pods := printf "matchLabels: {app: %q, azimuth/member-of: %q}" $name $name }}
+{{- if not (include "azimuth.podsHaveLabel" .) }}
+{{- $pods = include "azimuth.podsByName" (list $name (max 9 .Values.replicas)) }}
+{{- end }}
+{{- $clients := list (dict "port" 6380) }}
+{{- if (.Values.sentinel).enabled }}{{ $clients = append $clients (dict "port" 26379) }}{{ end }}
 {{- if dig "podDisruptionBudget" "enabled" true .Values.AsMap }}
 ---
 apiVersion: policy/v1
@@ -6,8 +12,7 @@ kind: PodDisruptionBudget
 metadata: {{- include "azimuth.metadata" (list . "") | nindent 2 }}
 spec:
   minAvailable: 66%                     # rounded up, a majority of any number of replicas
-  selector:
-    matchLabels: {app: {{ quote $name }}}
+  selector: {{- $pods | nindent 4 }}
 {{- end }}
 {{- if dig "networkPolicy" "enabled" true .Values.AsMap }}
 ---
@@ -16,11 +21,14 @@ apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata: {{- include "azimuth.metadata" (list . "") | nindent 2 }}
 spec:
-  podSelector:
-    matchLabels: {app: {{ quote $name }}}
+  podSelector: {{- $pods | nindent 4 }}
   policyTypes: ["Ingress"]
   ingress:
-    - ports: [{port: 6380}, {port: 7380}, {port: 7380, protocol: UDP}]
+    - ports: {{ toJson $clients }}
+      {{- with (.Values.networkPolicy).clientsFrom }}
+      from: {{ toJson . }}
+      {{- end }}
+    - ports: [{port: 7380}, {port: 7380, protocol: UDP}]      # these need the cluster key
     - from:
         - namespaceSelector:
             matchLabels: {kubernetes.io/metadata.name: {{ quote .Values.monitoringNamespace }}}

@@ -7,6 +7,10 @@
 {{- $backup := ((.Values.bootstrap).backup).claim }}
 {{- $source := ((.Values.bootstrap).redis).address }}
 
+{{- /* A pod's label holds the name and a hash of up to 10 characters. A longer name that is in use already stays. */}}
+{{- if and (gt (len $plan.name) 52) (not $plan.hasVolumes) ($plan.connected | ternary $plan.new (not .Release.IsUpgrade)) }}
+{{- fail (printf "the name %s has %d characters, and Kubernetes allows a StatefulSet 52: take a shorter release name, or set fullnameOverride" $plan.name (len $plan.name)) }}
+{{- end }}
 {{- if and $plan.new (eq (mod $replicas 2) 0) }}
 {{- fail (printf "replicas is %d, which survives no more failures than %d: take an odd number" $replicas (sub $replicas 1)) }}
 {{- end }}
@@ -75,6 +79,14 @@
 {{- fail "the values under tls have no effect without tls.enabled=true" }}
 {{- end }}
 
+{{- $service := .Values.service | default dict }}
+{{- if and $service.loadBalancerSourceRanges (ne (toString $service.type) "LoadBalancer") }}
+{{- fail "service.loadBalancerSourceRanges needs service.type=LoadBalancer. Inside Kubernetes, use networkPolicy.clientsFrom" }}
+{{- end }}
+{{- if and (.Values.networkPolicy).clientsFrom (not (dig "networkPolicy" "enabled" true .Values.AsMap)) }}
+{{- fail "networkPolicy.clientsFrom has no effect without networkPolicy.enabled=true" }}
+{{- end }}
+
 {{- if and (.Values.backup).schedule (not (or $plan.connected .Values.backup.existingClaim)) }}
 {{- fail "`helm template` cannot make a claim just once: give backup.existingClaim" }}
 {{- end }}
@@ -94,7 +106,11 @@
 {{- fail "bootstrap.backup is for a first start: use `azimuth restore` on a cluster that exists" }}
 {{- end }}
 {{- if and $plan.new (or $backup $source) $plan.hasVolumes }}
-{{- fail (printf "bootstrap is for a first start, and %s has volumes already. Leave bootstrap out to keep their data. To lose it: kubectl delete pvc -l app=%s" $plan.name $plan.name) }}
+{{- $claims := list }}
+{{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items }}
+{{- if regexMatch (printf "^(azimuth|redis)-data-%s-[0-9]+$" $plan.name) .metadata.name }}{{ $claims = append $claims .metadata.name }}{{ end }}
+{{- end }}
+{{- fail (printf "bootstrap is for a first start, and %s has volumes already. Leave bootstrap out to keep their data. To lose it: kubectl -n %s delete pvc %s" $plan.name .Release.Namespace (join " " $claims)) }}
 {{- end }}
 {{- with and $source $plan.new $plan.logins }}
 {{- if not (or (first .).password (first .).existing) }}

@@ -4,7 +4,7 @@ ready pod. Helm deletes the namesake of a hook, and these hooks have no other pu
 and all its pods anew. Volumes stay, except for claims that never got one.
 */}}
 {{- define "azimuth.deleted" -}}
-name: {{ first . | quote }}
+{{ include "azimuth.metadata" (list (first .) "") | fromYaml | merge (dict "name" (index . 1)) | toYaml }}
 annotations:
   helm.sh/hook: pre-upgrade
   helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
@@ -16,7 +16,7 @@ annotations:
 ---
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {{- include "azimuth.deleted" (list $plan.name 1000) | nindent 2 }}
+metadata: {{- include "azimuth.deleted" (list . $plan.name 1000) | nindent 2 }}
 spec:
   serviceName: {{ $plan.name }}-nodes
   replicas: 0
@@ -35,7 +35,7 @@ spec:
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim
-metadata: {{- include "azimuth.deleted" (list $claim 1001) | nindent 2 }}
+metadata: {{- include "azimuth.deleted" (list $ $claim 1001) | nindent 2 }}
 spec: {{- include "azimuth.claim" (dict "size" .spec.resources.requests.storage "class" "azimuth-none") | nindent 2 }}
 {{- end }}
 {{- end }}

@@ -17,6 +17,9 @@ metadata:
   {{- include "azimuth.metadata" (list $ (trimPrefix $plan.name .secret)) | nindent 2 }}
   annotations:
     helm.sh/resource-policy: keep       # the password stays when the value is taken away
+    {{- if and $plan.globalPassword (eq .user "default") }}
+    azimuth/global: "true"              # so a change of global.redis.password changes it
+    {{- end }}
 data:
   {{ quote .key }}: {{ b64enc .password }}
 {{- else if and $plan.connected (not .existing) (not (lookup "v1" "Secret" $.Release.Namespace .secret)) }}

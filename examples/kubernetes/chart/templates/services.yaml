@@ -1,5 +1,9 @@
 {{- $name := include "azimuth.name" . -}}
 {{- $service := .Values.service | default dict -}}
+{{- $near := semverCompare ">=1.31.0-0" .Capabilities.KubeVersion.Version -}}
+{{- /* The target ports have names, so without the second label only a pod with a port of that name gets traffic. */ -}}
+{{- $pods := printf "{app: %q}" $name -}}
+{{- if include "azimuth.podsHaveLabel" . }}{{ $pods = printf "{app: %q, azimuth/member-of: %q}" $name $name }}{{ end -}}
 # Where clients connect. Any pod will do, and the nearest is best.
 apiVersion: v1
 kind: Service
@@ -10,27 +14,42 @@ metadata:
   {{- end }}
 spec:
   type: {{ $service.type | default "ClusterIP" }}
-  {{- if semverCompare ">=1.31.0-0" .Capabilities.KubeVersion.Version }}
+  {{- with $service.loadBalancerSourceRanges }}
+  loadBalancerSourceRanges: {{ toJson . }}
+  {{- end }}
+  {{- if $near }}
   trafficDistribution: PreferClose
   {{- end }}
-  selector: {app: {{ quote $name }}}
+  selector: {{ $pods }}
   ports:
-    - {name: redis, port: {{ $service.port | default 6379 }}, targetPort: clients}
+    - {name: redis, port: {{ $service.port | default 6379 }}, targetPort: clients{{ with $service.nodePort }}, nodePort: {{ . }}{{ end }}}
+{{- if (.Values.sentinel).enabled }}
+---
+# For clients that ask a Sentinel. The answers name pods, so this Service is of no use outside Kubernetes.
+apiVersion: v1
+kind: Service
+metadata: {{- include "azimuth.metadata" (list . "-sentinel") | nindent 2 }}
+spec:
+  {{- if $near }}
+  trafficDistribution: PreferClose
+  {{- end }}
+  selector: {{ $pods }}
+  ports:
+    - {name: sentinel, port: {{ .Values.sentinel.port | default 26379 }}, targetPort: sentinel}
+{{- end }}
 ---
 # A name for each pod, ready or not.
 apiVersion: v1
 kind: Service
-metadata:
-  {{- include "azimuth.metadata" (list . "-nodes") | nindent 2 }}
-    app.kubernetes.io/component: nodes
+metadata: {{- include "azimuth.metadata" (list . "-nodes" (dict "app.kubernetes.io/component" "nodes")) | nindent 2 }}
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
-  selector: {app: {{ quote $name }}}
+  selector: {{ $pods }}
   ports:
-    - {name: links, port: 7380, protocol: TCP}
-    - {name: gossip, port: 7380, protocol: UDP}
-    - {name: admin, port: 9380, protocol: TCP}
+    - {name: links, port: 7380, protocol: TCP, targetPort: links}
+    - {name: gossip, port: 7380, protocol: UDP, targetPort: gossip}
+    - {name: admin, port: 9380, protocol: TCP, targetPort: admin}
 {{- range until 3 }}
 ---
 # A seed. Its address outlives its pod, whose name would lead to the old address for as long as DNS caches that.
@@ -48,11 +67,7 @@ spec:
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
-metadata:
-  {{- include "azimuth.metadata" (list $ "") | nindent 2 }}
-    {{- range $key, $value := .labels }}
-    {{ quote $key }}: {{ quote $value }}
-    {{- end }}
+metadata: {{- include "azimuth.metadata" (list $ "" .labels) | nindent 2 }}
 spec:
   selector:
     matchLabels:
@@ -62,6 +77,9 @@ spec:
   endpoints:
     - port: admin
       interval: {{ .interval | default "15s" }}
+      {{- with include "azimuth.adminSecret" $ }}
+      authorization: {type: Bearer, credentials: {{ . }}}
+      {{- end }}
       relabelings:                      # the alerts and the dashboard tell clusters apart by their job
         - {targetLabel: job, replacement: azimuth-{{ $.Release.Namespace }}-{{ $name }}}
 {{- end }}

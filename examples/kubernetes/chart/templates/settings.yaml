@@ -17,6 +17,9 @@ metadata:
     {{- if $plan.protected }}
     azimuth/protected: "true"
     {{- end }}
+    {{- if (include "azimuth.globals" . | fromYaml).used }}
+    azimuth/globals: "true"
+    {{- end }}
     {{- if $plan.sized }}
     azimuth/sized: "true"
     {{- end }}

@@ -1,10 +1,11 @@
 {{- $plan := include "azimuth.plan" . | fromYaml }}
 {{- $name := $plan.name }}
 {{- $tls := .Values.tls | default dict }}
+{{- $sentinel := .Values.sentinel | default dict }}
 {{- $maxmemory := int64 $plan.maxmemory }}
-{{- $redis := list "redis.address=127.0.0.1:6379" }}
-{{- if $plan.logins }}{{ $redis = append $redis "redis.password_file=/run/users/default.password" }}{{ end }}
-{{- $buffers := div (include "azimuth.bytes" ((.Values.resources).limits).memory) 2 -}}
+{{- $settings := include "azimuth.settings" . | fromYamlArray }}
+{{- /* A fixed count, so that scaling replaces no pod. */}}
+{{- $members := include "azimuth.podsByName" (list $name 9) | fromYaml | toJson -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {{- include "azimuth.metadata" (list . "") | nindent 2 }}
@@ -17,11 +18,7 @@ spec:
     matchLabels: {app: {{ quote $name }}}
   template:
     metadata:
-      labels:
-        app: {{ quote $name }}
-        {{- range $key, $value := .Values.podLabels }}
-        {{ quote $key }}: {{ quote $value }}
-        {{- end }}
+      labels: {{- include "azimuth.labels" (list . .Values.podLabels (dict "app" $name "azimuth/member-of" $name)) | nindent 8 }}
       annotations:
         {{- $scrape := dict "prometheus.io/scrape" "true" "prometheus.io/port" "9380" "prometheus.io/path" "/metrics" }}
         {{- range $key, $value := mergeOverwrite $scrape (.Values.podAnnotations | default dict) }}
@@ -30,14 +27,14 @@ spec:
     spec:
       {{- include "azimuth.pod" . | nindent 6 }}
       serviceAccountName: {{ include "azimuth.account" . }}
-      terminationGracePeriodSeconds: 120    # the hook, the hand-over and the drain; then Redis saves
+      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds | default 120 }}    # the hook, the hand-over and the drain; then Redis saves
       topologySpreadConstraints:
         {{- with .Values.topologySpreadConstraints }} {{ toJson . }}
         {{- else }}
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
           whenUnsatisfiable: {{ .Values.zoneSpread }}
-          labelSelector: {matchLabels: {app: {{ quote $name }}}}
+          labelSelector: {{ $members }}
         {{- end }}
       affinity:
         {{- with .Values.affinity }} {{ toJson . }}
@@ -46,10 +43,13 @@ spec:
           preferredDuringSchedulingIgnoredDuringExecution:
             {{- range list "topology.kubernetes.io/zone" "kubernetes.io/hostname" }}
             - weight: 100
-              podAffinityTerm: {topologyKey: {{ . }}, labelSelector: {matchLabels: {app: {{ quote $name }}}}}
+              podAffinityTerm: {topologyKey: {{ . }}, labelSelector: {{ $members }}}
             {{- end }}
         {{- end }}
       initContainers:
+        {{- range .Values.extraInitContainers }}
+        - {{ toJson . }}
+        {{- end }}
         {{- with $plan.keyCopier }}
         - {{ toJson . }}
         {{- end }}
@@ -73,20 +73,20 @@ spec:
             - {name: redis-data, mountPath: /data}
         {{- end }}
         # A native sidecar: it starts before azimuth and stops after it, so that a primary can hand over first.
-        # It has no probe, since loading may take long and azimuth watches it.
+        # It has no probe, since loading may take long and azimuth watches it. Redis 6 needs each word as an argument of its own.
         - name: redis
           {{- include "azimuth.redisImage" . | nindent 10 }}
           restartPolicy: Always
           args: [
             --bind, 127.0.0.1,
             --min-replicas-to-write, "999999",    # no writes until azimuth allows them
-            --save, 60 1,
+            --save, "60", "1",
             --dir, /data,
             {{- if $maxmemory }}
             --maxmemory, "{{ $maxmemory }}",
             {{- end }}
             {{- if int64 $plan.replicaBuffer }}
-            --client-output-buffer-limit, replica {{ $plan.replicaBuffer }} 0 0,
+            --client-output-buffer-limit, replica, "{{ $plan.replicaBuffer }}", "0", "0",
             {{- end }}
             {{- if $plan.logins }}
             --requirepass, $(PASSWORD),
@@ -116,35 +116,25 @@ spec:
           {{- include "azimuth.ownImage" . | nindent 10 }}
           args:
             {{- include "azimuth.nodeArguments" . | nindent 12 }}
-            - --set=listen.0.address={{ include "azimuth.anyHost" . }}:6380
-            {{- range $redis }}
-            - --set={{ . }}
-            {{- end }}
-            {{- if $tls.enabled }}
-            - --set=listen.0.tls_cert_file=/run/tls/tls.crt
-            - --set=listen.0.tls_key_file=/run/tls/tls.key
-            {{- end }}
-            {{- if $tls.requireClientCertificate }}
-            - --set=listen.0.tls_ca_file=/run/tls/ca.crt
-            {{- end }}
-            {{- with ((.Values.bootstrap).redis).address }}
-            - {{ print "--set=source.address=" . | quote }}
-            {{- if $plan.logins }}
-            - --set=source.password_file=/run/users/default.password
-            {{- end }}
-            {{- end }}
-            {{- if and $maxmemory (lt $maxmemory 167772160) }}
-            - --set=cluster.backlog_bytes_min={{ div $maxmemory 10 }}
-            {{- end }}
-            {{- if and $buffers (lt $buffers 536870912) }}
-            - --set=limits.buffered_bytes_max={{ max $buffers 16777216 }}
-            - --set=limits.client_output_bytes_max={{ max (div $buffers 4) 16777216 | min 67108864 }}
-            {{- end }}
-            {{- range .Values.settings }}
+            {{- range $settings }}
             - {{ print "--set=" . | quote }}
             {{- end }}
           env:
             {{- include "azimuth.nodeVariables" . | nindent 12 }}
+            {{- if (.Values.admin).existingSecret }}
+            - {name: AZIMUTH_ADMIN_PASSWORD, valueFrom: {secretKeyRef: {{ include "azimuth.adminSecret" . }}}}
+            {{- end }}
+            {{- with and $sentinel.enabled $sentinel.existingSecret }}
+            - name: SENTINEL_PASSWORD
+              valueFrom: {secretKeyRef: {name: {{ quote . }}, key: {{ $sentinel.existingSecretPasswordKey | default "password" | quote }}}}
+            {{- end }}
+            {{- /* A setting may use one of these variables as $(NAME). One that replaces or extends AZIMUTH_SET must come after it. */}}
+            {{- $late := list }}
+            {{- range .Values.extraEnv }}
+            {{- if or $late (contains "AZIMUTH_SET" (toJson .)) }}{{ $late = append $late . }}{{ else }}
+            - {{ toJson . }}
+            {{- end }}
+            {{- end }}
             # An older image would refuse the first two as arguments. The others are for `kubectl exec ... azimuth doctor`.
             - name: AZIMUTH_SET
               value: |
@@ -152,10 +142,12 @@ spec:
                 cluster.users_dir=/run/users
                 node.id=$(POD_NAME)
                 peer.advertise={{ include "azimuth.podHost" . }}:7380
-                {{- range $redis }}
+                {{- range $settings }}
+                {{- if not (contains "\n" .) }}
                 {{ . }}
                 {{- end }}
-            {{- range .Values.extraEnv }}
+                {{- end }}
+            {{- range $late }}
             - {{ toJson . }}
             {{- end }}
           ports:
@@ -163,17 +155,17 @@ spec:
             - {name: links, containerPort: 7380}
             - {name: gossip, containerPort: 7380, protocol: UDP}
             - {name: admin, containerPort: 9380}
+            {{- if $sentinel.enabled }}
+            - {name: sentinel, containerPort: 26379}
+            {{- end }}
           # Ready when its Redis is the primary or a full copy. Evictions and rolling updates wait for that.
           readinessProbe:
             httpGet: {path: /readyz/synced, port: admin}
-            periodSeconds: 1
-            failureThreshold: 5
+            {{- mergeOverwrite (dict "periodSeconds" 1 "failureThreshold" 5) (.Values.readinessProbe | default dict) | toYaml | nindent 12 }}
           # /healthz asks only azimuth: a slow or dead Redis, or a missing primary, restarts nothing.
           livenessProbe:
             httpGet: {path: /healthz, port: admin}
-            periodSeconds: 5
-            timeoutSeconds: 5
-            failureThreshold: 3
+            {{- mergeOverwrite (dict "periodSeconds" 5 "timeoutSeconds" 5 "failureThreshold" 3) (.Values.livenessProbe | default dict) | toYaml | nindent 12 }}
           lifecycle:
             preStop:
               exec: {command: ["sleep", "5"]}     # until the Service sends nobody here any more

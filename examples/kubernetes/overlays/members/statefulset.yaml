@@ -6,14 +6,19 @@ kind: NetworkPolicy
 metadata:
   name: "orders"
   labels:
+    app.kubernetes.io/instance: orders
     app.kubernetes.io/name: azimuth
-    app.kubernetes.io/instance: "orders"
 spec:
   podSelector:
     matchLabels: {app: "orders"}
+    matchExpressions:
+      - key: statefulset.kubernetes.io/pod-name
+        operator: In
+        values: ["orders-0", "orders-1", "orders-2", "orders-3", "orders-4", "orders-5", "orders-6", "orders-7", "orders-8"]
   policyTypes: ["Ingress"]
   ingress:
-    - ports: [{port: 6380}, {port: 7380}, {port: 7380, protocol: UDP}]
+    - ports: [{"port":6380}]
+    - ports: [{port: 7380}, {port: 7380, protocol: UDP}]      # these need the cluster key
     - from:
         - namespaceSelector:
             matchLabels: {kubernetes.io/metadata.name: "monitoring"}
@@ -24,28 +29,32 @@ kind: PodDisruptionBudget
 metadata:
   name: "orders"
   labels:
+    app.kubernetes.io/instance: orders
     app.kubernetes.io/name: azimuth
-    app.kubernetes.io/instance: "orders"
 spec:
   minAvailable: 66%                     # rounded up, a majority of any number of replicas
   selector:
     matchLabels: {app: "orders"}
+    matchExpressions:
+      - key: statefulset.kubernetes.io/pod-name
+        operator: In
+        values: ["orders-0", "orders-1", "orders-2", "orders-3", "orders-4", "orders-5", "orders-6", "orders-7", "orders-8"]
 ---
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: "orders-member"
   labels:
+    app.kubernetes.io/instance: orders
     app.kubernetes.io/name: azimuth
-    app.kubernetes.io/instance: "orders"
 ---
 apiVersion: v1
 kind: ConfigMap
 metadata:
   name: "orders-cluster"
   labels:
+    app.kubernetes.io/instance: orders
     app.kubernetes.io/name: azimuth
-    app.kubernetes.io/instance: "orders"
 data:
   azimuth.toml: |
     [[listen]]
@@ -69,8 +78,8 @@ kind: Role
 metadata:
   name: "orders-member"
   labels:
+    app.kubernetes.io/instance: orders
     app.kubernetes.io/name: azimuth
-    app.kubernetes.io/instance: "orders"
 rules:
   - {apiGroups: [apps], resources: [statefulsets/scale], resourceNames: ["orders"], verbs: [get]}
 ---
@@ -79,8 +88,8 @@ kind: RoleBinding
 metadata:
   name: "orders-member"
   labels:
+    app.kubernetes.io/instance: orders
     app.kubernetes.io/name: azimuth
-    app.kubernetes.io/instance: "orders"
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: orders-member}
 subjects:
   - {kind: ServiceAccount, name: "orders-member"}
@@ -91,8 +100,8 @@ kind: Service
 metadata:
   name: "orders-redis"
   labels:
+    app.kubernetes.io/instance: orders
     app.kubernetes.io/name: azimuth
-    app.kubernetes.io/instance: "orders"
 spec:
   type: ClusterIP
   trafficDistribution: PreferClose
@@ -106,17 +115,17 @@ kind: Service
 metadata:
   name: "orders-nodes"
   labels:
-    app.kubernetes.io/name: azimuth
-    app.kubernetes.io/instance: "orders"
     app.kubernetes.io/component: nodes
+    app.kubernetes.io/instance: orders
+    app.kubernetes.io/name: azimuth
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
   selector: {app: "orders"}
   ports:
-    - {name: links, port: 7380, protocol: TCP}
-    - {name: gossip, port: 7380, protocol: UDP}
-    - {name: admin, port: 9380, protocol: TCP}
+    - {name: links, port: 7380, protocol: TCP, targetPort: links}
+    - {name: gossip, port: 7380, protocol: UDP, targetPort: gossip}
+    - {name: admin, port: 9380, protocol: TCP, targetPort: admin}
 ---
 # A seed. Its address outlives its pod, whose name would lead to the old address for as long as DNS caches that.
 apiVersion: v1
@@ -124,8 +133,8 @@ kind: Service
 metadata:
   name: "orders-seed-0"
   labels:
+    app.kubernetes.io/instance: orders
     app.kubernetes.io/name: azimuth
-    app.kubernetes.io/instance: "orders"
 spec:
   publishNotReadyAddresses: true
   selector: {statefulset.kubernetes.io/pod-name: orders-0}
@@ -139,8 +148,8 @@ kind: Service
 metadata:
   name: "orders-seed-1"
   labels:
+    app.kubernetes.io/instance: orders
     app.kubernetes.io/name: azimuth
-    app.kubernetes.io/instance: "orders"
 spec:
   publishNotReadyAddresses: true
   selector: {statefulset.kubernetes.io/pod-name: orders-1}
@@ -154,8 +163,8 @@ kind: Service
 metadata:
   name: "orders-seed-2"
   labels:
+    app.kubernetes.io/instance: orders
     app.kubernetes.io/name: azimuth
-    app.kubernetes.io/instance: "orders"
 spec:
   publishNotReadyAddresses: true
   selector: {statefulset.kubernetes.io/pod-name: orders-2}
@@ -168,8 +177,8 @@ kind: StatefulSet
 metadata:
   name: "orders"
   labels:
+    app.kubernetes.io/instance: orders
     app.kubernetes.io/name: azimuth
-    app.kubernetes.io/instance: "orders"
 spec:
   serviceName: orders-nodes
   replicas: 3
@@ -180,7 +189,10 @@ spec:
   template:
     metadata:
       labels:
-        app: "orders"
+        app: orders
+        app.kubernetes.io/instance: orders
+        app.kubernetes.io/name: azimuth
+        azimuth/member-of: orders
       annotations:
         "prometheus.io/path": "/metrics"
         "prometheus.io/port": "9380"
@@ -198,17 +210,17 @@ spec:
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
           whenUnsatisfiable: ScheduleAnyway
-          labelSelector: {matchLabels: {app: "orders"}}
+          labelSelector: {"matchExpressions":[{"key":"statefulset.kubernetes.io/pod-name","operator":"In","values":["orders-0","orders-1","orders-2","orders-3","orders-4","orders-5","orders-6","orders-7","orders-8"]}],"matchLabels":{"app":"orders"}}
       affinity:
         podAntiAffinity:
           preferredDuringSchedulingIgnoredDuringExecution:
             - weight: 100
-              podAffinityTerm: {topologyKey: topology.kubernetes.io/zone, labelSelector: {matchLabels: {app: "orders"}}}
+              podAffinityTerm: {topologyKey: topology.kubernetes.io/zone, labelSelector: {"matchExpressions":[{"key":"statefulset.kubernetes.io/pod-name","operator":"In","values":["orders-0","orders-1","orders-2","orders-3","orders-4","orders-5","orders-6","orders-7","orders-8"]}],"matchLabels":{"app":"orders"}}}
             - weight: 100
-              podAffinityTerm: {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: "orders"}}}
+              podAffinityTerm: {topologyKey: kubernetes.io/hostname, labelSelector: {"matchExpressions":[{"key":"statefulset.kubernetes.io/pod-name","operator":"In","values":["orders-0","orders-1","orders-2","orders-3","orders-4","orders-5","orders-6","orders-7","orders-8"]}],"matchLabels":{"app":"orders"}}}
       initContainers:
         # A native sidecar: it starts before azimuth and stops after it, so that a primary can hand over first.
-        # It has no probe, since loading may take long and azimuth watches it.
+        # It has no probe, since loading may take long and azimuth watches it. Redis 6 needs each word as an argument of its own.
         - name: redis
           image: "redis:8.8"
           imagePullPolicy: IfNotPresent
@@ -216,10 +228,10 @@ spec:
           args: [
             --bind, 127.0.0.1,
             --min-replicas-to-write, "999999",    # no writes until azimuth allows them
-            --save, 60 1,
+            --save, "60", "1",
             --dir, /data,
             --maxmemory, "468084326",
-            --client-output-buffer-limit, replica 104018739 0 0,
+            --client-output-buffer-limit, replica, "104018739", "0", "0",
           ]
           resources: {"limits":{"memory":"1Gi"},"requests":{"cpu":"100m","memory":"256Mi"}}
           terminationMessagePolicy: FallbackToLogsOnError
@@ -240,8 +252,8 @@ spec:
             - --set=peer.advertise=$(POD_IP):7380
             - "--set=node.zone=$(ZONE)"
             - "--set=node.region=$(REGION)"
-            - --set=listen.0.address=0.0.0.0:6380
-            - --set=redis.address=127.0.0.1:6379
+            - "--set=listen.0.address=0.0.0.0:6380"
+            - "--set=redis.address=127.0.0.1:6379"
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
@@ -254,6 +266,7 @@ spec:
                 cluster.users_dir=/run/users
                 node.id=$(POD_NAME)
                 peer.advertise=$(POD_IP):7380
+                listen.0.address=0.0.0.0:6380
                 redis.address=127.0.0.1:6379
           ports:
             - {name: clients, containerPort: 6380}
@@ -263,14 +276,14 @@ spec:
           # Ready when its Redis is the primary or a full copy. Evictions and rolling updates wait for that.
           readinessProbe:
             httpGet: {path: /readyz/synced, port: admin}
-            periodSeconds: 1
             failureThreshold: 5
+            periodSeconds: 1
           # /healthz asks only azimuth: a slow or dead Redis, or a missing primary, restarts nothing.
           livenessProbe:
             httpGet: {path: /healthz, port: admin}
+            failureThreshold: 3
             periodSeconds: 5
             timeoutSeconds: 5
-            failureThreshold: 3
           lifecycle:
             preStop:
               exec: {command: ["sleep", "5"]}     # until the Service sends nobody here any more

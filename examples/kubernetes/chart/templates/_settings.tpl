@@ -1,0 +1,61 @@
+{{/* A member's settings beside those of its ConfigMap, as a list in which later ones win. */}}
+{{- define "azimuth.settings" }}
+{{- $plan := include "azimuth.plan" . | fromYaml }}
+{{- $sentinel := .Values.sentinel | default dict }}
+{{- $maxmemory := int64 $plan.maxmemory }}
+{{- $buffers := div (include "azimuth.bytes" ((.Values.resources).limits).memory) 2 }}
+{{- include "azimuth.listener" (list . 0 6380) }}
+- redis.address=127.0.0.1:6379
+{{- if $plan.logins }}
+- redis.password_file=/run/users/default.password
+{{- end }}
+{{- with ((.Values.bootstrap).redis).address }}
+- {{ print "source.address=" . | toJson }}
+{{- if $plan.logins }}
+- source.password_file=/run/users/default.password
+{{- end }}
+{{- end }}
+{{- if and $maxmemory (lt $maxmemory 167772160) }}
+- cluster.backlog_bytes_min={{ div $maxmemory 10 }}
+{{- end }}
+{{- if and $buffers (lt $buffers 536870912) }}
+- limits.buffered_bytes_max={{ max $buffers 16777216 }}
+- limits.client_output_bytes_max={{ max (div $buffers 4) 16777216 | min 67108864 }}
+{{- end }}
+{{- if (.Values.admin).existingSecret }}
+- admin.password=env:AZIMUTH_ADMIN_PASSWORD
+{{- end }}
+{{- if $sentinel.enabled }}
+{{- /* A pod's address does not reveal its zone, but the Service has chosen a near pod already. */}}
+- sentinel.names_itself=true
+{{- with $sentinel.masterSet }}
+- {{ print "sentinel.name=" (quote .) | toJson }}
+{{- end }}
+{{- if $sentinel.existingSecret }}
+- sentinel.password=env:SENTINEL_PASSWORD
+{{- end }}
+{{- end }}
+{{- $free := 1 }}
+{{- range .Values.settings }}
+- {{ toJson . }}
+{{- with regexFind "^listen[.][0-9]+" . }}{{ $free = trimPrefix "listen." . | add1 | max $free }}{{ end }}
+{{- end }}
+{{- if $sentinel.enabled }}
+{{- include "azimuth.listener" (list . $free 26379) }}
+- listen.{{ $free }}.protocol=sentinel
+{{- end }}
+{{- end }}
+
+{{/* Argument: (list ROOT INDEX PORT). */}}
+{{- define "azimuth.listener" }}
+{{- $listen := print "listen." (index . 1) }}
+{{- $tls := (first .).Values.tls | default dict }}
+- "{{ $listen }}.address={{ include "azimuth.anyHost" (first .) }}:{{ last . }}"
+{{- if $tls.enabled }}
+- {{ $listen }}.tls_cert_file=/run/tls/tls.crt
+- {{ $listen }}.tls_key_file=/run/tls/tls.key
+{{- end }}
+{{- if $tls.requireClientCertificate }}
+- {{ $listen }}.tls_ca_file=/run/tls/ca.crt
+{{- end }}
+{{- end }}
