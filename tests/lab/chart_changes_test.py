@@ -114,6 +114,19 @@ def a_password_is_added_by_a_rolling_update(stage: Any) -> None:
 
 
 @test
+def global_values_change_neither_the_password_nor_the_volumes_of_a_release(stage: Any) -> None:
+    given: dict[str, Any] = {"global": {"storageClass": "absent", "redis": {"password": "global"}}}
+    with new_release(stage) as release:
+        release.install(replicas=1, auth={"enabled": False})
+        volumes = claims(release)
+        release.upgrade(auth=None, **given)
+        assert release.secret() is None
+        put_secret(release.ns, "orders-auth", {"password": "own"})
+        assert "global.redis.password is not used" in release.helm("upgrade", auth={"enabled": True})
+        assert (release.secret(), claims(release)) == ("own", volumes)
+
+
+@test
 def a_certificate_follows_its_secret(stage: Any) -> None:
     def put(identity: Identity) -> None:
         files = {"tls.crt": identity.cert, "tls.key": identity.key, "ca.crt": identity.ca}
