@@ -71,10 +71,11 @@ FROM ${SERVER} AS azimuth-redis
 COPY --from=portable /usr/local /usr/local
 COPY examples/docker/redis.toml /etc/azimuth/azimuth.toml
 COPY --chmod=0755 examples/docker/entrypoint.sh /usr/local/bin/azimuth-entrypoint
-# The links come before the real servers on the PATH, so that `sh -c "redis-server ..."` gets azimuth too.
+# The links come before the real programs on the PATH, so that `sh -c "redis-server ..."` gets azimuth too.
 RUN azimuth help wrap >/dev/null \
  && chmod 0644 /etc/azimuth/azimuth.toml \
  && mkdir -p /opt/azimuth \
+ && ln -s /usr/local/bin/azimuth-entrypoint /opt/azimuth/azimuth \
  && ln -s /usr/local/bin/azimuth-entrypoint /opt/azimuth/redis-server \
  && ln -s /usr/local/bin/azimuth-entrypoint /opt/azimuth/valkey-server
 ENV PATH=/opt/azimuth:$PATH

@@ -1,4 +1,4 @@
-# A cluster of three on one machine. Each container holds an azimuth and its redis-server. See ../manual/install.md.
+# A cluster of three on one machine. Each container holds an azimuth and its redis-server. See ../manual/docker.md.
 #   docker compose -f examples/docker/compose-cluster.yaml up -d --wait
 #   redis-cli -p 6381 set greeting hello;  redis-cli -p 6382 get greeting
 

@@ -1,8 +1,12 @@
 #!/bin/sh
 # The entry point of the image azimuth-redis, and its `redis-server` and `valkey-server`. It does what the stock images'
 # entry points do, and then starts the server through `azimuth wrap`. Any other command is run as it is.
+# As the image's `azimuth`, it leads the tools and the health check to this container's node.
 set -eu
 
+azimuth=/usr/local/bin/azimuth
+sockets=/dev/shm
+own_sockets=/var/tmp/azimuth # exists only where /dev/shm is missing or another container's
 secrets=/run/azimuth
 given_key=/run/secrets/cluster.key
 settings=${AZIMUTH_CONFIG:-/etc/azimuth/azimuth.toml}
@@ -13,7 +17,26 @@ refuse() {
   exit 2
 }
 
-case ${0##*/} in *-server) set -- redis-server "$@" ;; esac
+# The user's own lines come later, and so they win.
+override() {
+  export AZIMUTH_SET="$1
+${AZIMUTH_SET:-}"
+}
+
+use_own_sockets() {
+  sockets=$own_sockets
+  override "redis.address=unix:$sockets/redis.sock"
+}
+
+case ${0##*/} in
+  azimuth)
+    [ ! -d $own_sockets ] || use_own_sockets
+    # The node listens there if another container on its network has the admin port.
+    [ ! -S $sockets/admin.sock ] || override "admin.address=unix:$sockets/admin.sock"
+    exec $azimuth "$@"
+    ;;
+  *-server) set -- redis-server "$@" ;;
+esac
 case ${1:-} in
   redis-server | valkey-server | */redis-server | */valkey-server) shift ;;
   '' | -* | *.conf) ;;
@@ -45,22 +68,45 @@ prepare_secrets() {
     cmp -s $given_key $secrets/cluster.key || store cluster.key mv <$given_key
   fi
   [ -w $secrets ] || return 0
-  [ -e $secrets/cluster.key ] || azimuth keygen | store cluster.key ln
+  [ -e $secrets/cluster.key ] || $azimuth keygen | store cluster.key ln
   # The password is remembered, so that an `up` from a shell without the variable does not open the cluster.
   [ -z "${AZIMUTH_PASSWORD+set}" ] || printf '%s' "$AZIMUTH_PASSWORD" | store password mv
 }
 
 # Only files of Redis's and azimuth's: the mounted folder may hold others.
 take_over_files() {
-  find /data -maxdepth 1 \( -path /data -o -name '*.rdb' -o -name '*.aof' \) ! -user "$user" -exec chown -h "$user" {} + || true
-  for folder in /data/appendonlydir /data/azimuth /var/lib/azimuth; do
+  for folder in /data "$(pwd -P)"; do
+    [ "$folder" != / ] || continue
+    find "$folder" -maxdepth 1 \( ! -path "$folder/*" -o -name '*.rdb' -o -name '*.aof' \) ! -user "$user" \
+      -exec chown -h "$user" {} + || true
+  done
+  for folder in /data/appendonlydir appendonlydir /data/azimuth /var/lib/azimuth; do
     [ ! -d $folder ] || find $folder ! -user "$user" -exec chown -h "$user" {} + || true
   done
 }
 
+# A stock server that is called by its name, as in `sh -c`, stays root, and the script before it may rely on that.
+# A node that has run as Redis's user before does not gain root by an upgrade.
+gives_up_root() {
+  [ "$(id -u)" = 0 ] && [ -z "${SKIP_DROP_PRIVS:-}" ] || return 1
+  [ "${0##*/}" = azimuth-entrypoint ] ||
+    [ -n "$(find /data/azimuth /var/lib/azimuth -maxdepth 0 -user "$user" 2>/dev/null)" ]
+}
+
+# The lock lasts as long as the node. The containers of a pod share /dev/shm, and `--ipc none` has none.
+lock_folder() { [ -w "$1" ] && exec 9<"$1" && flock -n 9; }
+choose_sockets() {
+  if [ -d $own_sockets ] || ! lock_folder $sockets; then
+    { mkdir -p $own_sockets && lock_folder $own_sockets; } ||
+      refuse "Redis's socket needs /dev/shm or ${own_sockets%/*} for itself: mount a tmpfs there"
+    use_own_sockets
+  fi
+  rm -f $sockets/admin.sock
+}
+
 if [ -z "${AZIMUTH_PREPARED:-}" ]; then
   prepare_secrets
-  if [ "$(id -u)" = 0 ] && [ -z "${SKIP_DROP_PRIVS:-}" ]; then
+  if gives_up_root; then
     for become in "setpriv --reuid $user --regid $user --clear-groups" "gosu $user" "su-exec $user"; do
       $become true 2>/dev/null || continue
       [ -n "${SKIP_FIX_PERMS:-}" ] || take_over_files
@@ -74,7 +120,7 @@ fi
 # Redis 8 brings its modules as files. The stock entry point may have run before this one and named them.
 for module in /usr/local/lib/redis/modules/*.so; do
   case " $* " in *" $module "*) continue ;; esac
-  [ ! -s "$module" ] || [ ! -f "$module" ] || set -- "$@" --loadmodule "$module"
+  [ ! -s "$module" ] || [ ! -f "$module" ] || [ ! -x "$module" ] || set -- "$@" --loadmodule "$module"
 done
 
 set -f
@@ -85,9 +131,13 @@ if [ -s $secrets/password ]; then
 elif [ -n "${AZIMUTH_PASSWORD:-}" ]; then
   set -- --set redis.password=env:AZIMUTH_PASSWORD "$@"
 fi
-# A stock server starts in a folder that it cannot write, too. A member must not forget its votes.
+case ${AZIMUTH_SET:-} in
+  *redis.address*) ;;
+  *) ! grep -q '^address = "unix:/dev/shm/redis.sock"' "$settings" || choose_sockets ;;
+esac
+# A Redis that saves nothing, or saves elsewhere, does not need /data. A member must not forget its votes.
 if [ ! -w /data ] && grep -q '^data_dir = "/data/' "$settings" && ! grep -q '^\[cluster\]' "$settings"; then
-  say "the user $(id -u) cannot write to /data, so nothing will be saved there"
-  set -- --set node.data_dir=/dev/shm/azimuth "$@"
+  say "the user $(id -u) cannot write to /data, so changes of users and settings will not last"
+  set -- --set node.data_dir=$sockets/azimuth "$@"
 fi
-exec azimuth wrap --config "$settings" "$@"
+exec $azimuth wrap --config "$settings" "$@"

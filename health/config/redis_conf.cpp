@@ -160,6 +160,13 @@ bool names_server(std::string_view word) {
   return word.ends_with("-server") && !word.starts_with('-');
 }
 
+// From 7.0.1 on, Redis takes the word after an option's name as its value, even if it begins with
+// `--`. Azimuth's own options do not: Redis never sees them, and a password could vanish there.
+bool awaits_value(const Directive& line) {
+  return line.size() == 1 && line[0] != "save" && line[0] != "sentinel" &&
+         !is_azimuths(line, false);
+}
+
 void append_word(std::string& text, std::string_view word) {
   const auto plain = [](char c) {
     return c > ' ' && c < 127 && c != '"' && c != '\'' && c != '\\';
@@ -177,24 +184,26 @@ void append_word(std::string& text, std::string_view word) {
 
 RedisConf default_directives(const RedisConf& users, const RedisPlan& plan) {
   const std::map<std::string, RedisConf> given = by_subject(users);
+  const bool saves = !value_in(users, "save", "unset").empty();
   RedisConf conf;
   const auto offer = [&](Directive line) {
     if (!given.contains(subject_of(line))) conf.push_back(std::move(line));
   };
   // With an AOF that nobody asked for, a time under the plain server would leave a stale one.
-  const bool as_stock = !plan.working_directory.empty() && !plan.member;
   // `save ""` is the usual way to ask for a cache.
-  if (!as_stock && !value_in(users, "save", "unset").empty()) offer({"appendonly", "yes"});
+  if (!plan.as_stock() && saves) offer({"appendonly", "yes"});
   offer({"save", "3600", "1"});
-  if (as_stock) {
+  if (plan.as_stock()) {
     offer({"save", "300", "100"});
     offer({"save", "60", "10000"});
     // Its own port is 0, which a replica would tell its primary and the Sentinels.
     const std::string port = value_in(users, "port", "6379");
     offer({"replica-announce-port", port == "0" ? value_in(users, "tls-port", "0") : port});
+    // Azimuth refuses REPLICAOF, so a Sentinel must not choose this server in a failover.
+    offer({"replica-priority", "0"});
   }
   if (plan.memory_bytes != 0) {
-    const bool forks = plan.member || has_aof(users) || !value_in(users, "save", "unset").empty();
+    const bool forks = plan.member || has_aof(users) || saves;
     const bool evicts =
         lower_case(value_in(users, "maxmemory-policy", "noeviction")) != "noeviction";
     const std::uint64_t percent = forks && evicts ? kEvictingMaxmemoryPercent : kMaxmemoryPercent;
@@ -223,7 +232,7 @@ Result<RedisCommand> read_redis_command(const std::vector<std::string>& words,
     // Redis takes a first or last `-` for its input. An entry point may have added options since.
     if (*next == "-" && (!in_option || given.back().size() > 1 || next + 1 == words.end())) {
       has_input = true;
-    } else if (next->starts_with("--")) {
+    } else if (next->starts_with("--") && !(in_option && awaits_value(given.back()))) {
       const Result<RedisConf> line = parse_lines(next->substr(2), "redis.command", false);
       if (!line.ok()) return line.error();
       if (line->size() != 1) return system_fault("redis.command has a `--` without a name");
@@ -274,9 +283,7 @@ RedisConf planned_conf(const RedisConf& users, const RedisPlan& plan) {
   if (!plan.redis.password.empty() && !needless) {
     conf.push_back({"requirepass", plan.redis.password});
   }
-  if (takes) {
-    set_default_password(conf, DefaultUser::password_rules(plan.redis.password));
-  }
+  if (takes) set_default_password(conf, DefaultUser::password_rules(plan.redis.password));
   conf.push_back(plan.member ? Directive{kFenceDirective, kFenceReplicas}
                              : Directive{"user", std::string(kSupervisorUser), "on",
                                          ">" + plan.supervisor_password, "~*", "+@all"});

@@ -46,9 +46,11 @@ struct RedisPlan {
   std::string supervisor_password;  // of kSupervisorUser; not used by a member
   std::uint64_t memory_bytes = 0;   // the limit that azimuth and Redis share; 0: none
   // Set by `azimuth wrap` (health/config/stand_in.h): the absolute folder that the server would
-  // have been started in. Its data is there, and outside a cluster it is saved as Redis does by
-  // default.
+  // have been started in. Its data is there.
   std::string working_directory = {};
+
+  // Redis saves and ends as it would without azimuth.
+  bool as_stock() const { return !working_directory.empty() && !member; }
 };
 // The user's directives between azimuth's defaults and what azimuth must set.
 RedisConf planned_conf(const RedisConf& users, const RedisPlan& plan);

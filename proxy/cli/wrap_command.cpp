@@ -1,13 +1,17 @@
 // `azimuth wrap`.
+#include <algorithm>
+#include <filesystem>
 #include <string>
 #include <vector>
 
 #include "conf/quoted.h"
+#include "health/base/numbers.h"
 #include "health/config/stand_in.h"
 #include "proxy/base/log.h"
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
 #include "proxy/control/redis/supervised_redis.h"
+#include "proxy/tools/status_client.h"
 
 namespace azimuth::cli {
 namespace {
@@ -17,7 +21,8 @@ int wrap_server(const Command& command, SettingsArguments arguments,
   const Result<RedisCommand> server = load_redis_command(words);
   if (!server.ok()) return mistake(command, server.error().message);
   if (arguments.config_file.empty()) arguments.config_file = usual_settings_file();
-  const Result<StandIn> stand_in = stand_in_for(server->conf, unchecked_settings(arguments));
+  const Settings given = unchecked_settings(arguments);
+  const Result<StandIn> stand_in = stand_in_for(server->conf, given);
   if (!stand_in.ok()) return mistake(command, stand_in.error().message);
 
   std::string list;
@@ -26,9 +31,23 @@ int wrap_server(const Command& command, SettingsArguments arguments,
   for (const StandIn::Setting& each : stand_in->settings) {
     arguments.shorthands.push_back({each.directive, each.key, each.value});
   }
+  // Redis cannot apply these limits to azimuth's clients. Azimuth's own settings win.
+  const auto take = [&](const char* name, const char* key, std::uint64_t most) {
+    const std::uint64_t value = std::min(leading_number(value_in(server->conf, name)), most);
+    if (value != 0) arguments.shorthands.push_back({name, key, std::to_string(value)});
+  };
+  if (given.limits.client_idle_timeout_s == 0)
+    take("timeout", "limits.client_idle_timeout_s", kConfiguredSecondsMax);
+  if (given.limits.clients_max == LimitSettings{}.clients_max)
+    take("maxclients", "limits.clients_max", kClientsMax);
   RunOptions options;
   options.stands_in = true;
   if (const int wrong = load_settings(arguments, false, options); wrong != 0) return wrong;
+  // Servers that share a network cannot all have the usual admin port.
+  const std::filesystem::path socket = options.settings.redis->address.path;
+  const auto& admin = options.settings.admin;
+  if (admin && admin->address == tcp_endpoint("127.0.0.1", kUsualAdminPort) && !socket.empty())
+    options.spare_admin = unix_endpoint((socket.parent_path() / "admin.sock").string());
   if (stand_in->is_protected) {
     log_warning("protected_mode", {{"reason", "there is no password, so only loopback is served"},
                                    {"advice", "give --requirepass, or --protected-mode no"}});

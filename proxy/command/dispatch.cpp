@@ -262,6 +262,8 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
                                : handle_azimuth(worker, client, request);
     }
     case Handling::kRefused:
+      if (is(row, CommandId::kShutdown) && worker.process().ends_with_redis && !client.translated)
+        return forward_single_use(worker, client, request, row);
       return refuse(worker, client, row);
     case Handling::kInfo:
       return info(worker, client, request, row);

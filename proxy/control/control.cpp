@@ -98,6 +98,7 @@ Outcome Control::open() {
   admin_->set_settings(*settings_->admin);
   admin_->transfers().surroundings = [this] { return surroundings(); };
   Outcome opened = admin_->listen(settings_->admin->address);
+  if (!opened.ok() && options_.spare_admin) opened = admin_->listen(*options_.spare_admin);
   if (opened.ok()) log_info("admin_open", {{"addr", to_string(admin_->bound())}});
   return opened;
 }
@@ -193,7 +194,7 @@ void Control::start_watch(const SocketAddress& redis) {
 
 void Control::on_redis_event(const RedisEvent& event) {
   using enum RedisEventKind;
-  constexpr std::array kTroubles = {kDown, kStuck, kLoading, kRefused, kWritesFail};
+  constexpr std::array kTroubles = {kDown, kStuck, kRestarted, kRefused, kWritesFail};
   const bool is_trouble = std::ranges::count(kTroubles, event.kind) != 0;
   const LogLevel level = is_trouble ? LogLevel::kWarn : LogLevel::kInfo;
   const std::string address = to_string(watched_redis()->address);
@@ -390,8 +391,8 @@ void Control::drain_workers() {
 void Control::check_drain() {
   const bool alone = shutdown_.stepping_down() && !group_->has_successor();
   if (alone || shutdown_.step_down_overdue(uv_now(&loop_))) {
-    log_warning("not_stepped_down",
-                {{"reason", alone ? "all others have left" : "it takes too long"}});
+    log_event(alone ? LogLevel::kInfo : LogLevel::kWarn, "not_stepped_down",
+              {{"reason", alone ? "all others have left" : "it takes too long"}});
     drain_workers();
   }
   if (!shutdown_.stuck(uv_now(&loop_))) return;

@@ -157,6 +157,7 @@ int run_node(const RunOptions& options, const std::shared_ptr<const Settings>& s
   Process process;
   process.memory.trim_heap = [&trimmer](uint64_t most) { trimmer.trim_above(most); };
   process.tls = options.tls;
+  process.ends_with_redis = options.stands_in && !settings->cluster;
   process.memory_bytes = usable_memory_bytes();
   if (const Outcome made = make_rings(settings->node, process.rings); !made.ok()) {
     return fail_start(made.error().message);

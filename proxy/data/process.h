@@ -42,6 +42,7 @@ struct Process {
   std::atomic<uint64_t> slowlog_ids{0};
   std::atomic<uint64_t> unread_bytes{0};  // replies that the clients of all workers have not taken
   uint64_t memory_bytes = UINT64_MAX;     // of the machine, or of the control group if that is less
+  bool ends_with_redis = false;           // `azimuth wrap` outside a cluster
   MemoryBoard memory;
   Lease lease;
   Applied applied;

@@ -1,18 +1,24 @@
 """`azimuth wrap`: a redis-server's command line means behind azimuth what it means by itself."""
-# load: 8 s, 50 % of a core
+# load: 14 s, 50 % of a core
 import contextlib
 import os
 import pathlib
+import re
+import shlex
 import signal
 import subprocess
 import tempfile
-from typing import Any, Iterator
+from typing import Any, Callable, Iterator
 
 import harness
 import pki
 import sanitizer
 from harness import Stage, free_port, only_azimuth, spawn, terminate, wait_until
-from resp import TLS_PORTS, Client
+from resp import TLS_PORTS, Client, Closed, RespError
+
+MANUAL = pathlib.Path(__file__).parents[2] / "examples/manual/docker.md"
+# Root may write to any folder, unless it gives up that right.
+AS_ANYBODY = ["setpriv", "--bounding-set=-dac_override"] if os.geteuid() == 0 else []
 
 
 class Folder:
@@ -25,6 +31,7 @@ class Folder:
         self.settings = self.path / "azimuth.toml"
         self.settings.write_text(f'[node]\ndata_dir = "{self.path}/azimuth"\n[admin]\naddress = "{self.admin}"\n')
         self.wrap = [os.path.abspath(stage.binary), "wrap", "--config", str(self.settings), "--"]
+        self.local = ["--bind", "127.0.0.1", "--port", str(self.port)]
 
     @contextlib.contextmanager
     def running(self, *options: str, wrapped: bool = True, stdin: str = "") -> Iterator[Any]:
@@ -41,6 +48,20 @@ class Folder:
         yield process
         assert terminate(process, self.stage.slow) == 0, self.log()
         sanitizer.check(self.log())
+
+    def starts(self, *options: str, wrapped: bool) -> bool:
+        """Whether the server comes up with these options. It is killed then, since it may be unable to save."""
+        (self.path / "empty.conf").touch()  # a Sentinel needs a file
+        words = [*AS_ANYBODY, *(self.wrap if wrapped else []), "redis-server", "empty.conf", *self.local, *options]
+        with open(self.path / "log", "wb") as log:
+            process = spawn(words, log, stdout=log, cwd=self.path)
+        wait_until(lambda: re.search("eady to accept|Sentinel ID", self.log()) or process.poll() is not None)
+        code = process.poll()
+        process.kill()
+        process.wait(20)
+        sanitizer.check(self.log())
+        assert code in (None, 1, 2), self.log()
+        return code is None
 
     def ready(self) -> "subprocess.CompletedProcess[str]":
         return subprocess.run([self.stage.binary, "status", "--ready", self.admin], capture_output=True, text=True,
@@ -139,6 +160,133 @@ def what_cannot_work_is_refused_with_the_reason(stage: Stage) -> None:
         done = subprocess.run([*folder.wrap, "redis-server", *options.split(), "--requirepass", "s3cret"],
                               cwd=folder.path, capture_output=True, text=True, timeout=30)
         assert done.returncode in (1, 2) and reason in done.stderr and "s3cret" not in done.stderr, done
+
+
+@only_azimuth
+@harness.needs(redis=(7, 0, 1))
+def a_value_may_begin_with_dashes(stage: Stage) -> None:
+    for wrapped in (False, True):
+        folder = Folder(stage)
+        with folder.running(*folder.local, "--save", "--requirepass", "--x9", "--hz", "20", wrapped=wrapped):
+            assert folder.ask("CONFIG", "GET", "hz", password="--x9") == [b"hz", b"20"]
+            assert folder.ask("CONFIG", "GET", "save", password="--x9") == [b"save", b""]
+
+
+def shut_down(client: Client, process: Any, *options: str) -> None:
+    client.send("SHUTDOWN", *options)
+    assert client.read_to_end() == b""
+    assert process.wait(40) == 0
+
+
+@only_azimuth
+def shutdown_saves_as_told_and_ends_the_process(stage: Stage) -> None:
+    folder = Folder(stage)
+    for options, count in (((), 1), (("NOSAVE",), 2), (("SAVE",), 2)):
+        with folder.running(*folder.local) as process, Client(("127.0.0.1", folder.port)) as client:
+            assert client.cmd("INCR", "turns") == count
+            shut_down(client, process, *options)
+        assert "redis_ended" not in folder.log() and folder.log().count("event=redis_started") == 1, folder.log()
+        assert not re.search("level=warn .*(is starting|Configuration loaded|ready to exit)", folder.log())
+
+
+@only_azimuth
+def redis_decides_whether_shutdown_is_allowed(stage: Stage) -> None:
+    folder = Folder(stage)
+    options = "--requirepass x --user app on >y ~* +@all -shutdown --lua-time-limit 10".split()
+    with folder.running(*folder.local, *options) as process, Client(("127.0.0.1", folder.port)) as client:
+        assert client.cmd("SHUTDOWN").startswith("NOAUTH")
+        assert client.cmd("AUTH", "app", "y") == "OK" and client.cmd("SHUTDOWN").startswith("NOPERM")
+        assert client.cmd("AUTH", "default", "x") == "OK" and client.cmd("SHUTDOWN", "?").startswith("ERR syntax")
+        (folder.path / "dump.rdb").mkdir()
+        assert client.cmd("SHUTDOWN").startswith("ERR Errors trying to SHUTDOWN")
+        assert client.cmd("PING") == "PONG"
+        wait_until(lambda: re.search("level=warn .*Error trying to save", folder.log()), what="a warning")
+
+        client.send("EVAL", "redis.call('SET', 'a', 1) while true do end", 0)  # only SHUTDOWN NOSAVE ends this
+        wait_until(lambda: "low script detected" in folder.log(), what="Redis is busy")
+        with Client(("127.0.0.1", folder.port)) as other:
+            assert other.cmd("AUTH", "x") == "OK"
+            shut_down(other, process, "NOSAVE")
+
+
+@only_azimuth
+def the_servers_limits_on_clients_hold(stage: Stage) -> None:
+    folder = Folder(stage)
+    with folder.running(*folder.local, "--timeout", "1"), Client(("127.0.0.1", folder.port)) as idle:
+        assert idle.read_to_end() == b""
+    with folder.running(*folder.local, "--maxclients", "40"), contextlib.ExitStack() as clients:
+        for _ in range(40):
+            assert clients.enter_context(Client(("127.0.0.1", folder.port))).cmd("PING") == "PONG"
+        assert "max number of clients" in clients.enter_context(Client(("127.0.0.1", folder.port))).read()
+
+
+# --- the manual's list of differences
+
+Probe = Callable[[Folder, bool], object]
+
+
+def is_refused(*command: str) -> Probe:
+    return lambda folder, _: isinstance(folder.ask(*command), RespError)
+
+
+def closes_idle_clients(folder: Folder, wrapped: bool) -> bool:
+    assert folder.ask("CONFIG", "SET", "timeout", 1) == "OK"
+    with Client(("127.0.0.1", folder.port)) as idle:
+        return not idle.silent(3 if wrapped else 20)
+
+
+def lacks_ipv6(folder: Folder, wrapped: bool) -> bool:
+    try:
+        return bool(folder.ask("PING", address=("::1", folder.port)) != "PONG")
+    except (OSError, Closed):
+        addresses = pathlib.Path("/proc/net/if_inet6")  # a machine without IPv6 shows no difference
+        return wrapped or (addresses.exists() and " lo" in addresses.read_text())
+
+
+# By the code in the manual's list. Each is true behind azimuth, and false for the plain server.
+WHILE_RUNNING: dict[str, Probe] = {
+    "REPLICAOF": is_refused("REPLICAOF", "NO", "ONE"),
+    "replica-priority": lambda folder, _: folder.ask("CONFIG", "GET", "replica-priority")[1] == b"0",
+    "CONFIG GET port": lambda folder, _: folder.ask("CONFIG", "GET", "port")[1] == b"0",
+    "ACL LOAD": is_refused("ACL", "LOAD"),
+    "--bind 0.0.0.0 ::": lacks_ipv6,
+    "CONFIG SET bind": lambda folder, _: "set by azimuth" in folder.ask("CONFIG", "SET", "bind", "127.0.0.1"),
+    # The last, because from here on Redis closes connections that azimuth may be about to use.
+    "CONFIG SET timeout": lambda folder, wrapped: not closes_idle_clients(folder, wrapped),
+}
+AFTER_RESTART = "CONFIG REWRITE"
+REFUSED_AT_START = ("--cluster-enabled yes", "--sentinel", '--rename-command CONFIG ""', "--dir")
+
+
+@only_azimuth
+@harness.needs(redis=(6, 2))
+def the_manual_lists_the_differences_that_there_are(stage: Stage) -> None:
+    section = MANUAL.read_text().partition("### What differs from the stock image")[2].partition("\n## ")[0]
+    listed = re.findall("`(.*?)`", "".join(re.findall(r"(?m)^- .*", section)))
+    assert sorted(listed) == sorted([*WHILE_RUNNING, AFTER_RESTART, *REFUSED_AT_START]), listed
+    for wrapped in (False, True):
+        folder = Folder(stage)
+        (folder.path / "users.acl").touch()
+        options = ["--bind", "127.0.0.1", "-::1", "--port", str(folder.port), "--aclfile", "users.acl"]
+        with folder.running(*options, wrapped=wrapped):
+            assert folder.ask("CONFIG", "SET", "hz", 20) == "OK"
+            for name, probe in WHILE_RUNNING.items():
+                assert probe(folder, wrapped) == wrapped, (name, wrapped)
+        with folder.running(*options, wrapped=wrapped):
+            assert (folder.ask("CONFIG", "GET", "hz")[1] == b"20") == wrapped
+
+
+@only_azimuth
+def the_manual_lists_the_starts_that_only_azimuth_refuses(stage: Stage) -> None:
+    for option in REFUSED_AT_START:
+        folder = Folder(stage)
+        (folder.path / "closed").mkdir(0o500)
+        words = ["--dir", "closed"] if option == "--dir" else shlex.split(option)
+        if option.startswith("--cluster"):
+            folder.local[-1] = str(harness.free_ports(1, distances=(10000,)))  # the bus's port
+        assert folder.starts(*words, wrapped=False) and not folder.starts(*words, wrapped=True), folder.log()
+    assert "Redis cannot save to" in folder.log()
+    assert folder.starts(*words, "--save", "", wrapped=True), folder.log()
 
 
 if __name__ == "__main__":

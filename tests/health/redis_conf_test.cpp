@@ -41,6 +41,17 @@ TEST_CASE("redis.command: a wrapper, the server, its file, then options") {
       RedisConf{{"timeout", "5"}, {"user", "u", "~a\"b"}, {"save", ""}, {"hz", "20"}, {"x", "-1"}});
 }
 
+TEST_CASE("redis.command: a value may begin with dashes, except where Redis would not see it") {
+  const auto command = command_of({"redis-server", "--requirepass", "--x9", "--save", "--daemonize",
+                                   "--masterauth", "--", "--hz", "20"});
+  REQUIRE(command.ok());
+  CHECK(command->conf == RedisConf{{"requirepass", "--x9"},
+                                   {"save", ""},
+                                   {"daemonize"},
+                                   {"masterauth", "--"},
+                                   {"hz", "20"}});
+}
+
 TEST_CASE("redis.command: what cannot be read is an error") {
   CHECK_FALSE(command_of({"redis-server", "a"}, {{"a", "include a"}}).ok());
   CHECK_FALSE(command_of({"redis-server", "a", "b"}, {{"a", ""}}).ok());

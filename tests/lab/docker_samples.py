@@ -77,11 +77,13 @@ class Container:
 
 
 @contextlib.contextmanager
-def container(docker: Docker, *words: str | Path, saves: bool = True) -> Iterator[Container]:
+def container(docker: Docker, *words: str | Path, saves: bool = True,
+              publishes: bool = True) -> Iterator[Container]:
     """`docker run -p 6379:6379 WORDS`. With `saves`, the block ends with `docker stop` and exit code 0."""
     made = Container(docker)
     try:
-        docker.run("docker", "run", "--detach", "--name", made.name, "--publish=127.0.0.1:6379:6379", *words)
+        docker.run("docker", "run", "--detach", "--name", made.name, *["--publish=127.0.0.1:6379:6379"] * publishes,
+                   *words)
         yield made
         if saves:
             docker.run("docker", "stop", made.name)

@@ -29,6 +29,60 @@ def the_stock_images_volume_is_taken_over_and_given_back(stage: Stage) -> None:
 
 
 @only_azimuth
+def any_working_folder_and_a_shell_keep_the_data_as_with_the_stock_image(stage: Stage) -> None:
+    docker = engine(stage)
+    private = "umask 077; echo 'dir /store' > /tmp/redis.conf; exec redis-server /tmp/redis.conf"
+    for mount, workdir, script in (("/store", "/store", ""),
+                                   ("/store", "/data", "exec redis-server --dir /store"),
+                                   ("/store", "/data", private),
+                                   ("/data", "/data", "exec redis-server --logfile /data/redis.log")):
+        data = new_folder()
+        for turn, image in enumerate(["azimuth-redis", "redis:8.8", "azimuth-redis"], 1):
+            # Only the entry point of the lab's stock image turns protected mode off, and a shell bypasses that.
+            command = ["sh", "-c", f"{script} --protected-mode no"] if script else []
+            with container(docker, f"--volume={data}:{mount}", f"--workdir={workdir}", image, *command) as redis:
+                assert redis.ask("INCR", "turns") == turn, (workdir, script)
+                assert f"Uid:\t{0 if script else 999}\t" in redis.run("cat", "/proc/1/status")
+
+
+@only_azimuth
+def a_node_that_ran_as_redis_does_not_become_root(stage: Stage) -> None:
+    docker, data = engine(stage), new_folder()
+    for command in (["redis-server"], ["sh", "-c", "exec redis-server"]):
+        with container(docker, f"--volume={data}:/data", "azimuth-redis", *command) as redis:
+            assert redis.ask("PING") == "PONG" and "Uid:\t999\t" in redis.run("cat", "/proc/1/status")
+
+
+@only_azimuth
+def shutdown_ends_the_container_with_its_data_saved(stage: Stage) -> None:
+    docker = engine(stage)
+    with container(docker, "azimuth-redis") as redis:
+        assert redis.ask("SET", "a", "1") == "OK"
+        docker.attempt("docker", "exec", redis.name, "redis-cli", "shutdown")  # it may end with the container
+        assert docker.run("docker", "wait", redis.name) == "0\n"
+        docker.run("docker", "start", redis.name)
+        assert redis.ask("GET", "a") == b"1"
+
+
+@only_azimuth
+def containers_on_one_network_each_have_their_own_node(stage: Stage) -> None:
+    """With and without a common /dev/shm, which the containers of a pod have."""
+    docker = engine(stage)
+    with container(docker, "--ipc=shareable", "--env=AZIMUTH_SET=node.id=first", "azimuth-redis") as first:
+        assert first.ask("SET", "a", "1") == "OK"
+        for option in ("--read-only", f"--ipc=container:{first.name}", "--ipc=none"):
+            with container(docker, f"--network=container:{first.name}", option, "--env=AZIMUTH_SET=node.id=second",
+                           "azimuth-redis", "--port", "7002", publishes=False) as second:
+                wait_patiently(lambda: "event=started" in second.log(), "the second one has started")
+                wait_patiently(lambda: docker.succeeds("docker", "exec", second.name, "azimuth", "status", "--ready"),
+                               "its health check passes")
+                assert second.run("redis-cli", "-p", "7002", "dbsize") == "0\n"
+                assert '"second"' in second.run("azimuth", "status", "--json")
+                assert '"first"' in first.run("azimuth", "status", "--json")
+                assert "0 problems" in second.run("azimuth", "doctor")
+
+
+@only_azimuth
 def a_full_redis_answers_oom_and_nothing_is_killed(stage: Stage) -> None:
     docker = engine(stage)
     # Nothing is saved: where the lab's disks are a tmpfs, the file would count against the limit.
@@ -103,6 +157,7 @@ def the_usual_ways_to_give_options_work(stage: Stage) -> None:
 def bundled_modules_are_loaded_once(stage: Stage) -> None:
     docker, modules = engine(stage), new_folder()
     subprocess.run(["cc", "-shared", "-fPIC", MODULE, "-o", modules / "tally.so"], check=True)
+    (modules / "not-executable.so").write_text("the stock image skips this")
     with container(docker, f"--volume={modules}:/usr/local/lib/redis/modules:ro", "azimuth-redis") as redis:
         assert redis.ask("TALLY.BUMP", "a") == 1
         assert redis.ask("CONFIG", "SET", "maxmemory", "12345678") == "OK"  # writes the module into redis.conf
@@ -128,6 +183,10 @@ def what_cannot_work_is_refused_with_the_reason(stage: Stage) -> None:
     for words, reason in ((["azimuth-redis", "--cluster-enabled", "yes"], "cluster://"),
                           (["azimuth-redis", "--maxmemory", "lots"], "argument must be a memory value"),
                           (["azimuth-redis", "/etc/none.conf"], "cannot read /etc/none.conf"),
+                          (["--user=1234", "azimuth-redis"], "Redis cannot save to /data"),
+                          ([f"--volume={new_folder()}:/store", "azimuth-redis", "--dir", "/store"],
+                           "Redis cannot save to /store"),
+                          (["--ipc=none", "--read-only", "azimuth-redis"], "mount a tmpfs"),
                           (["--env=AZIMUTH_SET=node.wrokers=2", "azimuth-redis"], "workers"),
                           ([f"--volume={new_folder()}/none:/run/secrets/cluster.key", "azimuth-redis"], "is a folder")):
         done = docker.attempt("docker", "run", "--rm", *words)

@@ -1,9 +1,15 @@
 #include "proxy/control/redis/redis_data.h"
 
+#include <glob.h>
+#include <unistd.h>
+
 #include <algorithm>
+#include <cerrno>
+#include <cstring>
 #include <optional>
 
 #include "conf/quoted.h"
+#include "proxy/control/reload/reload.h"
 #include "session/replication_info.h"
 
 namespace azimuth {
@@ -42,7 +48,27 @@ std::optional<AofFiles> find_aof(const RedisConf& conf) {
   return aof;
 }
 
+Result<std::string> read_matching_files(const std::string& pattern) {
+  glob_t found{};
+  const bool wild = pattern.find_first_of("*?[") != pattern.npos;
+  ::glob(pattern.c_str(), wild ? 0 : GLOB_NOCHECK | GLOB_NOESCAPE, nullptr, &found);
+  const std::vector<std::string> paths(found.gl_pathv, found.gl_pathv + found.gl_pathc);
+  ::globfree(&found);
+  std::string all;
+  for (const std::string& path : paths) {
+    const Result<std::string> text = read_settings_file(path);
+    if (!text.ok()) return text.error();
+    if (text->size() > kSettingsBytesMax) return system_fault(printable(path) + " is too large");
+    all += *text + "\n";
+  }
+  return all;
+}
+
 }  // namespace
+
+Result<RedisCommand> load_redis_command(const std::vector<std::string>& words) {
+  return read_redis_command(words, read_matching_files);
+}
 
 AofUse aof_use(std::string_view info) {
   const auto is_zero = [info](std::string_view key) { return info_value(info, key) == "0"; };
@@ -75,6 +101,16 @@ Result<bool> must_load_snapshot(const RedisConf& conf, AofUse last) {
   fs::rename(path, path + ".outdated", error);
   if (!error) return true;
   return system_fault("cannot rename " + printable(path) + ": " + error.message());
+}
+
+Outcome check_can_save(const RedisConf& conf) {
+  const std::string folder = data_directory(conf);
+  const bool saves = has_aof(conf) || !value_in(conf, "save").empty();
+  if (!saves || ::access(folder.c_str(), W_OK | X_OK) == 0) return Done{};
+  const std::string why = std::strerror(errno);
+  return system_fault("Redis cannot save to " + printable(folder) + " as the user " +
+                      std::to_string(::getuid()) + ": " + why + ". Give it a folder that this " +
+                      "user may write to, or keep nothing: --save \"\" --appendonly no");
 }
 
 LastSave last_save(std::string_view replies) {

@@ -1,4 +1,4 @@
-// The data files of a Redis that is about to start. With `appendonly yes` Redis never looks at its
+// The files of a Redis that is about to start. With `appendonly yes` Redis never looks at its
 // snapshot, and with `appendonly no` never at its AOF: it would start empty or with outdated data,
 // and later overwrite the better file.
 #pragma once
@@ -7,11 +7,15 @@
 #include <filesystem>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "conf/result.h"
 #include "health/config/redis_conf.h"
 
 namespace azimuth {
+
+// read_redis_command() with this machine's files.
+Result<RedisCommand> load_redis_command(const std::vector<std::string>& words);
 
 // Whether Redis's writes reach an AOF that a start would load.
 enum class AofUse : std::uint8_t { kUnknown, kOn, kOff };
@@ -24,6 +28,9 @@ AofUse aof_use(std::string_view info);
 // If that was off, an AOF that is older than the snapshot is renamed to NAME.outdated. It is an
 // error if it was on, and `conf` would load an older snapshot or none, unless `save` is "".
 Result<bool> must_load_snapshot(const RedisConf& conf, AofUse last);
+
+// An error if Redis is to save and cannot. Redis would start, and lose its data at the next stop.
+Outcome check_can_save(const RedisConf& conf);
 
 // How a member's Redis comes to a snapshot at its exit, from which it can go on following.
 enum class LastSave : std::uint8_t { kNone, kByItself, kOnRequest };

@@ -1,7 +1,6 @@
 #include "proxy/control/redis/supervised_redis.h"
 
 #include <fcntl.h>
-#include <glob.h>
 #include <sys/file.h>
 #include <sys/stat.h>
 
@@ -20,7 +19,6 @@
 #include "proxy/base/log.h"
 #include "proxy/base/random.h"
 #include "proxy/base/script_name.h"
-#include "proxy/control/reload/reload.h"
 #include "proxy/control/system/brief_question.h"
 #include "proxy/control/system/memory.h"
 #include "proxy/net/files.h"
@@ -49,23 +47,13 @@ constexpr Duration kAskToEndEvery = seconds(2);
 constexpr Duration kRequestedSaveWithin = seconds(20);
 constexpr std::uint32_t kRefusalWaitMs = 500;
 
-bool asks_to_end(int number) { return number == SIGTERM || number == SIGINT; }
+// Redis also warns of each start and change of role, so only these words count as a fault.
+constexpr std::string_view kFaultWords[] = {
+    "FATAL",        "CRITICAL",     "crashed by",   "ASSERTION",   "Out Of Memory",
+    "No space",     "Can't ",       "Failed open",  "Write error", "Error writing",
+    "Error moving", "Error trying", "saving error", "terminated"};
 
-Result<std::string> read_matching_files(const std::string& pattern) {
-  glob_t found{};
-  const bool wild = pattern.find_first_of("*?[") != pattern.npos;
-  ::glob(pattern.c_str(), wild ? 0 : GLOB_NOCHECK | GLOB_NOESCAPE, nullptr, &found);
-  const std::vector<std::string> paths(found.gl_pathv, found.gl_pathv + found.gl_pathc);
-  ::globfree(&found);
-  std::string all;
-  for (const std::string& path : paths) {
-    const Result<std::string> text = read_settings_file(path);
-    if (!text.ok()) return text.error();
-    if (text->size() > kSettingsBytesMax) return system_fault(printable(path) + " is too large");
-    all += *text + "\n";
-  }
-  return all;
-}
+bool asks_to_end(int number) { return number == SIGTERM || number == SIGINT; }
 
 // Returns the descriptor that holds the lock, or -errno.
 int lock_redis_files(const std::string& directory) {
@@ -103,11 +91,14 @@ bool ends_before_values(std::string_view line) {
   return line.ends_with(' ') && line.find(">>> '") != line.npos;
 }
 
-}  // namespace
-
-Result<RedisCommand> load_redis_command(const std::vector<std::string>& words) {
-  return read_redis_command(words, read_matching_files);
+// Redis marks a warning with " # " behind its time stamp.
+LogLevel level_of_line(std::string_view line) {
+  const auto has = [&](std::string_view word) { return line.find(word) != line.npos; };
+  const bool warns = line.find(" # ") < 48 && std::ranges::any_of(kFaultWords, has);
+  return warns ? LogLevel::kWarn : LogLevel::kInfo;
 }
+
+}  // namespace
 
 Result<std::unique_ptr<SupervisedRedis>> SupervisedRedis::open(const Settings& settings,
                                                                bool stands_in) {
@@ -179,6 +170,9 @@ Outcome SupervisedRedis::write_conf() {
   plan_.memory_bytes = memory_limit_bytes();
   const RedisConf planned = planned_conf(command_.conf, plan_);
   conf_ = with_kept_changes(planned, *before, *left, load(kUnchangedConfName).value_or({}));
+  if (child_.pid() == 0 && !plan_.working_directory.empty()) {
+    if (Outcome writable = check_can_save(conf_); !writable.ok()) return writable;
+  }
   // A member would take any other users than the rewritten ones for an edit of its file.
   awaits_users_ = !plan_.member;
   parked_ = plan_.member && has_last_save();
@@ -363,6 +357,12 @@ void SupervisedRedis::turn() {
 }
 
 void SupervisedRedis::on_end(const Child::End& end) {
+  if (plan_.as_stock() && end.exit_code == 0 &&
+      end.signal == 0) {  // by SHUTDOWN, or by a signal to Redis alone
+    start_at_ = kNever;
+    log_info("redis_stopped", {{"how", end.text()}});
+    return void(::raise(SIGTERM));
+  }
   // A child that it had forked to save would hold the files, perhaps for minutes.
   if (end.signal != 0 && end.signal != SIGTERM && files_in_use()) child_.signal(SIGKILL);
   if (end.exit_code != 1 || !drop_refused_rules()) drop_last_save(end);
@@ -372,7 +372,6 @@ void SupervisedRedis::on_end(const Child::End& end) {
   log_error("redis_ended", {{"pid", child_.pid()}, {"how", end.text()}, {"again_ms", delay.ms}});
 }
 
-// Redis marks a warning with " # " behind its time stamp.
 void SupervisedRedis::pass_log_on() {
   char block[4096];
   for (std::size_t total = 0; total < kRedisLogPipeBytes; total += sizeof block) {
@@ -386,9 +385,7 @@ void SupervisedRedis::pass_log_on() {
       if (c != '\n') partial_line_ += c;
       if (partial_line_.empty() || (c != '\n' && partial_line_.size() < kLogValueBytesMax))
         continue;
-      const bool warns = partial_line_.find(" # ") < 48;
-      log_event(warns ? LogLevel::kWarn : LogLevel::kInfo, kRedisLogEvent,
-                {{"text", partial_line_}});
+      log_event(level_of_line(partial_line_), kRedisLogEvent, {{"text", partial_line_}});
       last_lines_.push_back(std::exchange(partial_line_, {}));
       if (last_lines_.size() > kLastLinesMax) last_lines_.pop_front();
     }

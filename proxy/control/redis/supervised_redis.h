@@ -25,9 +25,6 @@
 
 namespace azimuth {
 
-// read_redis_command() with this machine's files.
-Result<RedisCommand> load_redis_command(const std::vector<std::string>& words);
-
 class SupervisedRedis {
  public:
   // Takes the directory and reads the user's files. Requires runs_redis(settings).
@@ -43,7 +40,8 @@ class SupervisedRedis {
   // SIGINT came first. Call stop() whatever the result. Only while there is no other thread, as
   // stop().
   Result<bool> start();
-  // Passes the log on, and starts Redis again if it has died. Call many times a second.
+  // Passes the log on, and starts Redis again if it has died. If a Redis that runs as_stock() has
+  // ended in order, raises SIGTERM instead. Call many times a second.
   void turn();
   // Call just before stop(), with what Redis has said then. `login` begins a connection to it.
   void plan_last_save(LastSave save, std::string login);
