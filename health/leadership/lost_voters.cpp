@@ -26,8 +26,9 @@ std::string place_in_words(Position at) {
 }
 
 // For people: what `best` holds, against the latest that any survivor has heard of a primary.
-std::string what_is_missing(const std::string& best, const ProbeReply& its,
-                            const ProbeReply& last) {
+// A primary does not hear itself, so `led_last` says that `best` was the last one known.
+std::string what_is_missing(const std::string& best, const ProbeReply& its, const ProbeReply& last,
+                            bool led_last) {
   std::string text = best;
   if (stock_of(its) == Stock::kPlaced)
     text += " has the most data, up to " + place_in_words(its.position) + ". ";
@@ -35,6 +36,12 @@ std::string what_is_missing(const std::string& best, const ProbeReply& its,
     text += " has restarted with data of unknown age. ";
   else
     text += " has NO data, and neither has any other survivor. ";
+  if (led_last && stock_of(its) == Stock::kPlaced && !its.restarted &&
+      last.leader_at <= its.position) {
+    return text +
+           "It was the last primary that the survivors know of. Missing: only the writes of a "
+           "later one, if the lost voters have elected one.";
+  }
   if (last.leader_at == Position{})
     return text + "No survivor has heard a primary since it started, so any write may be missing.";
   text += "The old primary was last heard " + std::to_string(last.leader_heard_ms / 1000) +
@@ -181,7 +188,12 @@ Objection Survey::choose_survivors(Instant now, const NodeSet& lost, Electorate&
   std::ranges::sort(next.voters);
   next.epoch = next.version = core_.draw_era(core_.state.promised);
 
-  outlook = what_is_missing(best, answers_.at(best).reply, last);
+  const auto knows_later = [&](const auto& one) {
+    return one.second.reply.accepted > core_.state.accepted;
+  };
+  outlook =
+      what_is_missing(best, answers_.at(best).reply, last,
+                      best == core_.state.leader && std::ranges::none_of(answers_, knows_later));
   std::erase(unseen, best);
   if (!unseen.empty()) outlook += " What " + listed(unseen) + " may hold is not known.";
   outlook += next.region.empty() ? " The new voters: "

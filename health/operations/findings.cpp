@@ -13,6 +13,8 @@ namespace azimuth {
 namespace {
 
 constexpr std::int64_t kClocksApartMs = 100;  // from here on a replica is not read (is_hasty)
+constexpr std::string_view kIfGone = "; if it is gone for good, run azimuth member remove ";
+constexpr std::string_view kAlign = "run azimuth align to give all members what the primary has";
 
 Finding problem_of(std::string name, std::string subject, std::string text, std::string advice) {
   return {Finding::Level::kProblem, std::move(name), std::move(subject), std::move(text),
@@ -29,6 +31,12 @@ Finding fine(std::string name, std::string subject, std::string text) {
 }
 
 std::string port_in(const std::string& address) { return address.substr(address.rfind(':') + 1); }
+
+// Nodes are tried at numeric addresses, so a name remains only if its lookup has failed.
+bool is_named(const std::string& address) {
+  return !address.starts_with('[') &&
+         address.find_first_not_of("0123456789.:") != std::string::npos;
+}
 
 std::string mebibytes(std::uint64_t bytes) { return std::to_string(bytes / kMiB) + " MiB"; }
 
@@ -89,6 +97,13 @@ std::optional<Finding> clock_finding(const NodeAnswer& node) {
 
 Finding persistence_finding(const RedisSight& sight) {
   const std::string redis = "Redis at " + sight.address;
+  if (!sight.denied_folder.empty() && (sight.appends || *sight.saves)) {
+    return problem_of("persistence", sight.address,
+                      redis + " cannot save: it may not write to " + sight.denied_folder,
+                      "run `sudo chown -R " + std::to_string(sight.user) + " " +
+                          sight.denied_folder +
+                          "`; if the folder is read-only for Redis, give it another `dir`");
+  }
   if (sight.appends) return fine("persistence", sight.address, redis + " has an append-only file");
   if (*sight.saves) return fine("persistence", sight.address, redis + " saves snapshots");
   return as_warning(problem_of("persistence", sight.address,
@@ -128,6 +143,13 @@ std::string_view to_string(Finding::Level level) {
                                              : "problem";
 }
 
+void advise_without_primary(Findings& findings) {
+  for (Finding& each : findings) {
+    each.advice.erase(std::min(each.advice.find(kIfGone), each.advice.size()));
+    if (each.advice == kAlign) each.advice.insert(0, "once there is a primary, ");
+  }
+}
+
 // --- the network ---------------------------------------------------------------------------------
 
 bool is_loopback_address(const std::string& address) {
@@ -161,10 +183,15 @@ Finding node_finding(const NodeAnswer& node, std::string_view cluster) {
                      "open TCP port " + port +
                          " in the firewalls between the nodes, and check its peer.advertise");
       }
-      return found(
-          "missing", " is missing" + cause,
-          "start azimuth there; if it runs, check the address, and open TCP and UDP port " + port +
-              " in the firewalls");
+      if (is_named(node.address)) {
+        return found("unresolved", " has a name that does not resolve" + cause,
+                     "correct cluster.seeds, or this machine's DNS");
+      }
+      return found("missing", " is missing" + cause,
+                   "start azimuth there" + std::string(kBySystemd) +
+                       "; if it runs, check the address, and open TCP and UDP port " + port +
+                       " in the firewalls" +
+                       (node.id.empty() ? "" : std::string(kIfGone) + node.id));
     case Tcp::kAnswers:
       break;
   }
@@ -200,7 +227,7 @@ Findings network_findings(const NetworkSight& sight) {
   }
   for (const std::string& voter : sight.unheard) {
     add(problem_of("missing", voter, voter + " is missing: this node has not heard from it",
-                   "start it; if it is gone for good, run azimuth member remove " + voter));
+                   "start it" + std::string(kBySystemd) + std::string(kIfGone) + voter));
   }
   if (!sight.unreached_by.empty() && !explained) {
     add(problem_of(
@@ -223,9 +250,10 @@ Finding redis_unreachable(const std::string& address, const std::string& error,
                       "redis.tls_fingerprints");
   }
   if (listening.empty()) {
-    return problem_of("redis_down", address, text,
-                      "start it; if it runs, make redis.address agree with bind and port in "
-                      "redis.conf, and redis.tls with tls-port");
+    return problem_of(
+        "redis_down", address, text,
+        "start it (on Debian: `sudo systemctl start redis-server`); if it runs, make "
+        "redis.address agree with bind and port in redis.conf, and redis.tls with tls-port");
   }
   return problem_of(
       "redis_down", address, text + ", but something listens at " + listening,
@@ -236,8 +264,9 @@ Finding redis_unreachable(const std::string& address, const std::string& error,
 Finding own_redis_down(const std::string& program, bool found, bool node_runs) {
   const std::string subject = "redis.command";
   if (!found) {
-    return problem_of("redis_down", subject, "redis.command cannot be run: there is no " + program,
-                      "install it, or write its whole path");
+    return problem_of(
+        "redis_down", subject, "redis.command cannot be run: there is no " + program,
+        "install it (on Debian: `sudo apt install redis-server`), or write its whole path");
   }
   if (!node_runs) return fine("redis_down", subject, "this node will start " + program + " itself");
   return problem_of("redis_down", subject, "this node's " + program + " does not run",
@@ -256,6 +285,21 @@ Finding secret_fails(const std::string& address, const std::string& fault) {
   return problem_of("listener_login", address, fault,
                     "run the command or read the file as azimuth's user: it must give one line, "
                     "which Redis accepts for listen.username");
+}
+
+Finding writes_fail(const std::string& address, const std::string& why) {
+  const std::string sentence = "Redis at " + address + " takes no writes: " + why;
+  return split_at("writes_fail", address, sentence, sentence.rfind(": "));
+}
+
+Finding stray_redis(const std::string& address, std::uint64_t keys) {
+  return as_warning(problem_of("stray_redis", address,
+                               "another Redis at " + address +
+                                   " needs no password: an application with default settings "
+                                   "writes there, outside the cluster (keys: " +
+                                   std::to_string(keys) + ")",
+                               "unless you need it or its keys, stop it (on Debian: `sudo "
+                               "systemctl disable --now redis-server`)"));
 }
 
 Finding shard_down(const std::string& why) {
@@ -326,8 +370,15 @@ Findings redis_findings(const RedisSight& sight) {
                                   "write cluster://" + address + ", or list it under [shards]"));
   }
   if (const std::string why = trouble_with_writes(state); !why.empty()) {
-    const std::string sentence = "Redis at " + address + " takes no writes: " + why;
-    findings.push_back(split_at("writes_fail", address, sentence, sentence.rfind(": ")));
+    findings.push_back(writes_fail(address, why));
+  }
+  if (sight.program_replaced) {
+    findings.push_back(as_warning(
+        problem_of("redis_replaced", address,
+                   "Redis at " + address + " runs a program that was since replaced or removed",
+                   sight.is_own ? "restart this node, while the others are in sync (with systemd: "
+                                  "`sudo systemctl restart azimuth`)"
+                                : "restart that Redis")));
   }
   if (state.loading) {  // it reports no append-only file meanwhile
     findings.push_back(
@@ -350,19 +401,53 @@ Finding members_differ(const std::string& what, const std::string& here, const s
 Finding members_differ(const std::string& difference) {
   if (const std::size_t remedy = difference.rfind(": run "); remedy != std::string::npos)
     return as_warning(split_at("members_differ", difference, difference, remedy));
-  return as_warning(problem_of("members_differ", difference, difference,
-                               "run azimuth align to give all members what the primary has"));
+  return as_warning(problem_of("members_differ", difference, difference, std::string(kAlign)));
 }
 
 // --- the node ------------------------------------------------------------------------------------
 
-Finding running_finding(const std::string& id, bool runs) {
-  return fine("running", id, "this node, " + id + (runs ? ", runs" : ", is not running"));
+Finding running_finding(const std::string& id, const std::string& file, const RunSight& sight) {
+  using Unit = RunSight::Unit;
+  if (sight.unit == Unit::kFailing) {
+    return problem_of(
+        "running", id,
+        "azimuth.service does not come up" +
+            (sight.last_words.empty() ? "" : ": " + sight.last_words),
+        "mend the cause in `sudo journalctl -u azimuth`, and run `sudo systemctl restart azimuth`");
+  }
+  const std::string text = "this node, " + id + (sight.runs ? ", runs" : ", is not running");
+  const bool is_expected =
+      sight.unit == Unit::kNone ? sight.has_state : sight.unit == Unit::kEnabled;
+  if (sight.runs || !is_expected) return fine("running", id, text);
+  return problem_of("running", id, text,
+                    sight.unit == Unit::kNone ? "run `azimuth run --config " + file + "`"
+                                              : "run `sudo systemctl start azimuth`");
 }
 
-Finding not_ready(const std::string& reason) {
+// A key or a password gets a new owner, since no group may read it. Other paths keep theirs.
+Finding file_denied(const FileDenial& denial) {
+  std::string command =
+      "sudo chown " + std::string(denial.is_written ? "-R " : "") + denial.user + " " + denial.path;
+  if (!denial.folder.empty() || denial.setting.empty()) {
+    const std::string& path = denial.folder.empty() ? denial.path : denial.folder;
+    command =
+        "sudo chgrp " + std::to_string(denial.group) + " " + path + " && sudo chmod g+rX " + path;
+  }
+  return problem_of("file_denied", denial.path,
+                    "this node runs as " + denial.user + ", who may not " +
+                        (denial.is_written ? "write to " : "read ") + denial.path +
+                        (denial.setting.empty() ? "" : " (" + denial.setting + ")"),
+                    "run `" + command + "`");
+}
+
+Finding certificate_expired(const std::string& fault) {
+  return problem_of("certificate_expired", fault, fault,
+                    "replace the file; this node reads it again by itself");
+}
+
+Finding not_ready(const std::string& reason, const std::string& advice) {
   return problem_of("not_ready", "node", "this node is not ready: " + reason,
-                    "run azimuth doctor at the other nodes, too");
+                    advice.empty() ? "if this lasts, run `azimuth doctor` at each node" : advice);
 }
 
 Findings admin_findings(const Settings& settings) {
@@ -398,7 +483,9 @@ Finding redis_open(const std::string& address, const Settings& settings) {
   }
   return as_warning(
       problem_of("no_password", address, text + "whoever reaches this node can use it",
-                 "give the user default a password, unless a firewall guards the port"));
+                 is_pod ? "give the chart auth.existingSecret or auth.password"
+                        : "unless a firewall guards the port, send CONFIG SET requirepass, and set "
+                          "redis.password to the same on every node"));
 }
 
 Finding settings_unknown() {

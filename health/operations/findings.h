@@ -1,5 +1,5 @@
-// What is wrong with a node's Redis or its network, and what to do about it. `azimuth doctor` and
-// `azimuth status` gather their facts in different ways, and both have them judged here.
+// What is wrong with a node, its Redis or its network, and what to do about it. `azimuth doctor`
+// and a running node gather their facts in different ways, and both have them judged here.
 //
 // Invariants: every warning and problem has advice; no text holds a secret. Texts may hold what
 // other machines have said, so whoever shows them escapes them. Pure.
@@ -29,6 +29,10 @@ struct Finding {
 using Findings = std::vector<Finding>;
 // "ok", "warning" or "problem".
 std::string_view to_string(Finding::Level level);
+// Follows the advice to start a node.
+inline constexpr std::string_view kBySystemd = " (with systemd: `sudo systemctl start azimuth`)";
+// Rewrites the advice that would be refused while there is no primary.
+void advise_without_primary(Findings& findings);
 
 // --- the network ---------------------------------------------------------------------------------
 
@@ -86,6 +90,10 @@ Finding own_redis_down(const std::string& program, bool found, bool node_runs);
 Finding login_refused(const std::string& address, const std::string& error, bool member);
 // `fault`: a sentence about the password_file or password_command of the listener at `address`.
 Finding secret_fails(const std::string& address, const std::string& fault);
+// `why`: a result of trouble_with_writes().
+Finding writes_fail(const std::string& address, const std::string& why);
+// A Redis at the usual `address` that needs no login, and is not the node's.
+Finding stray_redis(const std::string& address, std::uint64_t keys);
 // `why`: a sentence that names the slots and their server.
 Finding shard_down(const std::string& why);
 // The primary's Redis has answered `error` to the login that works at this node's.
@@ -109,8 +117,13 @@ struct RedisSight {
   std::optional<bool> saves = {};  // unset: CONFIG GET was refused
   bool appends = false;
   std::uint64_t machine_bytes = 0;  // of memory; 0: not known
+  bool is_own = false;              // redis.command runs it
+  // Of its process, where that can be seen:
+  bool program_replaced = false;
+  std::uint32_t user = 0;
+  std::string denied_folder = {};  // its `dir`, if it may not write there
 };
-// Its version, mode, persistence and memory.
+// Its version, mode, process, persistence and memory.
 Findings redis_findings(const RedisSight& sight);
 
 // `here` and `there` are this node's value of `what`, and that of `node`.
@@ -121,9 +134,30 @@ Finding members_differ(const std::string& difference);
 
 // --- the node ------------------------------------------------------------------------------------
 
-Finding running_finding(const std::string& id, bool runs);
-// For a node of which no other finding says why it is not ready.
-Finding not_ready(const std::string& reason);
+struct RunSight {
+  enum class Unit : std::uint8_t { kNone, kDisabled, kEnabled, kFailing };  // azimuth.service
+
+  bool runs = false;
+  bool has_state = false;  // it has been in a cluster
+  Unit unit = Unit::kNone;
+  std::string last_words = {};  // of a failing unit; may be empty
+};
+// `file`: the node's settings.
+Finding running_finding(const std::string& id, const std::string& file, const RunSight& sight);
+
+// A file that the node's user cannot use.
+struct FileDenial {
+  std::string setting;  // empty: the settings file itself
+  std::string path, user;
+  std::uint32_t group = 0;  // the user's
+  bool is_written = false;
+  std::string folder = {};  // on the way there, if that is what the user may not enter
+};
+Finding file_denied(const FileDenial& denial);
+// `fault`: a sentence that names the certificate.
+Finding certificate_expired(const std::string& fault);
+// `advice` may be empty.
+Finding not_ready(const std::string& reason, const std::string& advice);
 Finding settings_unknown();
 // For an admin listener without a password. Requires `settings.admin`.
 Findings admin_findings(const Settings& settings);

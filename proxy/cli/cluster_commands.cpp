@@ -40,10 +40,10 @@ void add_member_commands(Commands& commands) {
   member.advice = {{{"rm", "delete", "del", "forget"}, "Did you mean: azimuth member remove"},
                    {{"ls", "show", "status"}, "Did you mean: azimuth member list"}};
 
-  Command& list = commands.add("member list", "Show the members, as azimuth status does");
+  Command& list = commands.add("member list", "Show the members and their addresses");
   list.examples = {"member list"};
   auto& as_json = list.keep<bool>();
-  ask_node(list, [&](const std::string& address) { return run_status(address, as_json); });
+  ask_node(list, [&](const std::string& address) { return run_status(address, as_json, true); });
   list.flag("--json", "Print the JSON of GET /status", as_json);
 
   add_member_change(commands.add("member remove",

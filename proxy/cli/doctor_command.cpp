@@ -25,7 +25,7 @@ int examine_node(const Command& command, const DoctorArguments& given) {
   }
   if (settings.config_file.empty() && given.redis.empty() && settings.overrides.empty()) {
     const std::string address = node_address(command, {given.address, ""});
-    return address.empty() ? kExitMistake : run_doctor(nullptr, address, given.as_json);
+    return address.empty() ? kExitMistake : run_doctor(nullptr, {}, address, given.as_json);
   }
   if (settings.config_file.empty()) {
     settings.shorthands.push_back({"--listen", "listen.0.address", "127.0.0.1:6380"});
@@ -37,14 +37,14 @@ int examine_node(const Command& command, const DoctorArguments& given) {
     if (!admin->password.empty()) ::setenv(kAdminPasswordVariable, admin->password.c_str(), 0);
     if (address.empty()) address = to_string(reached_locally(admin->address));
   }
-  return run_doctor(&options, address, given.as_json);
+  return run_doctor(&options, installation_of(options), address, given.as_json);
 }
 
 }  // namespace
 
 void add_doctor_command(Commands& commands) {
-  Command& doctor =
-      commands.add("doctor", "Try Redis and the way to every node, and say what to do");
+  Command& doctor = commands.add(
+      "doctor", "Try the service, Redis and the way to every node, and say what to do");
   doctor.examples = {"doctor", "doctor azimuth.toml",
                      "doctor --redis 127.0.0.1:6379  # before there are settings"};
   doctor.notes =

@@ -1,13 +1,16 @@
 // `azimuth run` and `azimuth check`.
+#include <algorithm>
 #include <cstdio>
 #include <string>
 
 #include "conf/quoted.h"
 #include "conf/settings.h"
+#include "conf/settings_table.h"
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
 #include "proxy/control/run.h"
 #include "proxy/control/system/listening.h"
+#include "proxy/tools/doctor_redis.h"
 #include "proxy/tools/status_client.h"
 
 namespace azimuth::cli {
@@ -87,14 +90,49 @@ int run_node(const Command& command, const RunArguments& given) {
   return wrong != 0 ? wrong : run_proxy(options);
 }
 
-int check_file(const Command& command, SettingsArguments arguments) {
+// As lines that --set takes.
+void print_settings(Settings settings) {
+  for (const SectionRow& section : section_rows()) {
+    for (size_t i = 0; i < std::max<size_t>(section.count(settings), 1); ++i) {
+      for (const SettingRow& row : setting_rows()) {
+        std::string value =
+            row.section == section.name ? value_text(row, row.field(settings, i)) : "";
+        if (is_secret(row) && value.size() > 2) value = "***";
+        if (!value.empty()) std::printf("%s=%s\n", full_key(row, i).c_str(), value.c_str());
+      }
+    }
+  }
+}
+
+// Prints what would keep this machine's own node from starting. Other settings may be meant for
+// another machine.
+bool can_start(const RunOptions& options) {
+  const std::optional<Installation> installed = installation_of(options);
+  if (!installed) return true;
+  Findings faults = installed->account ? denied_files(options, *installed->account) : Findings{};
+  if (runs_redis(options.settings) && !can_be_run(options.settings.redis->command.front())) {
+    faults.push_back(own_redis_down(options.settings.redis->command.front(), false, false));
+  }
+  for (const Finding& each : faults) {
+    std::fprintf(
+        stderr, "%s\n",
+        without_controls(options.config_file + ": " + each.text + ": " + each.advice).c_str());
+  }
+  return faults.empty();
+}
+
+int check_file(const Command& command, SettingsArguments arguments, bool print) {
   if (arguments.config_file.empty()) arguments.config_file = usual_settings_file();
   if (arguments.config_file.empty()) {
     return mistake(command, std::string(kUsualSettingsFile) +
                                 " cannot be read. Name the settings file: azimuth check FILE");
   }
   RunOptions options;
-  if (load_settings(arguments, true, options) != 0) return kExitMistake;
+  if (load_settings(arguments, true, options) != 0 || !can_start(options)) return kExitMistake;
+  if (print) {
+    print_settings(options.settings);
+    return 0;
+  }
   const auto& cluster = options.settings.cluster;
   const std::string missing = cluster && !options.keys
                                   ? ", but there is no " + printable(cluster->key_file) +
@@ -150,10 +188,13 @@ void add_run_commands(Commands& commands) {
   add_run(commands);
 
   Command& check = commands.add("check", "Check a settings file, and list all its errors");
-  check.examples = {"check azimuth.toml"};
+  check.examples = {"check azimuth.toml", "check --print  # every setting in force"};
   auto& settings = check.keep<SettingsArguments>();
   add_settings_options(check, settings).bare().not_empty();
-  check.action = [&] { return check_file(check, settings); };
+  auto& print = check.keep<bool>();
+  check.flag("--print", "Print every setting, after overrides and defaults; secrets are hidden",
+             print);
+  check.action = [&] { return check_file(check, settings, print); };
 }
 
 }  // namespace azimuth::cli

@@ -174,6 +174,13 @@ int load_settings(const SettingsArguments& arguments, bool key_may_lack, RunOpti
   return complain({{result.file_positions["cluster.key_file"], keys.error().message}}, kExitFault);
 }
 
+std::optional<Installation> installation_of(const RunOptions& options) {
+  const std::string usual = usual_settings_file();
+  std::error_code error;
+  if (!std::filesystem::equivalent(options.config_file, usual, error)) return std::nullopt;
+  return find_installation(usual, options.settings);
+}
+
 Option& add_node_options(Command& command, NodeArguments& arguments) {
   Option& address = command.text(
       "--addr,--admin", "ADDRESS",

@@ -7,6 +7,7 @@
 
 #include "proxy/cli/command.h"
 #include "proxy/control/run.h"
+#include "proxy/tools/doctor_machine.h"
 
 namespace azimuth::cli {
 
@@ -45,6 +46,9 @@ Settings unchecked_settings(SettingsArguments arguments);
 // Puts the settings, and what the files hold that they name, into `options`. Returns 0, or the exit
 // code after it has printed the errors. `key_may_lack`: a missing cluster.key_file is no error.
 int load_settings(const SettingsArguments& arguments, bool key_may_lack, RunOptions& options);
+
+// How the node is run on this machine, if `options` were loaded from the usual file.
+std::optional<Installation> installation_of(const RunOptions& options);
 
 struct NodeArguments {
   std::string address, config_file;  // each may be empty

@@ -88,9 +88,10 @@ bool Control::may_operate(std::string_view authorization) {
 NodeReport Control::node_status() {
   NodeReport node = status_without_secrets();
   for (Finding& each : findings()) node.findings.push_back(std::move(each));
-  const std::vector<std::string> expired = certificates_.expired(*settings_);
-  node.certificate_expired = !expired.empty();
-  for (const std::string& each : expired) add_reason(node.why, each);
+  for (const std::string& each : certificates_.expired(*settings_)) {
+    add_reason(node.why, each);
+    node.findings.push_back(certificate_expired(each));
+  }
   for (const std::string& each : files_.faults()) add_reason(node.why, each);
   for (const Finding& each : listener_secrets_.faults()) {
     add_reason(node.why, each.text);
@@ -98,6 +99,9 @@ NodeReport Control::node_status() {
   }
   if (node.shards && !node.shards->why.empty())
     node.findings.push_back(shard_down(node.shards->why));
+  if (node.redis && node.redis->writes_fail)
+    node.findings.push_back(writes_fail(node.redis->address, node.redis->reason));
+  if (!node.primary) advise_without_primary(node.findings);
   return node;
 }
 
@@ -117,6 +121,7 @@ NodeReport Control::status_without_secrets() {
   node.not_ready_reason = why_not_ready();
   node.ready = node.ready_for_reads = node.not_ready_reason.empty();
   node.process = board_.facts();
+  if (admin_) node.last_backup_unix_s = admin_->transfers().last_backup.unix_s(*settings_);
   if (const auto redis = watched_redis()) node.redis = redis_facts(*redis, watch_.get());
   if (following_) {
     following_->describe(node);
@@ -130,6 +135,11 @@ NodeReport Control::status_without_secrets() {
       node.cluster->wishes.push_back({number, progress_text(result)});
     }
     node.cluster->aligned = aligned_;
+    const Gossip& gossip = group_->messenger().gossip();
+    for (const MemberStatus& each : node.members) {
+      const NodeRecord* const record = each.id == node.id ? &gossip.self() : gossip.find(each.id);
+      if (record != nullptr) node.cluster->addresses[each.id] = record->address;
+    }
     wiring_->syncs().describe(clock_now(), group_->pilot(), *node.cluster);
     append_links(*node.cluster);
     add_reason(node.why, trouble_with_login());
@@ -277,6 +287,7 @@ void Control::append_links(ClusterReport& report) const {
     out += each.bytes_out.get();
     add_traffic(report.peers, each.traffic);
   }
+  drop_departed(report.peers, group_->peers());
   report.links = {{"up", up},         {"streams", streams},   {"relays", relays},
                   {"made", made},     {"accepted", accepted}, {"lost", lost},
                   {"failed", failed}, {"refused", refused},   {"corrupt", corrupt},

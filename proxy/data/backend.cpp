@@ -72,7 +72,10 @@ void Backend::set_topology(std::shared_ptr<const Topology> topology,
   const bool same_epoch = worker_.process().link && topology->epoch == target_.epoch;
   if (lapsed_ms_ != 0 && !same_epoch) end_lapse();
   if (!target_of(*topology).same_place(target_)) {
-    pause_.begin(stalled_since_ms());
+    // If nothing waited for a silent primary, the start of the pause is not known.
+    const uint64_t since_ms = stalled_since_ms();
+    const bool stalled = holding_ || since_ms < worker_.now_ms();
+    if (stalled && target_.kind != TargetKind::kNone) pause_.begin(since_ms);
     lapsed_ms_ = 0;
     if (same_epoch && clustered() && topology->vacant() && !holding_) begin_lapse();
     // All connections report before any sends its requests again: a client's write may lack its
@@ -96,7 +99,7 @@ void Backend::set_topology(std::shared_ptr<const Topology> topology,
     if (target_.kind == TargetKind::kNone) judge_.on_vacant();
     login_.doubt();
     scripts_.doubt_all();  // a sidecar may have no connection to lose
-    away_since_ms_ = 0;  // the new primary gets the full hold timeout
+    away_since_ms_ = 0;    // the new primary gets the full hold timeout
     logged_losses_.clear();
     pool_.retarget();
     if (before.lapsed()) pool_.for_each([](Upstream& each) { each.on_lease_back(); });

@@ -7,6 +7,8 @@
 #include <utility>
 #include <vector>
 
+#include "proxy/live/diagnosis.h"
+
 namespace azimuth::live {
 namespace {
 
@@ -109,6 +111,7 @@ std::string now_json(Instant now, const NodeReport& node, const Picture& picture
   if (node.cluster) document["epoch"] = node.epoch;
   document["name"] = picture.name;
   document["tone"] = to_string(picture.tone);
+  document["service"] = picture.service;
   document["headline"] = picture.headline;
   document["notes"] = picture.notes;
   document["total"] = load_json(picture.total);
@@ -153,7 +156,7 @@ std::string events_json(const Timeline& timeline) {
                     {"tone", to_string(each->tone)},
                     {"name", each->name},
                     {"title", each->title},
-                    {"detail", each->detail}});
+                    {"detail", in_shell_words(each->detail)}});
   }
   return dumped(list);
 }

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "conf/text.h"
+#include "proxy/live/diagnosis.h"
 
 namespace azimuth::live {
 namespace {
@@ -40,7 +41,7 @@ void show_clients(Card& card, const Vitals& vitals) {
 
 void show_trouble(Card& card, const std::string& trouble) {
   if (trouble.empty()) return;
-  card.note = trouble;
+  card.note = in_shell_words(trouble);
   if (card.tone == Tone::kGood) mark(card, Tone::kWarning, "degraded");
 }
 
@@ -87,12 +88,8 @@ class Painter {
       const auto polled = node_.usage.find(card.id);
       if (polled != node_.usage.end() && card.tone != Tone::kBad) card.usage = polled->second;
     }
-    if (node_.shards) {
-      judge_shards(*node_.shards);
-    } else {
-      sort_cards();
-      judge();
-    }
+    if (!node_.shards) sort_cards();
+    judge();
     add_clients_view();
     return std::move(picture_);
   }
@@ -309,66 +306,36 @@ class Painter {
               [&place](const Card& a, const Card& b) { return place(a) < place(b); });
   }
 
-  void conclude(Tone tone, std::string headline, const std::string& why) {
-    if (node_.certificate_expired && tone != Tone::kBad) {
-      tone = Tone::kBad;
-      headline = "A certificate has expired";
-    }
-    picture_.tone = tone;
-    picture_.headline = std::move(headline);
-    if (!why.empty()) picture_.notes.insert(picture_.notes.begin(), why);
-  }
-
-  void judge_shards(const ShardsReport& report) {
-    const std::string& why = node_.ready ? node_.why : node_.not_ready_reason;
-    if (!node_.primary) return conclude(Tone::kBad, "The cluster cannot be used", node_.why);
-    if (!report.why.empty()) return conclude(Tone::kBad, "Not all slots are served", node_.why);
-    for (const auto& [server, trouble] : report.troubles) {
-      if (picture_.notes.size() == kTroublesNamedMax) break;
-      picture_.notes.emplace_back(server).append(": ").append(trouble);
-    }
-    const size_t count = report.slots.size();
-    conclude(
-        picture_.notes.empty() && why.empty() ? Tone::kGood : Tone::kWarning,
-        std::to_string(count) + (count == 1 ? " shard serves" : " shards serve") + " all slots",
-        why);
-  }
-
+  // Adds to the diagnosis what only the other nodes' figures show.
   void judge() {
-    const std::string& why = node_.ready ? node_.why : node_.not_ready_reason;
-    if (!node_.cluster && !node_.follow) {
-      const Card& redis = picture_.cards.back();
-      const Tone tone = std::max(redis.tone, why.empty() ? Tone::kGood : Tone::kWarning);
-      return conclude(tone, "Redis is " + redis.state, why);
+    Diagnosis diagnosis = diagnose(node_);
+    std::vector<std::string>& notes = picture_.notes;
+    std::vector<std::string> first = std::move(diagnosis.notes), troubled;
+    diagnosis.findings.resize(std::min(diagnosis.findings.size(), kTroublesNamedMax));
+    for (const Finding& each : diagnosis.findings) {
+      first.insert(first.end(), {each.text, "To do: " + each.advice});
     }
-    if (node_.isolated && !node_.primary) {
-      return conclude(Tone::kBad, "This node reaches no majority", why);
-    }
-    if (!node_.primary) return conclude(Tone::kBad, "There is no primary", why);
-    size_t troubles = 0;
+    notes.insert(notes.begin(), first.begin(), first.end());
     for (const Card& card : picture_.cards) {
-      if (card.role == "primary" && card.tone == Tone::kBad) {
-        return conclude(Tone::kBad, "The primary " + card.id + " is " + card.state,
-                        why.empty() ? "Writes wait until it is back or replaced" : why);
+      if (card.tone == Tone::kGood || node_.shards) continue;
+      if (card.id == node_.primary && card.role == "primary" && card.tone == Tone::kBad) {
+        diagnosis = {true, "Writes wait", "The primary " + card.id + " is " + card.state};
       }
-      if (card.tone != Tone::kGood && ++troubles <= kTroublesNamedMax) {
-        picture_.notes.push_back(card.id + " is " + card.state);
-      }
+      troubled.push_back(card.id + " is " + card.state);
     }
-    if (troubles > kTroublesNamedMax) {
-      picture_.notes.push_back("and " + std::to_string(troubles - kTroublesNamedMax) + " more");
-    }
-    if (const Vitals* primary = primary_vitals();
-        primary != nullptr && primary->write_delay_us > 0) {
-      picture_.notes.emplace_back("writes are slowed");
-    }
-    if (node_.cluster) {
-      for (const config::Note& note : node_.cluster->config) {
-        if (!note.is_limit()) picture_.notes.push_back(note.text);
+    if (node_.shards) {
+      for (const auto& [server, trouble] : node_.shards->troubles) {
+        troubled.emplace_back(server).append(": ").append(trouble);
       }
     }
-    const bool well = picture_.notes.empty() && why.empty();
-    conclude(well ? Tone::kGood : Tone::kWarning, *node_.primary + " is the primary", why);
+    if (!troubled.empty() && !diagnosis.clients_suffer) notes.push_back(some_of(troubled));
+    const Vitals* const primary = primary_vitals();
+    if (primary != nullptr && primary->write_delay_us > 0) notes.emplace_back("writes are slowed");
+    picture_.tone = diagnosis.clients_suffer ? Tone::kBad
+                    : notes.empty()          ? Tone::kGood
+                                             : Tone::kWarning;
+    picture_.service = std::move(diagnosis.service);
+    picture_.headline = std::move(diagnosis.headline);
   }
 
   // What the clients of all nodes cause and suffer, whichever cards those nodes have.

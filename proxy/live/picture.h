@@ -1,5 +1,5 @@
-// What the status page and `azimuth top` show of the present: a verdict, and a card for each node.
-// All judgement is here, so that the two agree. Pure.
+// What the status page and `azimuth top` show of the present: the diagnosis, and a card for each
+// node. Pure.
 #pragma once
 
 #include <optional>
@@ -42,7 +42,7 @@ struct Region {
 struct Picture {
   std::string name;  // of the cluster, or else of this node
   Tone tone = Tone::kGood;
-  std::string headline;
+  std::string service, headline;  // as in a Diagnosis
   std::vector<std::string> notes;
   std::vector<Card> cards;      // by region and zone; within a zone, sources first. Or by shard
   std::vector<Region> regions;  // by name; none where a cluster has only one

@@ -316,6 +316,16 @@ void add_charts(std::vector<Line>& lines, const json& total, const json& history
 
 // --- the frame -----------------------------------------------------------------------------------
 
+// Breaks `span` at spaces, so that no advice ends at the screen's edge.
+void add_wrapped(std::vector<Line>& lines, Span span, const std::string& indent, size_t columns) {
+  const size_t room = std::max<size_t>(columns, 20) - indent.size();
+  while (!span.text.empty()) {
+    const size_t end = span.text.size() <= room ? room : std::min(span.text.rfind(' ', room), room);
+    lines.push_back({{indent + span.text.substr(0, end), span.style}});
+    span.text.erase(0, span.text.find_first_not_of(' ', end));
+  }
+}
+
 std::vector<Line> lay_out(const Snapshot& snapshot, const Screen& screen,
                           const std::string& alert) {
   const json now = json::parse(snapshot.now);
@@ -326,9 +336,10 @@ std::vector<Line> lay_out(const Snapshot& snapshot, const Screen& screen,
   std::vector<Line> lines;
   if (!alert.empty()) lines.push_back({{tamed(alert), kAlarm}});
   lines.push_back({{"azimuth " + text_at(now, "name"), kBold}, {context, kFaint}});
-  lines.push_back({{text_at(now, "headline"), style_of(now)}});
+  const std::string service = now.contains("service") ? text_at(now, "service") + ". " : "";
+  add_wrapped(lines, {service + text_at(now, "headline"), style_of(now)}, "", screen.columns);
   for (const json& note : now.at("notes"))
-    lines.push_back({{"  " + tamed(note.get<std::string>())}});
+    add_wrapped(lines, {tamed(note.get<std::string>())}, "  ", screen.columns);
   if (now.contains("pause_ms")) {
     const double pause_us = std::max(now.value("pause_ms", 0.0), 1.0) * 1000;
     lines.push_back({{"  the last failover paused writes for " + as_time(pause_us), kFaint}});

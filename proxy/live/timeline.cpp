@@ -92,6 +92,13 @@ bool repeats(const Event& one, const Event& other) {
   const Duration apart{std::abs((one.at - other.at).ms)};
   const Wording* const wording = wording_of(one.name);
   if (wording == nullptr) return apart < kSameWarningWithin;
+  // While nobody can be elected, a node tries every second, each time "for epoch N" and one cause.
+  const auto cause = [](const Event& ballot) {
+    constexpr size_t kNumberAt = std::string_view("for epoch ").size();
+    const size_t at = ballot.detail.find_first_not_of("0123456789", kNumberAt);
+    return ballot.detail.substr(std::min(at, ballot.detail.size()));
+  };
+  if (one.name == "ballot") return apart < kSameWarningWithin && cause(one) == cause(other);
   const bool has_one_witness = wording->title.starts_with("{}");
   return !has_one_witness && apart < kSameEventWithin;
 }

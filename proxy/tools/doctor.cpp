@@ -2,13 +2,15 @@
 
 #include <algorithm>
 #include <cstdio>
+#include <filesystem>
 #include <map>
 #include <set>
 #include <utility>
 #include <vector>
 
 #include "conf/pod_name.h"
-#include "proxy/control/admin/status_fields.h"
+#include "proxy/control/admin/status_table.h"
+#include "proxy/control/system/brief_question.h"
 #include "proxy/group/membership.h"
 #include "proxy/group/network/reach_watch.h"
 #include "proxy/group/topology_of.h"
@@ -24,6 +26,10 @@ bool knows_alive(const NodeAnswer& answer, const std::string& id) {
   return record != answer.records.end() && record->lives();
 }
 
+bool leads(const NodeAnswer& answer) {
+  return !answer.records.empty() && answer.records.front().leader == answer.records.front().id;
+}
+
 // Tries this node, its seeds, and the members and witnesses that any of them knows.
 class NetworkExam {
  public:
@@ -37,17 +43,17 @@ class NetworkExam {
     try_known_nodes();
   }
 
+  bool runs() const { return sight_.boot != 0; }
+
   Findings findings(const RedisExam& redis) {
-    const bool runs = sight_.boot != 0;
-    sight_.doubted = runs && std::ranges::none_of(sight_.others, [&](const NodeAnswer& each) {
+    sight_.doubted = runs() && std::ranges::none_of(sight_.others, [&](const NodeAnswer& each) {
                        return knows_alive(each, sight_.id);
                      });
     // A firewall may pass the answers to this program, and nothing to the node's own port.
     for (NodeAnswer& each : sight_.others) {
-      if (runs && own_.udp && !knows_alive(own_, each.id)) each.udp = false;
+      if (runs() && own_.udp && !knows_alive(own_, each.id)) each.udp = false;
     }
-    Findings all = {running_finding(sight_.id, runs)};
-    append_findings(all, network_findings(sight_));
+    Findings all = network_findings(sight_);
     append_findings(all, differences(redis));
     return all;
   }
@@ -116,8 +122,12 @@ class NetworkExam {
     for (NodeAnswer& each : sight_.others) {
       if (each.id.empty()) each.id = ids[each.address];
     }
-    std::erase_if(sight_.others,
-                  [&](const NodeAnswer& each) { return removed_.contains(each.id); });
+    // A seed that no node knows any more is no fault of a cluster that has a primary.
+    const bool has_primary = leads(own_) || std::ranges::any_of(sight_.others, leads);
+    std::erase_if(sight_.others, [&](const NodeAnswer& each) {
+      return removed_.contains(each.id) ||
+             (has_primary && each.id.empty() && each.tcp < NodeAnswer::Tcp::kSilent);
+    });
   }
 
   void take(NodeAnswer answer) {
@@ -132,7 +142,7 @@ class NetworkExam {
     for (const NodeAnswer& each : sight_.others) {
       if (!settings_.redis || each.records.empty() || !each.records.front().member) continue;
       const NodeRecord& record = each.records.front();
-      if (record.leader == record.id) primary = &record;
+      if (leads(each)) primary = &record;
       const bool is_pod = pod_ordinal(settings_.cluster->stateful_set, record.id).has_value();
       if (!record.has_state && !is_pod && record.bootstrap_expect != expected) {
         all.push_back(members_differ("cluster.bootstrap_expect", std::to_string(expected),
@@ -156,59 +166,60 @@ class NetworkExam {
   std::set<std::string> tried_;
 };
 
+// The node may have been given its password by arguments that this program does not see.
+bool wants_password(const Endpoint& admin) {
+  const char* const request = "HEAD /status HTTP/1.1\r\nHost: localhost\r\n\r\n";
+  return ask_briefly(admin, request, "\r\n", 1000).value_or("").starts_with("HTTP/1.1 401");
+}
+
+// `run`: what is known so far of whether the node runs. `status`: the node's, or null.
+Findings examine(const RunOptions& options, const Json& status, bool is_usual, RunSight& run) {
+  const Settings& settings = options.settings;
+  const RedisExam redis = examine_redis(options);
+  Findings all = redis.findings;
+  if (is_usual) append_findings(all, find_stray_redis(settings, redis));
+  if (!settings.cluster) return all;
+  const std::vector<std::string> removed = texts_of(member(status, "cluster"), "removed");
+  NetworkExam network(options, {removed.begin(), removed.end()});
+  append_findings(all, network.findings(redis));
+  std::error_code error;
+  run.has_state = std::filesystem::exists(settings.node.data_dir + "/group.state", error);
+  run.runs = run.runs || network.runs();
+  return all;
+}
+
 // Adds what only the running node can know, such as that others cannot reach it. Where both have
 // judged one thing, the worse finding stays.
-void add_findings_of_node(const Json& status, Findings& all) {
-  Findings told;
-  for (const Json& each : member(status, "findings")) {
-    const bool warning = says(each, "level", Finding::Level::kWarning);
-    told.push_back({warning ? Finding::Level::kWarning : Finding::Level::kProblem,
-                    text_of(each, "name"), text_of(each, "subject"), text_of(each, "text"),
-                    text_of(each, "advice")});
-  }
-  for (const std::string& each :
-       texts_of(member(member(status, "cluster"), "config"), "differences")) {
-    told.push_back(members_differ(each));
-  }
-  for (Finding& finding : told) {
+void add_findings_of_node(const Findings& told, Findings& all) {
+  for (const Finding& finding : told) {
     const auto known = std::ranges::find_if(all, [&](const Finding& each) {
       return each.subject == finding.subject && (each.name == finding.name || each.name == "node");
     });
     if (known == all.end()) {
-      all.push_back(std::move(finding));
+      all.push_back(finding);
     } else if (known->level < finding.level) {
-      *known = std::move(finding);
+      *known = finding;
     }
-  }
-  const bool explained = std::ranges::any_of(
-      all, [](const Finding& each) { return each.level == Finding::Level::kProblem; });
-  if (!is_true(status, "ready") && !explained) {
-    all.push_back(not_ready(text_of(status, "not_ready_reason")));
   }
 }
 
-int print_findings(Findings all, bool as_json) {
-  std::ranges::stable_sort(all, {}, &Finding::level);
+int print_diagnosis(const live::Diagnosis& diagnosis, bool as_json) {
+  const Findings& all = diagnosis.findings;
   const auto problems = std::ranges::count(all, Finding::Level::kProblem, &Finding::level);
   const auto warnings = std::ranges::count(all, Finding::Level::kWarning, &Finding::level);
   if (as_json) {
     std::puts(findings_json(all).dump(-1, ' ', false, Json::error_handler_t::replace).c_str());
   } else {
-    for (const Finding& each : all) {
-      std::printf("%-8s %s\n", std::string(to_string(each.level)).c_str(),
-                  without_controls(each.text).c_str());
-      if (!each.advice.empty())
-        std::printf("         to do: %s\n", without_controls(each.advice).c_str());
-    }
-    std::printf("\n%td problem%s, %td warning%s\n", problems, problems == 1 ? "" : "s", warnings,
-                warnings == 1 ? "" : "s");
+    std::printf("%s\n%td problem%s, %td warning%s\n", diagnosis_text(diagnosis, "warning").c_str(),
+                problems, problems == 1 ? "" : "s", warnings, warnings == 1 ? "" : "s");
   }
   return problems == 0 && std::fflush(stdout) == 0 ? 0 : kExitFault;
 }
 
 }  // namespace
 
-int run_doctor(const RunOptions* options, const std::string& admin, bool as_json) {
+int run_doctor(const RunOptions* options, const std::optional<Installation>& installed,
+               const std::string& admin, bool as_json) {
   const Result<Endpoint> endpoint = admin_endpoint(admin);
   if (!endpoint.ok() && options == nullptr) {
     std::fprintf(stderr, "azimuth doctor: --addr %s\n", endpoint.error().message.c_str());
@@ -224,25 +235,38 @@ int run_doctor(const RunOptions* options, const std::string& admin, bool as_json
                  without_controls(admin).c_str(), asked.error().message.c_str());
     return kExitFault;
   }
-  const bool runs =
-      asked.ok() && (options == nullptr || text_of(*asked, "node") == options->settings.node.id);
-  const Json status = runs ? *asked : Json();
-  Findings all;
   if (options == nullptr) {
-    all = {running_finding(text_of(status, "node"), true), settings_unknown()};
-  } else {
-    const RedisExam redis = examine_redis(*options);
-    all = redis.findings;
-    if (const auto& own = options->settings.admin; own && own->password.empty()) {
-      append_findings(all, admin_findings(options->settings));
-    }
-    if (options->settings.cluster) {
-      const std::vector<std::string> removed = texts_of(member(status, "cluster"), "removed");
-      append_findings(all, NetworkExam(*options, {removed.begin(), removed.end()}).findings(redis));
-    }
+    NodeReport node = report_in(*asked);
+    append_findings(node.findings, {running_finding(node.id, "", {true}), settings_unknown()});
+    return print_diagnosis(live::diagnose(node), as_json);
   }
-  if (runs) add_findings_of_node(status, all);
-  return print_findings(std::move(all), as_json);
+  const Settings& settings = options->settings;
+  const bool answers = asked.ok() && text_of(*asked, "node") == settings.node.id;
+  const bool guarded = endpoint.ok() && wants_password(*endpoint);
+  const Json status = answers ? *asked : Json::object();
+  RunSight run = installed ? installed->sight : RunSight{};
+  run.runs = run.runs || answers || (guarded && !asked.ok());
+  Findings all;
+  if (installed && installed->account) all = denied_files(*options, *installed->account);
+  append_findings(all, examine(*options, status, installed.has_value(), run));
+  if (settings.admin && settings.admin->password.empty() && !guarded) {
+    append_findings(all, admin_findings(settings));
+  }
+  const bool can_tell = settings.cluster || endpoint.ok() || run.unit != RunSight::Unit::kNone;
+  if (can_tell) all.push_back(running_finding(settings.node.id, options->config_file, run));
+  NodeReport node = report_in(status);
+  add_findings_of_node(node.findings, all);
+  node.findings = std::move(all);
+  node.ready = node.ready || !answers;  // a node that does not answer gives no reason to show
+  live::Diagnosis diagnosis = live::diagnose(node);
+  if (!answers) {
+    diagnosis.service = !can_tell  ? ""
+                        : run.runs ? "This node runs"
+                                   : "Clients are not served here";
+    diagnosis.headline = run.runs ? "Its admin listener does not say whether it serves clients"
+                                  : "This node is not running";
+  }
+  return print_diagnosis(diagnosis, as_json);
 }
 
 }  // namespace azimuth

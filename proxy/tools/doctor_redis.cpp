@@ -2,6 +2,7 @@
 
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cstdlib>
 #include <functional>
@@ -15,8 +16,10 @@
 #include "health/merge/marker.h"
 #include "health/redis/redis_pilot_settings.h"
 #include "proxy/control/reload/listener_secrets.h"
+#include "proxy/control/system/brief_question.h"
 #include "proxy/control/system/listening.h"
 #include "proxy/group/redis/blocking_socket.h"
+#include "proxy/tools/doctor_machine.h"
 #include "session/info_fields.h"
 #include "session/own_login.h"
 
@@ -79,7 +82,13 @@ void ask_server(merge::Redis& redis, const Settings& settings, const std::string
   read_number(info_value(text, "total_system_memory"), sight.machine_bytes);
   sight.sharded = settings.shards.has_value();
   if (const auto save = setting_at(redis, "save")) sight.saves = !save->empty();
+  sight.is_own = runs_redis(settings);
+  if (is_loopback_address(address)) {
+    look_at_process(std::string(info_value(text, "process_id")),
+                    setting_at(redis, "dir").value_or(""), sight);
+  }
   exam.release = sight.state.release();
+  exam.run_id = sight.state.run_id;
   append_findings(exam.findings, redis_findings(sight));
   if (is_open) exam.findings.push_back(redis_open(address, settings));
   if (!member) return;
@@ -112,13 +121,11 @@ void visit_server(const Endpoint& endpoint, const TlsTarget& tls, Findings& find
 void excuse_own_redis(const RedisSettings& redis, RedisExam& exam) {
   const std::string& program = redis.command.front();
   const bool password_known = !redis.password.empty() || redis.command.size() == 1;
-  Finding& first = exam.findings.front();
-  if (first.name == "redis_down") {
-    first = own_redis_down(program, can_be_run(program), false);
-    exam.logged_in = password_known;
-  } else if (first.name == "wrong_password" && !password_known) {
-    exam.findings.clear();
-  }
+  const std::string first = exam.findings.empty() ? "" : exam.findings.front().name;
+  const bool is_down = first == "redis_down", found = can_be_run(program);
+  if (is_down) exam.logged_in = password_known;
+  if (is_down || (first == "wrong_password" && !password_known)) exam.findings.clear();
+  if (is_down || !found) exam.findings.push_back(own_redis_down(program, found, false));
 }
 
 }  // namespace
@@ -197,6 +204,18 @@ RedisExam examine_redis(const RunOptions& options) {
   }
   if (primary && servers.empty()) examine(*primary);
   return exam;
+}
+
+Findings find_stray_redis(const Settings& settings, const RedisExam& own) {
+  const Endpoint usual = tcp_endpoint("127.0.0.1", 6379);
+  const auto is_there = [&](const ListenSettings& each) { return reaches(usual, each.address); };
+  if (!settings.cluster || settings.source || std::ranges::any_of(settings.listen, is_there))
+    return {};
+  // It may be the node's own Redis, reached by another address. Only its run_id tells.
+  if (settings.redis && own.run_id.empty()) return {};
+  const InfoFields info(ask_briefly(usual, "INFO\r\nQUIT\r\n", "+OK\r\n", 1000).value_or(""));
+  if (!info.has("run_id") || info.text("run_id") == own.run_id) return {};
+  return {stray_redis(to_string(usual), info.keys())};
 }
 
 Findings compare_with_primary(const RedisSettings& login, const RedisExam& own,

@@ -16,11 +16,15 @@ struct RedisExam {
   Findings findings;
   bool logged_in = false;  // or the login is known to work there
   ServerRelease release;
+  std::string run_id;
   std::map<std::string, std::string> settings;  // those that members should have alike
 };
 
 // Tries the node's own Redis, or each server and Sentinel that [follow] or [shards] lists.
 RedisExam examine_redis(const RunOptions& options);
+
+// Looks for a Redis at 127.0.0.1:6379 that a node of a cluster has nothing to do with.
+Findings find_stray_redis(const Settings& settings, const RedisExam& own);
 
 // Whether a member's login may run what it needs there. Changes nothing; throws as `redis` does.
 Findings rights_at(merge::Redis& redis, const std::string& address, const std::string& username);

@@ -16,9 +16,8 @@
 #include "health/config/messages.h"
 #include "health/leadership/leadership_messages.h"
 #include "proxy/control/admin/admin_login.h"
-#include "proxy/control/admin/status.h"
+#include "proxy/control/admin/status_table.h"
 #include "proxy/control/system/brief_question.h"
-#include "proxy/tools/status_table.h"
 
 namespace azimuth {
 
@@ -99,7 +98,8 @@ struct Asking {
     return 1;
   }
   int no(const std::string& why) const {
-    std::fprintf(stderr, "azimuth %s: %s\n", command, without_controls(why).c_str());
+    std::fprintf(stderr, "azimuth %s: %s\n", command,
+                 without_controls(live::in_shell_words(why)).c_str());
     return 1;
   }
 };
@@ -242,11 +242,12 @@ int run_region_move(const std::string& address, const std::string& region, bool 
 }
 
 int run_region_lost(const std::string& address, const std::string& names, bool confirmed) {
-  const auto node = asking("region", address);
+  const auto node = asking("member lost", address);
   if (!node) return 2;
   const std::string target = "/region?lost=" + percent_encoded(names);
   std::string outlook;
-  const int code = run_wish("region", address, target, print_primary, {}, kWishTimeoutMs, &outlook);
+  const int code =
+      run_wish("member lost", address, target, print_primary, {}, kWishTimeoutMs, &outlook);
   if (outlook.empty()) return code;
   if (!outlook.starts_with(kNotConfirmed)) return node->no(outlook);
   std::puts(without_controls(outlook.substr(kNotConfirmed.size())).c_str());
@@ -258,7 +259,7 @@ int run_region_lost(const std::string& address, const std::string& names, bool c
     if (std::fgets(typed, sizeof typed, stdin) == nullptr || std::string_view(typed) != "yes\n")
       return node->no("nothing was changed");
   }
-  return run_wish("region", address, target + "&confirmed=yes", print_primary);
+  return run_wish("member lost", address, target + "&confirmed=yes", print_primary);
 }
 
 int run_region_reset(const std::string& address) {
@@ -305,14 +306,14 @@ int open_transfer(const char* command, const std::string& address) {
   return -node->no(reply->body.substr(0, reply->body.find('\n')));
 }
 
-int run_status(const std::string& address, bool as_json) {
+int run_status(const std::string& address, bool as_json, bool only_members) {
   const auto node = asking("status", address);
   if (!node) return 2;
   const auto reply = http_request(node->endpoint, "GET", "/status", kTimeoutMs);
   if (!reply.ok()) return node->no_answer(reply.error().message);
   if (reply->status == 401) return node->no(why_unauthorized());
   if (reply->status != 200) return node->no_answer("HTTP status " + std::to_string(reply->status));
-  const auto table = status_table(reply->body);
+  const auto table = status_table(reply->body, only_members);
   if (!table.ok()) return node->no_answer(table.error().message);
   const std::string& text = as_json ? reply->body : *table;
   std::fputs(text.c_str(), stdout);

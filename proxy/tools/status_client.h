@@ -40,7 +40,7 @@ std::string why_unauthorized();
 int open_transfer(const char* command, const std::string& address);
 
 // The command. Exit code 0; 1 if the node cannot be asked; 2 for an address that is none.
-int run_status(const std::string& address, bool as_json);
+int run_status(const std::string& address, bool as_json, bool only_members = false);
 
 // `azimuth switchover` (to `node`, or to the fittest) and `azimuth elect --force`: exit code 0 when
 // the new primary is ready; 1 with the reason if it cannot be had; 2 for an address that is none.
@@ -53,7 +53,7 @@ int run_member_change(const std::string& address, bool add, const std::string& n
 int run_region_move(const std::string& address, const std::string& region, bool fewer_voters);
 // `azimuth region reset`, alike: 0 when a majority knows.
 int run_region_reset(const std::string& address);
-// `azimuth region lost`, alike: `names` have spaces between them. It prints what may be missing
+// `azimuth member lost`, alike: `names` have spaces between them. It prints what may be missing
 // and, unless `confirmed`, asks on the terminal. 0 when the survivors have a primary.
 int run_region_lost(const std::string& address, const std::string& names, bool confirmed);
 // `azimuth align`, alike: prints what it has changed and kept at each member.

@@ -1,16 +1,26 @@
 """`azimuth doctor` in front of one Redis and in a cluster; `azimuth status` names who is missing."""
-# load: 15 s, 15 % of a core
+# load: 25 s, 15 % of a core
 import json
 import os
+import pathlib
 import re
+import shutil
 import subprocess
+import tempfile
 from typing import Any
 
 import harness
 from cluster import Cluster, ClusterNode
 from harness import RedisServer, Stage, only_azimuth, wait_until
+from live import document
 
 Findings = list[dict[str, Any]]
+SYSTEM_SERVER = "/usr/bin/redis-server"  # a copy of another one may not find its libraries
+
+
+class UnprivilegedRedis(RedisServer):
+    def argv(self) -> list[str]:
+        return ["setpriv", "--reuid=nobody", "--clear-groups", "--pdeathsig=keep", *super().argv()]
 
 
 def doctor(stage: Stage, *arguments: str) -> Findings:
@@ -20,6 +30,29 @@ def doctor(stage: Stage, *arguments: str) -> Findings:
     assert done.returncode == any(each["level"] == "problem" for each in findings), done
     assert all(each["advice"] for each in findings if each["level"] != "ok"), findings
     return findings
+
+
+def said_by(stage: Stage, *words: str, **variables: str) -> tuple[int, str]:
+    done = subprocess.run([stage.binary, *words], capture_output=True, text=True, timeout=120,
+                          stdin=subprocess.DEVNULL, env=os.environ | variables)
+    return done.returncode, done.stdout + done.stderr
+
+
+def first_command(said: str) -> str:
+    return re.findall(r"to do: [^`\n]*`(.*?)`", said)[0]
+
+
+def follow_first_advice(said: str, within: pathlib.Path) -> None:
+    command = first_command(said).replace("sudo ", "")
+    assert all(path.startswith(str(within)) for path in re.findall(r"/\S*", command)), command
+    subprocess.run(command, shell=True, check=True, timeout=60)
+
+
+def open_folder() -> "tempfile.TemporaryDirectory[str]":
+    """For another user's files: the harness's folder may lie where only root can enter."""
+    if os.geteuid() != 0:
+        raise harness.Skipped("it takes root to act as another user")
+    return tempfile.TemporaryDirectory(dir="/tmp")
 
 
 def texts(findings: Findings, level: str) -> str:
@@ -123,6 +156,110 @@ def who_is_missing_is_named_until_all_are_there(stage: Stage) -> None:
         wait_until(lambda: absent in texts(doctor(stage, "--addr", admin), "problem"), 60, "passed on")
         wait_until(lambda: "maxmemory is 123456789 here and 0 at" in texts(doctor(stage, c.file), "warning"), 60,
                    "the difference")
+
+
+@only_azimuth
+def check_prints_the_settings_in_force_without_secrets(stage: Stage) -> None:
+    file = pathlib.Path(harness.directory(), "printed.toml")
+    file.write_text('[redis]\naddress = "127.0.0.1:1"\npassword = "hunter2"\n[[listen]]\naddress = "127.0.0.1:2"\n')
+    code, said = said_by(stage, "check", str(file), "--print", "--set", "node.workers=3", AZIMUTH_SET="node.zone=z")
+    assert code == 0 and "hunter2" not in said, said
+    assert {'listen.0.address="127.0.0.1:2"', "node.workers=3", 'node.zone="z"', "redis.password=***",
+            "redis.connect_timeout_ms=1000"} <= set(said.splitlines()), said
+
+
+@only_azimuth
+def files_are_seen_as_by_the_user_of_the_service_and_its_failure_is_named(stage: Stage) -> None:
+    with open_folder() as name:
+        home = pathlib.Path(name)
+        file, password = home / "azimuth.toml", home / "password"
+        password.write_text("secret")
+        file.write_text(f'[redis]\ncommand = ["sh"]\npassword_file = "{password}"\n[node]\ndata_dir = "{home}/data"\n'
+                        '[[listen]]\naddress = "127.0.0.1:2"\n')
+        (home / "data").mkdir()
+        for each in (file, password):
+            each.chmod(0o600)
+        (home / "systemctl").write_text(f"#!/bin/sh\nprintf '%s\\n' 'ExecStart=azimuth run --config {file}' "
+                                        'User=nobody UnitFileState=enabled "ActiveState=$STATE"\n')
+        (home / "journalctl").write_text("#!/bin/sh\necho its last words\n")
+        for program in ("systemctl", "journalctl"):
+            (home / program).chmod(0o755)
+
+        def run(*words: str, state: str = "activating") -> tuple[int, str]:
+            return said_by(stage, *words, AZIMUTH_CONFIG=str(file), PATH=f"{home}:{os.environ['PATH']}", STATE=state)
+
+        for denied in (file, file, password, home / "data"):  # first for its folder, and then for itself
+            code, said = run("check")
+            assert code == 2 and "runs as nobody" in said and str(denied) in said, said
+            follow_first_advice(run("doctor")[1], home)
+        assert run("check")[0] == 0
+        code, said = run("doctor")
+        assert code == 1 and said.startswith("Clients are not served") and "come up: its last words" in said, said
+        assert first_command(run("doctor", state="inactive")[1]) == "sudo systemctl start azimuth"
+        assert run("doctor", state="active")[0] == 0
+        code, said = run("check", "--set", 'redis.command=["no-such-server"]')
+        assert code == 2 and "there is no no-such-server" in said, said
+
+
+@only_azimuth
+def a_replaced_program_and_a_folder_that_redis_cannot_save_to_are_named(stage: Stage) -> None:
+    if not os.path.exists(SYSTEM_SERVER):
+        raise harness.Skipped(f"there is no {SYSTEM_SERVER}")
+    with open_folder() as name:
+        home = pathlib.Path(name)
+        home.chmod(0o755)
+        (home / "data").mkdir(0o755)
+        program = pathlib.Path(shutil.copy(SYSTEM_SERVER, home))
+        (home / "run").mkdir()
+        shutil.chown(home / "run", "nobody")
+        with UnprivilegedRedis("--save", "3600 1", unix=True, start=False) as redis:
+            redis.program, redis.dir, redis.unix = str(program), str(home / "data"), str(home / "run/socket")
+            redis.start()
+            code, said = said_by(stage, "doctor", "--redis", redis.endpoint)
+            assert code == 1 and f"cannot save: it may not write to {home}/data" in said, said
+            follow_first_advice(said, home)
+            assert "saves snapshots" in texts(doctor(stage, "--redis", redis.endpoint), "ok")
+            assert at_redis(redis, "SAVE") == "OK"
+            program.unlink()
+            assert "since replaced" in texts(doctor(stage, "--redis", redis.endpoint), "warning")
+
+
+@only_azimuth
+def a_removed_seed_is_no_problem(stage: Stage) -> None:
+    with Cluster(stage, members=1) as cluster:
+        node = cluster.wait_whole()
+        found = doctor(stage, node.file, f"--set=cluster.seeds=127.0.0.1:{harness.free_port()}",
+                       "--set=cluster.bootstrap_expect=0")
+        assert not texts(found, "problem"), found
+
+
+@only_azimuth
+def an_outage_comes_first_everywhere_and_its_advice_works(stage: Stage) -> None:
+    with Cluster(stage) as cluster:
+        first = cluster.wait_whole()
+        assert f"127.0.0.1:{first.peer_port}\n" in said_by(stage, "member", "list", "--config", first.file)[1]
+        cluster.write(first, "k", "v")
+        cluster.wait_same_data()
+        harness.freeze(first.process)
+        others = [node for node in cluster.nodes if node is not first]
+        last = cluster.wait_primary(but=first, among=others)
+        lease_ms, elected = 1000, last.status()["uptime_s"]
+        wait_until(lambda: last.status()["uptime_s"] > elected + 1, what="the page has read the counters")
+        assert document(last, "now").get("pause_ms", lease_ms) >= lease_ms / 2
+
+        lost = [node for node in cluster.nodes if node is not last]
+        for node in lost:
+            node.kill()
+        wait_until(lambda: "no majority" in str(document(last, "now")["notes"][:1]), 60, "the outage")
+        for words in (["status"], ["doctor"], ["top", "--once"]):
+            said = " ".join(said_by(stage, *words, "--config", last.file)[1].split())
+            assert re.search(r"Clients (are not served|get only).*no majority.*o do: start azimuth at", said), said
+            assert "AZIMUTH ELECT" not in said and "member remove" not in said, said
+        command = re.findall(r"`azimuth (member lost .*?)`", said)[0].split()
+        said = wait_until(lambda: re.search(".*Missing.*", said_by(stage, *command, "--config", last.file)[1]), 60,
+                          "what may be missing")[0]
+        assert "It was the last primary" in said, said
+        assert "is not running" in texts(doctor(stage, first.file), "problem")
 
 
 if __name__ == "__main__":

@@ -5,7 +5,7 @@ import re
 import subprocess
 
 import netns
-from harness import Stage, only_azimuth, wait_until
+from harness import RedisServer, Stage, only_azimuth, wait_until
 from netns import SUBNET, PlacedCluster, PlacedNode
 
 UNUSED = f"{SUBNET}.200"  # on the test's own bridge
@@ -125,6 +125,22 @@ def each_of_eight_mistakes_is_named_at_its_node(stage: Stage) -> None:
         with tcp.place.net.inside():
             netns.ip("rule", "del", "pref", "1")
         wait_until(lambda: "cannot reach this node" not in str(tcp.status()), 60, "the mended mistake forgotten")
+
+
+@only_azimuth
+def an_open_redis_on_the_usual_port_is_named_unless_it_is_the_nodes_own(stage: Stage) -> None:
+    with PlacedCluster(stage, members=1) as cluster:
+        node = cluster.wait_whole()
+
+        def said(*options: str) -> str:
+            with node.place.net.inside():
+                return subprocess.run([stage.binary, "doctor", *options], capture_output=True, text=True, timeout=120,
+                                      env=os.environ | {"AZIMUTH_CONFIG": node.file}).stdout
+
+        assert "another Redis" not in said()
+        with node.place.net.inside(), RedisServer("--port", "6379", unix=True) as idle:
+            assert "another Redis at 127.0.0.1:6379" in said()
+            assert "another Redis" not in said(f"--set=redis.address={idle.endpoint}")
 
 
 if __name__ == "__main__":

@@ -8,7 +8,7 @@
 #include "proxy/base/slowlog.h"
 #include "proxy/control/admin/admin_server.h"
 #include "proxy/control/admin/status.h"
-#include "proxy/tools/status_table.h"
+#include "proxy/control/admin/status_table.h"
 #include "tests/catch.h"
 
 namespace azimuth::admin_pages_test {
@@ -404,7 +404,7 @@ TEST_CASE("what the links have carried is told peer by peer, added up over the w
   const auto table = status_table(status_json(node.status, node.workers));
   REQUIRE(table.ok());
   CHECK(table->find("level 5") != std::string::npos);
-  CHECK(table->find("1.0 kB as 210 B") != std::string::npos);
+  CHECK(table->find("1.0 kB (210 B on the wire)") != std::string::npos);
 }
 
 TEST_CASE("only peers that live stay in the report") {

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "proxy/live/collector.h"
+#include "proxy/live/diagnosis.h"
 #include "proxy/live/documents.h"
 #include "proxy/live/screen.h"
 #include "tests/catch.h"
@@ -194,6 +195,73 @@ TEST_CASE("the timeline lists a death once, and keeps it through a flood") {
   }
   CHECK(timeline.events().size() == kEventsKept);
   CHECK(timeline.events().front().name == "node_dead");
+}
+
+TEST_CASE("elections that fail again and again are one event a minute") {
+  Timeline timeline;
+  const auto call = [&](int second, const std::string& cause) {
+    return timeline.add({0, kMorning + seconds(second), Tone::kPlain, "ballot",
+                         "b1 called an election", "for epoch " + std::to_string(second) + cause});
+  };
+  for (int second = 0; second < 120; ++second) call(second, ": a1 is gone");
+  CHECK(timeline.events().size() == 2);
+  CHECK(call(119, ": a2 is gone"));
+}
+
+NodeReport report_without_primary(const std::string& why) {
+  NodeReport node = report_of_two();
+  node.ready = node.members[0].alive = false;
+  node.primary.reset();
+  node.why = node.not_ready_reason = why;
+  node.cluster->voters = {"other", "viewer"};
+  return node;
+}
+
+TEST_CASE("an outage is told as cause, safe advice, and then the shell's command for force") {
+  NodeReport node =
+      report_without_primary("waiting for other; AZIMUTH ELECT FORCE viewer goes on without");
+  NetworkSight sight;
+  sight.unheard = {"other"};
+  node.findings = network_findings(sight);
+  REQUIRE_THAT(node.findings.at(0).advice, Catch::Contains("member remove"));
+  const Diagnosis diagnosis = diagnose(node);
+  CHECK(diagnosis.service == "Clients are not served");
+  CHECK(diagnosis.headline == "There is no primary");
+  CHECK(diagnosis.notes.empty());
+  REQUIRE(diagnosis.findings.size() == 2);
+  CHECK_THAT(diagnosis.findings[0].text, Catch::EndsWith("waiting for other"));
+  CHECK_THAT(diagnosis.findings[0].advice,
+             Catch::StartsWith("start azimuth at other") &&
+                 Catch::EndsWith("`azimuth elect --force viewer` goes on without"));
+  CHECK_THAT(diagnosis.findings[1].advice, !Catch::Contains("member remove"));
+
+  node.findings.push_back(node_finding({"10.0.0.2:7380", NodeAnswer::Tcp::kAnswers}, ""));
+  CHECK(diagnose(node).findings.at(0).name == "udp_blocked");
+  node.findings.back() = node_finding({"other.example:7380"}, "");
+  CHECK(diagnose(node).findings.at(0).name == "unresolved");
+}
+
+TEST_CASE("a primary that refuses writes does not pass for one that serves") {
+  NodeReport node = report_of_two();
+  node.findings = {writes_fail("127.0.0.1:6379", "it is full: make room")};
+  CHECK_FALSE(diagnose(node).clients_suffer);
+  node.primary = node.id;
+  CHECK(diagnose(node).service == "Clients can read, but writes fail");
+}
+
+TEST_CASE("top shows all of the advice on a narrow screen") {
+  TwoNodes two;
+  const NodeReport node =
+      report_without_primary("no word; if lost, go on by `azimuth region lost other`");
+  const Snapshot snapshot = {
+      now_json(two.now, node, picture_of(two.now, node, two.roster, two.viewer), {}, {}),
+      history_json({}, slot_of(two.now)), events_json({})};
+  const std::vector<std::string> lines = draw(snapshot, {40, 40}).value();
+  std::string text;
+  for (const std::string& line : lines) text += line;
+  std::erase(text, ' ');
+  CHECK_THAT(
+      text, Catch::Contains("Clientsarenotserved.") && Catch::Contains("`azimuthmemberlostother`"));
 }
 
 TEST_CASE("events show neither a line of the settings nor a user") {

@@ -176,6 +176,7 @@ Json cluster_json(const ClusterReport& cluster) {
   if (cluster.certificate_ends_unix_s) {
     object["certificate_ends"] = *cluster.certificate_ends_unix_s;
   }
+  object["addresses"] = cluster.addresses;
   object["keys"] = cluster.keys;
   object["former_keys"] = cluster.former_keys;
   if (const auto& source = cluster.source) {

@@ -255,7 +255,6 @@ struct NodeReport {
   std::vector<std::string> listen;  // endpoints as text
   std::optional<RedisFacts> redis;  // unset if this node has no Redis
   std::vector<CertificateExpiry> certificates;
-  bool certificate_expired = false;  // one that is in use; `why` names it
   std::vector<MemberStatus> members;
   std::optional<ClusterReport> cluster;
   std::optional<FollowReport> follow;

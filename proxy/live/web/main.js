@@ -39,9 +39,8 @@ function showPresent(now) {
   document.title = `${now.name} · azimuth`;
   update(byId('name'), now.name);
   update(
-      byId('verdict'), h('h1', {class: now.tone}, dot(), isolated(now.headline)),
-      h('p', {},
-        now.tone === 'good' ? allIsWell(now) : dotted(...now.notes.map((note) => isolated(note)))),
+      byId('verdict'), h('h1', {class: now.tone}, dot(), isolated(`${now.service}. ${now.headline}`)),
+      (now.tone === 'good' ? [allIsWell(now)] : now.notes).map((note) => h('p', {}, isolated(note))),
       now.pause_ms !== undefined &&
           h('p', {},
             `The last failover paused writes for ${duration(Math.max(now.pause_ms, 1) * 1000)}.`));

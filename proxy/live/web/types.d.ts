@@ -58,6 +58,7 @@ interface Now {
   epoch?: number;
   name: string;
   tone: string;
+  service: string;
   headline: string;
   notes: string[];
   total: Load;

@@ -1,4 +1,4 @@
-#include "proxy/tools/status_table.h"
+#include "proxy/control/admin/status_table.h"
 
 #include <algorithm>
 #include <cmath>
@@ -8,13 +8,14 @@
 
 #include "health/replication/back_pressure.h"
 #include "health/replication/catch_up.h"
-#include "proxy/control/admin/status_fields.h"
 
 namespace azimuth {
 namespace {
 
+using Rows = std::vector<std::vector<std::string>>;
+
 // Columns as wide as their widest cell.
-std::string columns(const std::vector<std::vector<std::string>>& rows, std::string_view indent) {
+std::string columns(const Rows& rows) {
   std::vector<size_t> widths;
   for (const auto& row : rows) {
     widths.resize(std::max(widths.size(), row.size()));
@@ -22,7 +23,6 @@ std::string columns(const std::vector<std::vector<std::string>>& rows, std::stri
   }
   std::string out;
   for (const auto& row : rows) {
-    out.append(indent);
     for (size_t i = 0; i < row.size(); ++i) {
       out.append(row[i]);
       if (i + 1 < row.size()) out.append(widths[i] - row[i].size() + 2, ' ');
@@ -63,6 +63,7 @@ std::string polled_line(const Json& polled) {
 }
 
 std::string latency_line(const Json& latency) {
+  if (number_of(latency, "p99") == 0) return "-";
   return "p50 " + text_of(latency, "p50") + " us, p99 " + text_of(latency, "p99") + " us";
 }
 
@@ -94,33 +95,28 @@ std::string chains_of(const Json& status) {
   return out;
 }
 
-// The node is a member of a cluster, and its own row in the table is not in sync.
-bool is_out_of_sync(const Json& status) {
+std::string member_table(const Json& status, bool with_addresses) {
   const Json& members = member(status, "members");
-  return status.contains("cluster") &&
-         std::any_of(members.begin(), members.end(), [&](const Json& each) {
-           return member(each, "id") == member(status, "node") && !is_true(each, "ready");
-         });
-}
-
-std::string member_table(const Json& members) {
   if (!members.is_array() || members.empty()) return "";
-  std::vector<std::vector<std::string>> rows = {
-      {"member", "zone", "region", "role", "alive", "in sync", "position", "lag"}};
+  Rows rows = {{"member", "zone", "region", "role", "alive", "in sync", "position", "lag"}};
+  if (with_addresses) rows[0].emplace_back("address");
+  const Json& addresses = member(member(status, "cluster"), "addresses");
   for (const Json& each : members) {
     const Json& position = member(each, "position");
+    const bool alive = is_true(each, "alive"), was_heard = text_of(each, "role") != "unknown";
     rows.push_back(
         {text_of(each, "id"), text_of(each, "zone"), text_of(each, "region"), text_of(each, "role"),
-         is_true(each, "alive") ? "yes" : "no", is_true(each, "ready") ? "yes" : "no",
-         text_of(position, "epoch") + ":" + text_of(position, "offset"), text_of(each, "lag")});
+         alive ? "yes" : "no", is_true(each, "ready") ? "yes" : "no",
+         was_heard ? text_of(position, "epoch") + ":" + text_of(position, "offset") : "-",
+         alive && text_of(status, "primary") != "-" ? text_of(each, "lag") : "-"});
+    if (with_addresses) rows.back().push_back(text_of(addresses, text_of(each, "id").c_str()));
   }
-  return "\n" + columns(rows, "");
+  return columns(rows);
 }
 
 std::string shard_table(const Json& shards) {
   if (!shards.is_array() || shards.empty()) return "";
-  std::vector<std::vector<std::string>> rows = {
-      {"shard", "slots", "server", "zone", "role", "online", "requests", "redirects"}};
+  Rows rows = {{"shard", "slots", "server", "zone", "role", "online", "requests", "redirects"}};
   for (size_t i = 0; i < shards.size(); ++i) {
     const auto add = [&](const Json& server, const char* role, const std::string& slots) {
       rows.push_back({std::to_string(i), slots, text_of(server, "endpoint"),
@@ -130,7 +126,7 @@ std::string shard_table(const Json& shards) {
     add(member(shards[i], "primary"), "primary", text_of(shards[i], "slot_count"));
     for (const Json& replica : member(shards[i], "replicas")) add(replica, "replica", "");
   }
-  return "\n" + columns(rows, "");
+  return columns(rows);
 }
 
 // "12.3 MB"
@@ -190,13 +186,12 @@ std::string merge_line(const Json& merge) {
 }
 
 std::string way_text(const Json& way) {
-  return size_text(member(way, "bytes")) + " as " + size_text(member(way, "wire"));
+  return size_text(member(way, "bytes")) + " (" + size_text(member(way, "wire")) + " on the wire)";
 }
 
 std::string peer_table(const Json& peers) {
   if (!peers.is_array() || peers.empty()) return "";
-  std::vector<std::vector<std::string>> rows = {
-      {"link to", "zone", "compressed", "sent", "received", "zstd"}};
+  Rows rows = {{"link to", "zone", "compressed", "sent", "received", "zstd"}};
   for (const Json& each : peers) {
     const Json &out = member(each, "out"), &in = member(each, "in");
     char cpu[32];
@@ -208,49 +203,25 @@ std::string peer_table(const Json& peers) {
     rows.push_back(
         {text_of(each, "node"), text_of(each, "zone"), packs, way_text(out), way_text(in), cpu});
   }
-  return "\n" + columns(rows, "");
+  return columns(rows);
 }
 
-}  // namespace
-
-Result<std::string> status_table(std::string_view document) {
-  const Json status = Json::parse(document, nullptr, false);
-  if (!status.is_object() || !status.contains("node")) {
-    return make_error(ErrorCode::kInvalid, Fault::kPeer, "what listens there is no azimuth");
-  }
-  const Json& counters = member(status, "counters");
-  const Json& clients = member(counters, "clients");
-  const Json& latency = member(counters, "latency_us");
-  std::vector<std::vector<std::string>> rows;
-  const auto add_unless_empty = [&](const char* label, const std::string& text) {
-    if (!text.empty()) rows.push_back({label, text});
-  };
+Rows node_rows(const Json& status) {
+  const Json &counters = member(status, "counters"), &shards = member(status, "shards");
+  const Json &clients = member(counters, "clients"), &latency = member(counters, "latency_us");
   const std::string io = status.contains("io") ? ", " + text_of(status, "io") : "";
-  rows.push_back({"node", text_of(status, "node") + " (azimuth " + text_of(status, "version") +
-                              ", up " + text_of(status, "uptime_s") + " s" + io + ")"});
-  rows.push_back(
-      {"ready", is_true(status, "ready") ? "yes" : "no: " + text_of(status, "not_ready_reason")});
-  if (is_true(status, "ready") && is_out_of_sync(status)) {
-    rows.push_back({"", "this node's Redis is not in sync, so other members serve its clients"});
-  }
-  const Json& shards = member(status, "shards");
   const std::string role =
       shards.is_object() ? "proxy of a Redis Cluster" : text_of(status, "role");
-  rows.push_back({"role", role + (is_true(status, "isolated") ? ", isolated" : "") +
-                              (is_true(status, "draining") ? ", draining" : "")});
+  Rows rows = {{"node", text_of(status, "node") + " (azimuth " + text_of(status, "version") +
+                            ", up " + text_of(status, "uptime_s") + " s" + io + ")"},
+               {"ready", is_true(status, "ready") ? "yes" : "no"},
+               {"role", role + (is_true(status, "isolated") ? ", isolated" : "") +
+                            (is_true(status, "draining") ? ", draining" : "")}};
   if (shards.is_object()) {
     rows.push_back({"shards", text_of(shards, "slots_served") + " slots served, home server " +
                                   text_of(shards, "home")});
   } else {
     rows.push_back({"primary", text_of(status, "primary") + ", epoch " + text_of(status, "epoch")});
-  }
-  const std::string why = text_of(status, "why");
-  if (!text_of(status, "not_ready_reason").ends_with(why) && status.contains("why")) {
-    rows.push_back({"", (text_of(status, "primary") == "-" ? "no primary: " : "") + why});
-  }
-  for (const Json& each : member(status, "findings")) {
-    rows.push_back({text_of(each, "level"), text_of(each, "text")});
-    rows.push_back({"", "to do: " + text_of(each, "advice")});
   }
   rows.push_back({"zone", text_of(status, "zone") + ", region " + text_of(status, "region")});
   rows.push_back({"listen", names_of(status, "listen")});
@@ -271,39 +242,110 @@ Result<std::string> status_table(std::string_view document) {
     rows.push_back({"server", without_controls(each.key()) + ": " +
                                   text_of(member(shards, "troubles"), each.key().c_str())});
   }
+  return rows;
+}
+
+void add_cluster_rows(const Json& status, Rows& rows) {
   const Json& cluster = member(status, "cluster");
-  if (cluster.is_object()) {
-    std::string line = text_of(cluster, "name") + ", voters " + names_of(cluster, "voters");
-    if (number_of(cluster, "sidecars") > 0)
-      line += ", client nodes " + text_of(cluster, "sidecars");
-    rows.push_back({"cluster", line});
-    if (cluster.contains("primary_region")) {
-      rows.push_back({"votes", "the members in " + text_of(cluster, "primary_region") +
-                                   ", by command; cluster.voter does not count"});
-    }
-    if (names_of(cluster, "removed") != "-")
-      rows.push_back({"taken out", names_of(cluster, "removed")});
-    const std::string former = names_of(cluster, "former_keys");
-    rows.push_back(
-        {"key", names_of(cluster, "keys") + (former == "-" ? "" : "; still accepted: " + former)});
-    if (cluster.contains("prefer")) rows.push_back({"prefer", text_of(cluster, "prefer")});
-    const Json& config = member(cluster, "config");
-    for (const std::string& each : texts_of(config, "differences"))
-      rows.push_back({"differs", each});
-    for (const std::string& each : texts_of(config, "limits")) rows.push_back({"config", each});
-    for (const std::string& each : texts_of(cluster, "bypass")) rows.push_back({"bypass", each});
-    add_unless_empty("writes", slowness_of(member(cluster, "back_pressure")));
-    add_unless_empty("replicates", chains_of(status));
-    add_unless_empty("catches up", sync_line(member(cluster, "sync")));
-    add_unless_empty("merge", merge_line(member(cluster, "merge")));
-    for (const Json& each : member(cluster, "copies")) rows.push_back({"copy to", copy_line(each)});
-    for (const Json& each : member(cluster, "witnesses")) {
-      rows.push_back({"witness", text_of(each, "id") + " in zone " + text_of(each, "zone") +
-                                     (is_true(each, "alive") ? ", alive" : ", dead")});
-    }
+  const auto add = [&](const char* label, const std::string& text) {
+    if (!text.empty() && text != "-") rows.push_back({label, text});
+  };
+  std::string line = text_of(cluster, "name") + ", voters " + names_of(cluster, "voters");
+  if (number_of(cluster, "sidecars") > 0) line += ", client nodes " + text_of(cluster, "sidecars");
+  add("cluster", line);
+  if (cluster.contains("primary_region")) {
+    add("votes", "the members in " + text_of(cluster, "primary_region") +
+                     ", by command; cluster.voter does not count");
   }
-  return columns(rows, "") + member_table(member(status, "members")) +
-         shard_table(member(shards, "list")) + peer_table(member(cluster, "peers"));
+  add("taken out", names_of(cluster, "removed"));
+  const std::string former = names_of(cluster, "former_keys");
+  add("key", names_of(cluster, "keys") + " (identifies the cluster key)" +
+                 (former == "-" ? "" : "; still accepted: " + former));
+  add("prefer", text_of(cluster, "prefer"));
+  for (const std::string& each : texts_of(member(cluster, "config"), "limits")) add("config", each);
+  for (const std::string& each : texts_of(cluster, "bypass")) add("bypass", each);
+  add("writes", slowness_of(member(cluster, "back_pressure")));
+  add("replicates", chains_of(status));
+  add("catches up", sync_line(member(cluster, "sync")));
+  add("merge", merge_line(member(cluster, "merge")));
+  for (const Json& each : member(cluster, "copies")) add("copy to", copy_line(each));
+  for (const Json& each : member(cluster, "witnesses")) {
+    add("witness", text_of(each, "id") + " in zone " + text_of(each, "zone") +
+                       (is_true(each, "alive") ? ", alive" : ", dead"));
+  }
+}
+
+}  // namespace
+
+NodeReport report_in(const Json& status) {
+  NodeReport node;
+  node.id = text_of(status, "node");
+  node.role = text_of(status, "role");
+  if (member(status, "primary").is_string()) node.primary = text_of(status, "primary");
+  if (status.contains("why")) node.why = text_of(status, "why");
+  node.not_ready_reason = text_of(status, "not_ready_reason");
+  node.ready = is_true(status, "ready");
+  node.ready_for_reads = is_true(status, "ready_for_reads");
+  node.isolated = is_true(status, "isolated");
+  node.draining = is_true(status, "draining");
+  for (const Json& each : member(status, "findings")) {
+    const bool warning = says(each, "level", Finding::Level::kWarning);
+    node.findings.push_back({warning ? Finding::Level::kWarning : Finding::Level::kProblem,
+                             text_of(each, "name"), text_of(each, "subject"), text_of(each, "text"),
+                             text_of(each, "advice")});
+  }
+  for (const Json& each : member(status, "members")) {
+    node.members.push_back(
+        {text_of(each, "id"), "", "", "", is_true(each, "alive"), is_true(each, "ready"), {}});
+  }
+  if (const Json& redis = member(status, "redis"); redis.is_object()) {
+    node.redis.emplace().status = text_of(redis, "status");
+    node.redis->loading = is_true(redis, "loading");
+  }
+  if (status.contains("follow")) node.follow.emplace();
+  if (status.contains("shards"))
+    node.shards.emplace().slots.resize(member(member(status, "shards"), "list").size());
+  const Json& cluster = member(status, "cluster");
+  if (!cluster.is_object()) return node;
+  node.cluster.emplace().voters = texts_of(cluster, "voters");
+  for (const Json& each : member(cluster, "witnesses")) {
+    node.cluster->witnesses.push_back({text_of(each, "id"), "", "", is_true(each, "alive")});
+  }
+  for (const std::string& each : texts_of(member(cluster, "config"), "differences")) {
+    node.cluster->config.push_back({config::Note::Kind::kSettings, each});
+  }
+  return node;
+}
+
+std::string diagnosis_text(const live::Diagnosis& diagnosis, std::string_view of_differences) {
+  Rows rows;
+  for (const std::string& each : diagnosis.notes) rows.push_back({"note", each});
+  for (const Finding& each : diagnosis.findings) {
+    const std::string_view label =
+        each.name == "members_differ" ? of_differences : to_string(each.level);
+    rows.push_back({std::string(label), without_controls(each.text)});
+    if (!each.advice.empty()) rows.push_back({"", "to do: " + without_controls(each.advice)});
+  }
+  if (diagnosis.service.empty()) return columns(rows);
+  return diagnosis.service + ". " + diagnosis.headline + ".\n" + columns(rows);
+}
+
+Result<std::string> status_table(std::string_view document, bool only_members) {
+  const Json status = Json::parse(document, nullptr, false);
+  if (!status.is_object() || !status.contains("node")) {
+    return make_error(ErrorCode::kInvalid, Fault::kPeer, "what listens there is no azimuth");
+  }
+  if (only_members) return member_table(status, true);
+  const Json& cluster = member(status, "cluster");
+  Rows rows = node_rows(status);
+  if (cluster.is_object()) add_cluster_rows(status, rows);
+  std::string text = diagnosis_text(live::diagnose(report_in(status)), "differs");
+  for (const std::string& table : {columns(rows), member_table(status, false),
+                                   shard_table(member(member(status, "shards"), "list")),
+                                   peer_table(member(cluster, "peers"))}) {
+    if (!table.empty()) add_item(text, table, "\n");
+  }
+  return text;
 }
 
 }  // namespace azimuth

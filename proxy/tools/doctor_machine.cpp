@@ -1,0 +1,168 @@
+#include "proxy/tools/doctor_machine.h"
+
+#include <fcntl.h>
+#include <grp.h>
+#include <pwd.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <cstdio>
+#include <cstdlib>
+#include <filesystem>
+#include <fstream>
+#include <iterator>
+#include <memory>
+#include <sstream>
+
+#include "conf/settings_table.h"
+#include "session/info_fields.h"
+
+namespace azimuth {
+namespace {
+
+using StdioFile = std::unique_ptr<FILE, int (*)(FILE*)>;
+
+// While it exists, root has the rights of `account` and no others.
+class ActingAs {
+ public:
+  explicit ActingAs(const Account& account) : user_(account.user) {
+    groups_.resize(static_cast<size_t>(std::max(::getgroups(0, nullptr), 0)));
+    changed_ = ::geteuid() == 0 && user_ != 0 &&
+               ::getgroups(static_cast<int>(groups_.size()), groups_.data()) >= 0 &&
+               ::setgroups(account.groups.size(), account.groups.data()) == 0;
+    is_user_ = changed_ ? ::setegid(account.groups.front()) == 0 && ::seteuid(user_) == 0
+                        : ::geteuid() == user_;
+  }
+  ~ActingAs() {
+    if (!changed_) return;
+    if (::seteuid(0) != 0 || ::setegid(group_) != 0) std::abort();
+    ::setgroups(groups_.size(), groups_.data());
+  }
+  ActingAs(const ActingAs&) = delete;
+  ActingAs& operator=(const ActingAs&) = delete;
+
+  // False also if this process could not become that user, or there is no such file.
+  bool is_denied(const std::string& path, int rights) const {
+    return is_user_ && ::faccessat(AT_FDCWD, path.c_str(), rights, AT_EACCESS) != 0 &&
+           (errno == EACCES || errno == EROFS);
+  }
+
+ private:
+  const uid_t user_;
+  const gid_t group_ = ::getegid();
+  bool changed_ = false, is_user_ = false;
+  std::vector<gid_t> groups_;
+};
+
+std::string output_of(const std::string& command) {
+  const StdioFile pipe(::popen((command + " 2>/dev/null").c_str(), "re"), ::pclose);
+  std::array<char, 8192> text{};
+  return {text.data(), pipe ? std::fread(text.data(), 1, text.size(), pipe.get()) : 0};
+}
+
+// `user` is a name or a number. `groups`: further ones, with spaces between them. The files are
+// read directly, since the static binary has no name service switch.
+std::optional<Account> account_of(const std::string& user, const std::string& groups) {
+  const StdioFile users(std::fopen("/etc/passwd", "re"), std::fclose);
+  const passwd* entry = nullptr;
+  do {
+    entry = users ? ::fgetpwent(users.get()) : nullptr;
+  } while (entry != nullptr && user != entry->pw_name && user != std::to_string(entry->pw_uid));
+  if (entry == nullptr || entry->pw_uid == 0) return std::nullopt;
+  Account account{entry->pw_name, entry->pw_uid, {entry->pw_gid}};
+  const std::string named = " " + groups + " ";
+  const StdioFile all_groups(std::fopen("/etc/group", "re"), std::fclose);
+  while (const group* const each = all_groups ? ::fgetgrent(all_groups.get()) : nullptr) {
+    bool belongs = named.find(" " + std::string(each->gr_name) + " ") != std::string::npos;
+    for (char** name = each->gr_mem; *name != nullptr; ++name) belongs |= account.name == *name;
+    if (belongs) account.groups.push_back(each->gr_gid);
+  }
+  return account;
+}
+
+}  // namespace
+
+Installation find_installation(const std::string& file, const Settings& settings) {
+  const std::string unit = output_of(
+      "systemctl show azimuth.service "
+      "--property=ExecStart,User,Group,SupplementaryGroups,ActiveState,UnitFileState");
+  const auto property = [&](const char* name) { return std::string(named_part(unit, name, '\n')); };
+  Installation found;
+  if (property("ExecStart").find(file) == std::string::npos) {
+    struct stat folder {};
+    if (::stat(settings.node.data_dir.c_str(), &folder) != 0) return found;
+    found.account = account_of(std::to_string(folder.st_uid), "");
+    return found;
+  }
+  using Unit = RunSight::Unit;
+  RunSight& sight = found.sight;
+  sight.runs = property("ActiveState") == "active";
+  sight.unit = property("UnitFileState") == "enabled" ? Unit::kEnabled : Unit::kDisabled;
+  if (property("ActiveState") == "failed" || property("ActiveState") == "activating") {
+    sight.unit = Unit::kFailing;
+    sight.last_words = output_of("journalctl --quiet -o cat -n 1 _SYSTEMD_UNIT=azimuth.service");
+    sight.last_words.erase(sight.last_words.find_last_not_of('\n') + 1);
+  }
+  found.account =
+      account_of(property("User"), property("Group") + " " + property("SupplementaryGroups"));
+  return found;
+}
+
+Findings denied_files(const RunOptions& options, const Account& account) {
+  namespace fs = std::filesystem;
+  Findings all;
+  const auto look_at = [&](const std::string& setting, const std::string& path, int rights) {
+    std::error_code error;
+    const fs::path real = fs::canonical(path, error);
+    const ActingAs acting(account);
+    if (error || !acting.is_denied(path, rights)) return;
+    FileDenial denial{setting, path, account.name, account.groups.front(), rights != R_OK};
+    // The cause is the first folder that the user may not enter, on the way to a link or its
+    // target.
+    for (const fs::path& whole : {real, fs::absolute(path, error)}) {
+      for (fs::path folder = whole; folder.has_relative_path();) {
+        folder = folder.parent_path();
+        if (acting.is_denied(folder, X_OK)) denial.folder = folder;
+      }
+    }
+    all.push_back(file_denied(denial));
+  };
+  look_at("", options.config_file, R_OK);
+  Settings settings = options.settings;  // the table's accessors take settings that may be changed
+  for (const SettingRow& row : setting_rows()) {
+    for (size_t i = 0; i < find_section(row.section)->count(settings); ++i) {
+      const Field field = row.field(settings, i);
+      const auto* const path = std::get_if<std::string*>(&field);
+      if (path != nullptr && row.text == TextRule::kPath) look_at(full_key(row, i), **path, R_OK);
+    }
+  }
+  if (settings.cluster || runs_redis(settings)) {
+    look_at("node.data_dir", settings.node.data_dir, W_OK | X_OK);
+  }
+  return all;
+}
+
+void look_at_process(const std::string& pid, const std::string& folder, RedisSight& sight) {
+  const std::string process = "/proc/" + pid;
+  std::ifstream file(process + "/status");
+  const std::string status(std::istreambuf_iterator<char>(file), {});
+  const auto field = [&](const char* name) { return std::string(info_value(status, name)); };
+  std::istringstream users(field("Uid")), groups(field("Gid")), more(field("Groups"));
+  Account account{"", 0, {0}};
+  if (!(users >> account.user && groups >> account.groups.front())) return;
+  account.groups.insert(account.groups.end(), std::istream_iterator<gid_t>(more), {});
+  // In a container, only a process's own user may follow these links.
+  const ActingAs acting(account);
+  std::error_code error;
+  // Redis works in its `dir`. Otherwise it has another namespace, and the number is another's.
+  if (std::filesystem::read_symlink(process + "/cwd", error) != folder || error) return;
+  const std::string program = std::filesystem::read_symlink(process + "/exe", error);
+  sight.program_replaced = program.ends_with(" (deleted)");
+  sight.user = account.user;
+  if (acting.is_denied(process + "/cwd", W_OK | X_OK)) sight.denied_folder = folder;
+}
+
+}  // namespace azimuth
