@@ -1,6 +1,8 @@
-// `azimuth init`, `azimuth join` and `azimuth token`.
+// `azimuth init`, `join`, `token` and `keygen`.
+#include <cstdio>
 #include <cstdlib>
 
+#include "proxy/base/random.h"
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
 #include "proxy/setup/setup.h"
@@ -43,7 +45,8 @@ std::function<int()> new_node_action(const Command& command, const setup::Option
 }  // namespace
 
 void add_setup_commands(Commands& commands) {
-  Command& init = commands.add("init", "Found a cluster, and print the line that others join with");
+  Command& init =
+      commands.add("init", "Create a cluster, and print the command for other machines to join");
   init.examples = {"init", "init --redis 127.0.0.1:6379  # with the data of a running Redis"};
   auto& first = init.keep<setup::Options>();
   init.text("--cluster", "NAME", "The cluster's name; without it, main", first.cluster).not_empty();
@@ -76,6 +79,15 @@ void add_setup_commands(Commands& commands) {
     }
     member.overrides = overrides_in_environment();
     return setup::run_token(member);
+  };
+}
+
+void add_keygen_command(Commands& commands) {
+  Command& command = commands.add("keygen", "Print a new cluster key");
+  command.examples = {"keygen > cluster.key && chmod 600 cluster.key"};
+  command.action = [] {
+    std::puts(random_hex(SecretKey::kBytes).c_str());
+    return std::fflush(stdout) == 0 ? 0 : 1;
   };
 }
 

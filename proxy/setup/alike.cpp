@@ -7,7 +7,6 @@
 
 #include "conf/quoted.h"
 #include "proxy/group/config/config_keeper.h"
-#include "proxy/group/network/node_probe.h"
 #include "proxy/group/redis/blocking_socket.h"
 #include "proxy/setup/refusal.h"
 #include "session/own_login.h"
@@ -76,12 +75,11 @@ Model source_model(const Url& source, const Settings& settings) {
   return {"the source", startup_at(address, {source.username, source.password}, tls)};
 }
 
-Model primary_model(const Survey& survey, const Token& token, const Login& login, bool force) {
-  const PeerAccess access{token.cluster, {keys_of(token.key)}};
+Model primary_model(const Survey& survey, const Login& login, bool force) {
   const NodeRecord& primary = survey.primary;
   std::string bytes;
   for (int i = 0; i < kPrimaryTries && !bytes.ends_with("+OK\r\n"); ++i) {
-    bytes = ask_primary(primary.address, primary.epoch, startup_request(login), access);
+    bytes = ask_primary(primary.address, primary.epoch, startup_request(login), survey.access);
   }
   if (!bytes.empty() || force) return {"the primary", startup_from(bytes)};
   throw Refusal("the primary " + primary.id + " at " + primary.address +

@@ -10,7 +10,7 @@ namespace azimuth::setup {
 // A source that cannot be asked tells nothing: the node then says why.
 Model source_model(const Url& source, const Settings& settings);
 // Without `force`, the primary has to answer.
-Model primary_model(const Survey& survey, const Token& token, const Login& login, bool force);
+Model primary_model(const Survey& survey, const Login& login, bool force);
 
 // Gives a Redis of azimuth's own the lines for plan.model, and refuses a Redis that then still
 // lacks something. `force` leaves only a refusal of one that cannot load the data. Warns of the

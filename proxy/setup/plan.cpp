@@ -40,18 +40,25 @@ std::string settings_text(const Plan& plan) {
   }
   put("username", plan.redis.login.username);
   if (!plan.redis.login.password.empty()) put("password_file", plan.paths.password());
-  table("[[listen]]");
-  put("address", to_string(plan.clients),
-      plan.redis.closed ? "clients; they log in as at Redis"
-                        : "clients; give Redis a password before you open this");
+  if (plan.listeners.empty()) {
+    table("[[listen]]");
+    put("address", to_string(plan.clients),
+        plan.redis.closed ? "clients; they log in as at Redis"
+                          : "clients; give Redis a password before you open this");
+  }
+  for (const Listener& each : plan.listeners) {
+    table("[[listen]]");
+    put("address", to_string(each.address), "as at the member that printed the token");
+    text += each.lines;
+  }
   if (plan.sentinel.port != 0) {
     table("[[listen]]");
     put("address", to_string(tcp_endpoint(plan.clients.host, plan.sentinel.port)),
         "clients that ask a Sentinel");
     put("protocol", "sentinel");
-    table("[sentinel]");
-    put("name", plan.sentinel.name);
   }
+  if (!plan.sentinel.name.empty()) table("[sentinel]");
+  put("name", plan.sentinel.name);
   table("[admin]");
   put("address", to_string(plan.admin), "the status page, and `azimuth status`");
   put("password", plan.admin_password);
@@ -60,6 +67,10 @@ std::string settings_text(const Plan& plan) {
   table("[peer]");
   put("address", to_string(plan.peer), "other nodes, by TCP and UDP");
   put("advertise", to_string(plan.advertise), "where they reach this machine");
+  if (plan.links.plaintext) raw("plaintext", "true");
+  put("tls_cert_file", plan.links.tls_cert_file);
+  put("tls_key_file", plan.links.tls_key_file);
+  put("tls_ca_file", plan.links.tls_ca_file);
   if (const std::optional<Url>& source = plan.source) {
     table("[source]");
     put("address", to_string(source->addresses.front()), "copied from until `azimuth takeover`");
@@ -72,15 +83,15 @@ std::string settings_text(const Plan& plan) {
   put("key_file", plan.paths.key());
   if (plan.reader) raw("voter", "false", "a non-voting replica");
   if (plan.founds) {
-    raw("bootstrap_expect", "1", "this node founds the cluster; make it 0 afterwards");
+    raw("bootstrap_expect", "1", "this node creates the cluster; make it 0 afterwards");
     return text;
   }
   const std::string seeds = joined(
       plan.seeds, ", ", [](const Endpoint& seed) { return azimuth::quoted(to_string(seed)); });
   if (!is_first) raw("seeds", "[" + seeds + "]", "the nodes that were there before");
   raw("bootstrap_expect", "0",
-      plan.source ? "without its data_dir, this node neither copies nor founds a cluster"
-                  : "the cluster exists: this node founds no other");
+      plan.source ? "without its data_dir, this node neither copies nor creates a cluster"
+                  : "the cluster exists: this node creates no other");
   return text + plan.shared;
 }
 

@@ -2,6 +2,7 @@
 // Pure.
 #pragma once
 
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -27,7 +28,7 @@ struct RedisChoice {
   std::optional<Endpoint> address;  // of an existing Redis; none: azimuth runs `program`
   std::string program;
   Login login;
-  bool closed = false;  // it serves nobody who has not logged in
+  bool closed = false;                  // it serves nobody who has not logged in
   std::vector<std::string> lines = {};  // of redis.conf, for `program`
 };
 
@@ -45,13 +46,16 @@ struct Plan {
   Endpoint clients, peer, advertise, admin;
   std::string cluster;
   SecretKey key;
-  std::vector<Endpoint> seeds;  // none at the first node
-  bool founds = false;          // the cluster does not exist yet
-  bool reader = false;          // it wants no vote
-  std::optional<Url> source;    // that the new cluster copies from
-  std::string shared;           // as in Token
+  std::vector<Endpoint> seeds;              // none at the first node
+  std::map<std::string, Endpoint> seed_of;  // by node id
+  bool founds = false;                      // the cluster does not exist yet
+  bool reader = false;                      // it wants no vote
+  std::optional<Url> source;                // that the new cluster copies from
+  // As in Token. `listeners` replace `clients`.
+  std::string shared, admin_password;
   SentinelPort sentinel;
-  std::string admin_password;  // empty: none
+  std::vector<Listener> listeners;
+  PeerSettings links;
 };
 
 // Holds no secret but the admin password. For the others it names the files of `plan.paths`.

@@ -238,7 +238,8 @@ RedisChoice choose_next_redis(const RedisOptions& options, const Token& token,
     throw Refusal(found->name() + " holds other data, which joining would erase: start it empty" +
                   std::string(kOrOwn));
   }
-  if (!found->closed && (token.open || found->login.password.empty()) &&
+  const bool is_exposed = token.open || !token.listeners.empty();
+  if (!found->closed && (is_exposed || found->login.password.empty()) &&
       !token.login.password.empty()) {
     throw Refusal(found->name() + " has no password, and the cluster has one: set the same " +
                   "requirepass there" + std::string(kOrOwn));

@@ -10,6 +10,7 @@
 #include "conf/limits.h"
 #include "conf/quoted.h"
 #include "conf/secret.h"
+#include "conf/text.h"
 #include "health/leadership/group_state.h"
 #include "health/replication/catch_up.h"
 #include "proxy/base/clock.h"
@@ -18,7 +19,7 @@
 #include "proxy/control/reload/places.h"
 #include "proxy/control/reload/reload.h"
 #include "proxy/control/run.h"
-#include "proxy/group/membership.h"
+#include "proxy/net/tls_context.h"
 #include "proxy/setup/addresses.h"
 #include "proxy/setup/alike.h"
 #include "proxy/setup/home.h"
@@ -30,8 +31,9 @@
 namespace azimuth::setup {
 namespace {
 
-constexpr Duration kPatience = seconds(30);       // for a node that is not copying
-constexpr Duration kSourcePatience = seconds(4);  // ... and whose source stays in the way
+constexpr Duration kPatience = seconds(30);        // for a node that is not copying
+constexpr Duration kSourcePatience = seconds(4);   // ... and whose source stays in the way
+constexpr Duration kGossipPatience = seconds(10);  // ... and that hears no other node
 constexpr Duration kProgressEvery = seconds(3);
 
 void say(const std::string& text) {
@@ -90,6 +92,18 @@ void keep_clients_local(Plan& plan) {
   if (!is_loopback(plan.clients)) plan.clients.host = "127.0.0.1";
 }
 
+// The inviting member's listeners, at this machine's addresses. --base-port moves them along.
+void take_listeners(Plan& plan, const Token& token, std::uint16_t base_port) {
+  const int shift = base_port == kUsualBasePort ? 0 : plan.peer.port - token.nodes.front().port;
+  plan.listeners = token.listeners;
+  for (Listener& each : plan.listeners) {
+    Endpoint& address = each.address;
+    if (!is_loopback(address) && !is_wildcard(address)) address.host = plan.advertise.host;
+    address.port = static_cast<std::uint16_t>(address.port + shift);
+    check_free(address, false);
+  }
+}
+
 // Closes the clients' port if Redis would let strangers in, and reads the settings as the node
 // will.
 Settings complete(Plan& plan) {
@@ -105,6 +119,11 @@ Settings complete(Plan& plan) {
   SettingsResult result = parse_settings(settings_text(plan), plan.paths.settings());
   read_places(result);
   if (!result.ok()) throw Mistake(result.errors.front().message);
+  if (!plan.listeners.empty()) {
+    std::vector<SettingsError> errors;
+    (void)read_tls_contexts(result, errors);
+    check_certificates(errors);
+  }
   result.settings.redis->password = password;
   return result.settings;
 }
@@ -152,7 +171,7 @@ Result<Json> await_member(const Plan& plan, const Endpoint& redis, Launch& node)
   std::string why = "it does not answer at " + to_string(plan.admin);
   if (node.is_service()) why += "; `journalctl -u azimuth` says why";
   Instant deadline = clock_now() + kPatience, next_word = clock_now() + kProgressEvery;
-  Instant gives_up = kNever;  // on the source
+  Instant gives_up = kNever;  // earlier, if the obstacle is known
   while (clock_now() < earlier_of(deadline, gives_up)) {
     if (node.wait()) return system_fault("the node has ended; its log is above");
     const Json status = fetch_status(plan.admin, 1000).value_or(Json());
@@ -161,9 +180,18 @@ Result<Json> await_member(const Plan& plan, const Endpoint& redis, Launch& node)
     const Json& source = member(member(status, "cluster"), "source");
     if (is_member(status, plan) || says(source, "stage", TakeoverStage::kFollowing)) return status;
     why = text_of(status, member(status, "why").is_string() ? "why" : "not_ready_reason");
-    gives_up =
-        is_true(source, "fails") ? earlier_of(gives_up, clock_now() + kSourcePatience) : kNever;
     if (why == "-") why = "its Redis is not in sync with the primary";
+    if (text_of(status, "role") == "removed") break;
+    // The survey's UDP came back to another port than the node's.
+    const bool is_deaf = !plan.seeds.empty() && member(status, "members").size() < 2;
+    if (is_deaf) {
+      why = "it hears no other node, though " + to_string(plan.seeds.front()) +
+            " answers. Open port " + std::to_string(plan.peer.port) +
+            " for UDP in this machine's firewall. If the others do not reach this machine at " +
+            plan.advertise.host + ", add --advertise HOST";
+    }
+    const Instant soon = clock_now() + (is_deaf ? kGossipPatience : kSourcePatience);
+    gives_up = is_deaf || is_true(source, "fails") ? earlier_of(gives_up, soon) : kNever;
     const std::string progress = copy_progress(status);
     if (progress.empty()) continue;
     deadline = clock_now() + kPatience;
@@ -176,10 +204,16 @@ Result<Json> await_member(const Plan& plan, const Endpoint& redis, Launch& node)
 
 std::string how_to_connect(const Plan& plan, const Home& home) {
   const std::string port = std::to_string(plan.clients.port);
+  if (!plan.listeners.empty()) {
+    return "Clients connect as at the other members: " +
+           joined(plan.listeners, ", ",
+                  [](const Listener& each) { return to_string(each.address); });
+  }
   if (!plan.redis.closed) {
     return "Redis has no password, so only this machine's clients may connect, at port " + port +
-           ".\nTo serve others, set one and then change [[listen]] in " +
-           shown(plan.paths.settings());
+           ".\nTo serve others, send CONFIG SET requirepass PASSWORD there. Then on each member, " +
+           "add that password\nto [redis] and open [[listen]] in " + shown(plan.paths.settings()) +
+           ", and restart azimuth.";
   }
   const std::string& user = plan.redis.login.username;
   const bool is_usual_host = is_wildcard(plan.clients) || plan.clients.host == "127.0.0.1";
@@ -188,6 +222,14 @@ std::string how_to_connect(const Plan& plan, const Home& home) {
          shown(plan.paths.password()) + ") redis-cli -p " + port +
          (is_usual_host ? "" : " -h " + plan.clients.host) +
          (user.empty() ? "" : " --user " + shown(user));
+}
+
+// Gossip still knows a member for a while after its removal, and only the node learns of that.
+void forget_removed(Plan& plan, const Json& status) {
+  for (const std::string& id : texts_of(member(status, "cluster"), "removed")) {
+    const auto seed = plan.seed_of.find(id);
+    if (seed != plan.seed_of.end() && plan.seeds.size() > 1) std::erase(plan.seeds, seed->second);
+  }
 }
 
 // Writes the files and runs the node. `done` gets the status, which is null with --no-start.
@@ -224,13 +266,11 @@ int carry_out(const Options& options, const Home& home, Plan& plan,
     throw Refusal(status.error().message);
   }
   files.keep();
-  // Else a node that lost its data_dir would found a second cluster, or serve a stale source.
+  // A node that lost its data_dir would otherwise create a second cluster, or serve a stale source.
   // One that copies from a source has noted that in its data_dir by now, and goes on.
-  if (plan.founds) {
-    Plan founded = plan;
-    founded.founds = false;
-    files.revise(founded);
-  }
+  plan.founds = false;
+  forget_removed(plan, status.value_or(Json()));
+  files.revise(plan);
   if (status.ok()) {
     done(*status);
     say(how_to_connect(plan, home) + "\n");
@@ -285,7 +325,7 @@ int init(const Options& options) {
     }
     say("Other machines must reach it at " + to_string(plan.advertise) +
         ", by TCP and UDP. On each of them, run:\n\n    " + join_line(token, home.is_system) +
-        "\n\nKeep that line secret. `azimuth token` prints it again.");
+        "\n\nKeep that line secret. `azimuth token` prints one that names the later members too.");
   });
 }
 
@@ -324,6 +364,8 @@ int join(const Options& options) {
   plan.shared = token.shared;
   plan.sentinel = token.sentinel;
   plan.admin_password = token.admin_password;
+  plan.links = token.links;
+  take_listeners(plan, token, options.base_port);
   plan.seeds = {survey.answered};
   std::vector<std::string> replids;
   for (const NodeRecord& node : survey.nodes) {
@@ -331,13 +373,14 @@ int join(const Options& options) {
     if (!node.has_state || node.id == plan.id) continue;
     replids.push_back(node.replid);
     const Endpoint seed = parse_endpoint(node.address).value_or(survey.answered);
+    plan.seed_of[node.id] = seed;
     if (plan.seeds.size() < kSeedsMax && std::ranges::count(plan.seeds, seed) == 0) {
       plan.seeds.push_back(seed);
     }
   }
   plan.redis = choose_next_redis(options.redis, token, replids);
   if (!token.open) keep_clients_local(plan);
-  plan.model = primary_model(survey, token, plan.redis.login, options.force);
+  plan.model = primary_model(survey, plan.redis.login, options.force);
   return carry_out(options, home, plan, [&](const Json& status) {
     if (status.is_null()) return;
     const Json& cluster = member(status, "cluster");
@@ -365,7 +408,9 @@ int print_token(const Options& options) {
   if (!result.ok()) throw Mistake(to_string(result.errors.front()));
   const auto& cluster = result.settings.cluster;
   const SecretKey key = cluster ? must(read_cluster_key(cluster->key_file))[0].root : SecretKey();
-  say(join_line(must(token_of(result.settings, key)), file == "/etc/azimuth/azimuth.toml"));
+  const Token alone = must(token_of(result.settings, key));
+  const auto others = living_members(alone, reached_locally(result.settings.peer->address));
+  say(join_line(*token_of(result.settings, key, others), file == "/etc/azimuth/azimuth.toml"));
   return 0;
 }
 

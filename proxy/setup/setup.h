@@ -13,12 +13,14 @@
 
 namespace azimuth::setup {
 
+inline constexpr std::uint16_t kUsualBasePort = 6380;
+
 // An empty text means: find it out.
 struct Options {
   std::string folder;  // --dir
   std::string name, zone, region, advertise;
-  std::uint16_t base_port =
-      6380;  // of clients; nodes meet 1,000 above, the admin port is 3,000 above
+  // Of clients. Nodes meet 1,000 above it, and the admin port is 3,000 above.
+  std::uint16_t base_port = kUsualBasePort;
   RedisOptions redis;
   bool no_start = false;
   bool force = false;                  // although this machine's Redis lacks something

@@ -4,7 +4,7 @@
 #include <string>
 
 #include "conf/quoted.h"
-#include "proxy/group/network/node_probe.h"
+#include "proxy/peer/certificates.h"
 #include "proxy/setup/refusal.h"
 
 namespace azimuth::setup {
@@ -54,10 +54,37 @@ bool may_answer_yet(const NodeAnswer& answer) {
          (answer.tcp == NodeAnswer::Tcp::kAnswers && !answer.udp);
 }
 
+PeerAccess access_of(const Token& token) {
+  SettingsResult read;
+  read.settings.peer = token.links;
+  const CertificatesResult found = read_certificates(read);
+  check_certificates(found.errors);
+  return {token.cluster, {keys_of(token.key)}, token.links.plaintext, found.certificates};
+}
+
 }  // namespace
 
+void check_certificates(const std::vector<SettingsError>& errors) {
+  if (errors.empty()) return;
+  std::string why = "the cluster uses TLS, and a token holds no certificates:\n";
+  for (const SettingsError& error : errors) why += "  " + error.message + "\n";
+  throw Refusal(why + "Install this machine's files at these paths, and join again. With the " +
+                "package: sudo install -m 0640 -g azimuth FILE PATH");
+}
+
+std::vector<Endpoint> living_members(const Token& token, const Endpoint& local) {
+  const std::vector<NodeAnswer> answers = probe_nodes({local}, access_of(token));
+  std::vector<Endpoint> members;
+  for (const NodeRecord& node : answers.front().records) {
+    const Result<Endpoint> address = parse_endpoint(node.address);
+    const bool is_other = &node != &answers.front().records.front();
+    if (is_other && node.lives() && node.member && address.ok()) members.push_back(*address);
+  }
+  return members;
+}
+
 Survey survey_cluster(const Token& token) {
-  const PeerAccess access{token.cluster, {keys_of(token.key)}};
+  const PeerAccess access = access_of(token);
   std::string why;
   // A node that takes the connection may only be busy, and gets a second, longer try.
   for (const Duration patience : {kProbePatience, seconds(10)}) {
@@ -65,7 +92,8 @@ Survey survey_cluster(const Token& token) {
     why.clear();
     for (std::size_t i = 0; i < answers.size(); ++i) {
       const std::string obstacle = obstacle_at(answers[i], token);
-      if (obstacle.empty()) return {token.nodes[i], answers[i].records, *primary_in(answers[i])};
+      if (obstacle.empty())
+        return {token.nodes[i], answers[i].records, *primary_in(answers[i]), access};
       why.append(why.empty() ? "" : "\n").append(to_string(token.nodes[i])).append(" " + obstacle);
     }
     if (std::ranges::none_of(answers, may_answer_yet)) break;

@@ -2,9 +2,11 @@
 
 #include <algorithm>
 #include <cctype>
+#include <initializer_list>
 #include <utility>
 
 #include "conf/limits.h"
+#include "conf/settings_table.h"
 #include "health/base/wire.h"
 #include "proxy/base/base64.h"
 
@@ -14,6 +16,7 @@ namespace {
 constexpr std::string_view kJoinTokenPrefix = "azimuth1-";
 constexpr std::size_t kChecksumBytes = 4;
 constexpr std::size_t kTokenNodesMax = 3;
+constexpr std::size_t kTokenListenersMax = 1024;
 constexpr std::size_t kFieldBytesMax = 16 * kKiB;
 
 std::string checksum_of(std::string_view bytes) {
@@ -25,63 +28,67 @@ Error unfit(std::string why) {
   return make_error(ErrorCode::kInvalid, Fault::kSelf, std::move(why));
 }
 
-// The keys of [cluster] and [merge] that are not at their defaults, but for the node's own.
-std::string shared_settings(const Settings& settings) {
-  Settings plain = settings;
-  plain.merge = {};
-  plain.cluster = ClusterSettings();
-  plain.cluster->name = settings.cluster->name;
-  plain.cluster->seeds = settings.cluster->seeds;
-  plain.cluster->bootstrap_expect = settings.cluster->bootstrap_expect;
-  plain.cluster->key_file = settings.cluster->key_file;
-  plain.cluster->stateful_set = settings.cluster->stateful_set;
-  plain.cluster->users_dir = settings.cluster->users_dir;
-  plain.cluster->voter = settings.cluster->voter;
-  std::string text, table = "cluster";
-  for (const SettingChange& change : diff(plain, settings)) {
-    const std::size_t dot = change.key.find('.');
-    if (change.key.substr(0, dot) != table) {
-      table = change.key.substr(0, dot);
-      text += "\n[" + table + "]\n";
-    }
-    text += change.key.substr(dot + 1) + " = " + change.after + "\n";
+// The keys of one table that are not at their defaults, as TOML. `own` ones are left out.
+std::string lines_of(Settings settings, std::string_view table, std::size_t index,
+                     std::initializer_list<std::string_view> own) {
+  std::string text;
+  for (const SettingRow& row : setting_rows()) {
+    if (row.section != table || std::ranges::count(own, row.key) != 0) continue;
+    const std::string value = value_text(row, row.field(settings, index));
+    if (value != default_text(row)) text.append(row.key).append(" = " + value + "\n");
   }
   return text;
 }
 
+// A listener that has a login of its own is left out, since the token does not hold that secret.
+void add_listeners(const Settings& settings, Token& token) {
+  const bool has_password = !token.login.password.empty();
+  const bool has_tls = std::ranges::any_of(
+      settings.listen, [](const ListenSettings& each) { return !each.tls_cert_file.empty(); });
+  for (std::size_t i = 0; i < settings.listen.size(); ++i) {
+    const ListenSettings& each = settings.listen[i];
+    const bool is_sentinel = each.protocol == Protocol::kSentinel;
+    if (is_sentinel && !settings.sentinel.password.empty()) continue;
+    if (is_sentinel) token.sentinel.name = settings.sentinel.name;
+    if (!has_tls) {
+      if (is_sentinel) token.sentinel.port = each.address.port;
+      token.open |= has_password && each.protocol == Protocol::kResp && !is_loopback(each.address);
+    } else if (each.address.kind == Endpoint::Kind::kTcp && !each.logs_in()) {
+      Endpoint address = each.address;
+      if (!has_password && !each.is_guarded()) address.host = "127.0.0.1";
+      token.listeners.push_back(
+          {address, lines_of(settings, "listen", i, {"address", "advertise"})});
+    }
+  }
+}
+
 }  // namespace
 
-Result<Token> token_of(const Settings& settings, const SecretKey& key) {
+Result<Token> token_of(const Settings& settings, const SecretKey& key,
+                       std::vector<Endpoint> others) {
   if (!settings.cluster || !settings.redis) {
-    return unfit("this node is no member of a cluster: run `azimuth token` on a member");
-  }
-  const bool client_tls = std::ranges::any_of(
-      settings.listen, [](const ListenSettings& each) { return !each.tls_cert_file.empty(); });
-  if (client_tls || settings.redis->tls || !settings.peer->tls_cert_file.empty() ||
-      settings.peer->plaintext) {
-    return unfit(
-        "this cluster uses certificates or peer.plaintext, which a token does not carry: copy the "
-        "settings and the key to the new machine, and change node.id and peer.advertise there");
+    return unfit("this node is not a member of a cluster: run `azimuth token` on a member");
   }
   Token token;
   token.cluster = settings.cluster->name;
   token.key = key;
   token.nodes = {settings.peer->advertise};
-  for (const Endpoint& seed : settings.cluster->seeds) {
-    if (token.nodes.size() < kTokenNodesMax && seed != token.nodes[0]) token.nodes.push_back(seed);
+  others.insert(others.end(), settings.cluster->seeds.begin(), settings.cluster->seeds.end());
+  for (const Endpoint& node : others) {
+    const bool is_new = std::ranges::count(token.nodes, node) == 0;
+    if (is_new && token.nodes.size() < kTokenNodesMax) token.nodes.push_back(node);
   }
   token.login = {settings.redis->username, settings.redis->password};
-  token.open = !token.login.password.empty() &&
-               std::ranges::any_of(settings.listen, [](const ListenSettings& each) {
-                 return each.protocol == Protocol::kResp && !is_loopback(each.address);
-               });
   token.configured = settings.redis->command.size() != 1;
-  token.shared = shared_settings(settings);
-  if (settings.admin) token.admin_password = settings.admin->password;
-  for (const ListenSettings& listener : settings.listen) {
-    if (listener.protocol != Protocol::kSentinel || !settings.sentinel.password.empty()) continue;
-    token.sentinel = {settings.sentinel.name, listener.address.port};
+  token.shared = lines_of(settings, "cluster", 0,
+                          {"name", "seeds", "bootstrap_expect", "key_file", "stateful_set",
+                           "users_dir", "voter", "hold_timeout_ms", "hold_bytes_max"});
+  if (const std::string merge = lines_of(settings, "merge", 0, {}); !merge.empty()) {
+    token.shared += "\n[merge]\n" + merge;
   }
+  if (settings.admin) token.admin_password = settings.admin->password;
+  token.links = *settings.peer;
+  add_listeners(settings, token);
   return token;
 }
 
@@ -99,6 +106,16 @@ std::string to_text(const Token& token) {
   out.text(token.sentinel.name);
   out.number(token.sentinel.port);
   out.text(token.admin_password);
+  out.number(token.listeners.size());
+  for (const Listener& each : token.listeners) {
+    out.text(to_string(each.address));
+    out.text(each.lines);
+  }
+  const PeerSettings& links = token.links;
+  out.boolean(links.plaintext);
+  for (const auto* path : {&links.tls_cert_file, &links.tls_key_file, &links.tls_ca_file}) {
+    out.text(*path);
+  }
   std::string text = to_base64(out.bytes() + checksum_of(out.bytes()));
   std::erase(text, '=');
   std::ranges::replace(text, '+', '-');
@@ -112,7 +129,7 @@ Result<Token> parse_token(std::string_view given) {
   std::erase_if(text, [](unsigned char c) { return std::isspace(c) != 0; });
   const std::size_t begin = text.find(kJoinTokenPrefix);  // the whole line may have been pasted
   if (begin == std::string::npos) {
-    return unfit("that is no token of azimuth's, which begins with " +
+    return unfit("that is not a token of azimuth's, which begins with " +
                  std::string(kJoinTokenPrefix) + again);
   }
   text.erase(0, begin + kJoinTokenPrefix.size());
@@ -140,6 +157,18 @@ Result<Token> parse_token(std::string_view given) {
   token.sentinel.name = in.text(kFieldBytesMax);
   token.sentinel.port = static_cast<std::uint16_t>(in.number(UINT16_MAX));
   if (!in.at_end()) token.admin_password = in.text(kFieldBytesMax);
+  if (!in.at_end()) {
+    for (std::uint64_t left = in.number(kTokenListenersMax); left > 0; --left) {
+      const Result<Endpoint> address = parse_endpoint(in.text(kFieldBytesMax));
+      if (!address.ok()) in.fail();
+      token.listeners.push_back({address.value_or({}), std::string(in.text(kFieldBytesMax))});
+    }
+    PeerSettings& links = token.links;
+    links.plaintext = in.boolean();
+    for (auto* path : {&links.tls_cert_file, &links.tls_key_file, &links.tls_ca_file}) {
+      *path = in.text(kFieldBytesMax);
+    }
+  }
   if (!in.ok() || key.size() != SecretKey::kBytes || token.nodes.empty()) {
     return unfit("the token is cut short or mistyped" + again);
   }

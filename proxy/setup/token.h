@@ -3,7 +3,8 @@
 //   azimuth1- | base64url of (fields as in health/base/wire.h | checksum 4)
 //
 // Invariants: a token holds the cluster key and passwords, so no error quotes any of it. One that
-// is cut or altered does not decode. A later release may append fields. Pure.
+// is cut or altered does not decode. It names certificates by their paths, and holds none. A later
+// release may append fields, so the earlier ones alone must never open more than all do. Pure.
 #pragma once
 
 #include <cstdint>
@@ -28,21 +29,29 @@ struct SentinelPort {
   std::uint16_t port = 0;  // 0: none
 };
 
+struct Listener {
+  Endpoint address;
+  std::string lines;  // its other settings, as TOML
+};
+
 struct Token {
   std::string cluster;
   SecretKey key;
-  std::vector<Endpoint> nodes;  // peer addresses, at least one
+  std::vector<Endpoint> nodes;  // peer addresses, the inviting member's first
   Login login;                  // azimuth's own, at every member's Redis
-  bool open = false;            // clients may come from the network: Redis asks them for a password
+  bool open = false;            // clients may come from the network without TLS
   bool configured = false;  // the inviting member's Redis has settings and users from its operator
   std::string shared;       // settings that all members need alike: TOML, within [cluster]
   SentinelPort sentinel;
   std::string admin_password;  // empty: none
+  // Only if one of the inviting member's has TLS. They then replace `open` and `sentinel.port`.
+  std::vector<Listener> listeners;
+  PeerSettings links;  // only `plaintext` and the certificates' paths
 };
 
-// The token that the member with these settings hands out. An error if it needs more than a token
-// can carry, such as certificates.
-Result<Token> token_of(const Settings& settings, const SecretKey& key);
+// The token that the member with these settings hands out. It names `others` before its seeds.
+Result<Token> token_of(const Settings& settings, const SecretKey& key,
+                       std::vector<Endpoint> others = {});
 
 std::string to_text(const Token& token);
 // White space is skipped, since terminals and mail wrap long lines. The error says what to do.

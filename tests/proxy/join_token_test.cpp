@@ -71,13 +71,38 @@ TEST_CASE("a token that is cut anywhere, or has a wrong character, is refused") 
   }
 }
 
-TEST_CASE("no token opens a port without a password, or stands in for certificates") {
+TEST_CASE("no token opens a port without a password") {
   const Plan plan = sample_plan();
   Settings settings = settings_of(plan);
   settings.redis->password.clear();
   CHECK_FALSE(token_of(settings, plan.key)->open);
-  settings.peer->tls_cert_file = "node.crt";
-  CHECK_FALSE(token_of(settings, plan.key).ok());
+  settings.listen[0].tls_cert_file = "node.crt";
+  CHECK(is_loopback(token_of(settings, plan.key)->listeners.at(0).address));
+}
+
+TEST_CASE("a token hands TLS on, and tells an older release to open no port") {
+  Plan plan = sample_plan();
+  Settings first = settings_of(plan);
+  first.listen[0].durability = Durability::kQuorum;
+  first.listen[0].tls_cert_file = first.peer->tls_cert_file = "/node.crt";
+  first.listen[0].tls_key_file = first.peer->tls_key_file = "/node.key";
+  first.peer->tls_ca_file = "/ca.crt";
+  const Token token = *parse_token(to_text(*token_of(first, plan.key)));
+  CHECK_FALSE(token.open);
+  plan.listeners = token.listeners;
+  plan.links = token.links;
+  const Settings next = settings_of(plan);
+  CHECK(next.listen == first.listen);
+  CHECK(next.peer == first.peer);
+}
+
+TEST_CASE("a token of a release without listeners in it is read") {
+  const Result<Token> token = parse_token(
+      "azimuth1-BG1haW4gty_eksjd7pps3BEzqSaXIJLnPLX7pj8MZl40blzmmugBDjEwLjAuMC4xOjI3MzgwAAJwdwEAAAA"
+      "AANrUMMw");
+  REQUIRE(token.ok());
+  CHECK(token->nodes == std::vector{tcp_endpoint("10.0.0.1", 27380)});
+  CHECK((token->open && token->listeners.empty() && token->login.password == "pw"));
 }
 
 }  // namespace azimuth::join_token_test
