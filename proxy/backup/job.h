@@ -35,8 +35,9 @@ struct Surroundings {
   std::optional<Way> replica;  // the nearest one that is in sync
   std::optional<Way> primary;
   std::optional<Way> local;
-  bool single = false;             // there is one Redis and no group
-  std::string username, password;  // azimuth's own login; a sidecar has none
+  bool single = false;                   // there is one Redis and no group
+  std::string username, password;        // azimuth's own login; a sidecar has none
+  std::function<void()> on_backup_kept;  // called on the job's thread
 
   // For a restore.
   std::filesystem::path data_dir;

@@ -50,7 +50,10 @@ void serve_client(int fd, const std::string& peer, const Surroundings& around,
   try {
     BlockingSocket socket("the client", stop, adopter_of(fd), kLongPatience);
     Conversation client(socket, "the client has left");
-    client.say(run_job(client, peer, around, stop));
+    const Command last = run_job(client, peer, around, stop);
+    client.say(last);
+    // Only the command knows whether a backup has reached its file whole.
+    if (last[0] == "done" && client.hear()[0] == "kept") around.on_backup_kept();
     // Closing with unread input would reset the connection, and the last message could be lost.
     for (;;) socket.receive();
   } catch (const std::exception&) {
@@ -65,7 +68,7 @@ merge::Redis Job::connect_as_operator(const Way& way, Duration patience) const {
   if (username.empty() && password.empty()) return redis;
   redis.send(auth_words(username, password));
   if (const merge::Reply reply = redis.read(); reply.error) {
-    throw Failure("Redis refuses the login in --user and REDISCLI_AUTH: " +
+    throw Failure("Redis refuses the login in --user and REDISCLI_AUTH, or in the settings: " +
                   reply.text.value_or(""));
   }
   return redis;
@@ -106,7 +109,7 @@ OperationResult Job::operate(const std::function<void(Group&, const Operations::
 
 void check_permission(const std::string& error, const char* what, const char* right) {
   if (error.find("NOAUTH") != std::string::npos) {
-    throw Failure(std::string("Redis asks for a login: ") + kLoginAdvice);
+    throw Failure(std::string("Redis asks for a login: use sudo, or ") + kLoginAdvice);
   }
   if (error.find("NOPERM") == std::string::npos) return;
   throw Failure(std::string("Redis does not let this user ") + what + ", which takes " + right +

@@ -14,6 +14,7 @@ namespace {
 constexpr std::size_t kHeaderBytes = 9, kChecksumBytes = 8, kMarkBytes = 40;
 constexpr std::size_t kTailBytes = 1 + kChecksumBytes + kMarkBytes;
 constexpr char kEndOfFile = '\xff';
+constexpr std::string_view kFirstAofCommand = "*2\r\n$6\r\nSELECT\r\n";
 constexpr unsigned kFirstFormatWithChecksum = 5;
 
 // For eight bytes at a time ("slicing-by-8"), with Jones's polynomial, reflected.
@@ -56,10 +57,27 @@ unsigned format_of(std::string_view header) {
   return 0;
 }
 
+// Whether `bytes` hold the place where an AOF's RDB preamble ends and its commands begin.
+bool has_preamble_end(std::string_view bytes) {
+  for (std::size_t at = kChecksumBytes;
+       (at = bytes.find(kFirstAofCommand, at + 1)) != bytes.npos;) {
+    if (bytes[at - kChecksumBytes - 1] == kEndOfFile) return true;
+  }
+  return false;
+}
+
+std::string why_no_aof() {
+  return std::string("the file is not an RDB file, but an append-only file (AOF): ") + kAofAdvice;
+}
+
 std::string why_no_rdb(std::string_view header) {
   if (header.empty()) return "the file is empty";
   if (header.starts_with("\x1f\x8b") || header.starts_with("\x28\xb5\x2f\xfd")) {
     return "the file is compressed: unpack it into a pipe, and restore from -";
+  }
+  // A command, a time stamp, or the first line of a manifest.
+  for (const std::string_view start : {"*", "#TS:", "file "}) {
+    if (header.starts_with(start)) return why_no_aof();
   }
   return "the file is not an RDB file: it does not begin with REDIS or VALKEY and a version";
 }
@@ -70,6 +88,7 @@ std::string RdbCheck::feed(std::string_view bytes) {
   size_ += bytes.size();
   header_ += bytes.substr(0, kHeaderBytes - header_.size());
   tail_ += bytes;
+  has_commands_ = has_commands_ || has_preamble_end(tail_);
   const std::size_t settled = tail_.size() - std::min(tail_.size(), kTailBytes);
   crc_ = crc64(crc_, std::string_view(tail_).substr(0, settled));
   tail_.erase(0, settled);
@@ -85,6 +104,7 @@ std::string RdbCheck::finish() {
     size_ -= kMarkBytes;
     return {};
   }
+  if (has_commands_) return why_no_aof();
   return "the file is cut short or damaged: its " + std::to_string(size_) +
          " bytes do not end with their checksum";
 }

@@ -11,6 +11,10 @@ namespace azimuth::backup {
 // An RDB file without keys, which every supported server loads.
 inline constexpr std::string_view kEmptyRdb{"REDIS0009\xff\0\0\0\0\0\0\0\0", 18};
 
+inline constexpr const char* kAofAdvice =
+    "start a redis-server on a copy of it with --appendonly yes, send SAVE there, and restore the "
+    "dump.rdb that it writes";
+
 class RdbCheck {
  public:
   // Returns why the bytes so far are not the beginning of an RDB file; empty if they may be.
@@ -31,6 +35,7 @@ class RdbCheck {
   std::uint64_t crc_ = 0;  // of all bytes before `tail_`
   std::uint64_t size_ = 0;
   unsigned format_ = 0;
+  bool has_commands_ = false;  // behind what may be the end of an RDB file
 };
 
 }  // namespace azimuth::backup

@@ -103,7 +103,7 @@ void step_down(const Job& job) {
   });
   if (result.done()) return;
   throw Failure(job.around.node +
-                " must be a replica to load the file, and cannot hand over: " + result.text);
+                " must be a replica to load the file, and cannot switch over: " + result.text);
 }
 
 // Keeps the local Redis out of the group for its lifetime.

@@ -79,6 +79,7 @@ std::optional<backup::Way> Control::way_to(const Member* member) {
 backup::Surroundings Control::surroundings() {
   backup::Surroundings around;
   around.node = settings_->node.id;
+  around.on_backup_kept = admin_->transfers().last_backup.recorder(*settings_);
   around.single = !group_ && !following_;
   around.why_no_restore = why_no_restore(*settings_, *topology_, group_);
   if (settings_->shards) {

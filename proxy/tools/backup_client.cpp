@@ -1,12 +1,13 @@
 #include "proxy/tools/backup_client.h"
 
 #include <fcntl.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <csignal>
 #include <cstdio>
-#include <cstdlib>
 #include <filesystem>
 #include <functional>
 #include <optional>
@@ -19,8 +20,8 @@
 #include "health/base/numbers.h"
 #include "proxy/backup/conversation.h"
 #include "proxy/backup/draft_file.h"
-#include "proxy/backup/progress_bar.h"
 #include "proxy/backup/rdb_check.h"
+#include "proxy/base/clock.h"
 #include "proxy/net/files.h"
 #include "proxy/net/owned_fd.h"
 #include "proxy/net/socket.h"
@@ -33,6 +34,40 @@ using backup::Command;
 using backup::Conversation;
 using backup::Failure;
 
+// One line on standard error that shows how far a step is. It draws nothing unless standard error
+// is a terminal, and erases itself at the end of its scope.
+class ProgressBar {
+ public:
+  ~ProgressBar() {
+    if (!step_.empty()) std::fputs("\r\x1b[K", stderr);
+  }
+
+  // `percent` is 0 to 100. `bytes` are left out if 0.
+  void show(std::string_view step, std::uint64_t percent, std::uint64_t bytes) {
+    if (!on_terminal_ || (step == step_ && clock_now() - drawn_ < kDrawEvery)) return;
+    step_ = step;
+    drawn_ = clock_now();
+    percent = std::min<std::uint64_t>(percent, 100);
+    std::string bar(percent * kBarColumns / 100, '#');
+    bar.resize(kBarColumns, '.');
+    std::string line = "[" + bar + "] " + std::to_string(percent) + " %  " + printable(step);
+    if (bytes != 0) line += ", " + backup::size_text(bytes);
+    // A line that wraps cannot be drawn over.
+    if (winsize size{}; ::ioctl(STDERR_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_col != 0) {
+      line.resize(std::min<std::size_t>(line.size(), size.ws_col - 1U));
+    }
+    std::fprintf(stderr, "\r%s\x1b[K", line.c_str());
+  }
+
+ private:
+  static constexpr Duration kDrawEvery = milliseconds(100);
+  static constexpr std::size_t kBarColumns = 20;
+
+  const bool on_terminal_ = ::isatty(STDERR_FILENO) == 1;
+  std::string step_;
+  Instant drawn_{};
+};
+
 // A connection that a node's admin listener has handed over to a job.
 class NodeJob {
  public:
@@ -42,9 +77,8 @@ class NodeJob {
         conversation_(socket_, std::move(lost)) {}
 
   void ask(const char* what, const BackupOptions& options) {
-    const char* const password = std::getenv("REDISCLI_AUTH");
-    conversation_.say({what, options.user, password == nullptr ? "" : password,
-                       options.from_primary ? "from-primary" : ""});
+    conversation_.say(
+        {what, options.user, options.password, options.from_primary ? "from-primary" : ""});
   }
   // Throws what the node says if it has given up.
   void send(const Command& message) {
@@ -99,7 +133,7 @@ class BackupOutput {
 
 // Returns the node's last word, once all of the copy is in `output` and has been checked.
 std::string receive_backup(NodeJob& node, BackupOutput& output) {
-  backup::ProgressBar bar;
+  ProgressBar bar;
   backup::RdbCheck check;
   for (Command progress(3);; bar.show(progress[1], leading_number(progress[2]), check.size())) {
     Command message = node.hear();
@@ -150,7 +184,7 @@ void confirm_restore(const std::string& file, const Command& ready) {
 
 // `piece` is the beginning of the file. Returns the node's last word.
 std::string send_restore(NodeJob& node, int fd, const std::string& file, std::string piece) {
-  backup::ProgressBar bar;
+  ProgressBar bar;
   std::error_code is_pipe;
   const std::uint64_t size = std::filesystem::file_size(file, is_pipe);
   for (std::uint64_t sent = 0; !piece.empty(); piece = read_piece(fd, file)) {
@@ -192,6 +226,11 @@ int run_backup(const std::string& address, const BackupOptions& options) {
     std::fprintf(output.is_file() ? stdout : stderr, "%s: %s, checked\n",
                  options.file == "-" ? "backup" : printable(options.file).c_str(),
                  printable(done).c_str());
+    try {
+      node.send({"kept"});
+    } catch (const Failure&) {
+      return 0;  // the backup is good, even if the node has just ended
+    }
     return 0;
   });
 }
@@ -202,6 +241,16 @@ int run_restore(const std::string& address, const BackupOptions& options) {
     const OwnedFd input(file == "-" ? ::dup(STDIN_FILENO)
                                     : ::open(file.c_str(), O_RDONLY | O_CLOEXEC));
     if (input.fd < 0) cannot("read", file);
+    // Redis 7 keeps an AOF as a folder, whose base is a whole RDB file without the later writes.
+    if (std::filesystem::is_directory(file)) {
+      throw Failure(file + " is a folder. If it holds an append-only file (AOF), " +
+                    backup::kAofAdvice);
+    }
+    if (file.ends_with(".base.rdb")) {
+      std::fprintf(stderr,
+                   "Warning: this is only the oldest part of an AOF. To restore all of it, %s.\n",
+                   backup::kAofAdvice);
+    }
     if (::isatty(input.fd) == 1) throw Failure("- needs a pipe, not a terminal");
     // The wrong file is named before the question. The node checks all of it.
     const std::string first = read_piece(input.fd, file);

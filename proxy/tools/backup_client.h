@@ -6,10 +6,10 @@
 namespace azimuth {
 
 struct BackupOptions {
-  std::string file;           // "-": standard output, or standard input
-  std::string user;           // at Redis; the password is in the environment variable REDISCLI_AUTH
-  bool from_primary = false;  // backup
-  bool yes = false;           // restore, leave: without a question
+  std::string file;            // "-": standard output, or standard input
+  std::string user, password;  // at Redis
+  bool from_primary = false;   // backup
+  bool yes = false;            // restore, leave: without a question
 };
 
 // `address` is a node's admin address. Exit code 0; 1 with the reason on standard error; 2 for an

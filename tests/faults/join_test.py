@@ -1,7 +1,8 @@
 """`azimuth init`, `join` and `token` on bare machines: the way to a cluster, and each refusal (I13)."""
-# load: 65 s, 15 % of a core
+# load: 90 s, 15 % of a core
 import pathlib
 import re
+import shutil
 import socket
 import stat
 import subprocess
@@ -9,6 +10,7 @@ import urllib.request
 from typing import Any
 
 import netns
+import pki
 from harness import Stage, only_azimuth, wait_until
 from machines import ORDINARY_USER, SERVICE_USER, Machine, Machines, child_of
 
@@ -90,7 +92,9 @@ def three_commands_make_a_cluster_with_a_password_that_survives_a_kill(stage: St
                 assert (facts.st_uid, facts.st_gid, stat.S_IMODE(facts.st_mode)) == (owner, SERVICE_USER, mode), name
             assert all(secret not in machine.journal() + machine.settings.read_text() for secret in (token, password))
         assert a.ask("DBSIZE", port=6379) == 0 and a.ask("SET", "k", 1, port=6379) == "OK"
-        assert token_in(a.run("azimuth", "token")) == token
+        founders = token_in(a.run("azimuth", "token"))
+        assert "checked" in b.run("azimuth", "backup", "/run/home/backup.rdb", "--from-primary")
+        b.start("azimuth", "backup", "/run/home/backup.rdb", "--from-primary", user=ORDINARY_USER).says("use sudo")
         assert "setting_needs_restart" not in a.reload()
         for machine, words in ((a, ["init"]), (b, ["init"]), (b, ["join", token])):
             settings, again = machine.settings.read_text(), machine.start("azimuth", *words)
@@ -111,10 +115,10 @@ def three_commands_make_a_cluster_with_a_password_that_survives_a_kill(stage: St
         writes(b, password)
         assert c.ask("GET", "k", password=password) == b"v"
 
-        # A new machine takes the dead one's place, by a token of a survivor's. A suspected node keeps its name.
+        # A new machine takes the dead one's place, by the dead one's token. A suspected node keeps its name.
         wait_until(lambda: all("event=node_dead node=a " in each.journal() for each in (b, c)), what="a is dead")
-        token, spare = token_in(c.run("azimuth", "token")), machines.add("spare")
-        assert "a is a member" in spare.run("azimuth", "join", token, "--name", "a")
+        spare = machines.add("spare")
+        assert "a is a member" in spare.run("azimuth", "join", founders, "--name", "a")
         assert spare.ask("GET", "k", password=password) == b"v"
 
         # Without the first machine, the others find each other again.
@@ -134,6 +138,80 @@ def three_commands_make_a_cluster_with_a_password_that_survives_a_kill(stage: St
         writes(b, password)
         assert "Voters: b, c." in machines.add("c").run("azimuth", "join", token_in(b.run("azimuth", "token")),
                                                         "--name", "c")
+
+
+def install_certificate(machine: Machine, identity: pki.Identity) -> None:
+    for source, name in zip(identity, ("node.crt", "node.key", "ca.crt")):
+        path = pathlib.Path(shutil.copy(source, machine.root / "etc/azimuth" / name))
+        shutil.chown(path, 0, SERVICE_USER)
+        path.chmod(0o640)
+
+
+@only_azimuth
+def members_join_a_cluster_with_certificates_and_after_a_removal(stage: Stage) -> None:
+    with Machines(stage) as machines:
+        a, b, c, again = machines.add("a"), machines.add("b"), machines.add("c"), machines.add("b")
+        identity = pki.Authority(a.root).issue()
+        a.run("azimuth", "init")
+        password = (a.root / "etc/azimuth/redis.password").read_text().strip()
+        files = '\ntls_cert_file = "/etc/azimuth/node.crt"\ntls_key_file = "/etc/azimuth/node.key"'
+        a.settings.write_text(a.settings.read_text().replace("[[listen]]", "[[listen]]" + files))
+        install_certificate(a, identity)
+        refuses(b, "join", token_in(a.run("azimuth", "token")), saying="uses TLS.*/etc/azimuth/node.crt.*join again")
+        a.settings.write_text(a.settings.read_text().replace(
+            "[peer]", f'[peer]{files}\ntls_ca_file = "/etc/azimuth/ca.crt"'))
+        a.run("systemctl", "disable", "--now", "azimuth.service")
+        a.run("systemctl", "restart", "azimuth.service")
+        wait_until(lambda: a.status().get("ready"), 60, "a is back")
+        token = token_in(a.run("azimuth", "token"))
+        refuses(b, "join", token, saying="uses TLS.*/etc/azimuth/node.crt.*join again")
+        for machine in (b, c, again):
+            install_certificate(machine, identity)
+        assert "Voters: a, b." in b.run("azimuth", "join", token)
+        assert b.run("redis-cli", "-p", "6380", "--tls", "--cacert", "/etc/azimuth/ca.crt", "SET", "k", "v",
+                     REDISCLI_AUTH=password) == "OK\n"
+        assert a.ask("PING", host=b.address) is None, "a port without TLS"
+
+        a.run("azimuth", "member", "remove", "b")
+        b.power_off()
+        assert "Voters: a, c." in c.run("azimuth", "join", token)
+        assert b.address not in c.settings.read_text()
+        wait_until(lambda: "event=node_dead node=b " in a.journal(), what="b is dead")
+        again.start("azimuth", "join", token, "--name", "b").says("azimuth member add b")
+        a.run("azimuth", "member", "add", "b")
+        wait_until(lambda: a.status()["cluster"]["voters"] == ["a", "b", "c"], 60, "b votes again")
+
+
+@only_azimuth
+def the_cluster_that_init_makes_can_be_left(stage: Stage) -> None:
+    with Machines(stage) as machines:
+        a, b = machines.add("a"), machines.add("b")
+        b.run("azimuth", "join", token_in(a.run("azimuth", "init")))
+        password = (a.root / "etc/azimuth/redis.password").read_text().strip()
+
+        def leave() -> str:
+            command = b.start("azimuth", "leave", "--yes")
+            command.exit_code()
+            return command.output()
+
+        advice = wait_until(lambda: re.search("`(redis-cli .*)`", leave()), 60, "the way out is named")
+        assert a.run(*advice[1].split(), REDISCLI_AUTH=password) == "OK\n"
+        assert f"b: replica of {a.address}:6379" in leave()
+
+        def replicates(value: str) -> None:
+            wait_until(lambda: b.ask("SET", "k", value, host=a.address, port=6379, password=password) == "OK", 60)
+            ask = ("redis-cli", "-s", "/var/lib/azimuth/redis/redis.sock", "GET", "k")
+            wait_until(lambda: b.run(*ask, REDISCLI_AUTH=password) == f"{value}\n", 60, "b replicates")
+
+        replicates("left")
+        a.run("systemctl", "disable", "--now", "azimuth.service")
+        a.run("systemctl", "restart", "azimuth.service")
+        replicates("restarted")
+        for machine in (b, a):
+            machine.run("systemctl", "disable", "--now", "azimuth.service")
+            machine.start("redis-server", "/var/lib/azimuth/redis/redis.conf", user=SERVICE_USER).says("(?i)ready to")
+        assert b.ask("GET", "k", host=a.address, port=6379, password=password) == b"restarted"
+        replicates("plain")
 
 
 @only_azimuth
@@ -346,12 +424,12 @@ def bad_input_is_named_and_leaves_nothing_behind(stage: Stage) -> None:
         refuses(twin, "join", foreign, saying="outdated or another cluster's")
         for cut in (token[:-1], token[:40], token[:30] + ("A" if token[30] != "A" else "B") + token[31:]):
             refuses(twin, "join", cut, saying="cut short or mistyped.*azimuth token", code=2)
-        refuses(twin, "join", "K10abc::server:def", saying="no token of azimuth's", code=2)
+        refuses(twin, "join", "K10abc::server:def", saying="not a token of azimuth's", code=2)
         refuses(twin, "join", saying="no token", code=2)
         refuses(twin, "join", token, saying="called a already.*--name")
         refuses(twin, "join", token, "--name", "b", "--advertise", a.address, saying="has the address")
         refuses(twin, "init", "--name", "no good", saying="id", code=2)
-        refuses(twin, "token", saying="no member of a cluster")
+        refuses(twin, "token", saying="not a member of a cluster")
         refuses(twin, "init", saying="no redis-server on the PATH", PATH="/run/bin")
         for kind, port in ((socket.SOCK_STREAM, 6380), (socket.SOCK_DGRAM, 7380), (socket.SOCK_STREAM, 9380)):
             with twin.place.net.inside(), socket.socket(type=kind) as taken:
@@ -359,6 +437,10 @@ def bad_input_is_named_and_leaves_nothing_behind(stage: Stage) -> None:
                 refuses(twin, "init", saying=f":{port}: Address already in use.*--base-port")
         twin.script("redis-server", "#!/bin/sh\necho broken on purpose\nexit 3\n")
         refuses(twin, "init", saying="broken on purpose.*the node has ended")
+        (twin.root / "run/bin/redis-server").unlink()
+        with twin.place.net.inside():
+            netns.ip("rule", "add", "ipproto", "udp", "sport", "7380", "blackhole")
+        refuses(twin, "join", token, "--name", "b", saying="hears no other node.*7380 for UDP")
         (twin.root / "lib/azimuth/group.state").touch()
         refuses(twin, "init", saying="is not empty")
         (twin.root / "lib/azimuth/group.state").unlink()

@@ -321,23 +321,22 @@ def the_former_login_outlives_a_change_of_the_cluster_key(stage: Stage) -> None:
 
 
 @only_azimuth
-def a_redis_of_azimuths_own_is_replaced_first(stage: Stage) -> None:
+def a_redis_of_azimuths_own_becomes_a_plain_replica(stage: Stage) -> None:
     with Cluster(stage, members=2, start=False) as cluster:
         primary, owner = cluster.nodes
-        plain, owner.redis, owner.more_text = owner.redis, None, '[redis]\ncommand = ["redis-server"]'
+        owner.redis, owner.more_text = None, '[redis]\ncommand = ["redis-server"]'
         primary.start()
         owner.start()
-        cluster.lead_by(primary.id)
-        cluster.write(owner, "key", "value")
-        wait_told(stage, primary, "redis.command")
-        fails(leave(stage, primary, "--yes"), "b1 runs its Redis itself", "azimuth backup", "Nothing was changed")
-        owner.end()
-        owner.redis, owner.more_text = plain, ""
-        owner.start()
         cluster.lead_by(owner.id)
-        wait_until(lambda: leave(stage, owner, "--yes").returncode == 0, 40, "it leaves")
-        assert "runs its Redis itself" not in str(leave(stage, owner, "--yes").stdout)
-        assert ask(plain, "GET", "key") == b"value"
+        cluster.write(owner, "key", "value")
+        wait_told(stage, primary, "listens on no TCP port")
+        fails(leave(stage, primary, "--yes"), "port 6379`", "Nothing was changed")
+        cluster.lead_by(primary.id)
+        wait_told(stage, owner)
+        succeeds(leave(stage, owner, "--yes"), f"b1: replica of 127.0.0.1:{primary.redis.port}", "stops with azimuth")
+        rewritten = pathlib.Path(owner.data_dir, "redis/redis.conf").read_text()
+        assert f"replicaof 127.0.0.1 {primary.redis.port}" in rewritten
+        assert ask(primary.redis, "GET", "key") == b"value"
 
 
 if __name__ == "__main__":

@@ -146,6 +146,10 @@ def a_file_that_does_not_load_changes_nothing(stage: Stage) -> None:
         fails(azimuth(stage, replica, "restore", folder() / "none", "--yes"), "No such file")
         refused(b"", "empty")
         refused(b"*1\r\n$4\r\nPING\r\n", "not an RDB file")
+        select = b"*2\r\n$6\r\nSELECT\r\n$1\r\n0\r\n"
+        for aof in (select, whole + select, b"file appendonly.aof.1.base.rdb seq 1 type b\n"):
+            refused(aof, "append-only file", "SAVE")
+        fails(azimuth(stage, replica, "restore", folder(), "--yes"), "append-only file", "SAVE")
         refused(gzip.compress(whole), "compressed")
         refused(whole[:len(whole) // 2], "cut short")
         refused(whole[:-1], "cut short")

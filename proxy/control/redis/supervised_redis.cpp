@@ -167,6 +167,13 @@ Outcome SupervisedRedis::write_conf() {
   const Result<RedisConf> before = load(kPlannedConfName), left = load(kRedisConfName);
   if (!before.ok()) return before.error();
   if (!left.ok()) return left.error();
+  // `azimuth leave` has made the file that of a plain primary or replica, so it stays as it is.
+  const bool is_dissolved = ::access((plan_.directory + "/../left").c_str(), F_OK) == 0;
+  if (plan_.member && is_dissolved && !left->empty()) {
+    conf_ = *left;
+    parked_ = awaits_aof_ = false;
+    return Done{};
+  }
   plan_.memory_bytes = memory_limit_bytes();
   const RedisConf planned = planned_conf(command_.conf, plan_);
   conf_ = with_kept_changes(planned, *before, *left, load(kUnchangedConfName).value_or({}));

@@ -67,13 +67,6 @@ std::string Group::why_not_leave() const {
   const GroupView& view = leadership_.view();
   if (!has_say()) return id + ": " + participation_.why_no_say();
   if (participation_.will_stop()) return id + " is stopping";
-  if (leave_.runs_redis()) {
-    return id + " runs its Redis itself (redis.command), so that Redis would end with azimuth. " +
-           "At one member after the other, start your own redis-server with the same " +
-           "requirepass, put its redis.address in place of redis.command, restart azimuth, wait " +
-           "until the member is in sync, and run `azimuth align`. An only member would lose its " +
-           "data that way: start your redis-server from a file of `azimuth backup` instead";
-  }
   if (is_split_epoch(view.epoch)) return "the cluster is split";
   if (std::string why = conflict(OperationKind::kLeave); !why.empty()) return why;
   if (!redis_.started()) return {};

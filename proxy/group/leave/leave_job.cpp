@@ -56,7 +56,9 @@ class LeaveJob {
     plan_.port = static_cast<std::uint16_t>(port);
     if (port != 0 || plan_.replicas.empty()) return;
     throw merge::Failure("the Redis of " + with_.node +
-                         " listens on no TCP port, so it can have no plain replicas. Give it one");
+                         " listens on no TCP port, so it can have no plain replicas. There, as "
+                         "root and with its password in REDISCLI_AUTH, run `redis-cli -s " +
+                         address.path + " CONFIG SET bind " + plan_.host + " port 6379`");
   }
 
   void check_way_to_primary() {
@@ -200,13 +202,19 @@ class LeaveJob {
 
   // Without this, a restart would bring the fence back, or make a primary of a replica.
   void rewrite() {
-    const std::string file = redis_.info().text("config_file");
+    const merge::Info info = redis_.info();
+    const std::string file = info.text("config_file");
     redis_.send({"CONFIG", "REWRITE"});
     const merge::Reply reply = redis_.read();
     const std::string fence = "`" + std::string(kFenceSetting) + " 999999`";
     if (!reply.error) {
       tell(file + " is rewritten");
-      if (found_fenced_) tell("remove " + fence + " if the command line or an include has it");
+      if (!with_.redis.command.empty()) {
+        tell("this Redis stops with azimuth: then start it by `redis-server " + file + "`");
+      } else if (found_fenced_) {
+        tell("remove " + fence + " if the command line or an include has it");
+      }
+      if (info.number("tcp_port") == 0) tell("it has no TCP port: set `port` and `bind` there");
       return;
     }
     const std::string role =
