@@ -6,12 +6,15 @@ install(FILES completion.bash RENAME azimuth DESTINATION ${CMAKE_INSTALL_DATADIR
         COMPONENT azimuth)
 install(FILES ${PROJECT_SOURCE_DIR}/LICENSE RENAME copyright TYPE DOC COMPONENT azimuth)
 install(FILES azimuth.toml ../cluster.toml DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples COMPONENT azimuth)
+install(DIRECTORY ../manual ../monitoring TYPE DOC COMPONENT azimuth)
+install(FILES changelog.md DESTINATION ${CMAKE_INSTALL_DOCDIR}/packaging COMPONENT azimuth)
 if(AZIMUTH_LICENSES)  # of what the static binary holds; see release.sh
   install(DIRECTORY ${AZIMUTH_LICENSES} TYPE DOC COMPONENT azimuth)
 endif()
-# Only the package writes to /etc: dpkg keeps a file that was edited, `cmake --install` would overwrite it.
-install(FILES azimuth.toml DESTINATION /etc/azimuth PERMISSIONS OWNER_READ OWNER_WRITE GROUP_READ
-        COMPONENT settings EXCLUDE_FROM_ALL)
+# postinst copies these settings to /etc/azimuth, once. They are no conffile, since `init` and `join` replace them:
+# dpkg would ask at an upgrade, and could put the sample in the place of a member's settings.
+install(FILES azimuth.toml DESTINATION ${CMAKE_INSTALL_DATADIR}/azimuth COMPONENT settings EXCLUDE_FROM_ALL)
+install(DIRECTORY DESTINATION /etc/azimuth COMPONENT settings EXCLUDE_FROM_ALL)
 
 set(CPACK_GENERATOR DEB)
 set(CPACK_VERBATIM_VARIABLES ON)
@@ -35,7 +38,7 @@ endif()
 set(CPACK_DEBIAN_PACKAGE_DEPENDS "passwd, procps")  # useradd; /bin/kill for `systemctl reload`
 set(CPACK_DEBIAN_PACKAGE_RECOMMENDS ca-certificates)
 set(CPACK_DEBIAN_PACKAGE_SUGGESTS "redis-server | valkey-server, bash-completion")
-set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA conffiles postinst prerm postrm)
+set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA postinst prerm postrm)
 list(TRANSFORM CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/debian/)
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 include(CPack)

@@ -17,6 +17,7 @@ import tempfile
 
 from common import HERE, provided_by, run, skip
 import harness
+from debian_package import add_package_options, package_of
 from harness import free_port, test, wait_until
 from resp import Client
 
@@ -64,15 +65,17 @@ class Machine:
 
 
 def make_packages(options, folder):
-    """new.deb is --package or by cpack; old.deb is the same with a lower version and the binary of --previous."""
+    """old.deb is new.deb with a lower version, the binary of --previous, and other settings as a conffile."""
     work = pathlib.Path(tempfile.mkdtemp(dir=harness.directory()))
-    package = options.package
-    if not package:
-        run("cpack", "--config", pathlib.Path(options.build, "CPackConfig.cmake").resolve(), "-B", work, umask=0o077)
-        (package,) = work.glob("azimuth_*.deb")
+    package = package_of(options, work)
     shutil.copyfile(package, folder / "new.deb")
     run("dpkg-deb", "--raw-extract", package, work / "old")
     run("sed", "-i", "/^Version:/s/$/~old/", work / "old/DEBIAN/control")
+    sample = (work / "old/usr/share/azimuth/azimuth.toml").read_text()
+    (work / "old" / SETTINGS).parent.mkdir(parents=True, exist_ok=True)
+    (work / "old" / SETTINGS).write_text(sample + "# Only the old release has this line.\n")
+    (work / "old" / SETTINGS).chmod(0o640)
+    (work / "old/DEBIAN/conffiles").write_text(f"/{SETTINGS}\n")
     if options.previous:
         shutil.copyfile(options.previous, work / "old/usr/bin/azimuth")
     run("dpkg-deb", "-Znone", "--build", work / "old", folder / "old.deb")
@@ -123,10 +126,12 @@ def it_installs_serves_upgrades_and_leaves_no_trace(stage):
     with Client(address) as client:
         machine.sh(f"{APT} install /tmp/new.deb")
         assert client.cmd("GET", "greeting") == b"hello"
+    machine.sh("cd /usr/share/doc/azimuth; test -s monitoring/alerts.yml; grep -rq 'Production checklist' manual")
     assert machine.sh("azimuth --version") == machine.sh("dpkg-query -W -f 'azimuth ${Version}' azimuth")
 
     # The epoch goes on only if the state is kept: across the upgrade, and across a removal.
-    for step in ("true", "dpkg --remove azimuth; test ! -e /usr/bin/azimuth; dpkg --install /tmp/new.deb"):
+    remove = "dpkg --remove azimuth >/tmp/said 2>&1; grep 'azimuth leave' /tmp/said; test ! -e /usr/bin/azimuth"
+    for step in ("true", f"{remove}; dpkg --install /tmp/new.deb"):
         assert harness.terminate(node, False) == 0
         machine.sh(step)
         assert (machine.root / SETTINGS).read_text() == settings
@@ -144,12 +149,15 @@ def it_installs_serves_upgrades_and_leaves_no_trace(stage):
 
     # `init` replaces the settings as shipped, with files that the service can read.
     machine.sh("dpkg --install /tmp/new.deb")
+    assert machine.sh(f"stat -c '%a %U:%G' /{SETTINGS}") == "640 root:azimuth"
     base_port = harness.free_ports(1, (1000, 3000))
     machine.sh(f"azimuth init --no-start --redis {stage.redis().endpoint} --advertise 127.0.0.1 "
                f"--base-port {base_port} --name first")
     node = machine.start()
     machine.wait_epoch(f"127.0.0.1:{base_port + 3000}")
     assert harness.terminate(node, False) == 0
+    # An upgrade does not make a lone server of a member whose settings are gone.
+    machine.sh(f"rm /{SETTINGS}; dpkg --install /tmp/new.deb; test ! -e /{SETTINGS}")
     # The data of a Redis that azimuth runs outlives a purge, and is the service's again afterwards.
     data = "/var/lib/azimuth/redis"
     machine.sh(f"install -d -o azimuth {data}; touch {data}/dump.rdb; dpkg --purge azimuth")
@@ -158,9 +166,7 @@ def it_installs_serves_upgrades_and_leaves_no_trace(stage):
 
 
 def add_options(parser):
-    source = parser.add_mutually_exclusive_group(required=True)
-    source.add_argument("--build", help="the build directory")
-    source.add_argument("--package", help="a package that is made already")
+    add_package_options(parser)
     parser.add_argument("--suite", help="of the root; this machine's by default, which a dynamic binary needs")
     parser.add_argument("--previous", help="an earlier release's binary, to upgrade from")
 
