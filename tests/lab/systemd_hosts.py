@@ -1,0 +1,110 @@
+"""Debian hosts whose process 1 is the real systemd, on a bridge that leads nowhere else. Owned by the main thread.
+
+A host's disk is an overlay, which outlasts a power failure with all that was written, synced or not. Its processes
+and mounts end with the test program, and the lab's janitor then removes the disks and the cgroups.
+"""
+import contextlib
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+import cgroups
+from box import HERE, START_SECONDS_MAX, joining, swept_afterwards, wait_patiently
+from common import provided_by, skip
+import harness
+
+sys.path.append(str(HERE.parent / "faults"))
+import netns  # noqa: E402
+
+ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin", "HOME": "/root", "LANG": "C.UTF-8", "DEBIAN_FRONTEND": "noninteractive"}
+OWN_NAMESPACES = ("--mount", "--pid", "--uts", "--ipc", "--cgroup")
+
+
+class SystemdHost:
+    def __init__(self, hosts: "SystemdHosts", name: str, number: int) -> None:
+        self.name, self.base = name, hosts.base
+        self.place = netns.Place(hosts.hub, number)
+        self.address: str = self.place.address
+        self.folder, self.group = hosts.folder / str(number), hosts.group / str(number)
+        self.folder.mkdir()
+        self.pid = 0  # of systemd, while the host is on
+
+    def power_on(self) -> None:
+        self.group.mkdir()
+        console = self.folder / "console"
+        with self.place.net.inside(), console.open("wb") as log:
+            self.holder = harness.spawn([*joining([self.group]), "unshare", *OWN_NAMESPACES, "--kill-child",
+                                         HERE / "systemd_init.sh", self.base, self.folder, self.name], log, stdout=log)
+        harness.wait_until(lambda: (self.group / "init.scope").exists() or self.holder.poll() is not None,
+                           START_SECONDS_MAX, f"systemd starts on {self.name}")
+        assert self.holder.poll() is None, console.read_text()
+        (self.pid,) = harness.children(self.holder.pid)
+        (self.group / "login").mkdir()
+        wait_patiently(lambda: self.attempt("systemctl is-system-running").stdout.strip() in ("running", "degraded"),
+                       f"{self.name} has booted")
+
+    def power_off(self) -> None:
+        if self.pid:
+            os.kill(self.pid, signal.SIGKILL)
+            self.holder.wait(START_SECONDS_MAX)
+            cgroups.remove([self.group])
+            self.pid = 0
+
+    def attempt(self, script: str) -> subprocess.CompletedProcess[str]:
+        """Runs shell commands as root in /root. Their errors are part of `stdout`."""
+        enter = ["nsenter", f"--target={self.pid}", "--net", *OWN_NAMESPACES, "--root", "--wdns=/root"]
+        return subprocess.run([*joining([self.group / "login"]), *enter, "bash", "-ec", script], env=ENVIRONMENT,
+                              stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+                              timeout=START_SECONDS_MAX)
+
+    def run(self, script: str) -> str:
+        done = self.attempt(script)
+        assert done.returncode == 0, (f"{self.name}$ {script}\n{done.stdout}"
+                                      + self.attempt("journalctl -n 30 -o cat -u azimuth -u redis-server").stdout)
+        return done.stdout
+
+    def path(self, absolute: str) -> Path:
+        """A file of the running host, as this process reaches it."""
+        return Path(f"/proc/{self.pid}/root{absolute}")
+
+    def put(self, source: Path | str, name: str) -> None:
+        shutil.copy(source, self.path(f"/root/{name}"))
+
+
+class SystemdHosts:
+    def __init__(self, base: Path, folder: Path, group: Path) -> None:
+        self.base, self.folder, self.group = base, folder, group
+        self.hub = netns.new_hub()
+        self.all: list[SystemdHost] = []
+
+    def add(self, name: str) -> SystemdHost:
+        """A running host with a fresh disk, at the next address."""
+        self.all.append(host := SystemdHost(self, name, len(self.all)))
+        host.power_on()
+        return host
+
+
+@contextlib.contextmanager
+def systemd_hosts() -> Iterator[SystemdHosts]:
+    """Skips the program where there can be none."""
+    caller = cgroups.of_caller().get("")
+    if os.geteuid() != 0 or caller is None or not os.access(caller, os.W_OK) or netns.available():
+        skip("hosts with systemd take root, namespaces and cgroups of version 2")
+    assert caller
+    base = provided_by("systemd_root.sh")
+    folder = Path(tempfile.mkdtemp(prefix=cgroups.PREFIX))
+    with swept_afterwards(folder, [caller / folder.name]):
+        hosts = SystemdHosts(base, folder, caller / folder.name)
+        hosts.group.mkdir()
+        try:
+            yield hosts
+        finally:
+            for host in hosts.all:
+                host.power_off()
+                host.place.net.close()
+            hosts.hub.close()

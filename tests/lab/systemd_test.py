@@ -1,0 +1,215 @@
+#!/usr/bin/python3
+"""The package under the real systemd: the manual's checklist, doctor's first advice for each fault, a dead machine
+replaced, an upgrade, and the way back to Debian's Redis."""
+# load: 300 s, 20 % of a core
+# full: release --build BUILD
+import json
+import re
+import tempfile
+import textwrap
+import tomllib
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from box import wait_patiently
+from systemd_hosts import SystemdHost, SystemdHosts, systemd_hosts
+import harness
+import pki
+from common import EXAMPLES
+from debian_package import add_package_options, package_of
+from harness import Stage, test
+
+SETTINGS = "/etc/azimuth/azimuth.toml"
+LOGIN = "export REDISCLI_AUTH=$(cat /etc/azimuth/redis.password); "
+CLIENT = LOGIN + "redis-cli -p 6380 --tls --cacert ca.crt "
+RESTART = "; systemctl restart azimuth || true"
+DROP = ("nft 'add table inet lab; add chain inet lab in { type filter hook input priority 0; }; "
+        "add rule inet lab in %s drop'")
+
+
+class Fault(NamedTuple):
+    cause: str  # a script
+    finding: str  # a pattern for doctor's first finding: its name, text and advice
+    by_hand: str = ""  # what the advice asks for in words; without it, the advice's commands are run as printed
+
+
+FAULTS = (
+    Fault("systemctl stop azimuth", "running .*is not running"),
+    Fault("chown root: /etc/azimuth/server.key; chmod 600 /etc/azimuth/server.key" + RESTART,
+          "file_denied .*server.key"),
+    Fault("chown root /etc/azimuth/cluster.key" + RESTART, "file_denied .*cluster.key"),
+    Fault("chown root /etc/azimuth/redis.password", "file_denied .*redis.password"),
+    Fault("chmod 700 /etc/azimuth", "file_denied .*/etc/azimuth"),
+    Fault("chown root /var/lib/azimuth", "file_denied .*data_dir"),
+    Fault("chown root /var/lib/azimuth/redis; chmod 755 /var/lib/azimuth/redis", "persistence .*cannot save"),
+    Fault("cd /usr/bin; cp redis-check-rdb new; mv new redis-check-rdb", "redis_replaced"),
+    Fault("systemctl start redis-server", "stray_redis"),
+    Fault("mv /usr/bin/redis-server .", "redis_down .*apt install", "mv redis-server /usr/bin"),
+    Fault(DROP % "udp dport 7380", "udp_blocked .*UDP port 7380", "nft delete table inet lab"),
+    Fault(DROP % "tcp dport 7380 iif eth", "tcp_blocked .*TCP port 7380", "nft delete table inet lab"),
+    Fault(f"echo 'leas_ms = 1' >>{SETTINGS}; if systemctl reload azimuth; then false; fi", r"azimuth.toml:\d+.*leas_ms",
+          f"sed -i /leas_ms/d {SETTINGS}"),
+    Fault("systemctl stop azimuth; systemd-run --unit other -p Type=notify redis-server --port 6380 --dir /tmp "
+          "--supervised systemd" + RESTART, "running .*6380.*in use", "systemctl stop other"),
+)
+
+
+def blocks(page: str, heading: str, language: str) -> list[str]:
+    section = (EXAMPLES / "manual" / page).read_text().split(f"# {heading}\n")[1].split("\n##")[0]
+    return [textwrap.dedent(each) for each in re.findall(rf"(?ms)^ *```{language}\n(.*?)^ *```$", section)]
+
+
+def first_finding(host: SystemdHost) -> str:
+    """The worst that doctor says; empty if it finds neither a problem nor a warning."""
+    said = host.attempt("sudo azimuth doctor --json").stdout
+    if not said.startswith("["):
+        return said
+    found = [each for each in json.loads(said) if each["level"] != "ok"]
+    return "{name} {text}: {advice}".format(**found[0]) if found else ""
+
+
+def wait_finding(host: SystemdHost, pattern: str) -> str:
+    said = ""
+
+    def agrees() -> bool:
+        nonlocal said
+        return bool(re.search(pattern, said := first_finding(host)))
+
+    try:
+        wait_patiently(agrees, f"doctor at {host.name} says {pattern}", 60)
+    except harness.Late as late:
+        raise harness.Late(f"{late}; it says: {said}") from None
+    return said
+
+
+def wait_healthy(*hosts: SystemdHost) -> None:
+    for host in hosts:
+        wait_finding(host, "^$")
+        wait_synced(host)
+
+
+def wait_synced(host: SystemdHost) -> None:
+    ask = r"exec 3<>/dev/tcp/127.0.0.1/9380; printf 'GET /readyz/synced HTTP/1.0\r\n\r\n' >&3; head -n 1 <&3"
+    wait_patiently(lambda: " 200 " in host.attempt(ask).stdout, f"{host.name} is in sync")
+
+
+def follow(host: SystemdHost, advice: str) -> None:
+    commands = re.findall(r"`(sudo [^`]*)`", advice)
+    assert commands, advice
+    host.run(commands[0])
+
+
+def set_keys(host: SystemdHost, wanted: dict[str, Any]) -> None:
+    """Edits the settings as a reader does. Each table is there once."""
+    text = host.path(SETTINGS).read_text()
+    for name, table in wanted.items():
+        for key, value in (table[0] if isinstance(table, list) else table).items():
+            head = re.search(rf"(?m)^\[+{name}\]+\n((?:\w.*\n)*)", text)
+            assert head, name
+            lines = re.sub(rf"(?m)^{key} = .*\n", "", head[1]) + f"{key} = {json.dumps(value)}\n"
+            text = text[:head.start(1)] + lines + text[head.end(1):]
+    host.path(SETTINGS).write_text(text)
+
+
+class Operator:
+    def __init__(self, stage: Stage, hosts: SystemdHosts) -> None:
+        self.hosts = hosts
+        self.package = package_of(stage.options, Path(tempfile.mkdtemp(dir=harness.directory())))
+        self.identity = pki.Authority(harness.directory()).issue()
+        *self.preparations, self.restart = blocks("checklist.md", "On each member", "sh")
+
+    def new_machine(self, name: str) -> SystemdHost:
+        host = self.hosts.add(name)
+        host.put(self.package, "azimuth.deb")
+        for source, target in zip(self.identity, ("server.crt", "server.key", "ca.crt")):
+            host.put(source, target)
+        host.run("dpkg --install azimuth.deb")
+        return host
+
+    def finish(self, host: SystemdHost) -> None:
+        set_keys(host, tomllib.loads(blocks("checklist.md", "On each member", "toml")[0]))
+        host.run(self.restart)
+        wait_synced(host)
+
+
+def play_checklist(operator: Operator) -> list[SystemdHost]:
+    a, *others = members = [operator.new_machine(name) for name in "abc"]
+    join = re.findall(r"sudo azimuth join \S+", a.run("sudo azimuth init"))[0]
+    for host in others:
+        host.run(join)
+    for host in members:
+        host.run("\n".join(operator.preparations))
+        operator.finish(host)
+    a.run("\n".join(blocks("checklist.md", "Once", "sh")).replace("2gb", "200mb"))
+    wait_healthy(*members)
+    assert a.run(CLIENT + "SET greeting hello") == "OK\n"
+    a.run("sed -i 's/^0 3/* */' /etc/cron.d/azimuth; systemctl restart cron")
+    return members
+
+
+def mend_faults(a: SystemdHost, b: SystemdHost, c: SystemdHost) -> None:
+    for fault in FAULTS:
+        c.run(fault.cause)
+        advice = wait_finding(c, fault.finding)
+        print(f"    {advice.strip()}", flush=True)
+        c.run(fault.by_hand) if fault.by_hand else follow(c, advice)
+        wait_healthy(c)
+    b.run("systemctl stop azimuth")
+    follow(b, wait_finding(c, "missing b at .*start azimuth there"))
+    wait_healthy(a, b, c)
+
+
+def replace(operator: Operator, dead: SystemdHost, survivor: SystemdHost) -> SystemdHost:
+    join = dead.run("sudo azimuth token").strip() + f" --name {dead.name}"
+    dead.power_off()
+    spare = operator.new_machine("spare")
+    wait_finding(survivor, f"missing {dead.name} at")
+    assert "a token holds no certificates" in spare.attempt(join).stdout
+    spare.run("\n".join(operator.preparations))
+    spare.run(join)
+    assert spare.run(CLIENT + "GET greeting") == "hello\n"
+    operator.finish(spare)
+    return spare
+
+
+def leave(members: list[SystemdHost]) -> None:
+    first = members[0]
+    refusal = first.attempt("sudo azimuth leave --yes").stdout
+    ((name, command),) = re.findall(r"Redis of (\w+) listens on no TCP port.*`(redis-cli .*)`", refusal)
+    (primary,) = (host for host in members if f'id = "{name}"' in host.path(SETTINGS).read_text())
+    assert primary.run(LOGIN + command) == "OK\n"
+    assert f"primary at {primary.address}:6379" in first.run("sudo azimuth leave --yes")
+    for host in sorted(members, key=lambda each: each is primary):
+        host.run("sudo systemctl disable --now azimuth")
+        host.run(blocks("moving.md", "Hand azimuth's Redis to Debian's service", "sh")[0])
+        assert "azimuth leave" not in host.run("dpkg --remove azimuth")
+    assert first.run(f"{LOGIN} redis-cli -h {primary.address} APPEND greeting ' again'") == "11\n"
+    for host in members:
+        ask = LOGIN + "redis-cli -s /var/lib/redis/data/redis.sock GET greeting"
+        wait_patiently(lambda: host.run(ask) == "hello again\n", f"{host.name} has the write")
+
+
+@test
+def from_bare_hosts_to_a_cluster_through_its_faults_and_back_to_plain_redis(stage: Stage) -> None:
+    with systemd_hosts() as hosts:
+        operator = Operator(stage, hosts)
+        a, b, c = play_checklist(operator)
+        mend_faults(a, b, c)
+        wait_patiently(lambda: list(a.path("/var/backups").glob("redis-*.rdb")), "cron has made a backup")
+        a = replace(operator, a, b)
+        wait_healthy(a, b, c)
+
+        before = c.run(f"systemctl show --value -p MainPID azimuth; cat {SETTINGS}").split("\n", 1)
+        c.run("dpkg --install azimuth.deb")
+        after = c.run(f"systemctl show --value -p MainPID azimuth; cat {SETTINGS}").split("\n", 1)
+        assert before[0] != after[0] and before[1] == after[1], "an upgrade restarts the node with its settings"
+        wait_healthy(c)
+        for step in (SystemdHost.power_off, SystemdHost.power_on):
+            for host in (a, b, c):
+                step(host)
+        wait_healthy(a, b, c)
+        leave([a, b, c])
+
+
+if __name__ == "__main__":
+    harness.run(__doc__, add_package_options)
