@@ -102,6 +102,7 @@ bool has_data(const Promise& promise) { return promise.known || !promise.empty; 
 
 // Two such Redises hold the same, wherever their histories end.
 bool has_no_key(const Promise& promise) { return promise.empty || promise.keyless; }
+bool has_no_key(const Holding& other) { return other.position == Position{} && !other.unplaced; }
 
 // What a Redis that answers is known to hold, at least.
 Position holds(const Promise& promise) {
@@ -362,8 +363,7 @@ Names others_with_more(const Question& q, const std::string& best) {
   std::ranges::stable_sort(holders, {}, [&](const auto& node) { return holds(q.others.at(node)); });
   const auto has_more = [&](const std::string& node) {
     const Holding& other = q.others.at(node);
-    const bool both_empty = has_no_key(its) && other.position == Position{} && !other.unplaced;
-    return !both_empty && (appended ? outruns(other, its) : holds(other) > holds(its));
+    return appended ? outruns(other, its) : holds(other) > holds(its);
   };
   holders.erase(holders.begin(), std::ranges::find_if(holders, has_more));
   return holders;
@@ -373,7 +373,10 @@ Names others_with_more(const Question& q, const std::string& best) {
 Why held_by_others(const Question& q, const std::string& best) {
   const Promise& its = promise_of(q, best);
   const bool rested = has_all_until_stop(q, its) && has_data(its);
-  const Names holders = others_with_more(q, best);
+  Names holders = others_with_more(q, best);
+  std::erase_if(holders, [&](const std::string& node) {
+    return has_no_key(its) && has_no_key(q.others.at(node));
+  });
   Names unknown;
   for (const auto& [node, other] : q.others) {
     const bool is_a_file = other.restarted && (holds(other) != Position{} || is_unplaced(&its));

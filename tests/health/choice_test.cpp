@@ -100,6 +100,15 @@ TEST_CASE("I5: the snapshot of a leader that stopped in order waits for a member
   CHECK(choose(question).winner.empty());
 }
 
+TEST_CASE("the advice to force names the fullest member, though no Redis has a key") {
+  Promise older = restarted({5, 310});
+  older.empty = true;
+  const Promises promises{{"a1", older}, {"b2", dead()}};
+  Question question{kThree, promises, kForks, {}, {}, false};
+  question.others["c3"] = {.position = {}, .restarted = true, .at_least = {5, 400}};
+  CHECK_THAT(choose(question).why.force_advice, Catch::Contains("FORCE c3"));
+}
+
 TEST_CASE("I3: the mark of a member that had fallen behind says nothing about the others' files") {
   const auto file = [](std::uint64_t mark) {
     Promise promise = dead();
