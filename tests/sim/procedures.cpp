@@ -81,7 +81,6 @@ void Procedures::play(Stage& stage, const std::function<void()>& course) {
   Random& random = world_.random;
   if (world_.plan.has_source) {
     world_.server(world_.source()).users.execute(command_that_sets(source_user(), 0));
-    world_.history.give_up();  // the history knows only the cluster's epochs
     stage.pass(seconds_of(4));
   } else if (!stage.cast()) {
     return;
@@ -132,8 +131,12 @@ void Procedures::begin(Procedure procedure, Stage& stage) {
       return leaver_.begin(asked);
     case Procedure::kTakeover:
       without_source_ = random.chance(0.5);
-      if (without_source_) world_.server(world_.source()).pause(stage.now() + seconds_of(3600));
-      if (!without_source_) world_.checker.expect_all_of_source();
+      if (without_source_) {
+        world_.server(world_.source()).pause(stage.now() + seconds_of(3600));
+        world_.history.give_up();  // the operator has given up the source's last writes
+      } else {
+        world_.checker.expect_all_of_source();
+      }
       return take_over();
     case Procedure::kScaling:
       return scale_down();

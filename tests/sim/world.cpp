@@ -159,7 +159,8 @@ void World::on_log(std::size_t machine, std::string_view line) {
 
 void World::on_executed(std::size_t machine, WriteId id, std::uint64_t epoch,
                         const Values& before) {
-  if (machine != source()) checker.on_executed(machine, id, epoch, before);
+  if (machine == source()) return history.on_executed(machine, id, 0, before);
+  checker.on_executed(machine, id, epoch, before);
 }
 
 void World::on_acked(std::size_t machine, WriteId id, bool quorum) {
