@@ -23,12 +23,12 @@ bool is_held(TakeoverStage stage) {
   return stage >= TakeoverStage::kHolding && stage < TakeoverStage::kCommitted;
 }
 
-// Empty if a member at this stage can take part.
+// Empty if a member at this stage can take part. Once the source is lost, a member without a copy
+// cannot get one, so it takes part and copies from the first primary.
 std::string why_unfit(const std::string& node, TakeoverStage stage, const std::string& why,
                       const TakeoverTerms& terms) {
-  const auto needed = terms.without_source ? TakeoverStage::kCutOff : TakeoverStage::kFollowing;
-  if (stage < needed) return node + ": " + why;
-  if (!terms.without_source || stage != TakeoverStage::kFollowing) return {};
+  if (!terms.without_source) return stage < TakeoverStage::kFollowing ? node + ": " + why : "";
+  if (stage != TakeoverStage::kFollowing) return {};
   return node + " follows the source, which is not lost: take over without --without-source";
 }
 
@@ -82,14 +82,17 @@ std::string Takeover::own_obstacle(const TakeoverTerms& terms) const {
 std::string Takeover::obstacle(const TakeoverTerms& terms) const {
   if (own_.stage > TakeoverStage::kFollowing) return "a takeover is under way";
   std::string why = own_obstacle(terms);
+  TakeoverStage furthest = sight_.stage;
   for (const std::string& node : sight_.others) {
-    if (!why.empty()) break;
+    if (!why.empty()) return why;
     const auto found = notices_.find(node);
-    why = found == notices_.end()
-              ? node + " does not copy from a source: it needs the same [source] and release"
-              : why_unfit(node, found->second.stage, found->second.why, terms);
+    if (found == notices_.end())
+      return node + " does not copy from a source: it needs the same [source] and release";
+    why = why_unfit(node, found->second.stage, found->second.why, terms);
+    furthest = std::max(furthest, found->second.stage);
   }
-  return why;
+  if (!why.empty() || furthest >= TakeoverStage::kCutOff) return why;
+  return "no member has a whole copy of the source; " + node_ + ": " + sight_.why;
 }
 
 void Takeover::begin(Instant now, const TakeoverTerms& terms) {

@@ -312,6 +312,27 @@ def a_member_that_restarts_before_the_fence_keeps_to_the_terms(stage: Stage) -> 
 
 
 @only_azimuth
+def a_member_without_a_copy_does_not_hold_up_the_takeover_of_a_lost_source(stage: Stage) -> None:
+    with Moving(stage) as cluster:
+        cluster.at_source("SET", "k", "source")
+        cluster.begin()
+        cluster.wait_following()
+        cluster.source.kill()
+        for node in cluster.nodes[:2]:
+            node.end()
+            with node.redis.connect() as client:
+                client.pipeline(["REPLICAOF", "NO", "ONE"], ["CONFIG", "SET", "min-replicas-to-write", "0"],
+                                ["FLUSHALL"])
+                assert client.cmd("DBSIZE") == 0
+        shutil.rmtree(cluster.nodes[0].data_dir)  # the other member still knows that it has copied
+        for node in cluster.nodes[:2]:
+            node.start()
+        cluster.take_over("--without-source")
+        assert cluster.wait_whole() is cluster.nodes[2]
+        assert [at(node, "GET", "k") for node in cluster.nodes] == [b"source"] * 3
+
+
+@only_azimuth
 def a_later_primary_records_the_users_of_a_lost_source(stage: Stage) -> None:
     with Moving(stage) as cluster:
         cluster.at_source("ACL", "SETUSER", "app", "on", ">app-secret", "~app:*", "+@all")

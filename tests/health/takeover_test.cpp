@@ -104,6 +104,21 @@ TEST_CASE("takeover: members that went back finish what another has committed", 
   CHECK(trio.furthest() == trio.written);
 }
 
+TEST_CASE("takeover: without the source, one whole copy is enough, and needed", "[takeover]") {
+  Takeover takeover("a", 1);
+  takeover.on_sight({}, {TakeoverStage::kCopying, "it is lost", {}, {}, 0, {"b"}, {}});
+  TakeoverNotice other;
+  other.stage = TakeoverStage::kCopying;
+  other.number = 1;
+  takeover.on_notice("b", other);
+  CHECK(takeover.obstacle({.without_source = true}).starts_with("no member has a whole copy"));
+  other.stage = TakeoverStage::kCutOff;
+  other.number = 2;
+  takeover.on_notice("b", other);
+  CHECK(takeover.obstacle({.without_source = true}).empty());
+  CHECK(takeover.obstacle({}) == "a: it is lost");
+}
+
 TEST_CASE("takeover: the longest notice fits a datagram, and a cut one is refused", "[takeover]") {
   TakeoverNotice notice{UINT64_MAX,
                         UINT64_MAX,

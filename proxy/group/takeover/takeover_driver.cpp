@@ -317,9 +317,12 @@ Takeover::Sight TakeoverDriver::sight(const std::string& why) const {
   }
   seen.absent = why_no_ballot();
   seen.why = why;
+  const LocalRedis& local = redis_.control().pilot().facts();
+  // Data that is not from the source must not compete in the first ballot.
+  if (!adopted_ && seen.absent.empty() && !(local.alive && local.empty))
+    seen.absent = settings_.node.id + " has no copy of the source, so start its Redis empty";
   if (!adopted_ || voted_) return seen;
 
-  const LocalRedis& local = redis_.control().pilot().facts();
   const bool whole = local.alive && !local.loading && local.trouble.empty() &&
                      (synced_once_ || local.link_up || !local.empty);
   if (whole) seen.replid = local.replid;
