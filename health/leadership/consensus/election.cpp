@@ -392,7 +392,7 @@ void Consensus::fail_ballot(Instant now, Why reason) {
     send(voter, BallotOver{ballot_->epoch, reason.text().substr(0, kReasonBytesMax)});
   why = std::move(reason);
   ballots_failed_ = std::min(ballots_failed_ + 1, kBackoffSteps);
-  if (ballots_failed_ == kVacantAfter) event("vacant", worded(why));
+  if (ballots_failed_ == kVacantAfter) event("vacant", worded(why), LogLevel::kWarn);
   const Duration step{times.lease.ms / 10};
   const Instant next = now + Duration{step.ms * ballots_failed_} + jitter(step + step);
   search_ = {.next = next};

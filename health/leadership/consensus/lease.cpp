@@ -133,7 +133,8 @@ void Consensus::hold_or_lose(Instant now) {
       hand_over.reset();
       why = {"the lease of " + settings.node + " ran out: no majority of the voters answers"};
     }
-    event(leased ? "lease_held" : "lease_lost", "epoch " + std::to_string(lead->epoch));
+    event(leased ? "lease_held" : "lease_lost", "epoch " + std::to_string(lead->epoch),
+          leased ? LogLevel::kInfo : LogLevel::kWarn);
   }
   if (leased && !in_split() && state.founding == 0 && state.electorate.version == 1) {
     store(state.founding, std::max(1U, static_cast<std::uint32_t>(boot_ ^ (boot_ >> 32U))));
@@ -256,8 +257,10 @@ void Consensus::on_renew(Instant now, std::string_view from, const Renew& renew)
   see(renew.epoch);
   const bool rival = renew.epoch == state.accepted && state.leader != from;
   if (rival) {
-    event("two_leaders", std::string(from) + " and " + state.leader + " both claim epoch " +
-                             std::to_string(renew.epoch));
+    event("two_leaders",
+          std::string(from) + " and " + state.leader + " both claim epoch " +
+              std::to_string(renew.epoch),
+          LogLevel::kError);
   }
   if (renew.epoch < state.promised || rival) return send(from, Refuse{renew.epoch, state.promised});
   const bool learned = learn(now, from, renew);
