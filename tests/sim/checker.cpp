@@ -428,11 +428,16 @@ void Checker::on_full_sync(std::size_t node, const DataSet& old, const Snapshot&
 void Checker::on_forced(bool advised) {
   world_.history.give_up();
   stop_expecting();
+  const std::vector<Electorate>& saved = electorates_[last_leader_];
+  const auto may_be_advised = [&](std::size_t machine) {
+    const Node& node = world_.node(machine);
+    return node.running() && (saved.empty() || !saved.back().removes(node.setup().id));
+  };
   for (WriteId id = 1; id < writes_.size(); ++id) {
     Write& write = writes_[id];
     bool kept = false;
     for (std::size_t machine = 0; machine < world_.size() && advised && write.safe; ++machine)
-      kept = kept || (world_.node(machine).running() && holdings_.is_known_to_keep(machine, id));
+      kept = kept || (may_be_advised(machine) && holdings_.is_known_to_keep(machine, id));
     if (!kept && (write.acked || write.safe)) write.forgiven = true;
   }
 }
