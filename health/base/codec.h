@@ -74,12 +74,12 @@ struct Encoder {
 struct Decoder {
   WireReader& in;
 
-  // Booleans, unsigned numbers, and types that have fields().
+  // Decodes booleans, unsigned numbers, and types that have fields().
   template <class... T>
   void operator()(T&... values) {
     (get(values), ...);
   }
-  // An integer or an enumerator, as a number or as one byte.
+  // number() and byte() decode an integer or an enumerator, and fail if it exceeds `most`.
   template <class T>
   void number(T& value, auto most) {
     value = static_cast<T>(in.number(static_cast<std::uint64_t>(most)));
@@ -93,8 +93,8 @@ struct Decoder {
   void text(std::string& value, std::size_t most) { value = in.text(most); }
   // As text(), but the encoder truncates a text that is longer than `most`.
   void clipped(std::string& value, std::size_t most) { text(value, most); }
-  // Decodes a count, then the elements of a vector, set or map. `each` encodes or decodes one
-  // element. Pass the codec itself as `each` for elements that need no special handling.
+  // Decodes a count, then the elements of a vector, set or map. `each` is called for every element,
+  // and may be the codec itself if the elements need no special handling.
   template <class List>
   void list(List& values, std::uint64_t most, auto each) {
     values.clear();
@@ -104,14 +104,14 @@ struct Decoder {
       values.insert(values.end(), std::move(value));
     }
   }
-  // A value with a length prefix, so that a later release can extend the value. Returns false if
-  // the value is malformed.
+  // Decodes a value that has a length prefix, which lets a later release append fields to the
+  // value. Returns false if the value is malformed.
   bool block(auto& value, std::size_t most) {
     WireReader inner = in.block(most);
     Decoder{inner}(value);
     return inner.ok();
   }
-  // A boolean that says whether the optional's value follows.
+  // Decodes whether `optional` has a value. If it has, the caller must decode the value next.
   bool has(auto& optional) {
     if (in.boolean()) optional.emplace();
     return optional.has_value();

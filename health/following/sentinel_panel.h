@@ -40,7 +40,7 @@ struct SentinelWord {
 std::vector<std::string> sentinel_questions(std::string_view name, bool thorough);
 
 // Parses the replies to sentinel_questions(). Lists that were not asked for are taken from
-// `before`. An error's message is a phrase that describes the Sentinel.
+// `before`. An error's message says what is wrong with the Sentinel.
 Result<SentinelWord> read_sentinel_word(std::span<const std::string> replies,
                                         const SentinelWord& before);
 

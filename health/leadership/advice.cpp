@@ -90,7 +90,7 @@ std::string why_no_force(const Core& core, PodCount pods, const std::string& nod
          listed(core.silent_voters()) + " cannot be reached";
 }
 
-// A node that has pledged to `leave` does not advise waiting, because a pledge never expires.
+// If this node has pledged to `azimuth leave`, waiting is not advised: a pledge never expires.
 std::string why_busy(const Core& core, Duration wait) {
   if (!core.is_pledged())
     return "a lease may still live for " + std::to_string(wait.ms) + " ms: try again then";

@@ -56,7 +56,7 @@ inline constexpr std::string_view kForceCommand = "AZIMUTH ELECT FORCE";
 inline constexpr std::string_view kForceCosts =
     "; force may lose acknowledged writes, even quorum ones";
 
-// Why there is no primary, for people.
+// Why there is no primary, as a message for operators.
 struct Why {
   std::string fact = {};
   // The advice to use kForceCommand, including its leading ";" or ":". Empty if force would not
@@ -65,7 +65,7 @@ struct Why {
 
   bool empty() const { return fact.empty(); }
   std::string text() const { return fact + force_advice; }
-  // The inverse of text(). A BallotOver carries both parts in one field.
+  // The inverse of text(). Needed because a BallotOver message carries both parts in one field.
   static Why from_text(const std::string& text);
 };
 

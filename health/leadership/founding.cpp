@@ -24,8 +24,8 @@ Why wait_for_pods(const Core& core, PodCount pods, bool by_force) {
   for (std::uint32_t i = 0; i < founders && missing.size() < kVotersMax; ++i) {
     if (!core.alive(pod_name(set, i))) missing.push_back(pod_name(set, i));
   }
-  // Do not create a new group if a pod that has gone belonged to an existing group. Pods may have
-  // been scaled away before their removal. They then still hold the majority of that group.
+  // Do not create a new group if a pod that has gone belonged to an existing group. Pods that were
+  // scaled away before they lost their votes may still be the majority of that group.
   for (const auto& [node, known] : core.peers) {
     if (by_force || !known.facts.has_state) continue;
     return {node + " is in a cluster and has gone", ": bring it back. AZIMUTH ELECT FORCE " +
@@ -58,8 +58,8 @@ Why plan_founding(const Core& core, PodCount pods, bool by_force, Names& voters)
     if (core.settings.bootstrap_expect == 0) continue;
     const std::optional<std::uint32_t> ordinal = pod_ordinal(core.settings.stateful_set, node);
     if (ordinal && pods.founders != 0 && *ordinal >= pods.founders) continue;
-    // Non-voting replicas and another StatefulSet's pods do not help to create the group, so do not
-    // count them. They may start early, but they only join the group.
+    // Do not count non-voting replicas or another StatefulSet's pods. They may start early, but
+    // they only join the group once it exists.
     const bool apart = !facts.wants_vote || !core.settings.stateful_set.empty();
     if (apart && !ordinal && facts.member && facts.bootstrap_expect == 0) continue;
     if (!ordinal && facts.member && facts.bootstrap_expect != core.settings.bootstrap_expect) {

@@ -374,8 +374,8 @@ const std::vector<Fork>& history_of(const GroupState& state, const LocalRedis& r
     const std::optional<Position> at = position_of(forks, own.replid, own.offset, {}, -1);
     return at ? std::optional(base_of(forks, *at)) : std::nullopt;
   };
-  // Choose the table that gives Redis the later position. A lineage may span several epochs. Both
-  // tables may have the lineage, but one may lack its later epochs.
+  // Choose the table that gives Redis the later position. One replication id may span several
+  // epochs, and one of the tables may lack the later ones.
   return base_in(state.forks) > base_in(kept) ? state.forks : kept;
 }
 
@@ -384,8 +384,8 @@ std::optional<std::vector<Fork>> with_room_for_split(std::vector<Fork> forks, Po
   const auto split = start_of_split(forks);
   if (split == forks.begin()) return std::nullopt;
   if (forks.size() < kForksMax || split - forks.cbegin() > 1) return forks;
-  // Make room by dropping the second of two consecutive epochs with the same primary. That does not
-  // change where lineages diverge.
+  // Make room by dropping the second of two consecutive epochs with the same replication id. The
+  // table then still shows where the histories diverge.
   const auto twice = std::ranges::adjacent_find(split, forks.cend(), {}, &Fork::replid);
   if (twice == forks.end()) return std::nullopt;
   forks.erase(std::next(twice));

@@ -32,8 +32,8 @@ class Leadership final : public Consensus {
   // The nodes that this one cannot connect to by TCP; the first kVotersMax count. Repeat it every
   // two seconds while there are any. The first election waits for `all_tried`: none is in doubt.
   void on_reach(Instant now, std::vector<std::string> unreached, bool all_tried);
-  // The ids of the nodes that cannot connect to `node`. A node without a vote knows only which
-  // nodes it cannot reach itself.
+  // The ids of the nodes that cannot connect to `node`. On a non-voter the result is incomplete,
+  // because reports go mainly to voters.
   policy::Names unreached_by(std::string_view node) const override {
     return successors_.unreached_by(node);
   }
@@ -57,9 +57,9 @@ class Leadership final : public Consensus {
   // LeadershipOutbox::results, unless a datagram is lost. A wish that is still under way may be
   // repeated under the same id.
   //
-  // A switchover or an election by force is answered with WishStanding::kTaken, whether or not it
-  // is accepted. Its success shows in view(). If an accepted switchover is abandoned, a second
-  // answer with kRefused follows.
+  // The answer to a switchover or an election by force always has WishStanding::kTaken, and
+  // `accepted` says whether it has begun. Its success shows in view(). If an accepted switchover is
+  // abandoned, a second answer with kRefused follows.
   void ask(Instant now, const Wish& wish);
   // What this node tells the others: its setting, unless an operator has named the primary region.
   bool wants_vote() const;
@@ -138,14 +138,14 @@ class Leadership final : public Consensus {
   // A wish that this leader has taken on.
   struct Wished {
     Wish wish;
-    std::string by;        // the node that passed the wish on, or this one
+    std::string by;        // the id of the node that asked, which may be this one
     bool written = false;  // the electorate has the change, but a majority has not saved it
   };
   std::optional<Wished> wished_;          // a change of members
   std::optional<Wished> hands_over_for_;  // the wish behind the last hand-over, if there was one
-  std::uint64_t loss_wish_ = 0;           // the id of the wish that began this era
+  std::uint64_t loss_wish_ = 0;           // the id of the wish that began this era (era.h)
   Instant loss_granted_at_{};
-  std::string forced_founder_;  // wins the first ballot, if that ballot begins before forced_until_
+  std::string forced_founder_;  // an operator's choice for the first ballot, until forced_until_
   Instant forced_until_{};
 
   // The remaining fields belong to the last epoch that this node has led.

@@ -22,7 +22,7 @@ void node_names(auto& codec, auto& nodes, std::size_t most) {
 void judge(Decoder& codec, const Electorate& electorate) { codec.check(electorate.well_formed()); }
 void judge(Encoder&, const Electorate&) {}
 
-// Electorate::removed and the region were added in a later release, so they are encoded separately.
+// Encodes or decodes Electorate::removed and the region, which older releases do not send.
 void removed_fields(auto& codec, auto& electorate) {
   if (!codec.more()) return;
   std::vector<std::string> names = electorate.removed_and_region();

@@ -15,7 +15,7 @@
 
 namespace azimuth {
 
-// cluster.prefer (moves.cpp).
+// The setting cluster.prefer: where the primary should be (moves.cpp).
 struct Preference {
   std::vector<std::string> names;  // of nodes, zones or regions, the best first
   Duration after = seconds(10);    // how long a member must be fit before the primary moves there
@@ -35,8 +35,8 @@ struct LeadershipSettings {
   std::uint32_t bootstrap_expect = 1;
   Duration lease = milliseconds(1000);
   Duration hold = milliseconds(5000);  // how long a planned hand-over may take
-  // An operator's advance permission to elect by force. Voters are given up after an absence of
-  // this length, even if they may hold the only copy of some data. 0: no permission.
+  // If absent voters block an election for this long, it is forced without them, even if they may
+  // hold the only copy of some data. 0: never.
   Duration force_after{0};
   bool splits = false;  // a side without a majority keeps taking writes (splits.md)
   Preference prefer = {};
@@ -46,7 +46,7 @@ struct LeadershipSettings {
 // What a pod knows of the size of its StatefulSet. 0: not known.
 struct PodCount {
   std::uint32_t replicas = 0;
-  std::uint32_t founders = 0;  // the pods below this ordinal may create the group together
+  std::uint32_t founders = 0;  // the pods with an ordinal below this create the group together
 
   friend bool operator==(const PodCount&, const PodCount&) = default;
 };
@@ -78,30 +78,29 @@ struct GroupView {
   std::string replid;         // this epoch's replication id, once it is known
   bool leading = false;       // this node is the leader
   bool handing_over = false;  // this node leads and is about to step down: no new writes
-  std::string successor;      // the node that takes over this node's data; empty: none
+  std::string successor;      // in a hand-over: the node that gets this node's data; empty: none
   Instant lease_until{};      // while leading: writes may go to Redis before this instant
   // A `quorum` write needs this many copies before it is acknowledged, including the primary's. The
-  // number may grow while a write waits. A write is judged by the value in force when its copies
-  // have arrived.
+  // number may grow while a write waits, and the write then needs the new number.
   std::size_t quorum_copies = 1;
   // At the leader: the ids of the nodes whose copies are counted. Acknowledgements from all other
   // nodes are ignored.
   std::vector<std::string> counted;
   bool isolated = false;  // this node is a voter that hears from no majority
   bool removed = false;   // this node and its Redis were taken out of the group
-  // At a follower: the node that the tunnel should lead to; empty: the leader.
+  // At a follower: the node to replicate from; empty: the leader.
   std::string source;
   Electorate electorate;
-  // For people: why there is no leader ("waiting for 1 more member (b2 ...)"). If the group has a
-  // leader: why this node takes no part in it.
+  // For operators: why there is no leader ("waiting for 1 more member (b2 ...)"). If the group has
+  // a leader: why this node takes no part in the group.
   std::string why;
 
   friend bool operator==(const GroupView&, const GroupView&) = default;
 };
 
-// The caller acts on the fields in the order of their declaration. It publishes the view's lease
-// before it sends the messages. A released lease must be out of force before the other nodes hear
-// of the release.
+// The caller acts on the fields in the order of their declaration. It must also publish the view's
+// lease before it sends the messages. Otherwise this node might still use a lease that the others
+// know to be released.
 struct LeadershipOutbox {
   // Save this to disk first. If the save fails, send neither these messages nor later ones, and do
   // not carry out `order`. Resume once a state at least as new is saved.

@@ -36,7 +36,7 @@ class Successors {
   enum class Need : std::uint8_t {
     kOrdinary,
     kMustGo,  // the primary is being taken out, so replica-priority 0 is no obstacle
-    kInside,  // only a member of the primary region that is not `reluctant` will do
+    kInside,  // only a member of the primary region will do, and not one with Grant::reluctant
   };
   struct Pick {
     std::string node = {};      // empty: nobody can take over
@@ -51,7 +51,7 @@ class Successors {
   void note_offset(Instant now);
 
   Names unreached_by(std::string_view node) const;
-  // Why `node` cannot take over; empty if it can. unready() does not require `node` to be a voter.
+  // Why `node` cannot take over; empty if it can. unready() checks only its health and its sync.
   std::string unfit(Instant now, const std::string& node, Need need = Need::kOrdinary) const;
   std::string unready(Instant now, const std::string& node) const;
   Pick best(Instant now, Need need = Need::kOrdinary) const;
@@ -75,9 +75,9 @@ class Successors {
 // When the primary may move automatically. This covers the wait for a preferred member
 // (cluster.prefer), and the back-off shared by all automatic moves.
 //
-// A move for cluster.prefer goes only to a node with a strictly better rank and the same list. So
-// these moves cannot form a cycle. Each attempt, for any cause, doubles the next wait. A member
-// that keeps failing therefore interrupts writes less and less often.
+// A move for cluster.prefer goes only to a better-ranked node with the same setting. So these moves
+// cannot form a cycle. Each attempt, for any cause, doubles the next wait. A member that keeps
+// failing therefore interrupts writes less and less often.
 class Placement {
  public:
   // A wait grows to at most 2^kDoublingsMax times its initial length. It is reset once twice the
@@ -98,8 +98,8 @@ class Placement {
   // Call instead of on_tick() at all other times.
   void on_rest();
 
-  // For moves with a cause other than cluster.prefer: they start at once, and the wait comes after
-  // the attempt.
+  // Starts the back-off after a move whose cause is not cluster.prefer. `first` is the length of
+  // the wait before any doubling.
   void pause_after_attempt(Instant now, Duration first);
   // A move that ends an outage (`urgent`) waits for a minute at most.
   bool is_paused(Instant now, bool urgent) const {
@@ -107,10 +107,10 @@ class Placement {
   }
   void reset_back_off() { attempts_ = 0, paused_until_ = {}; }
 
-  // An operator has chosen or confirmed this node as the primary, so it stays until release().
+  // Keeps the primary here despite cluster.prefer until release(), because an operator chose it.
   void pin() { pinned_ = true; }
   void release() { pinned_ = false; }
-  // Why the primary is not at the preferred member, for people. Empty if the primary is there.
+  // A message that says why the primary is not at the preferred member; empty if it is there.
   const std::string& why() const { return why_; }
 
  private:
@@ -164,7 +164,7 @@ class Mover {
 
 // Whether a primary region is set (Electorate::region), and `node` is a known member outside it.
 bool is_outside(const Core& core, std::string_view node);
-// Whether `node` should vote, according to Electorate::region or else to the node's own setting.
+// Whether `node` should vote. The primary region decides if one is set, else the node's setting.
 bool is_to_vote(const Core& core, std::string_view node);
 Names members_in(const Core& core, std::string_view region);  // sorted by id; includes dead members
 Names voters_outside(const Core& core);
@@ -183,7 +183,7 @@ Electorate electorate_by(const Core& core, const Wish& wish);
 Objection objection_to(const Core& core, const Successors& successors, PodCount pods, Instant now,
                        const Wish& wish);
 
-// Adds and removes voters, one at a time, until exactly the right nodes vote.
+// Adds and removes voters, one at a time, until the voters match is_to_vote().
 class VoterChanges {
  public:
   std::optional<Electorate> wanted(const Core& core, Instant now) const;
@@ -201,7 +201,7 @@ class VoterChanges {
 // Fills in the voters of the first ballot, or says why this node is not to hold that ballot.
 // `by_force`: an operator has named the winner.
 Why plan_founding(const Core& core, PodCount pods, bool by_force, Names& voters);
-// The node that would hold the first ballot. It must be told of an election by force.
+// The node that would hold the first ballot. A wish to elect by force must be sent there.
 std::string founding_coordinator(const Core& core);
 
 // --- lost_voters.cpp ---
@@ -235,8 +235,8 @@ class Survey {
 
 // --- restore.cpp ---
 
-// Why the replica cannot begin a restore, and why the primary cannot step down for that replica.
-// Each result is empty if there is no obstacle.
+// Why this replica cannot begin a restore, and why this primary cannot step down for the restoring
+// replica `node`. Each result is empty if there is no obstacle.
 std::string why_no_restore(const Core& core, Instant now);
 std::string why_not_make_way(const Core& core, Instant now, const std::string& node);
 
@@ -276,10 +276,10 @@ std::string taken_out(const Core& core, PodCount pods);
 std::string not_the_primary(const Core& core);
 // Why `node` cannot be elected by force; empty if only a lease may stand in the way.
 std::string why_no_force(const Core& core, PodCount pods, const std::string& node);
-// Why an election by force must wait, given that a lease may stay valid for `wait`.
+// The message for an election by force that must wait. A lease may stay valid for another `wait`.
 std::string why_busy(const Core& core, Duration wait);
 
-// GroupView::why, and the warnings that go with it.
+// Composes GroupView::why, and the related warnings for the log.
 class Advice {
  public:
   explicit Advice(const Core& core) : core_(core) {}
@@ -287,7 +287,7 @@ class Advice {
   // The warnings that have begun to apply since the last call.
   std::vector<Event> take_warnings(Instant now);
   std::string explain(Instant now, const GroupView& seen, PodCount pods) const;
-  // The text of `why`. Omits the advice to use force while a better action, or waiting, may help.
+  // The text of `why`. Replaces the advice to use force if waiting or fixing a key may help.
   std::string worded(const Why& why) const;
 
   bool hears_other_key = false;

@@ -1,6 +1,6 @@
 // An operator's choice of the primary region (Electorate::region). The command only records the
-// name. The current leader does the rest, so a move survives restarts, elections and the operator's
-// disconnecting:
+// name. The current leader does the rest, so a move goes on after a restart, an election or a lost
+// client connection:
 //
 //   the region's members get votes -> a hand-over to one of them -> the other members lose theirs
 //
@@ -14,8 +14,8 @@
 namespace azimuth::policy {
 namespace {
 
-// Why no primary region can be named; empty if every member's release supports regions. An older
-// member would report its own vote wrongly. As the primary, it would also hand the votes back.
+// Why no primary region can be named; empty if every member's release supports regions. A member of
+// an older release would misreport its own vote, and as the primary would move the votes back.
 std::string older_members(const Core& core) {
   Names older;
   for (const auto& [node, known] : core.peers) {

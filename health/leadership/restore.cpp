@@ -55,8 +55,8 @@ void Restorer::on_reply(std::string_view from, const ProbeReply& reply) {
     positions_[std::string(from)] = std::max(reply.position, reply.at_least);
 }
 
-// First asks the primary to step down for the restore. Another node may later take over from this
-// one. Grants then no longer arrive here, so each member is probed for its position.
+// Until this node is elected, asks the primary to step down for the restore. Afterwards, if another
+// node leads, probes each member for its position, because only the leader gets Grants.
 Sends Restorer::take_questions(Instant now) {
   if (core_.lead || !core_.follows(now) || now < next_ask_) return {};
   Sends sends;

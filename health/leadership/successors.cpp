@@ -1,9 +1,9 @@
 // Which members could take over from this primary, and how they rank.
 //
-// The other nodes may hear a member by UDP but fail to reach it by TCP. That member could lead, but
-// the others could neither write to it nor replicate from it. So each rule about reachability
-// counts the nodes that cannot reach a member, and compares two members' counts. A node that
-// reaches nobody raises both counts. Comparing counts also keeps moves from forming a cycle.
+// The other nodes may hear a member by UDP but fail to reach it by TCP. If that member led, they
+// could neither write to it nor replicate from it. So members are compared by how many nodes cannot
+// reach them. A node that reaches nobody raises every count, and so causes no move. A move for
+// reachability goes to a lower count, so such moves cannot form a cycle.
 #include <algorithm>
 #include <tuple>
 #include <utility>
@@ -107,7 +107,7 @@ std::string Successors::unready(Instant now, const std::string& node) const {
   if (!known.grant || now - known.heard > core_.times.lease) return node + " does not answer";
   if (known.grant->leaving) return node + " is about to leave";
   if (known.grant->forgetful) return node + " has lost its state";
-  // A primary that shuts down may hand over to a poorly reachable member; best() ranks that last.
+  // Refuse a member that is harder to reach than this primary, unless the primary is shutting down.
   const Names missing = unreached_by(node);
   if (!core_.leaving && missing.size() > unreached_by(core_.settings.node).size()) {
     return listed(missing) + " cannot reach " + node +

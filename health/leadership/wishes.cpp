@@ -1,6 +1,6 @@
 // Operators' commands (Wish). The policies judge them, Consensus carries them out, and the asking
-// node gets the answer. That node repeats a change of members until it is answered. So the leader
-// needs to remember only its last answers.
+// node gets the answer. A wish to change members is repeated until it is answered, so the leader
+// keeps its last answers for such repeats.
 #include <algorithm>
 #include <utility>
 
@@ -89,8 +89,8 @@ std::string Leadership::switch_by_hand(Instant now, std::string_view from, const
     mover_.placement.pin();
     return {};
   }
-  // A primary also gets here when it shuts down. That hand-over is `by_hand` only if a successor is
-  // named. Otherwise no operator has chosen the successor.
+  // A primary that shuts down also asks for a switchover. That one counts as an operator's choice
+  // (`by_hand`) only if it names a successor.
   std::string obstacle =
       begin_hand_over(now, {.to = wish.node, .by_hand = !core_.leaving || !wish.node.empty()});
   if (obstacle.empty()) hands_over_for_ = Wished{wish, std::string(from)};
@@ -160,8 +160,7 @@ void Leadership::on_member_wish(Instant now, std::string_view from, const Wish& 
   if (!flaw.why.empty()) return answer_wished(flaw);
   withdraw_change();
   if (wish.kind != Wish::Kind::kRemove || !core_.is_self(wish.node)) return;
-  // A primary cannot take itself out. It hands over, and the wish is then repeated to its
-  // successor.
+  // A primary cannot remove itself. It hands over, and the asking node then asks the successor.
   if (const std::string obstacle = begin_hand_over(now, {}, Need::kMustGo); !obstacle.empty()) {
     return answer_wished(refusal(
         core_.settings.node + " is the primary, and no other can take over from it: " + obstacle));
@@ -213,8 +212,8 @@ void Leadership::answer_wished(const Objection& said) {
 }
 
 // Handles a wish to give up lost voters. The wish is repeated under one id until it has a final
-// answer. Until it is confirmed and accepted, only Probes are sent. They change nothing, so a
-// refused or unconfirmed wish leaves no trace.
+// answer. Until the operator confirms it and no objection remains, this node only sends Probes. So
+// a refused or unconfirmed wish changes nothing.
 void Leadership::on_loss_wish(Instant now, const Wish& wish) {
   const auto answer = [&](const Objection& said) { add_result(result_of(wish, said)); };
   if (loss_wish_ == wish.id) {

@@ -18,7 +18,7 @@ namespace azimuth::merge {
 Plan plan_merge(const Change& change, const Touch& winner, const Present& present,
                 const std::string& marker);
 
-// Adds to `plan` for a stream (stream_rules.cpp). The writes of `change` are the loser's commands.
+// Adds the merge of a stream to `plan` (stream_rules.cpp). `change` has the losing side's commands.
 void plan_stream(const Change& change, const Touch& winner, const Present& present, Plan& plan);
 
 // The plan that only files a change.

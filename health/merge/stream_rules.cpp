@@ -1,8 +1,8 @@
 // The rules for a stream that both sides have written.
 //
-// Invariants: no entry of the winning side is removed or skipped. An entry that a consumer group
-// has acknowledged on the losing side is not delivered to that group again, unless the entry is
-// older than the fork and the group cannot be moved past it. Pure.
+// Invariants: no entry of the winning side is removed or skipped. If a consumer group has
+// acknowledged an entry on the losing side, that group does not get it again. The exception is an
+// entry from before the split, if the group's last delivered id cannot be moved past it. Pure.
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>

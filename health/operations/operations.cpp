@@ -13,7 +13,7 @@ using Ending = OperationResult::Kind;
 
 struct OperationTimes {
   Duration ask_every;
-  Duration retry_for;    // obstacles are retried for this long
+  Duration retry_for;    // a refused request is retried for this long
   Duration patience;     // the operation times out after this long
   bool repeats = false;  // resend the request until it is answered, as the primary may change
 };
@@ -24,8 +24,8 @@ constexpr Duration kMovePatience = seconds(60);
 
 OperationTimes times_of(OperationKind kind) {
   switch (kind) {
-    // `retry_for` gives a new member a few lease renewals to be seen in sync. `patience` counts
-    // from the last request, and is longer than a hand-over plus an election.
+    // `retry_for` lasts a few lease renewals, so that a new member can report that it is in sync.
+    // `patience` counts from the last request, and is longer than a hand-over plus an election.
     case OperationKind::kSwitchOver:
     case OperationKind::kForce:
       return {milliseconds(50), milliseconds(1500), seconds(10)};
@@ -196,8 +196,8 @@ void Operations::Pending::on_member_reply(Instant now, const WishResult& reply) 
       (reply.standing != WishStanding::kAlready || !may_be_own)) {
     result = OperationResult::refused(reply.text);
   } else if (wish.kind == Wish::Kind::kMove || wish.kind == Wish::Kind::kMoveToFewer) {
-    // The move has begun. The next request awaits its end, and needs a new id. Under the old id,
-    // the primary would repeat its reply.
+    // The move has begun, so now send a request that waits for its end. That request needs a new
+    // id, because the primary would answer the old id with the same reply.
     wish = {Wish::Kind::kAwaitMove, (reply.id + 2) | 1, wish.node};
     retry_until = kNever;
     deadline = now + kMovePatience;
@@ -215,7 +215,8 @@ bool Operations::Pending::has_other_leader(const GroupView& view) const {
 
 void Operations::Pending::on_view(Instant now, const GroupView& view) {
   if (!view.leader_ready) return;
-  // Once a primary exists, a takeover only has to fence the source, which has its own time limit.
+  // Once a primary exists, keep extending the deadline. Only fencing the source remains, and that
+  // step has its own time limit.
   if (kind == OperationKind::kTakeover) deadline = now + times_of(kind).patience;
   if (!names_primary(kind)) return;
   const bool elected = is_asked() && view.epoch > epoch;

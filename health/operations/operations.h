@@ -1,9 +1,9 @@
 // The unfinished operations that were requested at this node. One loop sends their requests,
-// retries them and times them out. operations.cpp has each kind's time limits and its rule for
-// completion. It also has the table of the kinds that must not overlap.
+// retries them and times them out. operations.cpp says when each kind of operation ends, and which
+// kinds must not overlap.
 //
-// Invariants: each operation is answered once, unless it is cancelled. At most kWishesMax of a kind
-// wait. Pure; owned by the control thread.
+// Invariants: each operation is answered once, unless it is cancelled. At most kWishesMax
+// operations of one kind are pending. Pure; owned by the control thread.
 #pragma once
 
 #include <cstdint>
@@ -36,7 +36,7 @@ struct OperationResult {
     kUnknown,     // no final reply came, so the operation may have taken effect or not
   };
   Kind kind = Kind::kDone;
-  std::string text = {};  // for people: the reason, or the report of a leave that is done
+  std::string text = {};  // for people: why it failed, or the report of a finished `azimuth leave`
 
   static OperationResult refused(std::string why) { return {Kind::kRefused, std::move(why)}; }
   bool done() const { return kind == Kind::kDone; }
@@ -45,15 +45,15 @@ struct OperationResult {
 // The procedures that a node is in the middle of.
 struct UnderWay {
   std::string node;
-  bool takeover = false;    // the source is still the primary
+  bool takeover = false;    // a takeover is due: the external source is still the primary
   bool switchover = false;  // a switchover or an election is under way
   bool restore = false;
   bool leave = false;  // the node has pledged to leave
   bool dissolved = false;
 };
-// Why an operation of this kind must not begin now; empty if it may. This does not cover a second
-// hand-over or change of members. The primary's Leadership refuses those, since only the primary
-// knows of the first.
+// Why an operation of this kind must not begin now; empty if it may. Two overlapping hand-overs or
+// changes of members are not detected here. Only the primary knows of both, so its Leadership
+// refuses the second.
 std::string conflict_of(OperationKind kind, const UnderWay& under_way);
 
 class Operations {
@@ -85,11 +85,12 @@ class Operations {
     Wish wish;
     Ask ask;
     Answer answer;
-    // When to send the next request. kNever while a request without repeats awaits its reply.
+    // When to send the next request. kNever while awaiting a reply, if requests are not repeated.
     Instant ask_at;
     Instant retry_until;  // after this time, an obstacle ends the operation
     Instant deadline;
-    // Requests in a row without a reply. With two or more, a primary may have acted and then died.
+    // Requests in a row without a reply. If there are two or more, a primary may have carried out
+    // an earlier request and died before it replied.
     unsigned unanswered = 0;
     std::string obstacle = {};      // why the last request did not succeed
     std::string first_leader = {};  // the first primary that was seen after add()

@@ -28,9 +28,8 @@ PodLife life_of(const PodLives& pods, std::uint32_t ordinal) {
   return found == pods.end() ? PodLife{} : found->second;
 }
 
-// Dead pods are removed first. A dead voter weakens the majority, and a region move waits for a
-// dead member to get its vote. The primary is removed last, so that it hands over to a remaining
-// member.
+// Dead pods are removed first, because they weaken the majority and hold up a region move. The
+// primary is removed last, so that it hands over to a member that stays.
 std::vector<std::string> pods_to_remove(std::string_view set, const ScaleAnswer& answer,
                                         PodLives pods, const GroupView& view) {
   bool one_votes = false, one_stays = false;

@@ -14,8 +14,8 @@ namespace {
 constexpr Duration kAofSwitchedOnWithin = seconds(3);
 
 // A replica that is catching up is not used to measure the write rate, because it receives the
-// missed writes faster than they were written. It counts as catching up for kCatchingUpFor, and
-// until its lag is within kAbreastSeconds of writes or within kAbreastBytes.
+// missed writes faster than they were written. It counts as caught up once its link has been up for
+// kCatchingUpFor, and its lag is within kAbreastSeconds of writes or kAbreastBytes.
 constexpr Duration kCatchingUpFor = seconds(5);
 constexpr double kAbreastSeconds = 2;
 constexpr double kAbreastBytes = 1 * kMiB;

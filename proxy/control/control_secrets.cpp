@@ -125,8 +125,8 @@ void Control::try_password() {
   apply(wanted);
 }
 
-// Returns `wanted` with the login for the Redis that azimuth runs. Outside a cluster, clients use
-// redis.password too, so a new password is set in that Redis at once.
+// Returns `wanted` with the login for the Redis that azimuth runs. Outside a cluster, also sets a
+// new password in that Redis at once, because clients log in with redis.password too.
 Settings Control::with_supervised_login(Settings wanted) {
   if (supervised_ == nullptr || !wanted.redis) return wanted;
   const std::string& password = wanted.redis->password;

@@ -53,8 +53,8 @@ class GroupWiring {
 
   void post(std::function<void()> task) const { process_.post_to_control(std::move(task)); }
   void mail_all(const std::function<void(Worker&)>& task) const;
-  // Mails worker 0, which has the tunnel and the links for the control thread's own requests.
-  // Returns false if that worker has ended.
+  // Posts `task` to worker 0, which runs the tunnel and carries the control thread's requests to
+  // other nodes. Returns false if that worker has ended.
   bool mail_first(std::function<void(Worker&)> task) const;
 
   void on_worker_quiet(unsigned index, std::uint64_t hand_over);
@@ -68,7 +68,7 @@ class GroupWiring {
   Group group_;
 
   QuietWorkers quiet_;
-  bool holding_ = false;               // the last topology mailed holds writes for a hand-over
+  bool holding_ = false;               // the last topology mailed pauses writes for a hand-over
   SocketAddress redis_;                // the local Redis's address, as last mailed
   std::uint64_t tunnel_wanted_ = 0;    // the epoch of the last tunnel requested
   std::uint64_t tunnel_to_retry_ = 0;  // tunnel_wanted_ if its port failed to open, else 0

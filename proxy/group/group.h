@@ -3,11 +3,11 @@
 //
 //   datagrams, Redis's state, time, operators' requests -> machines -> save, send, order, publish
 //
-// Invariants: leadership's messages, orders and leases depend on a state. They take effect only
-// after that state is on disk. A node that may not vote (has_say() in participation.h) sends no
-// leadership messages, fences its Redis and drops its lease (I1, I2). The lease is published before
-// the topology that needs it. Owned by the control thread; destroy it after close(), once the loop
-// has ended.
+// Invariants: leadership's messages, orders and leases take effect only after the state that they
+// depend on is on disk. A node that may not vote (has_say() in participation.h) sends no leadership
+// messages, fences its Redis and drops its lease (I1, I2). The lease is published before the
+// topology that needs it. Owned by the control thread; destroy it after close(), once the loop has
+// ended.
 //
 // Large because Group owns all the state machines, and the parts that do their I/O.
 #pragma once
@@ -74,8 +74,8 @@ class Group {
     std::function<void(const std::set<std::string>& nodes)> on_elsewhere;
     // Opens the tunnel port for `epoch` and closes all others (0: all). Reply by on_tunnel_port().
     std::function<void(std::uint64_t epoch)> want_tunnel;
-    // Points the tunnel at a node, and names the replication id that Redis may copy through it.
-    // Reply by on_tunnel_source().
+    // Points the replication tunnel at a node, and names the only replication id from which Redis
+    // may take a full copy. Reply by on_tunnel_source().
     MemberRedis::SetTunnelSource set_tunnel_source;
     // On the leader: the nodes whose Redis is too old to load a copy of this one.
     std::function<void(const std::set<std::string>& nodes)> on_too_old;
@@ -127,7 +127,7 @@ class Group {
   // Operations (health/operations/operations.h). Each `answer` is called exactly once, possibly
   // before the function returns.
   //
-  // Starts an operator's request of any kind but kRestore and kAwaitMove, under a new id. A
+  // ask() starts an operator's request of any kind but kRestore and kAwaitMove, under a new id. A
   // switchover names a node, a zone or a region, and succeeds if the primary is there already.
   // `retry_for` replaces the usual time for which refusals are retried.
   void ask(Wish wish, const Operations::Answer& answer, std::optional<Duration> retry_for = {});
@@ -137,7 +137,7 @@ class Group {
   void take_over(const TakeoverTerms& terms, const Operations::Answer& answer);
   // Retries begin_restore() until it succeeds.
   void reserve_for_restore(Operations::Answer answer);
-  // Repeats ask_to_leave() until the answer is yes or no. For cancel(), the id is `wish.plan.id`.
+  // Repeats ask_to_leave() until the answer is yes or no. To stop that, call cancel(wish.plan.id).
   void leave_cluster(const leave::Question& wish, Operations::Answer answer);
   void cancel(std::uint64_t id) { operations_.cancel(id); }
 
@@ -164,7 +164,7 @@ class Group {
   void prepare_to_stop();
   // Returns true if another node could become the primary, now or after catching up.
   bool has_successor() const;
-  // Says goodbye to the other nodes and restores Redis's settings. Poll has_stopped() for the end.
+  // Says goodbye to the other nodes and restores Redis's settings. Poll has_stopped() afterwards.
   void stop();
   bool has_stopped() const;
   // Idempotent.
@@ -218,7 +218,7 @@ class Group {
   void pursue(Wish wish, Operations::Answer answer, std::optional<Duration> retry_for = {});
   std::string send_wish(const Wish& wish);
 
-  // scale/stateful_set.cpp
+  // Defined in scale/stateful_set.cpp.
   void scale(Instant now);
   bool is_only_pod() const;
   std::string why_not_counted() const;

@@ -1,6 +1,5 @@
-// Whether this node may take part in elections and lead: has_say(). It may not while its state
-// cannot be saved, or while another node uses its id. Nor may it once it begins to stop, or after
-// `azimuth leave`.
+// Whether this node may take part in elections and lead: has_say(). The answer is no while its
+// state cannot be saved, while another node uses its id, after stop(), and after `azimuth leave`.
 //
 // Invariant: has_say() is false as long as a state passed to save() is not on disk. So no vote or
 // lease can rest on a promise that a restart would forget (I1). Owned by the control thread.
@@ -36,7 +35,7 @@ class Participation {
   // Records gossip's description of that other node.
   void set_id_taken_by(std::string text) { id_taken_by_ = std::move(text); }
 
-  // Shutdown has begun. has_say() is unaffected, because the node needs it to hand over.
+  // Shutdown has begun. has_say() is unaffected, because the node may still have to hand over.
   void prepare_to_stop() { will_stop_ = true; }
   bool will_stop() const { return will_stop_; }
   // Makes has_say() false for good.

@@ -16,8 +16,8 @@ Consensus::Consensus(LeadershipSettings given, GroupState saved, std::uint64_t t
   // between saving group.state and saving group.members.
   std::erase_if(state.members.committed,
                 [&](const VersionRange& range) { return range.last > state.electorate.version; });
-  // Stay out of elections at first, because this node may have granted a lease before its restart.
-  // The former leader has granted none, so it need not wait.
+  // Stay out of elections at first: this node may have granted a lease before its restart. A node
+  // that was the leader has granted no lease, so it need not wait.
   if (in_group() && state.leader != settings.node && !defective(Defect::kNoWaitAfterBoot))
     resting_until = now + LeaseTimes(std::max(times.lease, {state.members.lease_ms})).grant;
 }
@@ -115,13 +115,12 @@ bool Consensus::receive(Instant now, std::string_view from, const GroupMessage& 
 
 void Consensus::on_peer(Instant now, std::string_view node, const PeerFacts& facts) {
   if (is_self(node)) return;
-  // Erase the entry of a sidecar that has gone.
+  // Forget a node that has gone, if it had neither a Redis nor a vote.
   if (!facts.alive && !facts.member && !state.electorate.has(node)) {
     if (const auto found = peers.find(node); found != peers.end()) peers.erase(found);
   } else {
     PeerFacts& known = peers[std::string(node)].facts;
-    // When a voter returns, try the next ballot sooner: the last may have failed for lack of that
-    // voter.
+    // When a voter returns, retry sooner: its absence may have made the last ballot fail.
     const bool back = facts.alive && (!known.alive || known.boot != facts.boot);
     if (back && state.electorate.has(node)) {
       search_.next = earlier_of(search_.next, now + times.renew);
@@ -139,8 +138,7 @@ void Consensus::on_redis(Instant now, const LocalRedis& facts) {
   const bool back = facts.alive && !facts.loading && !ready_redis();
   redis = facts;
   redis_seen_ |= facts.alive;
-  // When Redis returns, try the next ballot at once: the last may have failed for lack of this
-  // Redis.
+  // When Redis returns, retry at once: its absence may have made the last ballot fail.
   if (back) search_.next = earlier_of(search_.next, now);
   settle(now);
 }
@@ -163,8 +161,8 @@ void Consensus::on_leaving(Instant now) {
 void Consensus::on_followed(Instant now, std::uint64_t epoch) {
   const bool asks_for_era = epoch == era_end(epoch);
   if (epoch <= followed_ || (is_beyond_era(epoch) && !asks_for_era)) return;
-  // During a split, do not move past another side's epoch. Otherwise two sides could keep
-  // outbidding each other through a sidecar that both hear.
+  // During a split, do not raise this node's epoch above another side's. Otherwise two sides that
+  // hear the same sidecar could keep outbidding each other.
   const bool is_other_side = in_split() && is_split_epoch(epoch);
   if (is_other_side || !asks_for_era) see(epoch);
   if (is_other_side) return;
@@ -282,8 +280,8 @@ GroupView Consensus::present_view(Instant now) const {
     seen.quorum_copies = std::max<std::size_t>(seen.quorum_copies, 2);
     seen.counted.clear();
   }
-  // A follower also honours the leader's number. A change of voters may demand more copies, and
-  // only the leader knows of that.
+  // A follower demands at least as many copies as the leader does. A change of voters may raise the
+  // number, and only the leader knows of the change.
   if (!lead && news.epoch == state.accepted)
     seen.quorum_copies = std::max(seen.quorum_copies, news.quorum_copies);
   seen.isolated = votes() && !hears_majority();
@@ -301,7 +299,7 @@ std::string Consensus::neighbour() const {
   return {};
 }
 
-// Ignores times up to `last_now`, which have been dealt with already.
+// Ignores deadlines up to `last_now`, which have been handled already.
 Instant Consensus::next_wakeup() const {
   Instant due = kNever;
   const auto at = [&](Instant when) {

@@ -30,12 +30,12 @@ class Consensus : private ConsensusState {
   // Reports that this node's tunnel for `epoch` now leads only to `source`.
   void on_source(Instant now, std::uint64_t epoch, std::string_view source);
   void set_tunnel_tree(Instant now, bool wanted);
-  // Reports that a node without a vote has followed `epoch`, perhaps in an earlier group with the
-  // same voters. The leader then moves to a later epoch.
+  // Reports that a non-voter has followed `epoch`, perhaps in an earlier group that had the same
+  // voters. If the leader's epoch is lower, the leader moves past `epoch`.
   void on_followed(Instant now, std::uint64_t epoch);
-  // Pledges this node to the leader of `epoch` (leave.h). While this node follows `epoch`, its
-  // grant never expires. The node then helps to elect nobody, unless the leader itself gives up the
-  // lease. An epoch of 0 ends the pledge.
+  // Binds this node to the leader of `epoch` for `azimuth leave` (leave.h); 0 ends the pledge.
+  // While this node follows `epoch`, its grant never expires. So this node helps to elect nobody,
+  // unless the leader itself gives up the lease.
   void set_pledge(std::uint64_t epoch) { pledged_epoch = epoch; }
   // Reports that this node is about to stop, so that no leader hands over to it.
   void on_leaving(Instant now);
@@ -50,7 +50,7 @@ class Consensus : private ConsensusState {
 
  protected:
   Consensus(LeadershipSettings given, GroupState saved, std::uint64_t this_boot, Instant now);
-  // Must be the first call. Resumes the epoch that this node led before its restart, if any.
+  // Must be the first call. If this node led before its restart, it resumes leading that epoch.
   void start(Instant now);
   const ConsensusState& read() const { return *this; }
   // Returns false if the message was dropped.
@@ -63,13 +63,13 @@ class Consensus : private ConsensusState {
 
   // Begins to change the electorate to `next`, which may differ by one voter at most.
   void propose(Instant now, Electorate next);
-  // Saves the proposed electorate if its voters hold enough copies. Otherwise returns false.
+  // Saves the proposed electorate if enough of its voters hold all earlier writes; else false.
   bool complete_change(Instant now);
   void withdraw_change() { change.reset(); }
   void transfer(Instant now, const Transfer& plan);
   // Stops leading, and leaves the next election to the others.
   void stand_aside(Instant now, std::string_view reason);
-  // Begins to elect `node` by force. If a lease may still be valid, returns the wait instead.
+  // Begins to elect `node` by force. If a lease may still be valid, only returns how long to wait.
   Duration force(Instant now, const std::string& node);
   // Replaces the voters on an operator's command (../lost_voters.md).
   void enter_era(Instant now, const Electorate& electorate);
@@ -93,23 +93,23 @@ class Consensus : private ConsensusState {
   void publish(Instant now);            // updates `view`
 
  private:
-  // Runs after every input, and takes all the steps that the input has made possible.
+  // Called after every input. Takes all the steps that the input has made possible.
   virtual void settle(Instant now) = 0;
-  // Called when this node begins to lead an epoch. `by_hand` is Transfer::by_hand.
+  // Called when this node begins to lead an epoch. `by_hand`: an operator asked for the hand-over.
   virtual void on_lead_begins(Instant now, bool by_hand) = 0;
   virtual void on_hand_over_failed(const std::string& failure) = 0;
   // Called only while no group exists. Fills in the first ballot, or says why it cannot be held.
   virtual Why plan_first_ballot(std::vector<std::string>& voters, std::string& forced) const = 0;
 
   // Questions to the policies. A bad answer can cost time or choose a worse primary among equals,
-  // but cannot make two leaders or lose a `quorum` write. The first two break ties in an election.
+  // but cannot make two leaders or lose a `quorum` write. The next two methods break election ties.
   virtual std::size_t rank_of(const std::string& node) const = 0;  // lower is better
   virtual std::vector<std::string> unreached_by(std::string_view node) const = 0;
   virtual bool should_vote(std::string_view node) const = 0;
   virtual std::string next_successor(Instant now) const = 0;  // empty: none is fit
   virtual SourceOrder source_of(std::string_view node) const = 0;
   virtual std::string worded(const Why& reason) const = 0;
-  virtual std::string explain(Instant now, const GroupView& seen) const = 0;  // GroupView::why
+  virtual std::string explain(Instant now, const GroupView& seen) const = 0;  // for GroupView::why
 
   const std::uint64_t boot_;
   const Instant started_ = last_now;
@@ -126,8 +126,8 @@ class Consensus : private ConsensusState {
   bool redis_seen_ = false;
   // The value of state.intact_run_id before the current full copy began.
   std::string copying_run_id_;
-  bool copied_nearby_ = false;     // the full copy comes from another replica
-  Position diverged_at_;           // reported as Promise::diverged_at
+  bool copied_nearby_ = false;  // the full copy comes from another replica
+  Position diverged_at_;        // where Redis was when it failed to apply a write; {}: no failure
   Instant in_sync_at_ = started_;  // when Redis was last in sync
 
   // --- a follower ---
@@ -156,7 +156,7 @@ class Consensus : private ConsensusState {
   // --- a coordinator ---
 
   Instant last_re_election_ = kLongAgo;
-  // Until then this node avoids leading, for example after a failed promotion.
+  // Until then this node is the last choice as leader, for example after a failed promotion.
   Instant reluctant_until_ = kLongAgo;
   Instant awaits_since_ = started_;  // when the wait for non-voting members began
   struct Search {
@@ -174,28 +174,28 @@ class Consensus : private ConsensusState {
     Electorate electorate = {};
     // The voters that answered the Probe; empty if no Probe was sent.
     std::set<std::string, std::less<>> expected = {};
-    unsigned attempt = 0;  // how often the ballot was repeated because of a rival coordinator
+    unsigned attempt = 0;  // repetitions so far, caused by rival coordinators
   };
   struct Ballot : BallotPlan {
     std::uint64_t epoch = 0, released = 0;
     Instant since{}, next_send{}, announced{};
     // An operator may name a member that does not vote.
     bool asks(std::string_view node) const { return electorate.has(node) || node == forced; }
-    // A voter that has lost its state has no vote.
+    // Like Electorate::has(), but false for a voter that has lost its state or is of another group.
     bool has_vote(std::string_view node) const {
       const auto refuser = refusers.find(node);
       return electorate.has(node) && (refuser == refusers.end() || !refuser->second.empty());
     }
     Promises promises = {};
     Holdings others = {};  // the data held by members without a vote
-    // The voters that refused. Each maps to the coordinator that has its promise, if any.
+    // The voters that refused. Each maps to the rival coordinator that it has promised, if any.
     std::map<std::string, std::string, std::less<>> refusers = {};
     std::map<std::string, Instant, std::less<>> ask_at = {};
     std::string winner = {};
   };
   std::optional<Ballot> ballot_;
   unsigned ballots_failed_ = 0;
-  std::optional<Instant> absent_since_;  // when absent voters became the only obstacle to a ballot
+  std::optional<Instant> absent_since_;  // since when only absent voters have blocked the election
   Instant next_bootstrap_{};
 
   // --- a node on a side without a majority ---
@@ -203,9 +203,9 @@ class Consensus : private ConsensusState {
   struct Side {
     Instant cut_off_since = kNever, claims_since = kNever;
     Instant next_claim = kLongAgo;
-    Instant outbid_until = kLongAgo;  // until then, this node defers to a better Claim
-    // The last split epoch in which may_follow_split() allowed the local Redis to replicate from
-    // the leader.
+    Instant outbid_until = kLongAgo;  // until then, this node yields to a node with a better Claim
+    // The last split epoch whose leader the local Redis was allowed to replicate from
+    // (may_follow_split()).
     std::uint64_t joined = 0;
   } side_;
 
@@ -220,15 +220,15 @@ class Consensus : private ConsensusState {
   // Whether the sender belongs to another group with the same name (GroupState::founding).
   bool is_foreign(std::string_view from, std::uint32_t founding);
   Duration jitter(Duration most);
-  // Epochs of a later era are ignored. An operator may have replaced some voters, and those voters
-  // must not outbid their replacements (I1).
+  // Epochs of a later era (era.h) are ignored. They may come from voters that an operator has given
+  // up, and those must not outbid their replacements (I1).
   bool is_beyond_era(std::uint64_t epoch) const { return in_group() && era_of(epoch) > era(); }
   void see(std::uint64_t epoch) {
     if (!is_beyond_era(epoch)) highest_ = std::max(highest_, epoch);
   }
   RedisOrder wanted_order(Instant now);
   GroupView present_view(Instant now) const;
-  std::string neighbour() const;  // for Defect::kOwnSource
+  std::string neighbour() const;  // only for the injected bug Defect::kOwnSource
 
   // --- lease.cpp ---
 
@@ -258,10 +258,11 @@ class Consensus : private ConsensusState {
   void forget(const std::function<bool(const std::string&)>& is_gone);
   void memory_progress(Instant now);
   void watch_behind(Instant now);
-  Position counted_to(std::string_view node) const;  // {} if `node` is not recorded as behind
+  // The position up to which `node`'s copies were counted; {} unless `node` is recorded as behind..
+  Position counted_to(std::string_view node) const;
   void note_committed();
-  // Whether another node's history conflicts with this node's. If that node sent no electorate,
-  // `electorate` has version 0.
+  // Whether another node's history of electorates conflicts with this node's. `electorate` has
+  // version 0 if the other node sent none.
   bool contradicts(const Electorate& electorate, const std::vector<VersionRange>& committed) const;
   void notice_put_back(Instant now, std::string_view from, const Electorate& electorate);
 
@@ -285,7 +286,7 @@ class Consensus : private ConsensusState {
 
   // --- promise.cpp ---
 
-  // The position of an offset in the majority's history; {} if the offset is not in that history.
+  // Converts an offset to a position in the history that a majority led; {} if it lies outside.
   Position place(const std::string& replid, std::uint64_t offset) const;
   bool has_mark() const;
   bool holds_untaken() const { return state.restoring && !own_position(); }

@@ -25,8 +25,8 @@ namespace azimuth {
 
 inline constexpr Instant kLongAgo{std::numeric_limits<std::int64_t>::min() / 2};
 
-// Durations derived from the length of the lease. The waits for disks and for Redis stop shrinking
-// once the lease is shorter than kTimesFloor.
+// Durations derived from the length of the lease. The waits for disks and for Redis treat a lease
+// shorter than kTimesFloor as kTimesFloor.
 struct LeaseTimes {
   static constexpr Duration kTimesFloor = seconds(1);
   explicit LeaseTimes(Duration length) : lease(length) {}
@@ -40,19 +40,20 @@ struct LeaseTimes {
   Duration ballot = std::max(lease, kTimesFloor);
   // How long a coordinator that has a majority waits for the other voters' positions.
   Duration grace{lease.ms * 4 / 10};
-  // How long a coordinator waits for non-voters. Applies if its majority may lack a `quorum` write.
+  // How long a coordinator waits for non-voters, if the voters may lack a `quorum` write.
   Duration hearing{ballot.ms * 8 / 10};
   // How long to wait for a fenced Redis to show its last offset.
   Duration fence_wait{ballot.ms * 3 / 10};
   // How long to wait for the winner's Redis to take writes.
   Duration promotion{ballot.ms * 2};
-  // A voter may lose its state. Its earlier promises are void after this long.
+  // After this long, the promises that a voter gave before it lost its state are void.
   Duration readmission{ballot.ms * 13 / 10};
-  // How long an operator's wish stays valid, and how long a failed leader is passed over.
+  // A general long wait. For example, an operator's wish stays valid this long, and a leader whose
+  // promotion failed is passed over this long.
   Duration patience{ballot.ms * 5};
   // How long one side of a split waits for a majority before it continues alone.
   Duration split{lease.ms * 2};
-  // How long, at least, one side of a split waits for a better Claim.
+  // The least time that a node on one side of a split waits for a better Claim before it leads.
   Duration claims{lease.ms * 6 / 10};
 };
 
@@ -80,19 +81,19 @@ struct ConsensusState {
     PeerFacts facts;
     // The fields from here to `refuses` apply to the epoch that this node leads.
     std::optional<Grant> grant;
-    Instant granted{};                 // when the last grant was asked for
+    Instant granted{};                 // when the last granted Renew was sent
     Instant granted_until = kLongAgo;  // until when the leader may rely on that grant
     Instant heard{};                   // when the last answered Renew was sent
     Instant in_sync_at{};              // when the peer last said that it was in sync
-    std::optional<Instant> uncounted;  // when the view stopped counting the peer's copies
+    std::optional<Instant> uncounted;  // since when the peer's copies have not been counted
     RoundTrip round_trip;
     Instant hastened = kLongAgo;  // when the peer was last sent an extra Renew
     bool refuses = false;
-    // The boot id of the peer's process that lost its state, and the time when this node found out.
+    // If the peer has lost its state: the boot id of its process, and when this node found out.
     std::uint64_t forgetful_boot = 0;
     Instant forgetful_since{};
-    std::uint64_t readmitted = 0;  // the boot id of the process that may vote again
-    bool forgetful = false;        // as in the peer's last ProbeReply
+    std::uint64_t readmitted = 0;  // equals `forgetful_boot` once the peer may vote again
+    bool forgetful = false;        // the peer's last ProbeReply said that it had lost its state
   };
 
   struct Lead {
@@ -100,11 +101,11 @@ struct ConsensusState {
     Instant since{};
     Instant balloted = kLongAgo;  // when the winning ballot began, if this node held it
     Instant lease_until = kLongAgo;
-    Instant without_since = kNever;  // when the leader began to lack a lease; kNever if it has one
+    Instant without_since = kNever;  // since when the leader has had no lease; kNever: it has one
     bool ready = false;
     std::string run_id;  // of the Redis that won
     bool claimed = false;
-    // Where that Redis's history ended when it won.
+    // The position of the winning Redis before its promotion.
     std::optional<Position> from;
     std::vector<Fork> history;  // the fork table that `from` refers to
     Instant promote_by = kNever;
@@ -121,8 +122,8 @@ struct ConsensusState {
     Electorate next = {};
     std::string node = {};  // the voter to add or remove; empty: the voters do not change
     Instant since{};
-    // When the view began to demand as many copies as `next` needs. Writes acknowledged after this
-    // time have that many copies. Earlier writes were already in Redis at this time.
+    // When the view began to demand as many copies as `next` needs. Writes acknowledged later have
+    // that many copies. Writes acknowledged earlier were already in Redis by then.
     std::optional<Instant> told_at = {};
     // A voter counts as a copy once it has reached this offset.
     std::optional<std::uint64_t> copied_at = {};
@@ -136,9 +137,9 @@ struct ConsensusState {
     std::uint64_t target = 0;  // the offset that the successor must reach
   };
 
-  // The leader's last Renew, and this follower's answer.
+  // What a follower keeps of the leader's last Renew, and of its own answer.
   struct News {
-    // An earlier process of this epoch's leader. Its source orders are ignored until `until`.
+    // An earlier process of this epoch's leader. Its SourceOrders are ignored until `until`.
     struct BootLeft {
       std::uint64_t boot = 0;
       Instant until{};
@@ -149,7 +150,7 @@ struct ConsensusState {
     std::uint64_t offset = 0;
     unsigned since_sync = 0;  // Renews received since the first sync of this epoch ended
     std::uint64_t whole_at = 0;
-    Position counted_to;  // copied from the Renew, and cleared once this Redis is in sync
+    Position counted_to;  // from the Renew (see Behind); cleared once this Redis is in sync
     std::uint64_t leader_boot = 0, asked_ms = 0;
     std::size_t quorum_copies = 0;
     bool told_in_sync = false, told_intact = false, told_leaving = false;
@@ -166,8 +167,8 @@ struct ConsensusState {
     std::uint64_t epoch = 0;  // the epoch for which this node was elected; 0: not yet
   };
 
-  // A leader whose history contradicts this node's. This node refuses to follow it. One of the two
-  // disks has been replaced by an older copy.
+  // A leader that this node refuses to follow, because their histories contradict each other. One
+  // of the two nodes must have had its disk replaced by an older copy.
   struct PutBack {
     std::string node;
     Instant until = kLongAgo;
@@ -222,7 +223,7 @@ struct ConsensusState {
   std::optional<Position> own_position() const;
   const Fork* fork_of(std::uint64_t epoch) const;
   std::uint64_t era() const { return era_of(state.promised); }
-  // Picks an era later than the epoch `after`.
+  // Picks an era later than the epoch `after`, and returns the era's first epoch.
   std::uint64_t draw_era(std::uint64_t after) const;
 
   // --- the others ---

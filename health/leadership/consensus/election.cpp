@@ -10,13 +10,13 @@ namespace azimuth {
 namespace {
 
 // The wait after a failed ballot grows with each failure in a row, up to one lease. After
-// kVacantAfter failures, the log reports that the primary's place is vacant.
+// kVacantAfter failures, the log reports that there is no primary.
 constexpr unsigned kBackoffSteps = 10;
 constexpr unsigned kVacantAfter = 5;
 // How many times a coordinator repeats its ballot at once when it meets a rival.
 constexpr unsigned kAttempts = 3;
-// An election by force skips this many epochs and electorate versions, so that no number is used
-// twice. A majority that has lost its disks may no longer know the latest numbers.
+// An election by force skips this many epochs and electorate versions. A majority that has lost its
+// disks may not know the latest numbers, and would otherwise use one twice.
 constexpr std::uint64_t kForcedStep = 100;
 // How long an absent member without a vote may hold up an election.
 constexpr Duration kAwaitNonVoters = seconds(60);
@@ -145,7 +145,7 @@ void Consensus::send_prepares(Instant now) {
   if (all) ballot_->next_send = now + times.again;
   for (const std::string& voter : others_asked()) {
     const auto promised = ballot_->promises.find(voter);
-    // Keep asking a voter that may still report its final position. The voter sends that late
+    // Keep asking a voter that may still report its final position. Unasked, the voter sends that
     // report only once, and the datagram may be lost.
     const bool told_all = promised != ballot_->promises.end() && !may_show_more(promised->second);
     if (told_all || ballot_->refusers.count(voter) != 0) continue;
@@ -159,9 +159,9 @@ void Consensus::send_prepares(Instant now) {
     send(node, Probe{ballot_->epoch, ballot_->released});
 }
 
-// The members that cannot vote in this ballot and have not yet reported their data. Such a member
-// is a non-voter, or a voter that has lost its state. Its data matters if the voters have lost
-// their own copies. The first ballot asks none of them, because the group has no data yet.
+// The members that cannot vote in this ballot and have not yet reported their data: non-voters, and
+// voters that have lost their state. Their data matters if the voters have lost their own copies.
+// The first ballot asks none of them, because the group has no data yet.
 std::vector<std::string> Consensus::others_to_hear(Instant now) const {
   if (ballot_->bootstrap || !ballot_->forced.empty()) return {};
   std::set<std::string> members;
@@ -211,7 +211,7 @@ void Consensus::ballot_progress(Instant now) {
   const Choice choice = choose_winner(std::move(unheard));
   // Members without a vote are waited for if the voters may have lost data.
   const bool waits = !choice.whole && any_unheard;
-  // Also wait for the promise of a hand-over's successor that is in another region.
+  // If a hand-over's successor is in another region, wait longer for its promise.
   const bool far = !ballot_->preferred.empty() &&
                    region_of(ballot_->preferred) != settings.region &&
                    !ballot_->promises.contains(ballot_->preferred);
@@ -238,7 +238,7 @@ void Consensus::ballot_progress(Instant now) {
       event("elect_force", "given in advance: " + why.text());
       return announce(now, choice.without_absent);
     }
-    // Give no new advice to use force if a voter has promised a rival coordinator. That voter is
+    // If a voter has promised a rival coordinator, do not begin to advise force. That voter is
     // alive and may hold the most data.
     if (!lowest_rival().empty())
       return fail_ballot(now, why.force_advice.empty() ? Why{choice.why.fact} : why);
@@ -247,8 +247,8 @@ void Consensus::ballot_progress(Instant now) {
   send_prepares(now);
 }
 
-// Whether `force_after` has passed. Absent voters are then given up. Every live voter must still
-// have answered this ballot.
+// Whether to elect without the absent voters. They must have blocked the election for
+// `force_after`, and every live voter must have answered this ballot.
 bool Consensus::gives_up_absent(Instant now, const Choice& choice) {
   if (choice.without_absent.empty()) {
     absent_since_.reset();
@@ -259,9 +259,9 @@ bool Consensus::gives_up_absent(Instant now, const Choice& choice) {
          lowest_rival().empty() && all_heard();
 }
 
-// Whether the voter may still send a better report. A Redis under load may report its last offset
-// only after its node has promised. A restarted Redis never reports that offset, but the
-// coordinator cannot tell the two cases apart.
+// Whether the voter may still send a better Promise. A busy Redis may report its last offset only
+// after its node has promised. A restarted Redis has no more to report, but the coordinator cannot
+// tell a restarted Redis from a busy one.
 bool Consensus::may_show_more(const Promise& promise) const {
   return !ballot_->bootstrap && ballot_->forced.empty() && promise.alive && !promise.intact;
 }
@@ -293,10 +293,10 @@ std::string Consensus::lowest_rival() const {
   return lowest;
 }
 
-// Whether to repeat a ballot although it has a winner. A live voter may have given its promise to a
-// rival coordinator. That voter may hold the most data, but it can answer only in a later epoch. If
-// the majority has every `quorum` write (`whole`), one repetition is enough. A forced ballot is
-// never repeated for this reason.
+// Whether to repeat a ballot although it has a winner. A live voter that has promised a rival
+// coordinator may hold the most data, and can answer this node only in a later epoch. If the
+// majority has every `quorum` write (`whole`), one repetition is enough. A forced ballot is never
+// repeated for this reason.
 bool Consensus::rival_may_know(bool whole) const {
   const auto is_asked_again = [&](auto& one) { return !one.second.empty() && alive(one.first); };
   return std::ranges::any_of(ballot_->refusers, is_asked_again) && ballot_->forced.empty() &&
@@ -320,7 +320,7 @@ void Consensus::on_promise(Instant now, std::string_view from, const Promise& pr
   // Ignore a promise after the time limit: the other nodes may assume that the ballot has failed.
   if (now >= ballot_->since + times.ballot) return;
   // Treat a promise with a contradicting history as a refusal. The sender's disk is an old copy, so
-  // the sender knows neither the voters nor its own promises.
+  // the sender knows neither the present voters nor its own later promises.
   if (contradicts(promise.electorate, promise.committed)) {
     if (!ballot_->asks(from)) return;
     ballot_->refusers.insert_or_assign(std::string(from), "");
@@ -420,19 +420,19 @@ void Consensus::on_ballot_over(Instant now, std::string_view from, const BallotO
   if (over.epoch != state.promised || state.promised_to != from || state.accepted == over.epoch)
     return;
   why = Why::from_text(over.why);
-  // Stay quiet a little longer. If the same coordinator is alive, it can then try again first.
+  // Wait briefly before starting an election, so that the same coordinator can try again first.
   quiet_until_ = earlier_of(quiet_until_, now + times.renew + times.renew);
 }
 
 bool Consensus::adopt(const Electorate& electorate) {
   if (electorate.version == 0 || !electorate.newer_than(state.electorate)) return false;
-  // On joining a group, drop any epoch seen from an era later than the group's. A node outside any
-  // group records epochs of every era.
+  // Outside a group, a node records epochs of every era. On joining a group, forget an epoch from
+  // an era later than the group's.
   const std::uint64_t own = std::max(state.promised, electorate.epoch);
   if (!in_group() && era_of(highest_) > era_of(own)) highest_ = own, followed_ = 0;
   const bool is_pod = !settings.stateful_set.empty();
-  // A removed pod counts as adopted again if it has an `intact_run_id`. Its removal may have
-  // cleared `adopted` at a time when its settings did not name the StatefulSet yet.
+  // Restore `adopted` for a removed pod whose Redis was once in the group (`intact_run_id`). The
+  // removal cleared the flag if the pod's settings did not yet name its StatefulSet.
   if (is_pod && removed() && !state.intact_run_id.empty()) state.adopted = true;
   state.electorate = electorate;
   // A removed node's Redis no longer belongs to the group, since an operator may reuse it. A pod is

@@ -49,10 +49,10 @@ std::size_t ConsensusState::quorum_copies() const {
   return std::max(copies_beside(before), copies_beside(next));
 }
 
-// The voters whose copies count: those in both electorates. A new voter counts once a majority
-// knows of it. A leaving voter stops counting when the change begins. The others must then get all
-// of its acknowledged writes (copies_are_there). Where one copy is enough, a new voter counts at
-// once. No write then needs that voter's copy, even if the change is abandoned.
+// The voters whose copies count: those in both electorates. So a new voter counts only once a
+// majority has saved the change. A leaving voter stops counting when the change begins, and the
+// others must catch up with its writes (copies_are_there()). If the old electorate needs only one
+// copy, a new voter counts at once. Abandoning the change then leaves no write short of copies.
 std::vector<std::string> ConsensusState::counted() const {
   const auto& [before, next] = electorates();
   std::vector<std::string> nodes = next.voters;
@@ -101,12 +101,11 @@ bool Consensus::complete_change(Instant now) {
   return true;
 }
 
-// Whether enough voters of the next electorate hold all earlier writes. From the proposal on,
-// view.quorum_copies demands that electorate's number of copies. Earlier `quorum` writes must reach
-// that many copies too. So the voters must reach an offset that Redis reported after the new view.
-// That offset lies beyond all the earlier writes, for this reason: a node reads Redis's answer to a
-// write, and acknowledges the write under the view in force at that moment
-// (proxy/base/quorum_count.h).
+// Whether enough voters of the next electorate hold all earlier writes. Later writes are safe,
+// because view.quorum_copies already demands the next electorate's number of copies. For the
+// earlier writes, the voters must reach an offset that Redis reported after that view was
+// published. That offset covers every write acknowledged under an older view, because a write is
+// acknowledged only after Redis has answered it (proxy/base/quorum_count.h).
 bool Consensus::copies_are_there(Instant now) {
   if (!change->copied_at) {
     if (!change->told_at || redis.asked.at <= *change->told_at) return false;
@@ -117,14 +116,13 @@ bool Consensus::copies_are_there(Instant now) {
   std::size_t live = copies;
   bool fit = true;
   for (const auto& [node, known] : peers) {
-    // Count only answers to Renews sent after `counted_from`: older ones do not prove the node
-    // alive.
+    // Only an answer to a Renew sent after `counted_from` proves that the node is still alive.
     const bool answers = known.grant && known.grant->granted && known.heard > change->counted_from;
     const bool copied = answers && known.grant->has_redis && known.grant->in_sync &&
                         known.grant->offset >= *change->copied_at;
     if (answers && change->next.has(node)) ++live;
     if (copied && change->next.has(node)) ++copies;
-    // A new voter must hold every earlier write. Otherwise a majority with it could lack a write.
+    // A new voter must hold every earlier write, or a majority that includes it could lack one.
     if (node == change->node && known.facts.member && change->next.has(node)) fit = copied;
   }
   return fit && copies >= copies_for(change->next) && live >= change->next.majority();
@@ -137,12 +135,12 @@ bool ConsensusState::has_forgotten(std::string_view node, const Peer& known,
          (known.facts.alive && is_to_vote && !state.electorate.removes(node));
 }
 
-// Gives a voter its vote back after it has lost its state. Before the loss, the voter may have
-// given a promise that only one coordinator knows of. So the voter waits for two things. Any ballot
-// with that promise must be over. A majority without the voter must have promised a later epoch.
+// Gives a voter its vote back after it has lost its state. The voter may have forgotten a promise
+// that some coordinator still holds. So two things must happen first: any ballot with that promise
+// must be over, and a majority without the voter must have promised a later epoch.
 void Consensus::readmit(Instant now) {
   if (!leads_undisturbed(now)) return;
-  // The longest lease, since any voter may have been the coordinator.
+  // Use the longest lease of any node, since any voter may have been that coordinator.
   Duration longest = times.lease;
   for (const auto& [node, known] : peers)
     if (known.grant) longest = std::max(longest, {known.grant->lease_ms});
@@ -155,7 +153,8 @@ void Consensus::readmit(Instant now) {
     due.push_back(&known);
   }
   if (due.empty()) return;
-  // This epoch's ballot excluded these voters. If it began late enough, no new ballot is needed.
+  // These voters had no part in this epoch's ballot. If that ballot began after their old promises
+  // were void, no new ballot is needed.
   if (std::all_of(due.begin(), due.end(), [&](const Peer* known) {
         return lead->balloted >= known->forgetful_since + readmission;
       })) {
@@ -168,8 +167,8 @@ void Consensus::readmit(Instant now) {
 
 // --- eras ----------------------------------------------------------------------------------------
 
-// Each node of a group draws a different era, based on its place in the sorted list of nodes. The
-// nodes may know different peers, so the list's digest is added to keep the eras apart.
+// Two nodes must not draw the same era. So the draw depends on this node's index in the sorted list
+// of nodes. It also depends on the list's digest, because nodes may know different peers.
 std::uint64_t ConsensusState::draw_era(std::uint64_t after) const {
   std::vector<std::string> everybody{settings.node};
   for (const auto& [node, known] : peers) everybody.push_back(node);
@@ -178,9 +177,9 @@ std::uint64_t ConsensusState::draw_era(std::uint64_t after) const {
   return next_era(after, digest(everybody) + static_cast<std::uint64_t>(place));
 }
 
-// Moves past every epoch that the sidecars have followed, perhaps in an earlier group. Sidecars
-// never go back to an earlier epoch. If a whole era of that group must be passed, the same voters
-// begin a new era.
+// Moves past every epoch that the sidecars have followed, perhaps in an earlier group. This is
+// needed because sidecars never go back to an earlier epoch. If a sidecar asks for a later era
+// (era_end()), the same voters begin a new era.
 void Consensus::outrun_sidecars(Instant now) {
   const std::string_view reason =
       "sidecars have followed a later epoch, of a cluster before this one";
@@ -191,8 +190,8 @@ void Consensus::outrun_sidecars(Instant now) {
   enter_era(now, same);
 }
 
-// Messages of earlier eras are dropped from here on. A current grant must still expire first. So
-// two eras with the same voters follow each other like any two epochs.
+// From here on, messages of earlier eras are dropped. A lease that this node has granted must still
+// run out before the next election. So leases do not overlap if both eras have the same voters.
 void Consensus::enter_era(Instant now, const Electorate& electorate) {
   end_lead(now, "an operator has given up the voters");
   ballot_.reset();
@@ -210,9 +209,9 @@ void Consensus::enter_era(Instant now, const Electorate& electorate) {
   event("voters_replaced", "the voters are " + listed(electorate.voters));
 }
 
-// An electorate's era is derived from its version, not from its epoch. The epoch is unreliable,
-// because an older release continues from any epoch that it hears of. Such a release never
-// continues from another electorate's version.
+// An electorate's era is derived from its version, not from its epoch. A node of an older release
+// may take an epoch of a new era from any message, and count on from there. It never does that with
+// an electorate's version.
 bool Consensus::meets_era(Instant now, std::string_view from, const GroupMessage& message) {
   if (!in_group()) return true;
   const auto check = [&](const auto& got) {
@@ -230,8 +229,8 @@ bool Consensus::meets_era(Instant now, std::string_view from, const GroupMessage
   return std::visit(check, message);
 }
 
-// Announces this era to the nodes that gossip shows in an earlier era. These are survivors and
-// returning lost voters.
+// Announces this era to the nodes that gossip shows in an earlier era: survivors that have not
+// heard of it yet, and lost voters that have returned.
 void Consensus::era_progress(Instant now) {
   const std::uint64_t own = era_of(state.electorate.version);
   if (own == 0 || now < next_era_news_) return;

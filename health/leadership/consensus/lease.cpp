@@ -17,9 +17,9 @@ constexpr std::size_t kBootsLeftMost = 8;
 
 void Consensus::start_leading(Instant now, std::uint64_t epoch, std::string run_id, bool by_hand) {
   if (state.accepted != epoch || state.leader != settings.node) accept(epoch, settings.node);
-  // The leader stamps the electorate with its epoch. The stamp overrules an older leader's
-  // unfinished change. A voter cannot grant without the electorate. So a majority has the stamp by
-  // the time of the first lease.
+  // Stamp the electorate with this epoch, to overrule an older leader's unfinished change. A
+  // majority has the stamp by the time of the first lease, because a voter cannot grant a lease
+  // without the electorate.
   if (state.electorate.epoch != epoch && !in_split()) {
     state.electorate.epoch = epoch;
     ++state.electorate.version;
@@ -72,8 +72,8 @@ void Consensus::lead_progress(Instant now) {
   const bool done = redis.done == OrderKind::kLead && redis.done_epoch == lead->epoch;
   if (!lead->ready && lead->claimed && done) become_ready(now);
   if (!lead) return;
-  // If its promotion fails, a leader lets another member try. The exception is the only Redis with
-  // data. No other Redis can replace it, and its promotion may have to wait for a snapshot.
+  // If its promotion is late, a leader lets another member try. The exception is a Redis that alone
+  // has the data: no other can replace it, and its promotion may have to wait for a snapshot.
   const bool late = now >= lead->promote_by && (state.adopted || !redis.spared || redis.empty);
   if (!lead->ready && (late || !redis.trouble.empty())) {
     reluctant_until_ = now + times.patience;
@@ -82,8 +82,8 @@ void Consensus::lead_progress(Instant now) {
   if (now < may_re_elect_at()) return;
   if (lead->refused_since != kNever && now >= lead->refused_since + times.fence_wait)
     return re_elect(now, "a voter has voted in a later epoch");
-  // Begin a new era only after a majority has saved the present electorate. A new era overrules
-  // every other electorate.
+  // A new era overrules every other electorate. So begin one only after a majority has saved the
+  // present electorate.
   const bool may_outrun = followed_ != era_end(followed_) || (committed() && !in_split());
   if (followed_ > lead->epoch && may_outrun && lead->ready) outrun_sidecars(now);
 }
@@ -108,7 +108,7 @@ std::string Consensus::redis_lost() const {
 void Consensus::renew_lease(Instant now) {
   std::vector<Instant> ends;
   for (const std::string& voter : state.electorate.voters) {
-    const bool is_sure = is_self(voter) || in_split();  // a split needs no grants
+    const bool is_sure = is_self(voter) || in_split();  // a split's leader needs no grants
     ends.push_back(is_sure ? now + times.lease : known_of(voter).granted_until);
   }
   if (defective(Defect::kRemovedVoterCounts)) {
@@ -138,7 +138,7 @@ void Consensus::hold_or_lose(Instant now) {
   }
   if (leased && !in_split() && state.founding == 0 && state.electorate.version == 1) {
     store(state.founding, std::max(1U, static_cast<std::uint32_t>(boot_ ^ (boot_ >> 32U))));
-    lead->next_round = now;  // tells the others GroupState::founding
+    lead->next_round = now;  // sends the new `founding` to the others at once
   }
   if (leased) return;
   const auto willing = std::ranges::count_if(
@@ -236,7 +236,7 @@ void Consensus::send_renew(Instant now, std::string_view node) {
     renew.counted_to = counted_to(node);
     renew.committed = state.members.committed;
   }
-  // With the longest names a Renew may not fit into a datagram. Leave parts for the next Renew.
+  // With long names a Renew may not fit into a datagram. Leave some fields for the next Renew.
   if (renew.electorate.version != 0 || !renew.forks.empty()) {
     if (!fits(renew)) renew.forks.clear();
     if (!fits(renew)) renew.committed.clear();
@@ -309,8 +309,8 @@ void Consensus::send_grant(std::string_view leader, std::uint64_t epoch, bool le
   send(leader, grant);
 }
 
-// A follower reports a change at once, without waiting for the next round. This Grant does not
-// extend the lease, because it answers the same Renew as the previous Grant.
+// A follower reports a change of its sync state at once, without waiting for the next round. The
+// extra Grant does not extend the lease, because it answers the same Renew as the previous Grant.
 void Consensus::tell_sync() {
   if (lead || news.epoch == 0 || news.epoch != state.accepted || state.promised != state.accepted)
     return;
@@ -327,9 +327,9 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
     // A voter that knows of no promise has lost its state.
     const bool was = renew.electorate.has(settings.node) || renew.electorate.removes(settings.node);
     state.forgetful = state.promised == 0 && was && !defective(Defect::kAmnesiacVotes);
-    // Adopt a voter's Redis into the group: the voter either agreed to that in the first ballot, or
-    // was a member before. Do not adopt it yet if it was reported as empty and may still be
-    // unfenced. That Redis may have taken writes since the report.
+    // Adopt a voter's Redis, which lets the group overwrite its data. The voter either agreed to
+    // this in the first ballot, or was a member before. But wait if Redis was reported as empty and
+    // may still be unfenced, because it may have taken writes since.
     const bool agreed =
         pending_ && pending_->answer && (!pending_->answer->empty || pending_->prepare.forced);
     const bool open = settings.has_redis && state.promised != 0 && (!redis_seen_ || redis.spared);
@@ -384,9 +384,9 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
 }
 
 // Takes the leader's order on which node to replicate from. Datagrams can be reordered, so an older
-// order from the same leader process is ignored. Orders from a replaced leader process are ignored
-// too, but only as long as a datagram may be in flight. The limit is needed because a late datagram
-// can make an old process look like the replacement.
+// order from the same leader process is ignored. After the leader restarts, orders from its
+// previous process are ignored too, but only as long as a datagram may be in flight. Otherwise one
+// late datagram could make the live process look like the previous one for good.
 void Consensus::take_source(Instant now, const Renew& renew) {
   if (renew.boot == news.source_boot) {
     if (renew.source_version <= news.source_version) return;
@@ -448,8 +448,8 @@ void Consensus::on_grant(Instant now, std::string_view from, const Grant& grant)
 void Consensus::on_refuse(Instant now, std::string_view from, const Refuse& refuse) {
   see(refuse.promised);
   if (!lead || refuse.epoch != lead->epoch) return;
-  // A refusal by a member without a vote also triggers a new election. Otherwise that member could
-  // never follow this leader, nor learn of its own removal.
+  // A non-voter's refusal also triggers a new election. That node has promised a later epoch, so it
+  // could otherwise never follow this leader, nor learn of its own removal.
   Peer* known = peer(from);
   if (!known || (!state.electorate.has(from) && !known->facts.member && !known->facts.wants_vote))
     return;
@@ -463,7 +463,7 @@ void Consensus::re_elect(Instant now, std::string_view reason) {
   last_re_election_ = now;
   event("re_election", std::string(reason));
   why = {std::string(reason)};
-  // A leader without a lease may have been replaced already, so it probes before any ballot.
+  // Without a lease this leader may have been replaced, so it only steps down and probes later.
   if (!leading(now) || in_split()) return end_lead(now, reason);
   const bool willing = now >= reluctant_until_ && !redis.priority_zero;
   start_ballot(now, {.preferred = willing ? settings.node : std::string()});

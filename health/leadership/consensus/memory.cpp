@@ -52,9 +52,9 @@ void Consensus::forget(const std::function<bool(const std::string&)>& is_gone) {
 
 // --- voters that are behind ----------------------------------------------------------------------
 
-// Records the voters that are behind. The leader first stops counting such a voter's copies. It
-// then records its own offset. The voter was counted for no write beyond that offset. The record is
-// erased from the disk before the view counts the voter again (I3).
+// Records the voters that are behind. The leader first stops counting such a voter's copies, and
+// then records its own offset. So no `quorum` write beyond that offset relies on the voter. The
+// record is erased from the disk before the view counts the voter again (I3).
 void Consensus::watch_behind(Instant now) {
   std::vector<Behind>& behind = state.members.behind;
   dirty_ |= std::erase_if(behind, [&](auto& one) { return !state.electorate.has(one.node); }) > 0;
@@ -98,8 +98,8 @@ void Consensus::note_committed() {
   dirty_ = true;
 }
 
-// A legitimate leader builds on every electorate that a majority has saved. Any other leader was
-// elected by voters with outdated disks. Following it would erase later writes (I5).
+// A legitimate leader's electorate descends from every electorate that a majority has saved. Any
+// other leader was elected by voters with outdated disks, and would erase later writes (I5).
 bool Consensus::contradicts(const Electorate& electorate,
                             const std::vector<VersionRange>& committed) const {
   if (defective(Defect::kAnyLeaderFollowed)) return false;
@@ -112,9 +112,9 @@ bool Consensus::contradicts(const Electorate& electorate,
   });
 }
 
-// Detects that this node's disk is an old copy, from its time as the only voter. No other node can
-// add voters to a sole voter. So news of unknown voters proves that the disk is outdated. The node
-// then continues as a voter that has lost its state.
+// Detects that this node's disk is an old copy, from when the node was the only voter. Only a sole
+// voter itself can add voters. So if this node hears of voters that it does not know, its disk is
+// outdated. It then continues as a voter that has lost its state.
 void Consensus::notice_put_back(Instant now, std::string_view from, const Electorate& electorate) {
   std::vector<VersionRange>& own = state.members.committed;
   if (own.size() != 1 || electorate.version < own.front().first || !is_self(state.leader)) return;

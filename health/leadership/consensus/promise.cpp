@@ -21,25 +21,25 @@ bool Consensus::has_mark() const {
   return redis.aof_mark && in_group() && restarted() && !state.restoring;
 }
 
-// Whether Redis may hold data of the group at an unknown position. That is so if Redis is silent,
-// is taking a copy, or has restarted from a file without a replication id. If Redis is `loading`
-// but not `copying`, a copy has broken off and the old data is gone.
+// Whether Redis may hold data of the group at an unknown position. This is so if Redis is silent,
+// is taking a full copy, or has restarted from a file without a replication id. If Redis is
+// `loading` but not `copying`, a full copy has broken off and the old data is gone.
 bool Consensus::holds_unplaced() const {
   if (!settings.has_redis || !state.adopted) return false;
   if (!redis.alive || redis.copying) return true;
   return !redis.loading && !redis.empty && !own_position() && !state.restoring;
 }
 
-// Whether Redis still runs as the process in state.intact_run_id. That is the last process known to
-// hold all of its acknowledged writes.
+// Whether Redis is known to hold every write that it has acknowledged. It must still be the process
+// recorded in state.intact_run_id.
 bool Consensus::intact() const {
   return ready_redis() && !redis.run_id.empty() && redis.run_id == state.intact_run_id &&
          own_position();
 }
 
-// Whether Redis's data comes from its disk alone. Such a Redis may still be parked
-// (health/redis/parked.h). Otherwise it still has the replication id from its own start. This can
-// be so even after an order to follow.
+// Whether Redis has restarted, and holds only the data from its disk. Such a Redis is still parked
+// (health/redis/parked.h), or has a replication id that belongs to no epoch. An order to follow
+// does not change that id until the sync succeeds.
 bool Consensus::restarted() const {
   return ready_redis() && redis.run_id != state.intact_run_id &&
          (epoch_of(history(), redis.replid) == 0 || redis.primary == kParkedPrimary);
@@ -52,9 +52,9 @@ void Consensus::watch_intactness() {
     diverged_at_ = own_position().value_or(kNoLimit);
   if (!settings.has_redis || lead) return;
   // A full copy destroys the old data before it is complete, so intact() is false meanwhile. A
-  // complete copy from the leader has every acknowledged write. It makes intact() true again, if
-  // azimuth has watched the whole copy without a restart. A copy from another replica may be
-  // behind.
+  // complete copy from the leader has every acknowledged write, and makes intact() true again
+  // unless Redis or azimuth has restarted meanwhile. A copy from another replica does not, because
+  // that replica may be behind.
   if (redis.alive && redis.loading && !carried_source().source.empty()) copied_nearby_ = true;
   if (redis.alive && redis.loading && !state.intact_run_id.empty()) {
     copying_run_id_ = std::exchange(state.intact_run_id, {});
@@ -66,21 +66,21 @@ void Consensus::watch_intactness() {
   }
   if (ready_redis()) copied_nearby_ = false;
   if (!in_sync()) news.since_sync = 0;
-  // intact() becomes true when Redis reaches the offset in the second Renew after its sync. That
-  // Renew was certainly sent after the sync. So its offset covers every write acknowledged by the
-  // former Redis process.
+  // intact() becomes true when Redis reaches the offset in the second Renew after its sync. The
+  // first Renew may have been sent before the sync ended. The second was not, so its offset covers
+  // every write that the former Redis process acknowledged.
   if (!in_sync() || news.since_sync < 2 || redis.offset < news.whole_at) return;
-  // intact() does not become true during a split. The split's leader may itself lack those writes.
+  // Not during a split, because the split's leader may itself lack those writes.
   if (!in_split()) store(state.intact_run_id, redis.run_id);
 }
 
-// The group adopts a new Redis only if no data is lost by doing so.
+// Adopting a Redis lets the group overwrite its data. So adopt it only if no data would be lost.
 bool Consensus::may_adopt() {
   if (state.adopted) return true;
   if (!ready_redis()) return false;
   // Adopt an empty Redis only once it is fenced. Until then it may get a write at any moment.
   if (redis.empty && !own_position() && !redis.fenced && redis.trouble.empty()) return false;
-  // Writes under Redis's own replication id are foreign, even if its earlier data is the group's.
+  // Redis may have taken writes of its own on top of the group's data. Those must not be erased.
   const bool wrote_since = epoch_of(history(), redis.replid) == 0 &&
                            std::cmp_greater_equal(redis.offset, redis.second_offset) &&
                            !defective(Defect::kFormerIdAdopted);
@@ -92,9 +92,8 @@ bool Consensus::may_adopt() {
   return true;
 }
 
-// Whether Redis may stay unfenced. It may if no other Redis can become the primary of its data
-// (I13). There are two such cases. Either the group has not adopted the data yet, or this node led
-// last and is the only voter.
+// Whether Redis may stay unfenced, because no other Redis can become the primary of its data (I13).
+// Either the group has not adopted the data yet, or this node led last and is the only voter.
 bool Consensus::spares_redis() const {
   if (removed()) return false;
   const bool is_to_follow = redis.empty && !state.leader.empty() && !is_self(state.leader);
@@ -160,8 +159,8 @@ ProbeReply Consensus::reply_to(Instant now, std::string_view from, const Probe& 
   reply.accepted = state.accepted;
   reply.promised = state.promised;
   Duration wait = std::max(busy(now, from, probe.released), quiet_until_ - now);
-  // A node outside any group is not reported as `forgetful` if it remembers a promise. It has
-  // merely heard of no leader yet. So far, only the first ballot's winner may know of the group.
+  // A node outside any group has not lost its state if it remembers a promise. It voted in the
+  // first ballot, and has merely not heard from the winner yet.
   reply.forgetful = state.forgetful || (!in_group() && state.promised == 0);
   if (reply.forgetful) wait = times.lease;
   reply.founding = state.founding;
@@ -192,10 +191,10 @@ std::optional<Reject> Consensus::objection(Instant now, std::string_view from,
     if ((settings.has_redis && !ready_redis()) || !all_ports_tried_)
       return reject(RejectReason::kNotReady, times.again);
   } else if (!in_group()) {
-    // Accept the Prepare if this node may merely have missed the first ballot's result. That ballot
-    // needs all voters, so any winner had this node's promise. But the electorate may be from a
-    // later epoch than that promise. Then the group has moved on, and this node has lost later
-    // promises with its disk.
+    // This node knows of no group, but may merely have missed the first ballot's result. If so, it
+    // remembers its promise, because the first ballot needs every voter's. Accept the Prepare then,
+    // unless its electorate is from a later epoch than the promise. In that case this node may have
+    // lost later promises with its disk.
     const bool first = state.promised > 0 && prepare.electorate.epoch <= state.promised;
     if (!first && !prepare.forced) return reject(RejectReason::kForgetful);
   } else if (state.forgetful && !prepare.forced) {
@@ -224,7 +223,7 @@ void Consensus::on_prepare(Instant now, std::string_view from, const Prepare& pr
   if (is_split_epoch(prepare.epoch)) return;  // an older release has counted up to it
   if (const std::optional<Reject> reject = objection(now, from, prepare)) {
     send(from, *reject);
-    // Give up this ballot for a rival with a lower id, which will try again in a later epoch.
+    // If the rival coordinator has a lower id, give up this ballot. The rival will try again.
     const bool rival = prepare.epoch == state.promised && is_self(state.promised_to);
     if (rival && from < settings.node && ballot_ && ballot_->winner.empty()) {
       event("ballot_yielded",
@@ -266,9 +265,9 @@ void Consensus::answer_pending(Instant now) {
   const bool shown = !settings.has_redis || (ready_redis() && stands);
   const bool may_show = settings.has_redis && (ready_redis() || !redis_seen_);
   if (pending_->answer) {
-    // Under load, Redis may report its offset late. Send a second answer in that case. That answer
-    // counts while the ballot is open. It must describe the same Redis process as the first answer,
-    // because that process may already have won.
+    // A busy Redis may report its offset after the first answer was sent. Then send a second
+    // answer, which counts while the ballot is open. Both answers must describe the same Redis
+    // process, because the first answer may already have won.
     if (!shown || (pending_->answer->alive && redis.run_id != pending_->run_id)) return;
   } else if (may_show && !shown && now < pending_->since + times.fence_wait) {
     return;
@@ -298,8 +297,7 @@ Promise Consensus::stated(bool shown) const {
     promise.keyless = redis.empty;
     promise.appended = place(mark.replid, mark.offset);
     if (mark.start) {
-      // Ignore an end below the mark or below zero: it comes from a rewrite that azimuth did not
-      // see.
+      // `end` is below the mark, or negative, after an AOF rewrite that azimuth missed. Ignore it.
       const std::uint64_t end = mark.start->offset + redis.aof_bytes;
       const Position at_end = end <= INT64_MAX ? place(mark.start->replid, end) : Position{};
       if (at_end >= promise.appended) promise.aof_end = at_end;

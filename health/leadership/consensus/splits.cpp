@@ -75,7 +75,7 @@ void Consensus::on_claim(Instant now, std::string_view from, const Claim& claim)
     side_.outbid_until = now + times.lease;
 }
 
-// The node first promises the epoch to itself. That fences its Redis, and so fixes the last offset.
+// Before it leads, the node promises the epoch to itself. That fences Redis, so its offset stops.
 void Consensus::lead_split(Instant now) {
   if (!pending_ || !is_split_epoch(pending_->prepare.epoch)) {
     Prepare own;
@@ -90,11 +90,11 @@ void Consensus::lead_split(Instant now) {
 
 void Consensus::on_split_renew(Instant now, std::string_view from, const Renew& renew) {
   if (!is_cut_off(now)) return;
-  // When two split leaders meet, the later epoch wins. Ignore the earlier one, and send no Refuse.
-  // A Refuse would make the sender raise its epoch.
+  // When two split leaders meet, the later epoch wins. Ignore a Renew of the earlier epoch without
+  // sending a Refuse, which would make the sender raise its epoch.
   if (renew.epoch < state.promised && (lead || follows(now))) return;
-  // If this node already has two fork tables, accept a third only once Redis is ready. Redis's
-  // position shows which of the two earlier tables to keep.
+  // This node keeps at most two fork tables. Accept a third only once Redis is ready, because
+  // Redis's position shows which of the two earlier tables to keep.
   const bool brings_table = !renew.forks.empty() && renew.forks != state.forks;
   if (brings_table && !state.split.kept.empty() && !ready_redis()) return;
   on_renew(now, from, renew);
@@ -165,7 +165,7 @@ void Consensus::add_fork(std::vector<Fork> forks, const std::optional<Position>&
 // A Redis that is in sync holds its leader's history and nothing else.
 void Consensus::note_rejoined() {
   if (lead || !in_sync()) return;
-  // Keep the old fork table until the AOF has been rewritten. Until then the AOF belongs to it.
+  // Keep the old fork table while the AOF's mark still refers to it, until the AOF is rewritten.
   if (redis.aof_mark && epoch_of(state.forks, redis.aof_mark->replid) == 0 &&
       epoch_of(state.split.kept, redis.aof_mark->replid) != 0)
     return;

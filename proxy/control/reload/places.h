@@ -1,7 +1,7 @@
 // Reads the values that the settings refer to but do not contain: the zone and the region
 // (conf/place.h), the password, and the users.
 //
-// Owned by whoever parses settings: at the start, and the control thread at a reload.
+// Used by the thread that parses settings: the main thread at start-up, then the control thread.
 #pragma once
 
 #include <string>
@@ -26,8 +26,8 @@ inline constexpr const char* kUsersSecret = "cluster.users_dir";
 
 // Whether this node takes its users from the folder. Only a member does.
 bool follows_users_dir(const Settings& settings);
-// Whether redis.password_file is in cluster.users_dir. If so, the file is read only at start-up,
-// and a later password takes effect as a change to the user that azimuth logs in as.
+// Whether redis.password_file is in cluster.users_dir. If so, azimuth reads its login from the file
+// only at start-up. A later password is applied like any other change to a user in that folder.
 bool has_password_among_users(const Settings& settings);
 // The paths to watch for changes: the folder and its files.
 std::vector<std::string> users_paths(const std::string& folder);

@@ -35,8 +35,8 @@ void copy_field(const Field& from, const Field& to) {
 }
 
 // Whether a reload leaves the listener's setting `row` unchanged. All settings stay if the address
-// has changed. The TLS settings stay if the reload would turn TLS on or off, which would surprise
-// the listener's clients. Certificates are still renewed.
+// has changed. The TLS settings stay if the reload would turn TLS on or off, because that would
+// break the listener's clients. A renewed certificate still takes effect.
 bool is_kept(const SettingRow& row, const ListenSettings& running, const ListenSettings& wanted) {
   const bool switches_tls = running.tls_cert_file.empty() != wanted.tls_cert_file.empty();
   return running.address != wanted.address || (switches_tls && row.key.starts_with("tls_"));

@@ -28,8 +28,8 @@ void remove_socket_files(const std::vector<Listening>& listening);
 // For a start that fails.
 void close_all(const std::vector<Listening>& listening);
 
-// Helps to explain why a Redis refuses connections at `wanted`. Returns another address on which
-// something listens at the same port, from /proc/net, as "host:port". Empty if there is none, or if
+// Helps to explain why a Redis refuses connections at `wanted`. Searches /proc/net for a listener
+// on the same port at another address, and returns it as "host:port". Empty if there is none, or if
 // `wanted` is not a numeric address of this machine.
 std::string listening_elsewhere(const Endpoint& wanted);
 

@@ -15,8 +15,8 @@
 namespace azimuth {
 
 // cgroups(7): a line is "0::/path" in v2 and "4:memory:/path" in v1. Every ancestor of the path is
-// tried too, because a container may see the host's path while its own group is mounted as the
-// root.
+// tried too. In a container, the path may be the host's, while the container's cgroup is mounted as
+// the root.
 std::uint64_t memory_limit_bytes() {
   constexpr std::uint64_t kUnlimited = std::uint64_t{1} << 60U;  // v1's "no limit" is above this
   std::uint64_t lowest = kUnlimited;

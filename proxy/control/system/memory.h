@@ -1,9 +1,9 @@
 // The memory of this process: its limit, its use, and the return of freed memory to the system.
 //
-// The C library returns only free memory at the end of its heaps, and some small allocation always
-// sits there. Searching for more (malloc_trim) blocks allocating threads for some milliseconds. So
-// the control thread's FreeMemory trims only when the process is nearly idle and much memory can be
-// freed. Workers call the HeapTrimmer after clients' buffers have been released.
+// By itself, the C library returns free memory only from the end of a heap, where some small
+// allocation usually prevents it. malloc_trim returns the rest, but blocks allocating threads for
+// milliseconds. So the control thread's FreeMemory trims only when the process is nearly idle and
+// much memory can be freed. Workers call the HeapTrimmer after clients' buffers have been released.
 #pragma once
 
 #include <cstddef>

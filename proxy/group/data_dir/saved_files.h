@@ -22,7 +22,7 @@ struct SavedFile {
 
 namespace saved {
 
-// The advice to move this file away is safe, because a node without a state waits before it votes.
+// Moving this file away, as advised, is safe: a node without a state waits before it votes again.
 inline constexpr SavedFile kState{
     "group.state", kGroupStateFileBytesMax,
     "This node does not start, since it might vote twice in one election. Put a copy of the file "
@@ -50,7 +50,7 @@ inline constexpr SavedFile kLeaveState{
     "This node cannot tell whether its cluster was dissolved. If it was not, remove the file"};
 
 // A node of a dissolved cluster removes these files before it may join a new one. kLeaveState comes
-// last. If a start is interrupted, the next start therefore removes the remaining files.
+// last, so that an interrupted removal is resumed at the next start.
 inline constexpr std::array kOfCluster{kState,      kMembers,     kConfig,     kAofMark,
                                        kAofReached, kAofSize,     kDivergence, kReign,
                                        kPast,       kSourceUsers, kLeaveState};

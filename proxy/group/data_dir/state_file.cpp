@@ -66,7 +66,8 @@ void keep_spares(int directory) {
 }
 
 // Replaces a file on a full disk: the spare is overwritten in place, and the two files swap names.
-// The first fsync makes the previous swap durable, so a crash cannot expose a half-written file.
+// The first fsync makes the previous swap durable. Without it, a crash could undo that swap, and
+// the half-written spare would become the real file.
 bool replace_by_spare(int directory, const char* name, std::string_view bytes) {
   const std::string spare = std::string(name) + kSpareSuffix;
   const OwnedFd file(::openat(directory, spare.c_str(), O_WRONLY | O_CLOEXEC | O_NOFOLLOW));

@@ -2,10 +2,10 @@
 // the other files of saved_files.h.
 //
 // Invariants: save() succeeds only after fsync of both the file and the directory. The file always
-// holds one whole state, the old or the new. The node does not start if the file is damaged or
-// belongs to another node. Otherwise it might vote twice. A lock keeps other processes out of the
-// data_dir. Saving blocks, because no message may be sent before the state is on disk. Elections
-// are rare, so this is acceptable. Owned by one thread.
+// holds one whole state, the old or the new. A node whose file is damaged or is another node's does
+// not start, because it might vote twice. A lock keeps other processes out of the data_dir. Saving
+// blocks, because no message may be sent before the state is on disk. Elections are rare, so this
+// is acceptable. Owned by one thread.
 #pragma once
 
 #include <memory>
@@ -28,7 +28,7 @@ class StateFile {
   // Returns the saved state, or nothing if the file does not exist.
   Result<std::optional<GroupState>> load(const std::string& cluster, const std::string& node) const;
   // Writes group.state and group.members if they have changed. On a full disk, uses their spare
-  // files. If group.members cannot be written, the old file is kept only while it is still correct.
+  // files. If group.members cannot be written, the old file is removed unless it is still correct.
   Outcome save(const GroupState& state);
   // Tests whether save() would succeed now, by writing the saved state again. Blocks.
   bool can_save() const;

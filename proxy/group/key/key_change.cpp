@@ -22,7 +22,7 @@ SealedDatagrams former_keys_seal(const ClusterKeys& key) {
           random_bytes(SealedDatagrams::kRandomBytes)};
 }
 
-// Always uses kConfig's name, even for other files, because the encrypted format depends on it.
+// The cipher is bound to kConfig's name even for other files. Saved passwords depend on that name.
 SealedDatagrams password_seal(const ClusterKeys& key) {
   return {derive_key(key.root, "azimuth redis password v1"), saved::kConfig.name,
           random_bytes(SealedDatagrams::kRandomBytes)};

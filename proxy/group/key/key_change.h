@@ -36,8 +36,8 @@ class KeyChange {
   // `watcher` is called whenever in_force() has changed, also if only in `by_address`.
   void watch(Watcher watcher) { watchers_.push_back(std::move(watcher)); }
   // Returns the cipher for the passwords in a saved file. `reseal` is called when a new key comes
-  // into force, and must rewrite the file. The key may also change while the node is stopped. The
-  // caller must allow for that too.
+  // into force, and must rewrite the file. It is not called for a key that changed while the node
+  // was stopped, so the caller must handle that case when it loads the file.
   config::Cipher cipher(std::function<void()> reseal);
 
   // The key file holds these keys now. `limit`, here and below: cluster.old_key_ms.

@@ -28,8 +28,8 @@
 namespace azimuth {
 
 // Tracks the clients and tools that bypass azimuth to use or manage a member's Redis. `status`
-// shows them, and a switchover warns of them. A member knows the hosts that connect directly to its
-// own Redis. For other members, gossip says only whether any host does.
+// shows them, and a switchover warns of them. A member knows which hosts connect directly to its
+// own Redis. About other members, it learns from gossip only whether they have direct clients.
 class Bypass {
  public:
   // Records the direct clients of the local Redis. `node` is this node's id. Returns true if there

@@ -2,8 +2,8 @@
 // matches each reply to its request. Each component has its own client, so that a fence never
 // queues behind a long survey. The owner decides when to connect and how long to wait.
 //
-// Invariants: the client never blocks; replies are bounded, and come in order. on_lost comes once
-// for each failed attempt or connection. It may come from within connect() or dial(), but never
+// Invariants: the client never blocks; replies are bounded, and come in order. on_lost is called
+// once for each failed attempt or lost connection. It may run within connect() or dial(), but never
 // after close(). A hook may call close(), but not destroy this object. Owned by its loop's thread.
 #pragma once
 
@@ -38,7 +38,7 @@ class RedisClient {
   using TakeReply = std::function<void(ParsedReply)>;
 
   struct Hooks {
-    // The login, if there is one, has been sent.
+    // The connection is open, and the login, if there is one, has been sent.
     std::function<void()> on_open;
     // `error`: -errno, or 0 if Redis has closed the connection.
     std::function<void(std::string_view reason, int error)> on_lost;
@@ -79,8 +79,8 @@ class RedisClient {
   bool has_login() const { return !login_.empty(); }
   // Repeats the login. Requires that no reply to a send() is outstanding.
   void log_in();
-  // Sends the commands in one write. Their spelling marks them as azimuth's own
-  // (session/own_command.h). Without a connection nothing is sent.
+  // Sends the commands in one write, or nothing if there is no connection. They are spelled in a
+  // special way that marks them as azimuth's own (session/own_command.h).
   void send(const Commands& commands);
   void send_bytes(std::string_view requests) { socket_.send(requests); }
   // As send(), but `take` gets the replies, unless the connection ends first. Requires that no

@@ -154,8 +154,8 @@ void RedisControl::rewrite_config(std::function<void(const std::string& error)> 
   carry_out();
 }
 
-// Asks the pilot how many replies will come before ROLE's. Counting the commands sent would be
-// wrong, because REPLCONF GETACK has no reply.
+// The pilot says how many replies will come before the reply to ROLE. Counting the commands sent
+// would be wrong, because REPLCONF GETACK has no reply.
 void RedisControl::ask_offset(TakeOffset take) {
   if (!running_ || !client_.connected() || !pilot_.facts().alive) return take(std::nullopt);
   take_offset_ = std::move(take);

@@ -1,5 +1,5 @@
 // Carries out what health's RedisPilot decides for the local Redis, over one command connection and
-// one tap.
+// one replication connection (tap.h).
 //
 // Invariants: it never blocks; commands and replies keep their order; a reply is bounded. When a
 // connection is lost, its unanswered commands are forgotten, and the pilot asks anew. Other
@@ -132,8 +132,8 @@ class RedisControl {
   TakeOffset take_offset_;
   std::function<void(const std::string& error)> on_rewritten_;
 
-  // Redis's process id, from INFO. 0 if /proc does not show the process. For example, Redis may run
-  // in another container.
+  // Redis's process id, from INFO. 0 if /proc does not show the process, as when Redis runs in
+  // another container.
   std::uint64_t process_id_ = 0;
   ProcessPulse pulse_;
   Duration silence_ = seconds(1);

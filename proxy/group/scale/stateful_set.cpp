@@ -96,8 +96,8 @@ void Group::scale(Instant now) {
         now, OperationKind::kScaling, {due->kind, random() | 1, due->node}, send,
         [&scaling](const OperationResult& end) { scaling.on_result(clock_now(), end); });
   }
-  // Gossip the number of initial members as bootstrap_expect. Members that copy from a source
-  // compare this number before a takeover, and must agree on it.
+  // Gossip the number of initial pods as bootstrap_expect. Before a takeover, the members check
+  // that they all have the same bootstrap_expect.
   const std::uint32_t founders = scaling.count(now).founders;
   if (founders == 0 || gossip_.self().has_state || founders == gossip_.self().bootstrap_expect) {
     return;
@@ -114,15 +114,14 @@ bool Group::delay_stop(std::function<void()> go_on) {
   return true;
 }
 
-// Whether this is the StatefulSet's only pod. If so, its seeds are expected to reach no node.
+// Whether this is the StatefulSet's only pod. If so, it is normal that no seed address answers.
 bool Group::is_only_pod() const {
   const std::size_t voters = published_.electorate.voters.size();
   return stateful_set_ && (voters == 0 ? gossip_.self().bootstrap_expect : voters) == 1;
 }
 
-// Why a disruption budget must not count this member as available; empty if it may. A member is not
-// counted until it votes, even if it is in sync. Without a vote, it cannot replace the next voter
-// that stops.
+// Why a PodDisruptionBudget must not count this member as available; empty if it may. Being in sync
+// is not enough: until the member votes, stopping another voter could cost the majority.
 std::string Group::why_not_counted() const {
   const GroupState& state = leadership_.state();
   if (state.electorate.version == 0 || published_.leading || has_left()) return {};

@@ -33,7 +33,7 @@ class SourceUsers {
   // Why the local Redis would refuse logins that the source accepts; empty if all would work.
   std::string why_logins_fail(const UserRules& users, const RedisSettings& source) const;
 
-  // Replaces the owed users, on the disk too. Returns false if the disk fails.
+  // Replaces the users that await recording, in the file too. Returns false if the disk fails.
   bool owe(const UserRules& users);
   bool owes() const { return !owed_.empty(); }
   // Call in each round of the group.

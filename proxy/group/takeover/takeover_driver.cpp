@@ -170,8 +170,8 @@ void TakeoverDriver::watch_cluster(const GroupState& state) {
           std::ranges::any_of(gossip_.nodes(), &NodeRecord::has_state);
 }
 
-// Saves the SourceMark, and returns true if the copy on disk is up to date. A commit to a takeover
-// is saved only after the source's users have been saved.
+// Saves the SourceMark, and returns true if the file is up to date. The source's users are saved
+// before a mark that commits this member to a takeover.
 bool TakeoverDriver::keep_mark() {
   SourceMark wanted{report_.address, gossip_.self().bootstrap_expect, std::nullopt, over_};
   if (takeover_.committed()) wanted.committed = takeover_.own().terms;
@@ -409,8 +409,8 @@ void TakeoverDriver::on_end(std::uint64_t attempt, const ParsedReply& clients, b
   takeover_.on_end(attempt, source.replid, static_cast<std::uint64_t>(source.offset));
 }
 
-// The source is fenced only once the cluster serves. A failed takeover therefore leaves the source
-// unchanged. Each member sends the fence, and resends it after a restart until it has saved `over`.
+// The source is fenced only once the cluster serves, so a failed takeover leaves it unchanged. Each
+// member fences the source, and does so again after a restart unless it has saved SourceMark::over.
 void TakeoverDriver::finish(Instant now, const GroupView& view) {
   const TakeoverTerms& terms = takeover_.own().terms;
   const bool took_part = takeover_.committed();

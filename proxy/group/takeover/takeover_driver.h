@@ -44,14 +44,14 @@ struct SourceMark {
   friend bool operator==(const SourceMark&, const SourceMark&) = default;
 };
 
-// The bootstrap_expect in force. Once a member has begun to copy, it keeps its saved value even if
-// the setting becomes 0. So 0 stops a member from creating a cluster only if it has lost its
-// data_dir.
+// The bootstrap_expect in force. If the setting is 0, a member that has begun to copy uses the
+// value that it saved then. So the setting 0 keeps such a member from creating a cluster only after
+// it has lost its data_dir.
 std::uint32_t founding_members(const Settings& settings, const StateFile& file);
 
 class TakeoverDriver {
  public:
-  // Takes the reason why a takeover has failed, or an empty string.
+  // Called with the reason why a takeover has failed, or with an empty string on success.
   using Reply = std::function<void(const std::string& why_not)>;
 
   // All references must outlive this object.
@@ -72,8 +72,8 @@ class TakeoverDriver {
   // Call from the group's timer, outside a round.
   void on_tick();
   Instant next_wakeup() const;
-  // Starts a takeover, or returns why none can begin. After a start, returns an empty string.
-  // `reply` is then called when the cluster has a primary or the attempt has failed.
+  // Starts a takeover and returns an empty string, or returns why none can begin. After a start,
+  // `reply` is called when the cluster has a primary or the attempt has failed.
   std::string take_over(Instant now, const TakeoverTerms& terms, Reply reply);
 
   // This member must have no part in a first ballot yet: not before its commit is on the disk.
@@ -123,7 +123,7 @@ class TakeoverDriver {
   SourceTunnel tunnel_;
   std::unique_ptr<SourceWatch> watch_;    // null on a node that does not copy, or no longer
   std::unique_ptr<SourceWatch> retired_;  // until the next tick: one of its hooks may be running
-  std::unique_ptr<SourceUsers> users_;    // null once watch_ is null and no user is owed
+  std::unique_ptr<SourceUsers> users_;    // null once watch_ is null and all users are recorded
   Instant listen_until_{}, poll_at_{};
 
   SourceMark mark_;       // as it is on the disk
