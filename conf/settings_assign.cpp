@@ -73,8 +73,7 @@ std::string check_text(const SettingRow& row, std::string_view text) {
   if (row.text == TextRule::kOrigin && text != "*" && !is_web_origin(text)) {
     return key + " holds " + quoted_in_error(text) +
            ", which is not an origin: write scheme and host in lower case, without a path or a "
-           "final "
-           "slash, such as " +
+           "final slash, such as " +
            example_text(row);
   }
   if (row.text == TextRule::kSha256 && plain_fingerprint(text).empty()) {

@@ -31,8 +31,8 @@ struct Change {
   bool requirepass = false;  // the rules stand for CONFIG SET requirepass
   bool all_users = false;    // ACL LOAD
   bool align = false;        // whatever differs between the members
-  // For each user, the arguments of the commands that change the user, in order and without
-  // passwords. A deletion appears as `reset`. fields() does not encode this map.
+  // For each user, the ACL SETUSER rules as the client gave them, in order and without passwords. A
+  // deletion appears as `reset`. fields() does not encode this map.
   std::map<std::string, std::vector<std::string>> given = {};
 };
 

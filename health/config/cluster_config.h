@@ -289,9 +289,9 @@ class ClusterConfig {
   Instant forget_at_{};  // of the next try
   Stamp announced_;
   Stamp ordered_;  // the stamp of the last change to a user or setting
-  // The latest `ordered_` known to be saved. A member must have applied it to answer reads.
+  // The latest `ordered_` known to be saved. A member answers reads only once it has applied this.
   Stamp needed_;
-  // Azimuth's own Redis user, as it was before the last prepared change.
+  // The definition of azimuth's own Redis user, from before the last prepared change.
   Value own_user_;
   Value protected_user_;  // `default` before the last ACL LOAD, if that must not open it
   std::map<std::string, Follower> followers_;

@@ -10,8 +10,8 @@ namespace {
 
 constexpr std::size_t kNamesShownMax = 4;
 constexpr std::size_t kNameShownBytesMax = 40;
-// A note names its remedy after ": run ", unless that is `azimuth align`.
-// Do not change this text: the leader looks for it in a member's Note, across releases.
+// A note ends with ": run " and its remedy, unless the remedy is `azimuth align`. Do not change
+// this text: the leader looks for it in a member's Note, across releases.
 constexpr const char* kIfRefused = ": run the refused command in a form that it accepts";
 
 // "the users a, b, c, d and 7 more", or "maxmemory". Empty if `names` has none of that kind.

@@ -28,7 +28,7 @@ void notes_block(Decoder& codec, std::vector<Note>& notes) {
   }
 }
 
-// Change::given is left out if the question would grow too large. The leader then relies on Redis's
+// Change::given is left out if the message would grow too large. The leader then relies on Redis's
 // description of the users.
 void given_block(Encoder& codec, const Change& change) {
   WireWriter block;

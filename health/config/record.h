@@ -111,7 +111,7 @@ class Record {
 // The encoding on disk and between nodes.
 void fields(auto& codec, MaybeConst<Stamp> auto& m) { codec(m.epoch, m.number); }
 
-// Accepts any kind. An item of a kind from a later release is kept and passed on, never applied.
+// Accepts unknown kinds, from later releases. Such items are kept and passed on, but never applied.
 void fields(auto& codec, MaybeConst<Name> auto& m) {
   codec.number(m.kind, UINT8_MAX), codec.text(m.text, kRecordBytesMax);
 }

@@ -12,7 +12,7 @@ TreeSight tree_sight(const policy::Core& core, Instant now, bool members_change)
   sight.zone = core.settings.zone;
   sight.region = core.settings.region;
   sight.wanted = core.settings.tunnel_tree;
-  // Enough voters must replicate directly from the primary, since WAIT does not count their
+  // Enough voters must replicate directly from the primary, because Redis's WAIT counts only direct
   // replicas.
   sight.direct_needed = core.quorum_copies() - 1;
   const std::vector<std::string> count = core.counted();
@@ -26,8 +26,8 @@ TreeSight tree_sight(const policy::Core& core, Instant now, bool members_change)
     each.votes = std::find(count.begin(), count.end(), node) != count.end();
     each.alive = known.facts.alive;
     each.round_trip = known.round_trip.smoothed();
-    // Let a distant member's Grant stay valid longer. `heard` is the time when the Renew was sent.
-    // A long-distance link also loses some answers.
+    // Let a distant member's Grant stay valid longer. Its age counts from when the Renew was sent,
+    // so it includes a round trip. A long-distance link also loses some answers.
     const Duration valid =
         std::max(core.times.lease + each.round_trip, Duration{5 * each.round_trip.ms});
     if (known.grant && now - known.heard < valid) {
@@ -161,8 +161,7 @@ void Leadership::set_preference(Instant now, Preference preference) {
 }
 
 void Leadership::on_copy_wanted(Instant now, std::string_view node, std::uint64_t dataset_bytes) {
-  // Do not look for a nearer source if the dataset is empty, as in a new group: the wait would gain
-  // nothing.
+  // If the dataset is empty, as in a new group, waiting for a nearer source would gain nothing.
   if (core_.lead && !core_.redis.empty) tree_.on_copy_wanted(now, node, dataset_bytes);
   settle(now);
 }

@@ -199,8 +199,8 @@ Objection Survey::choose_survivors(Instant now, const NodeSet& lost, Electorate&
   outlook += next.region.empty() ? " The new voters: "
                                  : " The region " + next.region + " gets the votes: ";
   outlook += listed(next.voters) + ".";
-  // Warn about lost nodes that run an older release. If one returned, it would continue from the
-  // new era's epochs, but with the old voters.
+  // Warn about lost nodes that run an older release. If one returned, it would use the new era's
+  // epochs with the old voters.
   Names older;
   for (const std::string& node : lost)
     if (!core_.known_of(node).facts.knows_regions) older.push_back(node);

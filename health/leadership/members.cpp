@@ -9,8 +9,8 @@
 namespace azimuth::policy {
 namespace {
 
-// A change waits this many leases for its copies. It is then abandoned for now, so that changes for
-// other nodes get their turn.
+// A change of voters waits this many leases for the voters to catch up. It is then abandoned for
+// now, so that changes for other nodes get their turn.
 constexpr std::int64_t kChangeLeases = 10;
 
 void insert_sorted(Names& names, const std::string& name) {
@@ -118,9 +118,9 @@ Objection objection_to(const Core& core, const Successors& successors, PodCount 
                    "each member the setting that it is to have, and restart it");
   }
   if (wish.is_about_region()) return objection_to_move(core, successors, now, wish);
-  // Refuse to add or remove a pod against the StatefulSet's `replicas`, which would undo the
-  // change. kAdd is still allowed for a removed pod that is gone. It only drops the pod from the
-  // list of removed nodes.
+  // Refuse to add or remove a pod against the StatefulSet's `replicas`, because scaling would undo
+  // the change. kAdd is still allowed for a removed pod that is gone, since it only drops the pod
+  // from the list of removed nodes.
   const std::optional<std::uint32_t> ordinal = pod_ordinal(core.settings.stateful_set, wish.node);
   const bool is_out = core.state.electorate.removes(wish.node);
   if (ordinal && pods.replicas != 0 &&
@@ -155,8 +155,8 @@ std::optional<Electorate> VoterChanges::wanted(const Core& core, Instant now) co
       // Remove a voter only if the others suffice: its copy stops counting when the change begins.
       if (!objection_to_voters(core, now, change_by(node), node).why.empty()) continue;
     } else {
-      // Accept an older Grant from another region. `heard` is the time when the Renew was sent.
-      // That was a long round trip ago.
+      // Accept an older Grant from another region. Its age counts from when the Renew was sent, so
+      // it includes a long round trip.
       const Duration lately = facts.region == core.settings.region
                                   ? core.times.renew + core.times.renew
                                   : core.times.lease;

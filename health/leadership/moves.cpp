@@ -53,7 +53,7 @@ std::optional<Move> Mover::wanted_move(Instant now, bool members_change) {
     return std::nullopt;
   }
   std::optional<Move> move = needed_move(now, missing);
-  // Skip the back-off for stand_aside() after a failed hand-over. The two count as one attempt.
+  // Stepping down after a failed hand-over completes the same attempt, so it skips the back-off.
   const bool completes = move && offered_ && move->cause == Move::Cause::kCutOff;
   const bool urgent = move && move->cause != Move::Cause::kOther;
   if (!move || (placement.is_paused(now, urgent) && !completes)) return preferred_move(now);
@@ -68,8 +68,8 @@ std::optional<Move> Mover::needed_move(Instant now, const Names& missing) const 
   const std::string& self = core_.settings.node;
   if (now >= cut_off_since_ + kAllHaveTried) {
     // Try a hand-over first, if one would help. It often fails, because replicas usually cannot
-    // catch up with an unreachable primary. The primary then stops leading (stand_aside()), and its
-    // last writes are merged afterwards.
+    // catch up with an unreachable primary. If it fails, the primary stops leading (stand_aside()),
+    // and its last writes are merged afterwards.
     const Event event{kUnreachedEvent, listed(missing) + " cannot reach " + self + " by TCP",
                       LogLevel::kWarn};
     const std::string to = successors_.best(now).node;
@@ -77,9 +77,9 @@ std::optional<Move> Mover::needed_move(Instant now, const Names& missing) const 
     if ((offered_ || !helps) && others_can_elect(missing)) return Move{{}, event, Cause::kCutOff};
     if (helps) return Move{to, event, Cause::kUnreached};
   }
-  // Move to the primary region only after this primary has been ready for a whole lease. A lapse of
-  // the lease closes the replication tunnels. For a while after that, a distant voter's Grants may
-  // still report it as in sync.
+  // Move to the primary region only after this primary has been ready for a whole lease. Until then
+  // a distant voter may wrongly report that it is in sync, although a lapse of the lease has closed
+  // its replication tunnel.
   if (is_outside(core_, self) && now >= unready_at_ + core_.times.lease && core_.committed() &&
       awaiting_votes(core_).empty()) {
     const std::string to = successors_.best(now, Successors::Need::kInside).node;
@@ -119,8 +119,8 @@ std::optional<Move> Mover::preferred_move(Instant now) {
   return Move{to, {kPreferredEvent, to + " comes before " + self + " in cluster.prefer"}};
 }
 
-// The nodes that answer by UDP but cannot reach this primary by TCP. A node is left out if it is
-// silent on both. Such a node is behind a split, and a split is no reason to move the primary.
+// The nodes that answer by UDP but cannot reach this primary by TCP. A node that is silent on UDP
+// too is left out: it is behind a network split, which is no reason to move the primary.
 Names Mover::cut_off(Instant now) const {
   if (!core_.lead || core_.in_split()) return {};
   Names nodes = successors_.unreached_by(core_.settings.node);
@@ -132,8 +132,8 @@ Names Mover::cut_off(Instant now) const {
 }
 
 // Whether an election without this primary would find a better one. A majority of the voters must
-// be unable to reach the primary. Each of them must report Grant::intact, unless it is a witness.
-// One of them must also be current enough (choice.h).
+// be unable to reach the primary, counting only witnesses and voters that report Grant::intact. One
+// of them must be easier to reach than the primary, and lag by at most kElectionLagBytesMax.
 bool Mover::others_can_elect(const Names& missing) const {
   std::size_t voters = 0;
   bool better = false;

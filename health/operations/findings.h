@@ -51,11 +51,11 @@ struct NodeAnswer {
   Tcp tcp = Tcp::kUnreachable;
   std::string detail = {};  // the cause, unless `tcp` is kAnswers
   bool udp = false;         // the node answers by UDP under this cluster's key and name
-  // Empty, or 0, if neither the node nor gossip reported the value. `cluster` comes only by TCP.
+  // Empty, or 0, if neither the node nor gossip reported the value. Only TCP reports `cluster`.
   std::string id = {}, cluster = {};
   std::uint64_t boot = 0;
   std::optional<ClockSight::Ahead> clock = {};  // how far the node's clock is ahead of ours
-  // The node's own record, then those of the nodes that it knows. Empty unless it was asked by UDP.
+  // The node's own gossip record, then those of its peers. Empty unless the node was asked by UDP.
   std::vector<NodeRecord> records = {};
 };
 

@@ -1,5 +1,5 @@
 // `azimuth leave`: how the nodes agree to dissolve their cluster. The protocol is a two-phase
-// commit, which the primary's node coordinates by questions over links:
+// commit, which the primary's node coordinates over the links between nodes:
 //
 //   check   each node says whether it could leave, and a replica whether it reaches the primary
 //   pledge  each node saves that it elects nobody until it knows the outcome
@@ -171,7 +171,7 @@ class Machine {
   State state_;
   bool unsaved_ = false;
   bool unfenced_ = false;
-  // This node has pledged again since it asked kOutcome. So the answer to that question may concern
+  // This node has pledged again since it sent Question::Kind::kOutcome, so the answer may concern
   // an earlier attempt.
   bool pledged_anew_ = false;
   Instant wakeup_{};

@@ -57,8 +57,8 @@ struct MetricLabel {
   std::string_view name = {}, value = {};
 };
 
-// One figure summed over the workers, with its names in /status, INFO and /metrics. A document
-// omits the figure if the name for that document is empty.
+// One figure summed over the workers, with its names in /status, INFO and /metrics. An empty name
+// leaves the figure out of that output.
 struct WorkerFigure {
   int64_t (*read)(WorkerMetricsView workers);
   std::string_view json;  // the path below "counters"

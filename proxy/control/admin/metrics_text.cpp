@@ -45,7 +45,7 @@ class Text {
     }
     out_ += labels.empty() ? " " : "} ";
     char digits[40];
-    // The plus turns a bool into 0 or 1.
+    // The unary plus turns a bool into 0 or 1.
     out_.append(digits, std::to_chars(digits, digits + sizeof digits, +value).ptr).append("\n");
   }
 

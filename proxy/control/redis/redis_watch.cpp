@@ -181,11 +181,11 @@ void RedisWatch::lost(std::string_view reason) {
 
 // Detects a dead host by its silence at the TCP level. A host that loses power or its network sends
 // no reset, so connections to it would hang for many minutes. If Redis is only busy or stopped, the
-// host's kernel still answers. The test uses the watch's own connection, which sends little: when
-// requests fill the peer's memory, its kernel drops packets silently, and a live host seems dead.
+// host's kernel still answers. Only the watch's own, quiet connection is tested. On a busy one, a
+// live host seems dead when its buffers are full, because its kernel then drops packets silently.
 uint64_t RedisWatch::machine_silent_ms() {
   const uint64_t now_ms = uv_now(loop_);
-  if (remote_fd_ >= 0) {  // without a connection, the last result stands
+  if (remote_fd_ >= 0) {  // without a connection, keep the last result
     // Allow for one lost packet, and for TCP probes that repeat faster than a distant host answers.
     const Hearing hearing = hearing_of(remote_fd_);
     const bool silent = hearing.probes > 3 || hearing.retransmits > 1;
@@ -269,7 +269,7 @@ void RedisWatch::ask_commands() {
     commands_due_ = false;
     if (hooks_.on_startup) hooks_.on_startup(std::exchange(startup_, {}));
     on_commands_reply(std::exchange(reply, {}));
-    ::malloc_trim(0);  // return the megabytes of small allocations that the reply took
+    ::malloc_trim(0);  // give back the megabytes that parsing the reply allocated
   });
 }
 

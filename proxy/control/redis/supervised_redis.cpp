@@ -219,7 +219,7 @@ void SupervisedRedis::on_users(std::string_view list) {
                                      parse_conf(list, "").value_or({}));
   std::erase_if(users, [&](const Directive& user) { return changed_.contains(user[1]); });
   awaits_users_ = false;
-  // A failed write is ignored: without this file, all users count as changed.
+  // Ignore a failed write. Without this file, all users merely count as changed.
   (void)files_->replace({kUnchangedConfName}, conf_text(users));
 }
 

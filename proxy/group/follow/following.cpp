@@ -31,8 +31,7 @@ void log_follow_change(const Topology& before, const Topology& now) {
   const Member* const old = before.primary_member();
   const Member* const primary = now.primary_member();
   if (primary == nullptr) {
-    // Do not warn before the first primary is found. That search passes through several reasons for
-    // having no primary. None of them is a fault yet.
+    // Do not warn before the first primary is found. Until then, having no primary is no fault.
     const LogLevel level = now.starts.empty() ? LogLevel::kInfo : LogLevel::kWarn;
     if (now.why != before.why) log_event(level, "follow_vacant", {{"reason", now.why}});
     return;

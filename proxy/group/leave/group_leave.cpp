@@ -1,5 +1,5 @@
 // What Group does during and after `azimuth leave` (leave_driver.h). After leaving, a node keeps
-// the last epoch and primary permanently. Its clients therefore keep their connections. Only gossip
+// the last epoch and primary for good, so that its clients keep their connections. Only gossip
 // continues, so that the nodes can still find the primary's node.
 #include <utility>
 
@@ -101,7 +101,7 @@ void Group::take_leave(Instant now) {
   follow_leave();
 }
 
-// Brings the other parts into line with the state of `azimuth leave`.
+// Applies the state of `azimuth leave` to leadership, the configuration and the topology.
 void Group::follow_leave() {
   const leave::Machine& machine = leave_.machine();
   const leave::Plan& plan = machine.state().plan;

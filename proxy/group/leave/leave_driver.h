@@ -42,8 +42,8 @@ class LeaveDriver {
   leave::Machine& machine() { return machine_; }
   const leave::Machine& machine() const { return machine_; }
 
-  // Call at the machine's next_wakeup(). `piloted` means that RedisPilot still controls the local
-  // Redis. During that time, a job waits if it would change Redis.
+  // Call at the machine's next_wakeup(). While `piloted`, RedisPilot still controls the local
+  // Redis, so a job that would change Redis waits.
   void turn(Instant now, const leave::Sight& sight, bool piloted);
   // Calls `take` with the answer of `node`, or with nullopt if there is none.
   void ask(const std::string& node, const leave::Question& question, TakeAnswer take);

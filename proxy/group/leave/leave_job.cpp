@@ -278,8 +278,8 @@ FoundSettings::FoundSettings(const StateFile& file, KeyChange& keys)
     if (keys.in_force()->accepted.size() > 1) reseal();
   } else {
     // The password cannot be decrypted: the key was replaced while the node was stopped. Forget
-    // masteruser too, so that both are read from Redis again. An orderly stop has put the original
-    // login back there.
+    // masteruser too, so that user and password are both read from Redis again. Redis has the
+    // original login, because an orderly stop restores it.
     values_.erase("masteruser");
   }
 }

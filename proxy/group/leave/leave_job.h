@@ -1,8 +1,8 @@
 // What `azimuth leave` does at this node's Redis (health/operations/leave.h), and the file
 // `data_dir/redis.found`. That file has this Redis's settings from when azimuth first saw it.
 //
-// Invariants: a replica keeps its fence until it follows the primary. It follows the primary only
-// if that Redis still has the cluster's data. A job may be repeated at any point.
+// Invariants: a replica keeps its fence until it follows the primary. It follows only if the
+// primary's Redis still has the cluster's data. A job may be repeated at any point.
 #pragma once
 
 #include <map>

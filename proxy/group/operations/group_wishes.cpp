@@ -89,7 +89,7 @@ std::string Group::why_not_pursued(const Wish& wish) const {
   if (wish.gives_up_voters() && is_sidecar()) {
     return "this is a client node (sidecar): ask a member that has survived";
   }
-  // Refuse a wish about regions here if the primary runs an older release. It would not answer.
+  // A primary of an older release would not answer a wish about regions, so refuse the wish here.
   const NodeRecord* const primary = gossip_.find(published_.leader);
   if (!wish.is_about_region() || primary == nullptr || primary->knows_regions) return {};
   return "the primary " + primary->id + " runs an older azimuth: upgrade all members first";
@@ -211,8 +211,8 @@ RestoreProgress Group::restore_progress() const {
   if (defective(Defect::kRestoreNotCounted) && progress.stage > RestoreProgress::Stage::kAsking &&
       progress.stage != RestoreProgress::Stage::kFailed && !leading())
     return {.stage = RestoreProgress::Stage::kDone, .durable = true};
-  // GroupState::restoring must be on disk before Redis is given the backup file. While has_say() is
-  // false, that flag may be unsaved. So fail the restore in that case.
+  // GroupState::restoring must be on disk before Redis is given the backup file. Fail the restore
+  // if has_say() is false, because the flag may then be unsaved.
   if (progress.stage != RestoreProgress::Stage::kFenced || has_say()) return progress;
   return {RestoreProgress::Stage::kFailed, participation_.why_no_say()};
 }

@@ -180,7 +180,7 @@ struct ShardsReport {
   struct Server {
     std::size_t shard = 0;  // the index of this server's shard in `slots`
     bool primary = false;
-    // If the server's endpoint is unknown, the `endpoint` field holds its id.
+    // If the server's endpoint is unknown, `endpoint` holds the server's id.
     std::string id, endpoint, address, zone;
     std::string trouble;  // empty if both the Redis Cluster and this node see the server online
     ShardCounts::Counts counts;
