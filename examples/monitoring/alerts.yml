@@ -50,6 +50,36 @@ groups:
           summary: "The Redis of {{ $labels.instance }} does not answer"
           description: "Read Redis's log, and look for a long command."
 
+      # A cache is meant to be full, so a Redis that makes room by evicting is left out.
+      - alert: AzimuthRedisMemoryHigh
+        expr: >-
+          azimuth_redis_memory_bytes / ignoring (policy) (azimuth_redis_maxmemory_bytes{policy!~"allkeys-.*"} > 0) > 0.9
+          unless on (job) increase(azimuth_redis_evicted_keys_total[1h]) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The Redis of {{ $labels.instance }} uses {{ $value | humanizePercentage }} of maxmemory"
+          description: "At the limit it will refuse writes or evict keys. Raise maxmemory, or delete data."
+
+      - alert: AzimuthCacheTooSmall
+        expr: >-
+          sum by (job) (rate(azimuth_redis_misses_total[5m])) > sum by (job) (rate(azimuth_redis_hits_total[5m]))
+          and sum by (job) (rate(azimuth_redis_evicted_keys_total[5m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} evicts keys, and most lookups miss"
+          description: "Raise maxmemory, or cache less."
+
+      # The range keeps the time while the node that took the backup is down. Remove this rule if you need no backups.
+      - alert: AzimuthBackupOld
+        expr: time() - max by (job) (max_over_time(azimuth_last_backup_timestamp_seconds[26h])) > 26 * 3600
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "No backup of {{ $labels.job }} has succeeded in the last 26 hours"
+          description: "Run `azimuth backup FILE` on a member, and check the job that should run it."
+
       - alert: AzimuthIsolated
         expr: azimuth_isolated == 1
         for: 1m

@@ -8,5 +8,6 @@ rule_files:
 
 scrape_configs:
   - job_name: azimuth-dev
+    # authorization: {credentials_file: /etc/prometheus/azimuth.password}  # if admin.password is set
     static_configs:
       - targets: ["127.0.0.1:9380", "127.0.0.1:9381", "127.0.0.1:9382"]

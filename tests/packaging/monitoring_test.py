@@ -22,6 +22,8 @@ MONITORING = EXAMPLES / "monitoring"
 PROGRAMS = provided_by("tools.sh") / "usr/bin"
 RULES = {rule["alert"].removeprefix("Azimuth"): rule["expr"]
          for rule in yaml.safe_load((MONITORING / "alerts.yml").read_text())["groups"][0]["rules"]}
+LIMIT = 'azimuth_redis_maxmemory_bytes{policy="%s",'
+EVICTED = "azimuth_redis_evicted_keys_total"
 
 # Series of a node, one value a minute, and the alerts that they fire at any time within 20 minutes.
 HISTORIES = [
@@ -30,6 +32,18 @@ HISTORIES = [
     ({"up": "0x20"}, ["Down", "AllDown"]),
     ({"azimuth_redis_writes_fail": "1x20"}, ["RedisRefusesWrites"]),
     ({"azimuth_redis_up": "0x20"}, ["RedisDown"]),
+    ({"azimuth_redis_memory_bytes": "95x20", LIMIT % "noeviction": "100x20"}, ["RedisMemoryHigh"]),
+    ({"azimuth_redis_memory_bytes": "85x20", LIMIT % "noeviction": "100x20"}, []),
+    ({"azimuth_redis_memory_bytes": "95x20", LIMIT % "noeviction": "0x20"}, []),
+    ({"azimuth_redis_memory_bytes": "95x20", LIMIT % "allkeys-lru": "100x20"}, []),
+    ({"azimuth_redis_memory_bytes": "99x20", LIMIT % "volatile-lru": "100x20", EVICTED: "0+9x20"}, []),
+    ({EVICTED: "0+9x20", "azimuth_redis_hits_total": "0+1x20", "azimuth_redis_misses_total": "0+9x20"}, ["CacheTooSmall"]),
+    ({EVICTED: "0+9x20", "azimuth_redis_hits_total": "0+9x20", "azimuth_redis_misses_total": "0+1x20"}, []),
+    ({EVICTED: "0x20", "azimuth_redis_hits_total": "0+1x20", "azimuth_redis_misses_total": "0+9x20"}, []),
+    # The test's clock starts at 0. In the second case, the node stops reporting.
+    ({"azimuth_last_backup_timestamp_seconds": "-94000x20"}, ["BackupOld"]),
+    ({"azimuth_last_backup_timestamp_seconds": "-94000 stale"}, ["BackupOld"]),
+    ({"azimuth_last_backup_timestamp_seconds": "-86400x20"}, []),
     ({"azimuth_isolated": "1x20"}, ["Isolated"]),
     ({"azimuth_member_ready": "0x20"}, ["MemberNotInSync"]),
     ({"azimuth_member_lag_bytes": "1e8x20", "azimuth_leading": "1x20"}, ["ReplicaLags"]),
@@ -87,9 +101,10 @@ def use_certificates(cluster):
 def each_alert_fires_for_its_fault_and_for_no_other(_):
     run(PROGRAMS / "promtool", "check", "config", "--lint-fatal", MONITORING / "prometheus.yml")
     assert {name for _, names in HISTORIES for name in names} == set(RULES)
+    labels = 'job="azimuth",instance="a",member="b",kind="uncertain"}'
     cases = [{"interval": "1m",
-              "input_series": [{"series": metric + '{job="azimuth",instance="a",member="b",kind="uncertain"}',
-                                "values": values} for metric, values in series.items()],
+              "input_series": [{"series": metric + ("" if "{" in metric else "{") + labels, "values": values}
+                               for metric, values in series.items()],
               "promql_expr_test": [{
                   "expr": 'group by (alertname) (max_over_time(ALERTS{alertstate="firing"}[20m]))', "eval_time": "20m",
                   "exp_samples": [{"labels": f'{{alertname="Azimuth{name}"}}', "value": 1} for name in names]}]}
@@ -108,12 +123,13 @@ def every_query_finds_real_metrics(stage):
     queries += [(expression, [label]) for variable in dashboard["templating"]["list"]
                 for expression, label in re.findall(r"label_values\((.+), (\w+)\)", variable["query"])]
     queries += [(selector, []) for rule in RULES.values() for selector in re.findall(r"azimuth_\w+(?:{.*?})?", rule)]
-    with Cluster(stage, start=False) as cluster:
+    with Cluster(stage, start=False, redis=("--maxmemory", "1gb")) as cluster:
         use_certificates(cluster)
         for node in cluster.nodes:
             node.start()
         prometheus = Prometheus([*cluster.nodes, Sharded(stage, RedisCluster.of(stage, shards=1)).front])
         cluster.wait_whole()
+        run(stage.binary, "backup", f"{harness.directory()}/backup.rdb", "--config", cluster.nodes[0].file)
 
         def found_under_load(expression):
             for node in cluster.nodes:
