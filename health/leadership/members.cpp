@@ -74,7 +74,7 @@ Objection objection_to_removal(const Core& core, Instant now, const std::string&
                          std::ranges::binary_search(core.state.members.with_redis, node);
   if (!is_member && found == core.peers.end())
     return refusal("no member or witness " + node +
-                   " is known here; a client node only needs to be stopped");
+                   " is known here; just stop a client node (sidecar)");
   if (!is_member && !found->second.facts.member && !found->second.facts.wants_vote)
     return refusal(node +
                    " is a client node (sidecar): it has neither a Redis nor a vote; just stop it");
