@@ -1,4 +1,4 @@
-"""What a monitoring system sees: each Redis's figures, the last backup, departed nodes, and warnings only for faults."""
+"""What monitoring sees: each Redis's figures, the last backup, departed nodes, and warnings only for faults."""
 # load: 8 s, 30 % of a core
 import re
 import subprocess

@@ -37,7 +37,8 @@ HISTORIES = [
     ({"azimuth_redis_memory_bytes": "95x20", LIMIT % "noeviction": "0x20"}, []),
     ({"azimuth_redis_memory_bytes": "95x20", LIMIT % "allkeys-lru": "100x20"}, []),
     ({"azimuth_redis_memory_bytes": "99x20", LIMIT % "volatile-lru": "100x20", EVICTED: "0+9x20"}, []),
-    ({EVICTED: "0+9x20", "azimuth_redis_hits_total": "0+1x20", "azimuth_redis_misses_total": "0+9x20"}, ["CacheTooSmall"]),
+    ({EVICTED: "0+9x20", "azimuth_redis_hits_total": "0+1x20", "azimuth_redis_misses_total": "0+9x20"},
+     ["CacheTooSmall"]),
     ({EVICTED: "0+9x20", "azimuth_redis_hits_total": "0+9x20", "azimuth_redis_misses_total": "0+1x20"}, []),
     ({EVICTED: "0x20", "azimuth_redis_hits_total": "0+1x20", "azimuth_redis_misses_total": "0+9x20"}, []),
     # The test's clock starts at 0. In the second case, the node stops reporting.
