@@ -25,8 +25,8 @@ std::string place_in_words(Position at) {
   return "offset " + std::to_string(at.offset) + " of epoch " + std::to_string(at.epoch);
 }
 
-// For people: what `best` holds, against the latest that any survivor has heard of a primary.
-// A primary does not hear itself, so `led_last` says that `best` was the last one known.
+// Tells the operator which writes may be lost, by comparing `best` with the latest position that
+// any survivor has heard from a primary. `led_last`: `best` itself was the last known primary.
 std::string what_is_missing(const std::string& best, const ProbeReply& its, const ProbeReply& last,
                             bool led_last) {
   std::string text = best;

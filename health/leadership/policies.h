@@ -274,7 +274,8 @@ inline constexpr std::string_view kNotInSplit =
 std::string taken_out(const Core& core, PodCount pods);
 // The answer to a node that has mistaken this node for the primary.
 std::string not_the_primary(const Core& core);
-// Why `node` cannot be elected by force; empty if only a lease may stand in the way.
+// Why `node` cannot be elected by force; empty if it can. The election may still have to wait for a
+// lease to run out (why_busy()).
 std::string why_no_force(const Core& core, PodCount pods, const std::string& node);
 // The message for an election by force that must wait. A lease may stay valid for another `wait`.
 std::string why_busy(const Core& core, Duration wait);

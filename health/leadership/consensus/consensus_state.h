@@ -122,8 +122,8 @@ struct ConsensusState {
     Electorate next = {};
     std::string node = {};  // the voter to add or remove; empty: the voters do not change
     Instant since{};
-    // When the view began to demand as many copies as `next` needs. Writes acknowledged later have
-    // that many copies. Writes acknowledged earlier were already in Redis by then.
+    // The time since which `quorum` writes get as many copies as `next` needs. Earlier writes were
+    // in Redis by then, so any offset that is read later includes them.
     std::optional<Instant> told_at = {};
     // A voter counts as a copy once it has reached this offset.
     std::optional<std::uint64_t> copied_at = {};

@@ -49,10 +49,11 @@ std::size_t ConsensusState::quorum_copies() const {
   return std::max(copies_beside(before), copies_beside(next));
 }
 
-// The voters whose copies count: those in both electorates. So a new voter counts only once a
-// majority has saved the change. A leaving voter stops counting when the change begins, and the
-// others must catch up with its writes (copies_are_there()). If the old electorate needs only one
-// copy, a new voter counts at once. Abandoning the change then leaves no write short of copies.
+// The voters whose copies count: those in both the old and the new electorate. So a new voter
+// counts only once a majority has saved the change. A leaving voter stops counting at once, and the
+// others must catch up with its writes (copies_are_there()). Exception: if the old electorate needs
+// only one copy, a new voter counts at once. That is safe even if the change is abandoned, because
+// the primary's own copy is then enough.
 std::vector<std::string> ConsensusState::counted() const {
   const auto& [before, next] = electorates();
   std::vector<std::string> nodes = next.voters;

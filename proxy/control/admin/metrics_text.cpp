@@ -109,8 +109,9 @@ void append_node_facts(Text& text, const NodeReport& node) {
               node.process.start_unix_time_s);
 }
 
-// This node's Redis, or else the followed servers, which get a label. Servers that are down or
-// gone are left out, because their last figures may be of any age.
+// Writes the usage of Redis. A node that follows servers or has shards labels each server. Any
+// other node reports its own Redis. Servers that are down are left out, since their figures may be
+// stale.
 void append_usage(Text& text, const NodeReport& node) {
   std::vector<std::pair<Labels, const RedisUsage*>> servers;
   const auto add = [&](const std::string& server) {

@@ -32,7 +32,7 @@ std::string columns(const Rows& rows) {
   return out;
 }
 
-// "reads 10, writes 2": what is zero is left out, unless all of it is.
+// Formats the counts that are not zero, as in "reads 10, writes 2"; "none" if all are zero.
 std::string counts(const Json& object) {
   std::string out;
   for (const auto& [key, value] : object.items()) {

@@ -1,11 +1,10 @@
 // Carries out what health's RedisPilot decides for the local Redis, over one command connection and
 // one replication connection (tap.h).
 //
-// Invariants: it never blocks; commands and replies keep their order; a reply is bounded. When a
-// connection is lost, its unanswered commands are forgotten, and the pilot asks anew. Other
-// connections change that Redis too: ConfigKeeper's (users and settings), Supervision's (the AOF),
-// TimeMarks's, and those of a merge, a restore, a takeover and `azimuth leave`. Owned by the
-// control thread.
+// Owned by the control thread, and never blocks. Commands and replies keep their order, and a
+// reply's size is limited. When a connection is lost, its unanswered commands are dropped, and the
+// pilot asks again. ConfigKeeper, Supervision, TimeMarks, merges, restores, takeovers and
+// `azimuth leave` also change this Redis, over connections of their own.
 #pragma once
 
 #include <uv.h>

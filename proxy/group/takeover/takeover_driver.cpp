@@ -322,7 +322,6 @@ Takeover::Sight TakeoverDriver::sight(const std::string& why) const {
   if (!adopted_ && seen.absent.empty() && !(local.alive && local.empty))
     seen.absent = settings_.node.id + " has no copy of the source, so start its Redis empty";
   if (!adopted_ || voted_) return seen;
-
   const bool whole = local.alive && !local.loading && local.trouble.empty() &&
                      (synced_once_ || local.link_up || !local.empty);
   if (whole) seen.replid = local.replid;
