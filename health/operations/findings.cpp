@@ -97,13 +97,7 @@ std::optional<Finding> clock_finding(const NodeAnswer& node) {
 
 Finding persistence_finding(const RedisSight& sight) {
   const std::string redis = "Redis at " + sight.address;
-  if (!sight.denied_folder.empty() && (sight.appends || *sight.saves)) {
-    return problem_of("persistence", sight.address,
-                      redis + " cannot save: it may not write to " + sight.denied_folder,
-                      "run `sudo chown -R " + std::to_string(sight.user) + " " +
-                          sight.denied_folder +
-                          "`; if the folder is read-only for Redis, give it another `dir`");
-  }
+  if (!sight.denied_folder.empty() && (sight.appends || *sight.saves)) return cannot_save(sight);
   if (sight.appends) return fine("persistence", sight.address, redis + " has an append-only file");
   if (*sight.saves) return fine("persistence", sight.address, redis + " saves snapshots");
   return as_warning(problem_of("persistence", sight.address,
@@ -422,22 +416,6 @@ Finding running_finding(const std::string& id, const std::string& file, const Ru
   return problem_of("running", id, text,
                     sight.unit == Unit::kNone ? "run `azimuth run --config " + file + "`"
                                               : "run `sudo systemctl start azimuth`");
-}
-
-// A key or a password gets a new owner, since no group may read it. Other paths keep theirs.
-Finding file_denied(const FileDenial& denial) {
-  std::string command =
-      "sudo chown " + std::string(denial.is_written ? "-R " : "") + denial.user + " " + denial.path;
-  if (!denial.folder.empty() || denial.setting.empty()) {
-    const std::string& path = denial.folder.empty() ? denial.path : denial.folder;
-    command =
-        "sudo chgrp " + std::to_string(denial.group) + " " + path + " && sudo chmod g+rX " + path;
-  }
-  return problem_of("file_denied", denial.path,
-                    "this node runs as " + denial.user + ", who may not " +
-                        (denial.is_written ? "write to " : "read ") + denial.path +
-                        (denial.setting.empty() ? "" : " (" + denial.setting + ")"),
-                    "run `" + command + "`");
 }
 
 Finding certificate_expired(const std::string& fault) {

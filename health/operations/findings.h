@@ -125,6 +125,8 @@ struct RedisSight {
 };
 // Its version, mode, process, persistence and memory.
 Findings redis_findings(const RedisSight& sight);
+// Requires `sight.denied_folder`.
+Finding cannot_save(const RedisSight& sight);
 
 // `here` and `there` are this node's value of `what`, and that of `node`.
 Finding members_differ(const std::string& what, const std::string& here, const std::string& node,

@@ -52,7 +52,7 @@ def open_folder() -> "tempfile.TemporaryDirectory[str]":
     """For another user's files: the harness's folder may lie where only root can enter."""
     if os.geteuid() != 0:
         raise harness.Skipped("it takes root to act as another user")
-    return tempfile.TemporaryDirectory(dir="/tmp")
+    return tempfile.TemporaryDirectory(prefix="azimuth-", dir="/tmp")
 
 
 def texts(findings: Findings, level: str) -> str:

@@ -91,4 +91,20 @@ TEST_CASE("the gate notes a refused login, but not the NOAUTH that answers the f
         "ERR AUTH without password");
 }
 
+TEST_CASE("no advice gives away a path that other services may use") {
+  const auto advice = [](const std::string& path, const std::string& folder) {
+    return file_denied({"listen.key_file", path, "azimuth", 999, false, folder}).advice;
+  };
+  CHECK(advice("/etc/azimuth/server.key", "") ==
+        "run `sudo chown azimuth /etc/azimuth/server.key`");
+  CHECK(advice("/etc/ssl/private/azimuth.key", "/etc/ssl/private").find("sudo") ==
+        std::string::npos);
+  CHECK(advice("/etc/redis/server.key", "").find("sudo") == std::string::npos);
+  CHECK(advice("/srv/my azimuth/server.key", "").find("sudo") == std::string::npos);
+
+  RedisSight sight;
+  sight.denied_folder = "/";
+  CHECK(cannot_save(sight).advice == "give Redis a folder of its own as `dir`");
+}
+
 }  // namespace azimuth::findings_test
