@@ -163,7 +163,7 @@ bool names_server(std::string_view word) {
 // From 7.0.1 on, Redis takes the word after an option's name as its value, even if it begins with
 // `--`. Azimuth's own options do not: Redis never sees them, and a password could vanish there.
 bool awaits_value(const Directive& line) {
-  return line.size() == 1 && line[0] != "save" && line[0] != "sentinel" &&
+  return line.size() == 1 && line[0] != "save" && line[0] != "sentinel" && !is_replicaof(line) &&
          !is_azimuths(line, false);
 }
 
@@ -248,9 +248,12 @@ Result<RedisCommand> read_redis_command(const std::vector<std::string>& words,
   if (has_input) given.insert(given.begin() + first_option, {"include", "/dev/stdin"});
   for (Directive& line : given) {
     if (line == Directive{"save"}) line.emplace_back();
-    // Redis never sees these lines, so it cannot refuse a file that was named behind one.
-    if (line.size() > 2 && line[0] != "bind" && line[0] != "user" && is_azimuths(line, false)) {
-      return system_fault("--" + line[0] + " takes one value: name the server's file first");
+    // Redis may never see these lines, so it cannot refuse a file or an option that is part of one.
+    const bool may_be_dropped = is_azimuths(line, true) || line[0] == "requirepass";
+    const bool is_list = line[0] == "bind" || line[0] == "user" || is_replicaof(line);
+    if (line.size() > 2 && may_be_dropped && !is_list) {
+      return system_fault("--" + line[0] +
+                          " takes one value: name the server's file first, and leave no value out");
     }
   }
   if (Outcome done = flatten(given, read, 0, command.conf); !done.ok()) return done.error();

@@ -52,6 +52,14 @@ TEST_CASE("redis.command: a value may begin with dashes, except where Redis woul
                                    {"hz", "20"}});
 }
 
+TEST_CASE("redis.command: an option without its value does not swallow the next one") {
+  CHECK_FALSE(command_of({"redis-server", "--masterauth", "--requirepass", "secret"}).ok());
+  CHECK_FALSE(command_of({"redis-server", "--requirepass", "--dir", "/mnt/data"}).ok());
+  const auto command = command_of({"redis-server", "--replicaof", "--requirepass", "secret"});
+  REQUIRE(command.ok());
+  CHECK(command->conf.back() == Directive{"requirepass", "secret"});
+}
+
 TEST_CASE("redis.command: what cannot be read is an error") {
   CHECK_FALSE(command_of({"redis-server", "a"}, {{"a", "include a"}}).ok());
   CHECK_FALSE(command_of({"redis-server", "a", "b"}, {{"a", ""}}).ok());
