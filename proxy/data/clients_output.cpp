@@ -36,6 +36,8 @@ void Clients::mark_dirty(Client& client) {
 void Clients::note_sent(Client& client, size_t bytes) {
   worker_.metrics().client_bytes_out.add(bytes);
   add_to(client, Total::kBytesOut, bytes);
+  // As in Redis, a reply ends the idle time too.
+  if (!client.eof) client.active_s = static_cast<uint32_t>(worker_.now_ms() / 1000);
 }
 
 inline void Clients::on_taken(Client& client, size_t bytes) {

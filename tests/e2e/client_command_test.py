@@ -223,6 +223,16 @@ def what_newer_servers_keep_of_a_connection(site):
 
 @both
 @needs(redis=(6, 2))
+def a_reply_ends_the_idle_time(site):
+    """Otherwise an idle timeout would cut a worker that has just got its job."""
+    worker, asker = site.connect(), site.connect()
+    assert worker.cmd("BLPOP", "no-job", 2.5) is None
+    row, = listing(asker, "ID", own_id(asker, worker))
+    assert int(row["idle"]) <= int(row["age"]) - 2, row
+
+
+@both
+@needs(redis=(6, 2))
 @shows("Paused writes")
 def client_pause(site):
     one, reader, writer = site.connect(), site.connect(), site.connect()
