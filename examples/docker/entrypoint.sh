@@ -73,10 +73,15 @@ prepare_secrets() {
   [ -z "${AZIMUTH_PASSWORD+set}" ] || printf '%s' "$AZIMUTH_PASSWORD" | store password mv
 }
 
-# Only files of Redis's and azimuth's: the mounted folder may hold others.
+holds_other_files() {
+  [ -n "$(find "$1" -mindepth 1 -maxdepth 1 ! -name '*.rdb' ! -name '*.aof' ! -name '*.conf' ! -name '*.acl' \
+    ! -name '*.log' ! -name appendonlydir ! -name lost+found)" ]
+}
+
+# Only files of Redis's and azimuth's: /data may hold others, and the working folder may be another program's.
 take_over_files() {
   for folder in /data "$(pwd -P)"; do
-    [ "$folder" != / ] || continue
+    [ "$folder" = /data ] || ! holds_other_files "$folder" || continue
     find "$folder" -maxdepth 1 \( ! -path "$folder/*" -o -name '*.rdb' -o -name '*.aof' \) ! -user "$user" \
       -exec chown -h "$user" {} + || true
   done
@@ -102,6 +107,7 @@ choose_sockets() {
     use_own_sockets
   fi
   rm -f $sockets/admin.sock
+  export AZIMUTH_SPARE_ADMIN=$sockets/admin.sock
 }
 
 if [ -z "${AZIMUTH_PREPARED:-}" ]; then

@@ -1,6 +1,6 @@
 // `azimuth wrap`.
 #include <algorithm>
-#include <filesystem>
+#include <cstdlib>
 #include <string>
 #include <vector>
 
@@ -43,11 +43,12 @@ int wrap_server(const Command& command, SettingsArguments arguments,
   RunOptions options;
   options.stands_in = true;
   if (const int wrong = load_settings(arguments, false, options); wrong != 0) return wrong;
-  // Servers that share a network cannot all have the usual admin port.
-  const std::filesystem::path socket = options.settings.redis->address.path;
+  // Containers that share a network cannot all have the usual admin port. Only the image's entry
+  // point names a spare socket, because only its tools look there.
+  const char* const spare = std::getenv("AZIMUTH_SPARE_ADMIN");
   const auto& admin = options.settings.admin;
-  if (admin && admin->address == tcp_endpoint("127.0.0.1", kUsualAdminPort) && !socket.empty())
-    options.spare_admin = unix_endpoint((socket.parent_path() / "admin.sock").string());
+  if (spare != nullptr && admin && admin->address == tcp_endpoint("127.0.0.1", kUsualAdminPort))
+    options.spare_admin = unix_endpoint(spare);
   if (stand_in->is_protected) {
     log_warning("protected_mode", {{"reason", "there is no password, so only loopback is served"},
                                    {"advice", "give --requirepass, or --protected-mode no"}});
