@@ -125,7 +125,7 @@ bool TakeoverDriver::on_round(Instant now, const GroupState& state, const GroupV
   if (!adopted_ && why_not_adopted(now).text.empty()) adopted_ = keep_mark();
   const Hindrance hindrance = why_not_following(now);
   const Takeover::Sight seen = sight(hindrance.text);
-  synced_once_ = synced_once_ || seen.stage == TakeoverStage::kFollowing;
+  if (seen.stage == TakeoverStage::kFollowing) synced_run_id_ = local_redis().run_id;
   takeover_.on_sight(now, seen);
   if (takeover_.committed()) keep_mark();
   if (takeover_.holds() && ports_.empty()) ports_ = watch_->own_ports();
@@ -145,7 +145,7 @@ bool TakeoverDriver::on_round(Instant now, const GroupState& state, const GroupV
   report_.copied = takeover_.own().stage > TakeoverStage::kCopying;
   const bool news = std::exchange(report_.stage, stage) != stage;
   if (std::exchange(report_.text, text(seen)) != report_.text || news) {
-    const bool fails = synced_once_ ? !seen.why.empty() : adopted_ && report_.fails;
+    const bool fails = synced_run_id_.empty() ? adopted_ && report_.fails : !seen.why.empty();
     log_event(fails ? LogLevel::kWarn : LogLevel::kInfo, "source",
               {{"stage", stage}, {"text", report_.text}});
   }
@@ -236,7 +236,7 @@ TakeoverDriver::Hindrance TakeoverDriver::why_not_adopted(Instant now) const {
         " refuses writes, as after a takeover: remove [source], or, to copy from "
         "it again, send it CONFIG SET min-replicas-to-write 0");
   }
-  const LocalRedis& local = redis_.control().pilot().facts();
+  const LocalRedis& local = local_redis();
   if (!local.alive || local.loading) return {"waiting for the Redis of " + settings_.node.id};
   if (local.run_id == watch_->state().run_id)
     return at_source(" is this member's own Redis: remove [source]");
@@ -251,7 +251,7 @@ TakeoverDriver::Hindrance TakeoverDriver::why_not_following(Instant now) const {
     return found.text.empty() ? Hindrance{"node.data_dir cannot be written"} : found;
   }
   if (voted_) return {};
-  const LocalRedis& local = redis_.control().pilot().facts();
+  const LocalRedis& local = local_redis();
   const RedisState& source = watch_->state();
   if (!watch_->trouble().empty()) return at_source(" cannot be asked: " + watch_->trouble());
   if (const std::string unfit = why_not_loaded(); !unfit.empty())
@@ -305,7 +305,7 @@ std::string TakeoverDriver::why_no_ballot() const {
 }
 
 std::string TakeoverDriver::why_not_loaded() const {
-  const std::string why = why_not_copied(watch_->state(), redis_.control().pilot().facts().release);
+  const std::string why = why_not_copied(watch_->state(), local_redis().release);
   return why.empty() ? config::summary(settings_.node.id, watch_->differences(), Weight::kFatal)
                      : why;
 }
@@ -317,13 +317,17 @@ Takeover::Sight TakeoverDriver::sight(const std::string& why) const {
   }
   seen.absent = why_no_ballot();
   seen.why = why;
-  const LocalRedis& local = redis_.control().pilot().facts();
+  const LocalRedis& local = local_redis();
   // Data that is not from the source must not compete in the first ballot.
-  if (!adopted_ && seen.absent.empty() && !(local.alive && local.empty))
-    seen.absent = settings_.node.id + " has no copy of the source, so start its Redis empty";
+  if (seen.absent.empty() && !(local.alive && (adopted_ || local.empty))) {
+    seen.absent =
+        "the Redis of " + settings_.node.id +
+        (local.alive ? " holds data of unknown origin: save it, and start that Redis empty"
+                     : " does not answer");
+  }
   if (!adopted_ || voted_) return seen;
   const bool whole = local.alive && !local.loading && local.trouble.empty() &&
-                     (synced_once_ || local.link_up || !local.empty);
+                     (synced_run_id_ == local.run_id || local.link_up || !local.empty);
   if (whole) seen.replid = local.replid;
   seen.offset = local.offset;
   seen.unlike = users_->why_logins_fail(watch_->users(), *settings_.source);
@@ -444,57 +448,6 @@ void TakeoverDriver::finish(Instant now, const GroupView& view) {
   if (reply_)
     std::exchange(reply_, {})(took_part ? "" : "a cluster has been founded without this member");
   retired_ = std::move(watch_);
-}
-
-// --- what the workers and people are told --------------------------------------------------------
-
-void TakeoverDriver::route(Topology& topology) {
-  const NodeRecord& self = gossip_.self();
-  // It stays with its member, since a change would cost the requests in flight.
-  const auto rank = [&](const NodeRecord* each) {
-    return std::tuple(each->id != gateway_, each->zone != self.zone, each->region != self.region,
-                      std::hash<std::string>{}(each->id + self.id));
-  };
-  const NodeRecord* way = forwards() ? &self : nullptr;
-  if (way == nullptr && topology.epoch == 0 && !over_ && !takeover_.committed()) {
-    for (const NodeRecord* each : gossip_.nodes()) {
-      if (each->forwards && each->lives() && (!way || rank(each) < rank(way))) way = each;
-    }
-  }
-  gateway_ = way != nullptr && way != &self ? way->id : "";
-  if (way == nullptr && !abstains()) return;
-  // The local Redis may hold other data or a part of a copy, and answers no read.
-  const bool marks_cursors = std::exchange(topology, {}).marks_cursors;
-  topology.why = way == nullptr ? report_.text : "";
-  if (way == nullptr) return;
-  Member member{way->id, way->zone, way->region, {}, way->address};
-  if (way == &self) {
-    member.redis = settings_.source->address;
-    member.peer = address_text(watch_->address(), false);
-    topology.local = 0;
-    topology.holding = takeover_.holds();
-  }
-  topology.members.push_back(std::move(member));
-  topology.primary = 0;
-  topology.source = true;
-  topology.process = "source";  // only the nodes that forward know its run_id
-  topology.marks_cursors = marks_cursors;
-  topology.quorum_replicas = way->bootstrap_expect / 2;
-}
-
-void TakeoverDriver::describe(NodeReport& report) const {
-  if (!report_.stage.empty()) report.cluster->source = report_;
-  if (abstains()) report.why = report_.text;
-  for (const config::Difference& each :
-       abstains() ? watch_->differences() : config::Differences()) {
-    config::Note note{config::Note::Kind::kSettings,
-                      config::summary(settings_.node.id, {each}, Weight::kExtra)};
-    if (note.text.empty()) note = {.text = "the Redis of " + settings_.node.id + ": " + each.text};
-    report.cluster->config.push_back(std::move(note));
-  }
-  if (gateway_.empty()) return;
-  const std::string way = "clients are served by the source, through " + gateway_;
-  report.why = abstains() ? report.why + "; " + way : way;
 }
 
 }  // namespace azimuth

@@ -97,6 +97,7 @@ class TakeoverDriver {
 
   void watch_cluster(const GroupState& state);
   bool keep_mark();
+  const LocalRedis& local_redis() const { return redis_.control().pilot().facts(); }
   bool marked() const { return mark_.address == report_.address; }
   std::string why_not_begun(Instant now) const;
   Hindrance why_not_adopted(Instant now) const;
@@ -128,9 +129,10 @@ class TakeoverDriver {
 
   SourceMark mark_;       // as it is on the disk
   bool adopted_ = false;  // this process has found it right to copy from the source
-  bool copies_ = false, synced_once_ = false;
-  bool over_ = false;                 // there is a cluster
-  bool voted_ = false;                // in a takeover, before this process began
+  bool copies_ = false;
+  std::string synced_run_id_;  // of the last local Redis process that has followed the source
+  bool over_ = false;          // there is a cluster
+  bool voted_ = false;         // in a takeover, before this process began
   std::vector<std::uint16_t> ports_;  // of the connections to the source when the hold began
   std::string gateway_;               // the member that this node goes through; empty: none
 
