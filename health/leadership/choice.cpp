@@ -374,9 +374,8 @@ Why held_by_others(const Question& q, const std::string& best) {
   const Promise& its = promise_of(q, best);
   const bool rested = has_all_until_stop(q, its) && has_data(its);
   Names holders = others_with_more(q, best);
-  std::erase_if(holders, [&](const std::string& node) {
-    return has_no_key(its) && has_no_key(q.others.at(node));
-  });
+  const auto lacks_keys = [&](const std::string& node) { return has_no_key(q.others.at(node)); };
+  if (has_no_key(its) && std::ranges::all_of(holders, lacks_keys)) holders.clear();
   Names unknown;
   for (const auto& [node, other] : q.others) {
     const bool is_a_file = other.restarted && (holds(other) != Position{} || is_unplaced(&its));
