@@ -62,7 +62,7 @@ cat <<'TEXT'
 .SH SIGNALS
 .TP
 .BR SIGTERM ", " SIGINT
-Answer outstanding requests and exit. A primary hands over first. A second signal does not wait.
+Answer outstanding requests and exit. A primary switches over first. A second signal does not wait.
 .TP
 .B SIGHUP
 Read the settings and secrets again. Changed secrets are also read without a signal. A file with a mistake is refused as a whole.

@@ -59,7 +59,7 @@ TEST_CASE("a fingerprint is taken as openssl and sha256sum print it") {
   const std::string listed = "tls_fingerprints = [\"" + bare + "\"]\n";
   CHECK(fault(local, listed + "tls = true").empty());
   CHECK(fault(local, listed).starts_with("tls_fingerprints does not turn TLS on"));
-  CHECK(fault(local, "tls = true\ntls_fingerprints = [\"AB:CD\"]").find("no SHA-256") !=
+  CHECK(fault(local, "tls = true\ntls_fingerprints = [\"AB:CD\"]").find("not a SHA-256") !=
         std::string::npos);
 }
 

@@ -38,7 +38,6 @@ class LeaveDriver {
   void set_tls(const TlsContexts& tls) { tls_ = tls; }
   void set_redis_settings(const RedisSettings& settings) { redis_ = settings; }
   FoundSettings& found() { return found_; }
-  bool runs_redis() const { return redis_ && !redis_->command.empty(); }
   leave::Machine& machine() { return machine_; }
   const leave::Machine& machine() const { return machine_; }
 
