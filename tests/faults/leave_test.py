@@ -7,6 +7,7 @@
 import argparse
 import os
 import pathlib
+import shutil
 import subprocess
 from typing import Any, Callable
 
@@ -337,6 +338,22 @@ def a_redis_of_azimuths_own_becomes_a_plain_replica(stage: Stage) -> None:
         rewritten = pathlib.Path(owner.data_dir, "redis/redis.conf").read_text()
         assert f"replicaof 127.0.0.1 {primary.redis.port}" in rewritten
         assert ask(primary.redis, "GET", "key") == b"value"
+        owner.end()
+        shutil.rmtree(pathlib.Path(owner.data_dir, "redis"))  # as after the hand-over to another service
+        fails(subprocess.run([owner.binary, "run", "--config", owner.file], capture_output=True, timeout=30),
+              "has left its cluster")
+
+
+@only_azimuth
+def a_primary_that_stops_with_azimuth_must_keep_its_data(stage: Stage) -> None:
+    with Cluster(stage, members=2, start=False) as cluster:
+        other, owner = cluster.nodes
+        owner.redis, owner.more_text = None, '[redis]\ncommand = ["redis-server", "--save", ""]'
+        other.start()
+        owner.start()
+        cluster.lead_by(owner.id)
+        wait_told(stage, other, "keeps nothing on disk")
+        fails(leave(stage, other, "--yes"), "appendonly yes", "Nothing was changed")
 
 
 if __name__ == "__main__":

@@ -169,7 +169,13 @@ Outcome SupervisedRedis::write_conf() {
   if (!left.ok()) return left.error();
   // `azimuth leave` has made the file that of a plain primary or replica, so it stays as it is.
   const bool is_dissolved = ::access((plan_.directory + "/../left").c_str(), F_OK) == 0;
-  if (plan_.member && is_dissolved && !left->empty()) {
+  if (plan_.member && is_dissolved) {
+    // An empty Redis in the place of the primary would wipe its replicas.
+    if (left->empty()) {
+      return system_fault(
+          "this node has left its cluster, and " + plan_.directory +
+          " no longer holds its Redis: disable azimuth, or delete the file `left` to start anew");
+    }
     conf_ = *left;
     parked_ = awaits_aof_ = false;
     return Done{};

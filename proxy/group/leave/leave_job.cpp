@@ -45,6 +45,7 @@ class LeaveJob {
 
   void describe_primary() {
     const merge::Info info = check_is_primary();
+    if (!with_.redis.command.empty() && !plan_.replicas.empty()) check_saves(info);
     const Endpoint& address = with_.redis.address;
     const bool tcp = address.kind == Endpoint::Kind::kTcp;
     plan_.run_id = info.text("run_id");
@@ -58,7 +59,8 @@ class LeaveJob {
     throw merge::Failure("the Redis of " + with_.node +
                          " listens on no TCP port, so it can have no plain replicas. There, as "
                          "root and with its password in REDISCLI_AUTH, run `redis-cli -s " +
-                         address.path + " CONFIG SET bind " + plan_.host + " port 6379`");
+                         address.path + " CONFIG SET bind " + plan_.host +
+                         " port 6379`, or name another port if that one is taken");
   }
 
   void check_way_to_primary() {
@@ -157,6 +159,18 @@ class LeaveJob {
                          info.text("master_host") + ":" + info.text("master_port"));
   }
 
+  // A Redis that azimuth runs stops with azimuth. If it came back empty, it would wipe its
+  // replicas.
+  void check_saves(const merge::Info& info) {
+    const merge::Reply save = redis_.ask({"CONFIG", "GET", "save"});
+    if (info.number("aof_enabled") != 0 ||
+        (save.elements.size() == 2 && save.elements[1].text != ""))
+      return;
+    throw merge::Failure("the Redis of " + with_.node +
+                         " stops with azimuth, and keeps nothing on disk. First send `CONFIG SET "
+                         "appendonly yes` to any node");
+  }
+
   // A primary that has restarted empty, or from an older snapshot, would wipe the replica.
   void check_history(const merge::Info& own) {
     const merge::Info other = merge::Redis(primary()).info();
@@ -211,6 +225,7 @@ class LeaveJob {
       tell(file + " is rewritten");
       if (!with_.redis.command.empty()) {
         tell("this Redis stops with azimuth: then start it by `redis-server " + file + "`");
+        tell("from now on, changes of users and settings last only after CONFIG REWRITE");
       } else if (found_fenced_) {
         tell("remove " + fence + " if the command line or an include has it");
       }
