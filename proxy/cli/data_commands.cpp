@@ -19,6 +19,7 @@ void find_redis_login(const NodeArguments& node, BackupOptions& options) {
   if (given != nullptr || !options.user.empty() || (!is_named && !node.address.empty())) return;
   const Settings settings =
       unchecked_settings({is_named ? node.config_file : usual_settings_file(), {}, {}});
+  if (!is_named && !settings.admin) return;  // the usual port is a guess, and may be another's
   const RedisSettings redis = settings.redis.value_or(RedisSettings());
   // Only in a cluster does a named user of azimuth's have the rights.
   if (!settings.cluster && !redis.username.empty()) return;

@@ -98,7 +98,11 @@ void take_listeners(Plan& plan, const Token& token, std::uint16_t base_port) {
   plan.listeners = token.listeners;
   for (Listener& each : plan.listeners) {
     Endpoint& address = each.address;
-    if (!is_loopback(address) && !is_wildcard(address)) address.host = plan.advertise.host;
+    // A plaintext listener on another network of the inviter must not move to the advertised one.
+    const bool may_move = address.host == token.nodes.front().host ||
+                          each.lines.find("tls_cert_file") != std::string::npos;
+    if (!is_loopback(address) && !is_wildcard(address))
+      address.host = may_move ? plan.advertise.host : "127.0.0.1";
     address.port = static_cast<std::uint16_t>(address.port + shift);
     check_free(address, false);
   }
