@@ -257,7 +257,6 @@ void add_cluster_rows(const Json& status, Rows& rows) {
     add("votes", "the members in " + text_of(cluster, "primary_region") +
                      ", by command; cluster.voter does not count");
   }
-  add("taken out", names_of(cluster, "removed"));
   const std::string former = names_of(cluster, "former_keys");
   add("key", names_of(cluster, "keys") + " (identifies the cluster key)" +
                  (former == "-" ? "" : "; still accepted: " + former));
@@ -269,10 +268,18 @@ void add_cluster_rows(const Json& status, Rows& rows) {
   add("catches up", sync_line(member(cluster, "sync")));
   add("merge", merge_line(member(cluster, "merge")));
   for (const Json& each : member(cluster, "copies")) add("copy to", copy_line(each));
+}
+
+// The nodes that the table of members lacks.
+std::string other_nodes(const Json& cluster) {
+  Rows rows;
   for (const Json& each : member(cluster, "witnesses")) {
-    add("witness", text_of(each, "id") + " in zone " + text_of(each, "zone") +
-                       (is_true(each, "alive") ? ", alive" : ", dead"));
+    rows.push_back({"witness", text_of(each, "id") + " in zone " + text_of(each, "zone") +
+                                   (is_true(each, "alive") ? ", alive" : ", dead")});
   }
+  if (const std::string removed = names_of(cluster, "removed"); !removed.empty() && removed != "-")
+    rows.push_back({"taken out", removed});
+  return columns(rows);
 }
 
 }  // namespace
@@ -335,14 +342,15 @@ Result<std::string> status_table(std::string_view document, bool only_members) {
   if (!status.is_object() || !status.contains("node")) {
     return make_error(ErrorCode::kInvalid, Fault::kPeer, "what listens there is no azimuth");
   }
-  if (only_members) return member_table(status, true);
   const Json& cluster = member(status, "cluster");
+  if (only_members && cluster.is_object()) return member_table(status, true) + other_nodes(cluster);
   Rows rows = node_rows(status);
   if (cluster.is_object()) add_cluster_rows(status, rows);
   std::string text = diagnosis_text(live::diagnose(report_in(status)), "differs");
-  for (const std::string& table : {columns(rows), member_table(status, false),
-                                   shard_table(member(member(status, "shards"), "list")),
-                                   peer_table(member(cluster, "peers"))}) {
+  for (const std::string& table :
+       {columns(rows), member_table(status, false) + other_nodes(cluster),
+        shard_table(member(member(status, "shards"), "list")),
+        peer_table(member(cluster, "peers"))}) {
     if (!table.empty()) add_item(text, table, "\n");
   }
   return text;
