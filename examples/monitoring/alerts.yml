@@ -72,8 +72,11 @@ groups:
           description: "Raise maxmemory, or cache less."
 
       # The range keeps the time while the node that took the backup is down. Remove this rule if you need no backups.
+      # The chart's scheduled backups go through a node that is not scraped, so kube-state-metrics reports those.
       - alert: AzimuthBackupOld
-        expr: time() - max by (job) (max_over_time(azimuth_last_backup_timestamp_seconds[26h])) > 26 * 3600
+        expr: >-
+          time() - max by (job, namespace) (max_over_time(azimuth_last_backup_timestamp_seconds[26h])) > 26 * 3600
+          unless on (namespace) time() - kube_cronjob_status_last_successful_time{cronjob=~".+-backup"} < 26 * 3600
         for: 15m
         labels: {severity: warning}
         annotations:

@@ -45,6 +45,8 @@ HISTORIES = [
     ({"azimuth_last_backup_timestamp_seconds": "-94000x20"}, ["BackupOld"]),
     ({"azimuth_last_backup_timestamp_seconds": "-94000 stale"}, ["BackupOld"]),
     ({"azimuth_last_backup_timestamp_seconds": "-86400x20"}, []),
+    ({"azimuth_last_backup_timestamp_seconds": "-94000x20",
+      'kube_cronjob_status_last_successful_time{cronjob="orders-backup",': "0x20"}, []),
     ({"azimuth_isolated": "1x20"}, ["Isolated"]),
     ({"azimuth_member_ready": "0x20"}, ["MemberNotInSync"]),
     ({"azimuth_member_lag_bytes": "1e8x20", "azimuth_leading": "1x20"}, ["ReplicaLags"]),
