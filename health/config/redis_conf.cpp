@@ -248,13 +248,14 @@ Result<RedisCommand> read_redis_command(const std::vector<std::string>& words,
   if (has_input) given.insert(given.begin() + first_option, {"include", "/dev/stdin"});
   for (Directive& line : given) {
     if (line == Directive{"save"}) line.emplace_back();
-    // Redis may never see these lines, so it cannot refuse a file or an option that is part of one.
-    const bool may_be_dropped = is_azimuths(line, true) || line[0] == "requirepass";
-    const bool is_list = line[0] == "bind" || line[0] == "user" || is_replicaof(line);
-    if (line.size() > 2 && may_be_dropped && !is_list) {
-      return system_fault("--" + line[0] +
-                          " takes one value: name the server's file first, and leave no value out");
+    if (line.size() <= 2) continue;
+    // Redis never sees these lines, so it cannot refuse a file that was named behind one.
+    if (line[0] != "bind" && line[0] != "user" && is_azimuths(line, false)) {
+      return system_fault("--" + line[0] + " takes one value: name the server's file first");
     }
+    // These lines may be dropped too, and with them an option that was taken for their value.
+    if (line[1].starts_with("--") && (is_azimuths(line, true) || line[0] == "requirepass"))
+      return system_fault("--" + line[0] + " has no value before the next option");
   }
   if (Outcome done = flatten(given, read, 0, command.conf); !done.ok()) return done.error();
   if (Outcome done = check_renames(command.conf); !done.ok()) return done.error();
