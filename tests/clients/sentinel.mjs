@@ -9,7 +9,9 @@ const [name, password, sentinelPassword] = ['orders', 'sesame', sentinelSecret |
 async function connect() {
   if (library === 'ioredis') {
     const { Redis } = await import('ioredis');
-    return new Redis({ sentinels, name, password, sentinelPassword, failoverDetector: true }).on('error', () => {});
+    const redis = new Redis({ sentinels, name, password, sentinelPassword, failoverDetector: true });
+    // ioredis gives up for good if +switch-master arrives while it asks a Sentinel for the master.
+    return redis.on('error', () => {}).on('end', () => redis.connect().catch(() => {}));
   }
   const { createSentinel } = await import('redis');
   return createSentinel({
