@@ -142,7 +142,7 @@ std::string size_text(const Json& bytes) {
 }
 
 // "12.3 MB of 40.0 MB, 31 %, 8 s left", or "12.3 MB, about 31 %, 8 s left": as much as is known.
-std::string progress_text(const Json& copy) {
+std::string copied_so_far(const Json& copy) {
   std::string out = size_text(member(copy, "bytes"));
   if (number_of(copy, "total_bytes") > 0) out += " of " + size_text(member(copy, "total_bytes"));
   if (member(copy, "percent").is_number()) {
@@ -163,14 +163,14 @@ std::string sync_line(const Json& sync) {
   if (out == "-") return "";
   if (text_of(sync, "how") != "-") out = text_of(sync, "how") + " sync, " + out;
   if (text_of(sync, "from") != "-") out += " from " + text_of(sync, "from");
-  if (number_of(sync, "bytes") > 0) out += ": " + progress_text(sync);
+  if (number_of(sync, "bytes") > 0) out += ": " + copied_so_far(sync);
   return text_of(sync, "reason") == "-" ? out : out + " (" + text_of(sync, "reason") + ")";
 }
 
 // A replica that takes a full copy from this node, or waits for one.
 std::string copy_line(const Json& copy) {
   std::string out = text_of(copy, "node") + ": " + text_of(copy, "state");
-  if (number_of(copy, "bytes") > 0) out += ", " + progress_text(copy);
+  if (number_of(copy, "bytes") > 0) out += ", " + copied_so_far(copy);
   return out + " (" + text_of(copy, "reason") + ")";
 }
 
