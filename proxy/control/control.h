@@ -166,13 +166,14 @@ class Control {
   Mailbox<> mailbox_;
   std::unique_ptr<AdminServer> admin_;
   std::unique_ptr<RedisWatch> watch_;
-  std::unique_ptr<MovingRedis> moving_;    // null unless a single Redis is known by a host name
-  SocketAddress redis_address_;            // as last sent to the workers
-  std::string redis_listens_at_;           // if Redis is down: another address with its port open
-  std::unique_ptr<GroupWiring> wiring_;    // null without a cluster
-  Group* group_ = nullptr;                 // owned by wiring_
-  std::unique_ptr<Followed> following_;    // null without [follow] or [shards]
-  SupervisedRedis* supervised_ = nullptr;  // null without redis.command
+  std::unique_ptr<MovingRedis> moving_;  // null unless a single Redis is known by a host name
+  SocketAddress redis_address_;          // as last sent to the workers
+  // While Redis is unreachable, this is another local address that listens on Redis's port, if any.
+  std::string redis_listens_at_;
+  std::unique_ptr<GroupWiring> wiring_;       // null without a cluster
+  Group* group_ = nullptr;                    // owned by wiring_
+  std::unique_ptr<Followed> following_;       // null without [follow] or [shards]
+  SupervisedRedis* supervised_ = nullptr;     // null without redis.command
   std::unique_ptr<Supervision> supervision_;  // null if supervised_ is
   CertificateWatch certificates_;
   FileWatch files_;
@@ -189,7 +190,7 @@ class Control {
   FreeMemory free_memory_;
   Shutdown shutdown_;
   std::unique_ptr<live::Site> site_;  // null if there is neither an admin listener nor a cluster
-  // The results of the last kWishesMax POST requests, by the number under which /status shows each.
+  // The results of the last kWishesMax POST requests. The key is the request's number in /status.
   std::map<std::uint64_t, std::optional<OperationResult>> wishes_;
   std::string aligned_;  // ClusterReport::aligned
   StatusBoard board_;

@@ -1,9 +1,9 @@
-// Connects a node's Group to its workers, by mail in both directions. The mail carries topologies,
-// the steps of a hand-over, the local Redis's tunnel, full copies, and questions over links. The
-// simulator runs this class too.
+// Connects a node's Group to its worker threads, through their mailboxes. The messages carry
+// topologies and requests to other nodes. They also control switchovers, full syncs and the
+// replication tunnel. The simulator runs this class too.
 //
-// Invariant: the group is told that the workers are drained only after every worker has reported
-// itself drained during the current hand-over. Owned by the control thread; destroy this object
+// Invariant: Group::on_drained() is called only after every worker has reported, during the current
+// switchover, that it has no write in flight. Owned by the control thread; destroy this object
 // after the workers end.
 #pragma once
 
@@ -19,7 +19,7 @@
 
 namespace azimuth {
 
-// The settings for Process::link, without certificates.
+// Returns the settings for connections to other nodes. The caller adds the certificates.
 LinkSettings link_settings(const Settings& settings, const Membership& membership);
 
 class GroupWiring {
@@ -33,8 +33,8 @@ class GroupWiring {
     std::function<void(const std::string& password)> on_password;
   };
 
-  // Installs the cluster's callbacks in `process`, whose `link` and `post_to_control` must be set.
-  // The workers need not exist until the group starts.
+  // Installs the cluster's callbacks in `process`. Requires that `process.link` and
+  // `process.post_to_control` are set. The workers need not exist until the group starts.
   GroupWiring(uv_loop_t* loop, Process& process, const Settings& settings, Membership membership,
               Hooks hooks);
 
@@ -53,8 +53,8 @@ class GroupWiring {
 
   void post(std::function<void()> task) const { process_.post_to_control(std::move(task)); }
   void mail_all(const std::function<void(Worker&)>& task) const;
-  // Posts `task` to worker 0, which runs the tunnel and carries the control thread's requests to
-  // other nodes. Returns false if that worker has ended.
+  // Posts `task` to worker 0, and returns false if that worker has ended. Worker 0 runs the
+  // replication tunnel, and sends the control thread's requests to other nodes.
   bool mail_first(std::function<void(Worker&)> task) const;
 
   void on_worker_quiet(unsigned index, std::uint64_t hand_over);
@@ -68,10 +68,10 @@ class GroupWiring {
   Group group_;
 
   QuietWorkers quiet_;
-  bool holding_ = false;               // the last topology mailed pauses writes for a hand-over
-  SocketAddress redis_;                // the local Redis's address, as last mailed
+  bool holding_ = false;               // whether the last topology sent pauses writes
+  SocketAddress redis_;                // the local Redis's address, as last sent to the workers
   std::uint64_t tunnel_wanted_ = 0;    // the epoch of the last tunnel requested
-  std::uint64_t tunnel_to_retry_ = 0;  // tunnel_wanted_ if its port failed to open, else 0
+  std::uint64_t tunnel_to_retry_ = 0;  // the epoch whose tunnel failed to open; 0 if none
 };
 
 }  // namespace azimuth

@@ -1,11 +1,11 @@
-// The phases of a node's shutdown and their deadlines. Control acts on them.
+// The phases of a node's shutdown, and their deadlines. The class Control carries them out.
 //
-//   signal -> [stepping down, on the primary] -> workers drain -> [leaving the group] -> exit
+//   signal -> [the primary hands over] -> the workers drain -> [goodbye to the cluster] -> exit
 //
-// A pod of a StatefulSet may put all of this off: proxy/group/scale/stateful_set.h.
+// A Kubernetes pod may delay the start of this sequence (proxy/group/scale/stateful_set.h).
 //
-// Invariants: a shutdown is never cancelled, and its deadline only moves closer. Pure; times are
-// the loop's milliseconds. Owned by the control thread.
+// Invariants: a shutdown is never cancelled, and its deadline is never extended. Times are
+// milliseconds from uv_now(). Pure; owned by the control thread.
 #pragma once
 
 #include <algorithm>

@@ -1,13 +1,13 @@
-// This node's part in its cluster. Group gives input to the state machines of health/ (gossip,
-// leadership, back-pressure, the pilot of the local Redis) and carries out their decisions:
+// This node's part in its cluster. Group feeds input to the state machines in health/, and carries
+// out their decisions. The machines are gossip, leadership, back-pressure and RedisPilot.
 //
 //   datagrams, Redis's state, time, operators' requests -> machines -> save, send, order, publish
 //
-// Invariants: leadership's messages, orders and leases take effect only after the state that they
-// depend on is on disk. A node that may not vote (has_say() in participation.h) sends no leadership
-// messages, fences its Redis and drops its lease (I1, I2). The lease is published before the
-// topology that needs it. Owned by the control thread; destroy it after close(), once the loop has
-// ended.
+// Invariants: an election's state is saved to disk before any message, Redis command or lease that
+// depends on it. A node that may not vote (see participation.h) sends no leadership messages, makes
+// its Redis refuse writes, and drops its lease (I1, I2). The workers get a lease before the
+// topology that needs the lease. Owned by the control thread; destroy this object after close(),
+// once the loop has ended.
 //
 // Large because Group owns all the state machines, and the parts that do their I/O.
 #pragma once
@@ -59,7 +59,7 @@ class StatefulSet;
 
 // Logs an operator's request, and wraps `answer` so that a failure is logged too.
 Operations::Answer logged_wish(const Wish& wish, Operations::Answer answer);
-// The state of an operation as /status shows it. Without a result, the operation is under way.
+// Returns an operation's state as /status shows it. No `result` means that it is still running.
 std::string progress_text(const std::optional<OperationResult>& result);
 
 class Group {
@@ -74,8 +74,8 @@ class Group {
     std::function<void(const std::set<std::string>& nodes)> on_elsewhere;
     // Opens the tunnel port for `epoch` and closes all others (0: all). Reply by on_tunnel_port().
     std::function<void(std::uint64_t epoch)> want_tunnel;
-    // Points the replication tunnel at a node, and names the only replication id from which Redis
-    // may take a full copy. Reply by on_tunnel_source().
+    // Points the replication tunnel at a node. Redis may take a full sync only from the given
+    // replication id. The owner must confirm by calling on_tunnel_source().
     MemberRedis::SetTunnelSource set_tunnel_source;
     // On the leader: the nodes whose Redis is too old to load a copy of this one.
     std::function<void(const std::set<std::string>& nodes)> on_too_old;
@@ -84,7 +84,7 @@ class Group {
     Merges::PipeToPrimary pipe_to_primary = {};
     ConfigKeeper::Hooks config = {};
     Proofs::Take on_proof = [](Instant, Position) {};
-    // The primary's node has announced its offset (replication/announcer.h).
+    // Called when the primary's node announces its replication offset (replication/announcer.h).
     std::function<void(Position)> on_announced = [](Position) {};
     // A node has answered a ping, or has died.
     std::function<void(const std::string& node, const PingRecord&)> on_pinged = {};
@@ -101,15 +101,15 @@ class Group {
   std::vector<PeerNode> peers() const { return living_peers(sight()); }
   // Pings a node out of turn; see Hooks::on_pinged.
   void ping(const std::string& node);
-  // Gossips this node's addresses for clients, and returns those of the other living nodes.
+  // Gossips the addresses where this node serves clients. Returns the other live nodes' addresses.
   std::vector<DirectoryEntry> exchange_listings(const DirectoryEntry& own);
   // The tunnel port requested by `want_tunnel` is listening.
   void on_tunnel_port(std::uint64_t epoch, std::uint16_t port);
-  // The tunnel of `epoch` now leads only to `node`.
+  // Confirms Hooks::set_tunnel_source: the tunnel of `epoch` now connects only to `node`.
   void on_tunnel_source(std::uint64_t epoch, const std::string& node);
   // Sets whether the local Redis is queued at its source for a full copy.
   void set_waits(bool waits);
-  // The Redis of `node` wants a full copy from the local Redis. See Hooks::on_elsewhere.
+  // Reports that the Redis of `node` has asked the local Redis for a full sync.
   void on_copy_wanted(const std::string& node);
   // The other members that have no vote and want none.
   std::set<std::string> readers() const;
@@ -118,26 +118,26 @@ class Group {
   // Call during a hand-over (the topology says `holding`) once no worker has a write in flight.
   void on_drained();
   void on_direct_clients(DirectClients found);
-  // Takes the settings that need no restart.
+  // Applies the settings that can change without a restart.
   void apply(const Settings& settings);
-  // True if a restart with `wanted` might change the number of members needed to create the
-  // cluster. Always false once the cluster exists. Requires `wanted.cluster`.
+  // Whether a restart with the settings `wanted` might change how many members are needed to create
+  // the cluster. Always false once the cluster exists. Requires `wanted.cluster`.
   bool would_found_otherwise(const Settings& wanted) const;
 
-  // Operations (health/operations/operations.h). Each `answer` is called exactly once, possibly
-  // before the function returns.
+  // The functions below start operations (health/operations/operations.h). Each `answer` is called
+  // exactly once, possibly before the function returns.
   //
-  // ask() starts an operator's request of any kind but kRestore and kAwaitMove, under a new id. A
-  // switchover names a node, a zone or a region, and succeeds if the primary is there already.
-  // `retry_for` replaces the usual time for which refusals are retried.
+  // ask() starts an operator's request. The kind must not be kRestore or kAwaitMove. A switchover's
+  // target may be a node, a zone or a region, and the primary may be there already. A refused
+  // request is retried for `retry_for`, or for a default time.
   void ask(Wish wish, const Operations::Answer& answer, std::optional<Duration> retry_for = {});
   // Starts a switchover to any other member, without logging an operator's request.
   void step_down(Operations::Answer answer, std::optional<Duration> retry_for = {});
-  // Stops copying from the source, and creates the cluster with the data copied so far.
+  // Stops replicating from the external Redis in [source], and creates the cluster with that data.
   void take_over(const TakeoverTerms& terms, const Operations::Answer& answer);
   // Retries begin_restore() until it succeeds.
   void reserve_for_restore(Operations::Answer answer);
-  // Repeats ask_to_leave() until the answer is yes or no. To stop that, call cancel(wish.plan.id).
+  // Repeats ask_to_leave() until the answer is final. cancel(wish.plan.id) stops the retries.
   void leave_cluster(const leave::Question& wish, Operations::Answer answer);
   void cancel(std::uint64_t id) { operations_.cancel(id); }
 
@@ -154,17 +154,17 @@ class Group {
 
   // Passes a question of `azimuth leave` to the primary's node. `take` is called once.
   void ask_to_leave(const leave::Question& wish, const LeaveDriver::TakeAnswer& take);
-  // Answers another node's question about users and settings, or about `azimuth leave`.
+  // Answers another node's request. The subject is the shared configuration, or `azimuth leave`.
   std::string answer(std::string_view question);
   bool after_leave() const { return participation_.after_leave(); }
 
-  // Returns true if a pod must put off its stop until `go_on` is called (scale/stateful_set.h).
+  // Returns true if this Kubernetes pod must delay its shutdown until `go_on` is called.
   bool delay_stop(std::function<void()> go_on);
   // Announces that this node is shutting down, so that no leader hands over to it.
   void prepare_to_stop();
   // Returns true if another node could become the primary, now or after catching up.
   bool has_successor() const;
-  // Says goodbye to the other nodes and restores Redis's settings. Poll has_stopped() afterwards.
+  // Tells the other nodes that this node stops, and restores Redis's settings. See has_stopped().
   void stop();
   bool has_stopped() const;
   // Idempotent.
@@ -286,8 +286,8 @@ class Group {
   GroupView published_;  // leadership's view, except that a node without a say never leads
   std::shared_ptr<const Topology> topology_;
   bool topology_stale_ = false;
-  bool abstained_ = false;     // takeover_.abstains(), as last told to leadership
-  bool peers_changed_ = true;  // gossip has news that config_ has not seen
+  bool abstained_ = false;     // the last value of takeover_.abstains() that leadership_ was given
+  bool peers_changed_ = true;  // whether the node list has changed since config_ last got it
   std::uint32_t write_delay_us_ = 0;
   struct {
     std::set<std::string> elsewhere, too_old;
@@ -295,10 +295,10 @@ class Group {
 
   struct {
     Instant ask_at{};
-    std::set<std::string> voters;  // the voters that could save their state when last checked
+    std::set<std::string> voters;  // the voters whose disks passed the last write test
   } savers_;
 
-  // The progress of the last switchover and of the last change of members or regions, for /status.
+  // Texts for /status: how the last switchover went, and how the last member or region change went.
   std::string last_switchover_, last_change_;
 };
 

@@ -1,8 +1,8 @@
-// Whether this node may take part in elections and lead: has_say(). The answer is no while its
-// state cannot be saved, while another node uses its id, after stop(), and after `azimuth leave`.
+// Decides whether this node may vote and lead. has_say() is false while the node's state cannot be
+// saved, while another node uses the same id, after stop(), and after `azimuth leave`.
 //
-// Invariant: has_say() is false as long as a state passed to save() is not on disk. So no vote or
-// lease can rest on a promise that a restart would forget (I1). Owned by the control thread.
+// Invariant: has_say() is false until the last state passed to save() is on disk. So a restart
+// cannot make the node forget a vote that it has sent (I1). Owned by the control thread.
 #pragma once
 
 #include <optional>
@@ -35,10 +35,10 @@ class Participation {
   // Records gossip's description of that other node.
   void set_id_taken_by(std::string text) { id_taken_by_ = std::move(text); }
 
-  // Shutdown has begun. has_say() is unaffected, because the node may still have to hand over.
+  // Records that shutdown has begun. has_say() stays true, because a primary must still hand over.
   void prepare_to_stop() { will_stop_ = true; }
   bool will_stop() const { return will_stop_; }
-  // Makes has_say() false for good.
+  // Makes has_say() false permanently.
   void stop() { stopping_ = true; }
   bool stopping() const { return stopping_; }
   // Returns true if that is a change.

@@ -113,7 +113,8 @@ std::vector<std::string> users_paths(const std::string& folder) {
   return paths;
 }
 
-// A dangling symlink is an error, not a deleted file, because its volume may be unavailable.
+// A dangling symlink counts as an error, not as a deleted file. The symlink may point to a volume
+// that is only briefly unavailable.
 Result<config::Folder> read_users_folder(const std::string& folder) {
   const Result<std::set<std::string>> names = names_in(folder);
   if (!names.ok()) return names.error();
@@ -123,7 +124,7 @@ Result<config::Folder> read_users_folder(const std::string& folder) {
     if (bytes.ok() && bytes->size() > config::kUserFileBytesMax) {
       bytes = make_error(ErrorCode::kInvalid, Fault::kSelf, "it is longer than 16 KiB");
     }
-    files.emplace(name, bytes);  // copied, not moved, to drop the string's spare capacity
+    files.emplace(name, bytes);  // unlike a move, a copy drops the string's spare capacity
   }
   return files;
 }

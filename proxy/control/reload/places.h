@@ -24,14 +24,14 @@ void read_password_file(SettingsResult& result);
 // --- cluster.users_dir. The meaning of its files: health/config/user_files.h
 inline constexpr const char* kUsersSecret = "cluster.users_dir";
 
-// Whether this node takes its users from the folder. Only a member does.
+// Whether this node takes its ACL users from cluster.users_dir. Only a node with a Redis does.
 bool follows_users_dir(const Settings& settings);
-// Whether redis.password_file is in cluster.users_dir. If so, azimuth reads its login from the file
-// only at start-up. A later password is applied like any other change to a user in that folder.
+// Whether redis.password_file lies in cluster.users_dir. If so, azimuth reads its own password from
+// the file only at start-up. Later changes of the file are handled like those of any other user.
 bool has_password_among_users(const Settings& settings);
 // The paths to watch for changes: the folder and its files.
 std::vector<std::string> users_paths(const std::string& folder);
-// Fails if the folder cannot be listed, or has too many files.
+// Reads the files in `folder`. Fails if the folder cannot be listed, or has too many files.
 Result<config::Folder> read_users_folder(const std::string& folder);
 
 }  // namespace azimuth

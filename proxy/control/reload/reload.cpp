@@ -34,9 +34,9 @@ void copy_field(const Field& from, const Field& to) {
       from);
 }
 
-// Whether a reload leaves the listener's setting `row` unchanged. All settings stay if the address
-// has changed. The TLS settings stay if the reload would turn TLS on or off, because that would
-// break the listener's clients. A renewed certificate still takes effect.
+// Whether a reload must keep the running value of the listener's setting `row`. If the listener's
+// address has changed, all of its settings are kept. If the reload would turn TLS on or off, the
+// TLS settings are kept, because such a switch would break the listener's clients.
 bool is_kept(const SettingRow& row, const ListenSettings& running, const ListenSettings& wanted) {
   const bool switches_tls = running.tls_cert_file.empty() != wanted.tls_cert_file.empty();
   return running.address != wanted.address || (switches_tls && row.key.starts_with("tls_"));

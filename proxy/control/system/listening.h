@@ -1,9 +1,9 @@
-// The client endpoints of a node, opened before its workers start: a socket for each worker.
-// Also finds where another process listens.
+// Opens the sockets on which a node listens for clients, one socket for each worker. This file can
+// also find the address on which another process listens.
 //
-// Invariants: if one endpoint fails to open, the earlier ones are closed. An address that another
-// process listens on is refused, because SO_REUSEPORT would let two nodes silently split the
-// clients between them. Looking up a host name blocks. Owned by the main thread, at start-up.
+// Invariants: if one endpoint fails to open, the earlier ones are closed. An address is refused if
+// another process listens on it. Otherwise SO_REUSEPORT would let two nodes silently share the
+// clients. Looking up a host name blocks. Owned by the main thread, at start-up.
 #pragma once
 
 #include <string>
@@ -28,9 +28,9 @@ void remove_socket_files(const std::vector<Listening>& listening);
 // For a start that fails.
 void close_all(const std::vector<Listening>& listening);
 
-// Helps to explain why a Redis refuses connections at `wanted`. Searches /proc/net for a listener
-// on the same port at another address, and returns it as "host:port". Empty if there is none, or if
-// `wanted` is not a numeric address of this machine.
+// Searches /proc/net for a listener that has the port of `wanted` but another address. Such a
+// listener may explain why Redis refuses connections. Returns the listener as "host:port". Returns
+// an empty string if there is none, or if `wanted` is not a numeric address of this machine.
 std::string listening_elsewhere(const Endpoint& wanted);
 
 }  // namespace azimuth

@@ -14,11 +14,12 @@
 
 namespace azimuth {
 
-// cgroups(7): a line is "0::/path" in v2 and "4:memory:/path" in v1. Every ancestor of the path is
-// tried too. In a container, the path may be the host's, while the container's cgroup is mounted as
-// the root.
+// A line of /proc/self/cgroup is "0::/path" in cgroup v2, and "4:memory:/path" in v1. The limits of
+// the path's ancestors are read too. In a container the path itself may be missing, because the
+// container's cgroup is mounted as the root.
 std::uint64_t memory_limit_bytes() {
-  constexpr std::uint64_t kUnlimited = std::uint64_t{1} << 60U;  // v1's "no limit" is above this
+  // cgroup v1 reports "no limit" as a number above this one.
+  constexpr std::uint64_t kUnlimited = std::uint64_t{1} << 60U;
   std::uint64_t lowest = kUnlimited;
   std::ifstream groups("/proc/self/cgroup");
   for (std::string line; std::getline(groups, line);) {

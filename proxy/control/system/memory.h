@@ -1,9 +1,9 @@
-// The memory of this process: its limit, its use, and the return of freed memory to the system.
+// Measures this process's memory and its limit, and returns freed memory to the system.
 //
-// By itself, the C library returns free memory only from the end of a heap, where some small
-// allocation usually prevents it. malloc_trim returns the rest, but blocks allocating threads for
-// milliseconds. So the control thread's FreeMemory trims only when the process is nearly idle and
-// much memory can be freed. Workers call the HeapTrimmer after clients' buffers have been released.
+// By itself, glibc returns free memory only from the end of a heap. One small allocation at the end
+// prevents even that. malloc_trim returns the rest, but blocks allocating threads for milliseconds.
+// So FreeMemory trims only when the process is nearly idle and much memory can be freed. Workers
+// trim through HeapTrimmer, after they have released clients' buffers.
 #pragma once
 
 #include <cstddef>
@@ -12,9 +12,9 @@
 
 namespace azimuth {
 
-// The lowest limit of this process's control group (v1 or v2) and its ancestors; 0: there is none.
+// The lowest memory limit of this process's cgroup and of the cgroup's ancestors; 0 if none is set.
 std::uint64_t memory_limit_bytes();
-// The smaller of memory_limit_bytes(), if there is a limit, and the machine's memory.
+// The machine's memory, or memory_limit_bytes() if that limit is set and lower.
 std::uint64_t usable_memory_bytes();
 
 // Of this process. 0 if the system does not say.

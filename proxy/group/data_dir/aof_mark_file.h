@@ -33,7 +33,7 @@ class AofMarkFile {
   const StateFile& directory_;
   std::thread writer_;
   std::condition_variable wake_;
-  std::mutex mutex_;  // guards the members below; only the owner's thread changes mark_
+  std::mutex mutex_;  // guards the fields below; the writer thread only reads mark_
   std::optional<AofMark> mark_;
   bool changed_ = false;
   bool stopping_ = false;

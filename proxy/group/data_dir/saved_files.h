@@ -1,6 +1,6 @@
-// The files that a node of a cluster keeps in its data_dir, and the rules for each. Tails,
-// snapshots and losers.jsonl belong to proxy/merge. A file with a secret gets its cipher from
-// KeyChange::cipher().
+// The files that a cluster node keeps in its data_dir, and the rules for each. The files that hold
+// unmerged writes are not listed here; see proxy/merge. Passwords in the files below are encrypted
+// with KeyChange::cipher().
 #pragma once
 
 #include <array>
@@ -15,22 +15,22 @@ namespace azimuth {
 struct SavedFile {
   const char* name;
   std::size_t bytes_max = kGroupStateFileBytesMax;
-  // If set, a damaged file keeps the node from starting, and this text advises the operator.
-  // Otherwise a damaged file counts as missing.
+  // The advice to print if the file is damaged. A file with such advice stops the node from
+  // starting when it is damaged. Any other damaged file counts as missing.
   const char* if_damaged = nullptr;
 };
 
 namespace saved {
 
-// Moving this file away, as advised, is safe: a node without a state waits before it votes again.
+// The advice to move this file away is safe, because a node without the file waits before it votes.
 inline constexpr SavedFile kState{
     "group.state", kGroupStateFileBytesMax,
     "This node does not start, since it might vote twice in one election. Put a copy of the file "
     "back that is known to be the latest; or, if there is none, move the file away: the node then "
     "joins as one that knows nothing"};
 inline constexpr SavedFile kMembers{"group.members"};
-// The size limit covers the record of users and settings, the changes appended to the record, and
-// the notes on each user.
+// This file holds the cluster's users and settings, a log of later changes, and notes on each user.
+// The size limit leaves room for all three parts.
 inline constexpr SavedFile kConfig{
     "cluster.config", 16 * config::kRecordBytesMax,
     "Move it away: the node then fetches the cluster's users and settings from the primary"};
@@ -49,8 +49,8 @@ inline constexpr SavedFile kLeaveState{
     "leave.state", 2 * kMiB,
     "This node cannot tell whether its cluster was dissolved. If it was not, remove the file"};
 
-// A node of a dissolved cluster removes these files before it may join a new one. kLeaveState comes
-// last, so that an interrupted removal is resumed at the next start.
+// After `azimuth leave`, a node removes these files before it may join a new cluster. kLeaveState
+// is removed last, so that an interrupted removal is resumed at the next start.
 inline constexpr std::array kOfCluster{kState,      kMembers,     kConfig,     kAofMark,
                                        kAofReached, kAofSize,     kDivergence, kReign,
                                        kPast,       kSourceUsers, kLeaveState};

@@ -65,9 +65,9 @@ void keep_spares(int directory) {
   }
 }
 
-// Replaces a file on a full disk: the spare is overwritten in place, and the two files swap names.
-// The first fsync makes the previous swap durable. Without it, a crash could undo that swap, and
-// the half-written spare would become the real file.
+// Replaces a file on a full disk. A preallocated spare file is overwritten in place, and then the
+// two files swap names. The first fsync makes the previous swap durable. Otherwise a crash could
+// undo the previous swap, and the half-written spare would become the real file.
 bool replace_by_spare(int directory, const char* name, std::string_view bytes) {
   const std::string spare = std::string(name) + kSpareSuffix;
   const OwnedFd file(::openat(directory, spare.c_str(), O_WRONLY | O_CLOEXEC | O_NOFOLLOW));

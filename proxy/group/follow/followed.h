@@ -52,9 +52,9 @@ class Followed {
     topology_ = std::make_shared<const Topology>(std::move(topology));
     on_topology_(topology_);
   }
-  // Stores the usage that `info` reports, or forgets the server if `info` has none.
+  // Stores a server's usage figures from its INFO reply. Forgets the server if the reply has none.
   void note_usage(const Endpoint& server, std::string_view info) {
-    // A full map is cleared to drop the servers that have gone. Live servers soon report again.
+    // Clearing a full map drops the servers that no longer exist. Live servers soon report again.
     constexpr size_t kServersMax = 4096;
     usage_.erase(to_string(server));
     if (usage_.size() >= kServersMax) usage_.clear();

@@ -12,7 +12,7 @@ namespace azimuth {
 namespace {
 
 constexpr Duration kScoutEvery = seconds(2);
-// The time that Sentinel needs to elect and promote after down-after-milliseconds, plus a margin.
+// The time that Sentinel needs for a failover once down-after-milliseconds is over, plus a margin.
 constexpr std::uint64_t kSentinelFailoverMs = 2000;
 
 std::string trouble_of(const SentinelPanel& panel, const SentinelPanel::Seat& seat) {
@@ -31,7 +31,7 @@ void log_follow_change(const Topology& before, const Topology& now) {
   const Member* const old = before.primary_member();
   const Member* const primary = now.primary_member();
   if (primary == nullptr) {
-    // Do not warn before the first primary is found. Until then, having no primary is no fault.
+    // A missing primary is normal at start-up, so warn only after a primary has been seen.
     const LogLevel level = now.starts.empty() ? LogLevel::kInfo : LogLevel::kWarn;
     if (now.why != before.why) log_event(level, "follow_vacant", {{"reason", now.why}});
     return;
@@ -204,7 +204,7 @@ void Following::decide() {
   publish(std::move(topology));
 }
 
-// Logs each trouble once.
+// Logs each problem of a server or a Sentinel when the problem first appears.
 void Following::log_troubles() {
   const auto logged = std::exchange(troubles_, {});
   const auto note = [&](const char* kind, const Endpoint& endpoint, const std::string& why) {

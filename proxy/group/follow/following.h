@@ -47,7 +47,7 @@ class Following final : public Followed {
   Lease& lease_;
   const std::string name_;  // the name under which the Sentinels know the group
   Follower follower_;
-  std::set<std::pair<std::string, std::string>> troubles_;  // as last logged: address and reason
+  std::set<std::pair<std::string, std::string>> troubles_;  // logged (address, reason) pairs
   std::uint32_t hold_timeout_ms_ = 0;
   bool warned_of_hold_ = false;
 

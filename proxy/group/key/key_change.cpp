@@ -22,7 +22,8 @@ SealedDatagrams former_keys_seal(const ClusterKeys& key) {
           random_bytes(SealedDatagrams::kRandomBytes)};
 }
 
-// The cipher is bound to kConfig's name even for other files. Saved passwords depend on that name.
+// The name of kConfig is part of the encryption, even for passwords in other files. A different
+// name would make the passwords that are already saved unreadable.
 SealedDatagrams password_seal(const ClusterKeys& key) {
   return {derive_key(key.root, "azimuth redis password v1"), saved::kConfig.name,
           random_bytes(SealedDatagrams::kRandomBytes)};

@@ -1,4 +1,4 @@
-// Group's entry points for operations, and how each kind of operation sends its request.
+// The functions of Group that start operations, such as a switchover, a takeover or a restore.
 #include <algorithm>
 #include <array>
 #include <tuple>
@@ -89,7 +89,7 @@ std::string Group::why_not_pursued(const Wish& wish) const {
   if (wish.gives_up_voters() && is_sidecar()) {
     return "this is a client node (sidecar): ask a member that has survived";
   }
-  // A primary of an older release would not answer a wish about regions, so refuse the wish here.
+  // A primary that runs an older release would ignore a request about regions, so refuse it here.
   const NodeRecord* const primary = gossip_.find(published_.leader);
   if (!wish.is_about_region() || primary == nullptr || primary->knows_regions) return {};
   return "the primary " + primary->id + " runs an older azimuth: upgrade all members first";
@@ -113,8 +113,8 @@ void Group::pursue(Wish wish, Operations::Answer answer, std::optional<Duration>
   turns_.run();
 }
 
-// A sidecar takes no part in leadership, so it forwards the wish to the leader. If there is no
-// leader, the wish goes to any live voter.
+// A sidecar is a node with neither a Redis nor a vote, so it forwards the request to the leader. If
+// there is no leader, the request goes to any live voter.
 std::string Group::send_wish(const Wish& wish) {
   if (!has_say()) return participation_.why_no_say();
   if (!is_sidecar()) {
@@ -130,9 +130,9 @@ std::string Group::send_wish(const Wish& wish) {
   return {};
 }
 
-// Resolves a zone or a region to the target of a switchover. The target is the primary if it is in
-// that place. Otherwise it is the best member there. A node's name, or an unknown name, is returned
-// unchanged.
+// Returns the member that a switchover to `place` should promote. If `place` is a zone or a region,
+// the result is the best member there, and the current primary counts as the best. Any other name
+// is returned unchanged.
 std::string Group::member_at(const std::string& place) const {
   std::vector<const NodeRecord*> nodes = gossip_.nodes();
   nodes.push_back(&gossip_.self());
@@ -211,8 +211,8 @@ RestoreProgress Group::restore_progress() const {
   if (defective(Defect::kRestoreNotCounted) && progress.stage > RestoreProgress::Stage::kAsking &&
       progress.stage != RestoreProgress::Stage::kFailed && !leading())
     return {.stage = RestoreProgress::Stage::kDone, .durable = true};
-  // GroupState::restoring must be on disk before Redis is given the backup file. Fail the restore
-  // if has_say() is false, because the flag may then be unsaved.
+  // The flag GroupState::restoring must be on disk before Redis gets the backup file. If has_say()
+  // is false, the flag may be unsaved, so the restore fails.
   if (progress.stage != RestoreProgress::Stage::kFenced || has_say()) return progress;
   return {RestoreProgress::Stage::kFailed, participation_.why_no_say()};
 }

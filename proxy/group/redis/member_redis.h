@@ -27,16 +27,16 @@
 
 namespace azimuth {
 
-// Tracks the clients and tools that bypass azimuth to use or manage a member's Redis. `status`
-// shows them, and a switchover warns of them. A member knows which hosts connect directly to its
-// own Redis. About other members, it learns from gossip only whether they have direct clients.
+// Tracks the clients and tools that connect directly to a member's Redis, bypassing azimuth.
+// `azimuth status` shows them, and a switchover warns of them. For the local Redis, their hosts are
+// known. For another member's Redis, gossip only says whether there are any.
 class Bypass {
  public:
-  // Records the direct clients of the local Redis. `node` is this node's id. Returns true if there
-  // is something new to report.
+  // Records the direct clients of the local Redis. `node` is this node's id. Returns true if the
+  // clients have changed.
   bool set(const std::string& node, DirectClients found);
   const DirectClients& found() const { return found_; }
-  // Another client has sent REPLICAOF to this node's Redis; `text` is shown for ten minutes.
+  // Records that another client sent REPLICAOF to the local Redis. Status shows `text` for 10 min.
   void on_repointed(Instant now, std::string text);
   void describe(Instant now, const Gossip& gossip, ClusterReport& report) const;
 

@@ -1,10 +1,11 @@
-// The control thread's session with a Redis. The client finds the address, connects, logs in, and
-// matches each reply to its request. Each component has its own client, so that a fence never
-// queues behind a long survey. The owner decides when to connect and how long to wait.
+// A connection from the control thread to a Redis. RedisClient resolves the address, connects, logs
+// in, and matches each reply to its request. Each component has its own RedisClient, so that an
+// urgent command never queues behind a slow one. The owner decides when to connect and to give up.
 //
-// Invariants: the client never blocks; replies are bounded, and come in order. on_lost is called
-// once for each failed attempt or lost connection. It may run within connect() or dial(), but never
-// after close(). A hook may call close(), but not destroy this object. Owned by its loop's thread.
+// Invariants: no call blocks. Replies come in order and have a size limit. on_lost is called once
+// for each failed attempt or lost connection. on_lost may run inside connect() or dial(), but never
+// after close(). A hook may call close(), but must not destroy this object. Owned by its loop's
+// thread.
 #pragma once
 
 #include <uv.h>
@@ -38,17 +39,17 @@ class RedisClient {
   using TakeReply = std::function<void(ParsedReply)>;
 
   struct Hooks {
-    // The connection is open, and the login, if there is one, has been sent.
+    // Called when the connection is open. By then AUTH has been sent, if there is a login.
     std::function<void()> on_open;
     // `error`: -errno, or 0 if Redis has closed the connection.
     std::function<void(std::string_view reason, int error)> on_lost;
-    // Set one of these three. on_reply gets each parsed reply that no ask() awaits. on_raw_reply
-    // gets the bytes of each reply. on_stream gets all bytes as they arrive. on_raw_reply and
-    // on_stream also get the reply to AUTH.
+    // Set exactly one of the next three hooks. on_reply gets parsed replies, except those to ask()
+    // and to AUTH. on_raw_reply gets the bytes of each reply, including the reply to AUTH.
+    // on_stream gets all bytes as they arrive.
     TakeReply on_reply = {};
     std::function<void(std::string)> on_raw_reply = {};
     std::function<void(std::string_view)> on_stream = {};
-    // Redis has refused the login, and the error differs from the previous one.
+    // Called when Redis refuses the login. A repetition of the same error is not reported.
     std::function<void(const std::string& error)> on_login_refused = {};
     std::function<void()> on_wake = {};  // see wake_in()
     // Around each bite that is read. Both may be unset.
@@ -77,14 +78,14 @@ class RedisClient {
   // Each new connection begins with this login. An empty `secret` means no login.
   void set_login(const std::string& user, const std::string& secret);
   bool has_login() const { return !login_.empty(); }
-  // Repeats the login. Requires that no reply to a send() is outstanding.
+  // Sends AUTH again. Requires that all commands passed to send() have been answered.
   void log_in();
-  // Sends the commands in one write, or nothing if there is no connection. They are spelled in a
-  // special way that marks them as azimuth's own (session/own_command.h).
+  // Sends the commands in one write. Does nothing without a connection. The command names get a
+  // special mix of upper and lower case, which marks them as azimuth's (session/own_command.h).
   void send(const Commands& commands);
   void send_bytes(std::string_view requests) { socket_.send(requests); }
-  // As send(), but `take` gets the replies, unless the connection ends first. Requires that no
-  // reply to a send() is outstanding.
+  // Like send(), but the replies go to `take`. `take` is not called once the connection has ended.
+  // Requires that all commands passed to send() have been answered.
   void ask(const Commands& commands, const TakeReply& take);
 
   bool connected() const { return socket_.connected(); }
@@ -119,7 +120,7 @@ class RedisClient {
   ReplyCursor cursor_;
   std::string raw_reply_;
   std::size_t reply_bytes_ = 0;   // received since the last whole reply
-  std::deque<TakeReply> takers_;  // one for each reply that ask() awaits
+  std::deque<TakeReply> takers_;  // a callback for each outstanding reply to ask()
   std::string login_;             // the encoded login request
   std::string login_error_;
 };

@@ -22,8 +22,8 @@ constexpr Duration kLookEvery = milliseconds(80);
 // A disk may take a moment, too.
 constexpr Duration kStandstillMost = milliseconds(700);
 
-// proc(5): stat reads "4711 (redis-server) S 1 ...", and the name may contain spaces and brackets.
-// utime and stime are fields 14 and 15. schedstat has the main thread's run time, in ns.
+// /proc/PID/stat reads "4711 (redis-server) S 1 ...". The name may contain spaces and brackets.
+// Fields 14 and 15 are utime and stime. /proc/PID/schedstat has the main thread's run time in ns.
 std::optional<ProcessSight> read_process(std::uint64_t id) {
   const std::string directory = "/proc/" + std::to_string(id);
   std::ifstream stat_file(directory + "/stat"), run_file(directory + "/schedstat");
@@ -154,8 +154,8 @@ void RedisControl::rewrite_config(std::function<void(const std::string& error)> 
   carry_out();
 }
 
-// The pilot says how many replies will come before the reply to ROLE. Counting the commands sent
-// would be wrong, because REPLCONF GETACK has no reply.
+// The pilot shares this connection, and knows how many of its own replies come before the reply to
+// ROLE. A count of the commands sent would be wrong, because REPLCONF GETACK has no reply.
 void RedisControl::ask_offset(TakeOffset take) {
   if (!running_ || !client_.connected() || !pilot_.facts().alive) return take(std::nullopt);
   take_offset_ = std::move(take);

@@ -1,10 +1,10 @@
-// Carries out what health's RedisPilot decides for the local Redis, over one command connection and
-// one replication connection (tap.h).
+// Carries out the decisions of RedisPilot, the state machine that manages the local Redis.
+// RedisControl uses one connection for commands, and one for the replication stream (tap.h).
 //
 // Owned by the control thread, and never blocks. Commands and replies keep their order, and a
 // reply's size is limited. When a connection is lost, its unanswered commands are dropped, and the
-// pilot asks again. ConfigKeeper, Supervision, TimeMarks, merges, restores, takeovers and
-// `azimuth leave` also change this Redis, over connections of their own.
+// pilot sends them again. Other components also change this Redis, over their own connections:
+// ConfigKeeper, Supervision, TimeMarks, merges, restores, takeovers and `azimuth leave`.
 #pragma once
 
 #include <uv.h>
@@ -46,7 +46,7 @@ class RedisControl {
     std::function<bool()> may_ack;
     // In front of commands to Redis: the last moment to save pilot().found().
     std::function<void()> before_commands;
-    // Gets the warning that another client has sent REPLICAOF to this Redis. May be unset.
+    // Called with a warning when another client has sent REPLICAOF to this Redis. May be unset.
     std::function<void(const std::string& warning)> on_repointed = {};
   };
 
@@ -90,7 +90,7 @@ class RedisControl {
   const RedisPilot& pilot() const { return pilot_; }
   RedisPilot& pilot() { return pilot_; }  // only for what leaves its outbox empty
   const RedisSettings& settings() const { return settings_; }
-  // Connects `client` to the same Redis.
+  // Connects `client` to the Redis that this object controls.
   void dial(RedisClient& client) const { client.dial(client_.address(), tls_); }
   // Returns a function that opens another socket to the same Redis, on any thread.
   std::function<int(RedisSocket&)> opener() const {
@@ -131,8 +131,8 @@ class RedisControl {
   TakeOffset take_offset_;
   std::function<void(const std::string& error)> on_rewritten_;
 
-  // Redis's process id, from INFO. 0 if /proc does not show the process, as when Redis runs in
-  // another container.
+  // Redis's process id, from INFO. The value is 0 if /proc does not show the process, for example
+  // when Redis runs in another container.
   std::uint64_t process_id_ = 0;
   ProcessPulse pulse_;
   Duration silence_ = seconds(1);

@@ -89,15 +89,15 @@ void Group::scale(Instant now) {
   if (const auto due = scaling.wish(now); due && !operations_.has(OperationKind::kScaling)) {
     const auto send = [this, &scaling, due](const Wish& wish) {
       if (scaling.wish(clock_now()) == due) return send_wish(wish);
-      operations_.cancel(wish.id);  // `replicas` or the primary has changed
+      operations_.cancel(wish.id);  // the StatefulSet's size or the primary has changed
       return std::string();
     };
     operations_.add(
         now, OperationKind::kScaling, {due->kind, random() | 1, due->node}, send,
         [&scaling](const OperationResult& end) { scaling.on_result(clock_now(), end); });
   }
-  // Gossip the number of initial pods as bootstrap_expect. Before a takeover, the members check
-  // that they all have the same bootstrap_expect.
+  // Until the cluster exists, gossip the StatefulSet's initial size as bootstrap_expect. A takeover
+  // starts only if all members gossip the same bootstrap_expect.
   const std::uint32_t founders = scaling.count(now).founders;
   if (founders == 0 || gossip_.self().has_state || founders == gossip_.self().bootstrap_expect) {
     return;
@@ -120,8 +120,8 @@ bool Group::is_only_pod() const {
   return stateful_set_ && (voters == 0 ? gossip_.self().bootstrap_expect : voters) == 1;
 }
 
-// Why a PodDisruptionBudget must not count this member as available; empty if it may. Being in sync
-// is not enough: until the member votes, stopping another voter could cost the majority.
+// Returns why a PodDisruptionBudget must not count this member as available, or an empty string.
+// Being in sync is not enough. Until this member votes, stopping a voter could cost the majority.
 std::string Group::why_not_counted() const {
   const GroupState& state = leadership_.state();
   if (state.electorate.version == 0 || published_.leading || has_left()) return {};

@@ -55,8 +55,8 @@ void SourceUsers::copy(const UserRules& users) {
 
 std::vector<std::string> SourceUsers::questions() {
   std::vector all{question_of({"INFO", "server"})};
-  // Once the cluster exists, its record manages the users. So only forget a user that is no longer
-  // wanted, and do not delete it from Redis.
+  // Once the cluster exists, its shared configuration manages the users. So a user that is no
+  // longer wanted is only dropped from `copied_`, and is not deleted from Redis.
   std::erase_if(copied_,
                 [this](auto& user) { return epoch_ != 0 && !wanted_.contains(user.first); });
   sent_ = state_.run_id.empty() ? copied_ : wanted_;
@@ -121,8 +121,8 @@ void SourceUsers::on_round(Instant now, const GroupView& view) {
   }
   try_at_ = now + pause_;
   pause_ = std::min(pause_ + pause_, kRecordPauseMax);
-  // Remove from `owed_` the users that the record lists. The record lists deleted users too, so a
-  // user that an operator has deleted is not copied again.
+  // Remove from `owed_` the users that the cluster's configuration already has. The configuration
+  // also remembers deleted users, so a user that an operator has deleted is not copied again.
   UserRules left = owed_;
   std::erase_if(left, [&](const auto& user) {
     return config_.record().find({config::Kind::kUser, user.first}) != nullptr;
@@ -130,8 +130,8 @@ void SourceUsers::on_round(Instant now, const GroupView& view) {
   owe(left);
   if (!view.leading || !owes()) return;
   if (defective(Defect::kSourceUsersDropped) && epoch_ > 1) return;
-  // Copy the users again before record() runs. The record reads each user from the primary's Redis,
-  // which may have lost the users in a restart.
+  // record() reads the users from the primary's Redis, which may have lost them in a restart. So
+  // copy the users to Redis again first.
   recording_ = true;
   copy(owed_);
 }

@@ -1,11 +1,11 @@
-// Copies the source's ACL users to the local Redis. After a takeover, also adds them to the
-// cluster's record of users and settings (health/config).
+// Copies ACL users from the source (the external Redis that is being migrated) to the local Redis.
+// After the takeover, this class also records the users in the cluster's configuration.
 //
-// Invariants: a member that commits to a takeover saves the users in data_dir/source.users. Each
-// user is "owed", and stays in that file, until the member's copy of the record lists the user. So
-// any primary can record the users, even after a restart and without the source. Neither azimuth's
-// own user nor a recorded user is changed here. Owned by the control thread; `on_news` must not
-// destroy this object.
+// Invariants: a member that agrees to a takeover saves the users in data_dir/source.users. A user
+// is called "owed" until the member's copy of the configuration has that user, and stays in the
+// file until then. So any primary can record the users, even after a restart and without the
+// source. This class never changes azimuth's own user, or a user that is already recorded. Owned by
+// the control thread; `on_news` must not destroy this object.
 #pragma once
 
 #include <uv.h>
@@ -33,7 +33,7 @@ class SourceUsers {
   // Why the local Redis would refuse logins that the source accepts; empty if all would work.
   std::string why_logins_fail(const UserRules& users, const RedisSettings& source) const;
 
-  // Replaces the users that await recording, in the file too. Returns false if the disk fails.
+  // Sets the users that must still be recorded, and saves them. Returns false if saving fails.
   bool owe(const UserRules& users);
   bool owes() const { return !owed_.empty(); }
   // Call in each round of the group.
@@ -53,14 +53,14 @@ class SourceUsers {
   PolledServer redis_;
 
   RedisState state_;
-  // The users that are to be copied, those in the pending request, and those that Redis accepted.
+  // The users to copy, the users in the unanswered request, and the users that Redis has accepted.
   UserRules wanted_, sent_, copied_;
-  UserRules listed_;     // the local Redis's last ACL LIST
-  std::string refusal_;  // the local Redis's error for a user; empty if none
+  UserRules listed_;     // the users in the local Redis's last reply to ACL LIST
+  std::string refusal_;  // the error with which the local Redis refused a user, if any
 
-  UserRules owed_;           // as on the disk
-  bool recording_ = false;   // call record() after Redis's next replies
-  std::uint64_t epoch_ = 0;  // the epoch of the last attempt to record; 0 before the first primary
+  UserRules owed_;           // the users in data_dir/source.users
+  bool recording_ = false;   // whether to call record() after Redis's next replies
+  std::uint64_t epoch_ = 0;  // the last epoch in which on_round() saw a primary; 0 if none
   Instant try_at_{};
   Duration pause_{};
 };

@@ -1,7 +1,8 @@
-// Asks the source for its state and its users, and fences it after a takeover.
+// Polls the source (the external Redis that is being migrated) for its state and its users. After a
+// takeover, SourceWatch fences the source, which makes the source refuse writes.
 //
-// Invariants: the fence is the only change made at the source. Owned by the control thread, and not
-// to be destroyed by one of its hooks.
+// Invariant: the fence is the only change made at the source. Owned by the control thread. A hook
+// must not destroy this object.
 #pragma once
 
 #include <uv.h>
@@ -23,7 +24,7 @@ namespace azimuth {
 
 inline constexpr std::size_t kSourceReplyBytesMax = 64 * kMiB;  // large enough for CLIENT LIST
 
-// The access settings for polling the source. SourceUsers uses them for the local Redis too.
+// Returns the login, TLS settings and limits for polling a Redis during a takeover.
 PolledServer::Access takeover_access(const RedisSettings& login, const TlsContexts& tls);
 std::string question_of(const std::vector<std::string>& words);
 ParsedReply parsed_reply(std::string_view bytes);
@@ -42,7 +43,7 @@ class SourceWatch {
 
   SourceWatch(uv_loop_t* loop, const RedisSettings& source, const TlsContexts& tls, Hooks hooks);
   void set_login(const RedisSettings& source);
-  // Begins a round of requests to the source, unless one is under way.
+  // Sends the next batch of requests to the source, unless the last batch is still unanswered.
   void poll() { source_.poll(); }
 
   // Why the source does not answer, and what to do; empty while it does.
@@ -57,7 +58,7 @@ class SourceWatch {
   bool fenced() const { return fenced_; }
   // The local ports of this process's connections to it.
   std::vector<std::uint16_t> own_ports() const;
-  // Empty until the source has listed its users.
+  // The source's ACL users. The result is empty until the source has answered ACL LIST.
   const UserRules& users() const { return users_; }
 
   // The next round fences the source. The result is its error, or empty; nothing until it answers.

@@ -170,8 +170,8 @@ void TakeoverDriver::watch_cluster(const GroupState& state) {
           std::ranges::any_of(gossip_.nodes(), &NodeRecord::has_state);
 }
 
-// Saves the SourceMark, and returns true if the file is up to date. The source's users are saved
-// before a mark that commits this member to a takeover.
+// Saves the SourceMark, and returns true if the file is up to date. If the mark records this
+// member's agreement to a takeover, the source's users are saved first.
 bool TakeoverDriver::keep_mark() {
   SourceMark wanted{report_.address, gossip_.self().bootstrap_expect, std::nullopt, over_};
   if (takeover_.committed()) wanted.committed = takeover_.own().terms;
@@ -273,8 +273,8 @@ TakeoverDriver::Hindrance TakeoverDriver::why_not_following(Instant now) const {
   return {lags ? "its Redis is far behind the source" : ""};
 }
 
-// Checks the conditions for the first ballot, as in health/leadership/founding.cpp. Also checks
-// that the ballot would include every member that forwards to the source.
+// Returns why the cluster's first election cannot be held (see health/leadership/founding.cpp), or
+// an empty string. The election must include every member that forwards clients to the source.
 std::string TakeoverDriver::why_no_ballot() const {
   std::vector<std::string> away, left;
   const std::size_t expected = gossip_.self().bootstrap_expect;
@@ -318,7 +318,7 @@ Takeover::Sight TakeoverDriver::sight(const std::string& why) const {
   seen.absent = why_no_ballot();
   seen.why = why;
   const LocalRedis& local = local_redis();
-  // Data that is not from the source must not compete in the first ballot.
+  // A Redis with data that is not from the source must not be able to win the first election.
   if (seen.absent.empty() && !(local.alive && (adopted_ || local.empty))) {
     seen.absent =
         "the Redis of " + settings_.node.id +
@@ -412,8 +412,9 @@ void TakeoverDriver::on_end(std::uint64_t attempt, const ParsedReply& clients, b
   takeover_.on_end(attempt, source.replid, static_cast<std::uint64_t>(source.offset));
 }
 
-// The source is fenced only once the cluster serves, so a failed takeover leaves it unchanged. Each
-// member fences the source, and does so again after a restart unless it has saved SourceMark::over.
+// Makes the source refuse writes once the new cluster has a primary. A failed takeover thus leaves
+// the source unchanged. Every member does this, and repeats it after a restart until the member has
+// saved SourceMark::over.
 void TakeoverDriver::finish(Instant now, const GroupView& view) {
   const TakeoverTerms& terms = takeover_.own().terms;
   const bool took_part = takeover_.committed();
@@ -428,7 +429,7 @@ void TakeoverDriver::finish(Instant now, const GroupView& view) {
     if (!terms.keep_source) watch_->fence();
   }
   if (took_part) {
-    // Ask the source for its users again after a restart, because older releases did not save them.
+    // After a restart, ask the source for its users again. Older releases did not save the users.
     const bool lacks_users = voted_ && watch_->users().empty();
     const bool lacks_fence = !terms.keep_source && !watch_->fence_result();
     if ((lacks_users || lacks_fence) && now < fence_by_) return watch_->poll();

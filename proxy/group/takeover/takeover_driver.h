@@ -36,17 +36,17 @@ namespace azimuth {
 // Once the cluster has been created, the line is the single word "over".
 struct SourceMark {
   std::string address = {};   // the source being copied; empty if none
-  std::uint32_t members = 0;  // bootstrap_expect at the time of the copying
-  // Set once the member has agreed to a takeover. From then on it may have voted.
+  std::uint32_t members = 0;  // the value of bootstrap_expect while this member copied
+  // Set when the member agrees to a takeover. From then on, the member may vote in an election.
   std::optional<TakeoverTerms> committed = {};
   bool over = false;  // the cluster has been created
 
   friend bool operator==(const SourceMark&, const SourceMark&) = default;
 };
 
-// The bootstrap_expect in force. If the setting is 0, a member that has begun to copy uses the
-// value that it saved then. So the setting 0 keeps such a member from creating a cluster only after
-// it has lost its data_dir.
+// Returns how many members are needed to create the cluster, normally cluster.bootstrap_expect. If
+// that setting is 0 and this member has begun to copy from a source, the result is the value that
+// was saved when the copying began.
 std::uint32_t founding_members(const Settings& settings, const StateFile& file);
 
 class TakeoverDriver {
@@ -72,8 +72,8 @@ class TakeoverDriver {
   // Call from the group's timer, outside a round.
   void on_tick();
   Instant next_wakeup() const;
-  // Starts a takeover and returns an empty string, or returns why none can begin. After a start,
-  // `reply` is called when the cluster has a primary or the attempt has failed.
+  // Starts a takeover. Returns why it cannot start, or an empty string if it has started. In that
+  // case, `reply` is called once the cluster has a primary or the takeover has failed.
   std::string take_over(Instant now, const TakeoverTerms& terms, Reply reply);
 
   // This member must have no part in a first ballot yet: not before its commit is on the disk.
@@ -89,7 +89,7 @@ class TakeoverDriver {
   void describe(NodeReport& report) const;
 
  private:
-  // Why this member does not follow the source; the text is empty if it does.
+  // The reason why this member is not in sync with the source. `text` is empty if it is in sync.
   struct Hindrance {
     std::string text = {};
     bool at_source = false;  // the cause lies at the source, not at a member
@@ -124,15 +124,15 @@ class TakeoverDriver {
   SourceTunnel tunnel_;
   std::unique_ptr<SourceWatch> watch_;    // null on a node that does not copy, or no longer
   std::unique_ptr<SourceWatch> retired_;  // until the next tick: one of its hooks may be running
-  std::unique_ptr<SourceUsers> users_;    // null once watch_ is null and all users are recorded
+  std::unique_ptr<SourceUsers> users_;    // null when no user is left to copy or record
   Instant listen_until_{}, poll_at_{};
 
   SourceMark mark_;       // as it is on the disk
   bool adopted_ = false;  // this process has found it right to copy from the source
   bool copies_ = false;
-  std::string synced_run_id_;  // of the last local Redis process that has followed the source
-  bool over_ = false;          // there is a cluster
-  bool voted_ = false;         // in a takeover, before this process began
+  std::string synced_run_id_;         // the local Redis's run id when it was last in sync
+  bool over_ = false;                 // there is a cluster
+  bool voted_ = false;                // in a takeover, before this process began
   std::vector<std::uint16_t> ports_;  // of the connections to the source when the hold began
   std::string gateway_;               // the member that this node goes through; empty: none
 

@@ -1,4 +1,4 @@
-// What the workers and people are told while a cluster copies from a source.
+// Builds the workers' topology and the status report while a cluster copies from a source.
 #include <tuple>
 #include <utility>
 
