@@ -43,10 +43,8 @@ Control::Control(Process& process, const RunOptions& options,
   if (membership) {
     make_group(std::move(*membership));
     topology_ = group_->topology();
-  } else if (settings_->follow) {
-    make_following(*settings_->follow);
-  } else if (settings_->shards) {
-    make_shard_watch(*settings_->shards);
+  } else if (settings_->follow || settings_->shards) {
+    make_following();
   } else {
     topology_ = std::make_shared<const Topology>(
         single_redis(settings_->node.id, settings_->node.zone, settings_->node.region,
@@ -274,10 +272,8 @@ void Control::reload() {
   const Settings in_force = without_restart(*settings_, parsed.settings);
   for (size_t i = 0; parsed.ok() && i < settings_->listen.size(); ++i) {
     const ListenSettings &was = settings_->listen[i], &now = in_force.listen[i];
-    if (!was.logs_in() ||
-        (was.tls_ca_file == now.tls_ca_file && was.tls_client_auth == now.tls_client_auth)) {
-      continue;
-    }
+    if (!was.logs_in()) continue;
+    if (was.tls_ca_file == now.tls_ca_file && was.tls_client_auth == now.tls_client_auth) continue;
     errors.push_back(
         {options_.config_file, to_string(was.address) +
                                    " logs in for its clients, so another tls_ca_file or "
@@ -348,7 +344,6 @@ void Control::set_certificates(std::shared_ptr<const LinkCertificates> certifica
   post_to_workers([fresh = certificates_.current()](Worker& each) {
     if (each.peers().links() != nullptr) each.peers().links()->set_certificates(fresh);
   });
-  certificates_.log_current();
 }
 
 // --- the end -----------------------------------------------------------------------------------

@@ -108,8 +108,7 @@ class Control {
   std::optional<AdminResponse> admin_action(std::string_view path, std::string_view query);
 
   // control_follow.cpp
-  void make_following(const FollowSettings& follow);
-  void make_shard_watch(const ShardSettings& shards);
+  void make_following();
   void on_followed(const std::shared_ptr<const Topology>& topology);
   void follow_name();
   void restart_watch(const SocketAddress& redis);

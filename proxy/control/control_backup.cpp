@@ -1,15 +1,13 @@
 // What the control thread tells a backup or a restore about its surroundings (proxy/backup).
-#include <sys/socket.h>
 #include <unistd.h>
 
-#include <array>
-#include <cerrno>
 #include <tuple>
 #include <utility>
 
 #include "health/leadership/choice.h"
 #include "proxy/control/control.h"
 #include "proxy/data/worker.h"
+#include "proxy/group/redis/blocking_socket.h"
 
 namespace azimuth {
 namespace {
@@ -49,31 +47,23 @@ std::string why_no_restore(const Settings& settings, const Topology& topology, c
 std::optional<backup::Way> Control::way_to(const Member* member) {
   if (member == nullptr) return std::nullopt;
   const bool is_own = !following_ && member->id == settings_->node.id;
-  const Result<Endpoint> peer = parse_endpoint(member->peer);
-  std::optional<SocketAddress> address = peer.ok() ? numeric_address(*peer) : std::nullopt;
-  if (is_own) address = redis_address_;
-  if (!address) return std::nullopt;
+  const SocketAddress to = is_own ? redis_address_ : peer_address(member->peer);
+  if (!is_own && to.size == 0) return std::nullopt;
   if (is_own || following_) {
-    const auto open = [to = *address, tls = process_.tls.target(member->redis)](
-                          RedisSocket& socket) { return socket.open(to, tls); };
+    const auto open = [to, tls = process_.tls.target(member->redis)](RedisSocket& socket) {
+      return socket.open(to, tls);
+    };
     return backup::Way{group_ ? member->id : to_string(member->redis), open};
   }
   const StreamKind kind =
       member == topology_->primary_member() ? StreamKind::kCommands : StreamKind::kReads;
-  const auto open = [this, to = *address, node = member->id, epoch = topology_->epoch,
-                     kind](RedisSocket& socket) {
-    std::array<int, 2> ends{};
-    if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, ends.data()) != 0) {
-      return -errno;
-    }
-    const bool posted = process_.workers[0]->post([=, fd = ends[0]](Worker& worker) {
+  const auto attach = [this, to, node = member->id, epoch = topology_->epoch, kind](int fd) {
+    const bool posted = process_.workers[0]->post([=](Worker& worker) {
       worker.peers().command_pipes().open(*worker.peers().links(), fd, to, node, epoch, kind);
     });
-    if (!posted) ::close(ends[0]);
-    socket.adopt(ends[1]);
-    return 0;
+    if (!posted) ::close(fd);
   };
-  return backup::Way{member->id, open};
+  return backup::Way{member->id, pipe_opener(attach)};
 }
 
 backup::Surroundings Control::surroundings() {

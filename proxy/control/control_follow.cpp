@@ -8,26 +8,22 @@
 
 namespace azimuth {
 
-void Control::make_following(const FollowSettings& follow) {
-  auto following = std::make_unique<Following>(
-      &loop_, follow, process_.lease,
-      [this](const std::shared_ptr<const Topology>& topology) { on_followed(topology); });
-  process_.await_copies = [this, to = following.get()] { post([to] { to->await_copies(); }); };
-  following_ = std::move(following);
-  following_->set_settings(*settings_);
-  topology_ = following_->topology();
-  process_.lease.safe.set_workers(settings_->node.workers,
-                                  [this](unsigned index) { process_.workers[index]->wake(); });
-  process_.worker_quiet = [](unsigned, std::uint64_t) {};  // Sentinel waits for nobody
-}
-
-void Control::make_shard_watch(const ShardSettings& shards) {
-  auto watch = std::make_unique<ShardWatch>(
-      &loop_, shards, process_.shard_counts,
-      [this](const std::shared_ptr<const Topology>& topology) { on_followed(topology); });
-  process_.doubt_shards = [to = watch.get()] { to->doubt(); };
-  process_.await_copies = [] {};  // no replica is polled for its progress
-  following_ = std::move(watch);
+void Control::make_following() {
+  const auto publish = [this](const auto& topology) { on_followed(topology); };
+  if (settings_->follow) {
+    auto group = std::make_unique<Following>(&loop_, *settings_->follow, process_.lease, publish);
+    process_.await_copies = [this, to = group.get()] { post([to] { to->await_copies(); }); };
+    process_.lease.safe.set_workers(settings_->node.workers,
+                                    [this](unsigned index) { process_.workers[index]->wake(); });
+    process_.worker_quiet = [](unsigned, std::uint64_t) {};  // Sentinel waits for nobody
+    following_ = std::move(group);
+  } else {
+    auto watch =
+        std::make_unique<ShardWatch>(&loop_, *settings_->shards, process_.shard_counts, publish);
+    process_.doubt_shards = [to = watch.get()] { to->doubt(); };
+    process_.await_copies = [] {};  // no replica is polled for its progress
+    following_ = std::move(watch);
+  }
   following_->set_settings(*settings_);
   topology_ = following_->topology();
 }

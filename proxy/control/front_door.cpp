@@ -2,6 +2,7 @@
 
 #include <netinet/in.h>
 
+#include <functional>
 #include <utility>
 
 #include "proxy/base/clock.h"
@@ -82,10 +83,7 @@ FrontDoor::FrontDoor(DirectoryBoard& board, const Settings& settings,
 
 Outcome FrontDoor::open(uv_loop_t* loop) {
   if (!dns_) return Done{};
-  dns_server_ = std::make_unique<DnsServer>(
-      loop, [this](std::string_view packet, const SocketAddress& sender, DnsTransport transport) {
-        return respond(packet, sender, transport);
-      });
+  dns_server_ = std::make_unique<DnsServer>(loop, std::bind_front(&FrontDoor::respond, this));
   Outcome opened = dns_server_->listen(dns_->address);
   if (!opened.ok()) return opened;
   log_info("dns_open", {{"addr", to_string(dns_->address)}, {"name", dns_->name}});

@@ -17,27 +17,23 @@ class Shutdown {
  public:
   // Call once, at the first signal.
   void begin(uint64_t now_ms, uint64_t drain_timeout_ms) {
-    begun_ = true;
     deadline_ms_ = now_ms + drain_timeout_ms + kGraceMs;
   }
-  bool begun() const { return begun_; }
+  bool begun() const { return deadline_ms_ != kNoDeadline; }
   // Call at a further signal: only the grace period remains.
   void hurry(uint64_t now_ms) { deadline_ms_ = std::min(deadline_ms_, now_ms + kGraceMs); }
   // Returns true if the workers should have ended long ago.
-  bool stuck(uint64_t now_ms) const { return begun_ && now_ms >= deadline_ms_; }
+  bool stuck(uint64_t now_ms) const { return now_ms >= deadline_ms_; }
 
   // Returns how long the hand-over may take. At least half of the timeout is left for clients.
   uint64_t begin_step_down(uint64_t now_ms, uint64_t drain_timeout_ms) {
     const uint64_t within_ms = std::min(drain_timeout_ms / 2, kStepDownMsMax);
-    stepping_down_ = true;
     step_down_deadline_ms_ = now_ms + within_ms;
     return within_ms;
   }
-  void end_step_down() { stepping_down_ = false; }
-  bool stepping_down() const { return stepping_down_; }
-  bool step_down_overdue(uint64_t now_ms) const {
-    return stepping_down_ && now_ms >= step_down_deadline_ms_;
-  }
+  void end_step_down() { step_down_deadline_ms_ = kNoDeadline; }
+  bool stepping_down() const { return step_down_deadline_ms_ != kNoDeadline; }
+  bool step_down_overdue(uint64_t now_ms) const { return now_ms >= step_down_deadline_ms_; }
 
   // The workers have ended, and the node leaves its group.
   void begin_departure(uint64_t now_ms) { departure_deadline_ms_ = now_ms + kDepartMsMax; }
@@ -48,11 +44,10 @@ class Shutdown {
   static constexpr uint64_t kGraceMs = 5000;
   static constexpr uint64_t kStepDownMsMax = 5000;
   static constexpr uint64_t kDepartMsMax = 1000;
+  static constexpr uint64_t kNoDeadline = UINT64_MAX;
 
-  bool begun_ = false;
-  bool stepping_down_ = false;
-  uint64_t deadline_ms_ = 0;
-  uint64_t step_down_deadline_ms_ = 0;
+  uint64_t deadline_ms_ = kNoDeadline;
+  uint64_t step_down_deadline_ms_ = kNoDeadline;
   uint64_t departure_deadline_ms_ = 0;
 };
 

@@ -118,9 +118,7 @@ void Group::start(const TlsContexts& tls) {
   turns_.start({.round = [this](Instant now) { run_round(now); },
                 .next_wakeup = [this](Instant now) { return next_wakeup(now); },
                 .on_timer = [this] { on_tick(); }});
-  messenger_.start([this](Instant now, std::string_view from, const Envelope& envelope) {
-    on_envelope(now, from, envelope);
-  });
+  messenger_.start(std::bind_front(&Group::on_envelope, this));
   leave_.set_tls(tls);
   follow_leave();
   if (!has_left()) {
@@ -393,9 +391,7 @@ void Group::apply_back_pressure(Instant now) {
     log_event(event.level, event.name, {{"node", event.node}, {"text", event.text}});
   }
   const std::uint32_t delay_us = back_pressure_.delay_us();
-  if (std::exchange(write_delay_us_, delay_us) != delay_us && hooks_.on_write_delay) {
-    hooks_.on_write_delay(delay_us);
-  }
+  if (std::exchange(write_delay_us_, delay_us) != delay_us) hooks_.on_write_delay(delay_us);
 }
 
 void Group::on_tick() {
@@ -414,16 +410,14 @@ void Group::on_tick() {
 
 Instant Group::next_wakeup(Instant now) const {
   constexpr Duration kSleepMax = seconds(1);
-  Instant next = earlier_of(gossip_.next_wakeup(), now + kSleepMax);
-  next = earlier_of(next, leave_.machine().next_wakeup());
-  next = earlier_of(next, earlier_of(seeds_.next_wakeup(), operations_.next_wakeup()));
+  const Instant next =
+      std::min({now + kSleepMax, gossip_.next_wakeup(), leave_.machine().next_wakeup(),
+                seeds_.next_wakeup(), operations_.next_wakeup()});
   if (has_left()) return next;
-  next = earlier_of(next, leadership_.next_wakeup());
-  next = earlier_of(next, participation_.next_wakeup());
-  next = earlier_of(next, earlier_of(ports_.next_wakeup(), proofs_.next_wakeup()));
-  next = earlier_of(next, earlier_of(takeover_.next_wakeup(), lease_.standbys.next_wakeup(now)));
-  next = earlier_of(next, merges_.next_wakeup(now));
-  return earlier_of(next, back_pressure_.next_wakeup());
+  return std::min({next, leadership_.next_wakeup(), participation_.next_wakeup(),
+                   ports_.next_wakeup(), proofs_.next_wakeup(), takeover_.next_wakeup(),
+                   lease_.standbys.next_wakeup(now), merges_.next_wakeup(now),
+                   back_pressure_.next_wakeup()});
 }
 
 // --- from outside --------------------------------------------------------------------------------

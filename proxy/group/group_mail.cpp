@@ -29,9 +29,7 @@ void Group::start_redis(const TlsContexts& tls) {
   hooks.on_woken = [this] {
     if (!turns_.closing() && leadership_.next_wakeup() <= clock_now()) on_tick();
   };
-  hooks.on_applied = [this](std::string_view replid, std::uint64_t offset) {
-    on_applied(replid, offset);
-  };
+  hooks.on_applied = std::bind_front(&Group::on_applied, this);
   hooks.on_want_tunnel = hooks_.want_tunnel;
   hooks.before_commands = [this] { leave_.found().add(redis_.control().pilot().found()); };
   redis_.start(turns_.loop(), membership_.clients, *membership_.file, tls, std::move(hooks));

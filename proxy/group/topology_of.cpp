@@ -137,7 +137,7 @@ Topology topology_of(const GroupSight& sight) {
     const auto index = static_cast<int>(topology.members.size());
     if (is_primary(sight.view, record->id)) topology.primary = index;
     if (own) topology.local = index;
-    Member member;
+    Member& member = topology.members.emplace_back();
     member.id = record->id;
     member.zone = record->zone;
     member.region = record->region;
@@ -155,7 +155,6 @@ Topology topology_of(const GroupSight& sight) {
                                : (answers_alike(**primary, *record) && !record->hasty && !outdated);
     member.users_alike = record->users_alike;
     member.votes = record->wants_vote;
-    topology.members.push_back(std::move(member));
   }
   return topology;
 }
@@ -353,10 +352,9 @@ void describe(const GroupSight& sight, NodeReport& report) {
   }
   // Voters that the state file names, and that nobody has seen since: dead, and not forgotten.
   for (std::string& id : unseen) {
-    MemberStatus member;
+    MemberStatus& member = report.members.emplace_back();
     member.id = std::move(id);
     member.role = "unknown";
-    report.members.push_back(std::move(member));
   }
   std::ranges::sort(report.members, {}, &MemberStatus::id);
   uint64_t head = 0;

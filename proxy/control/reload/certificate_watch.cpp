@@ -30,18 +30,15 @@ void renew_if_both(const std::shared_ptr<TlsContext>& running,
 }  // namespace
 
 bool CertificateWatch::replace(std::shared_ptr<const LinkCertificates> certificates) {
-  const bool had = certificates_ != nullptr;
+  if (!certificates_ && !certificates) return false;
   certificates_ = std::move(certificates);
-  return had || certificates_;
-}
-
-void CertificateWatch::log_current() const {
   if (certificates_) {
     log_info("certificates_read", {{"ends", date_text(certificates_->ends_unix_s())},
                                    {"for", "links that are made from now on"}});
   } else {
     log_warning("certificates_gone", {{"reason", "links are made by the cluster key alone"}});
   }
+  return true;
 }
 
 std::optional<std::int64_t> CertificateWatch::ends_unix_s() const {

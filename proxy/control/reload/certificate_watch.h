@@ -25,12 +25,10 @@ class CertificateWatch {
       : certificates_(std::move(certificates)), tls_(std::move(tls)) {}
 
   // --- of links
-  // Takes the certificates of a reload. Returns false if there were none and are none.
+  // Takes and logs the certificates of a reload. Returns false if there are none, before or after.
   bool replace(std::shared_ptr<const LinkCertificates> certificates);
   const std::shared_ptr<const LinkCertificates>& current() const { return certificates_; }
   std::optional<std::int64_t> ends_unix_s() const;
-  // Logs which certificates are in use. Call after a reload has passed them to the workers.
-  void log_current() const;
 
   // --- towards clients and Redis
   // Renews the contexts from `fresh`, which was read for `wanted`. It turns TLS neither on nor off,

@@ -1,11 +1,8 @@
 #include "proxy/group/merge/merges.h"
 
 #include <malloc.h>
-#include <sys/socket.h>
 
 #include <algorithm>
-#include <array>
-#include <cerrno>
 #include <chrono>
 #include <system_error>
 #include <utility>
@@ -13,6 +10,7 @@
 #include "conf/split_epoch.h"
 #include "health/leadership/split_history.h"
 #include "proxy/base/log.h"
+#include "proxy/data/target.h"
 #include "proxy/group/redis/blocking_socket.h"
 #include "proxy/merge/snapshot.h"
 #include "proxy/merge/tail_file.h"
@@ -110,7 +108,7 @@ Merges::Merges(uv_loop_t* loop, const Settings& settings, const Membership& memb
     : data_dir_(settings.node.data_dir),
       directory_(*membership.file),
       quorum_only_(is_quorum_only(settings)),
-      sides_go_on_(settings.cluster && settings.cluster->partition == Partition::kMerge),
+      sides_go_on_(settings.cluster->partition == Partition::kMerge),
       pipe_(std::move(pipe)),
       keys_(settings.merge.keys),
       marks_(loop),
@@ -373,19 +371,10 @@ void Merges::start_applying(const Sight& sight) {
   if (sight.topology.vacant() || sight.topology.epoch != epoch) return;
   if (is_split_epoch(epoch)) return;  // that side may lose in turn
   const Member& leader = sight.topology.members[static_cast<std::size_t>(sight.topology.primary)];
-  const Result<Endpoint> endpoint = parse_endpoint(leader.peer);
-  const auto address = endpoint.ok() ? numeric_address(*endpoint) : std::nullopt;
-  if (!address || sight.view.removed) return;
-
-  const auto open = [this, to = *address, node = leader.id, epoch](RedisSocket& socket) {
-    std::array<int, 2> ends{};
-    if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0, ends.data()) != 0) {
-      return -errno;
-    }
-    pipe_(ends[0], to, node, epoch);
-    socket.adopt(ends[1]);
-    return 0;
-  };
+  const SocketAddress to = peer_address(leader.peer);
+  if (to.size == 0 || sight.view.removed) return;
+  const Opener open =
+      pipe_opener([this, to, node = leader.id, epoch](int fd) { pipe_(fd, to, node, epoch); });
   stop_ = {};
   merge::Primary primary{server_at("the primary", sight.redis.settings(), stop_.get_token(), open),
                          sight.forks, std::max<std::size_t>(sight.view.quorum_copies, 1) - 1,

@@ -15,6 +15,9 @@ constexpr Duration kWarnAloneAgain = seconds(60);
 
 }  // namespace
 
+GossipLog::GossipLog(const Gossip& gossip, const Messenger& messenger, Instant now)
+    : gossip_(gossip), messenger_(messenger), warn_alone_at_(now + kWarnAloneFirst) {}
+
 void GossipLog::on_event(Instant now, const GossipOutbox::Event& event) {
   using News = GossipOutbox::News;
   const NodeRecord* record = gossip_.find(event.id);
@@ -81,10 +84,8 @@ void GossipLog::note_suspicion(Instant now, const NodeRecord& record) {
 }
 
 void GossipLog::warn_if_alone(Instant now, const Seeds& seeds) {
-  if (!gossip_.nodes().empty() || (seeds.addresses().empty() && seeds.text().empty())) return;
-  const bool first = warned_alone_at_ == Instant{};
-  if (now < (first ? started_ + kWarnAloneFirst : warned_alone_at_ + kWarnAloneAgain)) return;
-  warned_alone_at_ = now;
+  if (now < warn_alone_at_ || !gossip_.nodes().empty() || seeds.text().empty()) return;
+  warn_alone_at_ = now + kWarnAloneAgain;
   log_warning("no_seed_answers",
               {{"seeds", seeds.text()},
                {"advice",

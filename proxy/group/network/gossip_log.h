@@ -19,8 +19,7 @@ namespace azimuth {
 class GossipLog {
  public:
   // `gossip` and `messenger` must outlive this object.
-  GossipLog(const Gossip& gossip, const Messenger& messenger, Instant now)
-      : gossip_(gossip), messenger_(messenger), started_(now) {}
+  GossipLog(const Gossip& gossip, const Messenger& messenger, Instant now);
 
   void on_event(Instant now, const GossipOutbox::Event& event);
   // Warns, at intervals, while this node has seeds but knows no other node.
@@ -38,9 +37,8 @@ class GossipLog {
 
   const Gossip& gossip_;
   const Messenger& messenger_;
-  const Instant started_;
   std::map<std::string, Suspect, std::less<>> suspects_;
-  Instant warned_alone_at_{};
+  Instant warn_alone_at_;
 };
 
 }  // namespace azimuth

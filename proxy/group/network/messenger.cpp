@@ -47,16 +47,6 @@ Outcome Messenger::open(uv_loop_t* loop) {
   return Done{};
 }
 
-void Messenger::start(Receiver receiver) {
-  receiver_ = std::move(receiver);
-  receiving_ = true;
-}
-
-void Messenger::close() {
-  receiving_ = false;
-  socket_.reset();
-}
-
 void Messenger::send(const GossipOutbox::Packet& packet) {
   seal_and_send(packet.to, gossip_envelope(packet.bytes));
 }
@@ -81,7 +71,7 @@ void Messenger::send_merge_news(std::string_view message) {
 }
 
 void Messenger::on_datagram(std::string_view from, std::string_view datagram) {
-  if (!receiving_) return;
+  if (!socket_ || !receiver_) return;
   const Instant now = clock_now();
   const SealedDatagrams::Opened opened = sealed_.open(now, datagram);
   if (opened.fault != DatagramFault::kNone) {

@@ -36,8 +36,8 @@ class Messenger {
 
   // Binds the socket. Datagrams are ignored until start() is called.
   Outcome open(uv_loop_t* loop);
-  void start(Receiver receiver);
-  void close();
+  void start(Receiver receiver) { receiver_ = std::move(receiver); }
+  void close() { socket_.reset(); }
 
   // Sending is allowed between open() and close(). A message to an unknown node is dropped.
   void send(const GossipOutbox::Packet& packet);
@@ -83,7 +83,6 @@ class Messenger {
   Instant other_key_until_{};
   std::unique_ptr<DatagramSocket> socket_;
   Receiver receiver_, journal_receiver_;
-  bool receiving_ = false;
   std::map<std::string, std::string, std::less<>> sender_addresses_;  // by node id
   std::uint64_t messages_refused_ = 0;
   std::uint64_t messages_unsent_ = 0;

@@ -12,6 +12,7 @@
 #include "health/gossip/gossip_packet.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/random.h"
+#include "proxy/data/target.h"
 #include "proxy/group/redis/blocking_socket.h"
 #include "proxy/net/owned_fd.h"
 #include "proxy/peer/datagram_socket.h"
@@ -32,7 +33,7 @@ class DatagramProbe {
       : keys_(access.keys),
         sealed_(keys_.front().datagram, access.cluster, random_bytes(SealedDatagrams::kRandomBytes),
                 keys_.front().id),
-        answer_{address} {
+        address_(address) {
     for (const ClusterKeys& key : keys_) {
       sealed_.add_key(key.datagram, random_bytes(SealedDatagrams::kRandomBytes), key.id);
     }
@@ -50,7 +51,7 @@ class DatagramProbe {
   }
 
   void add_to(NodeAnswer& answer) const {
-    answer.records = answer_.records;
+    answer.records = records_;
     answer.clock = clock_.ahead();
     answer.udp = !answer.records.empty();
     if (!answer.udp) return;
@@ -63,16 +64,14 @@ class DatagramProbe {
     NodeRecord nobody;
     nobody.id = nobody.address = "(probe)";  // no node can have this id
     nobody.status = NodeStatus::kLeft;
-    const std::vector<NodeRecord>& records = answer_.records;
-    GossipHead head{GossipKind::kPull, ++number_, records.size() > 1 ? records.back().id : "", {}};
-    if (listed_) head = {GossipKind::kPing, number_, records.front().id, {}};
+    GossipHead head{
+        GossipKind::kPull, ++number_, records_.size() > 1 ? records_.back().id : "", {}};
+    if (listed_) head = {GossipKind::kPing, number_, records_.front().id, {}};
     const std::string envelope = gossip_envelope(GossipPacketWriter(head, nobody).take());
     asked_ = clock_now();
     if (first_of_step_ == 0) first_of_step_ = number_;
     if (first_of_step_ == number_) step_began_ = asked_;
-    for (const ClusterKeys& key : keys_) {
-      socket_->send(answer_.address, sealed_.seal(envelope, key.id));
-    }
+    for (const ClusterKeys& key : keys_) socket_->send(address_, sealed_.seal(envelope, key.id));
   }
 
   void on_datagram(std::string_view datagram) {
@@ -89,17 +88,17 @@ class DatagramProbe {
       return clock_.on_answer(step_began_, now, there, now + clock_day() - Instant{});
     }
     if (packet->head.kind != GossipKind::kPage || listed_) return;
-    std::vector<NodeRecord>& records = answer_.records;
-    if (records.empty()) records.push_back(packet->sender);
-    for (const GossipItem& item : packet->items) records.push_back(item.record);
-    listed_ = packet->items.empty() || records.size() > kGossipNodesMax;
+    if (records_.empty()) records_.push_back(packet->sender);
+    for (const GossipItem& item : packet->items) records_.push_back(item.record);
+    listed_ = packet->items.empty() || records_.size() > kGossipNodesMax;
     first_of_step_ = 0;
     ask();
   }
 
   const KeyList keys_;
   SealedDatagrams sealed_;
-  NodeAnswer answer_;
+  const std::string address_;
+  std::vector<NodeRecord> records_;
   ClockSight clock_;
   // A question is repeated under a new number, and the answer to any repetition counts.
   std::uint64_t number_ = 0, first_of_step_ = 0;
@@ -186,9 +185,8 @@ void LinkProbe::connect() {
   heard_ = false;
   answer_.tcp = NodeAnswer::Tcp::kUnreachable;
   answer_.detail = "no answer";
-  const Result<Endpoint> endpoint = parse_endpoint(answer_.address);
-  const auto address = endpoint.ok() ? numeric_address(*endpoint) : std::nullopt;
-  const int error = address ? socket_.open(*address) : -EINVAL;
+  const SocketAddress address = peer_address(answer_.address);
+  const int error = address.size != 0 ? socket_.open(address) : -EINVAL;
   if (error != 0) on_lost(-error);
 }
 

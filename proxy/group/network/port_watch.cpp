@@ -4,8 +4,8 @@
 #include <cerrno>
 #include <utility>
 
-#include "conf/endpoint.h"
 #include "conf/limits.h"
+#include "proxy/data/target.h"
 
 namespace azimuth {
 namespace {
@@ -41,8 +41,7 @@ void PortWatch::on_node(const NodeRecord& record) {
 
 // An attempt that fails at once fails by its deadline, like any other.
 void PortWatch::begin_attempt(uv_loop_t* loop, Target& target) {
-  const Result<Endpoint> endpoint = parse_endpoint(target.address);
-  const auto address = endpoint.ok() ? numeric_address(*endpoint) : std::nullopt;
+  const SocketAddress address = peer_address(target.address);
   const auto end = [&target](int outcome) {
     target.outcome = outcome;
     target.socket->close();
@@ -50,7 +49,7 @@ void PortWatch::begin_attempt(uv_loop_t* loop, Target& target) {
   target.socket = std::make_unique<RedisSocket>(
       loop, RedisSocket::Hooks{[end] { end(0); }, [](std::string_view) {},
                                [end, &target](std::string_view) { end(-target.socket->error()); }});
-  const int error = address ? -target.socket->open(*address) : EINVAL;
+  const int error = address.size != 0 ? -target.socket->open(address) : EINVAL;
   target.outcome = error != 0 ? error : ETIMEDOUT;
 }
 

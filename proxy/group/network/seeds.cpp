@@ -32,14 +32,12 @@ Seeds::Seeds(const std::vector<Endpoint>& endpoints, std::string own)
 bool Seeds::on_tick(Instant now, bool alone) {
   if (alone && !names_.empty()) next_ = earlier_of(next_, now + kAgainAlone);
   if (now < next_) return false;
+  next_ = now + kLookupPoll;
   bool changed = false;
   if (lookup_.running()) {
-    std::optional<NameLookup::Answer> answer = lookup_.fetch();
-    if (!answer) {
-      next_ = now + kLookupPoll;
-      return false;
-    }
-    changed = take(std::move(*answer));
+    const std::optional<NameLookup::Answer> answer = lookup_.fetch();
+    if (!answer) return false;
+    changed = take(*answer);
     if (++at_ == names_.size()) {
       at_ = 0;
       next_ = now + (alone ? kAgainAlone : kAskAgain);
@@ -47,19 +45,17 @@ bool Seeds::on_tick(Instant now, bool alone) {
     }
   }
   lookup_.start(names_[at_].endpoint);
-  next_ = now + kLookupPoll;
   return changed;
 }
 
-bool Seeds::take(NameLookup::Answer answer) {
+bool Seeds::take(const NameLookup::Answer& answer) {
   Seed& seed = names_[at_];
   if (answer.addresses.empty()) {
-    if (seed.error != answer.error) {
+    if (std::exchange(seed.error, answer.error) != answer.error) {
       log_warning("seed_unknown", {{"seed", to_string(seed.endpoint)},
                                    {"reason", answer.error},
                                    {"advice", "correct cluster.seeds, or the name server"}});
     }
-    seed.error = answer.error;
     return false;  // what was known is better than nothing
   }
   seed.error.clear();

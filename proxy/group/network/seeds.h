@@ -34,7 +34,7 @@ class Seeds {
     std::string error;  // of the last look-up
   };
 
-  bool take(NameLookup::Answer answer);
+  bool take(const NameLookup::Answer& answer);
   bool gather();
 
   std::vector<Seed> names_;

@@ -1,5 +1,9 @@
 #include "proxy/group/redis/blocking_socket.h"
 
+#include <sys/socket.h>
+
+#include <array>
+#include <cerrno>
 #include <cstdint>
 #include <stdexcept>
 #include <utility>
@@ -35,6 +39,17 @@ bool BlockingLoop::run_until(Duration patience, const std::function<bool()>& don
 Opener adopter_of(int fd, const std::shared_ptr<const TlsContext>& tls) {
   return [fd, tls](RedisSocket& socket) {
     socket.adopt(fd, tls);
+    return 0;
+  };
+}
+
+Opener pipe_opener(std::function<void(int fd)> take_other_end) {
+  return [take = std::move(take_other_end)](RedisSocket& socket) {
+    constexpr int kType = SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC;
+    std::array<int, 2> ends{};
+    if (::socketpair(AF_UNIX, kType, 0, ends.data()) != 0) return -errno;
+    take(ends[0]);
+    socket.adopt(ends[1]);
     return 0;
   };
 }

@@ -4,6 +4,7 @@
 
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
+#include "proxy/data/target.h"
 #include "proxy/redis/handshake.h"
 
 namespace azimuth {
@@ -147,10 +148,9 @@ void MemberRedis::route_tunnel(const GroupView& view, const Messenger& messenger
   const std::string& node = named ? view.source : ordered_.leader;
   TunnelSource wanted{ordered_.epoch, node, messenger.address_of(node), ordered_.replid};
   if (wanted == tunnel_source_ || wanted.address.empty() || wanted.epoch != tunnel_epoch_) return;
-  const Result<Endpoint> endpoint = parse_endpoint(wanted.address);
-  const auto address = endpoint.ok() ? numeric_address(*endpoint) : std::nullopt;
-  if (!address) return;
-  set_source(wanted.epoch, *address, wanted.node, wanted.replid);
+  const SocketAddress address = peer_address(wanted.address);
+  if (address.size == 0) return;
+  set_source(wanted.epoch, address, wanted.node, wanted.replid);
   tunnel_source_ = std::move(wanted);
 }
 

@@ -4,8 +4,7 @@
 //
 // Invariants: no call blocks. Replies come in order and have a size limit. on_lost is called once
 // for each failed attempt or lost connection. on_lost may run inside connect() or dial(), but never
-// after close(). A hook may call close(), but must not destroy this object. Owned by its loop's
-// thread.
+// after close(). A hook may call close(), but must not destroy this object. Owned by one thread.
 #pragma once
 
 #include <uv.h>

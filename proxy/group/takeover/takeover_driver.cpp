@@ -80,9 +80,7 @@ void TakeoverDriver::start(uv_loop_t* loop, const TlsContexts& tls, Instant now,
   watch_ = std::make_unique<SourceWatch>(
       loop, *settings_.source, tls,
       SourceWatch::Hooks{std::move(on_news), [this] { return takeover_.wants_end(); },
-                         [this](std::uint64_t attempt, const ParsedReply& clients, bool again) {
-                           on_end(attempt, clients, again);
-                         }});
+                         std::bind_front(&TakeoverDriver::on_end, this)});
 }
 
 void TakeoverDriver::set_settings(const Settings& settings) {
