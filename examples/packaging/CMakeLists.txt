@@ -6,8 +6,6 @@ install(FILES completion.bash RENAME azimuth DESTINATION ${CMAKE_INSTALL_DATADIR
         COMPONENT azimuth)
 install(FILES ${PROJECT_SOURCE_DIR}/LICENSE RENAME copyright TYPE DOC COMPONENT azimuth)
 install(FILES azimuth.toml ../cluster.toml DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples COMPONENT azimuth)
-install(DIRECTORY ../manual ../monitoring TYPE DOC COMPONENT azimuth)
-install(FILES changelog.md DESTINATION ${CMAKE_INSTALL_DOCDIR}/packaging COMPONENT azimuth)
 if(AZIMUTH_LICENSES)  # of what the static binary holds; see release.sh
   install(DIRECTORY ${AZIMUTH_LICENSES} TYPE DOC COMPONENT azimuth)
 endif()

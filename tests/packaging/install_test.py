@@ -1,6 +1,7 @@
 #!/usr/bin/python3
 """`cmake --install` into a prefix, the manual page, the completion, and FetchContent from a git URL."""
 # checks: release --build BUILD
+import argparse
 import functools
 import gzip
 import pathlib
@@ -14,7 +15,7 @@ from harness import test
 
 
 @functools.cache
-def installed(build):
+def installed(build: str) -> pathlib.Path:
     prefix = pathlib.Path(harness.directory(), "any prefix")
     # Naming the component keeps the install_manifest.txt of a real installation.
     run("cmake", "--install", build, "--prefix", prefix, "--component", "azimuth")
@@ -22,15 +23,15 @@ def installed(build):
 
 
 @test
-def the_binary_has_the_projects_version_and_the_unit_names_it(stage):
+def the_binary_has_the_projects_version_and_the_unit_names_it(stage: harness.Stage) -> None:
     prefix = installed(stage.options.build)
-    version = re.search(r"project\(azimuth VERSION (\S+)", (REPOSITORY / "CMakeLists.txt").read_text())[1]
+    version = re.findall(r"project\(azimuth VERSION (\S+)", (REPOSITORY / "CMakeLists.txt").read_text())[0]
     assert run(prefix / "bin/azimuth", "--version", cwd="/") == f"azimuth {version}\n"
     assert f'ExecStart="{prefix}/bin/azimuth" run' in (prefix / "lib/systemd/system/azimuth.service").read_text()
 
 
 @test
-def the_binary_is_hardened(stage):
+def the_binary_is_hardened(stage: harness.Stage) -> None:
     assert_hardened(stage.binary)
     imported = run("nm", "--dynamic", "--undefined-only", stage.binary)
     assert "__stack_chk_fail" in imported, "no stack protector"
@@ -38,9 +39,9 @@ def the_binary_is_hardened(stage):
 
 
 @test
-def the_tests_do_not_change_how_the_product_is_compiled(stage):
+def the_tests_do_not_change_how_the_product_is_compiled(stage: harness.Stage) -> None:
     """Else tests/run.sh would compile it again, and test another binary than the one that ships."""
-    def commands(build):
+    def commands(build: object) -> list[str]:
         listed = run("ninja", "-C", build, "-t", "commands", "azimuth")
         return listed.replace(str(build), "BUILD").splitlines()
 
@@ -50,7 +51,7 @@ def the_tests_do_not_change_how_the_product_is_compiled(stage):
 
 
 @test
-def the_manual_has_every_command_and_option(stage):
+def the_manual_has_every_command_and_option(stage: harness.Stage) -> None:
     source = gzip.decompress((installed(stage.options.build) / "share/man/man1/azimuth.1.gz").read_bytes()).decode()
     page = run("sh", "-c", "groff -man -ww -Tascii -P-cbou -rLL=400n 2>&1", input=source)
     assert page.lstrip().startswith("AZIMUTH(1)") and "troff:" not in page, page
@@ -60,8 +61,24 @@ def the_manual_has_every_command_and_option(stage):
             assert option in section, (command, option)
 
 
+def dead_links(documents: pathlib.Path) -> list[str]:
+    """The links in the pages below `documents` that lead to no file there."""
+    links = [(page, target) for page in documents.rglob("*.md")
+             for target in re.findall(r"\]\((?!https?:)([^)#\s]+)", page.read_text())]
+    assert len(links) > 100, links
+    files = {each.resolve() for each in documents.rglob("*")}
+    return [f"{page.name}: {target}" for page, target in links if (page.parent / target).resolve() not in files]
+
+
 @test
-def bash_completes_commands_options_and_files(stage):
+def the_installed_manual_links_only_to_installed_files(stage: harness.Stage) -> None:
+    documents = installed(stage.options.build) / "share/doc/azimuth"
+    assert dead_links(documents) == []
+    assert any("` in the source tree)" in page.read_text() for page in documents.rglob("*.md"))
+
+
+@test
+def bash_completes_commands_options_and_files(stage: harness.Stage) -> None:
     prefix = installed(stage.options.build)
     script = '''. "$0"; compopt() { echo "$2"; }  # (the builtin works only inside readline)
         COMP_WORDS=("$@") COMP_CWORD=$(($# - 1)); _azimuth "$1" "${@: -1}" "${@: -2:1}"; echo "${COMPREPLY[@]}"'''
@@ -76,7 +93,7 @@ def bash_completes_commands_options_and_files(stage):
 
 
 @test
-def another_project_fetches_it_by_git(stage):
+def another_project_fetches_it_by_git(stage: harness.Stage) -> None:
     folder = pathlib.Path(tempfile.mkdtemp(dir=harness.directory()))
     origin, build = folder / "origin", folder / "build"
     shutil.copytree(REPOSITORY, origin, ignore=shutil.ignore_patterns(".git", "build", "tests"))
@@ -97,7 +114,7 @@ def another_project_fetches_it_by_git(stage):
         assert run((build / "program").read_text(), "--version") == run(stage.binary, "--version")
 
 
-def add_options(parser):
+def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--build", required=True, help="the build directory")
     parser.add_argument("--compile", action="store_true", help="also compile what FetchContent got (minutes)")
 

@@ -1,0 +1,27 @@
+#!/bin/sh
+# documents.sh DIR: writes the manual, the alert rules and the changelog to DIR, as they are installed.
+# A package has no source tree, so each link that would lead there is mended: a linked sample or picture is
+# added, and any other link becomes text that names its file in the source tree.
+set -eu
+mkdir -p "${1:?usage: documents.sh DIR}/packaging"
+out=$(cd "$1" && pwd -P)
+cd "$(dirname "$0")/.."
+cp -R manual monitoring "$out"
+cp packaging/changelog.md "$out/packaging"
+
+for page in manual/*.md monitoring/*.md packaging/changelog.md; do
+  folder=${page%/*}
+  grep -o '](\.\./[^)#]*' "$page" | cut -c3- | sort -u | while read -r target; do
+    path=$(realpath -ms --relative-to=.. "$folder/$target")  # from the top of the source tree
+    link="\\[\\([^][]*\\)\\]($target\\(#[^)]*\\)\\{0,1\\})"
+    case $path in
+      examples/manual/* | examples/monitoring/* | examples/packaging/changelog.md) ;;
+      examples/*.toml | examples/*.yaml) cp --parents "${path#examples/}" "$out" ;;
+      *.png)
+        cp "../$path" "$out/$folder"
+        sed -i "s|$link|[\\1](${path##*/})|g" "$out/$page"
+        ;;
+      *) sed -i "s|$link|\\1 (\`$path\` in the source tree)|g" "$out/$page" ;;
+    esac
+  done
+done
