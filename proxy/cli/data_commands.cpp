@@ -11,22 +11,24 @@ namespace azimuth::cli {
 namespace {
 
 // Under sudo or cron there is no REDISCLI_AUTH, and whoever can read the node's login may use it.
-// As the admin password, it goes to another node than the file's only if the file is named.
+// Like the admin password, the login goes to an --addr only if --config names the file.
 void find_redis_login(const NodeArguments& node, BackupOptions& options) {
   const char* const given = std::getenv("REDISCLI_AUTH");
   if (given != nullptr) options.password = given;
   const bool is_named = !node.config_file.empty();
   if (given != nullptr || !options.user.empty() || (!is_named && !node.address.empty())) return;
-  const Settings settings =
-      unchecked_settings({is_named ? node.config_file : usual_settings_file(), {}, {}});
+  const std::string file = is_named ? node.config_file : usual_settings_file();
+  const Settings settings = unchecked_settings({file, {}, {}});
   if (!is_named && !settings.admin) return;  // the usual port is a guess, and may be another's
   const RedisSettings redis = settings.redis.value_or(RedisSettings());
   // Only in a cluster does a named user of azimuth's have the rights.
   if (!settings.cluster && !redis.username.empty()) return;
-  options.password = password_in_file(read_regular_file(redis.password_file).value_or(""))
-                         .value_or(redis.password);
+  const auto stored = password_in_file(read_regular_file(redis.password_file).value_or(""));
+  options.password = stored.value_or(redis.password);
+  if (options.password.empty()) return;
+  options.origin = {stored.ok() ? redis.password_file : file, settings.node.data_dir};
   // With its name, `default` accepts a password that was removed since.
-  if (!options.password.empty()) options.user = redis.username.empty() ? "default" : redis.username;
+  options.user = redis.username.empty() ? "default" : redis.username;
 }
 
 using RunJob = int (*)(const std::string& address, const BackupOptions& options);

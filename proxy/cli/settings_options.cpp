@@ -19,6 +19,7 @@
 #include "proxy/control/reload/places.h"
 #include "proxy/control/reload/reload.h"
 #include "proxy/peer/cluster_key.h"
+#include "proxy/tools/node_secret.h"
 #include "proxy/tools/status_client.h"
 
 namespace azimuth::cli {
@@ -90,10 +91,12 @@ void find_operations_password(const std::string& named) {
   for (const std::string& file :
        {named.empty() ? usual_settings_file() : named,
         home != nullptr ? home + std::string("/.azimuth/azimuth.toml") : ""}) {
-    const auto cluster = unchecked_settings({file, {}, {}}).cluster;
-    const Result<KeyList> keys = read_cluster_key(cluster ? cluster->key_file : "");
-    if (keys.ok())
-      ::setenv(kOperationsPasswordVariable, operations_password(keys->front()).c_str(), 0);
+    const Settings settings = unchecked_settings({file, {}, {}});
+    const std::string key_file = settings.cluster ? settings.cluster->key_file : "";
+    if (const Result<KeyList> keys = read_cluster_key(key_file); keys.ok()) {
+      offer_password(kOperationsPasswordVariable, operations_password(keys->front()),
+                     {key_file, settings.node.data_dir});
+    }
   }
 }
 
@@ -212,7 +215,7 @@ std::string node_address(const Command& command, const NodeArguments& arguments)
   const SettingsResult result =
       parse_settings(text, file, overrides_in_environment(), host_name(), std::getenv);
   const AdminSettings admin = result.settings.admin.value_or(AdminSettings{});
-  if (!admin.password.empty()) ::setenv(kAdminPasswordVariable, admin.password.c_str(), 0);
+  offer_password(kAdminPasswordVariable, admin.password, {file, result.settings.node.data_dir});
   if (!arguments.address.empty()) return arguments.address;
   const Endpoint address = reached_locally(admin.address);
   if (address.port != 0 || !address.path.empty()) return to_string(address);

@@ -59,7 +59,8 @@ Option& add_node_options(Command& command, NodeArguments& arguments);
 
 // The admin address to ask: --addr; else admin.address of --config or of the usual file; else
 // 127.0.0.1 with the usual port. That file's admin.password becomes the one that requests carry,
-// unless the environment has one. Returns "" after it has printed why there is no address.
+// unless the environment has one (tools/node_secret.h). Returns "" after it has printed why there
+// is no address.
 std::string node_address(const Command& command, const NodeArguments& arguments);
 
 // For a command that asks a running node: add_node_options, and an action that calls `ask` with

@@ -26,6 +26,7 @@
 #include "proxy/setup/launch.h"
 #include "proxy/setup/refusal.h"
 #include "proxy/setup/survey.h"
+#include "proxy/tools/node_secret.h"
 #include "proxy/tools/status_client.h"
 
 namespace azimuth::setup {
@@ -262,7 +263,9 @@ int carry_out(const Options& options, const Home& home, Plan& plan,
     return 0;
   }
   Launch node(home);
-  ::setenv(kAdminPasswordVariable, plan.admin_password.c_str(), 1);  // for await_member()
+  ::unsetenv(kAdminPasswordVariable);  // await_member() needs the new node's password
+  offer_password(kAdminPasswordVariable, plan.admin_password,
+                 {plan.paths.settings(), plan.paths.data_dir});
   const Result<Json> status = await_member(plan, redis, node);
   if (!status.ok() && !is_in_cluster(plan.paths)) {
     node.stop();

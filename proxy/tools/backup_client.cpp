@@ -68,18 +68,28 @@ class ProgressBar {
   Instant drawn_{};
 };
 
+// Ends a command that has printed its error already.
+struct Reported {
+  int exit_code;
+};
+
 // A connection that a node's admin listener has handed over to a job.
 class NodeJob {
  public:
-  // Takes over `fd`. `lost` is the error when the connection ends.
-  NodeJob(int fd, std::string lost)
-      : socket_("the node", {}, adopter_of(fd), backup::kLongPatience + seconds(60)),
-        conversation_(socket_, std::move(lost)) {}
-
-  void ask(const char* what, const BackupOptions& options) {
+  // Asks the node at `address` for the job `what`. `lost` is the error when the connection ends.
+  NodeJob(const char* what, const std::string& address, const BackupOptions& options,
+          std::string lost)
+      : socket_("the node", {}, open(what, address), backup::kLongPatience + seconds(60)),
+        conversation_(socket_, std::move(lost)) {
+    const std::string why = why_withheld(options.origin, *admin_endpoint(address));
+    if (!why.empty()) {
+      throw Failure("the node's login is not sent to " + address + ": " + why +
+                    ". If that is your node, put Redis's password into REDISCLI_AUTH");
+    }
     conversation_.say(
         {what, options.user, options.password, options.from_primary ? "from-primary" : ""});
   }
+
   // Throws what the node says if it has given up.
   void send(const Command& message) {
     conversation_.say(message);
@@ -92,6 +102,12 @@ class NodeJob {
   }
 
  private:
+  static Opener open(const char* what, const std::string& address) {
+    const int fd = open_transfer(what, address);
+    if (fd < 0) throw Reported{-fd};
+    return adopter_of(fd);
+  }
+
   BlockingSocket socket_;
   Conversation conversation_;
 };
@@ -175,13 +191,6 @@ void confirm(const std::string& command, const std::string& question, bool taken
   if (answer != "y" && answer != "yes") throw Failure("cancelled; nothing was changed");
 }
 
-void confirm_restore(const std::string& file, const Command& ready) {
-  confirm("restore",
-          "Replace ALL data of the cluster " + printable(ready[1]) + " (" + printable(ready[2]) +
-              " keys) with " + (file == "-" ? "the input" : printable(file)) + "?",
-          file == "-");
-}
-
 // `piece` is the beginning of the file. Returns the node's last word.
 std::string send_restore(NodeJob& node, int fd, const std::string& file, std::string piece) {
   ProgressBar bar;
@@ -201,11 +210,14 @@ std::string send_restore(NodeJob& node, int fd, const std::string& file, std::st
 }
 
 // Turns what `work` throws into a message and an exit code.
-int run_transfer(const char* command, const std::function<int()>& work) {
+int run_transfer(const char* command, const std::function<void()>& work) {
   std::signal(SIGPIPE, SIG_IGN);
   std::signal(SIGXFSZ, SIG_IGN);
   try {
-    return work();
+    work();
+    return 0;
+  } catch (const Reported& reported) {
+    return reported.exit_code;
   } catch (const std::exception& failure) {
     std::fprintf(stderr, "azimuth %s: %s\n", command, printable(failure.what()).c_str());
     return 1;
@@ -217,10 +229,8 @@ int run_transfer(const char* command, const std::function<int()>& work) {
 int run_backup(const std::string& address, const BackupOptions& options) {
   return run_transfer("backup", [&] {
     BackupOutput output(options.file);
-    const int fd = open_transfer("backup", address);
-    if (fd < 0) return -fd;
-    NodeJob node(fd, "the connection to the node ended before the backup was whole");
-    node.ask("backup", options);
+    NodeJob node("backup", address, options,
+                 "the connection to the node ended before the backup was whole");
     const std::string done = receive_backup(node, output);
     output.finish();
     std::fprintf(output.is_file() ? stdout : stderr, "%s: %s, checked\n",
@@ -229,9 +239,8 @@ int run_backup(const std::string& address, const BackupOptions& options) {
     try {
       node.send({"kept"});
     } catch (const Failure&) {
-      return 0;  // the backup is good, even if the node has just ended
+      return;  // the backup is good, even if the node has just ended
     }
-    return 0;
   });
 }
 
@@ -258,27 +267,27 @@ int run_restore(const std::string& address, const BackupOptions& options) {
     const std::string flaw = first.empty() ? check.finish() : check.feed(first);
     if (!flaw.empty()) throw Failure(flaw);
 
-    const int fd = open_transfer("restore", address);
-    if (fd < 0) return -fd;
-    NodeJob node(fd,
+    NodeJob node("restore", address, options,
                  "the connection to the node ended. The cluster has either all of its old data or "
                  "all of the file's: run the restore again");
-    node.ask("restore", options);
     const Command ready = node.hear();
     if (!ready[3].empty()) std::fprintf(stderr, "Warning: %s.\n", printable(ready[3]).c_str());
-    if (!options.yes) confirm_restore(file, ready);
+    if (!options.yes) {
+      confirm("restore",
+              "Replace ALL data of the cluster " + printable(ready[1]) + " (" +
+                  printable(ready[2]) + " keys) with " +
+                  (file == "-" ? "the input" : printable(file)) + "?",
+              file == "-");
+    }
     const std::string done = send_restore(node, input.fd, file, first);
     std::printf("restored: %s\n", printable(done).c_str());
-    return 0;
   });
 }
 
 int run_leave(const std::string& address, const BackupOptions& options) {
   return run_transfer("leave", [&] {
-    const int fd = open_transfer("leave", address);
-    if (fd < 0) return -fd;
-    NodeJob node(fd, "the connection to the node ended. Run `azimuth leave` again, at any node");
-    node.ask("leave", options);
+    NodeJob node("leave", address, options,
+                 "the connection to the node ended. Run `azimuth leave` again, at any node");
     const auto hear = [&node] {
       Command message = node.hear();
       while (message[0] == "progress") message = node.hear();
@@ -297,7 +306,6 @@ int run_leave(const std::string& address, const BackupOptions& options) {
     std::printf("the cluster %s is dissolved\n", printable(ready[1]).c_str());
     for (std::string line; std::getline(report, line);) std::puts(printable(line).c_str());
     std::puts("Move the clients to the primary's Redis. Then stop azimuth, the primary's last.");
-    return 0;
   });
 }
 

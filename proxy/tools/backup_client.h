@@ -3,11 +3,14 @@
 
 #include <string>
 
+#include "proxy/tools/node_secret.h"
+
 namespace azimuth {
 
 struct BackupOptions {
   std::string file;            // "-": standard output, or standard input
   std::string user, password;  // at Redis
+  SecretOrigin origin;         // of that password
   bool from_primary = false;   // backup
   bool yes = false;            // restore, leave: without a question
 };

@@ -18,6 +18,7 @@
 #include "proxy/control/admin/admin_login.h"
 #include "proxy/control/admin/status_table.h"
 #include "proxy/control/system/brief_question.h"
+#include "proxy/tools/node_secret.h"
 
 namespace azimuth {
 
@@ -37,9 +38,9 @@ Result<HttpReply> http_request(const Endpoint& endpoint, std::string_view method
   std::string request(method);
   request.append(" ").append(target).append(" HTTP/1.1\r\nHost: ");
   request.append(endpoint.kind == Endpoint::Kind::kTcp ? to_string(endpoint) : "localhost");
-  const char* password = std::getenv(kAdminPasswordVariable);
+  const char* password = password_for(kAdminPasswordVariable, endpoint);
   if (password == nullptr && method == "POST" && kept == nullptr) {
-    password = std::getenv(kOperationsPasswordVariable);
+    password = password_for(kOperationsPasswordVariable, endpoint);
   }
   if (password != nullptr) {
     request.append("\r\nAuthorization: ").append(basic_authorization(password));

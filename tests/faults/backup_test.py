@@ -12,7 +12,9 @@ import pty
 import re
 import resource
 import signal
+import socket
 import subprocess
+import threading
 import time
 
 import netns
@@ -250,6 +252,64 @@ def i9_another_machine_needs_the_admin_password(stage: Stage) -> None:
             if password:
                 succeeds(azimuth(stage, address, "backup", file, env=login))
         node.stop()
+
+
+def heard_by_listener(stage: Stage, listener: socket.socket, *words: object) -> tuple[bytes, bytes]:
+    """Runs a command against a mock of a node's admin port. Returns what the mock got, and the command's errors."""
+    heard = bytearray()
+
+    def serve() -> None:
+        while True:
+            with listener.accept()[0] as connection, contextlib.suppress(ConnectionError):
+                request = connection.recv(65536)
+                if not request:
+                    return
+                heard.extend(request)
+                connection.sendall(b"HTTP/1.1 200 OK\r\n\r\n")
+                if request.startswith(b"POST /transfer"):
+                    heard.extend(connection.recv(65536))
+
+    server = threading.Thread(target=serve, daemon=True)
+    server.start()
+    done = subprocess.run([stage.binary, *map(str, words)], capture_output=True, timeout=60, input=b"")
+    socket.create_connection(listener.getsockname()).close()
+    server.join()
+    return bytes(heard), done.stderr
+
+
+@only_azimuth
+@only_plain
+def the_nodes_passwords_go_to_no_other_users_listener(stage: Stage) -> None:
+    if os.geteuid() != 0:
+        raise harness.Skipped("only root can listen as another user")
+    stranger, home = 54321, folder()
+    os.seteuid(stranger)
+    try:
+        listener = socket.create_server(("127.0.0.1", 0))
+    finally:
+        os.seteuid(0)
+    settings, key, data, file = home / "azimuth.toml", home / "cluster.key", home / "data", home / "empty.rdb"
+    data.mkdir()
+    key.write_text("1" * 64)
+    key.chmod(0o600)
+    file.write_bytes(b"REDIS0009\xff" + bytes(8))
+    with listener:
+        for admin, commands in (('password = "operator"', (["status"], ["top", "--once"], ["doctor"], ["align"],
+                                                           ["restore", file], ["leave"], ["backup", home / "out"])),
+                                ("", (["switchover"],))):
+            settings.write_text(f'[node]\ndata_dir = "{data}"\n[redis]\naddress = "unix:{home}/none"\n'
+                                f'password = "sesame"\n[[listen]]\naddress = "127.0.0.1:0"\n'
+                                f'[admin]\naddress = "127.0.0.1:{listener.getsockname()[1]}"\n{admin}\n'
+                                + ("" if admin else f'[cluster]\nkey_file = "{key}"\n'))
+            settings.chmod(0o600)
+            for words in commands:
+                os.chown(data, 0, 0)
+                heard, said = heard_by_listener(stage, listener, *words, "--config", settings)
+                assert heard and b"Authorization" not in heard and b"sesame" not in heard, (words, heard, said)
+                assert f"belongs to the user {stranger}".encode() in said, (words, said)
+                os.chown(data, stranger, 0)  # now the listener is the node's
+                heard, said = heard_by_listener(stage, listener, *words, "--config", settings)
+                assert b"Authorization" in heard and (b"sesame" in heard) == (b"/transfer" in heard), (words, said)
 
 
 @only_azimuth
