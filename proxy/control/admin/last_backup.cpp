@@ -4,12 +4,25 @@
 #include <ctime>
 #include <fstream>
 
+#include "proxy/backup/draft_file.h"
+
 namespace azimuth {
 namespace {
 
-// Empty unless the node is a member. A file of that name can be neither read nor written.
+// Empty unless the node is a member.
 std::string last_backup_file(const Settings& settings) {
   return settings.cluster && settings.redis ? settings.node.data_dir + "/backup.time" : "";
+}
+
+// If the file cannot be written, a restart makes the backup seem older, which is the safe side.
+void save_backup_time(const std::string& file, int64_t unix_s) {
+  try {
+    backup::DraftFile draft(std::filesystem::absolute(file));
+    draft.append(std::to_string(unix_s) + "\n");
+    draft.publish();
+  } catch (const std::exception&) {
+    return;
+  }
 }
 
 }  // namespace
@@ -23,11 +36,10 @@ int64_t LastBackup::unix_s(const Settings& settings) {
   return unix_s_;
 }
 
-// If the file cannot be written, a restart makes the backup seem older, which is the safe side.
 std::function<void()> LastBackup::recorder(const Settings& settings) {
   return [this, file = last_backup_file(settings)] {
     const int64_t now_s = std::time(nullptr);
-    std::ofstream(file) << now_s << '\n';
+    if (!file.empty()) save_backup_time(file, now_s);
     unix_s_ = now_s;
   };
 }
