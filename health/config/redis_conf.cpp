@@ -59,6 +59,8 @@ std::map<std::string, RedisConf> by_subject(const RedisConf& conf) {
 
 bool is_replicaof(const Directive& line) { return line[0] == "replicaof" || line[0] == "slaveof"; }
 
+bool has_fence(const RedisConf& conf) { return value_in(conf, kFenceDirective) == kFenceReplicas; }
+
 bool is_default_user(const Directive& line) { return subject_of(line) == "user default"; }
 
 // A line for the default user overrides `requirepass`, so the password has to be in that line too.
@@ -161,7 +163,8 @@ bool names_server(std::string_view word) {
 }
 
 // From 7.0.1 on, Redis takes the word after an option's name as its value, even if it begins with
-// `--`. Azimuth's own options do not: Redis never sees them, and a password could vanish there.
+// `--`. Options that azimuth sets itself are exempt: azimuth drops them, and would drop a following
+// `--requirepass` with them.
 bool awaits_value(const Directive& line) {
   return line.size() == 1 && line[0] != "save" && line[0] != "sentinel" && !is_replicaof(line) &&
          !is_azimuths(line, false);
@@ -184,13 +187,13 @@ void append_word(std::string& text, std::string_view word) {
 
 RedisConf default_directives(const RedisConf& users, const RedisPlan& plan) {
   const std::map<std::string, RedisConf> given = by_subject(users);
-  const bool saves = !value_in(users, "save", "unset").empty();
+  const bool saves = has_save_points(users);
   RedisConf conf;
   const auto offer = [&](Directive line) {
     if (!given.contains(subject_of(line))) conf.push_back(std::move(line));
   };
-  // With an AOF that nobody asked for, a time under the plain server would leave a stale one.
-  // `save ""` is the usual way to ask for a cache.
+  // The stand-in for a stock server gets no AOF, which would go stale whenever the stock server
+  // runs instead. Nor does a cache, which is usually asked for by `save ""`.
   if (!plan.as_stock() && saves) offer({"appendonly", "yes"});
   offer({"save", "3600", "1"});
   if (plan.as_stock()) {
@@ -203,7 +206,7 @@ RedisConf default_directives(const RedisConf& users, const RedisPlan& plan) {
     offer({"replica-priority", "0"});
   }
   if (plan.memory_bytes != 0) {
-    const bool forks = plan.member || has_aof(users) || saves;
+    const bool forks = plan.member || keeps_data(has_aof(users), saves);
     const bool evicts =
         lower_case(value_in(users, "maxmemory-policy", "noeviction")) != "noeviction";
     const std::uint64_t percent = forks && evicts ? kEvictingMaxmemoryPercent : kMaxmemoryPercent;
@@ -253,7 +256,7 @@ Result<RedisCommand> read_redis_command(const std::vector<std::string>& words,
     if (line[0] != "bind" && line[0] != "user" && is_azimuths(line, false)) {
       return system_fault("--" + line[0] + " takes one value: name the server's file first");
     }
-    // These lines may be dropped too, and with them an option that was taken for their value.
+    // Azimuth may drop these options. If one has swallowed the next option, both would be lost.
     if (line[1].starts_with("--") && (is_azimuths(line, true) || line[0] == "requirepass"))
       return system_fault("--" + line[0] + " has no value before the next option");
   }
@@ -324,8 +327,7 @@ RedisConf with_kept_changes(const RedisConf& planned, const RedisConf& before,
   if (value_in(left, "requirepass") != value_in(before, "requirepass"))
     as_given.erase("user default");
   std::erase_if(as_given, [&](const auto& user) { return found[user.first] != user.second; });
-  const bool member = value_in(planned, kFenceDirective) == kFenceReplicas ||
-                      value_in(before, kFenceDirective) == kFenceReplicas;
+  const bool member = has_fence(planned) || has_fence(before);
   const std::map<std::string, RedisConf> now = by_subject(planned), then = by_subject(before);
   const DefaultUser user = DefaultUser::in(planned), user_then = DefaultUser::in(before);
   const bool new_password = user.password != user_then.password;
@@ -355,6 +357,11 @@ RedisConf with_kept_changes(const RedisConf& planned, const RedisConf& before,
       conf.push_back(line);
     }
   }
+  return conf;
+}
+
+RedisConf without_unchecked_primary(RedisConf conf) {
+  if (has_fence(conf)) std::erase_if(conf, is_replicaof);
   return conf;
 }
 
@@ -426,6 +433,8 @@ bool has_default_password(const RedisConf& conf) {
 }
 
 bool has_aof(const RedisConf& conf) { return lower_case(value_in(conf, "appendonly")) == "yes"; }
+
+bool has_save_points(const RedisConf& conf) { return !value_in(conf, "save", "unset").empty(); }
 
 std::string directive_text(const Directive& line) {
   std::string text;

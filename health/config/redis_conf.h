@@ -45,8 +45,8 @@ struct RedisPlan {
   bool member = false;              // of a cluster
   std::string supervisor_password;  // of kSupervisorUser; not used by a member
   std::uint64_t memory_bytes = 0;   // the limit that azimuth and Redis share; 0: none
-  // Set by `azimuth wrap` (health/config/stand_in.h): the absolute folder that the server would
-  // have been started in. Its data is there.
+  // Set by `azimuth wrap` (health/config/stand_in.h): the absolute folder in which the server
+  // would have started without azimuth. Redis keeps its data in that folder.
   std::string working_directory = {};
 
   // Redis saves and ends as it would without azimuth.
@@ -63,6 +63,10 @@ RedisConf users_as_planned(const RedisConf& planned, const RedisConf& conf, Redi
 // users_as_planned() then, and `left` is the file as that Redis left it. All are empty at first.
 RedisConf with_kept_changes(const RedisConf& planned, const RedisConf& before,
                             const RedisConf& left, const RedisConf& unchanged = {});
+
+// What to start with after `azimuth leave`. A file that still has the fence is from before the
+// hand-back, and loses its `replicaof`: leave has yet to check that the primary has all data.
+RedisConf without_unchecked_primary(RedisConf conf);
 
 struct DroppedRule {
   std::string user, rule;
@@ -85,6 +89,10 @@ std::string value_in(const RedisConf& conf, std::string_view name, std::string_v
 // Whether a new client has to log in.
 bool has_default_password(const RedisConf& conf);
 bool has_aof(const RedisConf& conf);
+// Redis has save points unless `save ""` removes them.
+bool has_save_points(const RedisConf& conf);
+// Whether a Redis writes its data to disk by itself. Otherwise it restarts empty or outdated.
+constexpr bool keeps_data(bool appends, bool saves) { return appends || saves; }
 
 // One line, without its end.
 std::string directive_text(const Directive& line);

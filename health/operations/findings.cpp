@@ -6,6 +6,7 @@
 
 #include "conf/endpoint.h"
 #include "conf/limits.h"
+#include "health/config/redis_conf.h"
 #include "health/leadership/choice.h"
 #include "health/redis/divergence.h"
 
@@ -97,7 +98,8 @@ std::optional<Finding> clock_finding(const NodeAnswer& node) {
 
 Finding persistence_finding(const RedisSight& sight) {
   const std::string redis = "Redis at " + sight.address;
-  if (!sight.denied_folder.empty() && (sight.appends || *sight.saves)) return cannot_save(sight);
+  if (!sight.denied_folder.empty() && keeps_data(sight.appends, sight.saves.value_or(false)))
+    return cannot_save(sight);
   if (sight.appends) return fine("persistence", sight.address, redis + " has an append-only file");
   if (*sight.saves) return fine("persistence", sight.address, redis + " saves snapshots");
   return as_warning(problem_of("persistence", sight.address,

@@ -2,13 +2,13 @@
 // commit, which the primary's node coordinates over the links between nodes:
 //
 //   check   each node says whether it could leave, and a replica whether it reaches the primary
-//   pledge  each node saves that it elects nobody until it knows the outcome
-//   decide  the primary's node saves that the cluster has ended, which is never taken back
-//   leave   each node saves the same, and gives its Redis its own settings again
+//   pledge  each node saves a promise to elect nobody until it knows the outcome
+//   decide  the primary's node saves the decision to end the cluster; the decision is final
+//   leave   each node saves that decision, and restores the original settings of its Redis
 //
 // Invariants: the primary's Redis loses its fence only after all have pledged and the decision is
 // saved, so no other Redis can be promoted beside it (I2). An attempt that is not decided is given
-// up, by a timeout or a restart, and has changed nothing at any Redis. Every question may be
+// up, by a timeout or a restart, and has changed no setting of any Redis. Every question may be
 // repeated. Pure; owned by the control thread.
 #pragma once
 
@@ -85,7 +85,7 @@ std::optional<Answer> decode_answer(std::string_view bytes);
 // Work at this node's Redis.
 struct Job {
   enum class Kind : std::uint8_t {
-    kCheck,    // changes nothing; at the primary, describes its Redis in the plan
+    kCheck,    // changes no setting; the primary also describes its Redis in the plan
     kUnfence,  // at the primary, as soon as the cluster has ended
     kFinish,   // at the primary, only after all replicas
   };
@@ -171,8 +171,8 @@ class Machine {
   State state_;
   bool unsaved_ = false;
   bool unfenced_ = false;
-  // This node has pledged again since it sent Question::Kind::kOutcome, so the answer may concern
-  // an earlier attempt.
+  // Set if this node has pledged again while its question kOutcome was open. The answer to that
+  // question may then be about the earlier attempt, and must not end the new pledge.
   bool pledged_anew_ = false;
   Instant wakeup_{};
 

@@ -344,6 +344,63 @@ def a_redis_of_azimuths_own_becomes_a_plain_replica(stage: Stage) -> None:
               "has left its cluster")
 
 
+def users_at(node: Any) -> list[str]:
+    """The applications' users at the node's own Redis."""
+    if node.redis:
+        names = [each.decode() for each in ask(node.redis, "ACL", "USERS")]
+    else:
+        names = subprocess.run(["redis-cli", "-s", f"{node.data_dir}/redis/redis.sock", "ACL", "USERS"],
+                               capture_output=True, text=True, timeout=30).stdout.split()
+    return sorted(name for name in names if name.startswith("app-"))
+
+
+@only_azimuth
+def a_restart_gives_the_users_that_were_in_force(stage: Stage) -> None:
+    with Cluster(stage, members=2, start=False) as cluster:
+        primary, owner = cluster.nodes
+        acl_file, conf = pathlib.Path(primary.dir, "users.acl"), pathlib.Path(primary.dir, "redis.conf")
+        acl_file.write_text("user app-revoked on >old +ping\n")
+        conf.write_text(f"aclfile {acl_file}\n")
+        primary.redis.stop()
+        program, *rest = primary.redis.argv()
+        primary.redis.argv = lambda: [program, str(conf), *rest]
+        primary.redis.restart()
+        owner.redis, owner.more_text = None, f'[redis]\ncommand = ["redis-server", "--aclfile", "{acl_file}"]'
+        primary.start()
+        owner.start()
+        cluster.lead_by(primary.id)
+        assert ask(primary, "ACL", "DELUSER", "app-revoked") == 1
+        assert ask(primary, "ACL", "SETUSER", "app-added", "on", ">new", "+ping") == "OK"
+        wait_until(lambda: users_at(owner) == ["app-added"], 30, "the replica has the users")
+        wait_told(stage, primary)
+
+        # As if the replica's node had died after the decision, before it handed its Redis back.
+        owner.kill()
+        left = pathlib.Path(owner.data_dir, "left")
+        left.write_text("left")
+        owner.start()
+        started_with = pathlib.Path(owner.data_dir, "redis/redis.conf").read_text()
+        assert "app-added" in started_with and "app-revoked" not in started_with and "replicaof" not in started_with
+        owner.end()
+        left.unlink()
+        owner.start()
+
+        wait_told(stage, primary)
+        succeeds(leave(stage, primary, "--yes"), "users.acl is rewritten")
+        for node in cluster.nodes:
+            node.end()
+        primary.redis.stop()
+        primary.redis.restart()
+        owner.start()
+        assert users_at(primary) == users_at(owner) == ["app-added"]
+        for words in (["ACL", "DELUSER", "app-added"], ["CONFIG", "REWRITE"]):
+            subprocess.run(["redis-cli", "-s", f"{owner.data_dir}/redis/redis.sock", *words], capture_output=True,
+                           timeout=30, check=True)
+        owner.end()
+        owner.start()
+        assert users_at(owner) == []
+
+
 @only_azimuth
 def a_primary_that_stops_with_azimuth_must_keep_its_data(stage: Stage) -> None:
     with Cluster(stage, members=2, start=False) as cluster:

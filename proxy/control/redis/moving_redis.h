@@ -19,8 +19,8 @@ namespace azimuth {
 class MovingRedis {
  public:
   struct Hooks {
-    // These return the RedisWatch, and the address to which it last connected.
     std::function<const RedisWatch&()> watch;
+    // Returns the address to which the watch last connected.
     std::function<SocketAddress()> watched;
     // The watch is to look the name up and connect anew.
     std::function<void()> move_watch;

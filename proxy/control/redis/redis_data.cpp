@@ -1,11 +1,14 @@
 #include "proxy/control/redis/redis_data.h"
 
+#include <fcntl.h>
 #include <glob.h>
+#include <sys/file.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
+#include <fstream>
 #include <optional>
 
 #include "conf/quoted.h"
@@ -14,6 +17,8 @@
 
 namespace azimuth {
 namespace {
+
+namespace fs = std::filesystem;
 
 struct AofFiles {
   std::filesystem::path path;  // a directory from Redis 7 on
@@ -27,7 +32,6 @@ std::filesystem::path snapshot_path(const RedisConf& conf) {
 
 // Until its first AOF is whole, Redis 7 has no manifest, and Redis 6 has an empty file.
 std::optional<AofFiles> find_aof(const RedisConf& conf) {
-  namespace fs = std::filesystem;
   const fs::path directory = data_directory(conf);
   std::error_code error;
   const std::string name = value_in(conf, "appendfilename", "appendonly.aof");
@@ -80,7 +84,6 @@ AofUse aof_use(std::string_view info) {
 }
 
 Result<bool> must_load_snapshot(const RedisConf& conf, AofUse last) {
-  namespace fs = std::filesystem;
   std::error_code error;
   const fs::file_time_type saved = fs::last_write_time(snapshot_path(conf), error);
   const bool has_snapshot = !error;
@@ -90,8 +93,7 @@ Result<bool> must_load_snapshot(const RedisConf& conf, AofUse last) {
   const std::string path = aof->path.string();
   const bool aof_is_newer = !has_snapshot || aof->appended > saved;
   if (!has_aof(conf)) {
-    const bool is_cache = value_in(conf, "save", "unset").empty();
-    if (last != AofUse::kOn || !aof_is_newer || is_cache) return false;
+    if (last != AofUse::kOn || !aof_is_newer || !has_save_points(conf)) return false;
     return system_fault("appendonly is now off, but the latest writes are only in " +
                         printable(path) + ". Start once more with appendonly yes, and run CONFIG " +
                         "SET appendonly no, then SAVE. To drop those writes instead, delete it");
@@ -105,7 +107,7 @@ Result<bool> must_load_snapshot(const RedisConf& conf, AofUse last) {
 
 Outcome check_can_save(const RedisConf& conf) {
   const std::string folder = data_directory(conf);
-  const bool saves = has_aof(conf) || !value_in(conf, "save").empty();
+  const bool saves = keeps_data(has_aof(conf), has_save_points(conf));
   if (!saves || ::access(folder.c_str(), W_OK | X_OK) == 0) return Done{};
   const std::string why = std::strerror(errno);
   return system_fault("Redis cannot save to " + printable(folder) + " as the user " +
@@ -129,7 +131,6 @@ LastSave last_save(std::string_view replies) {
 }
 
 DataStamps stamp_data(const RedisConf& conf) {
-  namespace fs = std::filesystem;
   const auto stamp = [](std::uintmax_t bytes, fs::file_time_type written) {
     return std::to_string(bytes) + " " + std::to_string(written.time_since_epoch().count()) + "\n";
   };
@@ -148,6 +149,30 @@ std::filesystem::path data_directory(const RedisConf& conf) {
     if (line[0] == "dir" && line.size() > 1) directory /= line[1];
   }
   return directory;
+}
+
+int lock_redis_files(const std::string& directory) {
+  const int fd = ::open((directory + kRedisLockName).c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+  if (fd >= 0 && ::flock(fd, LOCK_EX | LOCK_NB) == 0) return fd;
+  const int error = errno;
+  if (fd >= 0) ::close(fd);
+  return -error;
+}
+
+int redis_lock_holder(const std::string& directory) {
+  const std::string lock = directory + kRedisLockName;
+  int pid = 0;
+  std::ifstream(lock) >> pid;
+  const fs::path process = "/proc/" + std::to_string(pid);
+  std::error_code error, ignored;
+  for (fs::directory_iterator fd(process / "fd", error), end; fd != end; fd.increment(error)) {
+    if (!fs::equivalent(fd->path(), lock, ignored)) continue;
+    std::ifstream info(process / "fdinfo" / fd->path().filename());
+    for (std::string word; info >> word;) {
+      if (word == "FLOCK") return pid;
+    }
+  }
+  return 0;
 }
 
 }  // namespace azimuth

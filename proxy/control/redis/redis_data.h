@@ -1,6 +1,6 @@
-// The files of a Redis that is about to start. With `appendonly yes` Redis never looks at its
-// snapshot, and with `appendonly no` never at its AOF: it would start empty or with outdated data,
-// and later overwrite the better file.
+// Looks at the data files of a Redis that is about to start. With `appendonly yes` Redis ignores
+// its snapshot, and with `appendonly no` it ignores its AOF. With the wrong setting, Redis would
+// start empty or outdated, and later overwrite the better file.
 #pragma once
 
 #include <cstdint>
@@ -29,7 +29,8 @@ AofUse aof_use(std::string_view info);
 // error if it was on, and `conf` would load an older snapshot or none, unless `save` is "".
 Result<bool> must_load_snapshot(const RedisConf& conf, AofUse last);
 
-// An error if Redis is to save and cannot. Redis would start, and lose its data at the next stop.
+// Fails if `conf` makes Redis save to a folder that this user cannot write to. Such a Redis would
+// start, and lose its data at the next stop.
 Outcome check_can_save(const RedisConf& conf);
 
 // How a member's Redis comes to a snapshot at its exit, from which it can go on following.
@@ -46,5 +47,11 @@ struct DataStamps {
 DataStamps stamp_data(const RedisConf& conf);
 
 std::filesystem::path data_directory(const RedisConf& conf);
+
+inline constexpr const char* kRedisLockName = "/redis.pid";
+// Locks that file in `directory`. Returns the descriptor that holds the lock, or -errno.
+int lock_redis_files(const std::string& directory);
+// The process that the file names, if it holds the lock; else 0. Its number may have been reused.
+int redis_lock_holder(const std::string& directory);
 
 }  // namespace azimuth

@@ -126,7 +126,7 @@ void RedisWatch::carry_out() {
     for (RedisEvent& event : outbox.events) {
       if (handshake_stalled) event.reason += "; it does not answer the TLS handshake";
       if (event.kind == RedisEventKind::kUp) trouble_.clear();
-      if (event.kind == RedisEventKind::kRestarted) client_list_.again_at = {};
+      if (event.kind == RedisEventKind::kRestarted) list_clients_at_ = {};
       if (event.kind == RedisEventKind::kDown || event.kind == RedisEventKind::kStuck) {
         trouble_ = event.reason;
       }
@@ -186,7 +186,8 @@ void RedisWatch::lost(std::string_view reason) {
 uint64_t RedisWatch::machine_silent_ms() {
   const uint64_t now_ms = uv_now(loop_);
   if (remote_fd_ >= 0) {  // without a connection, keep the last result
-    // Allow for one lost packet, and for TCP probes that repeat faster than a distant host answers.
+    // One retransmission may be a lost packet. A few TCP probes may be open because the kernel
+    // repeats them faster than a distant host can answer.
     const Hearing hearing = hearing_of(remote_fd_);
     const bool silent = hearing.probes > 3 || hearing.retransmits > 1;
     silent_since_ms_ = silent ? now_ms - hearing.heard_ms : 0;
@@ -231,7 +232,9 @@ void RedisWatch::on_probe_reply(const ParsedReply& reply) {
   carry_out();
   if (!round_over || !client_.connected()) return;
   answered_ = true;
-  judge_release();
+  const std::string why = why_unsupported(server_release(probe_.state().version, {}, {}));
+  if (std::exchange(unsupported_, why) != why && !why.empty())
+    log_error("redis_unsupported", {{"reason", why}});
   hooks_.on_news();
   // Redis may have been given the password since.
   if (!login_error().empty() && now() >= login_again_at_) {
@@ -242,13 +245,6 @@ void RedisWatch::on_probe_reply(const ParsedReply& reply) {
   ask_clients();
   if (probe_.state().refusal != RedisRefusal::kNone) return;
   client_.ask({{"INFO"}}, [this](const ParsedReply& info) { on_usage_reply(info.text); });
-}
-
-void RedisWatch::judge_release() {
-  const std::string why = why_unsupported(server_release(probe_.state().version, {}, {}));
-  if (why == unsupported_) return;
-  unsupported_ = why;
-  if (!why.empty()) log_error("redis_unsupported", {{"reason", why}});
 }
 
 // Once for each Redis, after its first round of answers; a nameless one after each connect.
@@ -274,28 +270,22 @@ void RedisWatch::ask_commands() {
 }
 
 void RedisWatch::ask_clients() {
-  if (!hooks_.on_direct_clients || now() < client_list_.again_at) return;
+  if (!hooks_.on_direct_clients || now() < list_clients_at_) return;
   if (probe_.loading() || probe_.state().refusal != RedisRefusal::kNone) return;
   // This pause stays if Redis refuses the question, or answers with more than can be read.
-  client_list_.again_at = now() + pause_after_list(kReplyBytesMax);
+  list_clients_at_ = now() + pause_after_list(kReplyBytesMax);
   std::optional<std::set<std::string>> own = own_connections_to(found_);
   if (!own) return;
-  client_list_.own = std::move(*own);
-  client_.ask({{"CLIENT", "LIST"}}, [this](const ParsedReply& reply) { on_clients_reply(reply); });
-}
-
-void RedisWatch::on_clients_reply(const ParsedReply& reply) {
-  const std::set<std::string> own = std::exchange(client_list_.own, {});
-  if (reply.kind != ParsedReply::Kind::kText) return;
-  client_list_.again_at = now() + pause_after_list(reply.text.size());
-  hooks_.on_direct_clients(read_direct_clients(reply.text, own, found_.family() == AF_UNIX));
+  client_.ask({{"CLIENT", "LIST"}}, [this, ours = std::move(*own)](const ParsedReply& reply) {
+    if (reply.kind != ParsedReply::Kind::kText) return;
+    list_clients_at_ = now() + pause_after_list(reply.text.size());
+    hooks_.on_direct_clients(read_direct_clients(reply.text, ours, found_.family() == AF_UNIX));
+  });
 }
 
 void RedisWatch::on_commands_reply(const ParsedReply& reply) {
-  if (reply.kind == ParsedReply::Kind::kError) {
-    log_info("commands_unknown", {{"reason", reply.text}});
-    return;
-  }
+  if (reply.kind == ParsedReply::Kind::kError)
+    return log_info("commands_unknown", {{"reason", reply.text}});
   const std::vector<BackendCommand> commands = backend_commands(reply);
   const auto extra = std::make_shared<const ExtraCommands>(commands);
   log_debug("commands_known", {{"listed", commands.size()}, {"extra", extra->size()}});

@@ -14,7 +14,6 @@
 #include <memory>
 #include <optional>
 #include <random>
-#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -85,10 +84,8 @@ class RedisWatch {
   void on_probe_reply(const ParsedReply& reply);
   void on_commands_reply(const ParsedReply& reply);
   void on_usage_reply(std::string_view info);
-  void judge_release();
   void ask_commands();
   void ask_clients();
-  void on_clients_reply(const ParsedReply& reply);
   void lost(std::string_view reason);
   // As lost(), but Redis stays up if the next connection works.
   void replace(std::string_view reason);
@@ -116,11 +113,7 @@ class RedisWatch {
   std::string commands_of_;    // run_id of the Redis whose commands are known or requested
   std::string modules_;        // the Modules section of INFO
   std::vector<ParsedReply> startup_;
-  Instant login_again_at_{};
-  struct {
-    Instant again_at{};
-    std::set<std::string> own;  // azimuth's connections when it was asked
-  } client_list_;
+  Instant login_again_at_{}, list_clients_at_{};
 };
 
 }  // namespace azimuth

@@ -1,7 +1,6 @@
 #include "proxy/control/redis/supervised_redis.h"
 
 #include <fcntl.h>
-#include <sys/file.h>
 #include <sys/stat.h>
 
 #include <algorithm>
@@ -9,7 +8,6 @@
 #include <cstdio>
 #include <cstring>
 #include <filesystem>
-#include <fstream>
 #include <utility>
 
 #include "conf/quoted.h"
@@ -27,13 +25,11 @@
 namespace azimuth {
 namespace {
 
-constexpr const char* kRedisConfName = "redis.conf";
-constexpr const char* kPlannedConfName = "planned.conf";
-constexpr const char* kUnchangedConfName = "unchanged.conf";
-constexpr const char* kAofOffName = "aof.off";
-constexpr const char* kLastSaveName = "last.save";
-constexpr const char* kRedisLockName = "/redis.pid";
-constexpr std::size_t kRedisConfBytesMax = 64 * kMiB;
+constexpr SavedFile kRedisConfFile{"redis.conf", 64 * kMiB};
+constexpr SavedFile kPlannedConfFile{"planned.conf", kRedisConfFile.bytes_max};
+constexpr SavedFile kUnchangedConfFile{"unchanged.conf", kRedisConfFile.bytes_max};
+constexpr SavedFile kAofOffFile{"aof.off"};
+constexpr SavedFile kLastSaveFile{"last.save"};
 constexpr std::size_t kRedisLogPipeBytes = 1 * kMiB;
 constexpr std::size_t kLastLinesMax = 10;
 constexpr std::uint32_t kAwaitTurnMs = 10;
@@ -46,41 +42,19 @@ constexpr Duration kAskToEndEvery = seconds(2);
 // The stop timeout of a Redis with `save ""` was not chosen for a long save.
 constexpr Duration kRequestedSaveWithin = seconds(20);
 constexpr std::uint32_t kRefusalWaitMs = 500;
+constexpr std::uint32_t kLastLookWaitMs = 1000;
 
-// Redis also warns of each start and change of role, so only these words count as a fault.
+// Redis logs routine events as warnings, too. Only a warning with one of these words is a fault.
 constexpr std::string_view kFaultWords[] = {
     "FATAL",        "CRITICAL",     "crashed by",   "ASSERTION",   "Out Of Memory",
     "No space",     "Can't ",       "Failed open",  "Write error", "Error writing",
     "Error moving", "Error trying", "saving error", "terminated"};
 
+void log_if_failed(const Outcome& noted) {
+  if (!noted.ok()) log_error("redis_not_configured", {{"reason", noted.error().message}});
+}
+
 bool asks_to_end(int number) { return number == SIGTERM || number == SIGINT; }
-
-// Returns the descriptor that holds the lock, or -errno.
-int lock_redis_files(const std::string& directory) {
-  const int fd = ::open((directory + kRedisLockName).c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-  if (fd >= 0 && ::flock(fd, LOCK_EX | LOCK_NB) == 0) return fd;
-  const int error = errno;
-  if (fd >= 0) ::close(fd);
-  return -error;
-}
-
-// The process that redis.pid names, if it holds the lock; else 0. Its number may have been reused.
-int redis_lock_holder(const std::string& directory) {
-  namespace fs = std::filesystem;
-  const std::string lock = directory + kRedisLockName;
-  int pid = 0;
-  std::ifstream(lock) >> pid;
-  const fs::path process = "/proc/" + std::to_string(pid);
-  std::error_code error, ignored;
-  for (fs::directory_iterator fd(process / "fd", error), end; fd != end; fd.increment(error)) {
-    if (!fs::equivalent(fd->path(), lock, ignored)) continue;
-    std::ifstream info(process / "fdinfo" / fd->path().filename());
-    for (std::string word; info >> word;) {
-      if (word == "FLOCK") return pid;
-    }
-  }
-  return 0;
-}
 
 std::string log_file(const RedisConf& conf) {
   return data_directory(conf) / value_in(conf, "logfile");
@@ -126,7 +100,7 @@ Result<std::unique_ptr<SupervisedRedis>> SupervisedRedis::open(const Settings& s
   if (!files.ok()) return files.error();
   ::chmod(plan.directory.c_str(), 0700);  // CONFIG REWRITE leaves passwords readable by all
   redis->files_ = std::move(*files);
-  redis->aof_off_ = std::filesystem::exists(plan.directory + "/" + kAofOffName, ignored);
+  redis->aof_off_ = std::filesystem::exists(redis->files_->path_of(kAofOffFile), ignored);
   int ends[2];
   if (::pipe2(ends, O_CLOEXEC) != 0) return system_fault(std::strerror(errno));
   redis->log_.emplace(ends[0]);
@@ -158,37 +132,41 @@ Outcome SupervisedRedis::read_command() {
   return Done{};
 }
 
+// After `azimuth leave`, the file is that of a plain primary or replica, and is not planned anew.
+Outcome SupervisedRedis::keep_conf(const RedisConf& found) {
+  // An empty Redis in the place of the primary would wipe its replicas.
+  if (found.empty()) {
+    return system_fault("this node has left its cluster, and " + plan_.directory +
+                        " no longer holds its Redis: disable azimuth, or delete the file `" +
+                        saved::kLeft.name + "` to start anew");
+  }
+  conf_ = without_unchecked_primary(found);
+  parked_ = awaits_aof_ = false;
+  return conf_ == found ? Done{} : files_->replace(kRedisConfFile, conf_text(conf_));
+}
+
 // The plan is saved last: after a crash between the two files, an edit is merely applied again.
 Outcome SupervisedRedis::write_conf() {
-  const auto load = [this](const char* name) -> Result<RedisConf> {
-    const Result<std::string> text = files_->load_bytes({name, kRedisConfBytesMax});
-    return text.ok() ? parse_conf(*text, plan_.directory + "/" + name) : text.error();
+  const auto load = [this](const SavedFile& file) -> Result<RedisConf> {
+    const Result<std::string> text = files_->load_bytes(file);
+    return text.ok() ? parse_conf(*text, files_->path_of(file)) : text.error();
   };
-  const Result<RedisConf> before = load(kPlannedConfName), left = load(kRedisConfName);
+  const Result<RedisConf> before = load(kPlannedConfFile), left = load(kRedisConfFile);
   if (!before.ok()) return before.error();
   if (!left.ok()) return left.error();
-  // `azimuth leave` has made the file that of a plain primary or replica, so it stays as it is.
-  const bool is_dissolved = ::access((plan_.directory + "/../left").c_str(), F_OK) == 0;
-  if (plan_.member && is_dissolved) {
-    // An empty Redis in the place of the primary would wipe its replicas.
-    if (left->empty()) {
-      return system_fault(
-          "this node has left its cluster, and " + plan_.directory +
-          " no longer holds its Redis: disable azimuth, or delete the file `left` to start anew");
-    }
-    conf_ = *left;
-    parked_ = awaits_aof_ = false;
-    return Done{};
-  }
+  if (plan_.member && ::access((plan_.directory + "/../" + saved::kLeft.name).c_str(), F_OK) == 0)
+    return keep_conf(*left);
   plan_.memory_bytes = memory_limit_bytes();
   const RedisConf planned = planned_conf(command_.conf, plan_);
-  conf_ = with_kept_changes(planned, *before, *left, load(kUnchangedConfName).value_or({}));
+  conf_ = with_kept_changes(planned, *before, *left, load(kUnchangedConfFile).value_or({}));
   if (child_.pid() == 0 && !plan_.working_directory.empty()) {
     if (Outcome writable = check_can_save(conf_); !writable.ok()) return writable;
   }
   // A member would take any other users than the rewritten ones for an edit of its file.
   awaits_users_ = !plan_.member;
-  parked_ = plan_.member && has_last_save();
+  const DataStamps data = stamp_data(conf_);
+  parked_ = plan_.member && !data.snapshot.empty() &&
+            files_->read(kLastSaveFile) == data.snapshot + data.aof;
   AofUse last = before->empty() ? AofUse::kUnknown : AofUse::kOn;
   if (aof_off_ || (!left->empty() && !has_aof(*left))) last = AofUse::kOff;
   const Result<bool> snapshot = parked_ ? has_aof(conf_) : must_load_snapshot(conf_, last);
@@ -196,20 +174,17 @@ Outcome SupervisedRedis::write_conf() {
   awaits_aof_ = *snapshot;
   // Unchanged files are not written, so they need no room on the disk. Outside a cluster they
   // change with each start of azimuth, which makes a new password for its login.
-  Outcome written = has_conf() ? Done{} : files_->replace({kRedisConfName}, conf_text(conf_));
-  if (written.ok()) ::unlink((plan_.directory + "/" + kUnchangedConfName).c_str());
-  if (written.ok() && planned != *before) {
-    written = files_->replace({kPlannedConfName}, conf_text(planned));
-  }
+  Outcome written = has_conf() ? Done{} : files_->replace(kRedisConfFile, conf_text(conf_));
+  if (written.ok()) (void)files_->remove(kUnchangedConfFile);
+  if (written.ok() && planned != *before)
+    written = files_->replace(kPlannedConfFile, conf_text(planned));
   if (!written.ok()) return written;
   // Until a parked Redis has loaded the snapshot, its AOF is as good as before.
   if (!parked_) note_aof(has_aof(conf_) && !awaits_aof_ ? AofUse::kOn : AofUse::kOff);
   return Done{};
 }
 
-bool SupervisedRedis::has_conf() const {
-  return files_->load_bytes({kRedisConfName, kRedisConfBytesMax}).value_or("") == conf_text(conf_);
-}
+bool SupervisedRedis::has_conf() const { return files_->read(kRedisConfFile) == conf_text(conf_); }
 
 void SupervisedRedis::note_change(const std::vector<config::Name>& names) {
   for (const config::Name& name : names) {
@@ -226,7 +201,7 @@ void SupervisedRedis::on_users(std::string_view list) {
   std::erase_if(users, [&](const Directive& user) { return changed_.contains(user[1]); });
   awaits_users_ = false;
   // Ignore a failed write. Without this file, all users merely count as changed.
-  (void)files_->replace({kUnchangedConfName}, conf_text(users));
+  (void)files_->replace(kUnchangedConfFile, conf_text(users));
 }
 
 // True: the next start goes without a rule that Redis has just refused.
@@ -239,38 +214,28 @@ bool SupervisedRedis::drop_refused_rules() {
   for (const auto& [user, rule, closes] : dropped) {
     log_warning("redis_rule_dropped", {{"user", user}, {"rule", rule}, {"switched_off", closes}});
   }
-  return !dropped.empty() && files_->replace({kRedisConfName}, conf_text(conf_)).ok();
-}
-
-bool SupervisedRedis::has_last_save() const {
-  const DataStamps now = stamp_data(conf_);
-  return !now.snapshot.empty() && files_->read({kLastSaveName}) == now.snapshot + now.aof;
+  return !dropped.empty() && files_->replace(kRedisConfFile, conf_text(conf_)).ok();
 }
 
 // The snapshot may be damaged. True: the next start loads the AOF instead.
 bool SupervisedRedis::drop_last_save(const Child::End& end) const {
   return parked_ && awaits_aof_ && end.signal != SIGKILL &&
-         ::unlink((plan_.directory + "/" + kLastSaveName).c_str()) == 0;
+         ::unlink(files_->path_of(kLastSaveFile).c_str()) == 0;
 }
 
 void SupervisedRedis::note_aof(AofUse use) {
   const bool off = use == AofUse::kOff;
   if (use == AofUse::kUnknown || std::exchange(aof_off_, off) == off) return;
-  if (!off) {
-    ::unlink((plan_.directory + "/" + kAofOffName).c_str());
-  } else if (const Outcome written = files_->replace({kAofOffName}, ""); !written.ok()) {
-    log_error("redis_not_configured", {{"reason", written.error().message}});
-  }
+  log_if_failed(off ? files_->replace(kAofOffFile, "") : files_->remove(kAofOffFile));
 }
 
 Outcome SupervisedRedis::spawn() {
   started_at_ = clock_now();
-  const int locked = lock_redis_files(plan_.directory);
-  if (locked < 0) {
+  const OwnedFd lock(lock_redis_files(plan_.directory));
+  if (lock.fd < 0) {
     return system_fault("cannot lock " + printable(plan_.directory + kRedisLockName) + ": " +
-                        std::strerror(-locked));
+                        std::strerror(-lock.fd));
   }
-  const OwnedFd lock(locked);
   if (ask_briefly(plan_.redis.address, "", "")) {
     return system_fault("another server listens at " + to_string(plan_.redis.address) +
                         ". To use that one, remove redis.command; to run one beside it, remove "
@@ -278,7 +243,7 @@ Outcome SupervisedRedis::spawn() {
   }
   if (Outcome written = write_conf(); !written.ok()) return written;
   std::vector<std::string> words = command_.program;
-  words.push_back(plan_.directory + "/" + kRedisConfName);
+  words.push_back(files_->path_of(kRedisConfFile));
   if (awaits_aof_) words.insert(words.end(), {"--appendonly", "no"});
   if (parked_) words.insert(words.end(), kParkedOption.begin(), kParkedOption.end());
   last_lines_.clear();
@@ -370,8 +335,8 @@ void SupervisedRedis::turn() {
 }
 
 void SupervisedRedis::on_end(const Child::End& end) {
-  if (plan_.as_stock() && end.exit_code == 0 &&
-      end.signal == 0) {  // by SHUTDOWN, or by a signal to Redis alone
+  // Redis ends in order after a client's SHUTDOWN, or after a SIGTERM that only Redis got.
+  if (plan_.as_stock() && end.exit_code == 0 && end.signal == 0) {
     start_at_ = kNever;
     log_info("redis_stopped", {{"how", end.text()}});
     return void(::raise(SIGTERM));
@@ -416,9 +381,7 @@ std::string SupervisedRedis::last_lines() const {
 // --- ending
 
 bool SupervisedRedis::files_in_use() const {
-  const int lock = lock_redis_files(plan_.directory);
-  if (lock >= 0) ::close(lock);
-  return lock == -EWOULDBLOCK;
+  return OwnedFd(lock_redis_files(plan_.directory)).fd == -EWOULDBLOCK;
 }
 
 // The socket or redis.pid leads to a Redis outside the child's group, such as that of an earlier
@@ -435,8 +398,16 @@ void SupervisedRedis::ask_to_end() const {
   }
 }
 
-void SupervisedRedis::plan_last_save(LastSave save, std::string login) {
-  last_save_ = plan_.member ? save : LastSave::kNone;
+void SupervisedRedis::take_last_look(std::string login) {
+  using Words = std::vector<std::string_view>;
+  const std::string request = login + own_request(Words{"CONFIG", "GET", "save"}) +
+                              own_request(Words{"CONFIG", "GET", "shutdown-on-sigterm"}) +
+                              own_request(Words{"INFO"});
+  const auto replies =
+      ask_briefly(plan_.redis.address, request, "repl_backlog_active", kLastLookWaitMs);
+  if (!replies) return;
+  note_aof(aof_use(*replies));
+  if (plan_.member) last_save_ = last_save(*replies);
   login_ = std::move(login);
 }
 
@@ -485,8 +456,7 @@ bool SupervisedRedis::stop() {
   pass_log_on();
   const DataStamps now = stamp_data(conf_);
   if (last_save_ != LastSave::kNone && ended_well && now.snapshot != snapshot_before) {
-    const Outcome noted = files_->replace({kLastSaveName}, now.snapshot + now.aof);
-    if (!noted.ok()) log_error("redis_not_configured", {{"reason", noted.error().message}});
+    log_if_failed(files_->replace(kLastSaveFile, now.snapshot + now.aof));
   }
   return !killed;
 }

@@ -40,11 +40,12 @@ class SupervisedRedis {
   // SIGINT came first. Call stop() whatever the result. Only while there is no other thread, as
   // stop().
   Result<bool> start();
-  // Passes the log on, and starts Redis again if it has died. If a Redis that runs as_stock() has
-  // ended in order, raises SIGTERM instead. Call many times a second.
+  // Copies Redis's log into azimuth's, and restarts a Redis that has died. Under
+  // RedisPlan::as_stock(), an orderly exit of Redis ends the node too. Call many times a second.
   void turn();
-  // Call just before stop(), with what Redis has said then. `login` begins a connection to it.
-  void plan_last_save(LastSave save, std::string login);
+  // Call just before stop(). Asks Redis how it will save at its exit, and may block for a second.
+  // `login` is the request that logs azimuth in.
+  void take_last_look(std::string login);
   // Asks Redis to save and end, and waits for as long as that takes. Returns false if a further
   // signal has cut that short.
   bool stop();
@@ -66,6 +67,7 @@ class SupervisedRedis {
   SupervisedRedis() = default;
 
   Outcome read_command();
+  Outcome keep_conf(const RedisConf& found);
   Outcome write_conf();
   Outcome spawn();
   Result<bool> await_former(const HeldSignals& signals);
@@ -74,7 +76,6 @@ class SupervisedRedis {
   void pass_log_on();
   std::string last_lines() const;
   void on_end(const Child::End& end);
-  bool has_last_save() const;
   bool drop_last_save(const Child::End& end) const;
   bool has_conf() const;
   bool drop_refused_rules();

@@ -5,7 +5,6 @@
 
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
-#include "proxy/control/system/brief_question.h"
 #include "proxy/redis/handshake.h"
 #include "session/info_fields.h"
 #include "session/own_command.h"
@@ -15,7 +14,6 @@ namespace azimuth {
 namespace {
 
 constexpr std::uint64_t kSupervisionTurnMs = 50;
-constexpr std::uint32_t kLastLookWaitMs = 1000;
 constexpr std::size_t kUserListBytesMax = 128 * kMiB;  // more than redis.conf may hold
 constexpr Duration kLookAtAofEvery = milliseconds(250);
 constexpr Duration kStartAofEvery = seconds(5);
@@ -34,21 +32,8 @@ Supervision::Supervision(uv_loop_t* loop, SupervisedRedis& redis, const RedisSet
   timer_.start(0, kSupervisionTurnMs);
 }
 
-void Supervision::take_last_look() {
-  using Words = std::vector<std::string_view>;
-  const std::string login = login_request(access_.username, access_.password);
-  const std::string request = login + own_request(Words{"CONFIG", "GET", "save"}) +
-                              own_request(Words{"CONFIG", "GET", "shutdown-on-sigterm"}) +
-                              own_request(Words{"INFO"});
-  const std::optional<std::string> replies =
-      ask_briefly(redis_.configured().address, request, "repl_backlog_active", kLastLookWaitMs);
-  if (!replies) return;
-  redis_.note_aof(aof_use(*replies));
-  redis_.plan_last_save(last_save(*replies), login);
-}
-
 void Supervision::close() {
-  if (pid_ != 0) take_last_look();
+  if (pid_ != 0) redis_.take_last_look(login_request(access_.username, access_.password));
   server_.reset();
   waiting_.clear();
   timer_.close();

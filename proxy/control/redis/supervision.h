@@ -47,7 +47,6 @@ class Supervision {
 
   void turn();
   void ask();
-  void take_last_look();
   std::vector<std::string> questions();
   void on_round(const PolledServer::Round& round);
   void settle(const std::function<bool(const Waiting&)>& chosen, const std::string& fault);

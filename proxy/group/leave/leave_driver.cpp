@@ -23,8 +23,8 @@ Result<leave::State> load_leave_state(const StateFile& file) {
   if (!left.ok()) return left.error();
   if (!state) return file.damaged(saved::kLeaveState, "it is damaged");
   if (state->stage < leave::Stage::kLeft || !left->empty()) return std::move(*state);
-  // Keep Redis's original settings on disk unless the leave has finished. Until then, Redis still
-  // runs with azimuth's settings.
+  // After an unfinished leave, Redis still runs with azimuth's settings. The file redis.found is
+  // then the only record of the original ones, and must stay.
   Outcome removed =
       state->stage == leave::Stage::kDone ? file.remove(saved::kFoundSettings) : Done{};
   for (const SavedFile& each : saved::kOfCluster) {

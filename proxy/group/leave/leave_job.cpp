@@ -1,12 +1,15 @@
 #include "proxy/group/leave/leave_job.h"
 
 #include <chrono>
+#include <fstream>
+#include <iterator>
 #include <thread>
 #include <utility>
 
 #include "conf/defects.h"
 #include "health/base/numbers.h"
 #include "health/base/wire.h"
+#include "health/config/redis_conf.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/group/redis/blocking_socket.h"
@@ -22,7 +25,7 @@ constexpr std::uint64_t kFenceCount = 999999;
 constexpr std::size_t kFoundTextBytesMax = 16 * kKiB;
 constexpr Duration kLeaveJobPatience = seconds(4);
 
-// One job. Whatever goes wrong is thrown.
+// One job at the local Redis. Whatever goes wrong is thrown.
 class LeaveJob {
  public:
   LeaveJob(LeaveContext with, Plan& plan, const std::stop_token& stop)
@@ -43,9 +46,37 @@ class LeaveJob {
     if (taken_over || found_fenced_ || found[kFenceSetting].empty()) found[kFenceSetting] = "0";
   }
 
+  // Carries out one kind of job, and returns the lines for the operator.
+  std::string run(leave::Job::Kind kind) {
+    switch (kind) {
+      case leave::Job::Kind::kCheck:
+        is_primary() ? describe_primary() : check_way_to_primary();
+        if (is_supervised()) save_for_restart();
+        break;
+      case leave::Job::Kind::kUnfence:
+        unfence_primary();
+        break;
+      case leave::Job::Kind::kFinish:
+        is_primary() ? finish_primary() : finish_replica();
+        break;
+    }
+    return lines_;
+  }
+
+ private:
+  bool is_primary() const { return plan_.primary == with_.node; }
+  bool is_supervised() const { return !with_.redis.command.empty(); }
+
   void describe_primary() {
     const merge::Info info = check_is_primary();
-    if (!with_.redis.command.empty() && !plan_.replicas.empty()) check_saves(info);
+    // A Redis that azimuth runs stops with azimuth. If it came back empty, it would wipe its
+    // replicas.
+    if (is_supervised() && !plan_.replicas.empty() &&
+        !keeps_data(info.number("aof_enabled") != 0, !setting("save").empty())) {
+      throw merge::Failure("the Redis of " + with_.node +
+                           " stops with azimuth, and keeps nothing on disk. First send `CONFIG SET "
+                           "appendonly yes` to any node");
+    }
     const Endpoint& address = with_.redis.address;
     const bool tcp = address.kind == Endpoint::Kind::kTcp;
     plan_.run_id = info.text("run_id");
@@ -102,11 +133,7 @@ class LeaveJob {
       tell(std::string(kFenceSetting) + " stays 0 instead of " + wanted + ": too few replicas");
       with_.found[kFenceSetting] = "0";
     }
-    restore(true);
-    set(kFenceSetting, with_.found[kFenceSetting]);
-    rewrite();
-    const std::string at = plan_.port == 0 ? to_string(with_.redis.address) : plan_.address();
-    lines_ = with_.node + ": primary at " + at + "\n" + lines_;
+    hand_back("primary at " + (plan_.port == 0 ? to_string(with_.redis.address) : plan_.address()));
   }
 
   void finish_replica() {
@@ -127,15 +154,16 @@ class LeaveJob {
       }
       std::this_thread::sleep_for(std::chrono::milliseconds(10));
     }
+    hand_back("replica of " + plan_.address());
+  }
+
+  void hand_back(const std::string& role) {
     restore(true);
     set(kFenceSetting, with_.found[kFenceSetting]);
     rewrite();
-    lines_ = with_.node + ": replica of " + plan_.address() + "\n" + lines_;
+    lines_ = with_.node + ": " + role + "\n" + lines_;
   }
 
-  const std::string& lines() const { return lines_; }
-
- private:
   merge::Server server_at(const std::string& name, const Endpoint& at, const TlsTarget& tls) const {
     const auto open = [at, tls](RedisSocket& socket) {
       std::string error;
@@ -159,16 +187,17 @@ class LeaveJob {
                          info.text("master_host") + ":" + info.text("master_port"));
   }
 
-  // A Redis that azimuth runs stops with azimuth. If it came back empty, it would wipe its
-  // replicas.
-  void check_saves(const merge::Info& info) {
-    const merge::Reply save = redis_.ask({"CONFIG", "GET", "save"});
-    if (info.number("aof_enabled") != 0 ||
-        (save.elements.size() == 2 && save.elements[1].text != ""))
-      return;
-    throw merge::Failure("the Redis of " + with_.node +
-                         " stops with azimuth, and keeps nothing on disk. First send `CONFIG SET "
-                         "appendonly yes` to any node");
+  // After the decision, nobody gives a restarted Redis the cluster's users and settings. A Redis
+  // that azimuth runs restarts with its node, so its file must hold them before the decision.
+  void save_for_restart() {
+    const merge::Info info = redis_.info();
+    std::ifstream file(info.text("config_file"));
+    const Result<RedisConf> conf = parse_conf(std::string(std::istreambuf_iterator(file), {}), "");
+    // Redis may have just started without its AOF. A rewrite would then switch the AOF off for
+    // good.
+    if (conf.ok() && has_aof(*conf) && info.number("aof_enabled") == 0) return;
+    if (const auto error = error_of({"CONFIG", "REWRITE"}))
+      throw merge::Failure("the Redis of " + with_.node + " cannot save its users: " + *error);
   }
 
   // A primary that has restarted empty, or from an older snapshot, would wipe the replica.
@@ -204,26 +233,46 @@ class LeaveJob {
     redis_.ask({"CONFIG", "SET", name, value});
   }
 
+  std::string setting(const char* name) {
+    const merge::Reply reply = redis_.ask({"CONFIG", "GET", name});
+    return reply.elements.size() == 2 ? reply.elements[1].text.value_or("") : "";
+  }
+
+  std::optional<std::string> error_of(const merge::Command& command) {
+    redis_.send(command);
+    const merge::Reply reply = redis_.read();
+    return reply.error ? std::optional(reply.text.value_or("")) : std::nullopt;
+  }
+
   // The backlog comes last, since partial syncs need it and Redis 6 empties it when it is resized.
   void restore(bool backlog) {
     for (const auto& [name, value] : with_.found) {
       if (name == kFenceSetting || name.starts_with("repl-backlog-") != backlog) continue;
-      redis_.send({"CONFIG", "SET", name, value});
-      const merge::Reply reply = redis_.read();
-      if (reply.error) tell(name + " could not be restored: " + reply.text.value_or(""));
+      if (const auto error = error_of({"CONFIG", "SET", name, value}))
+        tell(name + " could not be restored: " + *error);
     }
+  }
+
+  // CONFIG REWRITE saves no users if Redis has an ACL file. Without ACL SAVE, a restart would bring
+  // back a password that was revoked in the cluster.
+  void save_acl_file() {
+    const std::string file = setting("aclfile");
+    if (file.empty()) return;
+    const auto error = error_of({"ACL", "SAVE"});
+    tell(error ? "before Redis restarts, put what ACL LIST shows into " + file + ": " + *error
+               : file + " is rewritten");
   }
 
   // Without this, a restart would bring the fence back, or make a primary of a replica.
   void rewrite() {
     const merge::Info info = redis_.info();
     const std::string file = info.text("config_file");
-    redis_.send({"CONFIG", "REWRITE"});
-    const merge::Reply reply = redis_.read();
+    if (!file.empty()) save_acl_file();
+    const auto error = error_of({"CONFIG", "REWRITE"});
     const std::string fence = "`" + std::string(kFenceSetting) + " 999999`";
-    if (!reply.error) {
+    if (!error) {
       tell(file + " is rewritten");
-      if (!with_.redis.command.empty()) {
+      if (is_supervised()) {
         tell("this Redis stops with azimuth: then start it by `redis-server " + file + "`");
         tell("from now on, changes of users and settings last only after CONFIG REWRITE");
       } else if (found_fenced_) {
@@ -233,12 +282,11 @@ class LeaveJob {
       return;
     }
     const std::string role =
-        plan_.primary == with_.node
-            ? "leave out `replicaof`"
-            : "set `replicaof " + plan_.host + " " + std::to_string(plan_.port) + "`" +
-                  (with_.found[kSecretSetting].empty() ? "" : " and `masterauth`");
+        is_primary() ? "leave out `replicaof`"
+                     : "set `replicaof " + plan_.host + " " + std::to_string(plan_.port) + "`" +
+                           (with_.found[kSecretSetting].empty() ? "" : " and `masterauth`");
     const std::string where = file.empty() ? "on its command line" : "in " + file;
-    if (!file.empty()) tell("CONFIG REWRITE failed: " + reply.text.value_or(""));
+    if (!file.empty()) tell("CONFIG REWRITE failed, so it saved no users or settings: " + *error);
     tell("before Redis restarts, " + (found_fenced_ ? "remove " + fence + " and " : "") + role +
          " " + where);
   }
@@ -256,21 +304,8 @@ class LeaveJob {
 }  // namespace
 
 leave::Job run_leave_job(leave::Job job, LeaveContext with, const std::stop_token& stop) {
-  const bool primary = job.plan.primary == with.node;
   try {
-    LeaveJob work(std::move(with), job.plan, stop);
-    switch (job.kind) {
-      case leave::Job::Kind::kCheck:
-        primary ? work.describe_primary() : work.check_way_to_primary();
-        break;
-      case leave::Job::Kind::kUnfence:
-        work.unfence_primary();
-        break;
-      case leave::Job::Kind::kFinish:
-        primary ? work.finish_primary() : work.finish_replica();
-        break;
-    }
-    job.text = work.lines();
+    job.text = LeaveJob(std::move(with), job.plan, stop).run(job.kind);
   } catch (const std::exception& failure) {
     job.failed = true;
     job.text = failure.what();

@@ -1,5 +1,5 @@
 // What `azimuth leave` does at this node's Redis (health/operations/leave.h), and the file
-// `data_dir/redis.found`. That file has this Redis's settings from when azimuth first saw it.
+// `data_dir/redis.found`. That file holds the settings that Redis had before azimuth changed them.
 //
 // Invariants: a replica keeps its fence until it follows the primary. It follows only if the
 // primary's Redis still has the cluster's data. A job may be repeated at any point.
