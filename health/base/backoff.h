@@ -5,28 +5,36 @@
 // and none of them hammers. The random number is passed in. Pure.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
+#include <utility>
 
 #include "conf/instant.h"
 #include "conf/limits.h"
+#include "conf/result.h"
 
 namespace azimuth {
 
 class Backoff {
  public:
-  // 0 < least <= most.
   explicit Backoff(Duration least = milliseconds(kReconnectDelayLeastMs),
-                   Duration most = milliseconds(kReconnectDelayMostMs));
+                   Duration most = milliseconds(kReconnectDelayMostMs))
+      : least_(least), most_(most), ceiling_(least) {
+    AZIMUTH_CHECK(least.ms > 0 && least <= most);
+  }
 
   // The delay before the next try. `random` is any 64 random bits.
-  [[nodiscard]] Duration next(uint64_t random);
+  [[nodiscard]] Duration next(uint64_t random) {
+    const int64_t ceiling = std::exchange(ceiling_, std::min(most_, ceiling_ + ceiling_)).ms;
+    const int64_t half = ceiling / 2;
+    const auto spread = static_cast<uint64_t>(ceiling - half) + 1;
+    return milliseconds(std::max<int64_t>(1, half + static_cast<int64_t>(random % spread)));
+  }
   // A try succeeded, and lasted: the next row starts from `least`.
-  void reset() { failures_ = 0; }
+  void reset() { ceiling_ = least_; }
 
  private:
-  Duration least_;
-  Duration most_;
-  uint32_t failures_ = 0;
+  Duration least_, most_, ceiling_;
 };
 
 }  // namespace azimuth

@@ -144,7 +144,7 @@ struct Decoder {
   }
 };
 
-// For the few steps that only a decoder takes: `if constexpr (kDecodes<decltype(codec)>)`.
+// True for a Decoder. Use `if constexpr (kDecodes<decltype(codec)>)` for a decode-only step.
 template <class Codec>
 inline constexpr bool kDecodes = std::is_same_v<Codec, Decoder&>;
 

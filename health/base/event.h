@@ -9,7 +9,7 @@ namespace azimuth {
 
 struct Event {
   std::string name;  // one of the event names in examples/manual/metrics.md
-  std::string text;  // for people only
+  std::string text;  // a message for people, which no code may parse
   LogLevel level = LogLevel::kInfo;
   std::string node = {};  // another node that the event concerns; empty: none
 };

@@ -142,7 +142,7 @@ class ClusterConfig {
     std::pair<std::uint64_t, std::uint64_t> compared;  // the digests of its Redis and of this one
     Instant compare_at{};
     std::set<Name> differences;
-    // A summary() of how the member's Redis differs from the primary's in its startup settings.
+    // Describes how the member's startup settings differ from the primary's; empty if they match.
     std::string unlike;
     std::optional<std::set<Name>> rid_of;  // by its last survey: deleted users that it has nowhere
   };
@@ -220,6 +220,7 @@ class ClusterConfig {
   void on_verdict(Instant now, std::uint64_t id, const std::optional<Verdict>& verdict);
   Verdict serve(Instant now, std::uint64_t id, const Request& request);
   std::string why_not_ready() const;
+  Job* open_job(std::uint64_t id);
   void begin_job(Instant now, std::uint64_t id, Request request);
   Verdict judge(const Change& change, const LocalConfig::Values& values);
   void capture(Job& job, const LocalConfig::Values& values);
@@ -289,7 +290,8 @@ class ClusterConfig {
   Instant forget_at_{};  // of the next try
   Stamp announced_;
   Stamp ordered_;  // the stamp of the last change to a user or setting
-  // The latest `ordered_` known to be saved. A member answers reads only once it has applied this.
+  // The latest value of `ordered_` that is saved on disk. A member may answer reads only after it
+  // has applied the change with this stamp.
   Stamp needed_;
   // The definition of azimuth's own Redis user, from before the last prepared change.
   Value own_user_;

@@ -12,7 +12,7 @@ namespace {
 constexpr Duration kFilesRequestTimeout = seconds(10);
 constexpr Duration kFilesRetryAfter = milliseconds(500);
 constexpr std::size_t kFilesNotesMax = 20;
-// Do not change this text: members look for it in the leader's Verdict, across releases.
+// Do not change this text. Members of any release compare the leader's Verdict with it.
 constexpr const char* kPasswordStays =
     "default.password: it is missing, and default needs a password";
 constexpr const char* kFolderIsEmpty = "users_dir is empty, so its users stay as they are";
@@ -58,8 +58,8 @@ std::vector<std::string> rules_to_send(const std::string& user, const FiledUser&
 void ClusterConfig::set_user_files(const Folder& folder) {
   files_ = users_in(folder, settings_.hash);
   // A user whose files have gone has no digest.
-  for (const auto& each : store_.memory.entries()) {
-    if (each.first.kind == Kind::kUserFiles && each.second.filed != 0) (*files_)[each.first.text];
+  for (const auto& [name, entry] : store_.memory.entries()) {
+    if (name.kind == Kind::kUserFiles && entry.filed != 0) files_->try_emplace(name.text);
   }
   if (folder.empty() && !files_->empty()) {  // it may be a lost volume
     out_.events.push_back({"user_files_refused", kFolderIsEmpty, LogLevel::kWarn});
@@ -241,13 +241,9 @@ void ClusterConfig::commit_files(std::uint64_t id, Job& job) {
   const std::string user = change.names[0].text;
   Command command = {"ACL", change.rules.empty() ? "DELUSER" : "SETUSER", user};
   command.insert(command.end(), change.rules.begin(), change.rules.end());
-  const auto open_job = [this, id] {
-    const auto found = jobs_.find(id);
-    return found != jobs_.end() && found->second.stamp == Stamp{} ? &found->second : nullptr;
-  };
   const Name name = change.names[0];
   const auto on_run = [=, this](const std::string& error, const LocalConfig::Values& values) {
-    Job* const open = open_job();
+    Job* const open = open_job(id);
     if (open == nullptr) return;
     if (!error.empty()) {
       open->verdict = {Verdict::Kind::kRefused, "Redis refuses " + rules_error(error)};
@@ -262,7 +258,7 @@ void ClusterConfig::commit_files(std::uint64_t id, Job& job) {
   };
   if (user != "default") return local_.run(std::move(command), name, on_run);
   local_.read(change, false, [=, this, rules = change.rules](const LocalConfig::Values& values) {
-    Job* const open = open_job();
+    Job* const open = open_job(id);
     if (open == nullptr) return;
     const Value now = values.contains(name) ? values.at(name) : Value();
     if (!takes_password(rules, now, record(), settings_.hash)) {

@@ -152,12 +152,10 @@ void ClusterConfig::forget(Instant now) {
     std::erase_if(names, [&](const Name& name) { return !its.contains(name); });
   }
   if (names.empty()) return;
-  const Item* const before = record().find({Kind::kForgotten, {}});
-  order({Kind::kForgotten, {}},
-        with_forgotten(before != nullptr ? before->value.value_or("") : "", names,
-                       record().next_stamp(sight_.view.epoch)),
+  const Name list{Kind::kForgotten, {}};
+  order(list, with_forgotten(record().text_of(list), names, record().next_stamp(sight_.view.epoch)),
         local_.settled(sight_.run_id));
-  store_.record.erase_if([&](const Name& name, const Item&) { return names.contains(name); });
+  for (const Name& name : names) store_.record.erase(name);
   store_.rewrite();
   for (const Name& name : names) local_.on_item(name);
   out_.events.push_back({"users_forgotten", std::to_string(names.size()) + " deleted users"});
@@ -215,15 +213,14 @@ bool ClusterConfig::has_spread(Instant now, const Job& job) {
     const bool awaited = applied < needed_ || (near && now < job.captured + read_lease());
     return may_still_read(now, each) && applied < stamp && awaited;
   };
-  std::size_t copies = 0;
-  for (const std::string& voter : electorate.voters) {
-    if (voter == settings_.node) {
-      ++copies;
-      continue;
-    }
-    if (const auto& report = follower(voter).report; report && report->saved >= stamp) ++copies;
-  }
-  if (copies < electorate.majority() && !defective(Defect::kConfigAnsweredEarly)) return false;
+  const auto has_saved = [&](const std::string& voter) {
+    if (voter == settings_.node) return true;
+    const std::optional<Report>& report = follower(voter).report;
+    return report && report->saved >= stamp;
+  };
+  const auto copies = std::ranges::count_if(electorate.voters, has_saved);
+  if (std::cmp_less(copies, electorate.majority()) && !defective(Defect::kConfigAnsweredEarly))
+    return false;
   // A member keeps its permission to read when it is taken out, or gossip does not know it.
   for (const Sight::Peer& peer : sight_.peers) follower(peer.id);
   for (const std::string& id : electorate.removed) follower(id);

@@ -10,8 +10,8 @@ namespace {
 
 constexpr std::size_t kNamesShownMax = 4;
 constexpr std::size_t kNameShownBytesMax = 40;
-// A note ends with ": run " and its remedy, unless the remedy is `azimuth align`. Do not change
-// this text: the leader looks for it in a member's Note, across releases.
+// The advice that ends a Note when Redis has refused a change. Do not change this text: the leader
+// searches for it in the Notes of members, which may run another release.
 constexpr const char* kIfRefused = ": run the refused command in a form that it accepts";
 
 // "the users a, b, c, d and 7 more", or "maxmemory". Empty if `names` has none of that kind.
@@ -102,7 +102,8 @@ std::vector<Note> ClusterConfig::group_notes(Instant now) const {
                            "reads only if it is cut off"});
     }
   }
-  // An argument that repeats what Redis started with before is no edit, so it cannot win.
+  // Report the settings for which the cluster's recorded value has replaced a startup argument. An
+  // argument overrides the recorded value only if the operator has changed that argument.
   if (const std::string names = listed(local_.overridden(), Kind::kSetting); !names.empty()) {
     notes.push_back({Note::Kind::kLimit,
                      "an earlier CONFIG SET overrides Redis's arguments or defaults for " + names});

@@ -146,6 +146,12 @@ Verdict ClusterConfig::serve(Instant now, std::uint64_t id, const Request& reque
   return verdict;
 }
 
+// Returns null if the job is gone, or if its change is in the record already.
+ClusterConfig::Job* ClusterConfig::open_job(std::uint64_t id) {
+  const auto found = jobs_.find(id);
+  return found != jobs_.end() && found->second.stamp == Stamp{} ? &found->second : nullptr;
+}
+
 void ClusterConfig::begin_job(Instant now, std::uint64_t id, Request request) {
   Change& change = request.change;
   if (change.align) {
@@ -169,14 +175,10 @@ void ClusterConfig::begin_job(Instant now, std::uint64_t id, Request request) {
   Job& begun = jobs_[id] = Job{std::move(request), now + kJobTimeout, local_.losses(), waits};
   if (begun.request.files) return commit_files(id, begun);
   local_.read(begun.request.change, !prepares, [this, id, prepares](const auto& values) {
-    const auto found = jobs_.find(id);
-    if (found == jobs_.end() || found->second.stamp != Stamp{}) return;
-    Job& job = found->second;
-    if (prepares) {
-      job.verdict = judge(job.request.change, values);
-    } else {
-      capture(job, values);
-    }
+    Job* const job = open_job(id);
+    if (job == nullptr) return;
+    if (!prepares) return capture(*job, values);
+    job->verdict = judge(job->request.change, values);
   });
 }
 

@@ -89,7 +89,8 @@ class LocalConfig {
   const std::map<Name, Value>& drift() const { return drift_; }
   // Whether Redis would start with another value than the cluster's.
   bool unsaved(const Name& name) const;
-  // The settings that a Redis without a configuration file was started with, and has lost again.
+  // The settings that Redis got as startup arguments or defaults, and that the cluster's values
+  // have replaced. Empty if Redis has a configuration file.
   std::set<Name> overridden() const;
 
   // --- what Redis has

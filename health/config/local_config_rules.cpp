@@ -18,8 +18,7 @@ constexpr std::size_t kUnexplainedUsersMax = 256, kUnexplainedArgumentsMax = 409
 void LocalConfig::find_rules(const Name& name, const std::string& description, Reading& reading,
                              const std::function<void(const Value&)>& take) {
   const Rules arguments = reading.error.empty() ? reading.given[name.text] : Rules();
-  const Item* const item = record_.find(name);
-  const Given recorded = given_in(item != nullptr ? item->value.value_or("") : "");
+  const Given recorded = given_in(record_.text_of(name));
   Rules candidates;
   const auto add = [&](const Given& given) {
     std::string rules = with_given(description, given);
@@ -65,8 +64,8 @@ void LocalConfig::try_rules(const std::string& description, Rules candidates,
   send({"ACL", "GETUSER", kTrialUser},
        [this, description, candidates, rules, take](const Reply& reply) {
          const Value tried = user_of(reply);
-         tried&& same_rights(*tried, description) ? take(rules)
-                                                  : try_rules(description, candidates, take);
+         if (tried && same_rights(*tried, description)) return take(rules);
+         try_rules(description, candidates, take);
        });
   send({"ACL", "DELUSER", kTrialUser}, count);
 }

@@ -11,8 +11,8 @@ void note_fields(auto codec, auto& note) {
   codec.number(note.kind, Note::Kind::kLimit), codec.text(note.text, kNotesBytesMax);
 }
 
-// The notes form one block. The encoder leaves out notes that do not fit, and the decoder stops at
-// a note that it cannot read.
+// Encodes the notes as one length-prefixed block, leaving out those that do not fit. The decoding
+// overload stops at the first malformed note.
 void notes_block(Encoder& codec, const std::vector<Note>& notes) {
   WireWriter block;
   for (const Note& note : notes) {

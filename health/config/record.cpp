@@ -32,6 +32,11 @@ const Item* Record::find(const Name& name) const {
   return found == items_.end() ? nullptr : &found->second;
 }
 
+std::string Record::text_of(const Name& name) const {
+  const Item* const item = find(name);
+  return item != nullptr ? item->value.value_or("") : "";
+}
+
 // A group that was founded anew may have inherited a record from a higher epoch.
 Stamp Record::next_stamp(std::uint64_t epoch) const {
   return {std::max(epoch, version_.epoch), version_.number + 1};
@@ -62,14 +67,6 @@ void Record::put(const Name& name, Item item) {
 
 void Record::erase(const Name& name) {
   if (const auto gone = items_.extract(name)) count(gone.key(), gone.mapped(), false);
-}
-
-void Record::erase_if(const std::function<bool(const Name&, const Item&)>& matches) {
-  std::erase_if(items_, [&](const auto& each) {
-    if (!matches(each.first, each.second)) return false;
-    count(each.first, each.second, false);
-    return true;
-  });
 }
 
 Delta Record::since(Stamp version) const {

@@ -8,7 +8,6 @@
 #include <compare>
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <map>
 #include <optional>
 #include <string>
@@ -77,6 +76,8 @@ class Record {
  public:
   // Null if there is none.
   const Item* find(const Name& name) const;
+  // The item's value; empty if there is no such item, or it has no value.
+  std::string text_of(const Name& name) const;
   const std::map<Name, Item>& items() const { return items_; }
   Stamp version() const { return version_; }
   // Covers names and stamps, and so gives away no value.
@@ -91,7 +92,6 @@ class Record {
   void put(const Name& name, Item item);
   // A delta does not carry removals, so the other nodes then need the whole record.
   void erase(const Name& name);
-  void erase_if(const std::function<bool(const Name&, const Item&)>& matches);
 
   Delta since(Stamp version) const;
   Delta whole() const;
@@ -108,7 +108,7 @@ class Record {
   std::size_t bytes_ = 0, deleted_bytes_ = 0, script_bytes_ = 0;
 };
 
-// The encoding on disk and between nodes.
+// The fields() functions below define the encoding in files and in messages.
 void fields(auto& codec, MaybeConst<Stamp> auto& m) { codec(m.epoch, m.number); }
 
 // Accepts unknown kinds, from later releases. Such items are kept and passed on, but never applied.

@@ -1,6 +1,7 @@
 #include "health/config/redis_replies.h"
 
 #include <algorithm>
+#include <functional>
 
 #include "conf/text.h"
 #include "health/base/numbers.h"
@@ -72,9 +73,7 @@ Rules rules_of(const Reply& fields) {
       add_patterns(rules, field, '#');
       std::sort(rules.end() - std::ssize(field.elements), rules.end());
     } else if (name == "selectors") {
-      for (const Reply& each : field.elements) {
-        rules.push_back(selector_of(rules_of(each)));
-      }
+      for (const Reply& each : field.elements) rules.push_back(selector_of(rules_of(each)));
     } else if (name == "commands") {
       add_commands(rules, field);
     } else if (name == "keys") {
@@ -86,9 +85,8 @@ Rules rules_of(const Reply& fields) {
       std::ranges::copy(split(field.text.empty() ? "resetdbs" : field.text, ' '),
                         std::back_inserter(rules));
     } else if (name == "roles" && field.text.empty()) {
-      if (!field.elements.empty())
-        rules.push_back("role=" +
-                        joined(field.elements, ",", [](const Reply& each) { return each.text; }));
+      if (field.elements.empty()) continue;
+      rules.push_back("role=" + joined(field.elements, ",", std::mem_fn(&Reply::text)));
     } else {
       rules.push_back(not_understood(name, field));
     }

@@ -25,9 +25,9 @@ Result<Store> Store::load(std::string_view bytes, const Cipher& cipher) {
   if (frames == 0) {
     return make_error(ErrorCode::kInvalid, Fault::kSelf, "it is damaged, or of a later release");
   }
-  store.record.erase_if([](const Name& name, const Item& item) {
-    return name.kind == Kind::kPassword && !item.value;
-  });
+  const Name password{Kind::kPassword, {}};
+  if (const Item* item = store.record.find(password); item && !item->value)
+    store.record.erase(password);
   store.saved_ = store.record.version();
   return store;
 }

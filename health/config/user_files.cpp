@@ -6,6 +6,7 @@
 #include "conf/plain_text.h"
 #include "conf/quoted.h"
 #include "conf/secret.h"
+#include "conf/text.h"
 
 namespace azimuth::config {
 namespace {
@@ -72,8 +73,7 @@ FiledUser user_in(const std::string& name, std::map<std::string, std::string> fi
   if (is_given("previous-password")) {
     check("previous-password", add_password(user, files["previous-password"], hash));
   }
-  std::string text = user.opens ? name + "\nopens" : name;
-  for (const std::string& rule : user.rules) text += '\n' + rule;
+  const std::string text = name + (user.opens ? "\nopens\n" : "\n") + joined(user.rules, "\n");
   // Empty optional files alone do not take away a password that was set in another way.
   if (text != "default\nnopass") user.digest = hash_of(hash(text));
   return user;
@@ -135,9 +135,8 @@ std::string history_with(const Item* history, std::uint64_t digest) {
   std::vector<std::string> digests = digests_in(history);
   std::erase(digests, std::to_string(digest));
   if (digests.size() == kHistoryMax) digests.erase(digests.begin());
-  std::string text;
-  for (const std::string& each : digests) text += each + ' ';
-  return text + std::to_string(digest);
+  digests.push_back(std::to_string(digest));
+  return joined(digests, " ");
 }
 
 }  // namespace azimuth::config

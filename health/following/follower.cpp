@@ -124,7 +124,7 @@ void Follower::renew_servers() {
   const std::vector<Endpoint>& known = panel_.servers();
   std::erase_if(servers_, [&](const FollowedServer& each) {
     return !each.listed && each.address != last_.address &&
-           std::find(known.begin(), known.end(), each.address) == known.end();
+           std::ranges::find(known, each.address) == known.end();
   });
   for (const Endpoint& address : known) {
     if (find(address) == nullptr) servers_.push_back({.address = address});
@@ -161,9 +161,7 @@ void Follower::adopt(const FollowedServer& server) {
 // --- looking servers up ------------------------------------------------------------------------
 
 const FollowedServer* Follower::find(const Endpoint& address) const {
-  const auto found =
-      std::find_if(servers_.begin(), servers_.end(),
-                   [&](const FollowedServer& each) { return each.address == address; });
+  const auto found = std::ranges::find(servers_, address, &FollowedServer::address);
   return found != servers_.end() ? &*found : nullptr;
 }
 
@@ -172,7 +170,7 @@ std::vector<const FollowedServer*> Follower::distinct(const Test& test) const {
   std::vector<const FollowedServer*> found;
   for (const FollowedServer& server : servers_) {
     const auto same = [&](const FollowedServer* each) { return each->is_same_process(server); };
-    if (test(server) && std::none_of(found.begin(), found.end(), same)) found.push_back(&server);
+    if (test(server) && std::ranges::none_of(found, same)) found.push_back(&server);
   }
   return found;
 }
@@ -182,9 +180,7 @@ const FollowedServer* Follower::only(const Test& test) const {
   return found.size() == 1 ? found.front() : nullptr;
 }
 
-bool Follower::any(const Test& test) const {
-  return std::any_of(servers_.begin(), servers_.end(), test);
-}
+bool Follower::any(const Test& test) const { return std::ranges::any_of(servers_, test); }
 
 // --- results -----------------------------------------------------------------------------------
 
@@ -249,8 +245,7 @@ unsigned Follower::quorum_replicas() const {
 Position Follower::safe() const {
   const FollowedServer* const leader = primary();
   if (leader == nullptr || leader->acknowledged.empty()) return {};
-  std::uint64_t offset =
-      *std::min_element(leader->acknowledged.begin(), leader->acknowledged.end());
+  std::uint64_t offset = std::ranges::min(leader->acknowledged);
   const std::vector<const FollowedServer*> replicas =
       distinct([this](const FollowedServer& each) { return each.replicates(lineage_.replid()); });
   const auto diverged =

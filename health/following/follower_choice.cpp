@@ -1,4 +1,5 @@
 // Which server of a followed group is the primary. README.md gives the reasons.
+#include "conf/text.h"
 #include "health/following/follower.h"
 
 namespace azimuth {
@@ -158,14 +159,11 @@ std::string Follower::why_vacant() const {
     if (panel_.failing_over()) return "Sentinel is replacing " + to_string(named->address);
     return "the Sentinels' primary " + condition_of(*named);
   }
-  std::string why;
-  for (const FollowedServer& each : servers_) {
-    why += (why.empty() ? "" : "; ") + condition_of(each);
-    if (each.leads() && (is_superseded(each) || lineage_.is_past(each.state.replid))) {
-      why += ", but has been replaced";
-    }
-  }
-  return why;
+  return joined(servers_, "; ", [this](const FollowedServer& each) {
+    const bool replaced =
+        each.leads() && (is_superseded(each) || lineage_.is_past(each.state.replid));
+    return condition_of(each) + (replaced ? ", but has been replaced" : "");
+  });
 }
 
 }  // namespace azimuth

@@ -7,13 +7,12 @@ namespace azimuth {
 namespace {
 
 std::size_t votes_for(const std::vector<const SentinelWord*>& words, const SentinelWord& word) {
-  return static_cast<std::size_t>(std::count_if(words.begin(), words.end(), [&](const auto* each) {
-    return each->primary.address == word.primary.address;
-  }));
+  return static_cast<std::size_t>(std::ranges::count_if(
+      words, [&](const auto* each) { return each->primary.address == word.primary.address; }));
 }
 
 bool has_address(const std::vector<Endpoint>& list, const Endpoint& address) {
-  return std::find(list.begin(), list.end(), address) != list.end();
+  return std::ranges::find(list, address) != list.end();
 }
 
 void add_address(std::vector<Endpoint>& list, const Endpoint& address) {
@@ -57,9 +56,8 @@ void SentinelPanel::deliberate(bool afresh) {
     all_heard = all_heard && seat.contact != Contact::kUnasked;
     if (seat.contact == Contact::kAnswers) words.push_back(&seat.word);
   }
-  const bool majority = std::any_of(words.begin(), words.end(), [&](const SentinelWord* each) {
-    return 2 * votes_for(words, *each) > voters;
-  });
+  const bool majority = std::ranges::any_of(
+      words, [&](const SentinelWord* each) { return 2 * votes_for(words, *each) > voters; });
   if (majority || (all_heard && (!verdict_ || afresh))) vote(words);
   if (!verdict_) return;
 
@@ -85,8 +83,7 @@ void SentinelPanel::vote(const Words& words) {
   const auto rank = [&](const SentinelWord* word) {
     return std::pair(votes_for(words, *word), word->config_epoch);
   };
-  const SentinelWord* const best = *std::max_element(
-      words.begin(), words.end(), [&](const auto* a, const auto* b) { return rank(a) < rank(b); });
+  const SentinelWord* const best = std::ranges::max(words, {}, rank);
   for (const SentinelWord* each : words) {
     if (rank(each) == rank(best) && each->primary.address != best->primary.address) return;
   }
@@ -115,7 +112,7 @@ void SentinelPanel::discover(const Words& ours) {
     const auto is_it = [&, text = to_string(address)](const Seat& seat) {
       return seat.address == address || seat.reached == text;
     };
-    if (std::none_of(seats_.begin(), seats_.end(), is_it)) seats_.push_back({.address = address});
+    if (std::ranges::none_of(seats_, is_it)) seats_.push_back({.address = address});
   }
 }
 
@@ -131,7 +128,7 @@ bool SentinelPanel::is_ours(const SentinelWord& word) const {
     return each.address == named;
   };
   return is_primary(word.primary) || has_address(servers_, word.primary.address) ||
-         std::any_of(word.replicas.begin(), word.replicas.end(), is_primary);
+         std::ranges::any_of(word.replicas, is_primary);
 }
 
 bool SentinelPanel::is_foreign(const Seat& seat) const {

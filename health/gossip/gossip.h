@@ -9,18 +9,18 @@
 // and 4), Lifeguard (arXiv 1707.00788). How it works: README.md.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
-#include <memory>
+#include <deque>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "conf/endpoint.h"
 #include "conf/instant.h"
-#include "health/base/copy_needs.h"
-#include "health/base/round_trip.h"
-#include "health/gossip/clock_sight.h"
+#include "health/gossip/gossip_nodes.h"
 
 namespace azimuth {
 
@@ -33,60 +33,6 @@ struct GossipTimes {
   unsigned indirect_probes = 3;
   unsigned suspicion_most_factor = 4;  // most time, unconfirmed: suspicion times this
   unsigned remote_region_factor = 4;   // all times for nodes of another region
-};
-
-enum class NodeStatus : std::uint8_t { kAlive, kSuspect, kDead, kLeft };
-
-// What a node says of itself. Everything but `status` and `incarnation` is its own to say.
-struct NodeRecord {
-  std::string id, zone, region;  // at most kNameBytesMax each
-  // "host:port" of its peer endpoint, UDP and TCP; at most kGossipAddressBytesMax.
-  std::string address;
-  std::uint64_t boot = 0;         // differs at each start of its process
-  std::uint32_t incarnation = 0;  // raised to refute a suspicion
-  std::uint32_t version = 0;      // raised when anything below changes
-  NodeStatus status = NodeStatus::kAlive;
-  bool member = true;  // has a Redis
-  bool wants_vote = true;
-  bool has_state = false;
-  bool redis_ready = false, redis_empty = true;
-  bool readable = false;        // a replica that is in sync: may serve reads
-  bool counts_reads = false;    // its Redis evicts what is read least (LocalRedis)
-  bool hasty = false;           // by its clock keys expire before they do at the primary's Redis
-  bool shares_config = false;   // its release keeps users and settings alike (health/config)
-  bool outdated = false;        // its Redis may lack the cluster's latest users, and is not read
-  bool users_alike = false;     // the leader has found its Redis's users to be the primary's
-  bool direct_clients = false;  // are connected to its Redis (direct_clients.h)
-  bool sentinels = false;       // likewise
-  bool members_differ = false;  // it leads, and has found members with other users or settings
-  bool can_leave = false;       // its release knows `azimuth leave` (leave.h)
-  bool has_left = false;        // its cluster was dissolved
-  bool forwards = false;        // there is no cluster yet, and it passes requests on to the source
-  std::uint32_t bootstrap_expect = 1;
-  bool tries_tcp = false;      // its release tries other members by TCP, and expects to be tried
-  bool redis_loading = false;  // its Redis is reading its data at this moment
-  bool knows_regions = false;  // its release obeys Electorate::region
-  bool marks_cursors = false;  // its release does (session/scan_cursor.h)
-  std::uint64_t epoch = 0;     // that it follows, or leads
-  std::string leader;          // of that epoch, as it knows
-  std::string replid;          // of its Redis
-  std::uint64_t offset = 0;    // applied by its Redis
-  // As a replica it follows the primary of `epoch` through this port of its node's; 0: it does not.
-  std::uint16_t replica_port = 0;
-  // Of the epoch that it leads: the offset where its history begins, and the epoch that it goes on
-  // from (0: from nothing). For those who keep no state of the group.
-  std::uint64_t begin = 0, after = 0;
-  std::uint32_t founding = 0;  // of its group (GroupState), or the one that it follows; 0: none yet
-  std::uint32_t release = 0;   // of its Redis (release_number); 0: not known
-  // Where it serves clients (proxy/base/directory.h); opaque to gossip. Together with `address`, at
-  // most kGossipAddressBytesMax.
-  std::string listing = {};
-  std::uint32_t lease_ms = 0;  // its cluster.lease_ms, if it has a Redis; 0: not known
-  bool diverged = false;       // its Redis has failed to apply a write (LocalRedis)
-  CopyNeeds needs = {};        // of its Redis, if that leads or has diverged
-
-  bool lives() const { return status == NodeStatus::kAlive || status == NodeStatus::kSuspect; }
-  friend bool operator==(const NodeRecord&, const NodeRecord&) = default;
 };
 
 struct GossipOutbox {
@@ -117,10 +63,51 @@ struct GossipOutbox {
   std::vector<std::string> pinged;  // ids of the nodes whose pings_of() has changed
 };
 
+// One of our questions whether a node lives.
+struct GossipProbe {
+  std::uint64_t number = 0;
+  std::string target;
+  Instant sent, ask_at, deadline;  // ask_at: when others are asked, kNever once that is over
+  unsigned rounds = 0;             // of asking others
+  unsigned nacks_due = 0, nacks = 0;
+};
+
+// A ping of our own. It outlasts its probe, since an answer that is too late tells the distance.
+struct GossipPing {
+  std::uint64_t number = 0;
+  Instant sent;
+};
+
+// A question of another node that we pass on.
+struct GossipRelay {
+  std::uint64_t number = 0, asked_number = 0;
+  std::string target, asker;  // id; address
+  Instant nack_at, expires;
+  bool nacked = false;
+};
+
+// A request for a page of records.
+struct GossipPull {
+  std::uint64_t number = 0;
+  std::string to;          // an address
+  std::string after = {};  // the id that the page begins behind
+  Instant ask_again{};
+  unsigned asked = 0, asked_max = 0;
+  bool whole = false;    // go on until the last page
+  bool tell_on = false;  // what is new here may be new to others
+};
+
+// Somebody else is said to have our id.
+struct GossipContest {
+  NodeRecord other;
+  std::uint64_t number = 0;
+  Instant ask_again, deadline;
+};
+
 class Gossip {
  public:
-  Gossip(NodeRecord self, GossipTimes times, Instant now);
-  ~Gossip();
+  Gossip(NodeRecord own, GossipTimes given_times, Instant start);
+  Gossip(const Gossip&) = delete;
 
   // Numeric addresses to introduce ourselves to as long as nobody else is known, and now and then
   // after; at most kGossipSeedsMax, our own may be among them.
@@ -128,11 +115,11 @@ class Gossip {
   // Own facts; id, boot, incarnation, version, status and `hasty` are kept by gossip itself. A
   // change is told at once; one of the offset alone goes along with what is sent anyway.
   void update_self(const NodeRecord& facts);
-  void on_tick(Instant now, std::uint64_t random);
+  void on_tick(Instant now, std::uint64_t bits);
   // `from`: "host:port" that the packet came from.
-  void on_packet(Instant now, std::string_view from, std::string_view bytes, std::uint64_t random);
+  void on_packet(Instant now, std::string_view from, std::string_view bytes, std::uint64_t bits);
   // What makes the time of day of an Instant here, since 1970; as often as it may have changed.
-  void set_day(Duration since_1970);
+  void set_day(Duration since_1970) { since_1970_ = since_1970; }
   // How far that node's clock is ahead of ours; none: it does not say.
   std::optional<ClockSight::Ahead> clock_of(std::string_view id) const;
   // Empty for a node that is unknown or has not answered yet. A dead one has no `answers`.
@@ -146,18 +133,122 @@ class Gossip {
   void leave(Instant now, std::uint64_t random);
 
   Instant next_wakeup() const;
-  [[nodiscard]] GossipOutbox take_outbox();
-  const NodeRecord& self() const;
+  [[nodiscard]] GossipOutbox take_outbox() { return std::exchange(outbox_, {}); }
+  const NodeRecord& self() const { return self_; }
   const NodeRecord* find(std::string_view id) const;
   std::vector<const NodeRecord*> nodes() const;  // without self, by id
   // Lifeguard's local health: 0 is well, up to 4 means that we ourselves are late.
-  unsigned local_health() const;
+  unsigned local_health() const { return health_; }
   // Another node has our id, and had it first: this one says nothing until that one is gone.
-  bool id_taken() const;
+  bool id_taken() const { return last_ < silent_until_; }
 
  private:
-  struct Machine;
-  std::unique_ptr<Machine> machine_;
+  using News = GossipOutbox::News;
+
+  // gossip.cpp
+  Instant timers() const;
+  void forgive(Duration late);
+  // `about`: a node whose record goes first, because the receiver should know what is believed.
+  void send(std::string_view to, const GossipHead& head, const GossipNode* about = nullptr,
+            std::string_view to_id = {});
+  void tell_news(Instant now);
+  void send_news(std::size_t to_count);
+  void emit(News news, const std::string& id, std::string text = {});
+  unsigned sends_max() const;
+  bool remote(const NodeRecord& record) const { return record.region != self_.region; }
+  // Times for this node, and for our own health.
+  Duration scaled(Duration duration, const NodeRecord& record) const;
+  void worsen(unsigned by) { health_ = std::min(health_ + by, kHealthMost); }
+
+  // gossip_probe.cpp
+  std::uint64_t ping(Instant now, const GossipNode& target);
+  void measure(Instant now, const GossipHead& ack, GossipNode& target);
+  void probe_next(Instant now);
+  bool probed(const GossipNode& node) const;
+  void probe_region_of(Instant now, const std::string& leader);
+  void start_probe(Instant now, const GossipNode* target);
+  void check_probes(Instant now);
+  void check_relays(Instant now);
+  void ask_others(Instant now, GossipProbe& probe, const GossipNode& target);
+  void probe_failed(Instant now, const GossipProbe& probe, GossipNode& target);
+  void on_ping(std::string_view from, const GossipPacket& packet, const GossipNode* about);
+  void on_ping_request(Instant now, std::string_view from, const GossipPacket& packet);
+  void on_ack(Instant now, const GossipPacket& packet);
+  void on_nack(const GossipPacket& packet);
+  void judge_clock(NodeRecord& own);
+
+  // gossip_news.cpp
+  // `direct`: it came from the node itself. `tell_on`: to others, where it is news to us.
+  void learn(Instant now, const GossipItem& item, bool direct, bool tell_on);
+  void learn_unknown(Instant now, const NodeRecord& record, bool tell_on);
+  bool tell_accused(const NodeRecord& said);
+  bool learn_status(Instant now, GossipNode& node, const GossipItem& item, bool refuted,
+                    bool facts_changed);
+  void suspect(Instant now, GossipNode& node, const std::vector<std::string>& accusers);
+  void check_suspects(Instant now);
+  void declare(Instant now, GossipNode& node, NodeStatus status);
+  // What `sender` should hear about itself; null: nothing.
+  const GossipNode* misbelief(const NodeRecord& sender) const;
+
+  // gossip_self.cpp
+  void on_own_record(Instant now, const NodeRecord& record);
+  void on_namesake(Instant now, std::string_view from, const GossipPacket& packet);
+  void exceed(std::uint32_t incarnation);
+  void fall_silent(Instant now);
+  void check_contest(Instant now);
+  void ask_namesake(Instant now);
+  bool established(Instant now) const;
+  void report_namesake(Instant now, const NodeRecord& other, std::string_view from);
+
+  // gossip_pull.cpp
+  void meet(Instant now);
+  void pull_some(Instant now);
+  void start_pull(Instant now, GossipPull next);
+  void ask_page(Instant now);
+  void check_pull(Instant now);
+  void on_pull(Instant now, std::string_view from, const GossipPacket& packet, bool stranger);
+  void on_page(Instant now, std::string_view from, const GossipPacket& packet);
+  std::optional<std::string> unmet_seed();
+
+  // Lifeguard goes to 8; in a group of three a node that was cut off would then need ten seconds to
+  // look around at its usual pace again.
+  static constexpr unsigned kHealthMost = 4;
+
+  struct Seed {
+    std::string address, id;  // who answered there; empty: nobody yet
+  };
+
+  NodeRecord self_;
+  GossipTimes times_;
+  GossipRandom random_;
+  GossipNodes nodes_;
+  GossipOutbox outbox_;
+  std::vector<Seed> seeds_;
+  std::size_t seed_turn_ = 0;
+  std::uint64_t numbers_ = 0;
+  unsigned health_ = 0;
+  bool left_ = false;
+  Instant last_;         // the latest instant that we were told
+  Duration since_1970_;  // what makes the time of day of it; 0: not known
+
+  Instant next_probe_, next_meet_, next_pull_, next_forget_;
+  Instant told_news_;  // when news were pushed last
+  bool news_due_ = false;
+
+  std::vector<GossipProbe> probes_;
+  std::string silent_leader_;     // that this member has just lost; its region is yet to be probed
+  std::deque<GossipPing> pings_;  // by number
+  std::vector<GossipRelay> relays_;
+  std::optional<GossipPull> pull_;
+  std::string page_after_;  // where the slow round through everybody's records stands
+
+  Instant first_contact_ = kNever;
+  std::optional<GossipContest> contest_;
+  Instant silent_until_{-1};      // our id is taken
+  std::uint64_t rival_boot_ = 0;  // of the last record of our id that was not ours
+  unsigned rival_rounds_ = 0;     // how often that one was exceeded
+  std::uint64_t reported_boot_ = 0;
+  Instant reported_{-1};
 };
 
 }  // namespace azimuth

@@ -7,8 +7,9 @@
 #include <cmath>
 #include <utility>
 
+#include "conf/limits.h"
 #include "conf/text.h"
-#include "health/gossip/gossip_machine.h"
+#include "health/gossip/gossip.h"
 
 namespace azimuth {
 namespace {
@@ -21,10 +22,10 @@ constexpr bool NodeRecord::*kReleaseFlags[] = {&NodeRecord::knows_regions,
 
 }  // namespace
 
-void Gossip::Machine::learn(Instant now, const GossipItem& item, bool direct, bool tell_on) {
+void Gossip::learn(Instant now, const GossipItem& item, bool direct, bool tell_on) {
   const NodeRecord& record = item.record;
-  if (record.id == self.id) return on_own_record(now, record);
-  GossipNode* node = nodes.find(record.id);
+  if (record.id == self_.id) return on_own_record(now, record);
+  GossipNode* node = nodes_.find(record.id);
   if (node == nullptr) return learn_unknown(now, record, tell_on);
   const NodeRecord& known = node->record;
   if (record.incarnation < known.incarnation) return;
@@ -59,40 +60,40 @@ void Gossip::Machine::learn(Instant now, const GossipItem& item, bool direct, bo
     if (std::exchange(node->record.lease_ms, record.lease_ms) != record.lease_ms)
       emit(News::kUpdated, record.id);
   }
-  if (learn_status(now, *node, item, refuted, facts) && tell_on) nodes.enqueue(*node);
+  if (learn_status(now, *node, item, refuted, facts) && tell_on) nodes_.enqueue(*node);
 }
 
 // When a cut ends, each region has the other for dead. So another region's word does not kill a
 // member that is alive in this one: that member is told, and refutes. True: this is such a verdict.
-bool Gossip::Machine::tell_accused(const NodeRecord& said) {
-  const GossipNode* node = said.status == NodeStatus::kDead ? nodes.find(said.id) : nullptr;
+bool Gossip::tell_accused(const NodeRecord& said) {
+  const GossipNode* node = said.status == NodeStatus::kDead ? nodes_.find(said.id) : nullptr;
   if (node == nullptr || !said.member || remote(said) ||
       node->record.status != NodeStatus::kAlive || node->record.incarnation != said.incarnation) {
     return false;
   }
-  GossipPacketWriter news({GossipKind::kNews, 0, {}, {}}, self);
-  if (news.add(said, {})) outbox.packets.push_back({node->record.address, news.take()});
+  GossipPacketWriter news({GossipKind::kNews, 0, {}, {}}, self_);
+  if (news.add(said, {})) outbox_.packets.push_back({node->record.address, news.take()});
   return true;
 }
 
-void Gossip::Machine::learn_unknown(Instant now, const NodeRecord& record, bool tell_on) {
+void Gossip::learn_unknown(Instant now, const NodeRecord& record, bool tell_on) {
   // Who is dead and was never known has no claim to memory.
   if (!record.lives()) return;
-  GossipNode* node = nodes.add(record, now, random);
+  GossipNode* node = nodes_.add(record, now, random_);
   if (node == nullptr) return;
   emit(News::kJoined, record.id);
-  if (tell_on) nodes.enqueue(*node);
+  if (tell_on) nodes_.enqueue(*node);
   if (record.status == NodeStatus::kSuspect) suspect(now, *node, {});
 }
 
 // True where others should hear of it.
-bool Gossip::Machine::learn_status(Instant now, GossipNode& node, const GossipItem& item,
-                                   bool refuted, bool facts_changed) {
+bool Gossip::learn_status(Instant now, GossipNode& node, const GossipItem& item, bool refuted,
+                          bool facts_changed) {
   const NodeStatus said = item.record.status;
   const NodeStatus known = node.record.status;
   const std::string& id = node.record.id;
   if (refuted && said == NodeStatus::kAlive) {
-    nodes.set_status(node, NodeStatus::kAlive, now);
+    nodes_.set_status(node, NodeStatus::kAlive, now);
     node.excused = 0;
     emit(known == NodeStatus::kAlive     ? News::kUpdated
          : known == NodeStatus::kSuspect ? News::kAlive
@@ -103,7 +104,7 @@ bool Gossip::Machine::learn_status(Instant now, GossipNode& node, const GossipIt
   if (facts_changed) emit(News::kUpdated, id);
   if (said == NodeStatus::kSuspect && (refuted || known <= NodeStatus::kSuspect)) {
     // A new suspicion, of the new incarnation, with all its time.
-    if (refuted) nodes.set_status(node, NodeStatus::kAlive, now);
+    if (refuted) nodes_.set_status(node, NodeStatus::kAlive, now);
     if (known > NodeStatus::kSuspect) emit(News::kJoined, id);
     suspect(now, node, item.accusers);
     return facts_changed;
@@ -115,40 +116,39 @@ bool Gossip::Machine::learn_status(Instant now, GossipNode& node, const GossipIt
   return facts_changed;
 }
 
-void Gossip::Machine::suspect(Instant now, GossipNode& node,
-                              const std::vector<std::string>& accusers) {
+void Gossip::suspect(Instant now, GossipNode& node, const std::vector<std::string>& accusers) {
   const bool fresh = node.record.status != NodeStatus::kSuspect;
-  const unsigned far = remote(node.record) ? times.remote_region_factor : 1;
+  const unsigned far = remote(node.record) ? times_.remote_region_factor : 1;
   const RoundTrip& trip = node.pings.round_trip;
   if (fresh) {
-    nodes.set_status(node, NodeStatus::kSuspect, now);
-    const double crowd = std::log10(static_cast<double>(nodes.live() + 1));
+    nodes_.set_status(node, NodeStatus::kSuspect, now);
+    const double crowd = std::log10(static_cast<double>(nodes_.live() + 1));
     auto suspicion = std::make_unique<Suspicion>();
     suspicion->begun = now;
-    const Duration least = trip.deadline(milliseconds(times.suspicion.ms * far), kSuspicionTrips);
+    const Duration least = trip.deadline(milliseconds(times_.suspicion.ms * far), kSuspicionTrips);
     suspicion->least = milliseconds(
         static_cast<std::int64_t>(static_cast<double>(least.ms) * std::max(1.0, crowd)));
-    suspicion->most = milliseconds(suspicion->least.ms * times.suspicion_most_factor);
+    suspicion->most = milliseconds(suspicion->least.ms * times_.suspicion_most_factor);
     // Of a group of three, one is left to confirm.
     suspicion->wanted = static_cast<unsigned>(
-        std::min<std::size_t>(kGossipAccusersMax - 1, nodes.live() > 1 ? nodes.live() - 1 : 0));
+        std::min<std::size_t>(kGossipAccusersMax - 1, nodes_.live() > 1 ? nodes_.live() - 1 : 0));
     node.suspicion = std::move(suspicion);
   }
   bool confirmed = false;
   for (const std::string& accuser : accusers) {
     confirmed = node.suspicion->accuse(accuser) || confirmed;
-    if (accuser == self.id) news_due = true;
+    if (accuser == self_.id) news_due_ = true;
   }
   if (confirmed && !fresh) {
-    const Duration interval = milliseconds(times.probe_interval.ms * far);
+    const Duration interval = milliseconds(times_.probe_interval.ms * far);
     node.suspicion->not_before = now + trip.deadline(interval, 1);
   }
-  if (fresh || confirmed) nodes.enqueue(node);
+  if (fresh || confirmed) nodes_.enqueue(node);
   if (fresh) emit(News::kSuspect, node.record.id, joined(node.suspicion->accusers));
 }
 
-void Gossip::Machine::check_suspects(Instant now) {
-  const std::vector<GossipNode*> suspects = nodes.suspects();  // declaring changes the list
+void Gossip::check_suspects(Instant now) {
+  const std::vector<GossipNode*> suspects = nodes_.suspects();  // declaring changes the list
   for (GossipNode* node : suspects) {
     Suspicion& suspicion = *node->suspicion;
     if (now >= suspicion.next_question()) {
@@ -157,22 +157,22 @@ void Gossip::Machine::check_suspects(Instant now) {
     }
     if (now < suspicion.deadline()) continue;
     declare(now, *node, NodeStatus::kDead);
-    nodes.enqueue(*node);
-    news_due = true;
+    nodes_.enqueue(*node);
+    news_due_ = true;
   }
 }
 
-void Gossip::Machine::declare(Instant now, GossipNode& node, NodeStatus status) {
+void Gossip::declare(Instant now, GossipNode& node, NodeStatus status) {
   std::string text = node.suspicion ? joined(node.suspicion->accusers) : std::string();
-  nodes.set_status(node, status, now);
+  nodes_.set_status(node, status, now);
   node.pings.answers = 0;
-  outbox.pinged.push_back(node.record.id);
+  outbox_.pinged.push_back(node.record.id);
   emit(status == NodeStatus::kLeft ? News::kLeft : News::kDead, node.record.id, std::move(text));
-  next_meet = earlier_of(next_meet, now + milliseconds(2 * times.probe_interval.ms));
+  next_meet_ = earlier_of(next_meet_, now + milliseconds(2 * times_.probe_interval.ms));
 }
 
-const GossipNode* Gossip::Machine::misbelief(const NodeRecord& sender) const {
-  const GossipNode* node = nodes.find(sender.id);
+const GossipNode* Gossip::misbelief(const NodeRecord& sender) const {
+  const GossipNode* node = nodes_.find(sender.id);
   if (node == nullptr || sender.status == NodeStatus::kLeft) return nullptr;
   const bool agreed = node->record.boot == sender.boot &&
                       node->record.incarnation <= sender.incarnation &&

@@ -37,7 +37,7 @@ Instant Suspicion::next_question() const {
 
 bool Suspicion::accuse(const std::string& accuser) {
   if (accusers.size() >= kGossipAccusersMax) return false;
-  if (std::find(accusers.begin(), accusers.end(), accuser) != accusers.end()) return false;
+  if (std::ranges::find(accusers, accuser) != accusers.end()) return false;
   accusers.push_back(accuser);
   return true;
 }
@@ -75,10 +75,8 @@ GossipNode* GossipNodes::add(const NodeRecord& record, Instant now, GossipRandom
 }
 
 void GossipNodes::forget(Instant before) {
-  std::vector<GossipNode*> old;
-  std::copy_if(dead_.begin(), dead_.end(), std::back_inserter(old),
-               [&](const GossipNode* node) { return node->since < before; });
-  for (GossipNode* node : old) {
+  for (GossipNode* node : std::vector(dead_)) {
+    if (node->since >= before) continue;
     unqueue(*node);
     std::erase(dead_, node);
     std::erase(ring_, node);

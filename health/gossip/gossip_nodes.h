@@ -15,7 +15,9 @@
 #include <tuple>
 #include <vector>
 
-#include "health/gossip/gossip.h"
+#include "conf/instant.h"
+#include "health/base/round_trip.h"
+#include "health/gossip/clock_sight.h"
 #include "health/gossip/gossip_packet.h"
 
 namespace azimuth {

@@ -79,7 +79,7 @@ void fields(auto& codec, MaybeConst<NodeRecord> auto& m) {
   if (codec.more(m.needs != CopyNeeds{})) codec(m.needs.databases, m.needs.format, m.needs.modules);
 }
 
-// The head's kind is encoded separately, before this block.
+// GossipHead::kind is not among these fields, because packet_start() encodes it.
 void fields(auto& codec, MaybeConst<GossipHead> auto& m) {
   codec(m.number), printable_text(codec, m.target, kNameBytesMax);
   printable_text(codec, m.address, kGossipAddressBytesMax);
@@ -90,7 +90,7 @@ void fields(Decoder& codec, GossipItem& m) { item_fields(codec, m.record, m.accu
 
 namespace {
 
-// Takes the parts of a GossipItem, so that the record is not copied.
+// Encodes a GossipItem. The item is passed as two arguments to avoid copying the record.
 std::string item_block(const NodeRecord& record, const std::vector<std::string>& accusers) {
   WireWriter item, block;
   Encoder encoder{item};

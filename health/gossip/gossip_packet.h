@@ -17,7 +17,7 @@
 #include <string_view>
 #include <vector>
 
-#include "health/gossip/gossip.h"
+#include "health/gossip/node_record.h"
 
 namespace azimuth {
 

@@ -3,7 +3,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "health/gossip/gossip_machine.h"
+#include "conf/limits.h"
+#include "health/gossip/gossip.h"
 
 namespace azimuth {
 namespace {
@@ -25,98 +26,93 @@ constexpr Duration kPingKept = seconds(3);
 }  // namespace
 
 // Returns its number. Lifeguard's buddy: a suspect hears of it from everybody who pings it.
-std::uint64_t Gossip::Machine::ping(Instant now, const GossipNode& target) {
-  while (!pings.empty() && now - pings.front().sent > kPingKept) pings.pop_front();
-  pings.push_back({++numbers, now});
+std::uint64_t Gossip::ping(Instant now, const GossipNode& target) {
+  while (!pings_.empty() && now - pings_.front().sent > kPingKept) pings_.pop_front();
+  pings_.push_back({++numbers_, now});
   const NodeRecord& record = target.record;
-  send(record.address, {GossipKind::kPing, numbers, record.id, {}},
+  send(record.address, {GossipKind::kPing, numbers_, record.id, {}},
        record.status == NodeStatus::kSuspect ? &target : nullptr, record.id);
-  return numbers;
+  return numbers_;
 }
 
 // Only what went straight there and back tells the distance.
-void Gossip::Machine::measure(Instant now, const GossipHead& ack, GossipNode& target) {
-  const auto asked = std::lower_bound(
-      pings.begin(), pings.end(), ack.number,
-      [](const GossipPing& each, std::uint64_t number) { return each.number < number; });
-  if (asked == pings.end() || asked->number != ack.number || !target.record.lives()) return;
+void Gossip::measure(Instant now, const GossipHead& ack, GossipNode& target) {
+  const auto asked = std::ranges::lower_bound(pings_, ack.number, {}, &GossipPing::number);
+  if (asked == pings_.end() || asked->number != ack.number || !target.record.lives()) return;
   const Instant sent = asked->sent;
-  pings.erase(asked);
+  pings_.erase(asked);
   target.pings.round_trip.on_answer(sent, now);
   ++target.pings.answers;
-  outbox.pinged.push_back(ack.target);
-  if (ack.day_ms == 0 || since_1970.ms == 0) return;
+  outbox_.pinged.push_back(ack.target);
+  if (ack.day_ms == 0 || since_1970_.ms == 0) return;
   const auto there = static_cast<std::int64_t>(ack.day_ms & INT64_MAX);
-  target.clock.on_answer(sent, now, {there}, (now + since_1970) - Instant{});
-  if (ack.target == self.leader) update_self(NodeRecord(self));
+  target.clock.on_answer(sent, now, {there}, (now + since_1970_) - Instant{});
+  if (ack.target == self_.leader) update_self(NodeRecord(self_));
 }
 
-void Gossip::Machine::probe_next(Instant now) {
-  next_probe = now + milliseconds(times.probe_interval.ms * (health + 1));
-  if (probes.size() >= kGossipProbesMax) return;
+void Gossip::probe_next(Instant now) {
+  next_probe_ = now + milliseconds(times_.probe_interval.ms * (health_ + 1));
+  if (probes_.size() >= kGossipProbesMax) return;
   // Other regions get their share, a smaller one; where there is nothing else, all of it.
-  GossipNode* target = nodes.next_turn(random, [&](const GossipNode& node) {
-    return !probed(node) && (!remote(node.record) || random.below(times.remote_region_factor) == 0);
+  GossipNode* target = nodes_.next_turn(random_, [&](const GossipNode& node) {
+    return !probed(node) &&
+           (!remote(node.record) || random_.below(times_.remote_region_factor) == 0);
   });
   if (target != nullptr) start_probe(now, target);
 }
 
-bool Gossip::Machine::probed(const GossipNode& node) const {
-  return std::ranges::find(probes, node.record.id, &GossipProbe::target) != probes.end();
+bool Gossip::probed(const GossipNode& node) const {
+  return std::ranges::find(probes_, node.record.id, &GossipProbe::target) != probes_.end();
 }
 
 // The turn of a node in another region comes seldom, and each probe that fails makes the next one
 // wait longer. So where a primary falls silent there, all of its region are asked at once.
-void Gossip::Machine::probe_region_of(Instant now, const std::string& leader) {
-  const GossipNode* const lost = nodes.find(leader);
+void Gossip::probe_region_of(Instant now, const std::string& leader) {
+  const GossipNode* const lost = nodes_.find(leader);
   if (lost == nullptr || !remote(lost->record)) return;
-  for (const auto& [id, node] : nodes.all()) {
+  for (const auto& [id, node] : nodes_.all()) {
     const NodeRecord& record = node.record;
     const bool matters =
         record.region == lost->record.region && (record.member || record.wants_vote);
-    if (matters && node.record.lives() && !probed(node) && probes.size() < kGossipProbesMax)
+    if (matters && node.record.lives() && !probed(node) && probes_.size() < kGossipProbesMax)
       start_probe(now, &node);
   }
 }
 
-void Gossip::Machine::start_probe(Instant now, const GossipNode* target) {
+void Gossip::start_probe(Instant now, const GossipNode* target) {
   const NodeRecord& record = target->record;
   const RoundTrip& trip = target->pings.round_trip;
-  Duration patience = times.probe_timeout;
+  Duration patience = times_.probe_timeout;
   if (trip.known()) patience = std::min(patience, milliseconds(4 * trip.smoothed().ms) + kTurn);
-  GossipProbe probe;
-  probe.number = ping(now, *target);
-  probe.target = record.id;
-  probe.sent = now;
-  probe.ask_at = now + trip.deadline(scaled(patience, record), 1);
-  probe.deadline = now + trip.deadline(scaled(times.probe_interval, record), kProbeTrips);
-  probes.push_back(std::move(probe));
+  const Instant ask_at = now + trip.deadline(scaled(patience, record), 1);
+  const Instant deadline = now + trip.deadline(scaled(times_.probe_interval, record), kProbeTrips);
+  probes_.push_back({ping(now, *target), record.id, now, ask_at, deadline});
 }
 
-void Gossip::Machine::check_probes(Instant now) {
-  for (std::size_t i = 0; i < probes.size();) {
-    GossipNode* target = nodes.find(probes[i].target);
+void Gossip::check_probes(Instant now) {
+  for (std::size_t i = 0; i < probes_.size();) {
+    GossipNode* target = nodes_.find(probes_[i].target);
     if (target == nullptr || !target->record.lives()) {
-      probes.erase(probes.begin() + static_cast<std::ptrdiff_t>(i));
+      probes_.erase(probes_.begin() + static_cast<std::ptrdiff_t>(i));
       continue;
     }
-    if (now >= probes[i].ask_at) ask_others(now, probes[i], *target);
-    if (now < probes[i].deadline) {
+    if (now >= probes_[i].ask_at) ask_others(now, probes_[i], *target);
+    if (now < probes_[i].deadline) {
       ++i;
       continue;
     }
-    const GossipProbe failed = std::move(probes[i]);
-    probes.erase(probes.begin() + static_cast<std::ptrdiff_t>(i));
+    const GossipProbe failed = std::move(probes_[i]);
+    probes_.erase(probes_.begin() + static_cast<std::ptrdiff_t>(i));
     probe_failed(now, failed, *target);
   }
 }
 
-void Gossip::Machine::ask_others(Instant now, GossipProbe& probe, const GossipNode& target) {
+void Gossip::ask_others(Instant now, GossipProbe& probe, const GossipNode& target) {
   ++probe.rounds;
   probe.ask_at = probe.rounds < kRoundsMax
                      ? now + milliseconds(std::max<std::int64_t>(1, (probe.deadline - now).ms / 2))
                      : kNever;
-  const auto helpers = nodes.pick(random, times.indirect_probes, [&](const GossipNode& node) {
+  const auto helpers = nodes_.pick(random_, times_.indirect_probes, [&](const GossipNode& node) {
     return &node != &target && node.record.status == NodeStatus::kAlive;
   });
   for (const GossipNode* helper : helpers) {
@@ -129,78 +125,67 @@ void Gossip::Machine::ask_others(Instant now, GossipProbe& probe, const GossipNo
   ping(now, target);
 }
 
-void Gossip::Machine::probe_failed(Instant now, const GossipProbe& probe, GossipNode& target) {
+void Gossip::probe_failed(Instant now, const GossipProbe& probe, GossipNode& target) {
   // Helpers that say nothing either speak against our own ears, not against the target.
-  if (probe.nacks_due == 0) {
-    worsen(1);
-  } else {
-    worsen(probe.nacks_due - std::min(probe.nacks, probe.nacks_due));
-  }
+  worsen(probe.nacks_due == 0 ? 1 : probe.nacks_due - std::min(probe.nacks, probe.nacks_due));
   if (target.heard >= probe.sent && target.excused < kExcusesMax) {
     ++target.excused;
     return;
   }
-  suspect(now, target, {self.id});
+  suspect(now, target, {self_.id});
 }
 
-void Gossip::Machine::on_ping(std::string_view from, const GossipPacket& packet,
-                              const GossipNode* about) {
+void Gossip::on_ping(std::string_view from, const GossipPacket& packet, const GossipNode* about) {
   // Meant for whoever had this address before us: its silence is the answer.
-  if (packet.head.target != self.id) return;
-  send(from, {GossipKind::kAck, packet.head.number, self.id, {}}, about, packet.sender.id);
+  if (packet.head.target != self_.id) return;
+  send(from, {GossipKind::kAck, packet.head.number, self_.id, {}}, about, packet.sender.id);
 }
 
-void Gossip::Machine::on_ping_request(Instant now, std::string_view from,
-                                      const GossipPacket& packet) {
+void Gossip::on_ping_request(Instant now, std::string_view from, const GossipPacket& packet) {
   const GossipHead& head = packet.head;
-  if (head.target == self.id) return on_ping(from, packet, nullptr);
-  if (relays.size() >= kGossipRelaysMax || head.address.empty()) return;
-  GossipRelay relay;
-  relay.number = ++numbers;
-  relay.asked_number = head.number;
-  relay.target = head.target;
-  relay.asker = from;
-  relay.nack_at = now + milliseconds(times.probe_timeout.ms * kNackShare / 100);
-  relay.expires = now + kRelayKept;
-  const GossipNode* target = nodes.find(head.target);
+  if (head.target == self_.id) return on_ping(from, packet, nullptr);
+  if (relays_.size() >= kGossipRelaysMax || head.address.empty()) return;
+  const Instant nack_at = now + milliseconds(times_.probe_timeout.ms * kNackShare / 100);
+  relays_.push_back(
+      {++numbers_, head.number, head.target, std::string(from), nack_at, now + kRelayKept});
+  const GossipNode* target = nodes_.find(head.target);
   const bool accused = target != nullptr && target->record.status == NodeStatus::kSuspect;
-  send(head.address, {GossipKind::kPing, relay.number, head.target, {}}, accused ? target : nullptr,
+  send(head.address, {GossipKind::kPing, numbers_, head.target, {}}, accused ? target : nullptr,
        head.target);
-  relays.push_back(std::move(relay));
 }
 
-void Gossip::Machine::check_relays(Instant now) {
-  std::erase_if(relays, [&](const GossipRelay& relay) { return now >= relay.expires; });
-  for (GossipRelay& relay : relays) {
+void Gossip::check_relays(Instant now) {
+  std::erase_if(relays_, [&](const GossipRelay& relay) { return now >= relay.expires; });
+  for (GossipRelay& relay : relays_) {
     if (relay.nacked || now < relay.nack_at) continue;
     relay.nacked = true;
     send(relay.asker, {GossipKind::kNack, relay.asked_number, relay.target, {}});
   }
 }
 
-void Gossip::Machine::on_ack(Instant now, const GossipPacket& packet) {
+void Gossip::on_ack(Instant now, const GossipPacket& packet) {
   const GossipHead& head = packet.head;
-  GossipNode* const target = nodes.find(head.target);
+  GossipNode* const target = nodes_.find(head.target);
   if (target != nullptr && packet.sender.id == head.target) measure(now, head, *target);
   // The answer to any ping since a probe began will do for it.
-  const auto probe = std::find_if(probes.begin(), probes.end(), [&](const GossipProbe& each) {
-    return each.number <= head.number && head.number <= numbers && each.target == head.target;
+  const auto probe = std::ranges::find_if(probes_, [&](const GossipProbe& each) {
+    return each.number <= head.number && head.number <= numbers_ && each.target == head.target;
   });
-  if (probe != probes.end()) {
+  if (probe != probes_.end()) {
     if (target != nullptr) target->excused = 0;
-    if (health > 0) --health;
-    probes.erase(probe);
+    if (health_ > 0) --health_;
+    probes_.erase(probe);
   }
-  const auto relay = std::find_if(relays.begin(), relays.end(), [&](const GossipRelay& each) {
+  const auto relay = std::ranges::find_if(relays_, [&](const GossipRelay& each) {
     return each.number == head.number && each.target == head.target;
   });
-  if (relay == relays.end()) return;
+  if (relay == relays_.end()) return;
   send(relay->asker, {GossipKind::kAck, relay->asked_number, relay->target, {}}, target);
-  relays.erase(relay);
+  relays_.erase(relay);
 }
 
-void Gossip::Machine::on_nack(const GossipPacket& packet) {
-  for (GossipProbe& probe : probes) {
+void Gossip::on_nack(const GossipPacket& packet) {
+  for (GossipProbe& probe : probes_) {
     if (probe.number == packet.head.number && probe.target == packet.head.target) ++probe.nacks;
   }
 }

@@ -8,7 +8,7 @@
 #include <algorithm>
 #include <limits>
 
-#include "health/gossip/gossip_machine.h"
+#include "health/gossip/gossip.h"
 
 namespace azimuth {
 namespace {
@@ -21,63 +21,63 @@ constexpr Duration kReportEvery = seconds(60);
 
 }  // namespace
 
-void Gossip::Machine::on_own_record(Instant now, const NodeRecord& record) {
-  if (record.boot == self.boot) {
-    if (record.status == NodeStatus::kAlive || record.incarnation < self.incarnation) return;
+void Gossip::on_own_record(Instant now, const NodeRecord& record) {
+  if (record.boot == self_.boot) {
+    if (record.status == NodeStatus::kAlive || record.incarnation < self_.incarnation) return;
     // Accused, or even buried: perhaps we are the slow one.
     if (record.status != NodeStatus::kLeft) worsen(1);
     return exceed(record.incarnation);
   }
   // What has been exceeded already goes around a little longer.
-  if (record.incarnation < self.incarnation) return;
+  if (record.incarnation < self_.incarnation) return;
   if (!record.lives()) return exceed(record.incarnation);
-  if (record.address == self.address) {
-    if (record.boot != rival_boot) rival_rounds = 0;
-    rival_boot = record.boot;
-    if (++rival_rounds <= kRivalRoundsMax) return exceed(record.incarnation);
+  if (record.address == self_.address) {
+    if (record.boot != rival_boot_) rival_rounds_ = 0;
+    rival_boot_ = record.boot;
+    if (++rival_rounds_ <= kRivalRoundsMax) return exceed(record.incarnation);
     report_namesake(now, record, record.address);
-    if (established(now) && self.boot < record.boot) return exceed(record.incarnation);
+    if (established(now) && self_.boot < record.boot) return exceed(record.incarnation);
     return fall_silent(now);
   }
-  if (contest) return;
-  contest = GossipContest{record, 0, now, now + times.suspicion};
+  if (contest_) return;
+  contest_ = GossipContest{record, 0, now, now + times_.suspicion};
   ask_namesake(now);
 }
 
-void Gossip::Machine::ask_namesake(Instant now) {
-  contest->number = ++numbers;
-  contest->ask_again = now + milliseconds(times.suspicion.ms / 4);
-  send(contest->other.address, {GossipKind::kPing, contest->number, self.id, {}});
+void Gossip::ask_namesake(Instant now) {
+  contest_->number = ++numbers_;
+  contest_->ask_again = now + milliseconds(times_.suspicion.ms / 4);
+  send(contest_->other.address, {GossipKind::kPing, contest_->number, self_.id, {}});
 }
 
-void Gossip::Machine::check_contest(Instant now) {
-  if (!contest) return;
-  if (now >= contest->deadline) {  // nobody there: the id is ours again
-    const std::uint32_t incarnation = contest->other.incarnation;
-    contest.reset();
-    return exceed(std::max(incarnation, self.incarnation));
+void Gossip::check_contest(Instant now) {
+  if (!contest_) return;
+  if (now >= contest_->deadline) {  // nobody there: the id is ours again
+    const std::uint32_t incarnation = contest_->other.incarnation;
+    contest_.reset();
+    return exceed(std::max(incarnation, self_.incarnation));
   }
-  if (now >= contest->ask_again) ask_namesake(now);
+  if (now >= contest_->ask_again) ask_namesake(now);
 }
 
-void Gossip::Machine::on_namesake(Instant now, std::string_view from, const GossipPacket& packet) {
+void Gossip::on_namesake(Instant now, std::string_view from, const GossipPacket& packet) {
   const NodeRecord& other = packet.sender;
-  if (other.boot == self.boot) {  // ourselves: our own address is among the seeds
-    if (!pull || packet.head.kind != GossipKind::kPull) return;
-    for (Seed& seed : seeds) {
-      if (seed.address == pull->to) seed.id = self.id;
+  if (other.boot == self_.boot) {  // ourselves: our own address is among the seeds
+    if (!pull_ || packet.head.kind != GossipKind::kPull) return;
+    for (Seed& seed : seeds_) {
+      if (seed.address == pull_->to) seed.id = self_.id;
     }
-    pull.reset();
-    next_meet = now;
+    pull_.reset();
+    next_meet_ = now;
     return;
   }
   if (other.status == NodeStatus::kLeft) return;
   report_namesake(now, other, from);
   const bool was_established = established(now);
-  if (contest) {
-    const NodeRecord rival = contest->other;
-    contest.reset();
-    if (was_established && rival.incarnation <= self.incarnation && self.boot < rival.boot) {
+  if (contest_) {
+    const NodeRecord rival = contest_->other;
+    contest_.reset();
+    if (was_established && rival.incarnation <= self_.incarnation && self_.boot < rival.boot) {
       return exceed(rival.incarnation);
     }
     return fall_silent(now);
@@ -85,42 +85,42 @@ void Gossip::Machine::on_namesake(Instant now, std::string_view from, const Goss
   if (!was_established) return fall_silent(now);
   // So that it learns of us, whatever it was that it said.
   if (packet.head.kind != GossipKind::kAck) {
-    send(from, {GossipKind::kAck, packet.head.number, self.id, {}});
+    send(from, {GossipKind::kAck, packet.head.number, self_.id, {}});
   }
 }
 
-void Gossip::Machine::exceed(std::uint32_t incarnation) {
-  self.incarnation = std::max(self.incarnation, incarnation);
+void Gossip::exceed(std::uint32_t incarnation) {
+  self_.incarnation = std::max(self_.incarnation, incarnation);
   // Nobody gets to the end by refuting; who is put there by a lie stays there.
-  if (self.incarnation != std::numeric_limits<std::uint32_t>::max()) ++self.incarnation;
-  news_due = true;
+  if (self_.incarnation != std::numeric_limits<std::uint32_t>::max()) ++self_.incarnation;
+  news_due_ = true;
 }
 
-void Gossip::Machine::fall_silent(Instant now) {
-  silent_until = now + kSilence + milliseconds(static_cast<std::int64_t>(random.below(3000)));
-  contest.reset();
-  pull.reset();
-  probes.clear();
-  relays.clear();
-  outbox.packets.clear();
-  rival_rounds = 0;
-  news_due = false;
+void Gossip::fall_silent(Instant now) {
+  silent_until_ = now + kSilence + milliseconds(static_cast<std::int64_t>(random_.below(3000)));
+  contest_.reset();
+  pull_.reset();
+  probes_.clear();
+  relays_.clear();
+  outbox_.packets.clear();
+  rival_rounds_ = 0;
+  news_due_ = false;
 }
 
-bool Gossip::Machine::established(Instant now) const {
-  return first_contact != kNever && now - first_contact >= kEstablished;
+bool Gossip::established(Instant now) const {
+  return first_contact_ != kNever && now - first_contact_ >= kEstablished;
 }
 
-void Gossip::Machine::report_namesake(Instant now, const NodeRecord& other, std::string_view from) {
-  if (reported.ms >= 0 && reported_boot == other.boot && now - reported < kReportEvery) return;
-  reported = now;
-  reported_boot = other.boot;
+void Gossip::report_namesake(Instant now, const NodeRecord& other, std::string_view from) {
+  if (reported_.ms >= 0 && reported_boot_ == other.boot && now - reported_ < kReportEvery) return;
+  reported_ = now;
+  reported_boot_ = other.boot;
   std::string where = other.address;
   if (from != other.address) where += " (its packets come from " + std::string(from) + ")";
-  emit(News::kIdTaken, self.id,
-       "the node at " + where + " has the same node.id as this one at " + self.address +
+  emit(News::kIdTaken, self_.id,
+       "the node at " + where + " has the same node.id as this one at " + self_.address +
            ": give one of them another id");
-  outbox.events.back().address = from;
+  outbox_.events.back().address = from;
 }
 
 }  // namespace azimuth

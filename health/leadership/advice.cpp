@@ -90,7 +90,8 @@ std::string why_no_force(const Core& core, PodCount pods, const std::string& nod
          listed(core.silent_voters()) + " cannot be reached";
 }
 
-// If this node has pledged to `azimuth leave`, waiting is not advised: a pledge never expires.
+// Once this node has agreed to `azimuth leave`, its grant of the lease never expires. So in that
+// case the message does not advise waiting.
 std::string why_busy(const Core& core, Duration wait) {
   if (!core.is_pledged())
     return "a lease may still live for " + std::to_string(wait.ms) + " ms: try again then";
@@ -140,7 +141,7 @@ std::string Advice::explain(Instant now, const GroupView& seen, PodCount pods) c
     text = why_too_old(too_old, self);
   }
   const auto add = [&](const std::string& more) { text += (text.empty() ? "" : "; ") + more; };
-  Names strangers;  // voters that belong to another group
+  Names strangers;  // voters of another cluster with the same name
   for (const std::string& node : core_.foreign)
     if (core_.state.electorate.has(node)) strangers.push_back(node);
   if (!strangers.empty()) add(core_.other_group(strangers));

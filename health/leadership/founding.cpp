@@ -1,4 +1,4 @@
-// When a new group holds its first ballot, and among which voters.
+// Decides when a new cluster holds its first election, and which nodes vote in it.
 #include <algorithm>
 #include <utility>
 
@@ -9,8 +9,8 @@
 namespace azimuth::policy {
 namespace {
 
-// A pod waits for the cluster's initial pods by name, not by count. Otherwise new pods could create
-// a group after meeting only each other.
+// A pod waits for the StatefulSet's initial pods by name. If it only counted pods, newly added pods
+// could meet each other and create a second cluster.
 Why wait_for_pods(const Core& core, PodCount pods, bool by_force) {
   const std::string& set = core.settings.stateful_set;
   const std::uint32_t founders =
@@ -24,8 +24,8 @@ Why wait_for_pods(const Core& core, PodCount pods, bool by_force) {
   for (std::uint32_t i = 0; i < founders && missing.size() < kVotersMax; ++i) {
     if (!core.alive(pod_name(set, i))) missing.push_back(pod_name(set, i));
   }
-  // Do not create a new group if a pod that has gone belonged to an existing group. Pods that were
-  // scaled away before they lost their votes may still be the majority of that group.
+  // Do not create a new cluster if a pod that has gone belonged to an existing one. The pods that
+  // were scaled away may still hold a majority of the existing cluster's votes.
   for (const auto& [node, known] : core.peers) {
     if (by_force || !known.facts.has_state) continue;
     return {node + " is in a cluster and has gone", ": bring it back. AZIMUTH ELECT FORCE " +
@@ -88,13 +88,13 @@ Why plan_founding(const Core& core, PodCount pods, bool by_force, Names& voters)
     return {text + ")"};
   }
   if (!unready.empty()) return {"waiting for the Redis of " + listed(unready)};
-  std::sort(members.begin(), members.end());
+  std::ranges::sort(members);
   if (members.empty()) return {"no member wants a vote"};
   if (members.front() != core.settings.node)
     return {"waiting for " + members.front() + " to elect"};
   members.insert(members.end(), witnesses.begin(), witnesses.end());
-  if (members.size() > kVotersMax) members.resize(kVotersMax);
-  std::sort(members.begin(), members.end());
+  members.resize(std::min(members.size(), kVotersMax));
+  std::ranges::sort(members);
   voters = std::move(members);
   return {};
 }

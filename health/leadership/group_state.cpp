@@ -172,7 +172,7 @@ bool read_members_line(std::string_view line, MembersState& members) {
   return what != "lease_ms" || read_number(words.back(), members.lease_ms);
 }
 
-// The first of the split epochs at the end of `forks`; forks.end() if there are none.
+// Returns the first fork of the split at the end of `forks`; forks.end() if there is no split.
 std::vector<Fork>::const_iterator start_of_split(const std::vector<Fork>& forks) {
   const auto of_majority = [](const Fork& fork) { return !is_split_epoch(fork.epoch); };
   return std::find_if(forks.rbegin(), forks.rend(), of_majority).base();
@@ -181,11 +181,11 @@ std::vector<Fork>::const_iterator start_of_split(const std::vector<Fork>& forks)
 }  // namespace
 
 bool Electorate::has(std::string_view node) const noexcept {
-  return std::find(voters.begin(), voters.end(), node) != voters.end();
+  return std::ranges::find(voters, node) != voters.end();
 }
 
 bool Electorate::removes(std::string_view node) const noexcept {
-  return std::find(removed.begin(), removed.end(), node) != removed.end();
+  return std::ranges::find(removed, node) != removed.end();
 }
 
 bool Electorate::has_room_to_remove(std::string_view node) const {
@@ -365,7 +365,8 @@ Position base_of(const std::vector<Fork>& forks, Position position) {
 const std::vector<Fork>& history_of(const GroupState& state, const LocalRedis& redis) {
   const std::vector<Fork>& kept = state.split.kept;
   if (kept.empty()) return state.forks;
-  // If neither table knows Redis's id, as after a restart from its AOF, use the AOF's mark instead.
+  // After a restart from its AOF, Redis has a replication id that neither table knows. In that
+  // case, use the position that was recorded for the AOF (AofMark).
   const bool is_listed = epoch_of(kept, redis.replid) + epoch_of(state.forks, redis.replid) != 0;
   const StreamOffset own = is_listed || !redis.aof_mark
                                ? StreamOffset{redis.replid, redis.offset}
@@ -374,8 +375,8 @@ const std::vector<Fork>& history_of(const GroupState& state, const LocalRedis& r
     const std::optional<Position> at = position_of(forks, own.replid, own.offset, {}, -1);
     return at ? std::optional(base_of(forks, *at)) : std::nullopt;
   };
-  // Choose the table that gives Redis the later position. One replication id may span several
-  // epochs, and one of the tables may lack the later ones.
+  // Choose the table in which Redis has the later position. The positions can differ, because one
+  // replication id may span several epochs and a table may lack the later epochs.
   return base_in(state.forks) > base_in(kept) ? state.forks : kept;
 }
 
@@ -384,8 +385,8 @@ std::optional<std::vector<Fork>> with_room_for_split(std::vector<Fork> forks, Po
   const auto split = start_of_split(forks);
   if (split == forks.begin()) return std::nullopt;
   if (forks.size() < kForksMax || split - forks.cbegin() > 1) return forks;
-  // Make room by dropping the second of two consecutive epochs with the same replication id. The
-  // table then still shows where the histories diverge.
+  // The table is full. If two consecutive epochs have the same replication id, drop the second. The
+  // remaining entries still show where the histories diverge.
   const auto twice = std::ranges::adjacent_find(split, forks.cend(), {}, &Fork::replid);
   if (twice == forks.end()) return std::nullopt;
   forks.erase(std::next(twice));

@@ -6,7 +6,7 @@
 namespace azimuth {
 namespace {
 
-// The input to the tunnel tree, which decides from which node each replica takes the stream.
+// Collects the input for TunnelTree, which decides which node each replica replicates from.
 TreeSight tree_sight(const policy::Core& core, Instant now, bool members_change) {
   TreeSight sight;
   sight.zone = core.settings.zone;
@@ -19,32 +19,30 @@ TreeSight tree_sight(const policy::Core& core, Instant now, bool members_change)
   sight.quiet = core.hand_over || core.change || members_change || !core.committed();
   for (const auto& [node, known] : core.peers) {
     if (!known.facts.member || core.state.electorate.removes(node)) continue;
-    TreeNode each;
+    TreeNode& each = sight.nodes.emplace_back();
     each.id = node;
     each.zone = known.facts.zone;
     each.region = known.facts.region;
-    each.votes = std::find(count.begin(), count.end(), node) != count.end();
+    each.votes = std::ranges::find(count, node) != count.end();
     each.alive = known.facts.alive;
     each.round_trip = known.round_trip.smoothed();
-    // Let a distant member's Grant stay valid longer. Its age counts from when the Renew was sent,
-    // so it includes a round trip. A long-distance link also loses some answers.
+    // A distant member's Grant stays valid for longer. The age of a Grant includes a round trip,
+    // and a long-distance link loses some answers.
     const Duration valid =
         std::max(core.times.lease + each.round_trip, Duration{5 * each.round_trip.ms});
-    if (known.grant && now - known.heard < valid) {
-      const Grant& grant = *known.grant;
-      each.heard = true;
-      each.able = grant.knows_sources;
-      each.in_sync = grant.in_sync;
-      each.intact = grant.intact;
-      each.leaving = grant.leaving;
-      each.copying = grant.copying;
-      each.waits = grant.waits;
-      each.copies_broken = grant.copies_broken;
-      each.offset = grant.offset;
-      each.version = grant.source_version;
-      each.source = grant.source;
-    }
-    sight.nodes.push_back(std::move(each));
+    if (!known.grant || now - known.heard >= valid) continue;
+    const Grant& grant = *known.grant;
+    each.heard = true;
+    each.able = grant.knows_sources;
+    each.in_sync = grant.in_sync;
+    each.intact = grant.intact;
+    each.leaving = grant.leaving;
+    each.copying = grant.copying;
+    each.waits = grant.waits;
+    each.copies_broken = grant.copies_broken;
+    each.offset = grant.offset;
+    each.version = grant.source_version;
+    each.source = grant.source;
   }
   return sight;
 }
@@ -161,7 +159,7 @@ void Leadership::set_preference(Instant now, Preference preference) {
 }
 
 void Leadership::on_copy_wanted(Instant now, std::string_view node, std::uint64_t dataset_bytes) {
-  // If the dataset is empty, as in a new group, waiting for a nearer source would gain nothing.
+  // An empty dataset costs nothing to copy, so there is no need to look for a nearer source.
   if (core_.lead && !core_.redis.empty) tree_.on_copy_wanted(now, node, dataset_bytes);
   settle(now);
 }

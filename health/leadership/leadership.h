@@ -14,8 +14,8 @@
 
 namespace azimuth {
 
-// Consensus, steered by the policies. The inputs that need no policy are in consensus/consensus.h,
-// as are next_wakeup() and take_outbox().
+// Combines Consensus with the policies in policies.h. More inputs, next_wakeup() and take_outbox()
+// are inherited from Consensus.
 class Leadership final : public Consensus {
  public:
   // `saved`: what the state file held; none: a node that has never been in a group, or has lost its
@@ -52,14 +52,13 @@ class Leadership final : public Consensus {
   // The members whose Redis is too old to load a full copy from this node's Redis.
   std::set<std::string> too_old() const { return {advice_.too_old.begin(), advice_.too_old.end()}; }
 
-  // Takes a wish (an operator's command) of any kind but kRestore, at any node. A node that does
-  // not lead passes the wish on under the same id, and the leader answers. Answers come in
-  // LeadershipOutbox::results, unless a datagram is lost. A wish that is still under way may be
-  // repeated under the same id.
+  // Submits a Wish, which is an operator's command, of any kind but kRestore. A node that does not
+  // lead forwards the wish to the leader. The answer appears in LeadershipOutbox::results, unless a
+  // datagram is lost. The caller may resubmit an unanswered wish with the same id.
   //
-  // The answer to a switchover or an election by force always has WishStanding::kTaken, and
-  // `accepted` says whether it has begun. Its success shows in view(). If an accepted switchover is
-  // abandoned, a second answer with kRefused follows.
+  // For a switchover or a forced election, the answer only says whether the operation has begun
+  // (`accepted`), and view() shows the outcome. If a switchover is abandoned later, a second answer
+  // with WishStanding::kRefused follows.
   void ask(Instant now, const Wish& wish);
   // What this node tells the others: its setting, unless an operator has named the primary region.
   bool wants_vote() const;
@@ -80,7 +79,7 @@ class Leadership final : public Consensus {
   std::vector<ReplicaProgress> replicas() const;
   // ... and where the tunnels of the others lead, as far as they have told; by node.
   std::vector<std::pair<std::string, std::string>> sources() const;
-  // How many times this node has given a replica another source since this node started.
+  // How many times this node has told a replica to replicate from another node.
   std::uint64_t source_changes() const { return source_changes_; }
 
  private:
@@ -121,7 +120,7 @@ class Leadership final : public Consensus {
   void on_hand_over_failed(const std::string& failure) override;
   std::string begin_force(Instant now, const Wish& wish);
   void on_member_wish(Instant now, std::string_view from, const Wish& wish);
-  bool members_progress(Instant now);  // true while a wish blocks other changes
+  bool members_progress(Instant now);  // returns true while `wished_` blocks other changes
   void on_loss_wish(Instant now, const Wish& wish);
   void answer_wished(const policy::Objection& said);
   void answer_wish(std::string_view by, WishResult result);
@@ -135,24 +134,24 @@ class Leadership final : public Consensus {
   std::optional<policy::Restorer> restorer_;
   std::uint64_t restores_ = 0, source_changes_ = 0;
 
-  // A wish that this leader has taken on.
+  // An operator's command that this leader is carrying out.
   struct Wished {
     Wish wish;
     std::string by;        // the id of the node that asked, which may be this one
-    bool written = false;  // the electorate has the change, but a majority has not saved it
+    bool written = false;  // the change is proposed and saved here, but not yet by a majority
   };
-  std::optional<Wished> wished_;          // a change of members
-  std::optional<Wished> hands_over_for_;  // the wish behind the last hand-over, if there was one
-  std::uint64_t loss_wish_ = 0;           // the id of the wish that began this era (era.h)
+  std::optional<Wished> wished_;          // the change of members that is under way
+  std::optional<Wished> hands_over_for_;  // the command that caused the last hand-over
+  std::uint64_t loss_wish_ = 0;           // the id of the command that replaced lost voters
   Instant loss_granted_at_{};
-  std::string forced_founder_;  // an operator's choice for the first ballot, until forced_until_
+  std::string forced_founder_;  // the node that an operator has forced as the first primary
   Instant forced_until_{};
 
-  // The remaining fields belong to the last epoch that this node has led.
+  // The fields below are reset whenever this node becomes the leader.
   TunnelTree tree_{Instant{}};
   policy::VoterChanges voter_changes_;
-  // The last kWishesMax answers to wishes about members, each with the node that asked. They are
-  // kept because that node may ask again.
+  // The last kWishesMax answers to commands that change members, each with the node that asked. A
+  // repeated command gets the same answer again.
   std::deque<std::pair<std::string, WishResult>> answered_;
 };
 

@@ -18,11 +18,12 @@ void node_names(auto& codec, auto& nodes, std::size_t most) {
   codec.list(nodes, most, [&](auto& node) { codec.clipped(node, kNameBytesMax); });
 }
 
-// Rejects a malformed electorate. The receiver would save it, and fail to load it after a restart.
+// Rejects a malformed electorate. Otherwise the receiver would save the electorate, and then fail
+// to load its state after a restart.
 void judge(Decoder& codec, const Electorate& electorate) { codec.check(electorate.well_formed()); }
 void judge(Encoder&, const Electorate&) {}
 
-// Encodes or decodes Electorate::removed and the region, which older releases do not send.
+// Encodes or decodes the removed nodes and the primary region, which older releases do not send.
 void removed_fields(auto& codec, auto& electorate) {
   if (!codec.more()) return;
   std::vector<std::string> names = electorate.removed_and_region();

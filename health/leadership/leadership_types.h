@@ -29,24 +29,24 @@ struct Preference {
 struct LeadershipSettings {
   std::string cluster, node;
   std::string zone, region;
-  bool tunnel_tree = true;  // while this node leads, replicas may replicate from each other
+  bool tunnel_tree = true;  // allows replicas to replicate from other replicas
   bool has_redis = true;    // false: a sidecar
   bool wants_vote = true;   // true for a voting member and for a witness
   std::uint32_t bootstrap_expect = 1;
   Duration lease = milliseconds(1000);
   Duration hold = milliseconds(5000);  // how long a planned hand-over may take
-  // If absent voters block an election for this long, it is forced without them, even if they may
-  // hold the only copy of some data. 0: never.
+  // If absent voters block an election for this long, a leader is elected without them. Data that
+  // only those voters hold is then lost. 0 means never.
   Duration force_after{0};
   bool splits = false;  // a side without a majority keeps taking writes (splits.md)
   Preference prefer = {};
-  std::string stateful_set = {};  // the set that this pod belongs to (scaling.h); empty: none
+  std::string stateful_set = {};  // this pod's StatefulSet; empty if there is none
 };
 
 // What a pod knows of the size of its StatefulSet. 0: not known.
 struct PodCount {
   std::uint32_t replicas = 0;
-  std::uint32_t founders = 0;  // the pods with an ordinal below this create the group together
+  std::uint32_t founders = 0;  // the first `founders` pods create a new cluster together
 
   friend bool operator==(const PodCount&, const PodCount&) = default;
 };
@@ -56,7 +56,7 @@ struct PeerFacts {
   bool alive = false;  // gossip does not suspect it
   bool member = true;  // has a Redis
   bool wants_vote = true;
-  bool has_state = false;    // the node remembers the group; false: it is new
+  bool has_state = false;    // the node has a saved cluster state, so it is not new
   bool redis_ready = false;  // alive, not loading
   bool redis_empty = true;
   std::uint64_t boot = 0;   // differs at each start of the process
@@ -78,7 +78,7 @@ struct GroupView {
   std::string replid;         // this epoch's replication id, once it is known
   bool leading = false;       // this node is the leader
   bool handing_over = false;  // this node leads and is about to step down: no new writes
-  std::string successor;      // in a hand-over: the node that gets this node's data; empty: none
+  std::string successor;      // the node that takes over in a hand-over; else empty
   Instant lease_until{};      // while leading: writes may go to Redis before this instant
   // A `quorum` write needs this many copies before it is acknowledged, including the primary's. The
   // number may grow while a write waits, and the write then needs the new number.
@@ -88,29 +88,28 @@ struct GroupView {
   std::vector<std::string> counted;
   bool isolated = false;  // this node is a voter that hears from no majority
   bool removed = false;   // this node and its Redis were taken out of the group
-  // At a follower: the node to replicate from; empty: the leader.
+  // The node that this follower should replicate from. Empty means the leader.
   std::string source;
   Electorate electorate;
-  // For operators: why there is no leader ("waiting for 1 more member (b2 ...)"). If the group has
-  // a leader: why this node takes no part in the group.
+  // Tells operators why there is no leader, or else why this node takes no part in the cluster.
   std::string why;
 
   friend bool operator==(const GroupView&, const GroupView&) = default;
 };
 
-// The caller acts on the fields in the order of their declaration. It must also publish the view's
-// lease before it sends the messages. Otherwise this node might still use a lease that the others
-// know to be released.
+// The caller must act on the fields in the order of their declaration. It must also publish the new
+// GroupView before it sends the messages. Otherwise this node could keep using a lease that it has
+// told the others it has given up.
 struct LeadershipOutbox {
-  // Save this to disk first. If the save fails, send neither these messages nor later ones, and do
-  // not carry out `order`. Resume once a state at least as new is saved.
+  // The state to save to disk first. If the save fails, the caller must send no messages and must
+  // not carry out `order` until a later save succeeds.
   std::optional<GroupState> save;
   struct Send {
     std::string to;  // node id
     GroupMessage message;
   };
   std::vector<Send> sends;  // sent after the save
-  RedisOrder order;         // the local Redis's role from now on; always set
+  RedisOrder order;         // the role that the local Redis should have; always set
   bool view_changed = false;
   std::vector<Event> events;
   // The answers to Leadership::ask(), by the wishes' ids. An answer may come more than once.

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "conf/letters.h"
 #include "conf/limits.h"
 #include "health/leadership/policies.h"
 
@@ -25,8 +26,9 @@ std::string place_in_words(Position at) {
   return "offset " + std::to_string(at.offset) + " of epoch " + std::to_string(at.epoch);
 }
 
-// Tells the operator which writes may be lost, by comparing `best` with the latest position that
-// any survivor has heard from a primary. `led_last`: `best` itself was the last known primary.
+// Returns a message that tells the operator which writes may be lost. `best` is the surviving node
+// with the most data, and `its` is that node's reply. `last` is the reply with the latest position
+// heard from a primary. `led_last` is true if `best` was the last known primary.
 std::string what_is_missing(const std::string& best, const ProbeReply& its, const ProbeReply& last,
                             bool led_last) {
   std::string text = best;
@@ -62,9 +64,8 @@ Objection find_lost(const Core& core, PodCount pods, std::string_view names, Nod
   if (core.removed()) return refusal(taken_out(core, pods));
   const Names& voters = core.state.electorate.voters;
   const std::string the_voters = "the voters are " + listed(voters);
-  for (std::size_t at = 0; at < names.size();) {
-    const std::string name(names.substr(at, names.find(' ', at) - at));
-    at += name.size() + 1;
+  while (!names.empty()) {
+    const std::string name(take_until(names, ' '));
     if (name.empty()) continue;
     NodeSet meant;
     for (const auto& [node, known] : core.peers)
@@ -199,8 +200,8 @@ Objection Survey::choose_survivors(Instant now, const NodeSet& lost, Electorate&
   outlook += next.region.empty() ? " The new voters: "
                                  : " The region " + next.region + " gets the votes: ";
   outlook += listed(next.voters) + ".";
-  // Warn about lost nodes that run an older release. If one returned, it would use the new era's
-  // epochs with the old voters.
+  // Warn about lost nodes that run an older release. Such a node does not know that the voters were
+  // replaced, and could elect a second primary if it returned.
   Names older;
   for (const std::string& node : lost)
     if (!core_.known_of(node).facts.knows_regions) older.push_back(node);

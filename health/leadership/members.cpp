@@ -1,5 +1,5 @@
-// Which changes of the electorate are wanted or allowed. Votes follow the nodes' settings. An
-// operator may take members out or let them in again.
+// Decides which changes of voters and members are wanted or allowed. Each node's setting says
+// whether it should vote. An operator may remove members or add them again.
 #include <algorithm>
 
 #include "conf/limits.h"
@@ -17,7 +17,7 @@ void insert_sorted(Names& names, const std::string& name) {
   names.insert(std::upper_bound(names.begin(), names.end(), name), name);
 }
 
-// Why the voters of `next` could not keep the group running. `without` is the voter to be removed.
+// Why the voters in `next` could not keep the cluster running once the voter `without` is removed.
 Objection objection_to_voters(const Core& core, Instant now, const Electorate& next,
                               const std::string& without) {
   Names silent, behind;
@@ -118,9 +118,9 @@ Objection objection_to(const Core& core, const Successors& successors, PodCount 
                    "each member the setting that it is to have, and restart it");
   }
   if (wish.is_about_region()) return objection_to_move(core, successors, now, wish);
-  // Refuse to add or remove a pod against the StatefulSet's `replicas`, because scaling would undo
-  // the change. kAdd is still allowed for a removed pod that is gone, since it only drops the pod
-  // from the list of removed nodes.
+  // Refuse a change that contradicts the StatefulSet's `replicas`, because scaling would undo it.
+  // Adding a removed pod that no longer runs is allowed, since that only clears its entry in the
+  // list of removed nodes.
   const std::optional<std::uint32_t> ordinal = pod_ordinal(core.settings.stateful_set, wish.node);
   const bool is_out = core.state.electorate.removes(wish.node);
   if (ordinal && pods.replicas != 0 &&
@@ -152,11 +152,10 @@ std::optional<Electorate> VoterChanges::wanted(const Core& core, Instant now) co
     if (is_to_vote(core, node) == voter || core.state.electorate.removes(node)) continue;
     if (voter && is_outside(core, node) ? needs_votes_outside(core) : !facts.alive) continue;
     if (voter) {
-      // Remove a voter only if the others suffice: its copy stops counting when the change begins.
+      // Remove a voter only if the remaining voters can provide a majority and enough copies.
       if (!objection_to_voters(core, now, change_by(node), node).why.empty()) continue;
     } else {
-      // Accept an older Grant from another region. Its age counts from when the Renew was sent, so
-      // it includes a long round trip.
+      // A node in another region gets more time, since its Grant's age includes a long round trip.
       const Duration lately = facts.region == core.settings.region
                                   ? core.times.renew + core.times.renew
                                   : core.times.lease;

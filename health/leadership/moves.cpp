@@ -1,5 +1,5 @@
-// Where the primary should move without an operator's command. All causes of a move share the same
-// preconditions, one back-off (Placement) and one ranking of successors.
+// Decides when and where the primary moves automatically. All reasons for a move share the same
+// preconditions, the same back-off and the same ranking of successors.
 #include <algorithm>
 #include <tuple>
 #include <utility>
@@ -29,8 +29,8 @@ std::uint32_t Preference::digest() const {
 namespace policy {
 namespace {
 
-// Long enough for every node to try this primary's TCP port. Each node tries it every two seconds
-// (proxy/group/network/port_watch.h).
+// Within this time every node has tried to connect to this primary, since each node tries every two
+// seconds (proxy/group/network/port_watch.h).
 constexpr Duration kAllHaveTried = seconds(3);
 
 constexpr const char* kUnreachedEvent = "primary_unreached";
@@ -41,7 +41,7 @@ constexpr const char* kPreferredEvent = "preferred";
 
 std::optional<Move> Mover::wanted_move(Instant now, bool members_change) {
   if (core_.follows(now) && !core_.lead) placement.release();
-  if (members_change) placement.reset_back_off();  // a move to a newly named region must not wait
+  if (members_change) placement.reset_back_off();  // an operator's change must not be delayed
   if (core_.lead && !core_.lead->ready) unready_at_ = now;
   const Names missing = cut_off(now);
   cut_off_since_ = missing.empty() ? kNever : earlier_of(cut_off_since_, now);
@@ -53,7 +53,7 @@ std::optional<Move> Mover::wanted_move(Instant now, bool members_change) {
     return std::nullopt;
   }
   std::optional<Move> move = needed_move(now, missing);
-  // Stepping down after a failed hand-over completes the same attempt, so it skips the back-off.
+  // An unreachable primary whose hand-over has failed steps down without waiting for the back-off.
   const bool completes = move && offered_ && move->cause == Move::Cause::kCutOff;
   const bool urgent = move && move->cause != Move::Cause::kOther;
   if (!move || (placement.is_paused(now, urgent) && !completes)) return preferred_move(now);
@@ -62,7 +62,7 @@ std::optional<Move> Mover::wanted_move(Instant now, bool members_change) {
   return move;
 }
 
-// The most urgent cause comes first.
+// Checks the reasons for a move in the order of their urgency.
 std::optional<Move> Mover::needed_move(Instant now, const Names& missing) const {
   using Cause = Move::Cause;
   const std::string& self = core_.settings.node;
@@ -77,9 +77,8 @@ std::optional<Move> Mover::needed_move(Instant now, const Names& missing) const 
     if ((offered_ || !helps) && others_can_elect(missing)) return Move{{}, event, Cause::kCutOff};
     if (helps) return Move{to, event, Cause::kUnreached};
   }
-  // Move to the primary region only after this primary has been ready for a whole lease. Until then
-  // a distant voter may wrongly report that it is in sync, although a lapse of the lease has closed
-  // its replication tunnel.
+  // Move to the primary region only after this primary has been ready for a whole lease. Before
+  // that, a distant voter's report that it is in sync may be outdated.
   if (is_outside(core_, self) && now >= unready_at_ + core_.times.lease && core_.committed() &&
       awaiting_votes(core_).empty()) {
     const std::string to = successors_.best(now, Successors::Need::kInside).node;
@@ -119,8 +118,8 @@ std::optional<Move> Mover::preferred_move(Instant now) {
   return Move{to, {kPreferredEvent, to + " comes before " + self + " in cluster.prefer"}};
 }
 
-// The nodes that answer by UDP but cannot reach this primary by TCP. A node that is silent on UDP
-// too is left out: it is behind a network split, which is no reason to move the primary.
+// Returns the nodes that answer by UDP but cannot reach this primary by TCP. Nodes that are also
+// silent on UDP are left out, because a network split is no reason to move the primary.
 Names Mover::cut_off(Instant now) const {
   if (!core_.lead || core_.in_split()) return {};
   Names nodes = successors_.unreached_by(core_.settings.node);
@@ -131,9 +130,9 @@ Names Mover::cut_off(Instant now) const {
   return nodes;
 }
 
-// Whether an election without this primary would find a better one. A majority of the voters must
-// be unable to reach the primary, counting only witnesses and voters that report Grant::intact. One
-// of them must be easier to reach than the primary, and lag by at most kElectionLagBytesMax.
+// Whether the nodes in `missing`, which cannot reach this primary, could elect a better one. They
+// must include a majority of the voters, each a witness or a member with all its data. One of them
+// must also be easier to reach than this primary, and lag by at most kElectionLagBytesMax.
 bool Mover::others_can_elect(const Names& missing) const {
   std::size_t voters = 0;
   bool better = false;

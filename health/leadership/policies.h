@@ -1,6 +1,6 @@
-// The policies around Consensus: where the primary and the votes should be, what an operator may
-// ask for, and the messages for operators. Each policy reads Consensus through a const reference
-// and returns a decision, which Leadership carries out. Pure.
+// The policies that steer Consensus. They decide where the primary and the votes should be, judge
+// operators' commands, and compose messages for operators. A policy only reads the state of
+// Consensus. Leadership carries out its decisions. Pure.
 #pragma once
 
 #include "health/leadership/consensus/consensus_state.h"
@@ -15,7 +15,7 @@ using Peer = ConsensusState::Peer;
 using Names = std::vector<std::string>;
 using Sends = std::vector<LeadershipOutbox::Send>;
 
-// Why a wish is not carried out.
+// The reason why an operator's command is not carried out.
 struct Objection {
   WishStanding standing = WishStanding::kTaken;
   std::string why = {};  // empty: there is no objection
@@ -35,12 +35,12 @@ class Successors {
  public:
   enum class Need : std::uint8_t {
     kOrdinary,
-    kMustGo,  // the primary is being taken out, so replica-priority 0 is no obstacle
-    kInside,  // only a member of the primary region will do, and not one with Grant::reluctant
+    kMustGo,  // the primary is being removed, so a member with replica-priority 0 may take over
+    kInside,  // the successor must be in the primary region, and must not report Grant::reluctant
   };
   struct Pick {
     std::string node = {};      // empty: nobody can take over
-    std::string obstacle = {};  // why nobody can
+    std::string obstacle = {};  // the reason, if `node` is empty
   };
 
   explicit Successors(const Core& core) : core_(core) {}
@@ -51,11 +51,12 @@ class Successors {
   void note_offset(Instant now);
 
   Names unreached_by(std::string_view node) const;
-  // Why `node` cannot take over; empty if it can. unready() checks only its health and its sync.
+  // Both return why `node` cannot take over, or an empty string. unready() checks only that the
+  // node is healthy and in sync. unfit() also checks that the node is eligible.
   std::string unfit(Instant now, const std::string& node, Need need = Need::kOrdinary) const;
   std::string unready(Instant now, const std::string& node) const;
   Pick best(Instant now, Need need = Need::kOrdinary) const;
-  // The successor for a switchover to `to`, or to the best member if `to` is empty.
+  // Checks `to` as the target of a switchover. If `to` is empty, picks the best member.
   Pick choose(Instant now, const std::string& to, Need need) const;
 
  private:
@@ -72,16 +73,16 @@ class Successors {
 
 // --- moves.cpp ---
 
-// When the primary may move automatically. This covers the wait for a preferred member
-// (cluster.prefer), and the back-off shared by all automatic moves.
+// Decides when the primary moves to a preferred member (cluster.prefer). Also holds the back-off
+// for all automatic moves.
 //
-// A move for cluster.prefer goes only to a better-ranked node with the same setting. So these moves
-// cannot form a cycle. Each attempt, for any cause, doubles the next wait. A member that keeps
-// failing therefore interrupts writes less and less often.
+// The primary moves only to a better-ranked node that has the same cluster.prefer, so the moves
+// cannot form a cycle. Each attempted move doubles the wait before the next one. A member that
+// keeps failing therefore interrupts writes less and less often.
 class Placement {
  public:
-  // A wait grows to at most 2^kDoublingsMax times its initial length. It is reset once twice the
-  // longest wait has passed without an attempt.
+  // The back-off doubles at most this many times. It is reset after a period without attempts that
+  // is twice as long as the longest back-off.
   static constexpr unsigned kDoublingsMax = 6;
 
   // A member that ranks better than the primary.
@@ -89,7 +90,7 @@ class Placement {
     std::string id;
     std::size_t rank = 0;
     std::string obstacle;      // why the member cannot take over now; empty if it can
-    std::uint32_t digest = 0;  // of the member's cluster.prefer
+    std::uint32_t digest = 0;  // a hash of the member's cluster.prefer
   };
 
   // Call regularly while this node is the primary and free to hand over. Returns the node to switch
@@ -101,13 +102,13 @@ class Placement {
   // Starts the back-off after a move whose cause is not cluster.prefer. `first` is the length of
   // the wait before any doubling.
   void pause_after_attempt(Instant now, Duration first);
-  // A move that ends an outage (`urgent`) waits for a minute at most.
+  // Whether the back-off is running. An `urgent` move (one that ends an outage) waits 60 s at most.
   bool is_paused(Instant now, bool urgent) const {
     return now < paused_until_ && (!urgent || now < attempted_at_ + seconds(60));
   }
   void reset_back_off() { attempts_ = 0, paused_until_ = {}; }
 
-  // Keeps the primary here despite cluster.prefer until release(), because an operator chose it.
+  // Call after an operator's switchover. cluster.prefer is then ignored until release().
   void pin() { pinned_ = true; }
   void release() { pinned_ = false; }
   // A message that says why the primary is not at the preferred member; empty if it is there.
@@ -127,21 +128,21 @@ class Placement {
 struct Move {
   enum class Cause : std::uint8_t {
     kUnreached,  // other nodes cannot reach the primary by TCP
-    kCutOff,     // as kUnreached, but no hand-over works: the primary calls stand_aside()
+    kCutOff,     // the primary is unreachable and cannot hand over, so it steps down
     kOther,
   };
   std::string to;    // empty: any successor will do
-  Event event = {};  // for the log, once the move has begun; none if its name is empty
+  Event event = {};  // logged when the move begins, unless its name is empty
   Cause cause = Cause::kOther;
 };
 
-// The one policy that moves the primary without an operator's command.
+// Decides on all moves of the primary that no operator has asked for.
 class Mover {
  public:
   Mover(const Core& core, const Successors& successors) : core_(core), successors_(successors) {}
 
-  // The move to begin now. Returning a move counts as an attempt. `members_change`: an operator's
-  // change of members is under way.
+  // Returns the move to begin now, if any, and starts the back-off for it. `members_change` is true
+  // while an operator's change of members is under way.
   std::optional<Move> wanted_move(Instant now, bool members_change);
 
   Placement placement;
@@ -164,13 +165,15 @@ class Mover {
 
 // Whether a primary region is set (Electorate::region), and `node` is a known member outside it.
 bool is_outside(const Core& core, std::string_view node);
-// Whether `node` should vote. The primary region decides if one is set, else the node's setting.
+// Whether `node` should be a voter. If a primary region is set, its members should vote. Otherwise
+// the node's cluster.voter setting decides.
 bool is_to_vote(const Core& core, std::string_view node);
 Names members_in(const Core& core, std::string_view region);  // sorted by id; includes dead members
 Names voters_outside(const Core& core);
 // The members of the primary region that have yet to get their votes.
 Names awaiting_votes(const Core& core);
-// Ranks by primary region, then cluster.prefer, then the last primary's region. Lower is better.
+// Ranks `node` as a primary by its location; lower is better. Being in the primary region counts
+// most, then cluster.prefer, then being in the last primary's region.
 std::size_t place_rank(const Core& core, const std::string& node);
 Objection objection_to_move(const Core& core, const Successors& successors, Instant now,
                             const Wish& wish);
@@ -198,10 +201,10 @@ class VoterChanges {
 
 // --- founding.cpp ---
 
-// Fills in the voters of the first ballot, or says why this node is not to hold that ballot.
-// `by_force`: an operator has named the winner.
+// Fills in the voters of a new cluster's first election, or returns why this node must not start
+// that election. `by_force` is true if an operator has named the winner.
 Why plan_founding(const Core& core, PodCount pods, bool by_force, Names& voters);
-// The node that would hold the first ballot. A wish to elect by force must be sent there.
+// The node that starts a new cluster's first election. A forced election must be requested there.
 std::string founding_coordinator(const Core& core);
 
 // --- lost_voters.cpp ---
@@ -210,7 +213,7 @@ using NodeSet = std::set<std::string>;
 // Fills `lost` from `names`, a space-separated list of nodes or regions.
 Objection find_lost(const Core& core, PodCount pods, std::string_view names, NodeSet& lost);
 
-// Collects the survivors' positions, before an operator gives up lost voters.
+// Collects the positions of the surviving nodes, before an operator declares voters lost.
 class Survey {
  public:
   explicit Survey(const Core& core) : core_(core) {}
@@ -218,7 +221,7 @@ class Survey {
   void on_asked(Instant now, const ProbeReply& own);
   void on_reply(Instant now, std::string_view from, const ProbeReply& reply);
   Objection objection_to_loss(Instant now, const NodeSet& lost) const;
-  // Fills in the `next` electorate, and the `outlook` text for the operator.
+  // Fills `next` with the new voters, and `outlook` with a message on which writes may be lost.
   Objection choose_survivors(Instant now, const NodeSet& lost, Electorate& next,
                              std::string& outlook) const;
 
@@ -235,19 +238,19 @@ class Survey {
 
 // --- restore.cpp ---
 
-// Why this replica cannot begin a restore, and why this primary cannot step down for the restoring
-// replica `node`. Each result is empty if there is no obstacle.
+// Returns why this replica cannot begin a restore; empty if it can.
 std::string why_no_restore(const Core& core, Instant now);
+// Returns why this primary cannot step down for `node`, which has loaded a backup; empty if it can.
 std::string why_not_make_way(const Core& core, Instant now, const std::string& node);
 
-// One restore, at the replica that loads the backup (restore.h).
+// Tracks one restore at the replica that loads the backup (restore.h).
 class Restorer {
  public:
   Restorer(const Core& core, std::uint64_t wish)
       : core_(core), wish_(wish), run_id_(core.redis.run_id) {}
 
   void on_loaded(Instant now);
-  bool on_answer(const WishResult& answer);  // false: the answer is to another wish
+  bool on_answer(const WishResult& answer);  // returns false if the answer is for another wish
   void on_reply(std::string_view from, const ProbeReply& reply);
   Sends take_questions(Instant now);
   RestoreProgress progress(Instant now) const;
@@ -262,7 +265,7 @@ class Restorer {
   Instant next_ask_{}, ask_until_{};
   bool agreed_ = false;  // a primary has begun to step down
   std::string refusal_;  // the primary's last answer; empty if it agreed
-  // The members' positions, probed while another node leads.
+  // The members' positions. They are collected by Probes while another node is the leader.
   std::map<std::string, Position> positions_;
 };
 
@@ -277,7 +280,7 @@ std::string not_the_primary(const Core& core);
 // Why `node` cannot be elected by force; empty if it can. The election may still have to wait for a
 // lease to run out (why_busy()).
 std::string why_no_force(const Core& core, PodCount pods, const std::string& node);
-// The message for an election by force that must wait. A lease may stay valid for another `wait`.
+// The message for a forced election that must wait, because a lease may last for `wait` longer.
 std::string why_busy(const Core& core, Duration wait);
 
 // Composes GroupView::why, and the related warnings for the log.
@@ -285,10 +288,11 @@ class Advice {
  public:
   explicit Advice(const Core& core) : core_(core) {}
 
-  // The warnings that have begun to apply since the last call.
+  // Returns the warnings that are new since the last call.
   std::vector<Event> take_warnings(Instant now);
   std::string explain(Instant now, const GroupView& seen, PodCount pods) const;
-  // The text of `why`. Replaces the advice to use force if waiting or fixing a key may help.
+  // Returns `why` as a message. If the message advises a forced election, but waiting for a Redis
+  // or fixing the cluster key may help, it gives that advice instead.
   std::string worded(const Why& why) const;
 
   bool hears_other_key = false;
@@ -296,7 +300,7 @@ class Advice {
 
  private:
   const Core& core_;
-  bool overruled_ = false, stayed_out_ = false;  // whether each warning applied at the last call
+  bool overruled_ = false, stayed_out_ = false;  // true while the matching warning applies
 };
 
 }  // namespace azimuth::policy

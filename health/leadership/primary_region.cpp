@@ -14,8 +14,8 @@
 namespace azimuth::policy {
 namespace {
 
-// Why no primary region can be named; empty if every member's release supports regions. A member of
-// an older release would misreport its own vote, and as the primary would move the votes back.
+// Returns an error message if a member runs a release without primary regions; else an empty
+// string. Such a member would move the votes back if it became the primary.
 std::string older_members(const Core& core) {
   Names older;
   for (const auto& [node, known] : core.peers) {
@@ -69,7 +69,7 @@ Names voters_outside(const Core& core) {
   return voters;
 }
 
-// Dead members count too, so that a move does not end with fewer voters than the operator expects.
+// Dead members are included, so that a region move does not end with fewer voters than expected.
 Names awaiting_votes(const Core& core) {
   Names can_make_room = voters_outside(core);
   std::erase(can_make_room, core.settings.node);

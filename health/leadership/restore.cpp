@@ -29,8 +29,8 @@ std::string why_not_make_way(const Core& core, Instant now, const std::string& n
   const std::optional<Grant>& grant = core.known_of(node).grant;
   if (!grant || !core.state.electorate.has(node)) return node + " does not vote";
   if (grant->in_sync) return node + " follows the primary";
-  // Refuse while a live voter has lost its state. The restore's forced ballot would count that
-  // voter, and only an operator may allow that.
+  // Refuse while a live voter has lost its state. A restore uses a forced election, which would
+  // count that voter's vote without an operator's consent.
   for (const auto& [voter, each] : core.peers) {
     if (each.facts.alive && core.has_forgotten(voter, each, is_to_vote(core, voter)))
       return voter + " has lost its state, and has not been admitted again";
@@ -55,8 +55,8 @@ void Restorer::on_reply(std::string_view from, const ProbeReply& reply) {
     positions_[std::string(from)] = std::max(reply.position, reply.at_least);
 }
 
-// Until this node is elected, asks the primary to step down for the restore. Afterwards, if another
-// node leads, probes each member for its position, because only the leader gets Grants.
+// Before this node is elected, asks the primary to step down. If another node becomes the leader
+// later, asks each member for its position, to learn which members hold the backup.
 Sends Restorer::take_questions(Instant now) {
   if (core_.lead || !core_.follows(now) || now < next_ask_) return {};
   Sends sends;
@@ -113,7 +113,7 @@ RestoreProgress Restorer::spreading(Instant now) const {
                             : known.facts.redis_loading;
   }
   std::ranges::sort(spread.holders);
-  // Count this leader's own copy even if the leader has no vote. quorum_copies() does the same.
+  // The leader's own copy counts even if the leader is not a voter, as in quorum_copies().
   const auto copies = std::ranges::count_if(spread.holders, [&](const std::string& node) {
     return core_.state.electorate.has(node) || (core_.lead && core_.is_self(node));
   });
@@ -122,8 +122,8 @@ RestoreProgress Restorer::spreading(Instant now) const {
   return spread;
 }
 
-// Whether `node` is known to hold the backup. The fork table begins with the backup, so a position
-// in any of its epochs is enough.
+// Whether `node` is known to hold the backup. A restore starts a new fork table, so any position in
+// that table includes the backup.
 bool Restorer::holds(Instant now, const std::string& node) const {
   if (node == core_.view.leader) return true;
   if (core_.is_self(node))

@@ -1,9 +1,9 @@
-// Which members could take over from this primary, and how they rank.
+// Decides which members can take over from this primary, and which of them is best.
 //
-// The other nodes may hear a member by UDP but fail to reach it by TCP. If that member led, they
-// could neither write to it nor replicate from it. So members are compared by how many nodes cannot
-// reach them. A node that reaches nobody raises every count, and so causes no move. A move for
-// reachability goes to a lower count, so such moves cannot form a cycle.
+// A member may be reachable by UDP but not by TCP. If that member became the primary, other nodes
+// could neither write to it nor replicate from it. So members are ranked by the number of nodes
+// that cannot reach them. The primary moves for this reason only to a member with a lower number,
+// so such moves cannot form a cycle.
 #include <algorithm>
 #include <tuple>
 #include <utility>
@@ -14,8 +14,8 @@
 namespace azimuth::policy {
 namespace {
 
-// A report lasts for three connection attempts, which come every two seconds
-// (proxy/group/network/port_watch.h).
+// How long an Unreached message stays valid. This covers three connection attempts, which are made
+// every two seconds (proxy/group/network/port_watch.h).
 constexpr Duration kReportLasts = seconds(6);
 
 }  // namespace
@@ -52,8 +52,8 @@ Sends Successors::on_reach(Names unreached) {
   Sends sends;
   if (unreached_.empty() && before.empty()) return sends;
   for (const auto& [node, known] : core_.peers) {
-    // Also tell each node named in the report, even one without a vote. A node cannot detect by
-    // itself that others fail to reach it.
+    // Send the report to the voters and to each node that it names. A node has no other way to
+    // learn that it is unreachable.
     const bool named = std::ranges::count(unreached_, node) + std::ranges::count(before, node) != 0;
     const bool listens = known.facts.alive && known.facts.tries_tcp;
     if (listens && (known.facts.wants_vote || named))

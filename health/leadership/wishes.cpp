@@ -1,6 +1,5 @@
-// Operators' commands (Wish). The policies judge them, Consensus carries them out, and the asking
-// node gets the answer. A wish to change members is repeated until it is answered, so the leader
-// keeps its last answers for such repeats.
+// Handles operators' commands (Wish). The policies check a command, and Consensus carries it out. A
+// change of members is resent until it is answered, so the leader keeps its last answers.
 #include <algorithm>
 #include <utility>
 
@@ -44,7 +43,7 @@ void Leadership::on_wish(Instant now, std::string_view from, const Wish& wish) {
   if (wish.kind == Wish::Kind::kForce)
     obstacle = begin_force(now, wish);
   else if (!core_.lead && !core_.is_self(from))
-    obstacle = policy::not_the_primary(core_);  // a wish is passed on only once
+    obstacle = policy::not_the_primary(core_);  // a forwarded wish is not forwarded again
   else if (wish.kind == Wish::Kind::kRestore)
     obstacle = make_way_for_restore(now, std::string(from));
   else
@@ -89,15 +88,15 @@ std::string Leadership::switch_by_hand(Instant now, std::string_view from, const
     mover_.placement.pin();
     return {};
   }
-  // A primary that shuts down also asks for a switchover. That one counts as an operator's choice
-  // (`by_hand`) only if it names a successor.
+  // A primary that shuts down also requests a switchover. Such a switchover overrides
+  // cluster.prefer (`by_hand`) only if it names a successor.
   std::string obstacle =
       begin_hand_over(now, {.to = wish.node, .by_hand = !core_.leaving || !wish.node.empty()});
   if (obstacle.empty()) hands_over_for_ = Wished{wish, std::string(from)};
   return obstacle;
 }
 
-// A planned hand-over, except that the successor does not need to catch up.
+// Hands over to `node`, which has loaded a backup and so does not need to catch up.
 std::string Leadership::make_way_for_restore(Instant now, const std::string& node) {
   if (core_.hand_over && core_.hand_over->restores && core_.hand_over->to == node) return {};
   if (std::string obstacle = policy::why_not_make_way(core_, now, node); !obstacle.empty())
@@ -211,9 +210,8 @@ void Leadership::answer_wished(const Objection& said) {
   answer_wish(done.by, std::move(result));
 }
 
-// Handles a wish to give up lost voters. The wish is repeated under one id until it has a final
-// answer. Until the operator confirms it and no objection remains, this node only sends Probes. So
-// a refused or unconfirmed wish changes nothing.
+// Handles an operator's command to declare voters lost. The caller resubmits the command until it
+// gets a final answer. Nothing changes unless the operator has confirmed it and all checks pass.
 void Leadership::on_loss_wish(Instant now, const Wish& wish) {
   const auto answer = [&](const Objection& said) { add_result(result_of(wish, said)); };
   if (loss_wish_ == wish.id) {

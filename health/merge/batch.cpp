@@ -24,7 +24,7 @@ bool BatchPlanner::plan(Items items) {
     }
   }
   ahead_.clear();
-  return std::all_of(items.begin(), items.end(), [](const Item& one) { return one.plan.complete; });
+  return std::ranges::all_of(items, [](const Item& one) { return one.plan.complete; });
 }
 
 void BatchPlanner::plan_alone(Item& item) {
@@ -63,9 +63,8 @@ std::string_view BatchPlanner::reason_to_file(Items unit) const {
     if (atomic && !item.change.withheld.empty()) return item.change.withheld;
   }
   for (const Item& item : unit) {
-    const std::vector<UnitId>& earlier = item.change.share.builds_on;
-    const bool lacks_base = std::any_of(earlier.begin(), earlier.end(),
-                                        [&](UnitId each) { return !filed_as(each).empty(); });
+    const bool lacks_base = std::ranges::any_of(
+        item.change.share.builds_on, [&](UnitId each) { return !filed_as(each).empty(); });
     // Some fields of an object, without those that a filed unit gave it, are worse than none.
     const auto filed = filed_hashes_.find(&touch_of(item.change));
     const bool is_fragment = item.present.type == Kind::kNone && filed != filed_hashes_.end() &&

@@ -75,10 +75,9 @@ void add_elements(Change& change, const std::vector<Reply>& replies) {
 void drop_foreign_elements(Change& change, const Touch& touch) {
   if (touch.foreign.empty()) return;
   std::multiset<std::string> foreign(touch.foreign.begin(), touch.foreign.end());
-  for (Write& write : std::exchange(change.writes, {})) {
-    const bool is_own = foreign.extract(write.value.value_or("")).empty();
-    if (is_own) change.writes.push_back(std::move(write));
-  }
+  std::erase_if(change.writes, [&](const Write& write) {
+    return !foreign.extract(write.value.value_or("")).empty();
+  });
 }
 
 void add_history(Write& write, const Touch& touch) {
@@ -221,8 +220,7 @@ std::vector<Write> whole_writes(Kind type, const Reply& reply) {
   for (std::size_t i = 0; i + step <= items.size(); i += step) {
     writes.push_back({type, items[i].text.value_or(""), step == 1 ? "" : items[i + 1].text});
   }
-  std::sort(writes.begin(), writes.end(),
-            [](const Write& a, const Write& b) { return a.field < b.field; });
+  std::ranges::sort(writes, {}, &Write::field);
   return writes;
 }
 

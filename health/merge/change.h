@@ -79,9 +79,9 @@ void append_commands(std::vector<Command>& commands, const std::string& key, con
 // Whose change of a key this is. A key that several units wrote has a change for each.
 struct Share {
   UnitId unit = 0;
-  bool atomic = false;  // a real unit (a transaction, say); false: single writes that follow one
-  // Single writes have replaced the unit's writes to this key. So this change does not go to the
-  // conflict log along with the unit.
+  bool atomic = false;  // true for a transaction or script; false for a run of single writes
+  // True if later single writes have overwritten what the unit wrote to this key. The change is
+  // then merged even if the rest of the unit goes to the conflict log.
   bool stands_alone = false;
   bool leaves_ttl = false;             // other units changed the key's TTL
   std::vector<UnitId> builds_on = {};  // the units that incremented the same counters just before

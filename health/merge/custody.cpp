@@ -67,8 +67,7 @@ void Custody::observe(const std::vector<Fork>& forks, const std::string& leader,
   if (!leader.empty() && !keepers_.contains(last.epoch)) {
     keepers_.emplace(last.epoch, Keeper{leader, last.replid});
     std::erase_if(keepers_, [&](const auto& keeper) {
-      return std::none_of(forks.begin(), forks.end(),
-                          [&](const Fork& fork) { return fork.epoch == keeper.first; });
+      return std::ranges::count(forks, keeper.first, &Fork::epoch) == 0;
     });
   }
   for (auto& [epoch, keeper] : keepers_) {

@@ -229,9 +229,8 @@ class Reading {
   }
 
   bool is_one_of(std::size_t at, std::initializer_list<std::string_view> options) const {
-    return std::any_of(options.begin(), options.end(), [&](std::string_view option) {
-      return equal_ignoring_case(words_[at], option);
-    });
+    const auto matches = [&](auto option) { return equal_ignoring_case(words_[at], option); };
+    return std::ranges::any_of(options, matches);
   }
   // The index behind the first `option` at or after `from`; more than the size if there is none.
   std::size_t behind(std::size_t from, std::string_view option) const {

@@ -48,7 +48,7 @@ std::string News::on_tick(Instant now) {
 
 void News::add(Instant now, const MergedTail& tail) {
   MergedTails tails = tails_ ? *tails_ : MergedTails{};
-  if (std::find(tails.begin(), tails.end(), tail) != tails.end()) return;
+  if (std::ranges::find(tails, tail) != tails.end()) return;
   if (tails.size() == kTailsKept) tails.pop_back();
   tails.insert(tails.begin(), tail);
   tails_ = std::make_shared<const MergedTails>(std::move(tails));

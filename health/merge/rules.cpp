@@ -24,11 +24,10 @@ bool needs_deletion(const Change& change) {
 
 // Only the TTL of a field.
 Write field_ttl_write(const std::string& key, const Write& write) {
-  Command command = {"HPERSIST", key, "FIELDS", "1", write.field};
-  if (write.field_expires_ms != 0) {
-    command = {"HPEXPIREAT", key, std::to_string(write.field_expires_ms),
-               "FIELDS",     "1", write.field};
-  }
+  Command command = {"HPERSIST", key};
+  if (write.field_expires_ms != 0)
+    command = {"HPEXPIREAT", key, std::to_string(write.field_expires_ms)};
+  command.insert(command.end(), {"FIELDS", "1", write.field});
   return {Kind::kCommand, write.field, encode(command)};
 }
 
@@ -49,11 +48,8 @@ class Planner {
     plan_.conflict = overlaps();
     plan_.verdict = decide();
     const auto& losses = plan_.losses;
-    const auto displaced = std::count_if(losses.begin(), losses.end(),
-                                         [](const Loss& loss) { return loss.of_winner; });
-    const auto renumbered = std::count_if(losses.begin(), losses.end(), [](const Loss& loss) {
-      return loss.reason == reason::kRenumbered;
-    });
+    const auto displaced = std::ranges::count(losses, true, &Loss::of_winner);
+    const auto renumbered = std::ranges::count(losses, reason::kRenumbered, &Loss::reason);
     plan_.gives_nothing_up =
         plan_.verdict < Verdict::kSuperseded && displaced + renumbered == std::ssize(losses);
     if (displaced != 0 && present_.expires_ms != 0) keep_winners(ttl_write(present_.expires_ms));
@@ -95,7 +91,7 @@ class Planner {
     if (winner_.written == 0) return false;
     if (winner_.replaced != 0 || loser_.replaced != 0) return true;
     if (loser_.trimmed != 0 && winner_.has_shrunk) return true;
-    return std::any_of(change_.writes.begin(), change_.writes.end(), [&](const Write& write) {
+    return std::ranges::any_of(change_.writes, [&](const Write& write) {
       if (write.stamp == 0 || write.kind != collection_of(loser_.style)) return false;
       const Part theirs = winners_part(write);
       if (!write.value && winner_.trimmed != 0) return true;
@@ -167,9 +163,9 @@ class Planner {
   bool is_same() {
     if (present_.type != change_.type || change_.withheld == reason::kTooLarge) return false;
     const auto theirs = whole_writes(change_.type, read(whole_read(key_, change_.type)));
-    return std::equal(
-        theirs.begin(), theirs.end(), change_.writes.begin(), change_.writes.end(),
-        [](const Write& a, const Write& b) { return a.field == b.field && a.value == b.value; });
+    return std::ranges::equal(theirs, change_.writes, [](const Write& a, const Write& b) {
+      return a.field == b.field && a.value == b.value;
+    });
   }
 
   void take_whole() {

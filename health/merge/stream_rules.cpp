@@ -1,8 +1,8 @@
-// The rules for a stream that both sides have written.
+// Merges a Redis stream that both sides of a split have written.
 //
-// Invariants: no entry of the winning side is removed or skipped. If a consumer group has
-// acknowledged an entry on the losing side, that group does not get it again. The exception is an
-// entry from before the split, if the group's last delivered id cannot be moved past it. Pure.
+// Invariants: no entry of the winning side is removed or skipped. An entry that a consumer group
+// acknowledged on the losing side is not delivered to that group again. The exception is an entry
+// from before the split, when the group's last delivered id cannot be advanced past it. Pure.
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
@@ -194,7 +194,7 @@ class StreamPlanner {
   void add_entry(const Command& xadd) {
     const EntryId id = EntryId::of(xadd[entry_id_index(xadd)]);
     if (deleted_.contains(id) || id < change_.first_entry) return;
-    const bool would_return = std::any_of(groups_.begin(), groups_.end(), [&](const auto& each) {
+    const bool would_return = std::ranges::any_of(groups_, [&](const auto& each) {
       return !each.second.caught_up && each.second.has_finished(id);
     });
     if (would_return)

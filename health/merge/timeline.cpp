@@ -66,8 +66,8 @@ void Timeline::add(const Words& words) {
 }
 
 Stamp Timeline::at(std::uint64_t offset, Stamp earliest) const {
-  const auto next = std::partition_point(spans_.begin(), spans_.end(),
-                                         [&](const Span& span) { return span.behind < offset; });
+  const auto next =
+      std::ranges::partition_point(spans_, [&](const Span& span) { return span.behind < offset; });
   return next == spans_.begin() ? earliest : std::prev(next)->stamp;
 }
 

@@ -132,7 +132,7 @@ class Claims {
 
   bool only_adds_entries() const {
     Words words;
-    return std::all_of(touch_.commands.begin(), touch_.commands.end(), [&](const std::string& one) {
+    return std::ranges::all_of(touch_.commands, [&](const std::string& one) {
       parse_command(one, words);
       return equal_ignoring_case(words[0], "xadd") || equal_ignoring_case(words[0], "xtrim");
     });

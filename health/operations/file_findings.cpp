@@ -1,4 +1,4 @@
-// The findings about files that a service may not use, and the commands that mend them.
+// Reports files that azimuth or Redis lacks the permission to use, with a shell command as the fix.
 #include <algorithm>
 #include <cstring>
 
@@ -8,8 +8,9 @@
 namespace azimuth {
 namespace {
 
-// Whether advice may give `path` another owner. A path that is not named after the service may be
-// shared, as / or /etc/ssl/private. One that needs quotes is not fit for a printed command.
+// Whether it is safe to advise a chown of `path`. The path must contain the name of one of the
+// `services`, because other paths, such as /etc/ssl/private, may be shared. The path must also need
+// no quoting in a shell.
 bool is_own_path(const std::string& path, std::initializer_list<std::string_view> services) {
   const auto is_named_after = [&](std::string_view name) { return path.find(name) != path.npos; };
   const auto is_plain = [](char c) {
@@ -18,7 +19,8 @@ bool is_own_path(const std::string& path, std::initializer_list<std::string_view
   return std::ranges::any_of(services, is_named_after) && std::ranges::all_of(path, is_plain);
 }
 
-// A key or a password gets a new owner, since no group may read it. Other paths keep theirs.
+// Advises chown for a file that a setting names, because no group may read a key or a password. For
+// other paths, advises chgrp.
 std::string advice_for(const FileDenial& denial) {
   const std::string& path = denial.folder.empty() ? denial.path : denial.folder;
   if (!is_own_path(path, {"azimuth"})) {

@@ -15,7 +15,7 @@ struct OperationTimes {
   Duration ask_every;
   Duration retry_for;    // a refused request is retried for this long
   Duration patience;     // the operation times out after this long
-  bool repeats = false;  // resend the request until it is answered, as the primary may change
+  bool repeats = false;  // resend until answered, in case the primary changes
 };
 
 constexpr Duration kNoTimeLimit{kNever.ms};
@@ -29,7 +29,7 @@ OperationTimes times_of(OperationKind kind) {
     case OperationKind::kSwitchOver:
     case OperationKind::kForce:
       return {milliseconds(50), milliseconds(1500), seconds(10)};
-    // `retry_for` covers an election. `patience` also covers a hand-over and the wait for copies.
+    // `retry_for` allows for an election. `patience` also allows for a hand-over and a catch-up.
     case OperationKind::kMemberChange:
     case OperationKind::kRegionMove:
       return {milliseconds(200), seconds(6), seconds(12), true};
@@ -37,7 +37,7 @@ OperationTimes times_of(OperationKind kind) {
       return {milliseconds(200), {}, kNoTimeLimit, true};
     case OperationKind::kRestore:
       return {milliseconds(10), seconds(15), kNoTimeLimit};
-    // A leave is given up if the primary's node sends no reply for `retry_for`.
+    // `azimuth leave` is abandoned if the primary's node sends no reply within `retry_for`.
     case OperationKind::kLeave:
       return {milliseconds(10), seconds(5), seconds(30)};
     case OperationKind::kTakeover:
@@ -215,8 +215,8 @@ bool Operations::Pending::has_other_leader(const GroupView& view) const {
 
 void Operations::Pending::on_view(Instant now, const GroupView& view) {
   if (!view.leader_ready) return;
-  // Once a primary exists, keep extending the deadline. Only fencing the source remains, and that
-  // step has its own time limit.
+  // Once the cluster has a primary, a takeover no longer times out here. Its last step, blocking
+  // writes at the old Redis, has its own time limit.
   if (kind == OperationKind::kTakeover) deadline = now + times_of(kind).patience;
   if (!names_primary(kind)) return;
   const bool elected = is_asked() && view.epoch > epoch;

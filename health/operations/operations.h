@@ -22,7 +22,7 @@ enum class OperationKind : std::uint8_t {
   kForce,
   kMemberChange,
   kRegionMove,
-  kScaling,  // a change of members that a StatefulSet calls for
+  kScaling,  // a change of members that follows a StatefulSet's `replicas`
   kRestore,  // only the first step, which reserves the local Redis
   kLeave,
   kTakeover,
@@ -36,31 +36,30 @@ struct OperationResult {
     kUnknown,     // no final reply came, so the operation may have taken effect or not
   };
   Kind kind = Kind::kDone;
-  std::string text = {};  // for people: why it failed, or the report of a finished `azimuth leave`
+  std::string text = {};  // why the operation failed, or the report of `azimuth leave`
 
   static OperationResult refused(std::string why) { return {Kind::kRefused, std::move(why)}; }
   bool done() const { return kind == Kind::kDone; }
 };
 
-// The procedures that a node is in the middle of.
+// Which long-running operations are in progress at a node.
 struct UnderWay {
   std::string node;
-  bool takeover = false;    // a takeover is due: the external source is still the primary
+  bool takeover = false;    // the cluster has not yet taken over from the external Redis
   bool switchover = false;  // a switchover or an election is under way
   bool restore = false;
-  bool leave = false;  // the node has pledged to leave
+  bool leave = false;  // the node has agreed to `azimuth leave`
   bool dissolved = false;
 };
-// Why an operation of this kind must not begin now; empty if it may. Two overlapping hand-overs or
-// changes of members are not detected here. Only the primary knows of both, so its Leadership
-// refuses the second.
+// Returns why an operation of this kind must not begin now; empty if it may. Overlapping
+// switchovers and changes of members are not detected here, because the primary refuses those.
 std::string conflict_of(OperationKind kind, const UnderWay& under_way);
 
 class Operations {
  public:
   using Answer = std::function<void(const OperationResult&)>;
-  // Sends the request once. Returns why that is impossible now, or else an empty string. Replies go
-  // to on_reply() under the wish's id, during this call or later.
+  // Sends the request once, and returns an empty string. If the request cannot be sent now, returns
+  // the reason. The reply must be passed to on_reply(), during this call or later.
   using Ask = std::function<std::string(const Wish&)>;
 
   // `retry_for` overrides how long this kind of operation is retried after a refusal.
@@ -71,7 +70,7 @@ class Operations {
   void on_reply(Instant now, const WishResult& reply);
   // Answers the operations that have ended. A reply, `view` or a deadline can end an operation.
   void on_view(Instant now, const GroupView& view);
-  // Stops asking, and gives no answer. A request that was sent already may still take effect.
+  // Drops the operation without calling its Answer. A request that was sent may still take effect.
   void cancel(std::uint64_t id);
   // Answers all operations with kUnknown.
   void end(const std::string& why);
@@ -85,12 +84,12 @@ class Operations {
     Wish wish;
     Ask ask;
     Answer answer;
-    // When to send the next request. kNever while awaiting a reply, if requests are not repeated.
+    // When to send the next request. kNever while a request that is not repeated awaits its reply.
     Instant ask_at;
-    Instant retry_until;  // after this time, an obstacle ends the operation
+    Instant retry_until;  // a refusal after this time ends the operation
     Instant deadline;
-    // Requests in a row without a reply. If there are two or more, a primary may have carried out
-    // an earlier request and died before it replied.
+    // The number of requests in a row that got no reply. If there are two or more, a primary may
+    // have carried out an earlier request and then died.
     unsigned unanswered = 0;
     std::string obstacle = {};      // why the last request did not succeed
     std::string first_leader = {};  // the first primary that was seen after add()

@@ -23,8 +23,8 @@ bool is_held(TakeoverStage stage) {
   return stage >= TakeoverStage::kHolding && stage < TakeoverStage::kCommitted;
 }
 
-// Empty if a member at this stage can take part. Once the source is lost, a member without a copy
-// cannot get one, so it takes part and copies from the first primary.
+// Returns why a member at this stage cannot join the takeover; empty if it can. If the source Redis
+// is lost, a member without a copy may join, and later copies from the new primary.
 std::string why_unfit(const std::string& node, TakeoverStage stage, const std::string& why,
                       const TakeoverTerms& terms) {
   if (!terms.without_source) return stage < TakeoverStage::kFollowing ? node + ": " + why : "";
@@ -182,7 +182,7 @@ void Takeover::on_drained(std::vector<std::uint16_t> ports) {
   if (own_.stage != TakeoverStage::kHolding) return;
   own_.stage = TakeoverStage::kDrained;
   own_.ports = std::move(ports);
-  if (own_.ports.size() > kTakeoverPortsMax) own_.ports.resize(kTakeoverPortsMax);
+  own_.ports.resize(std::min(own_.ports.size(), kTakeoverPortsMax));
 }
 
 std::uint64_t Takeover::wants_end() const {

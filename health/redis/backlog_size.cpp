@@ -89,7 +89,7 @@ void BacklogSizer::on_rate(Instant now, double bytes_per_s, std::uint64_t maxmem
     wanted_ = size_;
     plenty_since_ = kNever;
   } else {
-    if (plenty_since_ == kNever) plenty_since_ = now;
+    plenty_since_ = earlier_of(plenty_since_, now);
     wanted_ = now - plenty_since_ >= kPlentyFor ? std::min(2 * needed, most) : size_;
   }
 }

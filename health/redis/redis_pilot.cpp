@@ -7,7 +7,6 @@
 #include "conf/limits.h"
 #include "health/base/numbers.h"
 #include "health/redis/parked.h"
-#include "health/redis/redis_pilot_machine.h"
 
 namespace azimuth {
 
@@ -37,74 +36,73 @@ constexpr const char* kPriorityName = "replica-priority";
 
 }  // namespace
 
-RedisPilot::Machine::Machine(std::string announce_host, std::uint16_t announce_port, Instant now)
-    : wakeup(now), backoff(milliseconds(10), milliseconds(200)) {
-  facts.fenced = false;  // as far as anybody knows
+RedisPilot::RedisPilot(std::string announce_host, std::uint16_t announce_port, Instant now)
+    : wakeup_(now), backoff_(milliseconds(10), milliseconds(200)) {
+  facts_.fenced = false;  // as far as anybody knows
   // One second: a frozen azimuth, whose tap is silent, fences its Redis within two or three.
-  settings.need(kLagName, "1");
-  settings.need("replica-read-only", "yes");
+  settings_.need(kLagName, "1");
+  settings_.need("replica-read-only", "yes");
   // Else it evicts what its primary has, and lacks it when it is read, or elected.
-  settings.need("replica-ignore-maxmemory", "yes");
+  settings_.need("replica-ignore-maxmemory", "yes");
   if (!announce_host.empty()) {
-    settings.need("replica-announce-ip", std::move(announce_host));
-    settings.need("replica-announce-port", std::to_string(announce_port));
+    settings_.need("replica-announce-ip", std::move(announce_host));
+    settings_.need("replica-announce-port", std::to_string(announce_port));
   }
-  settings.need("repl-backlog-ttl", "0");
-  settings.need(kBacklogName, std::to_string(backlog.rules().least), PilotSettings::Rule::kAtLeast);
-  settings.need("repl-diskless-sync", "yes");
-  settings.need("repl-diskless-sync-delay", "0");
+  settings_.need("repl-backlog-ttl", "0");
+  settings_.need(kBacklogName, std::to_string(backlog_.rules().least),
+                 PilotSettings::Rule::kAtLeast);
+  settings_.need("repl-diskless-sync", "yes");
+  settings_.need("repl-diskless-sync-delay", "0");
   // A copy over two connections gets past what judges, counts and queues copies (Redis 8, Valkey
   // 8).
-  settings.need("repl-rdb-channel", "no");
-  settings.need("dual-channel-replication-enabled", "no");
-  settings.need("rdb-del-sync-files", "yes");
+  settings_.need("repl-rdb-channel", "no");
+  settings_.need("dual-channel-replication-enabled", "no");
+  settings_.need("rdb-del-sync-files", "yes");
   // The tap never acknowledges anything, so SHUTDOWN would wait for it in vain.
-  settings.need("shutdown-timeout", "0");
+  settings_.need("shutdown-timeout", "0");
 }
 
 // --- the connection ----------------------------------------------------------------------------
 
 void RedisPilot::on_connected(Instant now) {
-  Machine& m = *machine_;
-  if (m.phase != Machine::Phase::kConnecting) return;
-  m.phase = Machine::Phase::kOpen;
-  m.known = {};
-  m.extras = {};
-  m.min_replicas.reset();
-  m.max_lag.reset();
-  m.nudged = false;
-  m.fence_sent.reset();
-  std::erase_if(m.refusals, [](const auto& entry) {
-    return entry.first != Machine::kTapName && entry.first != Machine::kReleaseName;
+  if (phase_ != Phase::kConnecting) return;
+  phase_ = Phase::kOpen;
+  known_ = {};
+  extras_ = {};
+  min_replicas_.reset();
+  max_lag_.reset();
+  nudged_ = false;
+  fence_sent_.reset();
+  std::erase_if(refusals_, [](const auto& entry) {
+    return entry.first != kTapName && entry.first != kReleaseName;
   });
   // Whatever it is, it takes no writes until it is known to be what it should be. (What has never
   // said which server it is says so first: nothing is changed in one that azimuth does not know.)
-  if (!m.facts.run_id.empty() && m.is_supported() && !m.spares())
-    m.set_fence(now, Machine::kFencedCount);
-  m.ask_round(now, true);
+  if (!facts_.run_id.empty() && is_supported() && !spares()) set_fence(now, kFencedCount);
+  ask_round(now, true);
 }
 
 void RedisPilot::on_disconnected(Instant now, std::string_view reason, std::uint64_t random) {
-  if (machine_->phase == Machine::Phase::kWaitToConnect) return;
-  machine_->disconnect(now, reason, random);
+  if (phase_ == Phase::kWaitToConnect) return;
+  disconnect(now, reason, random);
 }
 
-void RedisPilot::Machine::disconnect(Instant now, std::string_view reason, std::uint64_t random) {
-  phase = Phase::kWaitToConnect;
-  wakeup = now + backoff.next(random);
-  out.connect = false;  // what was not carried out yet is out of date
-  out.commands.clear();
-  if (std::ranges::count(asked, Question::kRewrite, &Asked::question) != 0) {
-    out.rewritten = "ERR the connection was lost";
+void RedisPilot::disconnect(Instant now, std::string_view reason, std::uint64_t random) {
+  phase_ = Phase::kWaitToConnect;
+  wakeup_ = now + backoff_.next(random);
+  out_.connect = false;  // what was not carried out yet is out of date
+  out_.commands.clear();
+  if (std::ranges::count(asked_, Question::kRewrite, &Asked::question) != 0) {
+    out_.rewritten = "ERR the connection was lost";
   }
-  asked.clear();
-  if (leaving) left = true;
-  if (!std::exchange(told_down, true)) {
+  asked_.clear();
+  if (leaving_) left_ = true;
+  if (!std::exchange(told_down_, true)) {
     emit("redis_down", std::string(reason.substr(0, kReasonBytesMax)));
   }
-  lead_done = false;
-  link_up_since = kNever;
-  LocalRedis next = facts;
+  lead_done_ = false;
+  link_up_since_ = kNever;
+  LocalRedis next = facts_;
   next.alive = false;
   next.link_up = false;
   next.fenced = false;
@@ -114,139 +112,138 @@ void RedisPilot::Machine::disconnect(Instant now, std::string_view reason, std::
 }
 
 void RedisPilot::on_tick(Instant now, std::uint64_t random) {
-  Machine& m = *machine_;
-  switch (m.phase) {
-    case Machine::Phase::kWaitToConnect:
-      if (now < m.wakeup || m.left) return;
-      m.phase = Machine::Phase::kConnecting;
-      m.out.connect = true;
-      m.wakeup = now + kConnectTimeout;
+  switch (phase_) {
+    case Phase::kWaitToConnect:
+      if (now < wakeup_ || left_) return;
+      phase_ = Phase::kConnecting;
+      out_.connect = true;
+      wakeup_ = now + kConnectTimeout;
       return;
-    case Machine::Phase::kConnecting:
-      if (now < m.wakeup) return;
-      m.out.close = true;
-      return m.disconnect(now, "connect timed out", random);
-    case Machine::Phase::kOpen:
+    case Phase::kConnecting:
+      if (now < wakeup_) return;
+      out_.close = true;
+      return disconnect(now, "connect timed out", random);
+    case Phase::kOpen:
       break;
   }
-  if (m.leaving && now >= m.leave_until) m.left = true;
-  if (m.asked.empty()) {
-    if (now >= m.poll_at && !m.leaving) {
-      const bool done = m.facts.done == m.order.kind && m.facts.done_epoch == m.order.epoch;
-      m.ask_round(now, now - m.settings_asked >= (done ? kSettingsInterval : kSettingsAgain));
+  if (leaving_ && now >= leave_until_) left_ = true;
+  if (asked_.empty()) {
+    if (now >= poll_at_ && !leaving_) {
+      ask_round(now,
+                now - settings_asked_ >= (is_order_done() ? kSettingsInterval : kSettingsAgain));
     }
     return;
   }
-  const Duration silence = now - m.progress;
-  if (silence >= m.give_up_after()) {
-    m.out.close = true;
-    return m.disconnect(now, "no reply for " + std::to_string(silence.ms) + " ms", random);
+  const Duration silence = now - progress_;
+  const auto reason = [&] { return "no reply for " + std::to_string(silence.ms) + " ms"; };
+  if (silence >= give_up_after()) {
+    out_.close = true;
+    return disconnect(now, reason(), random);
   }
-  if (silence >= m.silence_max && m.facts.alive) {
-    m.emit("redis_stuck", "no reply for " + std::to_string(silence.ms) + " ms");
-    LocalRedis next = m.facts;
-    next.alive = false;
-    m.publish(next);
+  if (silence >= silence_max_ && facts_.alive) {
+    emit("redis_stuck", reason());
+    set_fact(facts_.alive, false);
   }
 }
 
 Instant RedisPilot::next_wakeup() const {
-  const Machine& m = *machine_;
-  if (m.left) return kNever;
-  if (m.phase != Machine::Phase::kOpen) return m.wakeup;
-  if (m.asked.empty()) return m.poll_at;
-  const Instant next = m.progress + (m.facts.alive ? m.silence_max : m.give_up_after());
-  return m.leaving ? earlier_of(next, m.leave_until) : next;
+  if (left_) return kNever;
+  if (phase_ != Phase::kOpen) return wakeup_;
+  if (asked_.empty()) return poll_at_;
+  const Instant next = progress_ + (facts_.alive ? silence_max_ : give_up_after());
+  return leaving_ ? earlier_of(next, leave_until_) : next;
 }
 
 // --- questions ---------------------------------------------------------------------------------
 
-void RedisPilot::Machine::send(Instant now, std::vector<std::string> words, Asked question) {
-  if (asked.empty()) progress = now;
-  out.commands.push_back(std::move(words));
+void RedisPilot::send(Instant now, std::vector<std::string> words, Asked question) {
+  if (asked_.empty()) progress_ = now;
+  out_.commands.push_back(std::move(words));
   question.when = now;
-  asked.push_back(std::move(question));
+  asked_.push_back(std::move(question));
 }
 
-void RedisPilot::Machine::ask_round(Instant now, bool with_settings) {
+void RedisPilot::send_setting(Instant now, Question question, const std::string& name,
+                              std::string value, std::string text) {
+  send(now, {"CONFIG", "SET", name, std::move(value)}, {question, name, std::move(text)});
+}
+
+void RedisPilot::ask_round(Instant now, bool with_settings) {
   nudge(now);
   const auto ask = [&](const std::string& name) {
-    send(now, {"CONFIG", "GET", name}, {Question::kSetting, name, {}, 0});
+    send(now, {"CONFIG", "GET", name}, {Question::kSetting, name});
   };
-  const std::vector<std::string_view> info = divergence.question();
-  send(now, {info.begin(), info.end()}, {Question::kInfo, {}, {}, orders});
-  send(now, {"ROLE"}, {Question::kRole, {}, {}, 0});
+  const std::vector<std::string_view> info = divergence_.question();
+  send(now, {info.begin(), info.end()}, {Question::kInfo, {}, {}, orders_});
+  send(now, {"ROLE"}, {Question::kRole});
   if (with_settings) {
-    settings_asked = now;
-    for (const std::string& name : settings.names()) ask(name);
+    settings_asked_ = now;
+    for (const std::string& name : settings_.names()) ask(name);
     for (const char* const name : {kSaveName, kStopName, kDatabasesName}) ask(name);
   }
   ask(kPriorityName);
   ask(kLagName);
-  send(now, {"CONFIG", "GET", kFenceName}, {Question::kRoundOver, kFenceName, {}, 0});
+  send(now, {"CONFIG", "GET", kFenceName}, {Question::kRoundOver, kFenceName});
 }
 
 // A Redis that was busy counts its replicas before it reads what they sent meanwhile, finds none
 // and takes no writes until it counts again, a second later. Setting what it counts by makes it
 // count: to another value, since Redis 7.0 does nothing where nothing changes.
-void RedisPilot::Machine::recount(Instant now) {
-  if (phase != Phase::kOpen || !leads()) return;
-  for (const char* const lag_s : {"2", "1"}) {
-    send(now, {"CONFIG", "SET", kLagName, lag_s}, {Question::kChange, kLagName, {}, 0});
-  }
+void RedisPilot::recount(Instant now) {
+  if (phase_ != Phase::kOpen || !leads()) return;
+  for (const char* const lag_s : {"2", "1"}) send_setting(now, Question::kChange, kLagName, lag_s);
 }
 
 // On a replica nobody waits any more for a script that has made Redis say BUSY: it began when this
 // was the primary, and its client has been disconnected, or told that it may have run. Meanwhile
 // the replica applies nothing. (Redis ends no script that has written.)
-void RedisPilot::Machine::end_script(Instant now) {
-  send(now, {"SCRIPT", "KILL"}, {Question::kTry, {}, "SCRIPT KILL", 0});
-  send(now, {"FUNCTION", "KILL"}, {Question::kTry, {}, "FUNCTION KILL", 0});
+void RedisPilot::end_script(Instant now) {
+  send(now, {"SCRIPT", "KILL"}, {Question::kTry, {}, "SCRIPT KILL"});
+  send(now, {"FUNCTION", "KILL"}, {Question::kTry, {}, "FUNCTION KILL"});
 }
 
 // REPLCONF GETACK has no reply, unless it is refused: see on_reply.
-void RedisPilot::Machine::nudge(Instant now) {
-  if (effective() != OrderKind::kFollow || !known.link_up) return;
-  if (link_up_since == kNever || now - link_up_since > kNudgeFor) return;
-  nudged = true;
-  out.commands.push_back({"REPLCONF", "GETACK", "*"});
+void RedisPilot::nudge(Instant now) {
+  if (effective() != OrderKind::kFollow || !known_.link_up) return;
+  if (link_up_since_ == kNever || now - link_up_since_ > kNudgeFor) return;
+  nudged_ = true;
+  out_.commands.push_back({"REPLCONF", "GETACK", "*"});
 }
 
 // --- answers -----------------------------------------------------------------------------------
 
 void RedisPilot::on_reply(Instant now, const RedisReply& reply) {
-  Machine& m = *machine_;
-  if (m.phase != Machine::Phase::kOpen) return;
+  if (phase_ != Phase::kOpen) return;
   const bool error = reply.kind == RedisReply::Kind::kError;
-  if (error && m.nudged && lower_case(reply.text).find("replconf") != std::string::npos) return;
-  if (m.asked.empty()) {
-    m.out.close = true;
-    return m.disconnect(now, "a reply to no question", 0);
+  if (error && nudged_ && lower_case(reply.text).find("replconf") != std::string::npos) return;
+  if (asked_.empty()) {
+    out_.close = true;
+    return disconnect(now, "a reply to no question", 0);
   }
-  const bool was_silent = now - m.progress >= kRecountAfter;
-  m.progress = now;
-  const Machine::Asked asked = std::move(m.asked.front());
-  m.asked.pop_front();
-  m.answer(now, asked, reply);
-  if (was_silent) m.recount(now);
-  if (m.phase == Machine::Phase::kOpen && m.leaving && m.asked.empty()) m.left = true;
+  const bool was_silent = now - progress_ >= kRecountAfter;
+  progress_ = now;
+  const Asked asked = std::move(asked_.front());
+  asked_.pop_front();
+  answer(now, asked, reply);
+  if (was_silent) recount(now);
+  if (phase_ == Phase::kOpen && leaving_ && asked_.empty()) left_ = true;
 }
 
-void RedisPilot::Machine::answer(Instant now, const Asked& question, const RedisReply& reply) {
+void RedisPilot::answer(Instant now, const Asked& question, const RedisReply& reply) {
   const bool error = reply.kind == RedisReply::Kind::kError;
   switch (question.question) {
     case Question::kInfo:
-      info_read = !error;
+      info_read_ = !error;
       if (error) return refused(now, "INFO", reply.text);
       accepted(now, "INFO");
-      round_orders = question.orders;
-      round_asked = question.when;
+      round_orders_ = question.orders;
+      round_asked_ = question.when;
       return answer_info(reply);
     case Question::kRole:
-      role_read = !error;
+      role_read_ = !error;
       if (error) return refused(now, "ROLE", reply.text);
       accepted(now, "ROLE");
-      role_read = apply_role(known, reply);
+      role_read_ = apply_role(known_, reply);
       return;
     case Question::kSetting:
     case Question::kRoundOver:
@@ -262,246 +259,224 @@ void RedisPilot::Machine::answer(Instant now, const Asked& question, const Redis
       if (!error) emit("redis_ordered", question.text);
       return;
     case Question::kRewrite:
-      out.rewritten = error ? reply.text : std::string();
+      out_.rewritten = error ? reply.text : std::string();
       return;
     case Question::kFence:
     case Question::kChange:
     case Question::kCommand:
       if (error) return refused(now, question.name, reply.text);
       accepted(now, question.name);
-      if (question.question == Question::kChange) settings.on_changed(question.name);
+      if (question.question == Question::kChange) settings_.on_changed(question.name);
       if (question.text.empty()) return;
       return emit(question.question == Question::kCommand ? "redis_ordered" : "redis_setting",
                   question.text);
   }
 }
 
-void RedisPilot::Machine::answer_info(const RedisReply& reply) {
-  if (reply.kind != RedisReply::Kind::kText) {
-    info_read = false;
-    return;
-  }
-  apply_info(known, reply.text);
-  extras = InfoFields(reply.text);
-  const std::string unsupported = why_unsupported(known.release());
+void RedisPilot::answer_info(const RedisReply& reply) {
+  info_read_ = reply.kind == RedisReply::Kind::kText;
+  if (!info_read_) return;
+  apply_info(known_, reply.text);
+  extras_ = InfoFields(reply.text);
+  const std::string unsupported = why_unsupported(known_.release());
   if (unsupported.empty()) {
-    refusals.erase(kReleaseName);
+    refusals_.erase(kReleaseName);
   } else {
-    refusals[kReleaseName] = {unsupported, kNever};
+    refusals_[kReleaseName] = {unsupported, kNever};
   }
-  if (lead_run_id.empty() && lead_epoch != 0) lead_run_id = known.run_id;
-  if (known.run_id == facts.run_id) return;
+  if (lead_run_id_.empty() && lead_epoch_ != 0) lead_run_id_ = known_.run_id;
+  if (known_.run_id == facts_.run_id) return;
   // Another process: nothing of what the last one has shown is true of it.
-  if (!facts.run_id.empty()) {
-    emit("redis_restarted", facts.run_id + " -> " + known.run_id);
-    backlog.forget();
+  if (!facts_.run_id.empty()) {
+    emit("redis_restarted", facts_.run_id + " -> " + known_.run_id);
+    backlog_.forget();
   }
-  settings.forget();
-  has_served = copy_broken = lead_done = false;
-  fence_moved = fence_sent.has_value();
+  settings_.forget();
+  has_served_ = copy_broken_ = lead_done_ = false;
+  fence_moved_ = fence_sent_.has_value();
 }
 
-void RedisPilot::Machine::answer_setting(std::string_view name, const RedisReply& reply) {
+void RedisPilot::answer_setting(std::string_view name, const RedisReply& reply) {
   if (reply.kind != RedisReply::Kind::kList) return;
   std::optional<std::string_view> value;
   if (reply.elements.size() == 2) value = reply.elements[1];
-  settings.on_value(name, value);
+  settings_.on_value(name, value);
   const bool only_read =
       name == kSaveName || name == kStopName || name == kDatabasesName || name == kPriorityName;
-  if (value && !only_read) first_values.emplace(name, *value);
-  const auto number = [&]() -> std::optional<std::int64_t> {
-    if (!value) return std::nullopt;
-    return static_cast<std::int64_t>(leading_number(*value));
-  };
-  if (name == kFenceName) min_replicas = number();
-  if (name == kFenceName && !fence_moved) found_fence = min_replicas;
-  if (name == kLagName) max_lag = number();
-  if (name == kPriorityName) priority = number();
-  if (name == kDatabasesName) databases = number();
-  if (name == kSaveName && value) saves = !value->empty();
-  if (name == kStopName) stops_unsaved = value == "yes";
+  if (value && !only_read) first_values_.emplace(name, *value);
+  std::optional<std::int64_t> number;
+  if (value) number = static_cast<std::int64_t>(leading_number(*value));
+  if (name == kFenceName) min_replicas_ = number;
+  if (name == kFenceName && !fence_moved_) found_fence_ = min_replicas_;
+  if (name == kLagName) max_lag_ = number;
+  if (name == kPriorityName) priority_ = number;
+  if (name == kDatabasesName) databases_ = number;
+  if (name == kSaveName && value) saves_ = !value->empty();
+  if (name == kStopName) stops_unsaved_ = value == "yes";
 }
 
-void RedisPilot::Machine::finish_round(Instant now) {
-  if (!info_read || !role_read) {
+void RedisPilot::finish_round(Instant now) {
+  if (!info_read_ || !role_read_) {
     // It may be alive, and cannot be driven: nobody should count on it. One that says that it is
     // busy with a script is borne for as long as one that says nothing.
-    const auto refusal = refusals.find("INFO");
-    const bool busy = refusal != refusals.end() && refusal->second.text.empty();
-    LocalRedis next = facts;
-    next.alive = facts.alive && busy && now - whole_at < silence_max;
-    publish(next);
+    const auto refusal = refusals_.find("INFO");
+    const bool busy = refusal != refusals_.end() && refusal->second.text.empty();
+    set_fact(facts_.alive, facts_.alive && busy && now - whole_at_ < silence_max_);
     // A fence that names a leader is for a former primary whose tail has yet to be read.
-    const bool another_leads = known.role == RedisRole::kReplica ||
+    const bool another_leads = known_.role == RedisRole::kReplica ||
                                effective() == OrderKind::kFollow ||
-                               (order.kind == OrderKind::kFence && !order.leader.empty());
-    if (busy && another_leads && asked.empty()) end_script(now);
-    poll_at = now + kAwaitInterval;
+                               (order_.kind == OrderKind::kFence && !order_.leader.empty());
+    if (busy && another_leads && asked_.empty()) end_script(now);
+    poll_at_ = now + kAwaitInterval;
     return;
   }
-  backoff.reset();
-  whole_at = now;
+  backoff_.reset();
+  whole_at_ = now;
   // Whether the tap is still refused shows only when it is wanted again.
-  if (refusals.contains(kTapName) && !pending_refusal(now, kTapName)) refusals.erase(kTapName);
+  if (refusals_.contains(kTapName) && !pending_refusal(now, kTapName)) refusals_.erase(kTapName);
   tell_trouble(now);
-  answered = round_orders;
+  answered_ = round_orders_;
   recall_found();
   notice_other_hands();
   update_facts(now);
   size_backlog(now);
-  if (asked.empty()) decide(now);
-  if (asked.empty() && answered != orders) ask_round(now, false);
-  poll_at = now + poll_interval(now);
+  if (asked_.empty()) decide(now);
+  if (asked_.empty() && answered_ != orders_) ask_round(now, false);
+  poll_at_ = now + poll_interval(now);
 }
 
-void RedisPilot::Machine::update_facts(Instant now) {
-  const bool replica = known.role == RedisRole::kReplica;
-  const bool syncing = replica && (known.sync_in_progress || known.link == RedisLink::kSync);
-  const bool loading = known.loading && !known.async_loading;
-  const bool link_up = replica && known.link_up && !syncing;
-  if (!link_up) link_up_since = kNever;
-  if (link_up && link_up_since == kNever) link_up_since = now;
+void RedisPilot::update_facts(Instant now) {
+  const bool replica = known_.role == RedisRole::kReplica;
+  const bool syncing = replica && (known_.sync_in_progress || known_.link == RedisLink::kSync);
+  const bool loading = known_.loading && !known_.async_loading;
+  const bool link_up = replica && known_.link_up && !syncing;
+  if (!link_up) link_up_since_ = kNever;
+  if (link_up && link_up_since_ == kNever) link_up_since_ = now;
   // A copy that is being loaded has thrown away the data that were there. If it breaks off, the old
   // replid and offset stay, over an empty data set. (One that was received whole is loaded to its
   // end, link or no link, and then its primary's are there.)
-  if (loading && replica && has_served && !std::exchange(copy_broken, true)) {
-    copied_replid = known.replid;
-    copied_offset = known.offset;
+  if (loading && replica && has_served_ && !std::exchange(copy_broken_, true)) {
+    copied_replid_ = known_.replid;
+    copied_offset_ = known_.offset;
   }
-  const bool taken_over = known.replid != copied_replid || known.offset > copied_offset;
+  const bool taken_over = known_.replid != copied_replid_ || known_.offset > copied_offset_;
   const bool whole = !loading && (link_up || taken_over);
-  if (!replica || whole) copy_broken = false;
-  const bool served = std::exchange(has_served, has_served || !loading);
-  if (!served) unserved_at = now;
+  if (!replica || whole) copy_broken_ = false;
+  const bool served = std::exchange(has_served_, has_served_ || !loading);
+  if (!served) unserved_at_ = now;
 
   LocalRedis next;
   next.alive = true;
-  next.trouble = facts.trouble;
+  next.trouble = facts_.trouble;
   next.disk_trouble = disk_trouble();
-  next.counts_reads = known.memory_max != 0 && known.evicts_unused;
+  next.counts_reads = known_.memory_max != 0 && known_.evicts_unused;
   next.copying = loading || syncing || prepares_aof();
-  next.loading = next.copying || copy_broken;
-  const bool was_copying = facts.copying && !facts.master && facts.run_id == known.run_id &&
-                           facts.primary != kParkedPrimary;
+  next.loading = next.copying || copy_broken_;
+  const bool was_copying = facts_.copying && !facts_.master && facts_.run_id == known_.run_id &&
+                           facts_.primary != kParkedPrimary;
   // (What it loads before it has served is its own file.)
   const bool broke = was_copying && served && !next.copying && replica && !link_up;
-  next.copies_broken = facts.copies_broken + (broke ? 1 : 0);
-  next.master = known.role == RedisRole::kMaster;
+  next.copies_broken = facts_.copies_broken + (broke ? 1 : 0);
+  next.master = known_.role == RedisRole::kMaster;
   next.link_up = link_up;
-  next.empty = extras.keys() == 0 && extras.number("number_of_functions") == 0;
+  next.empty = extras_.keys() == 0 && extras_.number("number_of_functions") == 0;
   next.fenced = fenced();
-  next.run_id = known.run_id;
-  if (replica) next.primary = known.master_host + ":" + std::to_string(known.master_port);
+  next.run_id = known_.run_id;
+  if (replica) next.primary = known_.master_host + ":" + std::to_string(known_.master_port);
   if (next.master && spares()) {
     std::int64_t changes = 0, save_took_s = -1;  // as in a process that has just started
-    extras.read("rdb_changes_since_last_save", changes);
-    extras.read("rdb_last_bgsave_time_sec", save_took_s);
-    const bool written = changes != 0 || save_took_s != -1 || known.connected_replicas > 0;
+    extras_.read("rdb_changes_since_last_save", changes);
+    extras_.read("rdb_last_bgsave_time_sec", save_took_s);
+    const bool written = changes != 0 || save_took_s != -1 || known_.connected_replicas > 0;
     next.use = written ? Provenance::Use::kWritten : Provenance::Use::kWritable;
   }
-  next.release = known.release();
-  next.priority_zero = priority == 0;
-  next.needs = {static_cast<std::uint32_t>(databases.value_or(0)), least_copy_format(next.release),
-                module_bits(extras)};
-  next.replid = known.replid;
-  next.replid2 = known.replid2;
-  next.second_offset = known.second_offset;
-  next.offset = static_cast<std::uint64_t>(std::max<std::int64_t>(known.offset, 0));
+  next.release = known_.release();
+  next.priority_zero = priority_ == 0;
+  next.needs = {static_cast<std::uint32_t>(databases_.value_or(0)), least_copy_format(next.release),
+                module_bits(extras_)};
+  next.replid = known_.replid;
+  next.replid2 = known_.replid2;
+  next.second_offset = known_.second_offset;
+  next.offset = static_cast<std::uint64_t>(std::max<std::int64_t>(known_.offset, 0));
   // A replica's own count of its stream goes on where slave_repl_offset has no master to read.
-  if (replica && !link_up) next.offset = std::max(next.offset, extras.number("master_repl_offset"));
-  if (tap_attached && tap_replid == next.replid) next.offset = std::max(next.offset, tap_offset);
-  next.asked.at = round_asked;
-  if (!next.master) lead_done = false;
-  if (leads()) lead_done = true;
+  if (replica && !link_up)
+    next.offset = std::max(next.offset, extras_.number("master_repl_offset"));
+  if (tap_attached_ && tap_replid_ == next.replid) next.offset = std::max(next.offset, tap_offset_);
+  next.asked.at = round_asked_;
+  if (!next.master) lead_done_ = false;
+  if (leads()) lead_done_ = true;
   judge_done(next);
   watch_divergence(now, next);
-  next.aof_bytes = extras.number("aof_current_size") + extras.number("aof_buffer_length");
-  aof.observe(now, next, aof_state(), extras.number("master_repl_offset") - next.aof_bytes);
-  next.aof_mark = aof.mark();
+  next.aof_bytes = extras_.number("aof_current_size") + extras_.number("aof_buffer_length");
+  aof_.observe(now, next, aof_state(), extras_.number("master_repl_offset") - next.aof_bytes);
+  next.aof_mark = aof_.mark();
   next.aof_uncertain = aof_state() == AofState::kUncertain;
   tell_persistence();
-  if (std::exchange(told_down, false) || !facts.alive) {
-    emit("redis_up", "it answers, " + known.version_text());
+  if (std::exchange(told_down_, false) || !facts_.alive) {
+    emit("redis_up", "it answers, " + known_.version_text());
   }
   publish(next);
 }
 
-void RedisPilot::Machine::publish(const LocalRedis& next) {
-  if (next != facts) out.facts_changed = true;
-  facts = next;
+void RedisPilot::publish(const LocalRedis& next) {
+  if (next != facts_) out_.facts_changed = true;
+  facts_ = next;
 }
 
-void RedisPilot::Machine::emit(std::string name, std::string text, LogLevel level) {
-  out.events.push_back({std::move(name), std::move(text), level});
+void RedisPilot::emit(std::string name, std::string text, LogLevel level) {
+  out_.events.push_back({std::move(name), std::move(text), level});
 }
 
-Duration RedisPilot::Machine::give_up_after() const {
-  return std::max(kGiveUpAfter, Duration{3 * silence_max.ms});
+Duration RedisPilot::give_up_after() const {
+  return std::max(kGiveUpAfter, Duration{3 * silence_max_.ms});
 }
 
-Duration RedisPilot::Machine::poll_interval(Instant now) const {
+Duration RedisPilot::poll_interval(Instant now) const {
   const bool follows = effective() == OrderKind::kFollow;
-  const bool done = facts.done == order.kind && facts.done_epoch == order.epoch;
-  const bool settled = done && !facts.loading;
+  const bool settled = is_order_done() && !facts_.loading;
   // Asking faster would not make it obey.
-  if (!trouble.empty()) return now < eager_until ? kAwaitInterval : kCalmInterval;
-  if (!settled) return now < eager_until ? kEagerInterval : kAwaitInterval;
-  const bool nudging = follows && link_up_since != kNever && now - link_up_since <= kNudgeFor;
+  if (!trouble_.empty()) return now < eager_until_ ? kAwaitInterval : kCalmInterval;
+  if (!settled) return now < eager_until_ ? kEagerInterval : kAwaitInterval;
+  const bool nudging = follows && link_up_since_ != kNever && now - link_up_since_ <= kNudgeFor;
   return nudging ? kNudgeInterval : kCalmInterval;
 }
 
 // --- the owner's side --------------------------------------------------------------------------
 
-RedisPilot::RedisPilot(std::string announce_host, std::uint16_t announce_port, Instant now)
-    : machine_(std::make_unique<Machine>(std::move(announce_host), announce_port, now)) {}
-
-RedisPilot::~RedisPilot() = default;
-
 void RedisPilot::set_login(std::string username, std::string password) {
   // Without a login too: one that is set all the same would be refused by the primary.
-  machine_->settings.need("masteruser", std::move(username));
-  machine_->settings.need("masterauth", std::move(password), PilotSettings::Rule::kEqual, true);
-  machine_->settings_asked = {};  // an earlier password may be on its way
+  settings_.need("masteruser", std::move(username));
+  settings_.need("masterauth", std::move(password), PilotSettings::Rule::kEqual, true);
+  settings_asked_ = {};  // an earlier password may be on its way
 }
 
 void RedisPilot::set_tls_replication(bool tls) {
-  machine_->settings.need("tls-replication", tls ? "yes" : "no");
+  settings_.need("tls-replication", tls ? "yes" : "no");
 }
 
-void RedisPilot::set_silence(Duration most) { machine_->silence_max = most; }
-
 void RedisPilot::on_tunnel_port(Instant now, const TunnelPort& port) {
-  machine_->tunnel = port;
-  machine_->on_news(now);
+  tunnel_ = port;
+  on_news(now);
 }
 
 void RedisPilot::on_tap(Instant now, bool attached, std::string_view replid) {
-  Machine& m = *machine_;
-  m.tap_attached = attached;
-  if (attached) m.accepted(now, Machine::kTapName);
-  m.tap_replid = replid;
-  m.tap_offset = 0;
-  m.on_news(now);
+  tap_attached_ = attached;
+  if (attached) accepted(now, kTapName);
+  tap_replid_ = replid;
+  tap_offset_ = 0;
+  on_news(now);
 }
 
 void RedisPilot::on_applied(Instant /*now*/, std::uint64_t offset) {
-  Machine& m = *machine_;
-  m.tap_offset = std::max(m.tap_offset, offset);
-  if (!m.tap_attached || !m.facts.alive || m.tap_replid != m.facts.replid) return;
-  LocalRedis next = m.facts;
-  next.offset = std::max(next.offset, offset);
-  m.publish(next);
+  tap_offset_ = std::max(tap_offset_, offset);
+  if (!tap_attached_ || !facts_.alive || tap_replid_ != facts_.replid) return;
+  set_fact(facts_.offset, std::max(facts_.offset, offset));
 }
 
 PilotOutbox RedisPilot::take_outbox() {
-  Machine& m = *machine_;
-  PilotOutbox out = std::exchange(m.out, {});
-  out.want_tap = m.wants_tap();
-  out.want_tunnel_epoch = m.wanted_tunnel();
-  return out;
+  out_.want_tap = wants_tap();
+  out_.want_tunnel_epoch = effective() == OrderKind::kFollow ? order_.epoch : 0;
+  return std::exchange(out_, {});
 }
-
-bool RedisPilot::left() const { return machine_->left; }
-const LocalRedis& RedisPilot::facts() const { return machine_->facts; }
 
 }  // namespace azimuth

@@ -11,18 +11,22 @@
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <map>
-#include <memory>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "conf/instant.h"
+#include "health/base/backoff.h"
 #include "health/base/event.h"
 #include "health/redis/backlog_size.h"
 #include "health/redis/local_redis.h"
+#include "health/redis/redis_pilot_settings.h"
 #include "health/redis/redis_state.h"
+#include "session/info_fields.h"
 
 namespace azimuth {
 
@@ -62,10 +66,12 @@ struct RedisNumbers {
   bool expired = false;                         // it has removed a key by its TTL
 };
 
+// The pilot works in rounds. A round reads INFO, ROLE and the settings that block writes. The pilot
+// sends commands only when no reply is outstanding, and the next round shows their effect. Only the
+// command that blocks writes is sent at once.
 class RedisPilot {
  public:
   RedisPilot(std::string announce_host, std::uint16_t announce_port, Instant now);
-  ~RedisPilot();
 
   // What a replica says to a primary that wants a login; all members have the same. Before the
   // first connection, or before one that is made anew.
@@ -73,25 +79,25 @@ class RedisPilot {
   // Whether the tunnel port speaks TLS. Unless this is called, tls-replication is left alone.
   void set_tls_replication(bool tls);
   // So long a Redis whose connection stands may be silent before it counts as dead.
-  void set_silence(Duration most);
+  void set_silence(Duration most) { silence_max_ = most; }
   void set_backlog(const BacklogRules& rules);
   // See BacklogSizer::stretch().
-  void stretch_backlog(bool wanted);
+  void stretch_backlog(bool wanted) { backlog_.stretch(wanted); }
   // The owner saves the mark when the facts change, and restores it before the first connection.
-  void set_aof_mark(std::optional<AofMark> saved);
-  const std::optional<AofMark>& aof_mark() const;
+  void set_aof_mark(std::optional<AofMark> saved) { aof_ = AofTracker(std::move(saved)); }
+  const std::optional<AofMark>& aof_mark() const { return aof_.mark(); }
   // Likewise Divergence::to_save().
-  void set_divergence(std::string_view saved);
-  const std::string& divergence() const;
+  void set_divergence(std::string_view saved) { divergence_ = Divergence(saved); }
+  const std::string& divergence() const { return divergence_.to_save(); }
   // What found() has returned to earlier processes; before the first connection.
-  void set_found(std::map<std::string, std::string> saved);
+  void set_found(std::map<std::string, std::string> saved) { first_values_ = std::move(saved); }
 
   void set_order(Instant now, const RedisOrder& order);
   void on_connected(Instant now);  // and logged in
   void on_disconnected(Instant now, std::string_view reason, std::uint64_t random);
   void on_reply(Instant now, const RedisReply& reply);
   // How many replies it waits for. Not each of its commands has one.
-  std::size_t unanswered() const;
+  std::size_t unanswered() const { return asked_.size(); }
   void on_tunnel_port(Instant now, const TunnelPort& port);  // it is open
   // The tap is attached, to the stream of this lineage (it has the same one until it ends); or has
   // ended.
@@ -111,23 +117,196 @@ class RedisPilot {
   void leave(Instant now);
   // Changes nothing any more, and puts nothing back; the tap stays. left() once all is answered.
   void release();
-  bool left() const;
+  bool left() const { return left_; }
 
   Instant next_wakeup() const;
   [[nodiscard]] PilotOutbox take_outbox();
-  const LocalRedis& facts() const;
+  const LocalRedis& facts() const { return facts_; }
   RedisNumbers numbers() const;
   // The settings that it may change, each with the first value that it has read.
-  const std::map<std::string, std::string>& found() const;
+  const std::map<std::string, std::string>& found() const { return first_values_; }
   // A replica that is known to be about as far as its primary.
   bool abreast(Instant now) const;
   // Why it cannot be driven (an ACL, a renamed command, a protected setting), with what to do;
   // empty while it can.
-  const std::string& trouble() const;
+  const std::string& trouble() const { return trouble_; }
 
  private:
-  struct Machine;
-  std::unique_ptr<Machine> machine_;
+  // More replicas than there will ever be: min-replicas-to-write as a fence. While it leads, one:
+  // the tap, or a replica through its tunnel, and both come by this azimuth (the dead man's
+  // switch).
+  static constexpr std::int64_t kFencedCount = 999999;
+  static constexpr std::int64_t kLeadingCount = 1;
+  static constexpr const char* kFenceName = "min-replicas-to-write";
+  static constexpr const char* kLagName = "min-replicas-max-lag";
+  static constexpr const char* kBacklogName = "repl-backlog-size";
+  static constexpr Duration kCopyPauseMax = seconds(900);
+  static constexpr const char* kTapName = "PSYNC";  // of what the tap is refused
+  static constexpr const char* kReleaseName = "its version";
+
+  enum class Phase : std::uint8_t { kWaitToConnect, kConnecting, kOpen };
+  enum class Question : std::uint8_t {
+    kInfo,
+    kRole,
+    kSetting,    // CONFIG GET `name`
+    kRoundOver,  // the last CONFIG GET of a round, of `name`
+    kFence,      // CONFIG SET min-replicas-to-write
+    kChange,     // CONFIG SET `name`, which the settings wanted
+    kCommand,    // REPLICAOF, or a setting given back: `name` for people
+    kTry,        // what may be refused
+    kRewrite,    // CONFIG REWRITE
+  };
+  struct Asked {
+    Question question;
+    std::string name = {};
+    std::string text = {};     // for the event that tells of its success
+    std::uint64_t orders = 0;  // kInfo: those given before it was asked
+    Instant when{};
+  };
+  struct Refusal {
+    std::string text;  // empty: one that passes by itself
+    Instant retry_at;
+  };
+
+  // redis_pilot.cpp
+  void send(Instant now, std::vector<std::string> words, Asked question);
+  void send_setting(Instant now, Question question, const std::string& name, std::string value,
+                    std::string text = {});
+  void ask_round(Instant now, bool with_settings);
+  void nudge(Instant now);
+  void recount(Instant now);
+  void end_script(Instant now);
+  void answer(Instant now, const Asked& question, const RedisReply& reply);
+  void answer_info(const RedisReply& reply);
+  void answer_setting(std::string_view name, const RedisReply& reply);
+  void finish_round(Instant now);
+  void update_facts(Instant now);
+  void notice_other_hands();
+  void size_backlog(Instant now);
+  bool follows_steadily(Instant now) const;
+  bool is_behind() const;  // as far as it is known
+  void refused(Instant now, const std::string& what, std::string_view error);
+  void accepted(Instant now, const std::string& what);
+  void tell_trouble(Instant now);
+  void tell_persistence();
+  std::string disk_trouble() const;
+  AofState aof_state() const;
+  void watch_divergence(Instant now, LocalRedis& next);
+  bool parked() const;
+  bool awaits_aof() const;
+  bool prepares_aof() const;
+  void disconnect(Instant now, std::string_view reason, std::uint64_t random);
+  void emit(std::string name, std::string text, LogLevel level = LogLevel::kInfo);
+  void publish(const LocalRedis& next);
+  template <class T>
+  void set_fact(T& fact, const T& value) {
+    out_.facts_changed |= std::exchange(fact, value) != value;
+  }
+  bool is_order_done() const {
+    return facts_.done == order_.kind && facts_.done_epoch == order_.epoch;
+  }
+  Duration give_up_after() const;
+  Duration poll_interval(Instant now) const;
+  // It is a server that azimuth works with, as far as it is known.
+  bool is_supported() const { return !refusals_.contains(kReleaseName); }
+  bool pending_refusal(Instant now, const std::string& what) const;
+
+  // redis_pilot_orders.cpp
+  // Something has changed that the order depends on.
+  void on_news(Instant now);
+  // The order as far as it may be carried out on this very process.
+  OrderKind effective() const;
+  void decide(Instant now);
+  bool hold_fence(Instant now);
+  bool hold_settings(Instant now);
+  bool follow(Instant now);
+  bool copy_anew(Instant now);
+  bool promote(Instant now);
+  void set_fence(Instant now, std::int64_t count);
+  std::int64_t wanted_fence() const;
+  bool spares() const;
+  void recall_found();
+  bool counts_tap() const;
+  bool may_attach_tap() const;
+  bool fenced() const;
+  bool lifted() const;
+  bool dials_tunnel() const;
+  bool leads() const;
+  void judge_done(LocalRedis& now_known) const;
+  bool wants_tap() const;
+
+  PilotSettings settings_;
+  std::map<std::string, std::string> first_values_;
+  BacklogSizer backlog_;
+  WriteRate writes_;
+  AofTracker aof_;
+  std::string primary_replid_;  // of whom the group has heard, and how far that is
+  std::uint64_t primary_offset_ = 0;
+  CopyNeeds primary_needs_;
+  Divergence divergence_;
+  // The first pause lets gossip bring the primary's present needs.
+  Backoff copy_pauses_{seconds(4), kCopyPauseMax};
+  Instant copy_at_{};  // of a Redis that has diverged
+  PilotOutbox out_;
+  LocalRedis facts_;
+  std::string trouble_;
+  std::map<std::string, Instant> told_troubles_;  // when
+  Duration silence_max_ = milliseconds(1000);
+  Instant whole_at_{};  // the last round that was answered whole
+
+  Phase phase_ = Phase::kWaitToConnect;
+  Instant wakeup_;      // of kWaitToConnect and kConnecting
+  Instant poll_at_{};   // of kOpen with nothing outstanding
+  Instant progress_{};  // the last reply, or the question that ended a silence
+  Backoff backoff_;
+  std::deque<Asked> asked_;
+  bool nudged_ = false;  // a command without a reply was sent on this connection
+  Instant settings_asked_{};
+
+  // What the answers of this connection have said.
+  RedisState known_;
+  InfoFields extras_;  // the last INFO, for what RedisState does not hold
+  std::optional<std::int64_t> min_replicas_, max_lag_;
+  std::optional<std::int64_t> priority_, databases_;
+  std::optional<bool> saves_;                   // snapshots, by itself
+  bool stops_unsaved_ = false;                  // takes no writes once a snapshot has failed
+  std::string told_unsaved_;                    // the process that was told to keep nothing
+  bool info_read_ = false, role_read_ = false;  // in this round
+  std::uint64_t round_orders_ = 0;              // given before it was asked
+  Instant round_asked_{};                       // the last one that was answered
+  bool told_down_ = false;
+  std::map<std::string, Refusal> refusals_;  // by what was refused
+  std::optional<std::int64_t> fence_sent_;   // the last value sent on this connection
+
+  // min-replicas-to-write as the operator has it: read until azimuth first sets another value.
+  std::optional<std::int64_t> found_fence_;
+  bool fence_moved_ = false;
+  bool fenced_as_empty_ = false;  // it was spared until then, and has not followed or led since
+  bool recalled_ = false;
+
+  RedisOrder order_;
+  std::uint64_t orders_ = 0;    // given so far
+  std::uint64_t answered_ = 0;  // of them, those that what is known was measured after
+  // The process that was meant to lead the epoch, for ever: a Redis that has restarted since is
+  // none that a voter has chosen.
+  std::uint64_t lead_epoch_ = 0;
+  std::string lead_run_id_;
+  Instant eager_until_{};
+  bool lead_done_ = false;  // since the connection, the order and the role are what they are
+  Instant link_up_since_ = kNever;
+  bool has_served_ = false;    // this process has answered with its data set loaded
+  Instant unserved_at_{};      // the last round before that, or the first that showed it
+  bool copy_broken_ = false;   // a copy was being loaded, and is not known to have ended well
+  std::string copied_replid_;  // ... whose history was there before, and how far
+  std::int64_t copied_offset_ = -1;
+
+  TunnelPort tunnel_;
+  bool tap_attached_ = false;
+  std::string tap_replid_;
+  std::uint64_t tap_offset_ = 0;
+
+  bool leaving_ = false, left_ = false, released_ = false;
+  Instant leave_until_ = kNever;
 };
 
 }  // namespace azimuth

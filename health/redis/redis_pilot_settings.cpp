@@ -13,9 +13,11 @@ namespace {
 // An error's text goes into logs and /status; the rest of a long one helps nobody.
 constexpr std::size_t kErrorBytesMax = 200;
 
-bool contains(std::string_view text, std::string_view part) {
-  return text.find(part) != std::string_view::npos;
-}
+// What to do about an error that has these words in it.
+constexpr std::pair<std::string_view, const char*> kRemedies[] = {
+    {"unknown command", "take the rename-command for it out of Redis's configuration"},
+    {"protected config", "set enable-protected-configs, or the value itself, in its configuration"},
+    {"cluster mode", "set cluster-enabled no in its configuration"}};
 
 }  // namespace
 
@@ -41,14 +43,8 @@ std::string explain_refusal(std::string_view what, std::string_view error) {
     case RedisRefusal::kOther:
       break;
   }
-  if (contains(error, "unknown command")) {
-    return refused + "take the rename-command for it out of Redis's configuration";
-  }
-  if (contains(error, "protected config")) {
-    return refused + "set enable-protected-configs, or the value itself, in its configuration";
-  }
-  if (contains(error, "cluster mode")) {
-    return refused + "set cluster-enabled no in its configuration";
+  for (const auto& [words, remedy] : kRemedies) {
+    if (error.find(words) != error.npos) return refused + remedy;
   }
   return refused + "azimuth cannot drive this Redis until it takes the command; it tries again";
 }
@@ -69,9 +65,7 @@ std::vector<std::string> PilotSettings::names() const {
 }
 
 void PilotSettings::on_value(std::string_view name, std::optional<std::string_view> value) {
-  Setting* setting = find(name);
-  if (setting == nullptr) return;
-  setting->value = value;
+  if (Setting* const setting = find(name)) setting->value = value;
 }
 
 void PilotSettings::on_changed(std::string_view name) {
@@ -85,14 +79,10 @@ std::vector<PilotSettings::Change> PilotSettings::due() const {
   std::vector<Change> changes;
   for (const Setting& setting : settings_) {
     if (!setting.value || *setting.value == setting.needed) continue;
-    if (setting.rule == Rule::kAtLeast &&
-        leading_number(*setting.value) >= leading_number(setting.needed)) {
-      continue;
-    }
-    if (setting.rule == Rule::kAtMost &&
-        leading_number(*setting.value) <= leading_number(setting.needed)) {
-      continue;
-    }
+    const std::uint64_t is = leading_number(*setting.value),
+                        needed = leading_number(setting.needed);
+    if (setting.rule == Rule::kAtLeast && is >= needed) continue;
+    if (setting.rule == Rule::kAtMost && is <= needed) continue;
     const auto shown = [&](const std::string& value) {
       if (value.empty()) return std::string("\"\"");
       return setting.secret ? "(secret)" : value;
@@ -134,8 +124,7 @@ void PilotSettings::forget() {
 }
 
 PilotSettings::Setting* PilotSettings::find(std::string_view name) {
-  const auto found = std::find_if(settings_.begin(), settings_.end(),
-                                  [&](const Setting& setting) { return setting.name == name; });
+  const auto found = std::ranges::find(settings_, name, &Setting::name);
   return found == settings_.end() ? nullptr : &*found;
 }
 

@@ -24,6 +24,7 @@ std::string_view to_string(RedisEventKind kind) { return name_of(kEventNames, ki
 
 void RedisProbe::on_tick(Instant now, uint64_t random) {
   if (now < wakeup_) return;
+  const std::string silence = "no reply for " + std::to_string((now - asked_).ms) + " ms";
   switch (phase_) {
     case Phase::kWaitToConnect:
       phase_ = Phase::kConnecting;
@@ -31,21 +32,13 @@ void RedisProbe::on_tick(Instant now, uint64_t random) {
       wakeup_ = now + times_.connect_timeout;
       return;
     case Phase::kConnecting:
-      outbox_.close = true;
-      disconnect(now, "connect timed out", random);
-      return;
+      return hang_up(now, "connect timed out", random);
     case Phase::kWaitToAsk:
-      ask(now);
-      return;
+      return ask(now);
     case Phase::kAsking:
-      if (now - asked_ >= times_.give_up) {
-        outbox_.close = true;
-        disconnect(now, "no reply for " + std::to_string((now - asked_).ms) + " ms", random);
-        return;
-      }
-      set_status(RedisStatus::kStuck, "no reply for " + std::to_string((now - asked_).ms) + " ms");
+      if (now - asked_ >= times_.give_up) return hang_up(now, silence, random);
+      set_status(RedisStatus::kStuck, silence);
       wakeup_ = asked_ + times_.give_up;
-      return;
   }
 }
 
@@ -60,31 +53,27 @@ void RedisProbe::on_disconnected(Instant now, std::string_view reason, uint64_t 
 }
 
 void RedisProbe::on_closed(Instant now, std::string_view reason, uint64_t random) {
-  has_worked_&& reachable() ? retry_later(now, random) : on_disconnected(now, reason, random);
+  if (has_worked_ && reachable()) return retry_later(now, random);
+  on_disconnected(now, reason, random);
 }
 
 void RedisProbe::on_reply(Instant now, const RedisReply& reply, uint64_t random) {
   if (phase_ == Phase::kWaitToConnect || phase_ == Phase::kConnecting) return;
-  const bool asked = phase_ == Phase::kAsking && answers_ < kProbeCommands.size();
-  bool understood = asked;
-  if (asked && reply.kind == RedisReply::Kind::kError) {
+  if (phase_ != Phase::kAsking || !take_answer(reply))
+    return hang_up(now, "a reply that no Redis gives", random);
+  if (++answers_ == kProbeCommands.size()) finish_round(now);
+}
+
+// Returns false if `reply` cannot be the answer to the next open question.
+bool RedisProbe::take_answer(const RedisReply& reply) {
+  if (reply.kind == RedisReply::Kind::kError) {
     round_refusal_ = refusal_of(reply.text);
     round_error_ = reply.text.substr(0, kProbeReasonBytesMax);
-  } else if (asked) {
-    const bool is_role = kProbeCommands[answers_][0] == "ROLE";
-    if (is_role) {
-      understood = apply_role(state_, reply);
-    } else {
-      understood = reply.kind == RedisReply::Kind::kText;
-      if (understood) apply_info(state_, reply.text);
-    }
+    return true;
   }
-  if (!understood) {
-    outbox_.close = true;
-    disconnect(now, "a reply that no Redis gives", random);
-    return;
-  }
-  if (++answers_ == kProbeCommands.size()) finish_round(now);
+  if (kProbeCommands[answers_][0] == "ROLE") return apply_role(state_, reply);
+  if (reply.kind == RedisReply::Kind::kText) apply_info(state_, reply.text);
+  return reply.kind == RedisReply::Kind::kText;
 }
 
 ProbeOutbox RedisProbe::take_outbox() { return std::exchange(outbox_, {}); }
@@ -122,6 +111,11 @@ void RedisProbe::retry_later(Instant now, uint64_t random) {
 void RedisProbe::disconnect(Instant now, std::string_view reason, uint64_t random) {
   retry_later(now, random);
   set_status(RedisStatus::kDown, std::string(reason.substr(0, kProbeReasonBytesMax)));
+}
+
+void RedisProbe::hang_up(Instant now, std::string_view reason, uint64_t random) {
+  outbox_.close = true;
+  disconnect(now, reason, random);
 }
 
 void RedisProbe::set_status(RedisStatus status, std::string reason) {

@@ -109,9 +109,11 @@ class RedisProbe {
   enum class Phase : uint8_t { kWaitToConnect, kConnecting, kWaitToAsk, kAsking };
 
   void ask(Instant now);
+  bool take_answer(const RedisReply& reply);
   void finish_round(Instant now);
   void retry_later(Instant now, uint64_t random);
   void disconnect(Instant now, std::string_view reason, uint64_t random);
+  void hang_up(Instant now, std::string_view reason, uint64_t random);
   void set_status(RedisStatus status, std::string reason);
   void compare_with_last_round();
   void emit(RedisEventKind kind, std::string reason);

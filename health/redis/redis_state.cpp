@@ -102,8 +102,7 @@ bool is_login_refusal(std::string_view error) {
 std::string trouble_with_disk(const RedisState& state) {
   if (state.append_failed) {
     return "it cannot write its append-only file, and takes no writes meanwhile: see its log, and "
-           "make "
-           "room on its disk";
+           "make room on its disk";
   }
   if (state.snapshot_failed) {
     return "its last snapshot failed, and it takes no writes until one succeeds (unless "

@@ -232,10 +232,8 @@ void BackPressure::tell_slowness(Instant now) {
     quick_since_ = now;
     if (std::exchange(slow_told_, true)) return;
     slow_since_ = now;
-    const auto worst =
-        std::max_element(replicas_.begin(), replicas_.end(), [](const auto& a, const auto& b) {
-          return a.second.weight * a.second.position < b.second.weight * b.second.position;
-        });
+    const auto worst = std::ranges::max_element(
+        replicas_, {}, [](const auto& each) { return each.second.weight * each.second.position; });
     if (worst == replicas_.end()) return;
     event("writes_slowed", worst->first,
           size_in_words(worst->second.lag_bytes) + " behind, which is " +

@@ -11,6 +11,7 @@ namespace {
 constexpr Duration kTellEvery = seconds(5);
 // Its source says it about once a second.
 constexpr Duration kWaitHolds = seconds(5);
+constexpr const char* kNotTaken = "what was copied was not taken over";
 
 }  // namespace
 
@@ -41,8 +42,7 @@ void CatchUp::on_asked(Instant now, std::uint64_t connection, const std::string&
   on_end(now, connection_);
   if (state_ == CatchUpState::kLoading) {
     const bool taken = ask.replid == replid_ && ask.offset > static_cast<std::int64_t>(offset_);
-    if (taken) finish(now);
-    if (!taken) break_off(now, "what was copied was not taken over");
+    taken ? finish(now) : break_off(now, kNotTaken);
   }
   connection_ = connection;
   source_ = source;
@@ -76,8 +76,7 @@ void CatchUp::on_note(Instant now, std::uint64_t connection, const SyncNote& not
   reason_ += "; waits: " + why_waits(note);
   waits_until_ = now + kWaitHolds;
   if (state_ != CatchUpState::kWaiting) enter(now, CatchUpState::kWaiting);
-  if (std::exchange(waited_, true)) return;
-  emit(now, SyncEvent::Kind::kWaits);
+  if (!std::exchange(waited_, true)) emit(now, SyncEvent::Kind::kWaits);
 }
 
 void CatchUp::on_partial(Instant now, std::uint64_t connection) {
@@ -136,7 +135,7 @@ void CatchUp::on_end(Instant now, std::uint64_t connection, const std::string& w
 }
 
 void CatchUp::on_held(Instant now, Duration wait) {
-  if (state_ == CatchUpState::kLoading) break_off(now, "what was copied was not taken over");
+  if (state_ == CatchUpState::kLoading) break_off(now, kNotTaken);
   if (state_ != CatchUpState::kBroken && state_ != CatchUpState::kRefused) return;
   const std::string until = "; the next try is in " + std::to_string((wait.ms + 999) / 1000) + " s";
   reason_ = reason_.substr(0, reason_.find("; the next try is in ")) + until;
@@ -152,9 +151,7 @@ void CatchUp::on_redis(Instant now, const LocalRedis& facts, bool abreast) {
                         facts.second_offset > static_cast<std::int64_t>(offset_);
   if (on_it || promoted) return finish(now);
   // What was said in the first moments may be from before it followed.
-  if (facts.master && now - over_ >= kTellEvery) {
-    break_off(now, "what was copied was not taken over");
-  }
+  if (facts.master && now - over_ >= kTellEvery) break_off(now, kNotTaken);
 }
 
 void CatchUp::break_off(Instant now, const std::string& why) {

@@ -32,17 +32,13 @@ std::string_view to_string(CopyState state) {
 }
 
 CopyQueue::Copy* CopyQueue::find(CopyId id) {
-  const auto at =
-      std::find_if(copies_.begin(), copies_.end(), [&](const Copy& each) { return each.id == id; });
+  const auto at = std::ranges::find(copies_, id, &Copy::id);
   return at == copies_.end() ? nullptr : &*at;
 }
 
 CopyQueue::Copy& CopyQueue::add(Instant now, CopyId id, const std::string& node,
                                 const SyncChoice& choice) {
-  Copy& copy = copies_.emplace_back();
-  copy.id = id;
-  copy.node = node;
-  copy.choice = choice;
+  Copy& copy = copies_.emplace_back(Copy{id, node, choice});
   copy.progress.begin(now);
   return copy;
 }
@@ -79,13 +75,11 @@ void CopyQueue::on_full(Instant now, CopyId id, const std::string& node, const S
 }
 
 void CopyQueue::on_bytes(Instant now, CopyId id, std::uint64_t bytes, std::uint64_t total_bytes) {
-  Copy* copy = find(id);
-  if (copy != nullptr) copy->progress.on_bytes(now, bytes, total_bytes);
+  if (Copy* const copy = find(id)) copy->progress.on_bytes(now, bytes, total_bytes);
 }
 
 bool CopyQueue::copying() const {
-  return std::any_of(copies_.begin(), copies_.end(),
-                     [](const Copy& each) { return each.state == CopyState::kCopies; });
+  return std::ranges::count(copies_, CopyState::kCopies, &Copy::state) != 0;
 }
 
 // The replica's side sees the bytes itself; what share of the whole they are only Redis here knows,
@@ -193,7 +187,7 @@ void CopyQueue::serve(Instant now) {
     return each.state != CopyState::kWaits &&
            (!each.slow || (votes && readers_.contains(each.node)));
   };
-  if (std::any_of(copies_.begin(), copies_.end(), holds_up)) return;
+  if (std::ranges::any_of(copies_, holds_up)) return;
   next->state = CopyState::kPrepared;
   next->told = next->looked = now;
   out_.sends.push_back({next->id, SyncNote{.choice = next->choice}, true});

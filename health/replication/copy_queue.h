@@ -93,7 +93,7 @@ class CopyQueue {
     std::string node;
     SyncChoice choice;
     CopyState state = CopyState::kWaits;
-    CopyProgress progress;
+    CopyProgress progress = {};
     Instant told{};
     Instant looked{};  // at how far it is, whether it moves
     std::uint64_t looked_bytes = 0;

@@ -27,8 +27,8 @@ class OffsetTrail {
   const Sample* last() const { return samples_.empty() ? nullptr : &samples_.back(); }
   // The last offset up to `when`, or else the oldest one; 0 without a sample.
   std::uint64_t at(Instant when) const {
-    const auto later = std::find_if(samples_.begin(), samples_.end(),
-                                    [&](const Sample& each) { return each.at > when; });
+    const auto later =
+        std::ranges::find_if(samples_, [&](const Sample& each) { return each.at > when; });
     if (later != samples_.begin()) return std::prev(later)->offset;
     return samples_.empty() ? 0 : later->offset;
   }

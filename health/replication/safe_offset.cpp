@@ -13,7 +13,7 @@ void SafeOffset::set_rules(std::uint64_t epoch, std::size_t copies,
   replicas_ = std::max<std::size_t>(copies, 1) - 1;
   // Who does not count any more, and who is new, has reported nothing.
   std::erase_if(applied_, [&](const auto& each) {
-    return std::find(counted.begin(), counted.end(), each.first) == counted.end();
+    return std::ranges::find(counted, each.first) == counted.end();
   });
   for (const std::string& node : counted) applied_.try_emplace(node);
   look();

@@ -1,14 +1,12 @@
-// How far enough voters hold the history that this node leads: what `quorum` writes are
-// acknowledged by. A write whose end is at or below that offset is in every later primary (I3).
+// Computes the offset up to which `quorum` writes may be acknowledged. Every later primary has the
+// writes up to that offset (I3).
 //
-// Each voter reports how far its Redis has applied the history (HasApplied). An offset is safe when
-// as many copies reach it as the view asks for (GroupView::quorum_copies), the primary's own among
-// them. Whose copies count, and how many it takes, may change at any time; what was safe by the old
-// rule stays so, since nobody changes the electorate before enough of the next voters hold what the
-// primary had at that moment (Leadership::Machine::copies_are_there).
+// Each voter reports the offset that its Redis has applied (HasApplied). An offset is safe once
+// GroupView::quorum_copies copies have reached it, including the primary's. A safe offset stays
+// safe when the voters change, because Consensus::copies_are_there() waits for the new voters.
 //
-// Invariants: within an epoch the offset only grows; only nodes that count at the moment of their
-// report are heard. Pure.
+// Invariants: within an epoch the offset only grows. A report is ignored unless its sender's copy
+// counts at that moment. Pure.
 #pragma once
 
 #include <cstddef>

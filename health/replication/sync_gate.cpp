@@ -28,10 +28,6 @@ std::string lineage_of_full(std::string_view line) {
   return std::string(take_until(line, ' '));
 }
 
-std::string lineage_of_partial(std::string_view line) {
-  return std::string(line.substr(std::min(line.size(), kPartialSync.size() + 1)));
-}
-
 }  // namespace
 
 SyncGate::SyncGate(std::string replid, std::string announced)
@@ -122,7 +118,7 @@ void SyncGate::judge(std::string_view line) {
     refuse("a full sync of the lineage " + replid + " instead of " + replid_);
   } else if (line.starts_with(kPartialSync)) {
     // Without an id the primary goes on with the lineage that was asked for.
-    const std::string replid = lineage_of_partial(line);
+    const std::string replid(line.substr(std::min(line.size(), kPartialSync.size() + 1)));
     if (replid.empty() || replid == replid_) return accept(SyncVerdict::kPartial);
     refuse("a partial sync to the lineage " + replid + " instead of " + replid_);
   } else if (line.starts_with(kRedisTwoChannels)) {

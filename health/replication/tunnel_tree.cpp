@@ -54,8 +54,7 @@ std::set<std::string> TunnelTree::copied_elsewhere() const {
 }
 
 const TreeNode* TunnelTree::find(std::string_view node) const {
-  const auto found = std::find_if(sight_.nodes.begin(), sight_.nodes.end(),
-                                  [&](const TreeNode& each) { return each.id == node; });
+  const auto found = std::ranges::find(sight_.nodes, node, &TreeNode::id);
   return found == sight_.nodes.end() ? nullptr : &*found;
 }
 
@@ -96,7 +95,7 @@ void TunnelTree::take_in(Instant now) {
 
 // Whether anything comes to it, or will when it is its turn.
 void TunnelTree::watch(Instant now, const TreeNode& node) {
-  Link& link = links_.find(node.id)->second;
+  Link& link = links_.at(node.id);
   const bool there = fit(node) && link.settled;
   const bool hopeful = node.copying || (node.waits && is_busy(link.source));
   if (there || !node.alive)
@@ -113,8 +112,8 @@ void TunnelTree::watch(Instant now, const TreeNode& node) {
 // Somebody is in front of those who wait there: who copies, however long that takes, or is about
 // to, for as long as it has patience itself. So a queue that does not move is left in the end.
 bool TunnelTree::is_busy(const std::string& source) const {
-  return std::any_of(sight_.nodes.begin(), sight_.nodes.end(), [&](const TreeNode& each) {
-    const Link& link = links_.find(each.id)->second;
+  return std::ranges::any_of(sight_.nodes, [&](const TreeNode& each) {
+    const Link& link = links_.at(each.id);
     const bool in_front = each.alive && each.heard && !each.in_sync && !each.waits;
     return in_front && link.settled && link.source == source;
   });
@@ -124,7 +123,7 @@ std::string TunnelTree::lost(Instant now, const std::string& source, bool copies
   const TreeNode* node = find(source);
   if (node == nullptr || (!node->alive && !node->heard)) return source + " is gone";
   if (node->leaving) return source + " is about to leave";
-  const Link& link = links_.find(source)->second;
+  const Link& link = links_.at(source);
   // The order, a new link, Redis's handshake and the report take about eight round trips.
   const Duration moving = std::max(times_.moving, Duration{8 * node->round_trip.ms});
   const bool moves = link.version != 0 && now < link.since + moving;
@@ -135,7 +134,7 @@ std::string TunnelTree::lost(Instant now, const std::string& source, bool copies
 
 void TunnelTree::leave_what_is_lost(Instant now) {
   for (const TreeNode& node : sight_.nodes) {
-    Link& link = links_.find(node.id)->second;
+    Link& link = links_.at(node.id);
     if (link.source.empty()) continue;
     std::string why = lost(now, link.source, node.copying);
     if (why.empty() && now >= link.missing_since + times_.moving && is_ahead(node, link.source))
@@ -151,7 +150,7 @@ void TunnelTree::leave_what_is_lost(Instant now) {
 }
 
 std::string TunnelTree::in_vain(Instant now, const TreeNode& node) const {
-  const Link& link = links_.find(node.id)->second;
+  const Link& link = links_.at(node.id);
   if (now >= link.missing_since + times_.patience) return "no stream comes from " + link.source;
   if (node.heard && node.copies_broken >= link.broken_before.value_or(0) + kBrokenCopiesMost)
     return "copies from " + link.source + " come to nothing";
@@ -169,7 +168,7 @@ bool TunnelTree::is_ahead(const TreeNode& node, const std::string& source) const
 // No order makes a ring. But what a node has told to a leader that has just started is taken for
 // true, and in a ring all say that they are connected.
 bool TunnelTree::leads_to_itself(const std::string& node) const {
-  std::string at = links_.find(node)->second.source;
+  std::string at = links_.at(node).source;
   for (std::size_t hops = 0; hops <= links_.size() && at != node; ++hops) {
     const auto link = links_.find(at);
     if (link == links_.end()) return false;  // the primary, or one that is gone
@@ -181,19 +180,12 @@ bool TunnelTree::leads_to_itself(const std::string& node) const {
 // One of the candidates: who votes, since some of them are to be with the primary anyway; best the
 // one that is it already, so that little moves.
 std::string TunnelTree::head_of(const Names& candidates, const Names& dependants) const {
-  std::string best;
-  std::tuple<bool, std::size_t, bool> best_rank;
-  for (const std::string& id : candidates) {
-    const auto feeds = std::count_if(dependants.begin(), dependants.end(), [&](const auto& each) {
-      return links_.find(each)->second.source == id;
-    });
-    const std::tuple rank{find(id)->votes, static_cast<std::size_t>(feeds),
-                          links_.find(id)->second.source.empty()};
-    if (!best.empty() && rank <= best_rank) continue;
-    best = id;
-    best_rank = rank;
-  }
-  return best;
+  const auto rank = [&](const std::string& id) {
+    const auto is_fed = [&](const std::string& each) { return links_.at(each).source == id; };
+    return std::tuple(find(id)->votes, std::ranges::count_if(dependants, is_fed),
+                      links_.at(id).source.empty());
+  };
+  return candidates.empty() ? std::string() : *std::ranges::max_element(candidates, {}, rank);
 }
 
 // Where each would be best, by where they are and who is fit.
@@ -231,7 +223,7 @@ TunnelTree::Wanted TunnelTree::wanted() const {
 TunnelTree::Names TunnelTree::fit_and_direct() const {
   Names names;
   for (const TreeNode& node : sight_.nodes) {
-    const bool is_direct = links_.find(node.id)->second.source.empty();
+    const bool is_direct = links_.at(node.id).source.empty();
     if (fit(node) && node.votes && is_direct) names.push_back(node.id);
   }
   return names;
@@ -247,11 +239,11 @@ bool TunnelTree::enough_direct(const Names& direct) const {
     if (!fit(node) || !node.votes) continue;
     ++all;
     ++fit_in[{node.region, node.zone}];
-    const bool is_direct = std::find(direct.begin(), direct.end(), node.id) != direct.end();
+    const bool is_direct = std::ranges::find(direct, node.id) != direct.end();
     direct_in[{node.region, node.zone}] += is_direct;
   }
   if (direct.size() < std::min(needed + 1, all)) return false;
-  return std::all_of(fit_in.begin(), fit_in.end(), [&](const auto& entry) {
+  return std::ranges::all_of(fit_in, [&](const auto& entry) {
     const bool near = entry.first == std::pair(sight_.region, sight_.zone);
     return near || direct.size() - direct_in[entry.first] >= std::min(needed, all - entry.second);
   });
@@ -269,21 +261,17 @@ void TunnelTree::keep_enough_direct(Wanted& want) const {
   }
   // Those who are direct already, who are near, by id.
   const auto rank = [&](const TreeNode* node) {
-    return std::pair(!links_.find(node->id)->second.source.empty(), node->region != sight_.region);
+    return std::pair(!links_.at(node->id).source.empty(), node->region != sight_.region);
   };
-  std::stable_sort(others.begin(), others.end(),
-                   [&](const auto* a, const auto* b) { return rank(a) < rank(b); });
+  std::ranges::stable_sort(others, {}, rank);
   // The first that mends anything: one more of a zone whose loss is provided for would not.
   while (!enough_direct(direct) && !others.empty()) {
-    auto chosen = others.begin();
-    for (auto each = others.begin(); each != others.end(); ++each) {
-      direct.push_back((*each)->id);
-      const bool mends = enough_direct(direct);
-      direct.pop_back();
-      if (!mends) continue;
-      chosen = each;
-      break;
-    }
+    auto chosen = std::ranges::find_if(others, [&](const TreeNode* each) {
+      Names with_it = direct;
+      with_it.push_back(each->id);
+      return enough_direct(with_it);
+    });
+    if (chosen == others.end()) chosen = others.begin();
     direct.push_back((*chosen)->id);
     want[(*chosen)->id].clear();
     others.erase(chosen);
@@ -303,13 +291,13 @@ void TunnelTree::lift(Instant now, const Wanted& want) {
   Names direct = fit_and_direct();
   // Who was ordered there and has not gone is none.
   std::erase_if(direct, [&](const std::string& id) {
-    const Link& link = links_.find(id)->second;
+    const Link& link = links_.at(id);
     return !link.settled && now >= link.since + times_.moving;
   });
   for (const TreeNode& node : sight_.nodes) {
     if (enough_direct(direct)) return;
-    if (!fit(node) || !node.votes || !want.find(node.id)->second.empty()) continue;
-    const std::string& source = links_.find(node.id)->second.source;
+    if (!fit(node) || !node.votes || !want.at(node.id).empty()) continue;
+    const std::string& source = links_.at(node.id).source;
     if (source.empty() || (!node.intact && !are_abreast(node, source))) continue;
     order(now, node.id, {}, "too few replicate straight from the primary");
     direct.push_back(node.id);
@@ -319,9 +307,9 @@ void TunnelTree::lift(Instant now, const Wanted& want) {
 // Who has just come, or come back, and whose tunnel leads nowhere yet.
 void TunnelTree::place(Instant now, const Wanted& want) {
   for (const TreeNode& node : sight_.nodes) {
-    Link& link = links_.find(node.id)->second;
+    Link& link = links_.at(node.id);
     if (!node.alive || std::exchange(link.placed, true)) continue;
-    const std::string& source = want.find(node.id)->second;
+    const std::string& source = want.at(node.id);
     if (fit(node) || node.copying || source.empty() || source == link.source) continue;
     if (!is_ahead(node, source) && may_feed(now, source, node.id))
       order(now, node.id, source, "its first place");
@@ -332,19 +320,19 @@ void TunnelTree::place(Instant now, const Wanted& want) {
 // nothing beside a healthy neighbour is not copied across regions.
 void TunnelTree::place_copies(Instant now, const Wanted& want) {
   for (const TreeNode& node : sight_.nodes) {
-    Link& link = links_.find(node.id)->second;
+    Link& link = links_.at(node.id);
     if (!link.asks) continue;
     // However long the first copy to a region takes: one that stands still Redis ends, and one that
     // broke off may do so again.
     const auto is_copied = [&](const TreeNode& each) {
-      const std::uint64_t broken = links_.find(each.id)->second.broken_before.value_or(0);
+      const std::uint64_t broken = links_.at(each.id).broken_before.value_or(0);
       return each.copying && each.copies_broken <= broken && is_near(now, each, node);
     };
-    if (std::any_of(sight_.nodes.begin(), sight_.nodes.end(), is_copied)) link.asked = now;
+    if (std::ranges::any_of(sight_.nodes, is_copied)) link.asked = now;
     const auto can_copy = [&](const std::string& source) {
       return !source.empty() && !is_ahead(node, source) && may_feed(now, source, node.id);
     };
-    const std::string& nearest = want.find(node.id)->second;
+    const std::string& nearest = want.at(node.id);
     if (can_copy(nearest)) {
       link.asks = false;
       order(now, node.id, nearest, nearest + " can copy to it from near");
@@ -372,10 +360,8 @@ std::string TunnelTree::instead_of_primary(Instant now, const TreeNode& node) co
     const int far = distance(each.region, each.zone);
     const bool may = sight_.wanted && node.able && each.able && far <= most;
     if (!may || is_ahead(node, each.id) || !may_feed(now, each.id, node.id)) continue;
-    const auto fed = std::count_if(links_.begin(), links_.end(), [&](const auto& entry) {
-      return entry.second.source == each.id;
-    });
-    const std::pair rank{far, fed};
+    const auto is_fed = [&](const auto& entry) { return entry.second.source == each.id; };
+    const std::pair rank{far, std::ranges::count_if(links_, is_fed)};
     if (!best.empty() && rank >= best_rank) continue;
     best = each.id;
     best_rank = rank;
@@ -386,12 +372,12 @@ std::string TunnelTree::instead_of_primary(Instant now, const TreeNode& node) co
 // Not yet, but in a moment: after an election nobody is in sync at first, and of several that come
 // to a new region together one is copied to from afar, and then copies to the others.
 bool TunnelTree::may_have_nearer(Instant now, const TreeNode& node) const {
-  const Duration waited = now - links_.find(node.id)->second.asked;
-  return std::any_of(sight_.nodes.begin(), sight_.nodes.end(), [&](const TreeNode& each) {
+  const Duration waited = now - links_.at(node.id).asked;
+  return std::ranges::any_of(sight_.nodes, [&](const TreeNode& each) {
     if (!is_near(now, each, node)) return false;
     const bool unknown = !each.heard && now < began_ + times_.moving + times_.moving;
     if (each.in_sync || each.intact || unknown) return waited < times_.apart;
-    const bool asked = links_.find(each.id)->second.asked != kNever;
+    const bool asked = links_.at(each.id).asked != kNever;
     return (each.copying || asked) && waited < times_.shun;
   });
 }
@@ -403,9 +389,9 @@ bool TunnelTree::is_near(Instant now, const TreeNode& each, const TreeNode& node
   if (!sight_.wanted || !node.able || (!far && node.zone == sight_.zone)) return false;
   const bool near = each.region == node.region && (far || each.zone == node.zone);
   if (!near || each.id == node.id || !each.alive || !each.able || each.leaving) return false;
-  const Link& own = links_.find(node.id)->second;
+  const Link& own = links_.at(node.id);
   const bool shunned = own.shunned == each.id && now < own.shunned_until;
-  return !shunned && !links_.find(each.id)->second.asks;
+  return !shunned && !links_.at(each.id).asks;
 }
 
 // One at a time: who moves is without its stream for a moment. (One that does not carry out its
@@ -413,13 +399,13 @@ bool TunnelTree::is_near(Instant now, const TreeNode& each, const TreeNode& node
 void TunnelTree::economize(Instant now, const Wanted& want) {
   if (sight_.quiet || now < began_ + times_.apart) return;
   for (const TreeNode& node : sight_.nodes) {
-    const Link& link = links_.find(node.id)->second;
+    const Link& link = links_.at(node.id);
     const bool moves = link.version != 0 && now < link.since + times_.moving;
     if (node.alive && moves && !link.settled) return;
   }
   for (const TreeNode& node : sight_.nodes) {
-    const Link& link = links_.find(node.id)->second;
-    const std::string& source = want.find(node.id)->second;
+    const Link& link = links_.at(node.id);
+    const std::string& source = want.at(node.id);
     if (source == link.source || !fit(node) || !link.settled || now < link.since + times_.apart)
       continue;
     if (!are_abreast(node, source.empty() ? link.source : source)) continue;
@@ -427,7 +413,7 @@ void TunnelTree::economize(Instant now, const Wanted& want) {
     if (!may_feed(now, source, node.id)) continue;
     Names direct = fit_and_direct();
     std::erase(direct, node.id);
-    std::erase_if(direct, [&](const std::string& id) { return !links_.find(id)->second.settled; });
+    std::erase_if(direct, [&](const std::string& id) { return !links_.at(id).settled; });
     if (node.votes && !enough_direct(direct)) continue;
     return order(now, node.id, source, source + " is nearer than the primary");
   }
@@ -435,13 +421,13 @@ void TunnelTree::economize(Instant now, const Wanted& want) {
 
 // Its way to the primary, as each on it was ordered and has told.
 bool TunnelTree::may_feed(Instant now, const std::string& source, const std::string& node) const {
-  const Link& own = links_.find(node)->second;
+  const Link& own = links_.at(node);
   if (own.shunned == source && now < own.shunned_until) return false;
   std::size_t depth = 1;
   for (std::string at = source; !at.empty(); ++depth) {
     const TreeNode* next = find(at);
     if (next == nullptr || !fit(*next) || at == node || depth > kTunnelDepthMax) return false;
-    const Link& link = links_.find(at)->second;
+    const Link& link = links_.at(at);
     if (!link.settled) return false;
     at = link.source;
   }
@@ -456,9 +442,8 @@ std::size_t TunnelTree::height_below(std::string_view node) const {
   for (; height <= kTunnelDepthMax; ++height) {
     std::set<std::string, std::less<>> below;
     for (const auto& [id, link] : links_) {
-      const bool fed = std::any_of(link.maybe.begin(), link.maybe.end(),
-                                   [&](const auto& source) { return above.contains(source); });
-      if (fed) below.insert(id);
+      for (const std::string& source : link.maybe)
+        if (above.contains(source)) below.insert(id);
     }
     if (below.empty()) break;
     above = std::move(below);
@@ -468,7 +453,7 @@ std::size_t TunnelTree::height_below(std::string_view node) const {
 
 void TunnelTree::order(Instant now, const std::string& node, const std::string& source,
                        std::string why) {
-  Link& link = links_.find(node)->second;
+  Link& link = links_.at(node);
   changes_.push_back({node, link.source, source, std::move(why)});
   const TreeNode* const known = find(node);
   link.was_in_sync = known != nullptr && known->in_sync;

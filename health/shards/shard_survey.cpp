@@ -38,7 +38,7 @@ std::string with_advice(std::string_view why) {
 
 bool has_numeric_host(const Endpoint& endpoint) {
   const auto of_ipv4 = [](char c) { return is_digit(c) || c == '.'; };
-  return is_ipv6(endpoint) || std::all_of(endpoint.host.begin(), endpoint.host.end(), of_ipv4);
+  return is_ipv6(endpoint) || std::ranges::all_of(endpoint.host, of_ipv4);
 }
 
 }  // namespace
@@ -231,8 +231,7 @@ ShardMap ShardSurvey::make_map() const {
   const auto first_slot = [](const Shard& shard) {
     return shard.slots.empty() ? kSlotCount : shard.slots.front().first;
   };
-  std::stable_sort(map.shards.begin(), map.shards.end(),
-                   [&](const Shard& a, const Shard& b) { return first_slot(a) < first_slot(b); });
+  std::ranges::stable_sort(map.shards, {}, first_slot);
   return map;
 }
 
@@ -267,7 +266,7 @@ void ShardSurvey::choose_home(Instant now) {
 std::vector<Endpoint> ShardSurvey::wanted(Instant now) const {
   std::vector<Endpoint> out;
   const auto add = [&out](const Endpoint& endpoint) {
-    if (std::find(out.begin(), out.end(), endpoint) == out.end()) out.push_back(endpoint);
+    if (std::ranges::find(out, endpoint) == out.end()) out.push_back(endpoint);
   };
   const auto watch = [&](const ShardServer& each) {
     if (out.size() >= kWatched || !each.online) return;

@@ -85,7 +85,7 @@ bool read_slots(std::string_view text, NodesLine& line) {
       return false;
     }
   }
-  std::sort(ranges.begin(), ranges.end(), [](auto a, auto b) { return a.first < b.first; });
+  std::ranges::sort(ranges, {}, &SlotRange::first);
   return true;
 }
 
@@ -144,10 +144,8 @@ Result<ShardView> view_of(std::vector<NodesLine> lines) {
     view.nodes.push_back(std::move(line.node));
   }
   view.isolated = 2 * reached <= owners;
-  std::sort(view.nodes.begin(), view.nodes.end(),
-            [](const auto& a, const auto& b) { return a.id < b.id; });
-  const auto twice = std::adjacent_find(view.nodes.begin(), view.nodes.end(),
-                                        [](const auto& a, const auto& b) { return a.id == b.id; });
+  std::ranges::sort(view.nodes, {}, &ShardView::Node::id);
+  const auto twice = std::ranges::adjacent_find(view.nodes, {}, &ShardView::Node::id);
   if (twice != view.nodes.end()) return view_fault("it lists one server twice");
   if (owners == 0) {
     return view_fault("it knows of no slots: the cluster is not created yet, or it has not joined");
@@ -194,8 +192,7 @@ std::optional<NodesLine> read_nodes_line(std::string_view text) {
 }
 
 const ShardView::Node* ShardView::find(std::string_view id) const {
-  const auto before = [id](const Node& node) { return node.id < id; };
-  const auto found = std::partition_point(nodes.begin(), nodes.end(), before);
+  const auto found = std::ranges::lower_bound(nodes, id, {}, &Node::id);
   return found != nodes.end() && found->id == id ? &*found : nullptr;
 }
 
@@ -233,7 +230,7 @@ Result<ShardView> read_shard_view(std::span<const std::string> replies, const En
 }
 
 bool is_same_cluster(const ShardView& view, const ShardView& known) {
-  return std::any_of(view.nodes.begin(), view.nodes.end(), [&](const ShardView::Node& node) {
+  return std::ranges::any_of(view.nodes, [&](const ShardView::Node& node) {
     return !node.slots.empty() && known.find(node.id) != nullptr;
   });
 }

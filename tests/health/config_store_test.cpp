@@ -112,7 +112,7 @@ TEST_CASE("a record counts scripts apart, and forgets what is replaced or erased
   put(record, {Kind::kScript, "sha"}, std::string(1000, 'x'));
   CHECK(record.bytes() == bytes);
   CHECK(record.script_bytes() > 1000);
-  record.erase_if([](const Name& name, const config::Item&) { return name.kind == Kind::kScript; });
+  record.erase({Kind::kScript, "sha"});
   CHECK(record.script_bytes() == 0);
   CHECK(record.digest() == digest);
   CHECK(record.since({}).items.size() == 1);

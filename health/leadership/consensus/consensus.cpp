@@ -1,4 +1,4 @@
-// The inputs of Consensus, and its outputs: the order to Redis, the view, and when to wake.
+// Handles the inputs of Consensus, and computes the RedisOrder, the GroupView and the next wake-up.
 #include "health/leadership/consensus/consensus.h"
 
 #include <utility>
@@ -8,12 +8,12 @@ namespace azimuth {
 Consensus::Consensus(LeadershipSettings given, GroupState saved, std::uint64_t this_boot,
                      Instant now)
     : ConsensusState(std::move(given), std::move(saved), now), boot_(this_boot) {
-  // If this node could create a group alone, it first listens for an existing group.
+  // A node that could create a cluster alone waits first, in case a cluster exists already.
   if (settings.bootstrap_expect == 1) next_bootstrap_ = now + times.ballot;
   state.cluster = settings.cluster;
   state.node = settings.node;
-  // Drop committed ranges that are newer than the saved electorate. The node may have crashed
-  // between saving group.state and saving group.members.
+  // Drop the committed version ranges that are newer than the saved electorate. They exist if the
+  // node crashed after saving only one of group.state and group.members.
   std::erase_if(state.members.committed,
                 [&](const VersionRange& range) { return range.last > state.electorate.version; });
   // Stay out of elections at first: this node may have granted a lease before its restart. A node
@@ -35,7 +35,7 @@ const Fork* ConsensusState::fork_of(std::uint64_t epoch) const {
   return found == state.forks.end() ? nullptr : &*found;
 }
 
-// Null for an unknown node. Only gossip and the electorate add peers.
+// Returns null unless `node` is a voter or gossip has reported it.
 Consensus::Peer* Consensus::peer(std::string_view node) {
   const auto found = peers.find(node);
   if (found != peers.end()) return &found->second;
@@ -66,8 +66,8 @@ bool ConsensusState::hears_majority() const {
   return state.electorate.voters.size() - silent_voters().size() >= state.electorate.majority();
 }
 
-// Two groups with the same name ignore each other until an operator has chosen one. Their epochs
-// cannot be compared. If one group followed the other, it would lose its data (I5).
+// Detects a sender from another cluster with the same name. Two such clusters ignore each other,
+// because a cluster that followed the other one would lose its data (I5).
 bool Consensus::is_foreign(std::string_view from, std::uint32_t founding) {
   if (founding == 0 || state.founding == 0 || founding == state.founding) {
     if (const auto found = foreign.find(from); found != foreign.end()) foreign.erase(found);
@@ -124,7 +124,7 @@ void Consensus::on_peer(Instant now, std::string_view node, const PeerFacts& fac
     const bool back = facts.alive && (!known.alive || known.boot != facts.boot);
     if (back && state.electorate.has(node)) {
       search_.next = earlier_of(search_.next, now + times.renew);
-      // Restart the `force_after` timer, since the voter's Redis may need time to load.
+      // Restart the `force_after` timer, since the voter's Redis may need time to load its data.
       absent_since_.reset();
       awaits_since_ = now;
     }
@@ -161,8 +161,8 @@ void Consensus::on_leaving(Instant now) {
 void Consensus::on_followed(Instant now, std::uint64_t epoch) {
   const bool asks_for_era = epoch == era_end(epoch);
   if (epoch <= followed_ || (is_beyond_era(epoch) && !asks_for_era)) return;
-  // During a split, do not raise this node's epoch above another side's. Otherwise two sides that
-  // hear the same sidecar could keep outbidding each other.
+  // During a split, ignore the epoch of the other side. Otherwise two sides that hear the same
+  // sidecar could raise their epochs in turn for ever.
   const bool is_other_side = in_split() && is_split_epoch(epoch);
   if (is_other_side || !asks_for_era) see(epoch);
   if (is_other_side) return;
@@ -274,14 +274,14 @@ GroupView Consensus::present_view(Instant now) const {
     const bool is_behind = counted_to(node) != Position{} || known_of(node).uncounted;
     return is_behind && !defective(Defect::kBehindStillCounted);
   });
-  // During a split, demand a second copy but count no replica. No `quorum` write can then be
-  // acknowledged (I3).
+  // During a split, no `quorum` write may be acknowledged (I3). To ensure that, require two copies
+  // but count no replica's copy.
   if (in_split() && !defective(Defect::kQuorumInSplit)) {
     seen.quorum_copies = std::max<std::size_t>(seen.quorum_copies, 2);
     seen.counted.clear();
   }
-  // A follower demands at least as many copies as the leader does. A change of voters may raise the
-  // number, and only the leader knows of the change.
+  // A follower requires at least as many copies as the leader has announced. The leader's number
+  // may be higher while it is changing the voters.
   if (!lead && news.epoch == state.accepted)
     seen.quorum_copies = std::max(seen.quorum_copies, news.quorum_copies);
   seen.isolated = votes() && !hears_majority();

@@ -1,8 +1,8 @@
-// Promises, the lease and the electorate: the code on which safety rests (../README.md).
+// The safety-critical core of elections: promises, the lease and the set of voters (../README.md).
 //
-// Invariants: every change of `state` sets `dirty_`. The state is therefore saved before any
-// dependent message is sent. Only one of these exists at a time: `lead`, `ballot_`, or a lease
-// granted to another node. A command does nothing if it would be unsafe at that moment. Pure.
+// Invariants: every change of `state` sets `dirty_`, so the state is saved before any message that
+// depends on it is sent. At any time a node either leads, or holds a ballot, or has granted a lease
+// to another node. A protected command does nothing if it would be unsafe at that moment. Pure.
 #pragma once
 
 #include <algorithm>
@@ -25,22 +25,21 @@ class Consensus : private ConsensusState {
   void on_tick(Instant now, std::uint64_t random);
   void on_peer(Instant now, std::string_view node, const PeerFacts& facts);
   void on_redis(Instant now, const LocalRedis& facts);
-  // Reports that the last write in flight has ended (while GroupView::handing_over).
+  // Call when the last write in flight has ended during a hand-over.
   void on_drained(Instant now);
-  // Reports that this node's tunnel for `epoch` now leads only to `source`.
+  // Call when this node's replication tunnel for `epoch` has been connected to the node `source`.
   void on_source(Instant now, std::uint64_t epoch, std::string_view source);
   void set_tunnel_tree(Instant now, bool wanted);
-  // Reports that a non-voter has followed `epoch`, perhaps in an earlier group that had the same
-  // voters. If the leader's epoch is lower, the leader moves past `epoch`.
+  // Call when a non-voting node reports that it has followed `epoch`. That epoch may belong to an
+  // earlier cluster. If the leader's own epoch is lower, the leader starts an epoch above `epoch`.
   void on_followed(Instant now, std::uint64_t epoch);
-  // Binds this node to the leader of `epoch` for `azimuth leave` (leave.h); 0 ends the pledge.
-  // While this node follows `epoch`, its grant never expires. So this node helps to elect nobody,
-  // unless the leader itself gives up the lease.
+  // Records that this node has agreed to `azimuth leave` (leave.h) under the leader of `epoch`.
+  // Pass 0 to cancel. While the agreement holds, this node's grant of the lease never expires. So
+  // this node votes in no election, unless the leader itself gives up the lease.
   void set_pledge(std::uint64_t epoch) { pledged_epoch = epoch; }
-  // Reports that this node is about to stop, so that no leader hands over to it.
+  // Call when this node begins to shut down, so that no leader picks it as a successor.
   void on_leaving(Instant now);
-  // Reports that this node stops now. No more writes will reach its Redis. The caller must save the
-  // final state.
+  // Call last in a shutdown, when no more writes can reach Redis. Then save the final state.
   void on_rest(Instant now);
   // If this node leads, sends `node` a Renew without waiting for the next round.
   void ask_again(Instant now, std::string_view node);
@@ -50,7 +49,7 @@ class Consensus : private ConsensusState {
 
  protected:
   Consensus(LeadershipSettings given, GroupState saved, std::uint64_t this_boot, Instant now);
-  // Must be the first call. If this node led before its restart, it resumes leading that epoch.
+  // Must be the first call. A node that was the leader before its restart resumes leading.
   void start(Instant now);
   const ConsensusState& read() const { return *this; }
   // Returns false if the message was dropped.
@@ -61,15 +60,16 @@ class Consensus : private ConsensusState {
 
   // --- commands ---
 
-  // Begins to change the electorate to `next`, which may differ by one voter at most.
+  // Begins to change the electorate to `next`. At most one voter may be added or removed.
   void propose(Instant now, Electorate next);
-  // Saves the proposed electorate if enough of its voters hold all earlier writes; else false.
+  // Saves the proposed electorate. Returns false if too few of its voters hold all earlier writes.
   bool complete_change(Instant now);
   void withdraw_change() { change.reset(); }
   void transfer(Instant now, const Transfer& plan);
   // Stops leading, and leaves the next election to the others.
   void stand_aside(Instant now, std::string_view reason);
-  // Begins to elect `node` by force. If a lease may still be valid, only returns how long to wait.
+  // Begins a forced election of `node` and returns 0. If a lease may still be valid, starts nothing
+  // and returns how long to wait.
   Duration force(Instant now, const std::string& node);
   // Replaces the voters on an operator's command (../lost_voters.md).
   void enter_era(Instant now, const Electorate& electorate);
@@ -89,34 +89,37 @@ class Consensus : private ConsensusState {
   void hand_over_progress(Instant now);
   void finish_restore();
   void readmit(Instant now);
-  void election_progress(Instant now);  // also decides the RedisOrder
+  void election_progress(Instant now);  // also updates `order`
   void publish(Instant now);            // updates `view`
 
  private:
   // Called after every input. Takes all the steps that the input has made possible.
   virtual void settle(Instant now) = 0;
-  // Called when this node begins to lead an epoch. `by_hand`: an operator asked for the hand-over.
+  // Called when this node becomes the leader. `by_hand` is true after an operator's switchover.
   virtual void on_lead_begins(Instant now, bool by_hand) = 0;
   virtual void on_hand_over_failed(const std::string& failure) = 0;
-  // Called only while no group exists. Fills in the first ballot, or says why it cannot be held.
+  // Called only while no cluster exists. Fills in the voters of the first election, or returns why
+  // that election cannot be held yet.
   virtual Why plan_first_ballot(std::vector<std::string>& voters, std::string& forced) const = 0;
 
-  // Questions to the policies. A bad answer can cost time or choose a worse primary among equals,
-  // but cannot make two leaders or lose a `quorum` write. The next two methods break election ties.
+  // The methods below consult the policies (../policies.h). A bad answer can slow an election down,
+  // but cannot cause two leaders or lose a `quorum` write. rank_of() and unreached_by() break ties
+  // between candidates.
   virtual std::size_t rank_of(const std::string& node) const = 0;  // lower is better
   virtual std::vector<std::string> unreached_by(std::string_view node) const = 0;
   virtual bool should_vote(std::string_view node) const = 0;
-  virtual std::string next_successor(Instant now) const = 0;  // empty: none is fit
+  virtual std::string next_successor(Instant now) const = 0;  // empty if no member can take over
   virtual SourceOrder source_of(std::string_view node) const = 0;
   virtual std::string worded(const Why& reason) const = 0;
-  virtual std::string explain(Instant now, const GroupView& seen) const = 0;  // for GroupView::why
+  // Returns GroupView::why.
+  virtual std::string explain(Instant now, const GroupView& seen) const = 0;
 
   const std::uint64_t boot_;
   const Instant started_ = last_now;
   std::uint64_t random_ = 0;
   bool dirty_ = false, view_changed_ = true;
   LeadershipOutbox outbox_;
-  std::uint64_t highest_ = state.promised;  // the highest epoch seen anywhere
+  std::uint64_t highest_ = state.promised;  // the highest epoch that this node has heard of
   std::uint64_t followed_ = 0;  // the highest epoch that a node without a vote has followed
   bool all_ports_tried_ = true;
   Instant next_era_news_ = kLongAgo;
@@ -127,7 +130,7 @@ class Consensus : private ConsensusState {
   // The value of state.intact_run_id before the current full copy began.
   std::string copying_run_id_;
   bool copied_nearby_ = false;  // the full copy comes from another replica
-  Position diverged_at_;        // where Redis was when it failed to apply a write; {}: no failure
+  Position diverged_at_;  // Redis's position when it failed to apply a write; {} if it has not
   Instant in_sync_at_ = started_;  // when Redis was last in sync
 
   // --- a follower ---
@@ -135,7 +138,7 @@ class Consensus : private ConsensusState {
   Instant held_until_{};    // the end of the lease granted to state.leader
   Position leader_at_;      // the last offset that a leader reported, with that leader's epoch
   Instant leader_heard_{};  // when `leader_at_` was received
-  struct Carried {          // where this node's own tunnel leads
+  struct Carried {          // the node that this node's replication tunnel is connected to
     std::uint64_t epoch = 0;
     std::string node;
   } carried_;
@@ -147,18 +150,18 @@ class Consensus : private ConsensusState {
     std::string coordinator;
     Instant since{};
     std::optional<Promise> answer = {};
-    bool shown = false;       // the answer was measured after Redis was fenced
+    bool shown = false;       // `answer` was taken after Redis stopped taking writes
     std::string run_id = {};  // the run id of the Redis that the answer describes
   };
   std::optional<Pending> pending_;
-  Instant quiet_until_{};  // until then, this node waits for another coordinator's ballot
+  Instant quiet_until_{};  // this node starts no election before this time
 
   // --- a coordinator ---
 
   Instant last_re_election_ = kLongAgo;
-  // Until then this node is the last choice as leader, for example after a failed promotion.
+  // Elections prefer other candidates until this time, for example after a failed promotion.
   Instant reluctant_until_ = kLongAgo;
-  Instant awaits_since_ = started_;  // when the wait for non-voting members began
+  Instant awaits_since_ = started_;  // when the election began to wait for non-voting members
   struct Search {
     Instant next{};
     std::map<std::string, Instant, std::less<>> free_at = {};
@@ -174,28 +177,29 @@ class Consensus : private ConsensusState {
     Electorate electorate = {};
     // The voters that answered the Probe; empty if no Probe was sent.
     std::set<std::string, std::less<>> expected = {};
-    unsigned attempt = 0;  // repetitions so far, caused by rival coordinators
+    unsigned attempt = 0;  // how often the ballot was repeated because of a rival coordinator
   };
   struct Ballot : BallotPlan {
     std::uint64_t epoch = 0, released = 0;
     Instant since{}, next_send{}, announced{};
     // An operator may name a member that does not vote.
     bool asks(std::string_view node) const { return electorate.has(node) || node == forced; }
-    // Like Electorate::has(), but false for a voter that has lost its state or is of another group.
+    // Whether `node` can vote in this ballot. A voter cannot if it has lost its saved state, or
+    // belongs to another cluster.
     bool has_vote(std::string_view node) const {
       const auto refuser = refusers.find(node);
       return electorate.has(node) && (refuser == refusers.end() || !refuser->second.empty());
     }
     Promises promises = {};
     Holdings others = {};  // the data held by members without a vote
-    // The voters that refused. Each maps to the rival coordinator that it has promised, if any.
+    // Maps each voter that refused to the rival coordinator that it has promised, or to "".
     std::map<std::string, std::string, std::less<>> refusers = {};
     std::map<std::string, Instant, std::less<>> ask_at = {};
     std::string winner = {};
   };
   std::optional<Ballot> ballot_;
   unsigned ballots_failed_ = 0;
-  std::optional<Instant> absent_since_;  // since when only absent voters have blocked the election
+  std::optional<Instant> absent_since_;  // since when only absent voters block the election
   Instant next_bootstrap_{};
 
   // --- a node on a side without a majority ---
@@ -203,9 +207,8 @@ class Consensus : private ConsensusState {
   struct Side {
     Instant cut_off_since = kNever, claims_since = kNever;
     Instant next_claim = kLongAgo;
-    Instant outbid_until = kLongAgo;  // until then, this node yields to a node with a better Claim
-    // The last split epoch whose leader the local Redis was allowed to replicate from
-    // (may_follow_split()).
+    Instant outbid_until = kLongAgo;  // a better Claim keeps this node from leading until then
+    // The last split epoch in which may_follow_split() allowed the local Redis to replicate.
     std::uint64_t joined = 0;
   } side_;
 
@@ -220,15 +223,16 @@ class Consensus : private ConsensusState {
   // Whether the sender belongs to another group with the same name (GroupState::founding).
   bool is_foreign(std::string_view from, std::uint32_t founding);
   Duration jitter(Duration most);
-  // Epochs of a later era (era.h) are ignored. They may come from voters that an operator has given
-  // up, and those must not outbid their replacements (I1).
+  // Whether `epoch` belongs to a later era (era.h) than this node's. Such an epoch is ignored: it
+  // may come from voters that an operator has declared lost, and they must not win against the
+  // voters that replaced them (I1).
   bool is_beyond_era(std::uint64_t epoch) const { return in_group() && era_of(epoch) > era(); }
   void see(std::uint64_t epoch) {
     if (!is_beyond_era(epoch)) highest_ = std::max(highest_, epoch);
   }
   RedisOrder wanted_order(Instant now);
   GroupView present_view(Instant now) const;
-  std::string neighbour() const;  // only for the injected bug Defect::kOwnSource
+  std::string neighbour() const;  // used only by the simulator's Defect::kOwnSource
 
   // --- lease.cpp ---
 
@@ -258,17 +262,18 @@ class Consensus : private ConsensusState {
   void forget(const std::function<bool(const std::string&)>& is_gone);
   void memory_progress(Instant now);
   void watch_behind(Instant now);
-  // The position up to which `node`'s copies were counted; {} unless `node` is recorded as behind..
+  // For a voter that has fallen behind: the last position at which its copy counted for `quorum`
+  // writes. Returns {} for any other node.
   Position counted_to(std::string_view node) const;
   void note_committed();
-  // Whether another node's history of electorates conflicts with this node's. `electorate` has
-  // version 0 if the other node sent none.
+  // Whether another node's history of voter changes conflicts with this node's history.
+  // `electorate` has version 0 if the other node did not send one.
   bool contradicts(const Electorate& electorate, const std::vector<VersionRange>& committed) const;
   void notice_put_back(Instant now, std::string_view from, const Electorate& electorate);
 
   // --- splits.cpp ---
 
-  // The last accepted epoch whose leader had a majority.
+  // The last accepted epoch, not counting the epochs of a split.
   std::uint64_t majority_epoch() const {
     return in_split() ? state.split.accepted : state.accepted;
   }
@@ -286,7 +291,8 @@ class Consensus : private ConsensusState {
 
   // --- promise.cpp ---
 
-  // Converts an offset to a position in the history that a majority led; {} if it lies outside.
+  // Converts a replication id and offset to a Position, leaving out writes made during a split.
+  // Returns {} for an unknown replication id.
   Position place(const std::string& replid, std::uint64_t offset) const;
   bool has_mark() const;
   bool holds_untaken() const { return state.restoring && !own_position(); }
@@ -315,7 +321,7 @@ class Consensus : private ConsensusState {
   void start_ballot(Instant now, const BallotPlan& plan);
   void ballot_progress(Instant now);
   void send_prepares(Instant now);
-  std::vector<std::string> others_asked() const;  // the other nodes that get this ballot's Prepare
+  std::vector<std::string> others_asked() const;  // the other nodes that are asked for a promise
   Choice choose_winner(std::vector<std::string> awaited) const;
   std::vector<std::string> others_to_hear(Instant now) const;
   bool may_show_more(const Promise& promise) const;
@@ -337,8 +343,7 @@ class Consensus : private ConsensusState {
 
   bool copies_are_there(Instant now);
   void outrun_sidecars(Instant now);
-  // Enters the era of `message`, if that era is later. Returns false if the caller must drop the
-  // message.
+  // Switches to the era (era.h) of `message` if that is later. Returns false to drop the message.
   bool meets_era(Instant now, std::string_view from, const GroupMessage& message);
   void era_progress(Instant now);
 

@@ -1,5 +1,5 @@
-// The part of Consensus that other code may read. That code gets only a const reference. So nothing
-// outside this folder can change a promise, the lease or the electorate. Pure.
+// The state of Consensus. Code outside this folder gets only a const reference to it, and so cannot
+// change a promise, the lease or the voters. Pure.
 #pragma once
 
 #include <algorithm>
@@ -25,8 +25,8 @@ namespace azimuth {
 
 inline constexpr Instant kLongAgo{std::numeric_limits<std::int64_t>::min() / 2};
 
-// Durations derived from the length of the lease. The waits for disks and for Redis treat a lease
-// shorter than kTimesFloor as kTimesFloor.
+// Timeouts derived from the length of the lease. Timeouts that wait for a disk or for Redis are
+// computed from a lease of at least kTimesFloor.
 struct LeaseTimes {
   static constexpr Duration kTimesFloor = seconds(1);
   explicit LeaseTimes(Duration length) : lease(length) {}
@@ -34,9 +34,9 @@ struct LeaseTimes {
   Duration lease;
   Duration grant{lease.ms * 11 / 10};  // how long a voter keeps a grant; 10% extra for clock drift
   Duration renew{std::max<std::int64_t>(lease.ms / 5, 1)};        // between two rounds
-  Duration again{std::max<std::int64_t>(lease.ms * 6 / 100, 1)};  // until a message is repeated
-  Duration rank_step{std::max<std::int64_t>(lease.ms / 25, 1)};   // between coordinators' turns
-  // A ballot's time limit, which keeps old promises from being used.
+  Duration again{std::max<std::int64_t>(lease.ms * 6 / 100, 1)};  // between retransmissions
+  Duration rank_step{std::max<std::int64_t>(lease.ms / 25, 1)};   // staggers the coordinators
+  // The time limit of a ballot. Promises that arrive later are ignored.
   Duration ballot = std::max(lease, kTimesFloor);
   // How long a coordinator that has a majority waits for the other voters' positions.
   Duration grace{lease.ms * 4 / 10};
@@ -46,21 +46,20 @@ struct LeaseTimes {
   Duration fence_wait{ballot.ms * 3 / 10};
   // How long to wait for the winner's Redis to take writes.
   Duration promotion{ballot.ms * 2};
-  // After this long, the promises that a voter gave before it lost its state are void.
+  // How long a voter that has lost its state must wait until its earlier promises have expired.
   Duration readmission{ballot.ms * 13 / 10};
-  // A general long wait. For example, an operator's wish stays valid this long, and a leader whose
-  // promotion failed is passed over this long.
+  // A general long timeout. For example, elections avoid a node this long after a failed promotion.
   Duration patience{ballot.ms * 5};
   // How long one side of a split waits for a majority before it continues alone.
   Duration split{lease.ms * 2};
-  // The least time that a node on one side of a split waits for a better Claim before it leads.
+  // In a split, a node waits at least this long for a better Claim before it leads its side.
   Duration claims{lease.ms * 6 / 10};
 };
 
-// The leader's order to a replica. It names the node to replicate from.
+// Tells a replica which node to replicate from. The leader issues these orders.
 struct SourceOrder {
-  std::uint64_t version = 0;  // counts the leader's orders; 0: no order
-  std::string source = {};    // empty: the leader
+  std::uint64_t version = 0;  // rises with each order; 0 means no order
+  std::string source = {};    // a node id; empty means the leader
 
   friend bool operator==(const SourceOrder&, const SourceOrder&) = default;
 };
@@ -68,9 +67,9 @@ struct SourceOrder {
 // The request for a planned hand-over.
 struct Transfer {
   std::string to = {};
-  bool named = false;     // no other successor will do
+  bool named = false;     // the hand-over fails if `to` cannot take over
   bool by_hand = false;   // an operator asked, so cluster.prefer must not undo the move
-  bool restores = false;  // the successor holds a backup, and not this node's data
+  bool restores = false;  // `to` has loaded a backup, so it need not catch up
 };
 
 struct ConsensusState {
@@ -81,15 +80,15 @@ struct ConsensusState {
     PeerFacts facts;
     // The fields from here to `refuses` apply to the epoch that this node leads.
     std::optional<Grant> grant;
-    Instant granted{};                 // when the last granted Renew was sent
+    Instant granted{};                 // when the last Renew that the peer granted was sent
     Instant granted_until = kLongAgo;  // until when the leader may rely on that grant
-    Instant heard{};                   // when the last answered Renew was sent
+    Instant heard{};                   // when the last Renew that the peer answered was sent
     Instant in_sync_at{};              // when the peer last said that it was in sync
-    std::optional<Instant> uncounted;  // since when the peer's copies have not been counted
+    std::optional<Instant> uncounted;  // when the leader stopped counting the peer's copies
     RoundTrip round_trip;
     Instant hastened = kLongAgo;  // when the peer was last sent an extra Renew
     bool refuses = false;
-    // If the peer has lost its state: the boot id of its process, and when this node found out.
+    // If the peer has lost its saved state: its boot id, and when this node learned of the loss.
     std::uint64_t forgetful_boot = 0;
     Instant forgetful_since{};
     std::uint64_t readmitted = 0;  // equals `forgetful_boot` once the peer may vote again
@@ -99,9 +98,9 @@ struct ConsensusState {
   struct Lead {
     std::uint64_t epoch = 0;
     Instant since{};
-    Instant balloted = kLongAgo;  // when the winning ballot began, if this node held it
+    Instant balloted = kLongAgo;  // when this node began the ballot that it won, if it did
     Instant lease_until = kLongAgo;
-    Instant without_since = kNever;  // since when the leader has had no lease; kNever: it has one
+    Instant without_since = kNever;  // when the lease was lost; kNever while it is held
     bool ready = false;
     std::string run_id;  // of the Redis that won
     bool claimed = false;
@@ -109,12 +108,12 @@ struct ConsensusState {
     std::optional<Position> from;
     std::vector<Fork> history;  // the fork table that `from` refers to
     Instant promote_by = kNever;
-    // The timing of the rounds, based on the shortest lease that any node has reported.
+    // The renewal intervals. They are derived from the shortest lease that any node has reported.
     LeaseTimes pace{Duration{}};
     Instant round{}, next_round{}, next_again{};
     Instant refused_since = kNever;
     std::optional<Electorate> before;  // the electorate before this leader's last change
-    Why forced_while;                  // after an election by force: why there had been no primary
+    Why forced_while;  // why there was no primary, if this node was elected by force
   };
 
   // A proposed electorate that is not saved yet.
@@ -122,15 +121,15 @@ struct ConsensusState {
     Electorate next = {};
     std::string node = {};  // the voter to add or remove; empty: the voters do not change
     Instant since{};
-    // The time since which `quorum` writes get as many copies as `next` needs. Earlier writes were
-    // in Redis by then, so any offset that is read later includes them.
+    // When `quorum` writes began to require the number of copies that `next` needs. A Redis offset
+    // that is read after this time includes all earlier writes.
     std::optional<Instant> told_at = {};
-    // A voter counts as a copy once it has reached this offset.
+    // The offset that a voter must reach to hold all the earlier writes.
     std::optional<std::uint64_t> copied_at = {};
     Instant counted_from{};
   };
 
-  enum class Stage : std::uint8_t { kDraining, kStanding, kDemoting };  // hand_over.cpp
+  enum class Stage : std::uint8_t { kDraining, kStanding, kDemoting };  // see hand_over.cpp
   struct HandOver : Transfer {
     Stage stage = Stage::kDraining;
     Instant since{}, stage_since{}, next_ask{};
@@ -139,7 +138,7 @@ struct ConsensusState {
 
   // What a follower keeps of the leader's last Renew, and of its own answer.
   struct News {
-    // An earlier process of this epoch's leader. Its SourceOrders are ignored until `until`.
+    // A previous process of the leader. Late SourceOrders from it are ignored until `until`.
     struct BootLeft {
       std::uint64_t boot = 0;
       Instant until{};
@@ -148,9 +147,9 @@ struct ConsensusState {
     Instant valid_until{};
     bool ready = false;
     std::uint64_t offset = 0;
-    unsigned since_sync = 0;  // Renews received since the first sync of this epoch ended
+    unsigned since_sync = 0;  // the number of Renews received since Redis got in sync
     std::uint64_t whole_at = 0;
-    Position counted_to;  // from the Renew (see Behind); cleared once this Redis is in sync
+    Position counted_to;  // Renew::counted_to; cleared once this Redis is in sync
     std::uint64_t leader_boot = 0, asked_ms = 0;
     std::size_t quorum_copies = 0;
     bool told_in_sync = false, told_intact = false, told_leaving = false;
@@ -163,12 +162,12 @@ struct ConsensusState {
   };
 
   struct Restore {
-    std::string replid;       // of the backup; empty until Redis has loaded it
-    std::uint64_t epoch = 0;  // the epoch for which this node was elected; 0: not yet
+    std::string replid;       // the backup's replication id; empty until Redis has loaded it
+    std::uint64_t epoch = 0;  // the epoch that this node won with the backup; 0 until then
   };
 
-  // A leader that this node refuses to follow, because their histories contradict each other. One
-  // of the two nodes must have had its disk replaced by an older copy.
+  // A leader that this node refuses to follow, because the two remember different elections. That
+  // happens when the data_dir of one of them was restored from an old copy.
   struct PutBack {
     std::string node;
     Instant until = kLongAgo;
@@ -178,7 +177,7 @@ struct ConsensusState {
   const LeaseTimes times{settings.lease};
   GroupState state;
   Instant last_now;
-  Instant resting_until;  // this node helps to elect nobody before then
+  Instant resting_until;  // this node does not vote before this time
   std::map<std::string, Peer, std::less<>> peers;
   std::set<std::string, std::less<>> foreign;  // nodes of another group that have been heard
   PutBack put_back;
@@ -190,10 +189,10 @@ struct ConsensusState {
   std::optional<Restore> restore;
   std::uint64_t pledged_epoch = 0;  // see Consensus::set_pledge()
   bool leaving = false;
-  bool stays_out = false;  // the local Redis holds unknown data, which following would erase
+  bool stays_out = false;  // Redis holds unknown data, so it must not become a replica
   Why why;                 // the reason for the last failure, or for the current wait
   RedisOrder order;
-  GroupView view;  // as last published
+  GroupView view;  // the view that publish() computed last
 
   // --- this node ---
 
@@ -223,7 +222,7 @@ struct ConsensusState {
   std::optional<Position> own_position() const;
   const Fork* fork_of(std::uint64_t epoch) const;
   std::uint64_t era() const { return era_of(state.promised); }
-  // Picks an era later than the epoch `after`, and returns the era's first epoch.
+  // Picks a new era (era.h) that begins after the epoch `after`. Returns the era's first epoch.
   std::uint64_t draw_era(std::uint64_t after) const;
 
   // --- the others ---
@@ -242,7 +241,7 @@ struct ConsensusState {
   // --- the electorate ---
 
   std::vector<std::string> other_voters(const Electorate& electorate) const;
-  // Voters without a Redis, as far as is known.
+  // The voters that are known to have no Redis.
   std::vector<std::string> witnesses_of(const Electorate& electorate) const;
   std::size_t copies_for(const Electorate& electorate) const;
   std::size_t copies_beside(const Electorate& electorate) const;

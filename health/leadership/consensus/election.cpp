@@ -1,5 +1,5 @@
-// An election. A majority must confirm the loss of the leader before any promise is asked for. Then
-// one coordinator at a time holds a ballot.
+// Elections. A node asks for promises only after a majority has confirmed that the leader is lost.
+// The node that asks is the coordinator, and its attempt is a ballot.
 #include <algorithm>
 #include <utility>
 
@@ -15,13 +15,13 @@ constexpr unsigned kBackoffSteps = 10;
 constexpr unsigned kVacantAfter = 5;
 // How many times a coordinator repeats its ballot at once when it meets a rival.
 constexpr unsigned kAttempts = 3;
-// An election by force skips this many epochs and electorate versions. A majority that has lost its
-// disks may not know the latest numbers, and would otherwise use one twice.
+// A forced election skips this many epochs and electorate versions. The voters may have lost their
+// disks and forgotten the latest numbers, and no number may be used twice.
 constexpr std::uint64_t kForcedStep = 100;
 // How long an absent member without a vote may hold up an election.
 constexpr Duration kAwaitNonVoters = seconds(60);
 
-// A wait that another node has asked for, capped at `most`.
+// Converts a wait that another node has requested to a Duration of at most `most`.
 Duration told_wait(std::uint64_t ms, Duration most) {
   return {static_cast<std::int64_t>(std::min(ms, static_cast<std::uint64_t>(most.ms)))};
 }
@@ -33,8 +33,8 @@ bool Consensus::may_search(Instant now) const {
          now >= later_of(later_of(held_until_, quiet_until_), resting_until);
 }
 
-// Asks the voters whether they have lost the leader too. The question changes nothing, so one badly
-// connected node cannot unseat a leader.
+// Asks the other voters whether they have also lost the leader. This Probe changes no state, so one
+// badly connected node cannot depose a leader.
 void Consensus::search_progress(Instant now) {
   if (!may_search(now)) {
     // Drop the answers so far, which would be outdated when the search resumes.
@@ -73,14 +73,14 @@ void Consensus::on_probe_reply(Instant now, std::string_view from, const ProbeRe
   if (search_.free_at.size() < needed || search_.ballot_at != kNever) return;
   std::vector<Instant> free;
   for (const auto& [voter, when] : search_.free_at) free.push_back(when);
-  std::sort(free.begin(), free.end());
+  std::ranges::sort(free);
   const Instant majority = needed == 0 ? now : free[needed - 1];
   if (majority > now) {
-    // Ask again when a majority's grants run out. The leader may have renewed them by then.
+    // Probe again when a majority's grants expire, since the leader may renew them before then.
     search_.next = earlier_of(search_.next, majority);
     return;
   }
-  const auto rank = std::count_if(search_.free_at.begin(), search_.free_at.end(), [&](auto& entry) {
+  const auto rank = std::ranges::count_if(search_.free_at, [&](auto& entry) {
     return entry.second <= now && entry.first < settings.node;
   });
   search_.ballot_at = now + Duration{times.rank_step.ms * rank} + jitter({times.rank_step.ms / 4});
@@ -145,8 +145,8 @@ void Consensus::send_prepares(Instant now) {
   if (all) ballot_->next_send = now + times.again;
   for (const std::string& voter : others_asked()) {
     const auto promised = ballot_->promises.find(voter);
-    // Keep asking a voter that may still report its final position. Unasked, the voter sends that
-    // report only once, and the datagram may be lost.
+    // Keep asking a voter whose Redis has not reported its final position. The voter sends that
+    // position only once by itself, and the datagram may be lost.
     const bool told_all = promised != ballot_->promises.end() && !may_show_more(promised->second);
     if (told_all || ballot_->refusers.count(voter) != 0) continue;
     const auto later = ballot_->ask_at.find(voter);
@@ -159,9 +159,9 @@ void Consensus::send_prepares(Instant now) {
     send(node, Probe{ballot_->epoch, ballot_->released});
 }
 
-// The members that cannot vote in this ballot and have not yet reported their data: non-voters, and
-// voters that have lost their state. Their data matters if the voters have lost their own copies.
-// The first ballot asks none of them, because the group has no data yet.
+// Returns the members that cannot vote in this ballot and have not yet reported their position.
+// They may hold data that the voters have lost. The list is empty in a forced ballot, and in a new
+// cluster's first ballot.
 std::vector<std::string> Consensus::others_to_hear(Instant now) const {
   if (ballot_->bootstrap || !ballot_->forced.empty()) return {};
   std::set<std::string> members;
@@ -203,7 +203,7 @@ void Consensus::ballot_progress(Instant now) {
     return fail_ballot(now, {ballot_->forced + " was taken out of the cluster"});
   std::vector<std::string> unheard = others_to_hear(now);
   const bool any_unheard = !unheard.empty();
-  // After an orderly stop, wait only briefly for absent members, since data loss is unlikely.
+  // If the last leader shut down cleanly, data loss is unlikely. So wait less for absent members.
   const bool rested = std::ranges::any_of(ballot_->promises, [&](const auto& entry) {
     return entry.second.rested && entry.second.known && entry.second.led >= state.accepted;
   });
@@ -227,8 +227,9 @@ void Consensus::ballot_progress(Instant now) {
   }
   const bool one_more = !ballot_->forced.empty() && !electorate.has(ballot_->forced);
   const bool complete = ballot_->promises.size() == electorate.voters.size() + one_more;
-  const bool more = waits || std::any_of(ballot_->promises.begin(), ballot_->promises.end(),
-                                         [&](auto& one) { return may_show_more(one.second); });
+  const bool more = waits || std::ranges::any_of(ballot_->promises, [&](auto& one) {
+                      return may_show_more(one.second);
+                    });
   const bool over =
       complete && choice.winner.empty() && (!more || now >= ballot_->since + times.hearing);
   if (over || now >= ballot_->since + times.ballot) {
@@ -238,8 +239,8 @@ void Consensus::ballot_progress(Instant now) {
       event("elect_force", "given in advance: " + why.text());
       return announce(now, choice.without_absent);
     }
-    // If a voter has promised a rival coordinator, do not begin to advise force. That voter is
-    // alive and may hold the most data.
+    // If a voter has promised a rival coordinator, do not newly advise a forced election. That
+    // voter is alive and may hold the most data.
     if (!lowest_rival().empty())
       return fail_ballot(now, why.force_advice.empty() ? Why{choice.why.fact} : why);
     return fail_ballot(now, choice.why);
@@ -247,8 +248,8 @@ void Consensus::ballot_progress(Instant now) {
   send_prepares(now);
 }
 
-// Whether to elect without the absent voters. They must have blocked the election for
-// `force_after`, and every live voter must have answered this ballot.
+// Whether to elect a leader without the absent voters. That requires that they have blocked the
+// election for `force_after`, and that every live voter has answered this ballot.
 bool Consensus::gives_up_absent(Instant now, const Choice& choice) {
   if (choice.without_absent.empty()) {
     absent_since_.reset();
@@ -259,9 +260,8 @@ bool Consensus::gives_up_absent(Instant now, const Choice& choice) {
          lowest_rival().empty() && all_heard();
 }
 
-// Whether the voter may still send a better Promise. A busy Redis may report its last offset only
-// after its node has promised. A restarted Redis has no more to report, but the coordinator cannot
-// tell a restarted Redis from a busy one.
+// Whether the voter may still send a second Promise with a later position. A busy Redis reports its
+// last offset late. A restarted Redis never does, but it looks the same to the coordinator.
 bool Consensus::may_show_more(const Promise& promise) const {
   return !ballot_->bootstrap && ballot_->forced.empty() && promise.alive && !promise.intact;
 }
@@ -274,7 +274,7 @@ bool Consensus::all_heard() const {
   });
 }
 
-// Whether a voter has refused, and the remaining live voters are no majority.
+// Whether this ballot cannot reach a majority any more because voters have refused.
 bool Consensus::hopeless() const {
   if (ballot_->refusers.empty()) return false;
   const auto possible = std::ranges::count_if(ballot_->electorate.voters, [&](const auto& voter) {
@@ -285,7 +285,7 @@ bool Consensus::hopeless() const {
   return static_cast<std::size_t>(possible) < ballot_->electorate.majority();
 }
 
-// The lowest id of a rival coordinator that has a voter's promise; empty if there is none.
+// Returns the lowest id of a rival coordinator that a voter has promised; empty if there is none.
 std::string Consensus::lowest_rival() const {
   std::string lowest;
   for (const auto& [voter, rival] : ballot_->refusers)
@@ -293,10 +293,9 @@ std::string Consensus::lowest_rival() const {
   return lowest;
 }
 
-// Whether to repeat a ballot although it has a winner. A live voter that has promised a rival
-// coordinator may hold the most data, and can answer this node only in a later epoch. If the
-// majority has every `quorum` write (`whole`), one repetition is enough. A forced ballot is never
-// repeated for this reason.
+// Whether to repeat the ballot although it has a winner. A live voter that has promised a rival
+// coordinator may hold the most data. Only a ballot in a later epoch can get that voter's promise.
+// `whole` means that the promises so far cover every `quorum` write, so one repetition is enough.
 bool Consensus::rival_may_know(bool whole) const {
   const auto is_asked_again = [&](auto& one) { return !one.second.empty() && alive(one.first); };
   return std::ranges::any_of(ballot_->refusers, is_asked_again) && ballot_->forced.empty() &&
@@ -319,12 +318,13 @@ void Consensus::on_promise(Instant now, std::string_view from, const Promise& pr
   if (!ballot_ || promise.epoch != ballot_->epoch || !ballot_->winner.empty()) return;
   // Ignore a promise after the time limit: the other nodes may assume that the ballot has failed.
   if (now >= ballot_->since + times.ballot) return;
-  // Treat a promise with a contradicting history as a refusal. The sender's disk is an old copy, so
-  // the sender knows neither the present voters nor its own later promises.
+  // Treat the promise as a refusal if the sender's history of voters contradicts this node's. The
+  // sender was then restored from an old disk, and may have forgotten later promises.
   if (contradicts(promise.electorate, promise.committed)) {
     if (!ballot_->asks(from)) return;
     ballot_->refusers.insert_or_assign(std::string(from), "");
-    ballot_->others.insert_or_assign(std::string(from), Holding{});  // ignore its position
+    // The sender's position is ignored.
+    ballot_->others.insert_or_assign(std::string(from), Holding{});
     return;
   }
   if (!ballot_->bootstrap && adopt(promise.electorate)) {
@@ -426,13 +426,13 @@ void Consensus::on_ballot_over(Instant now, std::string_view from, const BallotO
 
 bool Consensus::adopt(const Electorate& electorate) {
   if (electorate.version == 0 || !electorate.newer_than(state.electorate)) return false;
-  // Outside a group, a node records epochs of every era. On joining a group, forget an epoch from
-  // an era later than the group's.
+  // Before it joins a cluster, a node records any epoch that it hears of. Forget that epoch now if
+  // it is from a later era than the cluster's.
   const std::uint64_t own = std::max(state.promised, electorate.epoch);
   if (!in_group() && era_of(highest_) > era_of(own)) highest_ = own, followed_ = 0;
   const bool is_pod = !settings.stateful_set.empty();
-  // Restore `adopted` for a removed pod whose Redis was once in the group (`intact_run_id`). The
-  // removal cleared the flag if the pod's settings did not yet name its StatefulSet.
+  // Set `adopted` again for a removed pod whose Redis once belonged to the cluster. The removal
+  // cleared the flag if the pod's settings did not name its StatefulSet at that time.
   if (is_pod && removed() && !state.intact_run_id.empty()) state.adopted = true;
   state.electorate = electorate;
   // A removed node's Redis no longer belongs to the group, since an operator may reuse it. A pod is

@@ -1,5 +1,5 @@
-// The electorate: how many copies its voters need, how it changes by one voter at a time, and how a
-// new era replaces it (../lost_voters.md).
+// The electorate is the set of voters. This file computes how many copies a `quorum` write needs,
+// adds or removes one voter at a time, and replaces lost voters (../lost_voters.md).
 #include <algorithm>
 #include <iterator>
 #include <type_traits>
@@ -31,15 +31,16 @@ std::size_t ConsensusState::copies_for(const Electorate& electorate) const {
                              electorate.voters.size() - witnesses_of(electorate).size());
 }
 
-// The electorates that a later election may use. The two differ only while the voters change.
+// Returns the old and the new electorate while the voters change, since an election may use either
+// one. At other times, returns the present electorate twice.
 std::pair<const Electorate&, const Electorate&> ConsensusState::electorates() const {
   if (change) return {state.electorate, change->next};
   if (lead && lead->before && !committed()) return {*lead->before, state.electorate};
   return {state.electorate, state.electorate};
 }
 
-// Like copies_for(), plus one if this node leads without a vote. That can happen after an election
-// by force. The leader's own copy is then not one of the voters' copies.
+// Like copies_for(), but adds one if this leader is not a voter, as after a forced election. The
+// leader's own copy then does not count as a voter's copy.
 std::size_t ConsensusState::copies_beside(const Electorate& electorate) const {
   return copies_for(electorate) + (lead && !electorate.has(settings.node));
 }
@@ -49,11 +50,10 @@ std::size_t ConsensusState::quorum_copies() const {
   return std::max(copies_beside(before), copies_beside(next));
 }
 
-// The voters whose copies count: those in both the old and the new electorate. So a new voter
-// counts only once a majority has saved the change. A leaving voter stops counting at once, and the
-// others must catch up with its writes (copies_are_there()). Exception: if the old electorate needs
-// only one copy, a new voter counts at once. That is safe even if the change is abandoned, because
-// the primary's own copy is then enough.
+// Returns the voters whose copies count for `quorum` writes. While the voters change, only those in
+// both the old and the new electorate count. The exception is an old electorate that needs just one
+// copy. A new voter then counts at once, because the primary's own copy is enough if the change is
+// abandoned.
 std::vector<std::string> ConsensusState::counted() const {
   const auto& [before, next] = electorates();
   std::vector<std::string> nodes = next.voters;
@@ -102,11 +102,10 @@ bool Consensus::complete_change(Instant now) {
   return true;
 }
 
-// Whether enough voters of the next electorate hold all earlier writes. Later writes are safe,
-// because view.quorum_copies already demands the next electorate's number of copies. For the
-// earlier writes, the voters must reach an offset that Redis reported after that view was
-// published. That offset covers every write acknowledged under an older view, because a write is
-// acknowledged only after Redis has answered it (proxy/base/quorum_count.h).
+// Whether enough voters of the next electorate hold every write that was acknowledged before the
+// change began. Later writes already wait for the new number of copies. The voters must reach an
+// offset that was read from Redis after the change was published. That offset includes all earlier
+// writes, because a write is acknowledged only after Redis has run it.
 bool Consensus::copies_are_there(Instant now) {
   if (!change->copied_at) {
     if (!change->told_at || redis.asked.at <= *change->told_at) return false;
@@ -123,7 +122,7 @@ bool Consensus::copies_are_there(Instant now) {
                         known.grant->offset >= *change->copied_at;
     if (answers && change->next.has(node)) ++live;
     if (copied && change->next.has(node)) ++copies;
-    // A new voter must hold every earlier write, or a majority that includes it could lack one.
+    // A new voter must hold every earlier write. Otherwise a new majority could lack a write.
     if (node == change->node && known.facts.member && change->next.has(node)) fit = copied;
   }
   return fit && copies >= copies_for(change->next) && live >= change->next.majority();
@@ -136,12 +135,12 @@ bool ConsensusState::has_forgotten(std::string_view node, const Peer& known,
          (known.facts.alive && is_to_vote && !state.electorate.removes(node));
 }
 
-// Gives a voter its vote back after it has lost its state. The voter may have forgotten a promise
-// that some coordinator still holds. So two things must happen first: any ballot with that promise
-// must be over, and a majority without the voter must have promised a later epoch.
+// Lets a voter vote again after it has lost its saved state. The voter may have forgotten a
+// promise, so two things must happen first. Any ballot that holds the promise must have timed out.
+// A majority of the other voters must also have promised a later epoch.
 void Consensus::readmit(Instant now) {
   if (!leads_undisturbed(now)) return;
-  // Use the longest lease of any node, since any voter may have been that coordinator.
+  // Use the longest lease of any node, since a ballot's timeout depends on its coordinator's lease.
   Duration longest = times.lease;
   for (const auto& [node, known] : peers)
     if (known.grant) longest = std::max(longest, {known.grant->lease_ms});
@@ -154,11 +153,11 @@ void Consensus::readmit(Instant now) {
     due.push_back(&known);
   }
   if (due.empty()) return;
-  // These voters had no part in this epoch's ballot. If that ballot began after their old promises
-  // were void, no new ballot is needed.
-  if (std::all_of(due.begin(), due.end(), [&](const Peer* known) {
-        return lead->balloted >= known->forgetful_since + readmission;
-      })) {
+  // No new election is needed if this leader's ballot began after the forgotten promises expired.
+  const auto has_expired = [&](const Peer* known) {
+    return lead->balloted >= known->forgetful_since + readmission;
+  };
+  if (std::ranges::all_of(due, has_expired)) {
     for (Peer* known : due) known->readmitted = known->forgetful_boot;
     lead->next_round = now;
     return;
@@ -168,8 +167,8 @@ void Consensus::readmit(Instant now) {
 
 // --- eras ----------------------------------------------------------------------------------------
 
-// Two nodes must not draw the same era. So the draw depends on this node's index in the sorted list
-// of nodes. It also depends on the list's digest, because nodes may know different peers.
+// Two nodes must not pick the same era. So the choice depends on this node's index in the sorted
+// list of nodes, and also on a hash of that list, since nodes may know different peers.
 std::uint64_t ConsensusState::draw_era(std::uint64_t after) const {
   std::vector<std::string> everybody{settings.node};
   for (const auto& [node, known] : peers) everybody.push_back(node);
@@ -178,9 +177,8 @@ std::uint64_t ConsensusState::draw_era(std::uint64_t after) const {
   return next_era(after, digest(everybody) + static_cast<std::uint64_t>(place));
 }
 
-// Moves past every epoch that the sidecars have followed, perhaps in an earlier group. This is
-// needed because sidecars never go back to an earlier epoch. If a sidecar asks for a later era
-// (era_end()), the same voters begin a new era.
+// Starts an epoch above the highest one that a sidecar has followed, since sidecars never accept an
+// earlier epoch. If a sidecar has asked for a new era (era_end()), the same voters start one.
 void Consensus::outrun_sidecars(Instant now) {
   const std::string_view reason =
       "sidecars have followed a later epoch, of a cluster before this one";
@@ -191,8 +189,8 @@ void Consensus::outrun_sidecars(Instant now) {
   enter_era(now, same);
 }
 
-// From here on, messages of earlier eras are dropped. A lease that this node has granted must still
-// run out before the next election. So leases do not overlap if both eras have the same voters.
+// Switches to the era of `electorate`. Messages of earlier eras are dropped from now on. A lease
+// that this node has granted stays in force, so the leases of the two eras cannot overlap.
 void Consensus::enter_era(Instant now, const Electorate& electorate) {
   end_lead(now, "an operator has given up the voters");
   ballot_.reset();
@@ -210,9 +208,8 @@ void Consensus::enter_era(Instant now, const Electorate& electorate) {
   event("voters_replaced", "the voters are " + listed(electorate.voters));
 }
 
-// An electorate's era is derived from its version, not from its epoch. A node of an older release
-// may take an epoch of a new era from any message, and count on from there. It never does that with
-// an electorate's version.
+// The era is read from the electorate's version, because its epoch is not reliable. A node of an
+// older release may copy a new era's epoch from any message, but never copies a version.
 bool Consensus::meets_era(Instant now, std::string_view from, const GroupMessage& message) {
   if (!in_group()) return true;
   const auto check = [&](const auto& got) {

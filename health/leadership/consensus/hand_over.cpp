@@ -13,7 +13,7 @@ void Consensus::transfer(Instant now, const Transfer& plan) {
   if (leads_undisturbed(now)) hand_over = HandOver{plan, Stage::kDraining, now, now};
 }
 
-// This node stays out of elections until the others' grants have run out, and for two more leases.
+// The node stays out of elections until the voters' grants have expired, plus two more leases.
 void Consensus::stand_aside(Instant now, std::string_view reason) {
   end_lead(now, reason);
   resting_until = now + times.grant + times.lease + times.lease;
@@ -29,7 +29,7 @@ void Consensus::on_drained(Instant now) {
 }
 
 void Consensus::hand_over_progress(Instant now) {
-  // While its disk fails, Redis takes no writes. So rank this node last among equals in a ballot.
+  // Redis takes no writes while its disk fails. So elections should prefer other candidates.
   if (!redis.disk_trouble.empty()) reluctant_until_ = later_of(reluctant_until_, now + times.lease);
   if (!hand_over || !lead) return;
   HandOver& plan = *hand_over;
@@ -56,11 +56,11 @@ void Consensus::hand_over_progress(Instant now) {
   const bool standing = redis.done == OrderKind::kStand && redis.done_epoch == lead->epoch;
   if (plan.stage == Stage::kStanding && standing) plan.target = redis.offset;
   const bool needs_nothing = plan.restores && (standing || !redis.master);
-  // In Stage::kStanding, the successor must answer a Renew sent during that stage. In
-  // Stage::kDemoting, the same answer will do unless the offset has grown since.
+  // In Stage::kStanding, the successor's Grant must answer a Renew that was sent during that stage.
+  // In Stage::kDemoting, any Grant that has reached the target is accepted.
   const bool fresh = plan.stage == Stage::kDemoting || successor.heard >= plan.stage_since;
-  // Raise the target to the final offset. Since the target was read, Redis may have sent its
-  // replicas a ping, which moves the offset.
+  // Raise the target to Redis's final offset. A ping to the replicas may have moved the offset
+  // since the target was read.
   if (plan.stage == Stage::kDemoting && !redis.master)
     plan.target = std::max(plan.target, redis.offset);
   const bool caught_up = defective(Defect::kHandOverWithoutTarget) || needs_nothing ||

@@ -9,17 +9,15 @@
 namespace azimuth {
 namespace {
 
-// How many earlier processes of the leader a follower remembers. No datagram stays in flight
-// through this many restarts of a leader in one epoch.
+// How many previous processes of the leader a follower remembers, to ignore their late datagrams.
 constexpr std::size_t kBootsLeftMost = 8;
 
 }  // namespace
 
 void Consensus::start_leading(Instant now, std::uint64_t epoch, std::string run_id, bool by_hand) {
   if (state.accepted != epoch || state.leader != settings.node) accept(epoch, settings.node);
-  // Stamp the electorate with this epoch, to overrule an older leader's unfinished change. A
-  // majority has the stamp by the time of the first lease, because a voter cannot grant a lease
-  // without the electorate.
+  // Write this epoch into the electorate, so that it overrides an earlier leader's unfinished
+  // change. Each voter saves this electorate before it grants the lease.
   if (state.electorate.epoch != epoch && !in_split()) {
     state.electorate.epoch = epoch;
     ++state.electorate.version;
@@ -72,8 +70,8 @@ void Consensus::lead_progress(Instant now) {
   const bool done = redis.done == OrderKind::kLead && redis.done_epoch == lead->epoch;
   if (!lead->ready && lead->claimed && done) become_ready(now);
   if (!lead) return;
-  // If its promotion is late, a leader lets another member try. The exception is a Redis that alone
-  // has the data: no other can replace it, and its promotion may have to wait for a snapshot.
+  // If Redis is not promoted in time, let another member try. But keep waiting if only this Redis
+  // has the data, since its promotion may be waiting for a snapshot.
   const bool late = now >= lead->promote_by && (state.adopted || !redis.spared || redis.empty);
   if (!lead->ready && (late || !redis.trouble.empty())) {
     reluctant_until_ = now + times.patience;
@@ -82,8 +80,8 @@ void Consensus::lead_progress(Instant now) {
   if (now < may_re_elect_at()) return;
   if (lead->refused_since != kNever && now >= lead->refused_since + times.fence_wait)
     return re_elect(now, "a voter has voted in a later epoch");
-  // A new era overrules every other electorate. So begin one only after a majority has saved the
-  // present electorate.
+  // Begin a new era only after a majority has saved the present electorate, because the new era
+  // overrides all other electorates.
   const bool may_outrun = followed_ != era_end(followed_) || (committed() && !in_split());
   if (followed_ > lead->epoch && may_outrun && lead->ready) outrun_sidecars(now);
 }
@@ -108,7 +106,7 @@ std::string Consensus::redis_lost() const {
 void Consensus::renew_lease(Instant now) {
   std::vector<Instant> ends;
   for (const std::string& voter : state.electorate.voters) {
-    const bool is_sure = is_self(voter) || in_split();  // a split's leader needs no grants
+    const bool is_sure = is_self(voter) || in_split();  // in a split, no grants are needed
     ends.push_back(is_sure ? now + times.lease : known_of(voter).granted_until);
   }
   if (defective(Defect::kRemovedVoterCounts)) {
@@ -145,8 +143,8 @@ void Consensus::hold_or_lose(Instant now) {
       state.electorate.voters, [&](const std::string& voter) { return !known_of(voter).refuses; });
   if (std::cmp_less(willing, state.electorate.majority()))
     end_lead(now, "a majority has gone on to a later epoch");
-  // Stop asking for the lease. The voters' answers may be getting lost. Further requests would keep
-  // renewing their grants, and they would never elect another leader.
+  // Step down, in case the requests arrive and only the answers are lost. Further requests would
+  // then keep renewing the grants, and the voters could never elect another leader.
   else if (now >= gives_up_at())
     end_lead(now, "no majority of the voters has answered for long");
 }
@@ -190,9 +188,8 @@ void Consensus::send_rounds(Instant now) {
     receivers.erase(settings.node);
     for (const std::string& node : receivers) send_renew(now, node);
   } else if (now >= lead->next_again) {
-    // Repeat the Renew to the voters that have not yet granted this round. Stop once the round has
-    // renewed the lease, unless the voters are being changed: after the change, the lease may need
-    // grants from distant voters.
+    // Resend the Renew to the voters that have not answered this round, until the lease is renewed.
+    // During a change of voters, keep resending: the new majority may need the distant voters.
     lead->next_again = kNever;
     if (lead->lease_until >= lead->round + lead->pace.lease && !change) return;
     lead->next_again = now + lead->pace.again;
@@ -227,7 +224,7 @@ void Consensus::send_renew(Instant now, std::string_view node) {
   const bool has_electorate = last && last->electorate_epoch == state.electorate.epoch &&
                               last->electorate_version == state.electorate.version;
   if (!has_electorate && !in_split()) renew.electorate = state.electorate;
-  // The fork table is sent only once it includes this epoch.
+  // Send the fork table only after this epoch has been added to it.
   if (fork_of(lead->epoch) && (!last || last->forks_digest != digest(state.forks))) {
     renew.forks = state.forks;
     renew.restored = restore && !restore->replid.empty();
@@ -309,8 +306,8 @@ void Consensus::send_grant(std::string_view leader, std::uint64_t epoch, bool le
   send(leader, grant);
 }
 
-// A follower reports a change of its sync state at once, without waiting for the next round. The
-// extra Grant does not extend the lease, because it answers the same Renew as the previous Grant.
+// Sends an extra Grant as soon as this follower's sync state changes. The extra Grant answers the
+// same Renew as the previous Grant, so it does not extend the lease.
 void Consensus::tell_sync() {
   if (lead || news.epoch == 0 || news.epoch != state.accepted || state.promised != state.accepted)
     return;
@@ -327,9 +324,9 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
     // A voter that knows of no promise has lost its state.
     const bool was = renew.electorate.has(settings.node) || renew.electorate.removes(settings.node);
     state.forgetful = state.promised == 0 && was && !defective(Defect::kAmnesiacVotes);
-    // Adopt a voter's Redis, which lets the group overwrite its data. The voter either agreed to
-    // this in the first ballot, or was a member before. But wait if Redis was reported as empty and
-    // may still be unfenced, because it may have taken writes since.
+    // Mark a voter's Redis as adopted, which allows the cluster to overwrite its data. The voter
+    // either agreed to that in the first ballot, or was a member before. The exception is a Redis
+    // that was reported as empty and may have taken writes since.
     const bool agreed =
         pending_ && pending_->answer && (!pending_->answer->empty || pending_->prepare.forced);
     const bool open = settings.has_redis && state.promised != 0 && (!redis_seen_ || redis.spared);
@@ -356,8 +353,8 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   adopt(renew.electorate);
   if (!renew.forks.empty() && renew.forks != state.forks) take_forks(renew.forks, renew.restored);
   std::vector<VersionRange>& committed = state.members.committed;
-  // Store the committed ranges only once this node has the electorate that they describe. An older
-  // electorate would contradict the ranges.
+  // Store the committed version ranges only if this node's electorate is at least as new. Otherwise
+  // contradicts() would find a conflict between the two.
   if (!renew.committed.empty() && renew.committed.back().last <= state.electorate.version &&
       (committed.empty() || committed.back().last < renew.committed.back().last))
     store(committed, renew.committed);
@@ -383,10 +380,10 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   return true;
 }
 
-// Takes the leader's order on which node to replicate from. Datagrams can be reordered, so an older
-// order from the same leader process is ignored. After the leader restarts, orders from its
-// previous process are ignored too, but only as long as a datagram may be in flight. Otherwise one
-// late datagram could make the live process look like the previous one for good.
+// Applies the leader's order that names the node to replicate from. Datagrams can be reordered, so
+// outdated orders are ignored. After the leader restarts, orders from its previous process are
+// ignored for a limited time. Without that limit, one late datagram could block the live process's
+// orders for ever.
 void Consensus::take_source(Instant now, const Renew& renew) {
   if (renew.boot == news.source_boot) {
     if (renew.source_version <= news.source_version) return;
@@ -436,7 +433,7 @@ void Consensus::on_grant(Instant now, std::string_view from, const Grant& grant)
     known->forgetful_boot = grant.boot;
     known->forgetful_since = now;
   }
-  // Send the next Renew early. After its sync, a replica needs two Renews before intact() holds.
+  // Send the next Renew early, because a replica becomes intact() only two Renews after its sync.
   if (grant.in_sync && !grant.intact && !in_split() && now >= known->hastened + times.again) {
     known->hastened = now;
     send_renew(now, from);
@@ -448,8 +445,8 @@ void Consensus::on_grant(Instant now, std::string_view from, const Grant& grant)
 void Consensus::on_refuse(Instant now, std::string_view from, const Refuse& refuse) {
   see(refuse.promised);
   if (!lead || refuse.epoch != lead->epoch) return;
-  // A non-voter's refusal also triggers a new election. That node has promised a later epoch, so it
-  // could otherwise never follow this leader, nor learn of its own removal.
+  // A refusal from a non-voter also causes a new election. That node has promised a later epoch,
+  // and can follow this leader only after the leader has moved to a later epoch too.
   Peer* known = peer(from);
   if (!known || (!state.electorate.has(from) && !known->facts.member && !known->facts.wants_vote))
     return;
@@ -457,13 +454,13 @@ void Consensus::on_refuse(Instant now, std::string_view from, const Refuse& refu
   if (lead->refused_since == kNever) lead->refused_since = now;
 }
 
-// The leader itself holds the ballot for a new epoch. This is the fastest way, since the leader can
-// give up its lease. Any other node would have to wait for the lease to run out.
+// Starts an election for a new epoch from the leader. The leader can give up its own lease at once,
+// whereas any other node would have to wait for the lease to expire.
 void Consensus::re_elect(Instant now, std::string_view reason) {
   last_re_election_ = now;
   event("re_election", std::string(reason));
   why = {std::string(reason)};
-  // Without a lease this leader may have been replaced, so it only steps down and probes later.
+  // A leader without a lease may have been replaced already, so it only steps down.
   if (!leading(now) || in_split()) return end_lead(now, reason);
   const bool willing = now >= reluctant_until_ && !redis.priority_zero;
   start_ballot(now, {.preferred = willing ? settings.node : std::string()});

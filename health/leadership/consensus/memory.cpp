@@ -1,5 +1,5 @@
-// What a node remembers of the others (MembersState). With this record, a later election waits only
-// for the members that may hold needed writes.
+// Maintains MembersState, which is what a node saves about the other nodes. An election uses it to
+// wait only for the members that may hold acknowledged writes.
 #include <algorithm>
 
 #include "conf/limits.h"
@@ -52,9 +52,9 @@ void Consensus::forget(const std::function<bool(const std::string&)>& is_gone) {
 
 // --- voters that are behind ----------------------------------------------------------------------
 
-// Records the voters that are behind. The leader first stops counting such a voter's copies, and
-// then records its own offset. So no `quorum` write beyond that offset relies on the voter. The
-// record is erased from the disk before the view counts the voter again (I3).
+// Records the voters that have fallen behind. The leader first stops counting such a voter's copy
+// for `quorum` writes. It then saves its own offset, so an election knows that no later write
+// relies on that voter. The saved entry is erased before the voter's copy counts again (I3).
 void Consensus::watch_behind(Instant now) {
   std::vector<Behind>& behind = state.members.behind;
   dirty_ |= std::erase_if(behind, [&](auto& one) { return !state.electorate.has(one.node); }) > 0;
@@ -98,8 +98,8 @@ void Consensus::note_committed() {
   dirty_ = true;
 }
 
-// A legitimate leader's electorate descends from every electorate that a majority has saved. Any
-// other leader was elected by voters with outdated disks, and would erase later writes (I5).
+// A legitimate leader knows every electorate that a majority has saved. A leader that does not was
+// elected by voters with outdated disks, and following that leader would erase later writes (I5).
 bool Consensus::contradicts(const Electorate& electorate,
                             const std::vector<VersionRange>& committed) const {
   if (defective(Defect::kAnyLeaderFollowed)) return false;
@@ -112,9 +112,9 @@ bool Consensus::contradicts(const Electorate& electorate,
   });
 }
 
-// Detects that this node's disk is an old copy, from when the node was the only voter. Only a sole
-// voter itself can add voters. So if this node hears of voters that it does not know, its disk is
-// outdated. It then continues as a voter that has lost its state.
+// Detects that this node's data_dir was restored from a time when the node was the only voter. Only
+// this node could have added more voters. So if it hears of voters that it does not know, its saved
+// state is outdated. The node then acts like a voter that has lost its state.
 void Consensus::notice_put_back(Instant now, std::string_view from, const Electorate& electorate) {
   std::vector<VersionRange>& own = state.members.committed;
   if (own.size() != 1 || electorate.version < own.front().first || !is_self(state.leader)) return;

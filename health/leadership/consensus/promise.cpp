@@ -30,16 +30,16 @@ bool Consensus::holds_unplaced() const {
   return !redis.loading && !redis.empty && !own_position() && !state.restoring;
 }
 
-// Whether Redis is known to hold every write that it has acknowledged. It must still be the process
-// recorded in state.intact_run_id.
+// Whether Redis is known to hold every write that it has acknowledged. That requires the Redis
+// process to be the one recorded in state.intact_run_id.
 bool Consensus::intact() const {
   return ready_redis() && !redis.run_id.empty() && redis.run_id == state.intact_run_id &&
          own_position();
 }
 
-// Whether Redis has restarted, and holds only the data from its disk. Such a Redis is still parked
-// (health/redis/parked.h), or has a replication id that belongs to no epoch. An order to follow
-// does not change that id until the sync succeeds.
+// Whether Redis has restarted and has not synced since, so that it holds only the data from its
+// disk. Such a Redis has an unknown replication id, or still replicates from the dummy address that
+// azimuth started it with (health/redis/parked.h).
 bool Consensus::restarted() const {
   return ready_redis() && redis.run_id != state.intact_run_id &&
          (epoch_of(history(), redis.replid) == 0 || redis.primary == kParkedPrimary);
@@ -51,10 +51,9 @@ void Consensus::watch_intactness() {
   else if (diverged_at_ == Position{})
     diverged_at_ = own_position().value_or(kNoLimit);
   if (!settings.has_redis || lead) return;
-  // A full copy destroys the old data before it is complete, so intact() is false meanwhile. A
-  // complete copy from the leader has every acknowledged write, and makes intact() true again
-  // unless Redis or azimuth has restarted meanwhile. A copy from another replica does not, because
-  // that replica may be behind.
+  // A full copy destroys the old data first, so intact() is false while Redis loads one. A
+  // completed copy from the leader has every acknowledged write, so intact() becomes true again at
+  // once. A copy from another replica may be behind, so Redis must catch up first.
   if (redis.alive && redis.loading && !carried_source().source.empty()) copied_nearby_ = true;
   if (redis.alive && redis.loading && !state.intact_run_id.empty()) {
     copying_run_id_ = std::exchange(state.intact_run_id, {});
@@ -66,21 +65,21 @@ void Consensus::watch_intactness() {
   }
   if (ready_redis()) copied_nearby_ = false;
   if (!in_sync()) news.since_sync = 0;
-  // intact() becomes true when Redis reaches the offset in the second Renew after its sync. The
-  // first Renew may have been sent before the sync ended. The second was not, so its offset covers
-  // every write that the former Redis process acknowledged.
+  // intact() becomes true when Redis reaches the offset in the second Renew after the sync. Only
+  // the second Renew is sure to have been sent after the sync. So its offset includes every write
+  // that an earlier Redis process on this node acknowledged.
   if (!in_sync() || news.since_sync < 2 || redis.offset < news.whole_at) return;
-  // Not during a split, because the split's leader may itself lack those writes.
+  // Skip this during a split, because the leader of one side may itself lack acknowledged writes.
   if (!in_split()) store(state.intact_run_id, redis.run_id);
 }
 
-// Adopting a Redis lets the group overwrite its data. So adopt it only if no data would be lost.
+// Whether the cluster may overwrite the local Redis's data. Sets state.adopted once that is safe.
 bool Consensus::may_adopt() {
   if (state.adopted) return true;
   if (!ready_redis()) return false;
-  // Adopt an empty Redis only once it is fenced. Until then it may get a write at any moment.
+  // Adopt an empty Redis only after its writes are blocked, since a client could still write to it.
   if (redis.empty && !own_position() && !redis.fenced && redis.trouble.empty()) return false;
-  // Redis may have taken writes of its own on top of the group's data. Those must not be erased.
+  // Redis may have taken its own writes on top of the cluster's data. Those writes must be kept.
   const bool wrote_since = epoch_of(history(), redis.replid) == 0 &&
                            std::cmp_greater_equal(redis.offset, redis.second_offset) &&
                            !defective(Defect::kFormerIdAdopted);
@@ -92,8 +91,9 @@ bool Consensus::may_adopt() {
   return true;
 }
 
-// Whether Redis may stay unfenced, because no other Redis can become the primary of its data (I13).
-// Either the group has not adopted the data yet, or this node led last and is the only voter.
+// Whether Redis may keep taking writes without a lease (I13). That is safe while no other Redis can
+// replace it as the primary. This holds if the cluster has not adopted its data yet, or if this
+// node is the last leader and the only voter.
 bool Consensus::spares_redis() const {
   if (removed()) return false;
   const bool is_to_follow = redis.empty && !state.leader.empty() && !is_self(state.leader);
@@ -191,10 +191,9 @@ std::optional<Reject> Consensus::objection(Instant now, std::string_view from,
     if ((settings.has_redis && !ready_redis()) || !all_ports_tried_)
       return reject(RejectReason::kNotReady, times.again);
   } else if (!in_group()) {
-    // This node knows of no group, but may merely have missed the first ballot's result. If so, it
-    // remembers its promise, because the first ballot needs every voter's. Accept the Prepare then,
-    // unless its electorate is from a later epoch than the promise. In that case this node may have
-    // lost later promises with its disk.
+    // This node is in no cluster yet, but may have voted in the first ballot and missed the result.
+    // In that case it has a saved promise, and accepts the Prepare. It refuses if the electorate is
+    // newer than that promise, because the node may then have lost later promises.
     const bool first = state.promised > 0 && prepare.electorate.epoch <= state.promised;
     if (!first && !prepare.forced) return reject(RejectReason::kForgetful);
   } else if (state.forgetful && !prepare.forced) {
@@ -205,8 +204,8 @@ std::optional<Reject> Consensus::objection(Instant now, std::string_view from,
        !defective(Defect::kPromiseToAnyone)))
     return reject(RejectReason::kPromised);
   if (prepare.epoch == state.promised) return std::nullopt;  // asked again
-  // A forced ballot also takes the promise of a voter that has lost its state. That voter may have
-  // granted a lease before its restart, and the lease must run out first.
+  // In a forced ballot, even a voter that has lost its state may promise. But that voter may have
+  // granted a lease before its restart, so it waits until such a lease has expired.
   const bool forgot = !prepare.bootstrap && (!in_group() || state.forgetful);
   if (forgot && now < started_ + times.grant)
     return reject(RejectReason::kWaiting, started_ + times.grant - now);
@@ -236,8 +235,8 @@ void Consensus::on_prepare(Instant now, std::string_view from, const Prepare& pr
   promise(now, from, prepare);
 }
 
-// After a promise, messages of older epochs are refused. Redis is fenced and its tunnel is cut, and
-// answer_pending() then reports its last offset.
+// Promises to refuse all epochs before the Prepare's. The promise blocks Redis's writes and stops
+// its replication. answer_pending() then sends Redis's final offset to the coordinator.
 void Consensus::promise(Instant now, std::string_view coordinator, const Prepare& prepare) {
   if (prepare.epoch > state.promised) {
     state.promised = prepare.epoch;
@@ -250,7 +249,7 @@ void Consensus::promise(Instant now, std::string_view coordinator, const Prepare
     pending_.reset();
     if (!is_self(coordinator)) quiet_until_ = now + times.ballot;
   }
-  // In a new group Redis has acknowledged nothing yet, so it is intact.
+  // In a new cluster Redis has acknowledged no write yet, so none can be missing.
   if (prepare.bootstrap && ready_redis()) store(state.intact_run_id, redis.run_id);
   if (prepare.forced) store(state.forgetful, false);
   if (!pending_) pending_ = Pending{prepare, std::string(coordinator), now};
@@ -297,7 +296,7 @@ Promise Consensus::stated(bool shown) const {
     promise.keyless = redis.empty;
     promise.appended = place(mark.replid, mark.offset);
     if (mark.start) {
-      // `end` is below the mark, or negative, after an AOF rewrite that azimuth missed. Ignore it.
+      // Ignore `end` if it is negative or too low, as after an AOF rewrite that azimuth missed.
       const std::uint64_t end = mark.start->offset + redis.aof_bytes;
       const Position at_end = end <= INT64_MAX ? place(mark.start->replid, end) : Position{};
       if (at_end >= promise.appended) promise.aof_end = at_end;

@@ -75,7 +75,8 @@ void Consensus::on_claim(Instant now, std::string_view from, const Claim& claim)
     side_.outbid_until = now + times.lease;
 }
 
-// Before it leads, the node promises the epoch to itself. That fences Redis, so its offset stops.
+// The node first promises the new epoch to itself. The promise blocks Redis's writes, so the offset
+// is final when the node begins to lead.
 void Consensus::lead_split(Instant now) {
   if (!pending_ || !is_split_epoch(pending_->prepare.epoch)) {
     Prepare own;
@@ -90,11 +91,11 @@ void Consensus::lead_split(Instant now) {
 
 void Consensus::on_split_renew(Instant now, std::string_view from, const Renew& renew) {
   if (!is_cut_off(now)) return;
-  // When two split leaders meet, the later epoch wins. Ignore a Renew of the earlier epoch without
-  // sending a Refuse, which would make the sender raise its epoch.
+  // When two leaders of a split meet, the later epoch wins. Silently ignore a Renew of the earlier
+  // epoch, because a Refuse would make the sender raise its epoch.
   if (renew.epoch < state.promised && (lead || follows(now))) return;
-  // This node keeps at most two fork tables. Accept a third only once Redis is ready, because
-  // Redis's position shows which of the two earlier tables to keep.
+  // A node stores at most two fork tables. Wait for Redis to be ready before accepting a third,
+  // because Redis's position decides which of the two stored tables to drop.
   const bool brings_table = !renew.forks.empty() && renew.forks != state.forks;
   if (brings_table && !state.split.kept.empty() && !ready_redis()) return;
   on_renew(now, from, renew);
@@ -165,7 +166,7 @@ void Consensus::add_fork(std::vector<Fork> forks, const std::optional<Position>&
 // A Redis that is in sync holds its leader's history and nothing else.
 void Consensus::note_rejoined() {
   if (lead || !in_sync()) return;
-  // Keep the old fork table while the AOF's mark still refers to it, until the AOF is rewritten.
+  // Keep the old fork table as long as the AOF's recorded position (AofMark) refers to it.
   if (redis.aof_mark && epoch_of(state.forks, redis.aof_mark->replid) == 0 &&
       epoch_of(state.split.kept, redis.aof_mark->replid) != 0)
     return;

@@ -1,0 +1,65 @@
+// The facts about one node that gossip spreads to all others. Pure.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+#include "health/base/copy_needs.h"
+
+namespace azimuth {
+
+enum class NodeStatus : std::uint8_t { kAlive, kSuspect, kDead, kLeft };
+
+// What a node says of itself. Everything but `status` and `incarnation` is its own to say.
+struct NodeRecord {
+  std::string id, zone, region;  // at most kNameBytesMax each
+  // "host:port" of its peer endpoint, UDP and TCP; at most kGossipAddressBytesMax.
+  std::string address;
+  std::uint64_t boot = 0;         // differs at each start of its process
+  std::uint32_t incarnation = 0;  // raised to refute a suspicion
+  std::uint32_t version = 0;      // raised when anything below changes
+  NodeStatus status = NodeStatus::kAlive;
+  bool member = true;  // has a Redis
+  bool wants_vote = true;
+  bool has_state = false;
+  bool redis_ready = false, redis_empty = true;
+  bool readable = false;        // a replica that is in sync: may serve reads
+  bool counts_reads = false;    // its Redis evicts what is read least (LocalRedis)
+  bool hasty = false;           // by its clock keys expire before they do at the primary's Redis
+  bool shares_config = false;   // its release keeps users and settings alike (health/config)
+  bool outdated = false;        // its Redis may lack the cluster's latest users, and is not read
+  bool users_alike = false;     // the leader has found its Redis's users to be the primary's
+  bool direct_clients = false;  // are connected to its Redis (direct_clients.h)
+  bool sentinels = false;       // likewise
+  bool members_differ = false;  // it leads, and has found members with other users or settings
+  bool can_leave = false;       // its release supports `azimuth leave` (leave.h)
+  bool has_left = false;        // its cluster was dissolved
+  bool forwards = false;        // there is no cluster yet, and it passes requests on to the source
+  std::uint32_t bootstrap_expect = 1;
+  bool tries_tcp = false;      // its release tries other members by TCP, and expects to be tried
+  bool redis_loading = false;  // its Redis is reading its data at this moment
+  bool knows_regions = false;  // its release obeys Electorate::region
+  bool marks_cursors = false;  // its release does (session/scan_cursor.h)
+  std::uint64_t epoch = 0;     // that it follows, or leads
+  std::string leader;          // of that epoch, as it knows
+  std::string replid;          // of its Redis
+  std::uint64_t offset = 0;    // applied by its Redis
+  // As a replica it follows the primary of `epoch` through this port of its node's; 0: it does not.
+  std::uint16_t replica_port = 0;
+  // Of the epoch that it leads: the offset where its history begins, and the epoch that it goes on
+  // from (0: from nothing). For those who keep no state of the group.
+  std::uint64_t begin = 0, after = 0;
+  std::uint32_t founding = 0;  // of its group (GroupState), or the one that it follows; 0: none yet
+  std::uint32_t release = 0;   // of its Redis (release_number); 0: not known
+  // Where it serves clients (proxy/base/directory.h); opaque to gossip. Together with `address`, at
+  // most kGossipAddressBytesMax.
+  std::string listing = {};
+  std::uint32_t lease_ms = 0;  // its cluster.lease_ms, if it has a Redis; 0: not known
+  bool diverged = false;       // its Redis has failed to apply a write (LocalRedis)
+  CopyNeeds needs = {};        // of its Redis, if that leads or has diverged
+
+  bool lives() const { return status == NodeStatus::kAlive || status == NodeStatus::kSuspect; }
+  friend bool operator==(const NodeRecord&, const NodeRecord&) = default;
+};
+
+}  // namespace azimuth
