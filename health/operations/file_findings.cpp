@@ -1,4 +1,4 @@
-// Reports files that azimuth or Redis lacks the permission to use, with a shell command as the fix.
+// The findings about files that a service may not use, and the commands that mend them.
 #include <algorithm>
 #include <cstring>
 
@@ -8,22 +8,22 @@
 namespace azimuth {
 namespace {
 
-// Whether it is safe to advise a chown of `path`. The path must contain the name of one of the
-// `services`, because other paths, such as /etc/ssl/private, may be shared. The path must also need
-// no quoting in a shell.
-bool is_own_path(const std::string& path, std::initializer_list<std::string_view> services) {
-  const auto is_named_after = [&](std::string_view name) { return path.find(name) != path.npos; };
+// A path that needs quotes is not fit for a printed command, and / must never get another owner.
+bool fits_command(const std::string& path) {
   const auto is_plain = [](char c) {
     return is_letter(c) || is_digit(c) || std::strchr("/._-", c);
   };
-  return std::ranges::any_of(services, is_named_after) && std::ranges::all_of(path, is_plain);
+  return path.size() > 1 && std::ranges::all_of(path, is_plain);
 }
 
-// Advises chown for a file that a setting names, because no group may read a key or a password. For
-// other paths, advises chgrp.
+// A key or a password gets a new owner, since no group may read such a file. Folders and the
+// settings file get a new group. No advice changes a path that other services may use.
 std::string advice_for(const FileDenial& denial) {
   const std::string& path = denial.folder.empty() ? denial.path : denial.folder;
-  if (!is_own_path(path, {"azimuth"})) {
+  const auto holds_path = [&](const std::string& own) {
+    return !own.empty() && (path + "/").starts_with(own + "/");
+  };
+  if (!fits_command(path) || std::ranges::none_of(denial.own_paths, holds_path)) {
     return "others may use " + path + " too, so give " + denial.user + " a copy of its own, in " +
            (denial.is_written ? "/var/lib/azimuth" : "/etc/azimuth");
   }
@@ -38,21 +38,21 @@ std::string advice_for(const FileDenial& denial) {
 }  // namespace
 
 Finding file_denied(const FileDenial& denial) {
-  return {Finding::Level::kProblem, "file_denied", denial.path,
-          "this node runs as " + denial.user + ", who may not " +
-              (denial.is_written ? "write to " : "read ") + denial.path +
-              (denial.setting.empty() ? "" : " (" + denial.setting + ")"),
-          advice_for(denial)};
+  return problem_of("file_denied", denial.path,
+                    "this node runs as " + denial.user + ", who may not " +
+                        (denial.is_written ? "write to " : "read ") + denial.path +
+                        (denial.setting.empty() ? "" : " (" + denial.setting + ")"),
+                    advice_for(denial));
 }
 
 Finding cannot_save(const RedisSight& sight) {
   const std::string& folder = sight.denied_folder;
-  return {Finding::Level::kProblem, "persistence", sight.address,
-          "Redis at " + sight.address + " cannot save: it may not write to " + folder,
-          is_own_path(folder, {"redis", "valkey", "azimuth"})
-              ? "run `sudo chown -R " + std::to_string(sight.user) + " " + folder +
-                    "`; if the folder is read-only for Redis, give it another `dir`"
-              : "give Redis a folder of its own as `dir`"};
+  return problem_of("persistence", sight.address,
+                    "Redis at " + sight.address + " cannot save: it may not write to " + folder,
+                    !sight.folder_is_shared && fits_command(folder)
+                        ? "run `sudo chown -R " + std::to_string(sight.user) + " " + folder +
+                              "`; if the folder is read-only for Redis, give it another `dir`"
+                        : "give Redis a folder of its own as `dir`");
 }
 
 }  // namespace azimuth

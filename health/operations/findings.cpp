@@ -17,14 +17,14 @@ constexpr std::int64_t kClocksApartMs = 100;  // from here on a replica is not r
 constexpr std::string_view kIfGone = "; if it is gone for good, run azimuth member remove ";
 constexpr std::string_view kAlign = "run azimuth align to give all members what the primary has";
 
-Finding problem_of(std::string name, std::string subject, std::string text, std::string advice) {
-  return {Finding::Level::kProblem, std::move(name), std::move(subject), std::move(text),
-          std::move(advice)};
-}
-
 Finding as_warning(Finding finding) {
   finding.level = Finding::Level::kWarning;
   return finding;
+}
+
+Finding warning_of(std::string name, std::string subject, std::string text, std::string advice) {
+  return {Finding::Level::kWarning, std::move(name), std::move(subject), std::move(text),
+          std::move(advice)};
 }
 
 Finding fine(std::string name, std::string subject, std::string text) {
@@ -33,7 +33,7 @@ Finding fine(std::string name, std::string subject, std::string text) {
 
 std::string port_in(const std::string& address) { return address.substr(address.rfind(':') + 1); }
 
-// Nodes are tried at numeric addresses, so a name remains only if its lookup has failed.
+// Nodes are tried at numeric addresses, so an address has a host name only if the lookup failed.
 bool is_named(const std::string& address) {
   return !address.starts_with('[') &&
          address.find_first_not_of("0123456789.:") != std::string::npos;
@@ -88,12 +88,11 @@ std::optional<Finding> clock_finding(const NodeAnswer& node) {
   if (!node.clock) return std::nullopt;
   const std::int64_t ahead_ms = node.clock->by.ms;
   if (std::abs(ahead_ms) - node.clock->give_or_take.ms <= kClocksApartMs) return std::nullopt;
-  return as_warning(problem_of("clock", node.id,
-                               "the clock of " + node.id + " is " +
-                                   std::to_string(std::abs(ahead_ms)) + " ms " +
-                                   (ahead_ms > 0 ? "ahead of" : "behind") + " this machine's",
-                               "have all machines keep time by NTP: a replica that is ahead of its "
-                               "primary serves no reads"));
+  return warning_of("clock", node.id,
+                    "the clock of " + node.id + " is " + std::to_string(std::abs(ahead_ms)) +
+                        " ms " + (ahead_ms > 0 ? "ahead of" : "behind") + " this machine's",
+                    "have all machines keep time by NTP: a replica that is ahead of its "
+                    "primary serves no reads");
 }
 
 Finding persistence_finding(const RedisSight& sight) {
@@ -102,10 +101,10 @@ Finding persistence_finding(const RedisSight& sight) {
     return cannot_save(sight);
   if (sight.appends) return fine("persistence", sight.address, redis + " has an append-only file");
   if (*sight.saves) return fine("persistence", sight.address, redis + " saves snapshots");
-  return as_warning(problem_of("persistence", sight.address,
-                               redis + " keeps nothing on disk: appendonly is no, save is empty",
-                               "unless it is a cache, run CONFIG SET appendonly yes, and then put "
-                               "that into redis.conf"));
+  return warning_of("persistence", sight.address,
+                    redis + " keeps nothing on disk: appendonly is no, save is empty",
+                    "unless it is a cache, run CONFIG SET appendonly yes, and then put "
+                    "that into redis.conf");
 }
 
 Finding memory_finding(const RedisSight& sight) {
@@ -114,11 +113,11 @@ Finding memory_finding(const RedisSight& sight) {
   const std::string limited = uses + " of its maxmemory of " + mebibytes(state.memory_max);
   const bool too_high = sight.machine_bytes != 0 && state.memory_max > sight.machine_bytes;
   if (state.memory_max != 0 && !too_high) return fine("memory", sight.address, limited);
-  return as_warning(problem_of(
+  return warning_of(
       "memory", sight.address,
       too_high ? limited + ", but its machine has " + mebibytes(sight.machine_bytes)
                : uses + " and has no maxmemory",
-      "set maxmemory to at most three quarters of the memory, or the kernel may kill Redis"));
+      "set maxmemory to at most three quarters of the memory, or the kernel may kill Redis");
 }
 
 // Sentences of other parts have the form "what is wrong: what to do".
@@ -132,6 +131,11 @@ Finding split_at(std::string name, std::string subject, const std::string& sente
 }
 
 }  // namespace
+
+Finding problem_of(std::string name, std::string subject, std::string text, std::string advice) {
+  return {Finding::Level::kProblem, std::move(name), std::move(subject), std::move(text),
+          std::move(advice)};
+}
 
 std::string_view to_string(Finding::Level level) {
   return level == Finding::Level::kOk        ? "ok"
@@ -289,13 +293,13 @@ Finding writes_fail(const std::string& address, const std::string& why) {
 }
 
 Finding stray_redis(const std::string& address, std::uint64_t keys) {
-  return as_warning(problem_of("stray_redis", address,
-                               "another Redis at " + address +
-                                   " needs no password: an application with default settings "
-                                   "writes there, outside the cluster (keys: " +
-                                   std::to_string(keys) + ")",
-                               "unless you need it or its keys, stop it (on Debian: `sudo "
-                               "systemctl disable --now redis-server`)"));
+  return warning_of("stray_redis", address,
+                    "another Redis at " + address +
+                        " needs no password: an application with default settings "
+                        "writes there, outside the cluster (keys: " +
+                        std::to_string(keys) + ")",
+                    "unless you need it or its keys, stop it (on Debian: `sudo "
+                    "systemctl disable --now redis-server`)");
 }
 
 Finding shard_down(const std::string& why) {
@@ -328,13 +332,12 @@ Finding rights_finding(const std::string& address, Rights rights) {
   const std::string login = "azimuth's login at " + address;
   if (rights == Rights::kAll) return fine("rights", address, login + " has the rights it needs");
   if (rights == Rights::kUnknown) {
-    return as_warning(problem_of(
-        "rights", address, login + " may run neither ACL nor MULTI, so its rights are unknown",
-        "give it +acl +@transaction"));
+    return warning_of("rights", address,
+                      login + " may run neither ACL nor MULTI, so its rights are unknown",
+                      "give it +acl +@transaction");
   }
-  return as_warning(
-      problem_of("rights", address, login + " may not merge a former primary's writes",
-                 "give it ~* +@read +@write +@transaction +select +eval +wait +time"));
+  return warning_of("rights", address, login + " may not merge a former primary's writes",
+                    "give it ~* +@read +@write +@transaction +select +eval +wait +time");
 }
 
 Finding sentinel_finding(const std::string& address, const std::string& group, bool knows,
@@ -369,17 +372,16 @@ Findings redis_findings(const RedisSight& sight) {
     findings.push_back(writes_fail(address, why));
   }
   if (sight.program_replaced) {
-    findings.push_back(as_warning(
-        problem_of("redis_replaced", address,
+    findings.push_back(
+        warning_of("redis_replaced", address,
                    "Redis at " + address + " runs a program that was since replaced or removed",
                    sight.is_own ? "restart this node, while the others are in sync (with systemd: "
                                   "`sudo systemctl restart azimuth`)"
-                                : "restart that Redis")));
+                                : "restart that Redis"));
   }
   if (state.loading) {  // it reports no append-only file meanwhile
-    findings.push_back(
-        as_warning(problem_of("loading", address, "Redis at " + address + " is loading its data",
-                              "wait, and ask again")));
+    findings.push_back(warning_of(
+        "loading", address, "Redis at " + address + " is loading its data", "wait, and ask again"));
     return findings;
   }
   if (sight.saves || sight.appends) findings.push_back(persistence_finding(sight));
@@ -389,15 +391,15 @@ Findings redis_findings(const RedisSight& sight) {
 
 Finding members_differ(const std::string& what, const std::string& here, const std::string& node,
                        const std::string& there) {
-  return as_warning(problem_of("members_differ", what + " at " + node,
-                               what + " is " + here + " here and " + there + " at " + node,
-                               "make it the same on all members"));
+  return warning_of("members_differ", what + " at " + node,
+                    what + " is " + here + " here and " + there + " at " + node,
+                    "make it the same on all members");
 }
 
 Finding members_differ(const std::string& difference) {
   if (const std::size_t remedy = difference.rfind(": run "); remedy != std::string::npos)
     return as_warning(split_at("members_differ", difference, difference, remedy));
-  return as_warning(problem_of("members_differ", difference, difference, std::string(kAlign)));
+  return warning_of("members_differ", difference, difference, std::string(kAlign));
 }
 
 // --- the node ------------------------------------------------------------------------------------
@@ -438,17 +440,16 @@ Findings admin_findings(const Settings& settings) {
       is_loopback(admin.address) ? "any user of this machine" : "whoever reaches it";
   Findings all;
   if (settings.cluster && !admin.protect_operations) {
-    all.push_back(
-        as_warning(problem_of("admin_open", address, text + who + " is an operator",
-                              "add `protect_operations = true` under [admin] on every node")));
+    all.push_back(warning_of("admin_open", address, text + who + " is an operator",
+                             "add `protect_operations = true` under [admin] on every node"));
   } else {
     all.push_back(fine("admin_open", address, text + who + " can read the status"));
   }
   if (admin.address.kind == Endpoint::Kind::kTcp && is_loopback(admin.address) &&
       admin.hosts.empty()) {
-    all.push_back(as_warning(problem_of(
+    all.push_back(warning_of(
         "admin_hosts", address, "a web page in a browser on this machine can read " + address,
-        R"(add `hosts = ["localhost"]` under [admin], with the name of any reverse proxy)")));
+        R"(add `hosts = ["localhost"]` under [admin], with the name of any reverse proxy)"));
   }
   return all;
 }
@@ -461,17 +462,17 @@ Finding redis_open(const std::string& address, const Settings& settings) {
   if (!is_pod && std::ranges::all_of(settings.listen, is_local)) {
     return fine("no_password", address, text + "any user of this machine can use it");
   }
-  return as_warning(
-      problem_of("no_password", address, text + "whoever reaches this node can use it",
-                 is_pod ? "give the chart auth.existingSecret or auth.password"
+  return warning_of("no_password", address, text + "whoever reaches this node can use it",
+                    is_pod
+                        ? "give the chart auth.existingSecret or auth.password"
                         : "unless a firewall guards the port, send CONFIG SET requirepass, and set "
-                          "redis.password to the same on every node"));
+                          "redis.password to the same on every node");
 }
 
 Finding settings_unknown() {
-  return as_warning(problem_of("no_settings", "node",
-                               "without its settings, only the node's own findings are shown",
-                               "run azimuth doctor FILE on its machine"));
+  return warning_of("no_settings", "node",
+                    "without its settings, only the node's own findings are shown",
+                    "run azimuth doctor FILE on its machine");
 }
 
 }  // namespace azimuth

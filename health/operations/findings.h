@@ -27,9 +27,10 @@ struct Finding {
   std::string advice = {};
 };
 using Findings = std::vector<Finding>;
+Finding problem_of(std::string name, std::string subject, std::string text, std::string advice);
 // "ok", "warning" or "problem".
 std::string_view to_string(Finding::Level level);
-// Follows the advice to start a node.
+// Appended to any advice to start a node.
 inline constexpr std::string_view kBySystemd = " (with systemd: `sudo systemctl start azimuth`)";
 // Rewrites the advice that would be refused while there is no primary.
 void advise_without_primary(Findings& findings);
@@ -90,9 +91,9 @@ Finding own_redis_down(const std::string& program, bool found, bool node_runs);
 Finding login_refused(const std::string& address, const std::string& error, bool member);
 // `fault`: a sentence about the password_file or password_command of the listener at `address`.
 Finding secret_fails(const std::string& address, const std::string& fault);
-// `why`: a result of trouble_with_writes().
+// `address` is that of a Redis, or the id of its node. `why`: a result of trouble_with_writes().
 Finding writes_fail(const std::string& address, const std::string& why);
-// A Redis at the usual `address` that needs no login, and is not the node's.
+// Another Redis than the node's runs at the default `address`, and needs no login.
 Finding stray_redis(const std::string& address, std::uint64_t keys);
 // `why`: a sentence that names the slots and their server.
 Finding shard_down(const std::string& why);
@@ -117,13 +118,14 @@ struct RedisSight {
   std::optional<bool> saves = {};  // unset: CONFIG GET was refused
   bool appends = false;
   std::uint64_t machine_bytes = 0;  // of memory; 0: not known
-  bool is_own = false;              // redis.command runs it
-  // Of its process, where that can be seen:
+  bool is_own = false;              // the node runs this Redis by redis.command
+  // The following come from Redis's process, if /proc shows that process.
   bool program_replaced = false;
   std::uint32_t user = 0;
-  std::string denied_folder = {};  // its `dir`, if it may not write there
+  std::string denied_folder = {};  // Redis's `dir`, if Redis may not write there
+  bool folder_is_shared = true;    // whether other programs may use `denied_folder`
 };
-// Its version, mode, process, persistence and memory.
+// Judges Redis's version, mode, process, persistence and memory.
 Findings redis_findings(const RedisSight& sight);
 // Requires `sight.denied_folder`.
 Finding cannot_save(const RedisSight& sight);
@@ -140,20 +142,21 @@ struct RunSight {
   enum class Unit : std::uint8_t { kNone, kDisabled, kEnabled, kFailing };  // azimuth.service
 
   bool runs = false;
-  bool has_state = false;  // it has been in a cluster
+  bool has_state = false;  // the node has been in a cluster
   Unit unit = Unit::kNone;
-  std::string last_words = {};  // of a failing unit; may be empty
+  std::string last_words = {};  // the last log line of a failing unit; may be empty
 };
-// `file`: the node's settings.
+// `file` is the path of the node's settings.
 Finding running_finding(const std::string& id, const std::string& file, const RunSight& sight);
 
 // A file that the node's user cannot use.
 struct FileDenial {
   std::string setting;  // empty: the settings file itself
   std::string path, user;
-  std::uint32_t group = 0;  // the user's
+  std::uint32_t group = 0;  // the user's primary group
   bool is_written = false;
-  std::string folder = {};  // on the way there, if that is what the user may not enter
+  std::string folder = {};  // a folder above `path` that the user may not enter, if any
+  std::vector<std::string> own_paths = {};  // the files and folders that only this node uses
 };
 Finding file_denied(const FileDenial& denial);
 // `fault`: a sentence that names the certificate.

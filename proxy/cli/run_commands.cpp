@@ -9,7 +9,7 @@
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
 #include "proxy/control/run.h"
-#include "proxy/control/system/listening.h"
+#include "proxy/tools/dev_process.h"
 #include "proxy/tools/doctor_redis.h"
 #include "proxy/tools/status_client.h"
 
@@ -39,14 +39,6 @@ std::vector<Shorthand> shorthands_of(const RunArguments& given) {
   return all;
 }
 
-bool is_free(const Endpoint& address) {
-  ListenSettings wanted;
-  wanted.address = address;
-  const Result<Listening> opened = listen_for_workers(wanted, 1);
-  if (opened.ok()) close_all({*opened});
-  return opened.ok();
-}
-
 // A command line that names no file and no listener gets the usual ports on loopback. Only such a
 // line gets an admin port unasked: others must not take it from a node that is set up to have it.
 void add_usual_ports(SettingsArguments& arguments) {
@@ -57,9 +49,9 @@ void add_usual_ports(SettingsArguments& arguments) {
   arguments.shorthands.push_back({"--listen", "listen.0.address", to_string(clients)});
   if (named.admin && named.admin->address != Endpoint{}) return;
   const Endpoint admin = tcp_endpoint("127.0.0.1", kUsualAdminPort);
-  if (is_free(admin)) {
+  if (port_is_free(admin.port)) {
     arguments.shorthands.push_back({"--admin", "admin.address", to_string(admin)});
-  } else if (is_free(clients)) {
+  } else if (port_is_free(clients.port)) {
     std::fprintf(stderr,
                  "azimuth run: %s is in use, so azimuth status cannot ask this node: give it "
                  "another --admin ADDRESS\n",

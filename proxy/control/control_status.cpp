@@ -69,8 +69,9 @@ AdminResponse Control::admin_response(std::string_view path) {
     return {200, std::string(page->content_type), std::move(page->body)};
   }
   board_.refresh_facts(kFactsAgeMsMax);
-  const std::vector<const WorkerMetrics*> workers = metrics();
-  return admin_page(path, {[this] { return node_status(); }, workers});
+  NodeReport node = node_status();
+  node.admin_password = admin_->has_password();
+  return admin_page(path, node, metrics());
 }
 
 // A member that is in sync has the cluster's users. If it needs no login, neither does anybody.
@@ -101,6 +102,7 @@ NodeReport Control::node_status() {
     node.findings.push_back(shard_down(node.shards->why));
   if (node.redis && node.redis->writes_fail)
     node.findings.push_back(writes_fail(node.redis->address, node.redis->reason));
+  if (site_) site_->add_primary_finding(node);
   if (!node.primary) advise_without_primary(node.findings);
   return node;
 }
@@ -132,7 +134,7 @@ NodeReport Control::status_without_secrets() {
   if (group_) {
     group_->describe(node);
     for (const auto& [number, result] : wishes_) {
-      node.cluster->wishes.push_back({number, progress_text(result)});
+      node.cluster->wishes.emplace_back(std::to_string(number), progress_text(result));
     }
     node.cluster->aligned = aligned_;
     const Gossip& gossip = group_->messenger().gossip();
@@ -151,16 +153,10 @@ NodeReport Control::status_without_secrets() {
   const bool replica = node.redis->role == to_string(RedisRole::kReplica);
   node.role = replica ? "replica" : "primary";
   if (!replica) node.primary = node.id;
-  MemberStatus self;
-  self.id = node.id;
-  self.zone = node.zone;
-  self.region = node.region;
-  self.role = node.role;
-  self.alive = watch_ != nullptr && watch_->probe().status() != RedisStatus::kDown;
-  self.ready = watch_ != nullptr && watch_->probe().ready();
-  self.position.epoch = node.epoch;
-  self.position.offset = std::max<int64_t>(node.redis->offset, 0);
-  node.members.push_back(std::move(self));
+  const bool alive = watch_ && watch_->probe().status() != RedisStatus::kDown;
+  const bool ready = watch_ && watch_->probe().ready();
+  const auto offset = static_cast<uint64_t>(std::max<int64_t>(node.redis->offset, 0));
+  node.members = {{node.id, node.zone, node.region, node.role, alive, ready, {node.epoch, offset}}};
   node.why = trouble_with_login();
   add_reason(node.why, trouble_with_mode());
   return node;

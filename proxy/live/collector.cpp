@@ -15,6 +15,8 @@ constexpr Duration kVitalsLast = seconds(15);
 constexpr Duration kPromptWithin = seconds(2);
 constexpr Duration kOwnRankingsLast = milliseconds(900);
 constexpr Duration kRankingsLast = seconds(3);  // beyond the time that a round takes
+// A query with this cursor gets the vitals, and no events or history.
+constexpr Cursor kJournalEnd{int64_t{1} << 48U, UINT64_MAX};
 
 }  // namespace
 
@@ -72,16 +74,22 @@ void Collector::poll(Instant now, Roster roster, bool watched) {
   ask_longest_waiting(now, std::move(sidecars));
 }
 
+void Collector::poll_vitals(Instant now, const NodeRecord& node) {
+  watched_ = false;  // so the query asks for no rankings
+  Source& source = source_for(node);
+  if (now >= source.asked + kSlot) ask(now, source, kJournalEnd);
+}
+
 void Collector::ask_longest_waiting(Instant now, std::vector<Source*> due) {
   std::sort(due.begin(), due.end(), [](auto* a, auto* b) { return a->asked < b->asked; });
   due.resize(std::min(due.size(), kQueriesMax));
-  for (Source* source : due) ask(now, *source);
+  for (Source* source : due) ask(now, *source, source->read);
 }
 
-void Collector::ask(Instant now, Source& source) {
+void Collector::ask(Instant now, Source& source, Cursor after) {
   source.asked = now;
   ++source.unanswered;
-  send_(source.node.address, encode_query({source.node.boot, now, source.read, watched_}));
+  send_(source.node.address, encode_query({source.node.boot, now, after, watched_}));
 }
 
 // --- messages ------------------------------------------------------------------------------------
@@ -117,7 +125,7 @@ void Collector::take(Instant now, Source& source, Excerpt excerpt) {
   const Query& query = excerpt.query;
   const Cursor before = source.read;
   const bool leaves_gap = query.after.slot > before.slot || query.after.event > before.event;
-  if (query.boot != source.node.boot || leaves_gap) return;
+  if (query.boot != source.node.boot || (leaves_gap && query.after != kJournalEnd)) return;
   if (now - query.sent < kPromptWithin) {
     // The least shift that puts the answer between its query and now: none if the clocks agree.
     // It is then kept, because a change would move samples into each other's slots.
@@ -144,7 +152,7 @@ void Collector::take(Instant now, Source& source, Excerpt excerpt) {
     source.read.slot = slot;
     add_sample(now, slot + slots, load);
   }
-  if (excerpt.more && source.read != before) ask(now, source);
+  if (excerpt.more && source.read != before) ask(now, source, source.read);
 }
 
 const Vitals* Collector::vitals_of(Instant now, std::string_view id) const {

@@ -48,6 +48,8 @@ class Collector {
   // Sends the queries that are due. Call once a second. `watched`: somebody looks at this node's
   // page.
   void poll(Instant now, Roster roster, bool watched);
+  // Asks `node` for its vitals alone, once in each slot, however often this is called.
+  void poll_vitals(Instant now, const NodeRecord& node);
   void on_message(Instant now, std::string_view address, std::string_view sender,
                   std::string_view message);
   // Before this node stops: gives the members what they have not read yet.
@@ -84,7 +86,7 @@ class Collector {
   Source& source_for(const NodeRecord& node);
   const Rankings& own_rankings(Instant now) const;
   void ask_longest_waiting(Instant now, std::vector<Source*> due);
-  void ask(Instant now, Source& source);
+  void ask(Instant now, Source& source, Cursor after);
   void take(Instant now, Source& source, Excerpt excerpt);
   void add_sample(Instant now, int64_t slot, const Load& load);
 

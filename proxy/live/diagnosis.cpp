@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "conf/plain_text.h"
 #include "health/leadership/choice.h"
 
 namespace azimuth::live {
@@ -10,8 +11,15 @@ namespace {
 
 constexpr size_t kNowhere = std::string::npos;
 
-// Places in the order of findings. A missing node is named after the outage, whose advice covers
-// it.
+// An election names no member if it cannot tell whose data to keep. The operator must choose then,
+// so the advice gives the commands that help to choose.
+constexpr const char* kUnnamedForce = "a forced election of a member";
+constexpr const char* kHowToChoose =
+    ". Before you force an election, compare the members by `azimuth member list` and `azimuth top "
+    "--once`. Then give azimuth elect --force the name of the one whose data is to be kept";
+
+// The order in which findings are shown. A missing node comes after the outage, because the
+// outage's advice already says to start that node.
 enum class Precedence : uint8_t { kCause, kNotReady, kMissing, kWarning, kOk };
 
 Precedence precedence_of(const Finding& finding) {
@@ -44,17 +52,23 @@ std::vector<std::string> absent_voters(const NodeReport& node) {
   return absent;
 }
 
-// A reason has the form "the facts; what to do", if it names a command at all.
+// Where the advice begins in a reason of the form "the facts; what to do": at the clause with the
+// first command, or at the clause before if that command is only an alternative.
+size_t start_of_advice(const std::string& reason) {
+  size_t cut = std::min(reason.find(kForceCommand), reason.find("`azimuth "));
+  do {
+    cut = cut == kNowhere || cut == 0 ? kNowhere : reason.find_last_of(";:", cut - 1);
+  } while (cut != kNowhere && reason.compare(cut, 5, "; or,") == 0);
+  return cut;
+}
+
 Finding outage_of(const NodeReport& node) {
-  std::string facts = in_shell_words(node.not_ready_reason), advice;
-  size_t cut = facts.find("`azimuth ");
-  while (cut != kNowhere && cut != 0) {
-    cut = facts.find_last_of(";:", cut - 1);
-    if (cut == kNowhere || facts.compare(cut, 5, "; or,") == 0) continue;
-    advice = (node.role == "sidecar" ? "at a member," : "") + facts.substr(cut + 1);
-    advice.erase(0, advice.find_first_not_of(' '));
-    facts.erase(cut);
-    break;
+  const std::string& reason = node.not_ready_reason;
+  const size_t cut = start_of_advice(reason);
+  std::string advice;
+  if (cut != kNowhere) {
+    advice = node.role == "sidecar" ? "at a member, " : "";
+    advice += in_shell_words(std::string(trimmed(std::string_view(reason).substr(cut + 1))));
   }
   const std::vector<std::string> absent = absent_voters(node);
   if (!node.primary && !absent.empty()) {
@@ -62,7 +76,7 @@ Finding outage_of(const NodeReport& node) {
              "; if it runs there, run `azimuth doctor` here and there" +
              (advice.empty() ? "" : ". As a last resort: " + advice);
   }
-  return not_ready(facts, advice);
+  return not_ready(in_shell_words(reason.substr(0, cut)), advice);
 }
 
 std::string headline_of(const NodeReport& node) {
@@ -79,20 +93,23 @@ std::string headline_of(const NodeReport& node) {
     return "Redis is " + (node.redis->loading ? "loading its data" : node.redis->status);
   }
   if (node.primary) return *node.primary + " is the primary";
-  if (node.ready) return "There is no primary yet";  // the source of a takeover serves them
+  if (node.ready) return "There is no primary yet";  // a takeover's source serves clients
   return node.isolated ? "This node is cut off from most voters" : "There is no primary";
 }
 
-// Null if all is well.
+// Returns null if clients are served.
 const char* how_clients_suffer(const NodeReport& node) {
   if (!node.ready) {
     if (node.ready_for_reads) return "Clients get only eventual reads here";
     const bool others_serve = node.draining || (node.cluster && node.primary);
     return others_serve ? "This node is not ready for clients" : "Clients are not served";
   }
-  if (has_finding(node, "writes_fail") && (!node.cluster || node.primary == node.id)) {
-    return "Clients can read, but writes fail";
-  }
+  // A finding about another node's Redis has that node's id as its subject.
+  const auto stops_writes = [&](const Finding& each) {
+    return each.name == "writes_fail" &&
+           (!node.cluster || node.primary == node.id || node.primary == each.subject);
+  };
+  if (std::ranges::any_of(node.findings, stops_writes)) return "Clients can read, but writes fail";
   const bool in_part = has_finding(node, "shard_down") || has_finding(node, "certificate_expired");
   return in_part ? "Clients may be refused" : nullptr;
 }
@@ -104,8 +121,9 @@ std::string in_shell_words(std::string text) {
     const size_t name = std::min(at + kForceCommand.size() + 1, text.size());
     const size_t end = std::min(text.find_first_of(" ,;", name), text.size());
     const std::string node = text.substr(name, end - name);
-    text.replace(at, end - at,
-                 "`azimuth elect --force " + (node == "<node>" ? "NODE" : node) + "`");
+    const bool is_named = !node.empty() && node.front() != '<';
+    text.replace(at, end - at, is_named ? "`azimuth elect --force " + node + "`" : kUnnamedForce);
+    if (!is_named) text += kHowToChoose;
   }
   constexpr std::string_view kFormerName = "`azimuth region lost ";
   if (const size_t at = text.find(kFormerName); at != kNowhere) {
@@ -119,7 +137,7 @@ Diagnosis diagnose(const NodeReport& node) {
   Diagnosis diagnosis{suffering != nullptr, suffering != nullptr ? suffering : "Clients are served",
                       headline_of(node)};
   Findings& findings = diagnosis.findings = node.findings;
-  std::string rest = node.why;  // what no finding says
+  std::string rest = node.why;  // the part that no finding repeats
   // In a cluster, the outage may have other causes beside those that were found.
   const bool explained =
       !node.cluster && std::ranges::count(findings, Precedence::kCause, precedence_of) != 0;

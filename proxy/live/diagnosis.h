@@ -23,8 +23,8 @@ struct Diagnosis {
 
 Diagnosis diagnose(const NodeReport& node);
 
-// Elections word their advice as commands for redis-cli, and older nodes send these texts. Returns
-// `text` with the shell's commands in their place.
+// Elections word their advice as commands for redis-cli. Returns `text` with shell commands in
+// their place. Each of them can be run as printed.
 std::string in_shell_words(std::string text);
 
 }  // namespace azimuth::live

@@ -50,6 +50,12 @@ ReplicaLag lag_of(const MemberStatus& member) {
           measured.position > 0};
 }
 
+// The journal's datagrams carry trouble_with_writes() only as text.
+bool Vitals::refuses_writes() const {
+  return trouble.find("takes no writes") != std::string::npos ||
+         trouble.find("writes that need memory fail") != std::string::npos;
+}
+
 void Journal::observe(const NodeReport& node) {
   const SyncsReport* const sync =
       node.cluster && node.cluster->syncs ? &*node.cluster->syncs : nullptr;

@@ -57,6 +57,9 @@ struct Vitals {
   RefusalCounts refusals{};  // in the last kRefusalSeconds
   Pause pause;
   std::optional<RedisUsage> usage;
+
+  // Whether `trouble` says that Redis lacks the disk or the memory for writes.
+  bool refuses_writes() const;
 };
 
 class Journal {

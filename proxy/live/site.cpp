@@ -53,7 +53,17 @@ void Site::on_tick(const NodeReport& node, std::span<const WorkerMetrics* const>
   collector_.record(node, reading);
   take_events();
   const bool watched = now() < watched_until_;
-  if (watched || node.role != "sidecar") collector_.poll(now(), roster(), watched);
+  if (watched || node.role != "sidecar") return collector_.poll(now(), roster(), watched);
+  const NodeRecord* const primary = messenger_->gossip().find(node.primary.value_or(""));
+  if (primary != nullptr) collector_.poll_vitals(now(), *primary);
+}
+
+void Site::add_primary_finding(NodeReport& node) const {
+  if (!node.primary || node.primary == node.id) return;
+  const Vitals* const primary = collector_.vitals_of(now(), *node.primary);
+  if (primary != nullptr && primary->epoch == node.epoch && primary->refuses_writes()) {
+    node.findings.push_back(writes_fail(*node.primary, primary->trouble));
+  }
 }
 
 void Site::leave() {

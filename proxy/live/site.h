@@ -35,6 +35,8 @@ class Site {
 
   // Call once a second.
   void on_tick(const NodeReport& node, std::span<const WorkerMetrics* const> workers);
+  // Adds a finding if the primary is another node, and has said that its Redis refuses writes.
+  void add_primary_finding(NodeReport& node) const;
   // Call before the node leaves its group.
   void leave();
   // Serves / and /live/...; returns nothing for other paths.

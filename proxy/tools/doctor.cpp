@@ -10,7 +10,7 @@
 
 #include "conf/pod_name.h"
 #include "proxy/control/admin/status_table.h"
-#include "proxy/control/system/brief_question.h"
+#include "proxy/group/data_dir/saved_files.h"
 #include "proxy/group/membership.h"
 #include "proxy/group/network/reach_watch.h"
 #include "proxy/group/topology_of.h"
@@ -166,13 +166,7 @@ class NetworkExam {
   std::set<std::string> tried_;
 };
 
-// The node may have been given its password by arguments that this program does not see.
-bool wants_password(const Endpoint& admin) {
-  const char* const request = "HEAD /status HTTP/1.1\r\nHost: localhost\r\n\r\n";
-  return ask_briefly(admin, request, "\r\n", 1000).value_or("").starts_with("HTTP/1.1 401");
-}
-
-// `run`: what is known so far of whether the node runs. `status`: the node's, or null.
+// `status` is the node's /status, or empty. Adds to `run` what the data_dir and the network show.
 Findings examine(const RunOptions& options, const Json& status, bool is_usual, RunSight& run) {
   const Settings& settings = options.settings;
   const RedisExam redis = examine_redis(options);
@@ -183,13 +177,13 @@ Findings examine(const RunOptions& options, const Json& status, bool is_usual, R
   NetworkExam network(options, {removed.begin(), removed.end()});
   append_findings(all, network.findings(redis));
   std::error_code error;
-  run.has_state = std::filesystem::exists(settings.node.data_dir + "/group.state", error);
+  run.has_state = std::filesystem::exists(settings.node.data_dir + "/" + saved::kState.name, error);
   run.runs = run.runs || network.runs();
   return all;
 }
 
-// Adds what only the running node can know, such as that others cannot reach it. Where both have
-// judged one thing, the worse finding stays.
+// Adds what only the running node can know, such as that others cannot reach it. Where the node and
+// this program have judged the same thing, the worse finding stays.
 void add_findings_of_node(const Findings& told, Findings& all) {
   for (const Finding& finding : told) {
     const auto known = std::ranges::find_if(all, [&](const Finding& each) {
@@ -208,7 +202,7 @@ int print_diagnosis(const live::Diagnosis& diagnosis, bool as_json) {
   const auto problems = std::ranges::count(all, Finding::Level::kProblem, &Finding::level);
   const auto warnings = std::ranges::count(all, Finding::Level::kWarning, &Finding::level);
   if (as_json) {
-    std::puts(findings_json(all).dump(-1, ' ', false, Json::error_handler_t::replace).c_str());
+    std::puts(one_line(findings_json(all)).c_str());
   } else {
     std::printf("%s\n%td problem%s, %td warning%s\n", diagnosis_text(diagnosis, "warning").c_str(),
                 problems, problems == 1 ? "" : "s", warnings, warnings == 1 ? "" : "s");
@@ -242,10 +236,12 @@ int run_doctor(const RunOptions* options, const std::optional<Installation>& ins
   }
   const Settings& settings = options->settings;
   const bool answers = asked.ok() && text_of(*asked, "node") == settings.node.id;
-  const bool guarded = endpoint.ok() && wants_password(*endpoint);
+  // The node may have been given its password by arguments that this program does not see.
+  const bool refused = !asked.ok() && asked.error().code == ErrorCode::kRefused;
+  const bool guarded = refused || (asked.ok() && is_true(*asked, "admin_password"));
   const Json status = answers ? *asked : Json::object();
   RunSight run = installed ? installed->sight : RunSight{};
-  run.runs = run.runs || answers || (guarded && !asked.ok());
+  run.runs = run.runs || answers || refused;
   Findings all;
   if (installed && installed->account) all = denied_files(*options, *installed->account);
   append_findings(all, examine(*options, status, installed.has_value(), run));

@@ -23,9 +23,10 @@
 namespace azimuth {
 namespace {
 
+namespace fs = std::filesystem;
 using StdioFile = std::unique_ptr<FILE, int (*)(FILE*)>;
 
-// While it exists, root has the rights of `account` and no others.
+// While this object exists, a process of root has only the rights of `account`.
 class ActingAs {
  public:
   explicit ActingAs(const Account& account) : user_(account.user) {
@@ -44,7 +45,7 @@ class ActingAs {
   ActingAs(const ActingAs&) = delete;
   ActingAs& operator=(const ActingAs&) = delete;
 
-  // False also if this process could not become that user, or there is no such file.
+  // Also false if this process could not become the user, or if the file does not exist.
   bool is_denied(const std::string& path, int rights) const {
     return is_user_ && ::faccessat(AT_FDCWD, path.c_str(), rights, AT_EACCESS) != 0 &&
            (errno == EACCES || errno == EROFS);
@@ -63,8 +64,8 @@ std::string output_of(const std::string& command) {
   return {text.data(), pipe ? std::fread(text.data(), 1, text.size(), pipe.get()) : 0};
 }
 
-// `user` is a name or a number. `groups`: further ones, with spaces between them. The files are
-// read directly, since the static binary has no name service switch.
+// `user` is a name or a number. `groups` names further groups, with spaces between them. The files
+// in /etc are read directly, since the static binary has no name service switch.
 std::optional<Account> account_of(const std::string& user, const std::string& groups) {
   const StdioFile users(std::fopen("/etc/passwd", "re"), std::fclose);
   const passwd* entry = nullptr;
@@ -81,6 +82,42 @@ std::optional<Account> account_of(const std::string& user, const std::string& gr
     if (belongs) account.groups.push_back(each->gr_gid);
   }
   return account;
+}
+
+// Empty if `path` does not exist.
+fs::path without_links(const fs::path& path) {
+  std::error_code error;
+  return fs::canonical(path, error);
+}
+
+// The data_dir and the folder of the settings. Of a top-level folder such as /etc, the node owns
+// only the settings file.
+std::vector<std::string> own_paths_of(const RunOptions& options) {
+  const fs::path file = without_links(options.config_file), folder = file.parent_path();
+  return {without_links(options.settings.node.data_dir),
+          folder.parent_path().has_relative_path() ? folder : file};
+}
+
+// The topmost folder above `path` that the user may not enter; empty if there is none.
+fs::path closed_folder_above(fs::path path, const Account& account) {
+  const ActingAs acting(account);
+  fs::path closed;
+  while (path.has_relative_path()) {
+    path = path.parent_path();
+    if (acting.is_denied(path, X_OK)) closed = path;
+  }
+  return closed;
+}
+
+// Whether `folder` holds nothing but Redis's data and its `log`. No top-level folder counts.
+bool holds_only_redis_files(const fs::path& folder, const fs::path& log) {
+  std::error_code error;
+  for (fs::directory_iterator each(folder, error), end; each != end; each.increment(error)) {
+    const fs::path name = each->path().filename(), kind = name.extension();
+    if (kind != ".rdb" && kind != ".aof" && name != "appendonlydir" && each->path() != log)
+      return false;
+  }
+  return !error && folder.parent_path().has_relative_path();
 }
 
 }  // namespace
@@ -112,23 +149,16 @@ Installation find_installation(const std::string& file, const Settings& settings
 }
 
 Findings denied_files(const RunOptions& options, const Account& account) {
-  namespace fs = std::filesystem;
   Findings all;
   const auto look_at = [&](const std::string& setting, const std::string& path, int rights) {
+    // Advice names the target of a link, because chown and chmod would change the target.
+    const fs::path real = without_links(path);
+    if (real.empty() || !ActingAs(account).is_denied(path, rights)) return;
     std::error_code error;
-    const fs::path real = fs::canonical(path, error);
-    const ActingAs acting(account);
-    if (error || !acting.is_denied(path, rights)) return;
-    FileDenial denial{setting, path, account.name, account.groups.front(), rights != R_OK};
-    // The cause is the first folder that the user may not enter, on the way to a link or its
-    // target.
-    for (const fs::path& whole : {real, fs::absolute(path, error)}) {
-      for (fs::path folder = whole; folder.has_relative_path();) {
-        folder = folder.parent_path();
-        if (acting.is_denied(folder, X_OK)) denial.folder = folder;
-      }
-    }
-    all.push_back(file_denied(denial));
+    fs::path folder = closed_folder_above(real, account);
+    if (folder.empty()) folder = closed_folder_above(fs::absolute(path, error), account);
+    all.push_back(file_denied({setting, real, account.name, account.groups.front(), rights != R_OK,
+                               without_links(folder), own_paths_of(options)}));
   };
   look_at("", options.config_file, R_OK);
   Settings settings = options.settings;  // the table's accessors take settings that may be changed
@@ -145,7 +175,8 @@ Findings denied_files(const RunOptions& options, const Account& account) {
   return all;
 }
 
-void look_at_process(const std::string& pid, const std::string& folder, RedisSight& sight) {
+void look_at_process(const std::string& pid, const std::string& folder,
+                     const std::string& own_folder, RedisSight& sight) {
   const std::string process = "/proc/" + pid;
   std::ifstream file(process + "/status");
   const std::string status(std::istreambuf_iterator<char>(file), {});
@@ -155,14 +186,19 @@ void look_at_process(const std::string& pid, const std::string& folder, RedisSig
   if (!(users >> account.user && groups >> account.groups.front())) return;
   account.groups.insert(account.groups.end(), std::istream_iterator<gid_t>(more), {});
   // In a container, only a process's own user may follow these links.
-  const ActingAs acting(account);
+  std::optional<ActingAs> acting(std::in_place, account);
   std::error_code error;
-  // Redis works in its `dir`. Otherwise it has another namespace, and the number is another's.
-  if (std::filesystem::read_symlink(process + "/cwd", error) != folder || error) return;
-  const std::string program = std::filesystem::read_symlink(process + "/exe", error);
+  // Redis works in its `dir`. If this process does not, `pid` is from another namespace.
+  if (fs::read_symlink(process + "/cwd", error) != folder || error) return;
+  const std::string program = fs::read_symlink(process + "/exe", error);
   sight.program_replaced = program.ends_with(" (deleted)");
   sight.user = account.user;
-  if (acting.is_denied(process + "/cwd", W_OK | X_OK)) sight.denied_folder = folder;
+  if (!acting->is_denied(process + "/cwd", W_OK | X_OK)) return;
+  sight.denied_folder = folder;
+  const fs::path log = fs::read_symlink(process + "/fd/1", error);
+  acting.reset();  // Redis's user may be unable to list the folder
+  sight.folder_is_shared =
+      folder != without_links(own_folder) && !holds_only_redis_files(folder, log);
 }
 
 }  // namespace azimuth

@@ -23,8 +23,8 @@ struct Account {
 };
 
 struct Installation {
-  RunSight sight;                       // `runs` only by systemd's word
-  std::optional<Account> account = {};  // that runs the node; unset: root, or not known
+  RunSight sight;                       // `sight.runs` is what systemd says
+  std::optional<Account> account = {};  // the node's user; unset if root or unknown
 };
 
 // For a node with the machine's usual settings file, named `file`. Its user is that of
@@ -35,6 +35,8 @@ Installation find_installation(const std::string& file, const Settings& settings
 Findings denied_files(const RunOptions& options, const Account& account);
 
 // Adds what /proc shows of a Redis on this machine that reports `pid`, and `folder` as its `dir`.
-void look_at_process(const std::string& pid, const std::string& folder, RedisSight& sight);
+// `own_folder` is the folder in data_dir that the node keeps for Redis.
+void look_at_process(const std::string& pid, const std::string& folder,
+                     const std::string& own_folder, RedisSight& sight);
 
 }  // namespace azimuth

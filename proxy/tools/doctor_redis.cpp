@@ -85,7 +85,7 @@ void ask_server(merge::Redis& redis, const Settings& settings, const std::string
   sight.is_own = runs_redis(settings);
   if (is_loopback_address(address)) {
     look_at_process(std::string(info_value(text, "process_id")),
-                    setting_at(redis, "dir").value_or(""), sight);
+                    setting_at(redis, "dir").value_or(""), redis_directory(settings), sight);
   }
   exam.release = sight.state.release();
   exam.run_id = sight.state.run_id;

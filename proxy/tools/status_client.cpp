@@ -58,10 +58,11 @@ Result<HttpReply> http_request(const Endpoint& endpoint, std::string_view method
 Result<Json> fetch_status(const Endpoint& endpoint, uint32_t timeout_ms) {
   const auto reply = http_request(endpoint, "GET", "/status", timeout_ms);
   if (!reply.ok()) return reply.error();
+  if (reply->status == 401)
+    return make_error(ErrorCode::kRefused, Fault::kPeer, why_unauthorized());
   Json status = Json::parse(reply->body, nullptr, false);
   if (status.is_object() && status.contains("node")) return status;
-  return make_error(ErrorCode::kInvalid, Fault::kPeer,
-                    reply->status == 401 ? why_unauthorized() : "what listens there is no azimuth");
+  return make_error(ErrorCode::kInvalid, Fault::kPeer, "what listens there is no azimuth");
 }
 
 Result<Endpoint> admin_endpoint(const std::string& address) {

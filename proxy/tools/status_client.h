@@ -30,7 +30,7 @@ Endpoint reached_locally(Endpoint bind);
 // With `kept`, an empty reply of status 200 leaves the connection open, and its socket there.
 Result<HttpReply> http_request(const Endpoint& endpoint, std::string_view method,
                                std::string_view target, uint32_t timeout_ms, int* kept = nullptr);
-// The document of /status, or why there is none.
+// The document of /status, or why there is none. The code kRefused means that a password is needed.
 Result<Json> fetch_status(const Endpoint& endpoint, uint32_t timeout_ms);
 // What to tell the user when the status is 401.
 std::string why_unauthorized();

@@ -1,5 +1,5 @@
 """`azimuth doctor` in front of one Redis and in a cluster; `azimuth status` names who is missing."""
-# load: 25 s, 15 % of a core
+# load: 40 s, 15 % of a core
 import json
 import os
 import pathlib
@@ -222,6 +222,20 @@ def a_replaced_program_and_a_folder_that_redis_cannot_save_to_are_named(stage: S
             assert at_redis(redis, "SAVE") == "OK"
             program.unlink()
             assert "since replaced" in texts(doctor(stage, "--redis", redis.endpoint), "warning")
+
+
+@only_azimuth
+def every_node_says_that_the_primary_refuses_writes(stage: Stage) -> None:
+    with Cluster(stage, sidecars=1) as cluster:
+        primary = cluster.wait_whole()
+        at_redis(primary.redis, "CONFIG", "SET", "maxmemory", "1")
+        for node in cluster.nodes:
+            wait_until(lambda: "maxmemory" in problems_of(node), 60, "the finding")
+            for word in ("status", "doctor"):
+                said = said_by(stage, word, "--config", node.file)[1]
+                assert said.startswith("Clients can read, but writes fail") and "raise maxmemory" in said, said
+        at_redis(primary.redis, "CONFIG", "SET", "maxmemory", "0")
+        wait_until(lambda: not any(problems_of(node) for node in cluster.nodes), 60, "no problem")
 
 
 @only_azimuth

@@ -93,7 +93,14 @@ TEST_CASE("the gate notes a refused login, but not the NOAUTH that answers the f
 
 TEST_CASE("no advice gives away a path that other services may use") {
   const auto advice = [](const std::string& path, const std::string& folder) {
-    return file_denied({"listen.key_file", path, "azimuth", 999, false, folder}).advice;
+    return file_denied({"listen.key_file",
+                        path,
+                        "azimuth",
+                        999,
+                        false,
+                        folder,
+                        {"", "/etc/azimuth", "/srv/my azimuth", "/srv/cache"}})
+        .advice;
   };
   CHECK(advice("/etc/azimuth/server.key", "") ==
         "run `sudo chown azimuth /etc/azimuth/server.key`");
@@ -101,8 +108,14 @@ TEST_CASE("no advice gives away a path that other services may use") {
         std::string::npos);
   CHECK(advice("/etc/redis/server.key", "").find("sudo") == std::string::npos);
   CHECK(advice("/srv/my azimuth/server.key", "").find("sudo") == std::string::npos);
+  CHECK(advice("/etc/ssl/azimuth.key", "").find("sudo") == std::string::npos);
+  CHECK(advice("/etc/azimuth-other/server.key", "").find("sudo") == std::string::npos);
+  CHECK(advice("/srv/cache/server.key", "") == "run `sudo chown azimuth /srv/cache/server.key`");
 
   RedisSight sight;
+  sight.denied_folder = "/home/redis-fan";
+  CHECK(cannot_save(sight).advice == "give Redis a folder of its own as `dir`");
+  sight.folder_is_shared = false;
   sight.denied_folder = "/";
   CHECK(cannot_save(sight).advice == "give Redis a folder of its own as `dir`");
 }

@@ -338,7 +338,7 @@ TEST_CASE("how replicas catch up is told at both ends") {
   const auto table = status_table(status_json(node.status, node.workers));
   REQUIRE(table.ok());
   CHECK(table->find("partial sync, streaming from a1") != std::string::npos);
-  CHECK(table->find("b1: copying, 250 B of 1.0 kB, 25 %, 3 s left (first copy)") !=
+  CHECK(table->find("b1: copying, 250 bytes of 1000 bytes, 25 %, 3 s left (first copy)") !=
         std::string::npos);
   CHECK(table->find("c1: waiting") != std::string::npos);
 }
@@ -404,7 +404,7 @@ TEST_CASE("what the links have carried is told peer by peer, added up over the w
   const auto table = status_table(status_json(node.status, node.workers));
   REQUIRE(table.ok());
   CHECK(table->find("level 5") != std::string::npos);
-  CHECK(table->find("1.0 kB (210 B on the wire)") != std::string::npos);
+  CHECK(table->find("1008 bytes (210 bytes on the wire)") != std::string::npos);
 }
 
 TEST_CASE("only peers that live stay in the report") {
@@ -463,18 +463,17 @@ TEST_CASE("the status page loads nothing and quotes everything") {
 
 TEST_CASE("the pages by path") {
   Node node;
-  const AdminSources sources{[&] { return node.status; }, node.workers};
-  CHECK(admin_page("/healthz", sources).status == 200);
-  CHECK(admin_page("/readyz", sources).status == 200);
-  CHECK(admin_page("/status", sources).content_type == "application/json");
-  CHECK(admin_page("/metrics", sources).content_type == kPrometheusContentType);
-  CHECK(admin_page("/tables", sources).body.starts_with("<!doctype html>"));
-  CHECK(admin_page("/statusx", sources).status == 404);
+  CHECK(admin_page("/healthz", node.status, node.workers).status == 200);
+  CHECK(admin_page("/readyz", node.status, node.workers).status == 200);
+  CHECK(admin_page("/status", node.status, node.workers).content_type == "application/json");
+  CHECK(admin_page("/metrics", node.status, node.workers).content_type == kPrometheusContentType);
+  CHECK(admin_page("/tables", node.status, node.workers).body.starts_with("<!doctype html>"));
+  CHECK(admin_page("/statusx", node.status, node.workers).status == 404);
   node.status.ready = false;
   node.status.not_ready_reason = "Redis is down";
-  CHECK(admin_page("/healthz", sources).status == 200);
-  CHECK(admin_page("/readyz", sources).status == 503);
-  CHECK(admin_page("/readyz", sources).body == "not ready: Redis is down\n");
+  CHECK(admin_page("/healthz", node.status, node.workers).status == 200);
+  CHECK(admin_page("/readyz", node.status, node.workers).status == 503);
+  CHECK(admin_page("/readyz", node.status, node.workers).body == "not ready: Redis is down\n");
 }
 
 TEST_CASE("a primary tells what it makes of its replicas' lag") {

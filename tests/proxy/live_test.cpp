@@ -249,6 +249,47 @@ TEST_CASE("a primary that refuses writes does not pass for one that serves") {
   CHECK(diagnose(node).service == "Clients can read, but writes fail");
 }
 
+TEST_CASE("a node that asks only for vitals learns each reason for which Redis refuses writes") {
+  RedisState state;
+  SECTION("a failed snapshot") { state.snapshot_failed = true; }
+  SECTION("a failed append") { state.append_failed = true; }
+  SECTION("no memory") {
+    state.evicts = false;
+    state.memory_max = 1;
+    state.memory_used = 2;
+  }
+  TwoNodes two;
+  for (int second = 0; second < 20; ++second) two.pass_second();
+  two.other.note(event_named("leads", "other became the primary"));
+  NodeReport primary;
+  primary.redis.emplace().reason = trouble_with_writes(state);
+  two.other.observe(primary);
+  two.viewer.poll_vitals(two.now, two.other_record);
+  two.viewer.poll_vitals(two.now + seconds(1), two.other_record);
+  REQUIRE(two.datagrams.size() == 1);
+  two.other.on_message(two.now, "viewer", "viewer", std::string(two.datagrams.front().second));
+  two.viewer.on_message(two.now, "other", "other", std::string(two.datagrams.back().second));
+  const Vitals* const vitals = two.viewer.vitals_of(two.now, "other");
+  REQUIRE(vitals != nullptr);
+  CHECK(vitals->refuses_writes());
+  CHECK(two.viewer.timeline().events().empty());
+
+  two.datagrams.clear();
+  two.exchange([] { return 1; });  // a viewer still gets the whole journal
+  CHECK(two.viewer.timeline().events().size() == 1);
+}
+
+TEST_CASE("advice for an election that names nobody has only commands that can be run") {
+  NodeReport node = report_without_primary(
+      "a and b hold data of unknown origin: choose it by AZIMUTH ELECT FORCE <node>, or empty one");
+  node.members[0].alive = true;
+  const Finding outage = diagnose(node).findings.at(0);
+  CHECK_THAT(outage.text, Catch::EndsWith("unknown origin"));
+  CHECK_THAT(outage.advice, Catch::StartsWith("choose it by a forced election") &&
+                                Catch::Contains("`azimuth member list`") &&
+                                !Catch::Contains("`azimuth elect") && !Catch::Contains("NODE"));
+}
+
 TEST_CASE("top shows all of the advice on a narrow screen") {
   TwoNodes two;
   const NodeReport node =

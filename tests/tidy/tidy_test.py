@@ -397,9 +397,9 @@ def check_troubleshooting_quotes_the_code():
     for quote in listed(table_rows("troubleshooting.md"), "`(.+?)`"):
         if not all(piece.strip() in strings for piece in quote.split("...")):
             find("examples/manual/troubleshooting.md", f"quotes what the code does not say: {quote}")
-    names = in_source(r'\b(?:problem_of|split_at|found)\(\s*"(\w+)"', "health/operations/findings.cpp")
-    for file in ("scaling.cpp", "file_findings.cpp"):
-        names += in_source(r'Level::k\w+, "(\w+)"', f"health/operations/{file}")
+    names = in_source(r'Level::k\w+, "(\w+)"', "health/operations/scaling.cpp")
+    for file in ("findings.cpp", "file_findings.cpp"):
+        names += in_source(r'\b(?:problem_of|warning_of|split_at|found)\(\s*"(\w+)"', f"health/operations/{file}")
     told = listed(table_rows("troubleshooting.md", "Findings of status and doctor"), column=1)
     compare("troubleshooting.md", "finding", names, told, 20)
 

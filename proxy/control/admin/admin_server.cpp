@@ -127,25 +127,15 @@ std::string query_value(std::string_view query, std::string_view name) {
   return percent_decoded(named_part(query, name, '&'));
 }
 
-AdminResponse admin_page(std::string_view path, const AdminSources& sources) {
+AdminResponse admin_page(std::string_view path, const NodeReport& node, WorkerMetricsView workers) {
   if (path == "/healthz") return {.body = "ok\n"};
-  if (path == "/readyz" || path == "/readyz/synced") {
-    return readiness_page(sources.status(), path != "/readyz");
-  }
-  if (path == "/readyz/reads") {
-    const NodeReport node = sources.status();
-    const bool only_reads = node.ready_for_reads && !node.ready;
-    return only_reads ? AdminResponse{.body = "reads only\n"} : readiness_page(node, false);
-  }
-  if (path == "/status") {
-    return {200, "application/json", status_json(sources.status(), sources.workers) + "\n"};
-  }
-  if (path == "/metrics") {
-    return {200, kPrometheusContentType, prometheus_text(sources.status(), sources.workers)};
-  }
-  if (path == "/tables") {
-    return {200, "text/html; charset=utf-8", status_page(sources.status(), sources.workers)};
-  }
+  if (path == "/readyz/reads" && node.ready_for_reads && !node.ready)
+    return {.body = "reads only\n"};
+  if (path == "/readyz" || path == "/readyz/reads") return readiness_page(node, false);
+  if (path == "/readyz/synced") return readiness_page(node, true);
+  if (path == "/status") return {200, "application/json", status_json(node, workers) + "\n"};
+  if (path == "/metrics") return {200, kPrometheusContentType, prometheus_text(node, workers)};
+  if (path == "/tables") return {200, "text/html; charset=utf-8", status_page(node, workers)};
   return {.status = 404,
           .body = "Not found. There are / /tables /status /metrics /healthz /readyz\n"};
 }

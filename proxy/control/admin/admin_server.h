@@ -65,12 +65,6 @@ class AdminServer {
   HttpServer server_;
 };
 
-// Where the pages get what they show. Called on the admin listener's thread.
-struct AdminSources {
-  std::function<NodeReport()> status;
-  WorkerMetricsView workers;
-};
-
 // The value of `name` in a query such as "to=b1&x=y", percent signs decoded; empty if there is
 // none. Pure.
 std::string query_value(std::string_view query, std::string_view name);
@@ -78,6 +72,6 @@ std::string query_value(std::string_view query, std::string_view name);
 // The pages: /tables /status /metrics /healthz /readyz /readyz/synced; 404 for anything else.
 // /healthz is 200 as long as this thread turns: a Redis that is away is no reason to restart
 // azimuth.
-AdminResponse admin_page(std::string_view path, const AdminSources& sources);
+AdminResponse admin_page(std::string_view path, const NodeReport& node, WorkerMetricsView workers);
 
 }  // namespace azimuth

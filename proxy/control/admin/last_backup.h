@@ -1,6 +1,6 @@
 // When `azimuth backup` last succeeded at this node. A member also keeps the time in its data_dir,
-// so that a restart does not forget it. Owned by the control thread, except for recorder()'s
-// result.
+// so that a restart does not forget it. Owned by the control thread, but any thread may call the
+// function that recorder() returns.
 #pragma once
 
 #include <atomic>

@@ -94,7 +94,7 @@ void append_node_facts(Text& text, const NodeReport& node) {
     text.single("azimuth_redis_writes_fail", "Whether Redis lacks disk or memory for writes.",
                 node.redis->writes_fail);
   }
-  // A 0 says that backups are missing. Other nodes cannot know that, so they say nothing.
+  // A 0 says that backups are missing. Only a member can know that, so other nodes omit a 0.
   if (node.last_backup_unix_s != 0 || (node.cluster && node.redis)) {
     text.single("azimuth_last_backup_timestamp_seconds",
                 "When a backup last succeeded at this node, in seconds since 1970; 0 if none has.",
@@ -344,7 +344,7 @@ void append_command_counts(Text& text, WorkerMetricsView workers) {
   }
 }
 
-// Buckets below `first` and above `last` are merged into the next one shown.
+// The buckets below `first` and above `last` get no samples, but count in the next bucket shown.
 void append_histogram(Text& text, MetricLabel label, const HistogramTotal& histogram,
                       size_t first = 0, size_t last = Histogram::kBuckets) {
   const auto& [buckets, sum_us] = histogram;

@@ -1,10 +1,9 @@
 #include "proxy/control/admin/status.h"
 
 #include <dirent.h>
-#include <unistd.h>
 
 #include <algorithm>
-#include <chrono>
+#include <ctime>
 #include <nlohmann/json.hpp>
 #include <numeric>
 
@@ -22,6 +21,14 @@ Json array_of(const Items& items, JsonOf json_of) {
   Json array = Json::array();
   for (const auto& each : items) array.push_back(json_of(each));
   return array;
+}
+
+// `items` are pairs of a name and a value.
+template <class Items>
+Json object_of(const Items& items) {
+  Json object = Json::object();
+  for (const auto& [name, value] : items) object[name] = value;
+  return object;
 }
 
 template <size_t N>
@@ -148,30 +155,24 @@ Json merge_json(const merge::MergeStatus& status) {
 }
 
 Json cluster_json(const ClusterReport& cluster) {
-  Json witnesses = Json::array();
-  for (const WitnessStatus& each : cluster.witnesses) {
-    witnesses.push_back({{"id", each.id},
-                         {"zone", each.zone},
-                         {"region", each.region},
-                         {"alive", each.alive},
-                         {"round_trip_ms", or_null(each.round_trip_ms)}});
-  }
-  Json datagrams = Json::object(), links = Json::object();
-  for (const NamedCount& each : cluster.datagrams) datagrams[each.name] = each.count;
-  for (const NamedCount& each : cluster.links) links[each.name] = each.count;
-  Json wishes = Json::object();
-  for (const WishOutcome& each : cluster.wishes) wishes[std::to_string(each.id)] = each.how;
+  const auto witness_json = [](const WitnessStatus& each) -> Json {
+    return {{"id", each.id},
+            {"zone", each.zone},
+            {"region", each.region},
+            {"alive", each.alive},
+            {"round_trip_ms", or_null(each.round_trip_ms)}};
+  };
   Json object = {{"name", cluster.name},
                  {"voters", cluster.voters},
                  {"removed", cluster.removed},
-                 {"witnesses", witnesses},
+                 {"witnesses", array_of(cluster.witnesses, witness_json)},
                  {"sidecars", cluster.sidecars},
                  {"switchover", cluster.switchover},
                  {"member_change", cluster.change},
-                 {"wishes", wishes},
+                 {"wishes", object_of(cluster.wishes)},
                  {"aligned", config::split(cluster.aligned, '\n')},
-                 {"datagrams", datagrams},
-                 {"links", links},
+                 {"datagrams", object_of(cluster.datagrams)},
+                 {"links", object_of(cluster.links)},
                  {"peers", array_of(cluster.peers, peer_json)}};
   if (cluster.certificate_ends_unix_s) {
     object["certificate_ends"] = *cluster.certificate_ends_unix_s;
@@ -196,8 +197,7 @@ Json cluster_json(const ClusterReport& cluster) {
   }
   object["direct_clients"] = cluster.direct.clients;
   object["bypass"] = cluster.bypass;
-  object["sources"] = Json::object();
-  for (const auto& [member, source] : cluster.sources) object["sources"][member] = source;
+  object["sources"] = object_of(cluster.sources);
   if (cluster.syncs) add_syncs(object, *cluster.syncs);
   if (cluster.merges) object["merge"] = merge_json(cluster.merges->last);
   return object;
@@ -299,10 +299,8 @@ ProcessFacts read_process_facts() {
     closedir(directory);
     if (facts.open_files > 0) --facts.open_files;  // the directory itself
   }
-  static const int64_t start = std::chrono::duration_cast<std::chrono::seconds>(
-                                   std::chrono::system_clock::now().time_since_epoch())
-                                   .count();
-  facts.start_unix_time_s = start;
+  static const int64_t start_s = std::time(nullptr);
+  facts.start_unix_time_s = start_s;
   return facts;
 }
 
@@ -354,6 +352,7 @@ std::string status_json(const NodeReport& node, WorkerMetricsView workers) {
   if (!node.findings.empty()) document["findings"] = findings_json(node.findings);
   if (is_split_epoch(node.epoch)) document["split"] = true;
   document["draining"] = node.draining;
+  if (node.admin_password) document["admin_password"] = true;
   document["version"] = node.version;
   document["uptime_s"] = node.uptime_s;
   document["workers"] = node.workers;
@@ -369,8 +368,7 @@ std::string status_json(const NodeReport& node, WorkerMetricsView workers) {
   document["process"] = {{"resident_bytes", node.process.resident_bytes},
                          {"cpu_seconds", node.process.cpu_seconds},
                          {"open_files", node.process.open_files}};
-  // Names come from files and from peers: what is no UTF-8 is shown, not thrown about.
-  return document.dump(-1, ' ', false, Json::error_handler_t::replace);
+  return one_line(document);
 }
 
 }  // namespace azimuth

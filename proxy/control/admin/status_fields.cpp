@@ -11,11 +11,15 @@ std::string without_controls(std::string text) {
   return text;
 }
 
+std::string one_line(const Json& value) {
+  return value.dump(-1, ' ', false, Json::error_handler_t::replace);
+}
+
 std::string text_of(const Json& object, const char* key) {
   const Json& value = member(object, key);
   if (value.is_null() || value == "") return "-";
   if (value.is_string()) return without_controls(value.get<std::string>());
-  return value.dump(-1, ' ', false, Json::error_handler_t::replace);
+  return one_line(value);
 }
 
 const Json& member(const Json& object, const char* key) {

@@ -3,18 +3,18 @@
 #include <algorithm>
 #include <cmath>
 #include <cstdio>
-#include <iterator>
 #include <vector>
 
 #include "health/replication/back_pressure.h"
 #include "health/replication/catch_up.h"
+#include "proxy/backup/conversation.h"
 
 namespace azimuth {
 namespace {
 
 using Rows = std::vector<std::vector<std::string>>;
 
-// Columns as wide as their widest cell.
+// Makes each column as wide as its widest cell.
 std::string columns(const Rows& rows) {
   std::vector<size_t> widths;
   for (const auto& row : rows) {
@@ -67,7 +67,7 @@ std::string latency_line(const Json& latency) {
   return "p50 " + text_of(latency, "p50") + " us, p99 " + text_of(latency, "p99") + " us";
 }
 
-// What the primary makes of replicas that do not keep up; empty: they do.
+// Says how the primary treats replicas that do not keep up. Empty if all keep up.
 std::string slowness_of(const Json& back_pressure) {
   std::string out;
   if (const double delay_us = number_of(back_pressure, "write_delay_us"); delay_us > 0) {
@@ -85,7 +85,7 @@ std::string slowness_of(const Json& back_pressure) {
   return out;
 }
 
-// Who replicates from a member that is not the primary; empty: nobody.
+// Lists the members that replicate from another replica. Empty if there are none.
 std::string chains_of(const Json& status) {
   std::string out;
   for (const auto& [id, source] : member(member(status, "cluster"), "sources").items()) {
@@ -129,22 +129,14 @@ std::string shard_table(const Json& shards) {
   return columns(rows);
 }
 
-// "12.3 MB"
-std::string size_text(const Json& bytes) {
-  static constexpr const char* kUnits[] = {"B", "kB", "MB", "GB", "TB"};
-  double value = bytes.is_number() ? bytes.get<double>() : 0;
-  size_t unit = 0;
-  for (; value >= 1000 && unit + 1 < std::size(kUnits); ++unit) value /= 1000;
-  char text[32];
-  std::snprintf(text, sizeof text, unit == 0 || value >= 100 ? "%.0f %s" : "%.1f %s", value,
-                kUnits[unit]);
-  return text;
+std::string size_of(const Json& object, const char* key) {
+  return backup::size_text(static_cast<uint64_t>(std::clamp(number_of(object, key), 0.0, 1e18)));
 }
 
-// "12.3 MB of 40.0 MB, 31 %, 8 s left", or "12.3 MB, about 31 %, 8 s left": as much as is known.
+// As much as is known of a copy's progress: "12.3 MiB of 40.0 MiB, 31 %, 8 s left".
 std::string copied_so_far(const Json& copy) {
-  std::string out = size_text(member(copy, "bytes"));
-  if (number_of(copy, "total_bytes") > 0) out += " of " + size_text(member(copy, "total_bytes"));
+  std::string out = size_of(copy, "bytes");
+  if (number_of(copy, "total_bytes") > 0) out += " of " + size_of(copy, "total_bytes");
   if (member(copy, "percent").is_number()) {
     out += is_true(copy, "estimated") ? ", about " : ", ";
     out += std::to_string(std::lround(number_of(copy, "percent"))) + " %";
@@ -155,7 +147,7 @@ std::string copied_so_far(const Json& copy) {
   return out;
 }
 
-// How the node's own Redis catches up, while it does, and why; empty: it has.
+// Says how and why the node's own Redis is catching up. Empty unless a sync is under way.
 std::string sync_line(const Json& sync) {
   if (says(sync, "state", CatchUpState::kNone) || says(sync, "state", CatchUpState::kDone))
     return "";
@@ -186,7 +178,7 @@ std::string merge_line(const Json& merge) {
 }
 
 std::string way_text(const Json& way) {
-  return size_text(member(way, "bytes")) + " (" + size_text(member(way, "wire")) + " on the wire)";
+  return size_of(way, "bytes") + " (" + size_of(way, "wire") + " on the wire)";
 }
 
 std::string peer_table(const Json& peers) {
@@ -270,14 +262,14 @@ void add_cluster_rows(const Json& status, Rows& rows) {
   for (const Json& each : member(cluster, "copies")) add("copy to", copy_line(each));
 }
 
-// The nodes that the table of members lacks.
+// The witnesses and the removed nodes, which the table of members leaves out.
 std::string other_nodes(const Json& cluster) {
   Rows rows;
   for (const Json& each : member(cluster, "witnesses")) {
     rows.push_back({"witness", text_of(each, "id") + " in zone " + text_of(each, "zone") +
                                    (is_true(each, "alive") ? ", alive" : ", dead")});
   }
-  if (const std::string removed = names_of(cluster, "removed"); !removed.empty() && removed != "-")
+  if (const std::string removed = names_of(cluster, "removed"); removed != "-")
     rows.push_back({"taken out", removed});
   return columns(rows);
 }

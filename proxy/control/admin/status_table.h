@@ -1,5 +1,5 @@
-// What `azimuth status` prints, from the /status of this release or a neighbouring one. What came
-// from the node and is not printable does not reach the terminal. Pure.
+// The output of `azimuth status`, made from the /status of this release or a neighbouring one.
+// Control characters in the node's texts do not reach the terminal. Pure.
 #pragma once
 
 #include <string>
@@ -14,10 +14,10 @@ namespace azimuth {
 // The diagnosis and the tables, or only the table of members. An error if `document` is no status.
 Result<std::string> status_table(std::string_view document, bool only_members = false);
 
-// As much of the node's report as live::diagnose() reads.
+// Rebuilds those fields of the node's report that live::diagnose() reads.
 NodeReport report_in(const Json& status);
 
-// `of_differences`: the label of a difference between members.
+// A finding is labelled with its level, but a difference between members with `of_differences`.
 std::string diagnosis_text(const live::Diagnosis& diagnosis, std::string_view of_differences);
 
 }  // namespace azimuth

@@ -66,13 +66,9 @@ struct NamedCount {
   uint64_t count = 0;
 };
 
-// The state of an operator's request (a "wish"). `how` is "under way", "done", or kWishRefused
-// followed by the reason.
+// The state of an operator's request (a "wish") is "under way", "done", or kWishRefused followed by
+// the reason.
 inline constexpr std::string_view kWishRefused = "refused: ";
-struct WishOutcome {
-  uint64_t id = 0;
-  std::string how;
-};
 
 // The report of a member that copies, or once copied, from a source (takeover/takeover_driver.h).
 struct SourceReport {
@@ -133,10 +129,10 @@ struct ClusterReport {
   std::vector<WitnessStatus> witnesses;
   std::map<std::string, std::string> addresses;  // the peer address of each member, by id
   uint64_t sidecars = 0;                         // known other nodes that do not vote
-  std::string switchover;           // outcome of the last switchover requested at this node
-  std::string change;               // outcome of the last membership change requested here
-  std::vector<WishOutcome> wishes;  // the most recent requests made by POST
-  std::string aligned;              // what the last align requested here has done, in lines
+  std::string switchover;  // outcome of the last switchover requested at this node
+  std::string change;      // outcome of the last membership change requested here
+  std::vector<std::pair<std::string, std::string>> wishes;  // id and state of recent POSTs
+  std::string aligned;  // what the last align requested here has done, in lines
   // How far this member's clock is ahead of the primary's. Unset if unknown, and on the primary.
   std::optional<int64_t> clock_ahead_ms;
   // How old the state of this member's replica is at most. Unset in the same cases.
@@ -148,7 +144,7 @@ struct ClusterReport {
   uint64_t source_changes = 0;       // changes of source that this node ordered as the primary
   std::vector<config::Note> config;  // where members differ, and what is not shared
   DirectClients direct;              // at this node's Redis
-  std::vector<std::string> bypass;   // warnings of who goes past azimuth, at any member
+  std::vector<std::string> bypass;   // warnings of direct clients at any member
   std::optional<SourceReport> source;
   std::vector<NamedCount> datagrams;
   std::vector<NamedCount> links;                   // three gauges, then totals since the start
@@ -249,6 +245,7 @@ struct NodeReport {
   std::string not_ready_reason;  // for /readyz and people
   bool ready_for_reads = false;  // it is ready, or cut off with a replica to read
   bool draining = false;
+  bool admin_password = false;  // set only on the admin listener's own pages
   uint32_t workers = 0;
   std::string_view io;  // "epoll" or "io_uring"
   uint64_t uptime_s = 0;
@@ -259,8 +256,8 @@ struct NodeReport {
   std::optional<ClusterReport> cluster;
   std::optional<FollowReport> follow;
   std::optional<ShardsReport> shards;
-  UsageByServer usage;             // of followed servers, or of those of a Redis Cluster
-  int64_t last_backup_unix_s = 0;  // of the backups taken at this node; 0: none
+  UsageByServer usage;             // for followed servers, or a Redis Cluster's
+  int64_t last_backup_unix_s = 0;  // the last backup taken at this node; 0: none
   ProcessFacts process;
   Findings findings;  // warnings and problems
 };
