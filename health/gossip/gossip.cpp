@@ -143,11 +143,8 @@ void Gossip::forgive(Duration late) {
 }
 
 Instant Gossip::timers() const {
-  Instant at =
-      earlier_of(earlier_of(next_probe_, next_meet_), earlier_of(next_pull_, next_forget_));
-  for (const GossipProbe& probe : probes_) {
-    at = earlier_of(at, earlier_of(probe.ask_at, probe.deadline));
-  }
+  Instant at = std::min({next_probe_, next_meet_, next_pull_, next_forget_});
+  for (const GossipProbe& probe : probes_) at = std::min({at, probe.ask_at, probe.deadline});
   for (const GossipNode* node : nodes_.suspects()) {
     at = earlier_of(at, earlier_of(node->suspicion->deadline(), node->suspicion->next_question()));
   }

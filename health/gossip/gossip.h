@@ -18,7 +18,6 @@
 #include <utility>
 #include <vector>
 
-#include "conf/endpoint.h"
 #include "conf/instant.h"
 #include "health/gossip/gossip_nodes.h"
 

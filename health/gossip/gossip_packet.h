@@ -60,7 +60,6 @@ class GossipPacketWriter {
   GossipPacketWriter(const GossipHead& head, const NodeRecord& sender);
   // False, and nothing is added, where it does not fit. Accusers are left out before the record is.
   bool add(const NodeRecord& record, const std::vector<std::string>& accusers);
-  std::size_t size() const { return bytes_.size(); }
   std::string take() { return std::move(bytes_); }
 
  private:

@@ -28,8 +28,6 @@ struct BacklogRules {
   Duration outage = seconds(60);
   std::uint64_t least = 16 * kMiB;
   std::uint64_t most = 256 * kMiB;
-
-  friend bool operator==(const BacklogRules&, const BacklogRules&) = default;
 };
 
 // For that rate; `maxmemory` 0: none.

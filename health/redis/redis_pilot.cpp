@@ -84,10 +84,6 @@ void RedisPilot::on_connected(Instant now) {
 
 void RedisPilot::on_disconnected(Instant now, std::string_view reason, std::uint64_t random) {
   if (phase_ == Phase::kWaitToConnect) return;
-  disconnect(now, reason, random);
-}
-
-void RedisPilot::disconnect(Instant now, std::string_view reason, std::uint64_t random) {
   phase_ = Phase::kWaitToConnect;
   wakeup_ = now + backoff_.next(random);
   out_.connect = false;  // what was not carried out yet is out of date
@@ -122,7 +118,7 @@ void RedisPilot::on_tick(Instant now, std::uint64_t random) {
     case Phase::kConnecting:
       if (now < wakeup_) return;
       out_.close = true;
-      return disconnect(now, "connect timed out", random);
+      return on_disconnected(now, "connect timed out", random);
     case Phase::kOpen:
       break;
   }
@@ -138,7 +134,7 @@ void RedisPilot::on_tick(Instant now, std::uint64_t random) {
   const auto reason = [&] { return "no reply for " + std::to_string(silence.ms) + " ms"; };
   if (silence >= give_up_after()) {
     out_.close = true;
-    return disconnect(now, reason(), random);
+    return on_disconnected(now, reason(), random);
   }
   if (silence >= silence_max_ && facts_.alive) {
     emit("redis_stuck", reason());
@@ -218,7 +214,7 @@ void RedisPilot::on_reply(Instant now, const RedisReply& reply) {
   if (error && nudged_ && lower_case(reply.text).find("replconf") != std::string::npos) return;
   if (asked_.empty()) {
     out_.close = true;
-    return disconnect(now, "a reply to no question", 0);
+    return on_disconnected(now, "a reply to no question", 0);
   }
   const bool was_silent = now - progress_ >= kRecountAfter;
   progress_ = now;

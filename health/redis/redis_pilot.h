@@ -195,7 +195,6 @@ class RedisPilot {
   bool parked() const;
   bool awaits_aof() const;
   bool prepares_aof() const;
-  void disconnect(Instant now, std::string_view reason, std::uint64_t random);
   void emit(std::string name, std::string text, LogLevel level = LogLevel::kInfo);
   void publish(const LocalRedis& next);
   template <class T>

@@ -1,6 +1,5 @@
 // What RedisPilot derives from INFO: the AOF's state, failed writes, and the backlog's size.
 #include <algorithm>
-#include <utility>
 
 #include "conf/limits.h"
 #include "health/base/numbers.h"

@@ -49,7 +49,8 @@ void RedisProbe::on_connected(Instant now) {
 void RedisProbe::on_disconnected(Instant now, std::string_view reason, uint64_t random) {
   // Of a connection that this machine has already given up: not news.
   if (phase_ == Phase::kWaitToConnect) return;
-  disconnect(now, reason, random);
+  retry_later(now, random);
+  set_status(RedisStatus::kDown, std::string(reason.substr(0, kProbeReasonBytesMax)));
 }
 
 void RedisProbe::on_closed(Instant now, std::string_view reason, uint64_t random) {
@@ -108,14 +109,9 @@ void RedisProbe::retry_later(Instant now, uint64_t random) {
   wakeup_ = now + backoff_.next(random);
 }
 
-void RedisProbe::disconnect(Instant now, std::string_view reason, uint64_t random) {
-  retry_later(now, random);
-  set_status(RedisStatus::kDown, std::string(reason.substr(0, kProbeReasonBytesMax)));
-}
-
 void RedisProbe::hang_up(Instant now, std::string_view reason, uint64_t random) {
   outbox_.close = true;
-  disconnect(now, reason, random);
+  on_disconnected(now, reason, random);
 }
 
 void RedisProbe::set_status(RedisStatus status, std::string reason) {

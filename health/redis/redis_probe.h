@@ -112,7 +112,6 @@ class RedisProbe {
   bool take_answer(const RedisReply& reply);
   void finish_round(Instant now);
   void retry_later(Instant now, uint64_t random);
-  void disconnect(Instant now, std::string_view reason, uint64_t random);
   void hang_up(Instant now, std::string_view reason, uint64_t random);
   void set_status(RedisStatus status, std::string reason);
   void compare_with_last_round();

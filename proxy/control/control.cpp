@@ -16,6 +16,7 @@ namespace {
 
 constexpr uint64_t kTickMs = 1000;
 constexpr uint64_t kDepartTickMs = 10;
+constexpr uint64_t kDepartMsMax = 1000;
 constexpr std::array<int, 3> kSignals = {SIGTERM, SIGINT, SIGHUP};
 
 const char* name_of_signal(int number) {
@@ -165,6 +166,7 @@ void Control::supervise(SupervisedRedis& redis) {
 }
 
 void Control::start_watch(const SocketAddress& redis) {
+  watch_.reset();
   const std::optional<RedisSettings> watched = watched_redis();
   if (!watched) return;
   RedisWatch::Hooks hooks;
@@ -404,10 +406,9 @@ void Control::depart() {
   read_key_file();  // a key that was replaced just before a restart must be remembered too
   site_->leave();
   group_->stop();
-  shutdown_.begin_departure(uv_now(&loop_));
   tick_.stop();
-  departure_.open(&loop_, [this] {
-    if (group_->has_stopped() || shutdown_.departure_overdue(uv_now(&loop_))) finish();
+  departure_.open(&loop_, [this, deadline_ms = uv_now(&loop_) + kDepartMsMax] {
+    if (group_->has_stopped() || uv_now(&loop_) >= deadline_ms) finish();
   });
   departure_.start(0, kDepartTickMs);
 }

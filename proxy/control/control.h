@@ -111,7 +111,6 @@ class Control {
   void make_following();
   void on_followed(const std::shared_ptr<const Topology>& topology);
   void follow_name();
-  void restart_watch(const SocketAddress& redis);
   // What the watch is for: the local Redis, or a followed primary. Nothing if there is neither.
   std::optional<RedisSettings> watched_redis() const;
 

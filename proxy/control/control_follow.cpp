@@ -34,13 +34,8 @@ void Control::on_followed(const std::shared_ptr<const Topology>& topology) {
   const bool moved = !target.same_place(target_of(*topology_));
   redis_address_ = target.address;
   set_topology(topology);
-  if (moved) restart_watch(redis_address_);
+  if (moved) start_watch(redis_address_);
   refresh_board();
-}
-
-void Control::restart_watch(const SocketAddress& redis) {
-  watch_.reset();
-  start_watch(redis);
 }
 
 // A cluster's member stays with the Redis that it controls.
@@ -53,7 +48,7 @@ void Control::follow_name() {
   hooks.watched = [this] { return redis_address_; };
   hooks.move_watch = [this] {
     post([this] {
-      if (moving_) restart_watch({});
+      if (moving_) start_watch({});
     });
   };
   hooks.move_clients = [this] {

@@ -35,20 +35,14 @@ class Shutdown {
   bool stepping_down() const { return step_down_deadline_ms_ != kNoDeadline; }
   bool step_down_overdue(uint64_t now_ms) const { return now_ms >= step_down_deadline_ms_; }
 
-  // The workers have ended, and the node leaves its group.
-  void begin_departure(uint64_t now_ms) { departure_deadline_ms_ = now_ms + kDepartMsMax; }
-  bool departure_overdue(uint64_t now_ms) const { return now_ms >= departure_deadline_ms_; }
-
  private:
   // Workers end at drain_timeout_ms. One that still runs this much later never will.
   static constexpr uint64_t kGraceMs = 5000;
   static constexpr uint64_t kStepDownMsMax = 5000;
-  static constexpr uint64_t kDepartMsMax = 1000;
   static constexpr uint64_t kNoDeadline = UINT64_MAX;
 
   uint64_t deadline_ms_ = kNoDeadline;
   uint64_t step_down_deadline_ms_ = kNoDeadline;
-  uint64_t departure_deadline_ms_ = 0;
 };
 
 }  // namespace azimuth

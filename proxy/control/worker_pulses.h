@@ -23,8 +23,7 @@ class WorkerPulses {
   void on_ended(size_t worker) { pulses_[worker].ended = true; }
   bool ended(size_t worker) const { return pulses_[worker].ended; }
   size_t running() const {
-    return static_cast<size_t>(std::count_if(pulses_.begin(), pulses_.end(),
-                                             [](const Pulse& each) { return !each.ended; }));
+    return static_cast<size_t>(std::ranges::count(pulses_, false, &Pulse::ended));
   }
 
   // Returns the flag to send to `worker`, or null if it has ended or has yet to set the last one.

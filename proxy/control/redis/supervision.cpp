@@ -84,10 +84,7 @@ void Supervision::ask() {
   if (!server_) {
     PolledServer::Hooks hooks;
     hooks.questions = [this](const Endpoint&, bool) { return questions(); };
-    hooks.on_round = [this](const PolledServer&, const PolledServer::Round& round) {
-      on_round(round);
-    };
-    hooks.on_trouble = [](const PolledServer&, Contact, const std::string&) {};
+    hooks.on_round = [this](const PolledServer&, const auto& round) { on_round(round); };
     server_ = std::make_unique<PolledServer>(loop_, redis_.configured().address, access_, hooks);
   }
   server_->poll();

@@ -3,7 +3,6 @@
 #include <fcntl.h>
 
 #include <algorithm>
-#include <array>
 #include <cerrno>
 #include <cstring>
 #include <utility>
@@ -12,6 +11,7 @@
 #include "conf/quoted.h"
 #include "proxy/base/log.h"
 #include "proxy/control/reload/places.h"
+#include "proxy/net/files.h"
 
 namespace azimuth {
 namespace {
@@ -112,12 +112,7 @@ void ListenerSecrets::start_command(Source& source) {
 void ListenerSecrets::attend_command(Source& source) {
   const std::optional<Child::End> end = source.child.take_end();
   if (!source.output) return;  // it was killed, and only had to be reaped
-  std::array<char, 4 * kKiB> bytes{};
-  while (source.printed.size() <= kListenerSecretBytesMax) {
-    const ssize_t n = ::read(source.output->fd, bytes.data(), bytes.size());
-    if (n <= 0) break;
-    source.printed.append(bytes.data(), static_cast<std::size_t>(n));
-  }
+  read_up_to(source.output->fd, kListenerSecretBytesMax + 1, source.printed);
   std::string fault;
   if (source.printed.size() > kListenerSecretBytesMax) {
     fault = "has printed more than " + std::to_string(kListenerSecretBytesMax) + " bytes";
@@ -175,8 +170,8 @@ void ListenerSecrets::hurry(std::size_t listener) {
 // --- status ------------------------------------------------------------------------------------
 
 bool ListenerSecrets::runs_command() const {
-  return std::any_of(sources_.begin(), sources_.end(),
-                     [](const auto& each) { return each.second.child.running(); });
+  return std::ranges::any_of(sources_,
+                             [](const auto& each) { return each.second.child.running(); });
 }
 
 std::string ListenerSecrets::why_not_ready() const {

@@ -19,8 +19,7 @@ Result<std::string> look_up(const PlaceSource& source) {
   if (source.kind == PlaceSource::Kind::kFile) return read_regular_file(name);
   const char* const value = std::getenv(name.c_str());
   if (value != nullptr) return std::string(value);
-  return make_error(ErrorCode::kInvalid, Fault::kSelf,
-                    "there is no such variable in the environment");
+  return system_fault("there is no such variable in the environment");
 }
 
 constexpr std::size_t kUserFilesMax = 3000;
@@ -33,8 +32,7 @@ Result<std::set<std::string>> names_in(const std::string& folder) {
     const std::string name = each->path().filename();
     if (!name.starts_with('.')) names.insert(name);
     if (names.size() <= kUserFilesMax) continue;
-    return make_error(ErrorCode::kInvalid, Fault::kSelf,
-                      printable(folder) + " has more than 3000 files");
+    return system_fault(printable(folder) + " has more than 3000 files");
   }
   if (!error) return names;
   return system_fault("cannot read " + printable(folder) + ": " + error.message());
@@ -49,7 +47,7 @@ Result<std::string> read_regular_file(const std::string& path) {
   if (!std::filesystem::exists(found) || std::filesystem::is_regular_file(found)) {
     return read_settings_file(path);
   }
-  return make_error(ErrorCode::kInvalid, Fault::kSelf, "it is not a regular file");
+  return system_fault("it is not a regular file");
 }
 
 void read_places(SettingsResult& result) {
@@ -122,7 +120,7 @@ Result<config::Folder> read_users_folder(const std::string& folder) {
   for (const std::string& name : *names) {
     Result<std::string> bytes = read_regular_file(std::filesystem::path(folder) / name);
     if (bytes.ok() && bytes->size() > config::kUserFileBytesMax) {
-      bytes = make_error(ErrorCode::kInvalid, Fault::kSelf, "it is longer than 16 KiB");
+      bytes = system_fault("it is longer than 16 KiB");
     }
     files.emplace(name, bytes);  // unlike a move, a copy drops the string's spare capacity
   }

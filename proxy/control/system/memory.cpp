@@ -5,7 +5,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <cstdio>
 #include <fstream>
 #include <string>
 #include <utility>
@@ -53,12 +52,9 @@ uint64_t process_cpu_us() {
 }
 
 size_t process_resident_bytes() {
-  std::FILE* const file = std::fopen("/proc/self/statm", "re");
-  if (file == nullptr) return 0;
-  unsigned long size = 0, resident = 0;
-  const bool read = std::fscanf(file, "%lu %lu", &size, &resident) == 2;
-  std::fclose(file);
-  return read ? resident * static_cast<size_t>(::sysconf(_SC_PAGESIZE)) : 0;
+  size_t size = 0, resident = 0;
+  std::ifstream("/proc/self/statm") >> size >> resident;
+  return resident * static_cast<size_t>(::sysconf(_SC_PAGESIZE));
 }
 
 bool worth_trimming(const MemoryUse& use) {

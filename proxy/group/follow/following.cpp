@@ -127,7 +127,7 @@ void Following::scout(PolledServer& lone) {
       address_moved_ = from.address() == servers_.front().address() &&
                        follower_.shows_new_primary(round.replies.front());
     };
-    hooks.on_trouble = [](const PolledServer&, Contact, const std::string&) {};
+    hooks.on_trouble = nullptr;
     scout_.emplace(loop_, lone.endpoint(), server_access_, std::move(hooks));
   }
   if (topology_->vacant()) return;  // the poll itself is dialing again

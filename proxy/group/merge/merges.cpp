@@ -57,8 +57,7 @@ bool is_quorum_only(const Settings& settings) {
 
 // Whether `quorum` writes wait for this member.
 bool is_needed(const Merges::Sight& sight) {
-  const std::vector<Member>& members = sight.topology.members;
-  const auto replicas = std::count_if(members.begin(), members.end(), [&](const Member& member) {
+  const auto replicas = std::ranges::count_if(sight.topology.members, [&](const Member& member) {
     return member.alive && member.readiness == Readiness::kReady &&
            member.id != sight.view.leader && sight.view.electorate.has(member.id);
   });
@@ -67,8 +66,7 @@ bool is_needed(const Merges::Sight& sight) {
 
 // Whether a voter with a Redis is not following this node's primary, and so may have another.
 bool is_apart(const Merges::Sight& sight) {
-  const std::vector<std::string>& voters = sight.view.electorate.voters;
-  return std::any_of(voters.begin(), voters.end(), [&](const std::string& id) {
+  return std::ranges::any_of(sight.view.electorate.voters, [&](const std::string& id) {
     if (id == sight.gossip.self().id) return false;
     const NodeRecord* const node = sight.gossip.find(id);
     if (node == nullptr) return true;

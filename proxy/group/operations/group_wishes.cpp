@@ -150,9 +150,8 @@ std::string Group::member_at(const std::string& place) const {
 
 bool Group::has_successor() const {
   if (is_split_epoch(published_.epoch)) return false;
-  const std::vector<const NodeRecord*> others = gossip_.nodes();
   const Electorate& electorate = leadership_.state().electorate;
-  return std::any_of(others.begin(), others.end(), [&](const NodeRecord* each) {
+  return std::ranges::any_of(gossip_.nodes(), [&](const NodeRecord* each) {
     return each->member && each->wants_vote && !electorate.removes(each->id) && each->lives();
   });
 }

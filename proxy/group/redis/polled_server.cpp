@@ -48,7 +48,7 @@ void PolledServer::poll() {
     if (attempts_ == 0 && waited > access_.timeout) fail(Contact::kSilent, "no answer from DNS");
   } else if (waited.ms > kTimeoutsMax * access_.timeout.ms) {
     fail(Contact::kSilent, silence);
-  } else if (waited > access_.timeout) {
+  } else if (waited > access_.timeout && hooks_.on_trouble) {
     hooks_.on_trouble(*this, Contact::kSilent, silence);
   }
 }
@@ -110,7 +110,7 @@ void PolledServer::fail(Contact contact, const std::string& why) {
   enter(Phase::kApart);
   ++attempts_;
   retry_at_ = now() + backoff_.next(monotonic_ns());
-  hooks_.on_trouble(*this, contact, why);
+  if (hooks_.on_trouble) hooks_.on_trouble(*this, contact, why);
 }
 
 // --- rounds ------------------------------------------------------------------------------------

@@ -43,7 +43,7 @@ class PolledServer {
     // The requests of a round. It is thorough on a new connection, and then once a second.
     std::function<std::vector<std::string>(const Endpoint& asked, bool thorough)> questions;
     std::function<void(const PolledServer&, const Round&)> on_round;
-    std::function<void(const PolledServer&, Contact, const std::string& why)> on_trouble;
+    std::function<void(const PolledServer&, Contact, const std::string& why)> on_trouble = {};
   };
 
   // `access` must outlive it, and is read at each connect.

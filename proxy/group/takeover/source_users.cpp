@@ -28,10 +28,10 @@ SourceUsers::SourceUsers(uv_loop_t* loop, const Settings& settings, const TlsCon
       config_(config),
       on_news_(std::move(on_news)),
       access_(takeover_access(*settings.redis, tls)),
-      redis_(loop, settings.redis->address, access_,
-             {[this](const Endpoint&, bool) { return questions(); },
-              [this](const PolledServer&, const PolledServer::Round& round) { on_replies(round); },
-              [](const PolledServer&, Contact, const std::string&) {}}) {
+      redis_(
+          loop, settings.redis->address, access_,
+          {[this](const Endpoint&, bool) { return questions(); },
+           [this](const PolledServer&, const PolledServer::Round& round) { on_replies(round); }}) {
   const std::string text = file.read(saved::kSourceUsers);  // one user a line, as in ACL LIST
   owed_ = read_users(config::split(text, '\n'));
 }
