@@ -318,6 +318,39 @@ std::string force_advice(const std::string& node) {
   return std::string(kForceCommand) + " " + node;
 }
 
+// Of q.others, those that are known to hold more than `best` (which may be empty), the fullest
+// last.
+Names others_with_more(const Question& q, const std::string& best) {
+  const Promise its = best.empty() ? Promise{} : promise_of(q, best);
+  const auto* leader = appending_leader(q);
+  const bool appended = leader != nullptr && leader->first == best;
+  Names holders;
+  for (const auto& [node, other] : q.others) holders.push_back(node);
+  std::ranges::stable_sort(holders, {}, [&](const auto& node) { return holds(q.others.at(node)); });
+  const auto has_more = [&](const std::string& node) {
+    const Holding& other = q.others.at(node);
+    return appended ? outruns(other, its) : holds(other) > holds(its);
+  };
+  holders.erase(holders.begin(), std::ranges::find_if(holders, has_more));
+  return holders;
+}
+
+// Whom the advice to force names: `best`, unless a member without a vote is known to hold more.
+// Then it names the member that is known to hold most, and a voter among equals.
+std::string advised(const Question& q, const std::string& best) {
+  const Names more = others_with_more(q, best);
+  if (more.empty()) return best;
+  std::string name = more.back();
+  Position most = holds(q.others.at(name));
+  for (const std::string& voter : contenders(q)) {
+    const Promise& promise = promise_of(q, voter);
+    if (!obeys(&promise) || holds(promise) < most) continue;
+    name = voter;
+    most = holds(promise);
+  }
+  return name;
+}
+
 // Who holds as much could lead in its place, and ranks higher.
 Why cannot_lead(const Question& q, const std::string& best) {
   if (promise_of(q, best).trouble.empty()) return {};
@@ -349,24 +382,8 @@ Why held_by_files(const Question& q, const std::string& best, const Names& uncer
   const bool stopped_first = leader != nullptr && its.restarted && holds(its) < seen;
   return {"the Redis of " + listed(files) +
               " have restarted with data of unknown age, which may be more than that of " + best,
-          ": " + force_advice(stopped_first ? leader->first : best) + " goes on from there"};
-}
-
-// Of q.others, those that are known to hold more than `best` (which may be empty), the fullest
-// last.
-Names others_with_more(const Question& q, const std::string& best) {
-  const Promise its = best.empty() ? Promise{} : promise_of(q, best);
-  const auto* leader = appending_leader(q);
-  const bool appended = leader != nullptr && leader->first == best;
-  Names holders;
-  for (const auto& [node, other] : q.others) holders.push_back(node);
-  std::ranges::stable_sort(holders, {}, [&](const auto& node) { return holds(q.others.at(node)); });
-  const auto has_more = [&](const std::string& node) {
-    const Holding& other = q.others.at(node);
-    return appended ? outruns(other, its) : holds(other) > holds(its);
-  };
-  holders.erase(holders.begin(), std::ranges::find_if(holders, has_more));
-  return holders;
+          ": " + force_advice(advised(q, stopped_first ? leader->first : best)) +
+              " goes on from there"};
 }
 
 // I5: the members without a vote would be made copies of `best`.
@@ -390,7 +407,7 @@ Why held_by_others(const Question& q, const std::string& best) {
         lost + listed(holders) +
             (holders.size() == 1 ? ", which has no vote, holds" : ", which have no vote, hold") +
             " more",
-        ": " + force_advice(holders.back()) + " goes on from there" +
+        ": " + force_advice(advised(q, best)) + " goes on from there" +
             (without.empty() ? "" : ", " + without)};
   }
   if (!unknown.empty()) {
@@ -432,9 +449,9 @@ Choice await(const Question& q, std::string best, const Names& uncertain, const 
   const std::string without = is_certain ? best : std::string();
   if (const auto* leader = appending_leader(q); leader && defective(Defect::kForceNamesLastLeader))
     best = leader->first;
-  std::string advised = !best.empty() && obeys(&promise_of(q, best)) ? best : "<node>";
-  if (const Names more = others_with_more(q, best); !more.empty()) advised = more.back();
-  const std::string force = "; " + force_advice(advised) + " goes on without";
+  std::string named = advised(q, best);
+  if (named.empty() || std::ranges::count(disobedient, named) > 0) named = "<node>";
+  const std::string force = "; " + force_advice(named) + " goes on without";
   if (missing.empty()) {
     return only_by_force(
         {"waiting for the Redis of " + listed(unseen) + ", which may hold writes that no other has",
@@ -567,7 +584,7 @@ Choice choose(const Question& q) {
       lag > kElectionLagBytesMax && !away.empty()) {
     return only_by_force({best + " is the most current and lacks " + std::to_string(lag) +
                               " bytes of the last primary; waiting for " + listed(away),
-                          "; " + force_advice(best) + " loses them"},
+                          "; " + force_advice(advised(q, best)) + " loses them"},
                          best);
   }
   return {its.apart != 0 ? with_most_writes(q, best) : best, {}, whole};

@@ -69,8 +69,7 @@ Position at(int offset) {
 
 using Sight = std::array<Shown, 3>;
 
-// The index of the winner.
-int chosen(const Sight& sight) {
+Choice choice_among(const Sight& sight, const Holdings& others = {}) {
   Promises promises;
   for (std::size_t i = 0; i < sight.size(); ++i) {
     const Shown& shown = sight.at(i);
@@ -92,8 +91,24 @@ int chosen(const Sight& sight) {
     if (shown.kind != Kind::kIntact) promise.counted_to = at(shown.counted_to);
   }
   const Electorate voters{1, 1, {kNames.begin(), kNames.end()}};
-  const std::string winner = choose({voters, promises, {{kEpoch, "r5", 0}}, {}, {}}).winner;
+  return choose({voters, promises, {{kEpoch, "r5", 0}}, {}, {}, false, others});
+}
+
+// The index of the winner.
+int chosen(const Sight& sight) {
+  const std::string winner = choice_among(sight).winner;
   return winner.empty() ? kNone : winner[0] - 'a';
+}
+
+// The index of the member that the advice to force names first. 3 is d4, which has no vote.
+int advised(const Sight& sight, const Shown& d4) {
+  const bool is_aof = d4.kind == Kind::kAof;
+  const Holding holding{is_aof ? Position{} : at(d4.known), is_aof, d4.kind != Kind::kIntact,
+                        is_aof ? at(d4.known) : Position{}};
+  const std::string advice = choice_among(sight, {{"d4", holding}}).why.force_advice;
+  if (advice.empty()) return kNone;
+  const char name = advice.at(advice.find(kForceCommand) + kForceCommand.size() + 1);
+  return name == '<' ? kNone : name - 'a';
 }
 
 // Of all the states behind one sight.
@@ -171,6 +186,23 @@ TEST_CASE("I5: in no state of three members does less win, and none waits withou
   }
   CHECK(elected > 1000);
   CHECK(waiting > 100);
+}
+
+TEST_CASE("I5: in no state does the advice to force pass over a member that holds more") {
+  std::size_t named = 0;
+  for (const auto& [sight, truth] : all_sights()) {
+    for (const Kind kind : {Kind::kIntact, Kind::kSnapshot, Kind::kAof}) {
+      const std::array<Shown, 4> members{sight[0], sight[1], sight[2], Shown{kind, 1}};
+      const int index = advised(sight, members[3]);
+      if (index == kNone) continue;
+      ++named;
+      const Shown& best = members.at(static_cast<std::size_t>(index));
+      const auto has_more = [&](const Shown& other) { return is_known_to_hold_more(other, best); };
+      if (!best.answers() || std::ranges::any_of(members, has_more))
+        FAIL_CHECK(text_of(sight) << static_cast<int>(kind) << ": the advice names " << index);
+    }
+  }
+  CHECK(named > 1000);
 }
 
 }  // namespace azimuth::choice_states_test
