@@ -267,7 +267,7 @@ class LeaveJob {
   void rewrite() {
     const merge::Info info = redis_.info();
     const std::string file = info.text("config_file");
-    if (!file.empty()) save_acl_file();
+    save_acl_file();
     const auto error = error_of({"CONFIG", "REWRITE"});
     const std::string fence = "`" + std::string(kFenceSetting) + " 999999`";
     if (!error) {
