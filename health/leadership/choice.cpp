@@ -335,8 +335,8 @@ Names others_with_more(const Question& q, const std::string& best) {
   return holders;
 }
 
-// Whom the advice to force names: `best`, unless a member without a vote is known to hold more.
-// Then it names the member that is known to hold most, and a voter among equals.
+// The member that an operator is advised to elect by force. That is `best`, unless a member without
+// a vote is known to hold more. Then the member with the most known data is named; voters win ties.
 std::string advised(const Question& q, const std::string& best) {
   const Names more = others_with_more(q, best);
   if (more.empty()) return best;
