@@ -1,6 +1,6 @@
-// Encodes and decodes a message from one list of its fields. A type lists its fields in a function
-// fields(), which takes an Encoder or a Decoder. That function must be in the type's own namespace,
-// not in an anonymous one:
+// Encodes and decodes messages. Each type lists its fields once, in a function fields() that takes
+// an Encoder or a Decoder. Put that function in the type's namespace, not in an anonymous one, so
+// that argument-dependent lookup finds it:
 //
 //   void fields(auto& codec, MaybeConst<Pong> auto& m) {
 //     codec(m.epoch, m.position), codec.text(m.why, kReasonBytesMax);
@@ -8,7 +8,7 @@
 //   }
 //
 // Invariants: a Decoder enforces each `most` limit, and skips bytes that a newer release appended.
-// wire.h defines the bytes, and tests/proxy/wire_formats.txt pins them. Pure.
+// wire.h defines the byte format, and tests/proxy/wire_formats.txt guards it against change. Pure.
 #pragma once
 
 #include <concepts>
@@ -93,8 +93,8 @@ struct Decoder {
   void text(std::string& value, std::size_t most) { value = in.text(most); }
   // As text(), but the encoder truncates a text that is longer than `most`.
   void clipped(std::string& value, std::size_t most) { text(value, most); }
-  // Decodes a count, then the elements of a vector, set or map. `each` is called for every element,
-  // and may be the codec itself if the elements need no special handling.
+  // Decodes a count, then the elements of a vector, set or map. `each` decodes one element. Pass
+  // the codec itself as `each` if operator() can decode the elements.
   template <class List>
   void list(List& values, std::uint64_t most, auto each) {
     values.clear();
@@ -116,8 +116,8 @@ struct Decoder {
     if (in.boolean()) optional.emplace();
     return optional.has_value();
   }
-  // Whether the message continues with fields that older releases do not send. An encoder writes
-  // those fields if `needed`.
+  // Guards trailing fields that older releases do not send. A Decoder returns whether any bytes
+  // remain. An Encoder returns `needed`, so that the sender can omit those fields.
   bool more(bool /*needed*/ = true) const { return !in.at_end(); }
   // Rejects the message if `right` is false. An encoder aborts instead.
   void check(bool right) {
@@ -160,7 +160,7 @@ std::string to_wire(const T& value, std::string_view prefix = {}) {
   return out.take();
 }
 
-// Returns nothing if the bytes are malformed. Fields that the bytes lack are taken from `value`.
+// Returns nothing for malformed bytes. `value` supplies the fields that the sender has omitted.
 template <class T>
 std::optional<T> from_wire(WireReader in, T value = {}) {
   Decoder{in}(value);

@@ -31,8 +31,8 @@ struct Change {
   bool requirepass = false;  // the rules stand for CONFIG SET requirepass
   bool all_users = false;    // ACL LOAD
   bool align = false;        // whatever differs between the members
-  // For each user, the ACL SETUSER rules as the client gave them, in order and without passwords. A
-  // deletion appears as `reset`. fields() does not encode this map.
+  // For each user, the client's ACL SETUSER rules in their original order, without plain-text
+  // passwords. A deleted user has the rule `reset`. Encoded in messages.cpp, not by fields() below.
   std::map<std::string, std::vector<std::string>> given = {};
 };
 

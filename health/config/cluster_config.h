@@ -290,10 +290,10 @@ class ClusterConfig {
   Instant forget_at_{};  // of the next try
   Stamp announced_;
   Stamp ordered_;  // the stamp of the last change to a user or setting
-  // The latest value of `ordered_` that is saved on disk. A member may answer reads only after it
-  // has applied the change with this stamp.
+  // The newest change to a user or setting that this leader has saved on disk. A member may answer
+  // reads only after it has applied that change.
   Stamp needed_;
-  // The definition of azimuth's own Redis user, from before the last prepared change.
+  // The ACL rules of azimuth's Redis user before a change; restored if ACL LOAD locks azimuth out.
   Value own_user_;
   Value protected_user_;  // `default` before the last ACL LOAD, if that must not open it
   std::map<std::string, Follower> followers_;

@@ -102,8 +102,8 @@ std::vector<Note> ClusterConfig::group_notes(Instant now) const {
                            "reads only if it is cut off"});
     }
   }
-  // Report the settings for which the cluster's recorded value has replaced a startup argument. An
-  // argument overrides the recorded value only if the operator has changed that argument.
+  // Warn where the cluster's value has replaced a startup argument or default of Redis. An operator
+  // may expect the argument to win, but it wins only after it has been edited.
   if (const std::string names = listed(local_.overridden(), Kind::kSetting); !names.empty()) {
     notes.push_back({Note::Kind::kLimit,
                      "an earlier CONFIG SET overrides Redis's arguments or defaults for " + names});

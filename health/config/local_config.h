@@ -89,8 +89,8 @@ class LocalConfig {
   const std::map<Name, Value>& drift() const { return drift_; }
   // Whether Redis would start with another value than the cluster's.
   bool unsaved(const Name& name) const;
-  // The settings that Redis got as startup arguments or defaults, and that the cluster's values
-  // have replaced. Empty if Redis has a configuration file.
+  // The settings for which the cluster's value has replaced Redis's startup argument or default.
+  // Empty if Redis has a configuration file, since CONFIG REWRITE can then save the new value.
   std::set<Name> overridden() const;
 
   // --- what Redis has

@@ -28,8 +28,8 @@ void notes_block(Decoder& codec, std::vector<Note>& notes) {
   }
 }
 
-// Change::given is left out if the message would grow too large. The leader then relies on Redis's
-// description of the users.
+// Encodes Change::given, or an empty block if the message would grow too large. Without the
+// client's rules, the leader relies on how Redis describes the users.
 void given_block(Encoder& codec, const Change& change) {
   WireWriter block;
   for (const auto& [user, rules] : change.given) {

@@ -111,7 +111,7 @@ class Record {
 // The fields() functions below define the encoding in files and in messages.
 void fields(auto& codec, MaybeConst<Stamp> auto& m) { codec(m.epoch, m.number); }
 
-// Accepts unknown kinds, from later releases. Such items are kept and passed on, but never applied.
+// Accepts unknown Kind values from later releases. Their items are kept and sent, but not applied.
 void fields(auto& codec, MaybeConst<Name> auto& m) {
   codec.number(m.kind, UINT8_MAX), codec.text(m.text, kRecordBytesMax);
 }

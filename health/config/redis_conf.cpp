@@ -162,9 +162,9 @@ bool names_server(std::string_view word) {
   return word.ends_with("-server") && !word.starts_with('-');
 }
 
-// From 7.0.1 on, Redis takes the word after an option's name as its value, even if it begins with
-// `--`. Options that azimuth sets itself are exempt: azimuth drops them, and would drop a following
-// `--requirepass` with them.
+// Whether the next word is this option's value even if it begins with `--`, as in Redis 7.0.1 and
+// later. False for options that azimuth sets itself: azimuth drops those, and would also drop a
+// following `--requirepass` that it had taken for their value.
 bool awaits_value(const Directive& line) {
   return line.size() == 1 && line[0] != "save" && line[0] != "sentinel" && !is_replicaof(line) &&
          !is_azimuths(line, false);
@@ -192,8 +192,8 @@ RedisConf default_directives(const RedisConf& users, const RedisPlan& plan) {
   const auto offer = [&](Directive line) {
     if (!given.contains(subject_of(line))) conf.push_back(std::move(line));
   };
-  // The stand-in for a stock server gets no AOF, which would go stale whenever the stock server
-  // runs instead. Nor does a cache, which is usually asked for by `save ""`.
+  // Turn the AOF on, except in two cases. Under `azimuth wrap`, the AOF would go stale whenever
+  // Redis runs without azimuth. And `save ""` usually means that Redis is only a cache.
   if (!plan.as_stock() && saves) offer({"appendonly", "yes"});
   offer({"save", "3600", "1"});
   if (plan.as_stock()) {
@@ -256,7 +256,7 @@ Result<RedisCommand> read_redis_command(const std::vector<std::string>& words,
     if (line[0] != "bind" && line[0] != "user" && is_azimuths(line, false)) {
       return system_fault("--" + line[0] + " takes one value: name the server's file first");
     }
-    // Azimuth may drop these options. If one has swallowed the next option, both would be lost.
+    // Azimuth may drop this option, and would also lose a next option that was read as its value.
     if (line[1].starts_with("--") && (is_azimuths(line, true) || line[0] == "requirepass"))
       return system_fault("--" + line[0] + " has no value before the next option");
   }

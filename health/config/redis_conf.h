@@ -49,7 +49,7 @@ struct RedisPlan {
   // would have started without azimuth. Redis keeps its data in that folder.
   std::string working_directory = {};
 
-  // Redis saves and ends as it would without azimuth.
+  // Whether Redis must save and shut down as it would without azimuth (`azimuth wrap`, no cluster).
   bool as_stock() const { return !working_directory.empty() && !member; }
 };
 // The user's directives between azimuth's defaults and what azimuth must set.
@@ -64,8 +64,8 @@ RedisConf users_as_planned(const RedisConf& planned, const RedisConf& conf, Redi
 RedisConf with_kept_changes(const RedisConf& planned, const RedisConf& before,
                             const RedisConf& left, const RedisConf& unchanged = {});
 
-// What to start with after `azimuth leave`. A file that still has the fence is from before the
-// hand-back, and loses its `replicaof`: leave has yet to check that the primary has all data.
+// The configuration for a restart after `azimuth leave`. If `conf` still blocks writes, the command
+// has not yet checked that the primary has all the data, so `replicaof` is removed.
 RedisConf without_unchecked_primary(RedisConf conf);
 
 struct DroppedRule {
@@ -91,7 +91,7 @@ bool has_default_password(const RedisConf& conf);
 bool has_aof(const RedisConf& conf);
 // Redis has save points unless `save ""` removes them.
 bool has_save_points(const RedisConf& conf);
-// Whether a Redis writes its data to disk by itself. Otherwise it restarts empty or outdated.
+// Whether Redis writes an AOF or snapshots. With neither, it restarts empty or with outdated data.
 constexpr bool keeps_data(bool appends, bool saves) { return appends || saves; }
 
 // One line, without its end.

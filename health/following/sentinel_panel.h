@@ -18,7 +18,7 @@
 
 namespace azimuth {
 
-// At most this many servers, and this many Sentinels, are taken from the Sentinels' lists.
+// The limit on servers discovered through Sentinels. Discovered Sentinels have the same limit.
 inline constexpr std::size_t kDiscoveredMax = 32;
 
 struct SentinelWord {
@@ -33,7 +33,7 @@ struct SentinelWord {
   bool failing_over = false;  // this Sentinel is about to promote a replica in place of `primary`
   std::uint64_t down_after_ms = 0;
   std::vector<Server> replicas;
-  std::vector<Server> sentinels;  // the other Sentinels
+  std::vector<Server> sentinels;  // the other Sentinels that this Sentinel knows
 };
 
 // The requests of one round. The lists of replicas and Sentinels are asked for only if `thorough`.

@@ -90,8 +90,8 @@ std::string why_no_force(const Core& core, PodCount pods, const std::string& nod
          listed(core.silent_voters()) + " cannot be reached";
 }
 
-// Once this node has agreed to `azimuth leave`, its grant of the lease never expires. So in that
-// case the message does not advise waiting.
+// Explains why a forced election cannot begin yet. Waiting usually helps, but not once this node
+// has agreed to `azimuth leave`: the lease that it has granted then never expires.
 std::string why_busy(const Core& core, Duration wait) {
   if (!core.is_pledged())
     return "a lease may still live for " + std::to_string(wait.ms) + " ms: try again then";

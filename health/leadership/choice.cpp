@@ -335,8 +335,8 @@ Names others_with_more(const Question& q, const std::string& best) {
   return holders;
 }
 
-// The member that an operator is advised to elect by force. That is `best`, unless a member without
-// a vote is known to hold more. Then the member with the most known data is named; voters win ties.
+// The member that an operator is advised to elect by force. Normally `best`. If a non-voter is
+// known to hold more data than `best`, it is the member with the most known data; voters win ties.
 std::string advised(const Question& q, const std::string& best) {
   const Names more = others_with_more(q, best);
   if (more.empty()) return best;

@@ -52,7 +52,7 @@ struct Question {
 };
 
 inline constexpr std::string_view kForceCommand = "AZIMUTH ELECT FORCE";
-// Appended to all advice to elect by force, since the group's guarantees do not cover force (I3).
+// A warning that ends all advice to elect by force, since the guarantee I3 does not cover force.
 inline constexpr std::string_view kForceCosts =
     "; force may lose acknowledged writes, even quorum ones";
 
@@ -65,13 +65,13 @@ struct Why {
 
   bool empty() const { return fact.empty(); }
   std::string text() const { return fact + force_advice; }
-  // The inverse of text(). Needed because a BallotOver message carries both parts in one field.
+  // Splits the result of text() into its two parts. A BallotOver message carries only that text.
   static Why from_text(const std::string& text);
 };
 
 struct Choice {
   std::string winner;  // empty: nobody yet
-  Why why;             // set if nobody has won
+  Why why;             // why there is no winner; empty if there is one
   bool whole = false;  // it has each `quorum` write, so nobody else need be asked
   // Where only those that are away are waited for: who has all that is there. Empty: nobody has
   // anything, or somebody may hold more, or more promises are needed.

@@ -172,7 +172,7 @@ bool read_members_line(std::string_view line, MembersState& members) {
   return what != "lease_ms" || read_number(words.back(), members.lease_ms);
 }
 
-// Returns the first fork of the split at the end of `forks`; forks.end() if there is no split.
+// If `forks` ends in epochs of a split, returns the first of them. Otherwise returns forks.end().
 std::vector<Fork>::const_iterator start_of_split(const std::vector<Fork>& forks) {
   const auto of_majority = [](const Fork& fork) { return !is_split_epoch(fork.epoch); };
   return std::find_if(forks.rbegin(), forks.rend(), of_majority).base();
@@ -385,8 +385,8 @@ std::optional<std::vector<Fork>> with_room_for_split(std::vector<Fork> forks, Po
   const auto split = start_of_split(forks);
   if (split == forks.begin()) return std::nullopt;
   if (forks.size() < kForksMax || split - forks.cbegin() > 1) return forks;
-  // The table is full. If two consecutive epochs have the same replication id, drop the second. The
-  // remaining entries still show where the histories diverge.
+  // The table is full. To make room, find two consecutive epochs with the same replication id and
+  // drop the second. The remaining entries still show where the histories diverge.
   const auto twice = std::ranges::adjacent_find(split, forks.cend(), {}, &Fork::replid);
   if (twice == forks.end()) return std::nullopt;
   forks.erase(std::next(twice));

@@ -14,8 +14,8 @@
 
 namespace azimuth {
 
-// Combines Consensus with the policies in policies.h. More inputs, next_wakeup() and take_outbox()
-// are inherited from Consensus.
+// Combines Consensus with the policies in policies.h. Consensus declares the rest of the public
+// interface: further inputs, next_wakeup() and take_outbox().
 class Leadership final : public Consensus {
  public:
   // `saved`: what the state file held; none: a node that has never been in a group, or has lost its
@@ -32,8 +32,8 @@ class Leadership final : public Consensus {
   // The nodes that this one cannot connect to by TCP; the first kVotersMax count. Repeat it every
   // two seconds while there are any. The first election waits for `all_tried`: none is in doubt.
   void on_reach(Instant now, std::vector<std::string> unreached, bool all_tried);
-  // The ids of the nodes that cannot connect to `node`. On a non-voter the result is incomplete,
-  // because reports go mainly to voters.
+  // The ids of the nodes that report that they cannot connect to `node` by TCP. Such reports go
+  // mainly to voters, so the result is incomplete if this node is not a voter.
   policy::Names unreached_by(std::string_view node) const override {
     return successors_.unreached_by(node);
   }
@@ -79,7 +79,7 @@ class Leadership final : public Consensus {
   std::vector<ReplicaProgress> replicas() const;
   // ... and where the tunnels of the others lead, as far as they have told; by node.
   std::vector<std::pair<std::string, std::string>> sources() const;
-  // How many times this node has told a replica to replicate from another node.
+  // How many times this node, as the leader, has changed a replica's replication source.
   std::uint64_t source_changes() const { return source_changes_; }
 
  private:
@@ -120,7 +120,7 @@ class Leadership final : public Consensus {
   void on_hand_over_failed(const std::string& failure) override;
   std::string begin_force(Instant now, const Wish& wish);
   void on_member_wish(Instant now, std::string_view from, const Wish& wish);
-  bool members_progress(Instant now);  // returns true while `wished_` blocks other changes
+  bool members_progress(Instant now);  // advances `wished_`; true: other changes must wait
   void on_loss_wish(Instant now, const Wish& wish);
   void answer_wished(const policy::Objection& said);
   void answer_wish(std::string_view by, WishResult result);
@@ -138,10 +138,10 @@ class Leadership final : public Consensus {
   struct Wished {
     Wish wish;
     std::string by;        // the id of the node that asked, which may be this one
-    bool written = false;  // the change is proposed and saved here, but not yet by a majority
+    bool written = false;  // true: this node has saved the change, and awaits a majority
   };
   std::optional<Wished> wished_;          // the change of members that is under way
-  std::optional<Wished> hands_over_for_;  // the command that caused the last hand-over
+  std::optional<Wished> hands_over_for_;  // the command to answer if its hand-over fails
   std::uint64_t loss_wish_ = 0;           // the id of the command that replaced lost voters
   Instant loss_granted_at_{};
   std::string forced_founder_;  // the node that an operator has forced as the first primary
@@ -150,8 +150,8 @@ class Leadership final : public Consensus {
   // The fields below are reset whenever this node becomes the leader.
   TunnelTree tree_{Instant{}};
   policy::VoterChanges voter_changes_;
-  // The last kWishesMax answers to commands that change members, each with the node that asked. A
-  // repeated command gets the same answer again.
+  // The last kWishesMax answers to commands that change members, each paired with the id of the
+  // node that asked. They are kept so that a resent command gets the same answer again.
   std::deque<std::pair<std::string, WishResult>> answered_;
 };
 

@@ -23,7 +23,7 @@ void node_names(auto& codec, auto& nodes, std::size_t most) {
 void judge(Decoder& codec, const Electorate& electorate) { codec.check(electorate.well_formed()); }
 void judge(Encoder&, const Electorate&) {}
 
-// Encodes or decodes the removed nodes and the primary region, which older releases do not send.
+// Encodes or decodes an electorate's removed nodes and primary region. Older releases omit both.
 void removed_fields(auto& codec, auto& electorate) {
   if (!codec.more()) return;
   std::vector<std::string> names = electorate.removed_and_region();
@@ -51,7 +51,7 @@ void fields(auto& codec, MaybeConst<Behind> auto& m) {
   codec.clipped(m.node, kNameBytesMax), codec(m.counted_to);
 }
 
-// Older releases refuse an empty replid, so "-" stands for an unknown one.
+// An unknown (empty) replid is sent as "-", because older releases reject an empty one.
 void fields(auto& codec, MaybeConst<Provenance> auto& m) {
   std::string replid = m.replid.empty() ? "-" : m.replid;
   codec.clipped(replid, kReplidBytesMax), codec(m.offset);
@@ -78,7 +78,7 @@ void message_fields(Codec& codec, M& m) {
     codec(m.epoch, m.leader_boot, m.asked_ms, m.granted, m.forgetful);
     codec(m.boot, m.has_redis, m.in_sync, m.intact, m.offset);
     codec(m.electorate_epoch, m.electorate_version, m.forks_digest, m.leaving);
-    bool detached = false;  // only older releases use this field
+    bool detached = false;  // unused; keeps the wire format of older releases
     if (codec.more()) codec(detached);
     if (codec.more()) {
       codec(m.knows_sources, m.copying, m.source_version);

@@ -67,7 +67,7 @@ struct Grant {
   bool waits = false;               // in the queue of those that copy its source's Redis
   std::uint64_t copies_broken = 0;  // on their way to its Redis, since its node has started
   std::uint32_t copy_format = 0;    // that its Redis writes and loads (server_release.h)
-  std::uint32_t prefer_digest = 0;  // Preference::digest() of the sender's cluster.prefer
+  std::uint32_t prefer_digest = 0;  // a hash of the sender's cluster.prefer setting
   bool reluctant = false;           // its last promotion failed, or its disk does
   std::uint32_t lease_ms = 0;       // how long the grant lasts; 0: an older release does not say
   bool priority_zero = false;       // its Redis has replica-priority 0

@@ -1,4 +1,4 @@
-// The values that go into Leadership and come out of it. Pure.
+// The input and output types of Leadership. Pure.
 #pragma once
 
 #include <cstdint>
@@ -18,9 +18,9 @@ namespace azimuth {
 // The setting cluster.prefer: where the primary should be (moves.cpp).
 struct Preference {
   std::vector<std::string> names;  // of nodes, zones or regions, the best first
-  Duration after = seconds(10);    // how long a member must be fit before the primary moves there
+  Duration after = seconds(10);    // a preferred member must be in sync this long to take over
 
-  // The index of the first name that matches the node, or names.size(). Lower is better.
+  // The index of the first name that equals `node`, `zone` or `region`; names.size() if none does.
   std::size_t rank(std::string_view node, std::string_view zone, std::string_view region) const;
   // A hash of `names`. Only an empty list gives 0.
   std::uint32_t digest() const;
@@ -35,8 +35,8 @@ struct LeadershipSettings {
   std::uint32_t bootstrap_expect = 1;
   Duration lease = milliseconds(1000);
   Duration hold = milliseconds(5000);  // how long a planned hand-over may take
-  // If absent voters block an election for this long, a leader is elected without them. Data that
-  // only those voters hold is then lost. 0 means never.
+  // If absent voters block an election for this long, a leader is elected without them, and data
+  // that only they hold is lost. 0 disables such forced elections.
   Duration force_after{0};
   bool splits = false;  // a side without a majority keeps taking writes (splits.md)
   Preference prefer = {};
@@ -46,7 +46,7 @@ struct LeadershipSettings {
 // What a pod knows of the size of its StatefulSet. 0: not known.
 struct PodCount {
   std::uint32_t replicas = 0;
-  std::uint32_t founders = 0;  // the first `founders` pods create a new cluster together
+  std::uint32_t founders = 0;  // this many pods, from ordinal 0 up, create a new cluster
 
   friend bool operator==(const PodCount&, const PodCount&) = default;
 };
@@ -60,7 +60,7 @@ struct PeerFacts {
   bool redis_ready = false;  // alive, not loading
   bool redis_empty = true;
   std::uint64_t boot = 0;   // differs at each start of the process
-  std::uint64_t epoch = 0;  // the epoch that the node follows
+  std::uint64_t epoch = 0;  // the epoch of the last leader that the node knows
   std::uint32_t bootstrap_expect = 1;
   std::string zone, region;
   bool tries_tcp = true;       // as in NodeRecord
@@ -70,7 +70,7 @@ struct PeerFacts {
   friend bool operator==(const PeerFacts&, const PeerFacts&) = default;
 };
 
-// The state of the group, as the rest of the node sees it.
+// The cluster's leadership state, as published to the other components of this node.
 struct GroupView {
   std::uint64_t epoch = 0;    // the leader's epoch, or the last one known
   std::string leader;         // empty: there is no leader
@@ -78,31 +78,30 @@ struct GroupView {
   std::string replid;         // this epoch's replication id, once it is known
   bool leading = false;       // this node is the leader
   bool handing_over = false;  // this node leads and is about to step down: no new writes
-  std::string successor;      // the node that takes over in a hand-over; else empty
+  std::string successor;      // the node that this leader is handing over to, if any
   Instant lease_until{};      // while leading: writes may go to Redis before this instant
-  // A `quorum` write needs this many copies before it is acknowledged, including the primary's. The
-  // number may grow while a write waits, and the write then needs the new number.
+  // How many copies a `quorum` write needs before it is acknowledged, counting the primary's copy.
+  // If the number grows, it also applies to writes that are already waiting.
   std::size_t quorum_copies = 1;
-  // At the leader: the ids of the nodes whose copies are counted. Acknowledgements from all other
-  // nodes are ignored.
+  // On the leader only: the ids of the nodes whose acknowledgements count towards `quorum_copies`.
   std::vector<std::string> counted;
-  bool isolated = false;  // this node is a voter that hears from no majority
-  bool removed = false;   // this node and its Redis were taken out of the group
+  bool isolated = false;  // this node is a voter, and does not hear a majority of the voters
+  bool removed = false;   // this node and its Redis have been removed from the cluster
   // The node that this follower should replicate from. Empty means the leader.
   std::string source;
   Electorate electorate;
-  // Tells operators why there is no leader, or else why this node takes no part in the cluster.
+  // A message for operators: why there is no leader, or what else is wrong. Empty if all is well.
   std::string why;
 
   friend bool operator==(const GroupView&, const GroupView&) = default;
 };
 
-// The caller must act on the fields in the order of their declaration. It must also publish the new
-// GroupView before it sends the messages. Otherwise this node could keep using a lease that it has
-// told the others it has given up.
+// What Leadership asks its caller to do. The caller must act on the fields in declaration order,
+// and must publish the new GroupView before it sends the messages. Otherwise this node could keep
+// using a lease after telling the other nodes that it has given the lease up.
 struct LeadershipOutbox {
-  // The state to save to disk first. If the save fails, the caller must send no messages and must
-  // not carry out `order` until a later save succeeds.
+  // The state to save to disk first. If saving fails, the caller must neither send messages nor
+  // carry out `order` until a later save succeeds.
   std::optional<GroupState> save;
   struct Send {
     std::string to;  // node id
@@ -112,7 +111,7 @@ struct LeadershipOutbox {
   RedisOrder order;         // the role that the local Redis should have; always set
   bool view_changed = false;
   std::vector<Event> events;
-  // The answers to Leadership::ask(), by the wishes' ids. An answer may come more than once.
+  // The answers to Leadership::ask(). Each carries its Wish's id, and may appear more than once.
   std::vector<WishResult> results;
 };
 

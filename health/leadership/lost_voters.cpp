@@ -26,9 +26,9 @@ std::string place_in_words(Position at) {
   return "offset " + std::to_string(at.offset) + " of epoch " + std::to_string(at.epoch);
 }
 
-// Returns a message that tells the operator which writes may be lost. `best` is the surviving node
-// with the most data, and `its` is that node's reply. `last` is the reply with the latest position
-// heard from a primary. `led_last` is true if `best` was the last known primary.
+// Tells the operator which writes may be lost. `best` is the surviving node with the most data, and
+// `its` is that node's reply. `last` is the reply of the survivor that has heard the highest
+// position from a primary. `led_last` is true if `best` was the last known primary.
 std::string what_is_missing(const std::string& best, const ProbeReply& its, const ProbeReply& last,
                             bool led_last) {
   std::string text = best;

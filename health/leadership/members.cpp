@@ -1,5 +1,5 @@
-// Decides which changes of voters and members are wanted or allowed. Each node's setting says
-// whether it should vote. An operator may remove members or add them again.
+// Decides which changes of voters and members to make. The leader adds and removes voters to match
+// the nodes' settings. An operator's command to remove or re-add a member is checked here too.
 #include <algorithm>
 
 #include "conf/limits.h"
@@ -9,15 +9,15 @@
 namespace azimuth::policy {
 namespace {
 
-// A change of voters waits this many leases for the voters to catch up. It is then abandoned for
-// now, so that changes for other nodes get their turn.
+// How many lease periods a change of voters may wait for the new voters to catch up. After that the
+// change is withdrawn and retried later, so that changes for other nodes get their turn.
 constexpr std::int64_t kChangeLeases = 10;
 
 void insert_sorted(Names& names, const std::string& name) {
   names.insert(std::upper_bound(names.begin(), names.end(), name), name);
 }
 
-// Why the voters in `next` could not keep the cluster running once the voter `without` is removed.
+// Objects to removing the voter `without` if the rest (`next`) lack a majority or enough copies.
 Objection objection_to_voters(const Core& core, Instant now, const Electorate& next,
                               const std::string& without) {
   Names silent, behind;
@@ -86,7 +86,8 @@ Objection objection_to_removal(const Core& core, Instant now, const std::string&
   return objection_to_voters(core, now, electorate_by(core, {Wish::Kind::kRemove, 0, node}), node);
 }
 
-// Whether the voters outside the primary region are still needed.
+// Whether voters outside the primary region must keep their votes for now. They must while the
+// primary is outside too, or while the region's members await votes and there is room to add them.
 bool needs_votes_outside(const Core& core) {
   if (awaiting_votes(core).empty()) return is_outside(core, core.settings.node);
   return core.state.electorate.voters.size() < kVotersMax;
@@ -118,9 +119,9 @@ Objection objection_to(const Core& core, const Successors& successors, PodCount 
                    "each member the setting that it is to have, and restart it");
   }
   if (wish.is_about_region()) return objection_to_move(core, successors, now, wish);
-  // Refuse a change that contradicts the StatefulSet's `replicas`, because scaling would undo it.
-  // Adding a removed pod that no longer runs is allowed, since that only clears its entry in the
-  // list of removed nodes.
+  // Refuse a change that contradicts the StatefulSet's `replicas`, because automatic scaling would
+  // undo it. A removed pod that no longer runs may still be added, because that only deletes its
+  // name from the list of removed nodes.
   const std::optional<std::uint32_t> ordinal = pod_ordinal(core.settings.stateful_set, wish.node);
   const bool is_out = core.state.electorate.removes(wish.node);
   if (ordinal && pods.replicas != 0 &&
@@ -145,7 +146,7 @@ std::optional<Electorate> VoterChanges::wanted(const Core& core, Instant now) co
   std::string again;  // a node whose change was abandoned before; it is tried last
   if (is_to_vote(core, core.settings.node) && !core.state.electorate.has(core.settings.node) &&
       !core.removed() && !full)
-    return change_by(core.settings.node);  // this node lacks a vote after an election by force
+    return change_by(core.settings.node);  // a leader elected by force may not be a voter yet
   for (const auto& [node, known] : core.peers) {
     const bool voter = core.state.electorate.has(node);
     const PeerFacts& facts = known.facts;
@@ -155,7 +156,7 @@ std::optional<Electorate> VoterChanges::wanted(const Core& core, Instant now) co
       // Remove a voter only if the remaining voters can provide a majority and enough copies.
       if (!objection_to_voters(core, now, change_by(node), node).why.empty()) continue;
     } else {
-      // A node in another region gets more time, since its Grant's age includes a long round trip.
+      // Add a voter only if its last Grant is recent. Allow for the round trip to another region.
       const Duration lately = facts.region == core.settings.region
                                   ? core.times.renew + core.times.renew
                                   : core.times.lease;

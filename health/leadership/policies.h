@@ -1,6 +1,6 @@
-// The policies that steer Consensus. They decide where the primary and the votes should be, judge
-// operators' commands, and compose messages for operators. A policy only reads the state of
-// Consensus. Leadership carries out its decisions. Pure.
+// The policies that steer Consensus. They decide which nodes should lead and vote, check operators'
+// commands, and compose messages for operators. A policy only reads the state of Consensus and
+// returns a decision, which Leadership carries out. Pure.
 #pragma once
 
 #include "health/leadership/consensus/consensus_state.h"
@@ -36,27 +36,27 @@ class Successors {
   enum class Need : std::uint8_t {
     kOrdinary,
     kMustGo,  // the primary is being removed, so a member with replica-priority 0 may take over
-    kInside,  // the successor must be in the primary region, and must not report Grant::reluctant
+    kInside,  // the successor must be in the primary region, with no trouble (Grant::reluctant)
   };
   struct Pick {
     std::string node = {};      // empty: nobody can take over
-    std::string obstacle = {};  // the reason, if `node` is empty
+    std::string obstacle = {};  // why nobody can take over, if `node` is empty
   };
 
   explicit Successors(const Core& core) : core_(core) {}
 
-  // Takes the nodes that this node cannot reach by TCP, and returns the reports to send.
+  // Records which nodes this node cannot reach by TCP. Returns the messages that tell other nodes.
   Sends on_reach(Names unreached);
   void on_unreached(Instant now, std::string_view from, const Unreached& told);
   void note_offset(Instant now);
 
   Names unreached_by(std::string_view node) const;
-  // Both return why `node` cannot take over, or an empty string. unready() checks only that the
-  // node is healthy and in sync. unfit() also checks that the node is eligible.
+  // Both return why `node` cannot take over; empty if it can. unready() checks only that the node
+  // is healthy and in sync. unfit() also checks that it has a Redis, a vote and a usable priority.
   std::string unfit(Instant now, const std::string& node, Need need = Need::kOrdinary) const;
   std::string unready(Instant now, const std::string& node) const;
   Pick best(Instant now, Need need = Need::kOrdinary) const;
-  // Checks `to` as the target of a switchover. If `to` is empty, picks the best member.
+  // Returns `to` if a switchover to it is possible now. If `to` is empty, picks the best member.
   Pick choose(Instant now, const std::string& to, Need need) const;
 
  private:
@@ -67,8 +67,8 @@ class Successors {
 
   const Core& core_;
   Names unreached_;                        // the nodes that this node cannot reach
-  std::map<std::string, Report> reports_;  // the other nodes' reports, keyed by sender
-  OffsetTrail offsets_;                    // recent offsets of this leader's Redis
+  std::map<std::string, Report> reports_;  // the nodes that each other node cannot reach
+  OffsetTrail offsets_;                    // this primary's recent offsets, to measure lag
 };
 
 // --- moves.cpp ---
@@ -81,8 +81,8 @@ class Successors {
 // keeps failing therefore interrupts writes less and less often.
 class Placement {
  public:
-  // The back-off doubles at most this many times. It is reset after a period without attempts that
-  // is twice as long as the longest back-off.
+  // The back-off doubles at most this many times. It starts over once no move has been attempted
+  // for twice the longest back-off.
   static constexpr unsigned kDoublingsMax = 6;
 
   // A member that ranks better than the primary.
@@ -93,16 +93,16 @@ class Placement {
     std::uint32_t digest = 0;  // a hash of the member's cluster.prefer
   };
 
-  // Call regularly while this node is the primary and free to hand over. Returns the node to switch
-  // over to now, or nothing. Returning a node counts as an attempt.
+  // Call regularly while this node is the primary and free to hand over. Returns the node to hand
+  // over to now, or an empty string. Each returned node counts as an attempt for the back-off.
   std::string on_tick(Instant now, const Preference& preference, std::vector<Candidate> better);
-  // Call instead of on_tick() at all other times.
+  // Call when on_tick() does not apply. Forgets how long each candidate has been able to take over.
   void on_rest();
 
-  // Starts the back-off after a move whose cause is not cluster.prefer. `first` is the length of
-  // the wait before any doubling.
+  // Starts the back-off after a move for any cause other than cluster.prefer. The wait is `first`,
+  // doubled for each recent attempt.
   void pause_after_attempt(Instant now, Duration first);
-  // Whether the back-off is running. An `urgent` move (one that ends an outage) waits 60 s at most.
+  // Whether a move must still wait. An `urgent` move (one that ends an outage) waits 60 s at most.
   bool is_paused(Instant now, bool urgent) const {
     return now < paused_until_ && (!urgent || now < attempted_at_ + seconds(60));
   }
@@ -128,7 +128,7 @@ class Placement {
 struct Move {
   enum class Cause : std::uint8_t {
     kUnreached,  // other nodes cannot reach the primary by TCP
-    kCutOff,     // the primary is unreachable and cannot hand over, so it steps down
+    kCutOff,     // as kUnreached, but no hand-over can help, so the primary steps down
     kOther,
   };
   std::string to;    // empty: any successor will do
@@ -157,7 +157,7 @@ class Mover {
   const Core& core_;
   const Successors& successors_;
   Instant cut_off_since_ = kNever;
-  bool offered_ = false;  // a hand-over was tried since the primary became unreachable
+  bool offered_ = false;  // a hand-over was already tried while the primary was unreachable
   Instant unready_at_ = kLongAgo;
 };
 
@@ -165,15 +165,15 @@ class Mover {
 
 // Whether a primary region is set (Electorate::region), and `node` is a known member outside it.
 bool is_outside(const Core& core, std::string_view node);
-// Whether `node` should be a voter. If a primary region is set, its members should vote. Otherwise
-// the node's cluster.voter setting decides.
+// Whether `node` should be a voter. If a primary region is set, only that region's members should.
+// Without one, and for a witness, the node's own setting (cluster.voter) decides.
 bool is_to_vote(const Core& core, std::string_view node);
 Names members_in(const Core& core, std::string_view region);  // sorted by id; includes dead members
 Names voters_outside(const Core& core);
-// The members of the primary region that have yet to get their votes.
+// The members of the primary region that are not voters yet.
 Names awaiting_votes(const Core& core);
-// Ranks `node` as a primary by its location; lower is better. Being in the primary region counts
-// most, then cluster.prefer, then being in the last primary's region.
+// Ranks `node`'s location as a place for the primary; lower is better. The criteria, by weight: (1)
+// it is in the primary region, (2) cluster.prefer, (3) it is in the last primary's region.
 std::size_t place_rank(const Core& core, const std::string& node);
 Objection objection_to_move(const Core& core, const Successors& successors, Instant now,
                             const Wish& wish);
@@ -190,12 +190,12 @@ Objection objection_to(const Core& core, const Successors& successors, PodCount 
 class VoterChanges {
  public:
   std::optional<Electorate> wanted(const Core& core, Instant now) const;
-  // Whether to withdraw the current change.
+  // Whether to abandon the change of voters under way, because it is too slow or its node is dead.
   bool gives_up(const Core& core, Instant now);
 
  private:
   Instant paused_until_ = kLongAgo;
-  // Nodes whose change was abandoned. Other nodes get their turn before these.
+  // The nodes whose change of vote was abandoned. They are retried after all other nodes.
   std::set<std::string, std::less<>> given_up_;
 };
 
@@ -204,7 +204,7 @@ class VoterChanges {
 // Fills in the voters of a new cluster's first election, or returns why this node must not start
 // that election. `by_force` is true if an operator has named the winner.
 Why plan_founding(const Core& core, PodCount pods, bool by_force, Names& voters);
-// The node that starts a new cluster's first election. A forced election must be requested there.
+// The node that starts a new cluster's first election. Requests to force that election go there.
 std::string founding_coordinator(const Core& core);
 
 // --- lost_voters.cpp ---
@@ -250,7 +250,7 @@ class Restorer {
       : core_(core), wish_(wish), run_id_(core.redis.run_id) {}
 
   void on_loaded(Instant now);
-  bool on_answer(const WishResult& answer);  // returns false if the answer is for another wish
+  bool on_answer(const WishResult& answer);  // false if `answer` is not about this restore
   void on_reply(std::string_view from, const ProbeReply& reply);
   Sends take_questions(Instant now);
   RestoreProgress progress(Instant now) const;
@@ -265,7 +265,7 @@ class Restorer {
   Instant next_ask_{}, ask_until_{};
   bool agreed_ = false;  // a primary has begun to step down
   std::string refusal_;  // the primary's last answer; empty if it agreed
-  // The members' positions. They are collected by Probes while another node is the leader.
+  // Each member's position, which shows if it has the backup. Used only while another node leads.
   std::map<std::string, Position> positions_;
 };
 
@@ -280,10 +280,10 @@ std::string not_the_primary(const Core& core);
 // Why `node` cannot be elected by force; empty if it can. The election may still have to wait for a
 // lease to run out (why_busy()).
 std::string why_no_force(const Core& core, PodCount pods, const std::string& node);
-// The message for a forced election that must wait, because a lease may last for `wait` longer.
+// The message for a forced election that must wait for a lease to end, which takes up to `wait`.
 std::string why_busy(const Core& core, Duration wait);
 
-// Composes GroupView::why, and the related warnings for the log.
+// Explains the cluster's problems to operators, in GroupView::why and in warnings for the log.
 class Advice {
  public:
   explicit Advice(const Core& core) : core_(core) {}
@@ -291,8 +291,8 @@ class Advice {
   // Returns the warnings that are new since the last call.
   std::vector<Event> take_warnings(Instant now);
   std::string explain(Instant now, const GroupView& seen, PodCount pods) const;
-  // Returns `why` as a message. If the message advises a forced election, but waiting for a Redis
-  // or fixing the cluster key may help, it gives that advice instead.
+  // Returns `why` as a message. Advice to force an election is replaced where a safer step may
+  // help: fixing the cluster key, or waiting for a Redis to load its data.
   std::string worded(const Why& why) const;
 
   bool hears_other_key = false;
@@ -300,7 +300,7 @@ class Advice {
 
  private:
   const Core& core_;
-  bool overruled_ = false, stayed_out_ = false;  // true while the matching warning applies
+  bool overruled_ = false, stayed_out_ = false;  // the warning was given and still applies
 };
 
 }  // namespace azimuth::policy

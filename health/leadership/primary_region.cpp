@@ -1,10 +1,10 @@
-// An operator's choice of the primary region (Electorate::region). The command only records the
-// name. The current leader does the rest, so a move goes on after a restart, an election or a lost
-// client connection:
+// Moves the primary and the votes to the region that an operator chose (Electorate::region). The
+// command only records the region's name. Whichever node leads does the steps below, so a move goes
+// on after a restart, an election or a lost client connection:
 //
 //   the region's members get votes -> a hand-over to one of them -> the other members lose theirs
 //
-// VoterChanges changes each vote separately. Witnesses follow their own setting.
+// VoterChanges adds or removes one voter at a time. A move does not affect the votes of witnesses.
 #include <algorithm>
 #include <utility>
 
@@ -14,8 +14,8 @@
 namespace azimuth::policy {
 namespace {
 
-// Returns an error message if a member runs a release without primary regions; else an empty
-// string. Such a member would move the votes back if it became the primary.
+// Returns an error if a member's azimuth is too old to know about primary regions; empty otherwise.
+// Such a member would undo a region move if it became the primary.
 std::string older_members(const Core& core) {
   Names older;
   for (const auto& [node, known] : core.peers) {
@@ -69,7 +69,7 @@ Names voters_outside(const Core& core) {
   return voters;
 }
 
-// Dead members are included, so that a region move does not end with fewer voters than expected.
+// The primary region's members that still need a vote. A move waits even for those that are dead.
 Names awaiting_votes(const Core& core) {
   Names can_make_room = voters_outside(core);
   std::erase(can_make_room, core.settings.node);

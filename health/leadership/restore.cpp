@@ -55,8 +55,8 @@ void Restorer::on_reply(std::string_view from, const ProbeReply& reply) {
     positions_[std::string(from)] = std::max(reply.position, reply.at_least);
 }
 
-// Before this node is elected, asks the primary to step down. If another node becomes the leader
-// later, asks each member for its position, to learn which members hold the backup.
+// Returns the requests that are due. Until this node is elected, they ask the primary to step down.
+// If another node leads after that, they ask for the members' positions, to see who has the backup.
 Sends Restorer::take_questions(Instant now) {
   if (core_.lead || !core_.follows(now) || now < next_ask_) return {};
   Sends sends;
@@ -122,8 +122,8 @@ RestoreProgress Restorer::spreading(Instant now) const {
   return spread;
 }
 
-// Whether `node` is known to hold the backup. A restore starts a new fork table, so any position in
-// that table includes the backup.
+// Whether `node` is known to hold the backup. A restore starts a new fork table (the history of
+// epochs), so a node whose position is in an epoch of that table has the backup.
 bool Restorer::holds(Instant now, const std::string& node) const {
   if (node == core_.view.leader) return true;
   if (core_.is_self(node))

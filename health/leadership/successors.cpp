@@ -2,8 +2,8 @@
 //
 // A member may be reachable by UDP but not by TCP. If that member became the primary, other nodes
 // could neither write to it nor replicate from it. So members are ranked by the number of nodes
-// that cannot reach them. The primary moves for this reason only to a member with a lower number,
-// so such moves cannot form a cycle.
+// that cannot reach them. A switchover to improve reachability always lowers that number, so the
+// primary cannot move in circles.
 #include <algorithm>
 #include <tuple>
 #include <utility>
@@ -52,8 +52,8 @@ Sends Successors::on_reach(Names unreached) {
   Sends sends;
   if (unreached_.empty() && before.empty()) return sends;
   for (const auto& [node, known] : core_.peers) {
-    // Send the report to the voters and to each node that it names. A node has no other way to
-    // learn that it is unreachable.
+    // Report the unreachable nodes to the voters, and to each node that is or just was on the list.
+    // A node has no other way to learn that it is unreachable.
     const bool named = std::ranges::count(unreached_, node) + std::ranges::count(before, node) != 0;
     const bool listens = known.facts.alive && known.facts.tries_tcp;
     if (listens && (known.facts.wants_vote || named))
@@ -153,8 +153,8 @@ Successors::Pick Successors::choose(Instant now, const std::string& to, Need nee
   if (to.empty()) return best(now, need);
   if (core_.is_self(to)) return {{}, to + " is the primary already"};
   if (std::string flaw = unfit(now, to, need); !flaw.empty()) return {{}, std::move(flaw)};
-  // Refuse a successor if another member's Redis is too old to load a full copy from it. This
-  // primary's own Redis is exempt, since it can be upgraded next.
+  // Refuse `to` if another member's Redis is too old to load a full copy from `to`. This primary's
+  // Redis is exempt, since an operator can upgrade it after the switchover.
   Names older = too_old_for(core_, to);
   std::erase(older, core_.settings.node);
   if (!older.empty()) return {{}, why_too_old(older, to) + " first, or switch over to it"};

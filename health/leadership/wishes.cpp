@@ -1,5 +1,5 @@
 // Handles operators' commands (Wish). The policies check a command, and Consensus carries it out. A
-// change of members is resent until it is answered, so the leader keeps its last answers.
+// change of members may arrive twice, so the leader keeps its last answers and repeats them.
 #include <algorithm>
 #include <utility>
 
@@ -88,8 +88,8 @@ std::string Leadership::switch_by_hand(Instant now, std::string_view from, const
     mover_.placement.pin();
     return {};
   }
-  // A primary that shuts down also requests a switchover. Such a switchover overrides
-  // cluster.prefer (`by_hand`) only if it names a successor.
+  // `by_hand` keeps cluster.prefer from undoing the switchover. It is not set if the primary is
+  // only shutting down and no successor was named.
   std::string obstacle =
       begin_hand_over(now, {.to = wish.node, .by_hand = !core_.leaving || !wish.node.empty()});
   if (obstacle.empty()) hands_over_for_ = Wished{wish, std::string(from)};
@@ -159,7 +159,7 @@ void Leadership::on_member_wish(Instant now, std::string_view from, const Wish& 
   if (!flaw.why.empty()) return answer_wished(flaw);
   withdraw_change();
   if (wish.kind != Wish::Kind::kRemove || !core_.is_self(wish.node)) return;
-  // A primary cannot remove itself. It hands over, and the asking node then asks the successor.
+  // A primary cannot remove itself. It hands over, and the request is resent to the new primary.
   if (const std::string obstacle = begin_hand_over(now, {}, Need::kMustGo); !obstacle.empty()) {
     return answer_wished(refusal(
         core_.settings.node + " is the primary, and no other can take over from it: " + obstacle));

@@ -80,8 +80,8 @@ void append_commands(std::vector<Command>& commands, const std::string& key, con
 struct Share {
   UnitId unit = 0;
   bool atomic = false;  // true for a transaction or script; false for a run of single writes
-  // True if later single writes have overwritten what the unit wrote to this key. The change is
-  // then merged even if the rest of the unit goes to the conflict log.
+  // True if a later single write replaced the value that the unit wrote to this key. The change no
+  // longer depends on the unit, so it is merged even if the unit goes to the conflict log.
   bool stands_alone = false;
   bool leaves_ttl = false;             // other units changed the key's TTL
   std::vector<UnitId> builds_on = {};  // the units that incremented the same counters just before

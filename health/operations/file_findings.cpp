@@ -1,4 +1,4 @@
-// The findings about files that a service may not use, and the commands that mend them.
+// Reports files that the node or its Redis has no permission to use, with commands that fix this.
 #include <algorithm>
 #include <cstring>
 
@@ -8,7 +8,7 @@
 namespace azimuth {
 namespace {
 
-// A path that needs quotes is not fit for a printed command, and / must never get another owner.
+// Whether advice may put `path` into a chown or chgrp command: it needs no quotes and is not "/".
 bool fits_command(const std::string& path) {
   const auto is_plain = [](char c) {
     return is_letter(c) || is_digit(c) || std::strchr("/._-", c);
@@ -16,8 +16,8 @@ bool fits_command(const std::string& path) {
   return path.size() > 1 && std::ranges::all_of(path, is_plain);
 }
 
-// A key or a password gets a new owner, since no group may read such a file. Folders and the
-// settings file get a new group. No advice changes a path that other services may use.
+// Advises chgrp for the settings file or a folder that blocks the path. Otherwise advises chown, as
+// no group may read a key or a password. If other services may use the path, advises a copy.
 std::string advice_for(const FileDenial& denial) {
   const std::string& path = denial.folder.empty() ? denial.path : denial.folder;
   const auto holds_path = [&](const std::string& own) {

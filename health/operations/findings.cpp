@@ -33,7 +33,7 @@ Finding fine(std::string name, std::string subject, std::string text) {
 
 std::string port_in(const std::string& address) { return address.substr(address.rfind(':') + 1); }
 
-// Nodes are tried at numeric addresses, so an address has a host name only if the lookup failed.
+// Whether `address` has a host name. If so, its lookup failed: resolved addresses are numeric.
 bool is_named(const std::string& address) {
   return !address.starts_with('[') &&
          address.find_first_not_of("0123456789.:") != std::string::npos;

@@ -1,8 +1,8 @@
 // What is wrong with a node, its Redis or its network, and what to do about it. `azimuth doctor`
-// and a running node gather their facts in different ways, and both have them judged here.
+// and a running node gather facts in different ways, but both turn them into findings here.
 //
-// Invariants: every warning and problem has advice; no text holds a secret. Texts may hold what
-// other machines have said, so whoever shows them escapes them. Pure.
+// Invariants: every warning and problem has advice; no text holds a secret. Texts may quote other
+// machines, so the caller must escape a text before showing it. Pure.
 #pragma once
 
 #include <cstdint>
@@ -32,7 +32,7 @@ Finding problem_of(std::string name, std::string subject, std::string text, std:
 std::string_view to_string(Finding::Level level);
 // Appended to any advice to start a node.
 inline constexpr std::string_view kBySystemd = " (with systemd: `sudo systemctl start azimuth`)";
-// Rewrites the advice that would be refused while there is no primary.
+// Call while there is no primary. Drops or postpones advice to run commands that need a primary.
 void advise_without_primary(Findings& findings);
 
 // --- the network ---------------------------------------------------------------------------------
@@ -52,11 +52,11 @@ struct NodeAnswer {
   Tcp tcp = Tcp::kUnreachable;
   std::string detail = {};  // the cause, unless `tcp` is kAnswers
   bool udp = false;         // the node answers by UDP under this cluster's key and name
-  // Empty, or 0, if neither the node nor gossip reported the value. Only TCP reports `cluster`.
+  // These three are empty or 0 if unknown. `cluster` is known only if the node answered by TCP.
   std::string id = {}, cluster = {};
   std::uint64_t boot = 0;
   std::optional<ClockSight::Ahead> clock = {};  // how far the node's clock is ahead of ours
-  // The node's own gossip record, then those of its peers. Empty unless the node was asked by UDP.
+  // The gossip records that the node sent by UDP: first its own, then those of its peers.
   std::vector<NodeRecord> records = {};
 };
 
@@ -91,9 +91,9 @@ Finding own_redis_down(const std::string& program, bool found, bool node_runs);
 Finding login_refused(const std::string& address, const std::string& error, bool member);
 // `fault`: a sentence about the password_file or password_command of the listener at `address`.
 Finding secret_fails(const std::string& address, const std::string& fault);
-// `address` is that of a Redis, or the id of its node. `why`: a result of trouble_with_writes().
+// A Redis refuses writes. `address` may also be its node's id. `why` is from trouble_with_writes().
 Finding writes_fail(const std::string& address, const std::string& why);
-// Another Redis than the node's runs at the default `address`, and needs no login.
+// A Redis outside the cluster listens at Redis's default `address`, and needs no password.
 Finding stray_redis(const std::string& address, std::uint64_t keys);
 // `why`: a sentence that names the slots and their server.
 Finding shard_down(const std::string& why);
@@ -118,8 +118,8 @@ struct RedisSight {
   std::optional<bool> saves = {};  // unset: CONFIG GET was refused
   bool appends = false;
   std::uint64_t machine_bytes = 0;  // of memory; 0: not known
-  bool is_own = false;              // the node runs this Redis by redis.command
-  // The following come from Redis's process, if /proc shows that process.
+  bool is_own = false;              // the node starts this Redis itself (redis.command)
+  // The remaining fields are read from /proc, and keep their defaults if Redis is not found there.
   bool program_replaced = false;
   std::uint32_t user = 0;
   std::string denied_folder = {};  // Redis's `dir`, if Redis may not write there
@@ -127,7 +127,7 @@ struct RedisSight {
 };
 // Judges Redis's version, mode, process, persistence and memory.
 Findings redis_findings(const RedisSight& sight);
-// Requires `sight.denied_folder`.
+// Reports that Redis may not write to `sight.denied_folder`, which must not be empty.
 Finding cannot_save(const RedisSight& sight);
 
 // `here` and `there` are this node's value of `what`, and that of `node`.
@@ -139,7 +139,7 @@ Finding members_differ(const std::string& difference);
 // --- the node ------------------------------------------------------------------------------------
 
 struct RunSight {
-  enum class Unit : std::uint8_t { kNone, kDisabled, kEnabled, kFailing };  // azimuth.service
+  enum class Unit : std::uint8_t { kNone, kDisabled, kEnabled, kFailing };  // systemd unit's state
 
   bool runs = false;
   bool has_state = false;  // the node has been in a cluster
@@ -151,7 +151,7 @@ Finding running_finding(const std::string& id, const std::string& file, const Ru
 
 // A file that the node's user cannot use.
 struct FileDenial {
-  std::string setting;  // empty: the settings file itself
+  std::string setting;  // the setting that names `path`; empty if `path` is the settings file
   std::string path, user;
   std::uint32_t group = 0;  // the user's primary group
   bool is_written = false;
@@ -159,9 +159,9 @@ struct FileDenial {
   std::vector<std::string> own_paths = {};  // the files and folders that only this node uses
 };
 Finding file_denied(const FileDenial& denial);
-// `fault`: a sentence that names the certificate.
+// `fault` is the finding's text: a sentence that says which certificate has expired.
 Finding certificate_expired(const std::string& fault);
-// `advice` may be empty.
+// If `advice` is empty, the finding advises running `azimuth doctor`.
 Finding not_ready(const std::string& reason, const std::string& advice);
 Finding settings_unknown();
 // For an admin listener without a password. Requires `settings.admin`.

@@ -1,15 +1,15 @@
 // `azimuth leave`: how the nodes agree to dissolve their cluster. The protocol is a two-phase
 // commit, which the primary's node coordinates over the links between nodes:
 //
-//   check   each node says whether it could leave, and a replica whether it reaches the primary
+//   check   each node says whether it could leave; a replica also tests that it reaches the primary
 //   pledge  each node saves a promise to elect nobody until it knows the outcome
 //   decide  the primary's node saves the decision to end the cluster; the decision is final
 //   leave   each node saves that decision, and restores the original settings of its Redis
 //
-// Invariants: the primary's Redis loses its fence only after all have pledged and the decision is
-// saved, so no other Redis can be promoted beside it (I2). An attempt that is not decided is given
-// up, by a timeout or a restart, and has changed no setting of any Redis. Every question may be
-// repeated. Pure; owned by the control thread.
+// Invariants: the primary's Redis may take writes without a lease only after all nodes have pledged
+// and the decision is saved, so no other Redis can be promoted beside it (I2). A timeout or a
+// restart abandons an undecided attempt, which has changed no setting of any Redis. Every question
+// is safe to repeat. Pure; owned by the control thread.
 #pragma once
 
 #include <cstdint>
@@ -85,7 +85,7 @@ std::optional<Answer> decode_answer(std::string_view bytes);
 // Work at this node's Redis.
 struct Job {
   enum class Kind : std::uint8_t {
-    kCheck,    // changes no setting; the primary also describes its Redis in the plan
+    kCheck,    // changes no setting; at the primary, fills in the plan's fields about Redis
     kUnfence,  // at the primary, as soon as the cluster has ended
     kFinish,   // at the primary, only after all replicas
   };

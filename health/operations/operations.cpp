@@ -24,12 +24,12 @@ constexpr Duration kMovePatience = seconds(60);
 
 OperationTimes times_of(OperationKind kind) {
   switch (kind) {
-    // `retry_for` lasts a few lease renewals, so that a new member can report that it is in sync.
-    // `patience` counts from the last request, and is longer than a hand-over plus an election.
+    // `retry_for` covers a few lease renewals, so that a new member has time to report that it is
+    // in sync. `patience` restarts with each request, and covers a hand-over plus an election.
     case OperationKind::kSwitchOver:
     case OperationKind::kForce:
       return {milliseconds(50), milliseconds(1500), seconds(10)};
-    // `retry_for` allows for an election. `patience` also allows for a hand-over and a catch-up.
+    // `retry_for` covers an election. `patience` also covers a hand-over and a replica's catch-up.
     case OperationKind::kMemberChange:
     case OperationKind::kRegionMove:
       return {milliseconds(200), seconds(6), seconds(12), true};
@@ -196,8 +196,8 @@ void Operations::Pending::on_member_reply(Instant now, const WishResult& reply) 
       (reply.standing != WishStanding::kAlready || !may_be_own)) {
     result = OperationResult::refused(reply.text);
   } else if (wish.kind == Wish::Kind::kMove || wish.kind == Wish::Kind::kMoveToFewer) {
-    // The move has begun, so now send a request that waits for its end. That request needs a new
-    // id, because the primary would answer the old id with the same reply.
+    // The region move has begun. Next, ask the primary until the move is complete. This request
+    // needs a new id, because the primary would answer the old id with its stored reply.
     wish = {Wish::Kind::kAwaitMove, (reply.id + 2) | 1, wish.node};
     retry_until = kNever;
     deadline = now + kMovePatience;
@@ -215,8 +215,8 @@ bool Operations::Pending::has_other_leader(const GroupView& view) const {
 
 void Operations::Pending::on_view(Instant now, const GroupView& view) {
   if (!view.leader_ready) return;
-  // Once the cluster has a primary, a takeover no longer times out here. Its last step, blocking
-  // writes at the old Redis, has its own time limit.
+  // While there is a primary, keep postponing a takeover's deadline. The remaining step, which
+  // blocks writes at the old Redis, has its own time limit.
   if (kind == OperationKind::kTakeover) deadline = now + times_of(kind).patience;
   if (!names_primary(kind)) return;
   const bool elected = is_asked() && view.epoch > epoch;

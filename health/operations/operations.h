@@ -1,6 +1,6 @@
-// The unfinished operations that were requested at this node. One loop sends their requests,
-// retries them and times them out. operations.cpp says when each kind of operation ends, and which
-// kinds must not overlap.
+// Tracks the operations, such as switchovers, that were requested at this node and have not ended.
+// One loop sends their requests, retries them and times them out. operations.cpp says when each
+// kind of operation ends, and which kinds must not overlap.
 //
 // Invariants: each operation is answered once, unless it is cancelled. At most kWishesMax
 // operations of one kind are pending. Pure; owned by the control thread.
@@ -22,8 +22,8 @@ enum class OperationKind : std::uint8_t {
   kForce,
   kMemberChange,
   kRegionMove,
-  kScaling,  // a change of members that follows a StatefulSet's `replicas`
-  kRestore,  // only the first step, which reserves the local Redis
+  kScaling,  // adds or removes a member to match a StatefulSet's `replicas`
+  kRestore,  // only a restore's first step, which reserves the local Redis for the backup
   kLeave,
   kTakeover,
 };
@@ -58,8 +58,8 @@ std::string conflict_of(OperationKind kind, const UnderWay& under_way);
 class Operations {
  public:
   using Answer = std::function<void(const OperationResult&)>;
-  // Sends the request once, and returns an empty string. If the request cannot be sent now, returns
-  // the reason. The reply must be passed to on_reply(), during this call or later.
+  // Sends an operation's request once. Returns why it cannot be sent now; empty if it was sent. The
+  // reply must be passed to on_reply(), during this call or later.
   using Ask = std::function<std::string(const Wish&)>;
 
   // `retry_for` overrides how long this kind of operation is retried after a refusal.
@@ -68,11 +68,11 @@ class Operations {
   // Sends the requests that are due.
   void ask_due(Instant now, const GroupView& view);
   void on_reply(Instant now, const WishResult& reply);
-  // Answers the operations that have ended. A reply, `view` or a deadline can end an operation.
+  // Calls the Answer of each operation that has ended, whether by a reply, by `view` or by timeout.
   void on_view(Instant now, const GroupView& view);
   // Drops the operation without calling its Answer. A request that was sent may still take effect.
   void cancel(std::uint64_t id);
-  // Answers all operations with kUnknown.
+  // Ends all pending operations, with the result kUnknown and the text `why`.
   void end(const std::string& why);
 
   bool has(OperationKind kind) const;
@@ -84,7 +84,7 @@ class Operations {
     Wish wish;
     Ask ask;
     Answer answer;
-    // When to send the next request. kNever while a request that is not repeated awaits its reply.
+    // When to send the next request. kNever while waiting for a reply, unless this kind `repeats`.
     Instant ask_at;
     Instant retry_until;  // a refusal after this time ends the operation
     Instant deadline;
@@ -92,7 +92,7 @@ class Operations {
     // have carried out an earlier request and then died.
     unsigned unanswered = 0;
     std::string obstacle = {};      // why the last request did not succeed
-    std::string first_leader = {};  // the first primary that was seen after add()
+    std::string first_leader = {};  // the first primary seen, to detect a change of primary
     std::uint64_t epoch = 0;        // the view's epoch at the last request
     std::optional<OperationResult> result = {};
 
@@ -106,7 +106,7 @@ class Operations {
     void time_out(const GroupView& view);
   };
 
-  std::list<Pending> pending_;  // a list, because an Ask or an Answer may add an operation
+  std::list<Pending> pending_;  // std::list, as a callback may add an operation during a loop
 };
 
 }  // namespace azimuth

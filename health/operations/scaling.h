@@ -53,7 +53,7 @@ class Scaling {
   void on_answer(ScaleAnswer answer);
   PodCount count(Instant now) const;
 
-  // The change of members that this pod should request now, if any. Its id is 0.
+  // The change of members that this pod should request now, if any. The caller assigns its id.
   std::optional<Wish> wish(Instant now) const;
   void on_result(Instant now, const OperationResult& result);
 

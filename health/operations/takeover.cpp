@@ -23,8 +23,8 @@ bool is_held(TakeoverStage stage) {
   return stage >= TakeoverStage::kHolding && stage < TakeoverStage::kCommitted;
 }
 
-// Returns why a member at this stage cannot join the takeover; empty if it can. If the source Redis
-// is lost, a member without a copy may join, and later copies from the new primary.
+// Returns why a member at this stage cannot join the takeover; empty if it can. Normally it must be
+// replicating the source Redis. With --without-source it must not be, and it needs no copy yet.
 std::string why_unfit(const std::string& node, TakeoverStage stage, const std::string& why,
                       const TakeoverTerms& terms) {
   if (!terms.without_source) return stage < TakeoverStage::kFollowing ? node + ": " + why : "";

@@ -49,7 +49,7 @@ struct PilotOutbox {
   bool facts_changed = false;
   // The end of rewrite_config(): Redis's error, or an empty text.
   std::optional<std::string> rewritten;
-  // A warning for the operator: another client has sent REPLICAOF.
+  // A warning for the operator, set when a client other than azimuth has sent REPLICAOF to Redis.
   std::optional<std::string> repointed;
 };
 
@@ -66,9 +66,9 @@ struct RedisNumbers {
   bool expired = false;                         // it has removed a key by its TTL
 };
 
-// The pilot works in rounds. A round reads INFO, ROLE and the settings that block writes. The pilot
-// sends commands only when no reply is outstanding, and the next round shows their effect. Only the
-// command that blocks writes is sent at once.
+// The pilot works in rounds. A round reads INFO, ROLE and the settings that block writes. Commands
+// that change Redis wait until no reply is outstanding, and the next round shows their effect. The
+// exception is the command that blocks writes, which is sent at once.
 class RedisPilot {
  public:
   RedisPilot(std::string announce_host, std::uint16_t announce_port, Instant now);

@@ -12,9 +12,9 @@ namespace {
 // After the load. An AOF that is still off then may stay so.
 constexpr Duration kAofSwitchedOnWithin = seconds(3);
 
-// The write rate is not measured while a replica catches up, because missed writes arrive faster
-// than they were made. A replica has caught up once its link has been up for kCatchingUpFor and its
-// lag is small. The lag is small if it is at most kAbreastBytes, or kAbreastSeconds of writes.
+// A replica has caught up once its link has been up for kCatchingUpFor, and it lags by at most
+// kAbreastBytes or by at most kAbreastSeconds of writes. Until then the write rate is not measured,
+// because missed writes arrive faster than they were made.
 constexpr Duration kCatchingUpFor = seconds(5);
 constexpr double kAbreastSeconds = 2;
 constexpr double kAbreastBytes = 1 * kMiB;

@@ -65,7 +65,7 @@ void RedisProbe::on_reply(Instant now, const RedisReply& reply, uint64_t random)
   if (++answers_ == kProbeCommands.size()) finish_round(now);
 }
 
-// Returns false if `reply` cannot be the answer to the next open question.
+// Records the reply to the oldest unanswered command. Returns false if no Redis would reply so.
 bool RedisProbe::take_answer(const RedisReply& reply) {
   if (reply.kind == RedisReply::Kind::kError) {
     round_refusal_ = refusal_of(reply.text);

@@ -2,11 +2,11 @@
 // writes up to that offset (I3).
 //
 // Each voter reports the offset that its Redis has applied (HasApplied). An offset is safe once
-// GroupView::quorum_copies copies have reached it, including the primary's. A safe offset stays
-// safe when the voters change, because Consensus::copies_are_there() waits for the new voters.
+// GroupView::quorum_copies members, including the primary, have reached it. It stays safe when the
+// voters change, as the change waits until enough of them have it (Consensus::copies_are_there()).
 //
-// Invariants: within an epoch the offset only grows. A report is ignored unless its sender's copy
-// counts at that moment. Pure.
+// Invariants: within an epoch the safe offset only grows. A report is ignored unless its sender is
+// in set_rules()'s `counted` when the report arrives. Pure.
 #pragma once
 
 #include <cstddef>

@@ -166,7 +166,7 @@ class Control {
   std::unique_ptr<RedisWatch> watch_;
   std::unique_ptr<MovingRedis> moving_;  // null unless a single Redis is known by a host name
   SocketAddress redis_address_;          // as last sent to the workers
-  // While Redis is unreachable, this is another local address that listens on Redis's port, if any.
+  // A hint for the operator while Redis is down: another local address listening on Redis's port.
   std::string redis_listens_at_;
   std::unique_ptr<GroupWiring> wiring_;       // null without a cluster
   Group* group_ = nullptr;                    // owned by wiring_
@@ -188,7 +188,7 @@ class Control {
   FreeMemory free_memory_;
   Shutdown shutdown_;
   std::unique_ptr<live::Site> site_;  // null if there is neither an admin listener nor a cluster
-  // The results of the last kWishesMax POST requests. The key is the request's number in /status.
+  // Results of the last kWishesMax admin POSTs, by their number in /status; nullopt while running.
   std::map<std::uint64_t, std::optional<OperationResult>> wishes_;
   std::string aligned_;  // ClusterReport::aligned
   StatusBoard board_;

@@ -125,8 +125,8 @@ void Control::try_password() {
   apply(wanted);
 }
 
-// Returns `wanted` with the login of the Redis that runs as azimuth's child process. Outside a
-// cluster, a changed redis.password is also set in Redis at once, because clients use it too.
+// If Redis is azimuth's child process, puts azimuth's login for that Redis into `wanted`. Outside a
+// cluster, a changed redis.password is also set in Redis at once, because clients log in with it.
 Settings Control::with_supervised_login(Settings wanted) {
   if (supervised_ == nullptr || !wanted.redis) return wanted;
   const std::string& password = wanted.redis->password;

@@ -162,7 +162,7 @@ NodeReport Control::status_without_secrets() {
   return node;
 }
 
-// `azimuth doctor` runs its own checks for the same findings.
+// Lists the problems for /status. `azimuth doctor` detects the same Redis problems with other code.
 Findings Control::findings() const {
   Findings all = group_ ? group_->findings() : Findings{};
   if (wiring_) {
@@ -174,7 +174,7 @@ Findings Control::findings() const {
   if (!redis || !watch_) return all;
   const std::string address = to_string(redis->address);
   if (watch_->probe().status() == RedisStatus::kDown) {
-    if (watch_->trouble().empty()) return all;  // Redis has not been tried yet
+    if (watch_->trouble().empty()) return all;  // no connection attempt has failed yet
     all.push_back(runs_redis(*settings_)
                       ? own_redis_down(redis->command.front(), true, true)
                       : redis_unreachable(address, watch_->trouble(), redis_listens_at_));

@@ -1,4 +1,4 @@
-// The phases of a node's shutdown, and their deadlines. The class Control carries them out.
+// Tracks the phases of a node's shutdown, and their deadlines. The class Control does the work.
 //
 //   signal -> [the primary hands over] -> the workers drain -> [goodbye to the cluster] -> exit
 //

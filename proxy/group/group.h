@@ -1,15 +1,16 @@
 // This node's part in its cluster. Group feeds input to the state machines in health/, and carries
 // out their decisions. The machines are gossip, leadership, back-pressure and RedisPilot.
 //
-//   datagrams, Redis's state, time, operators' requests -> machines -> save, send, order, publish
+//   datagrams, Redis's state, time, operators' requests -> machines
+//   machines -> saved state, messages to other nodes, Redis commands, topologies for the workers
 //
 // Invariants: an election's state is saved to disk before any message, Redis command or lease that
 // depends on it. A node that may not vote (see participation.h) sends no leadership messages, makes
-// its Redis refuse writes, and drops its lease (I1, I2). The workers get a lease before the
-// topology that needs the lease. Owned by the control thread; destroy this object after close(),
-// once the loop has ended.
+// its Redis refuse writes, and drops its lease (I1 and I2 in session/invariants.md). The workers
+// get a lease before they get the topology that needs it. Owned by the control thread; destroy this
+// object after close(), once the loop has ended.
 //
-// Large because Group owns all the state machines, and the parts that do their I/O.
+// This class is large because it owns all the state machines, and the objects that do their I/O.
 #pragma once
 
 #include <uv.h>
@@ -59,7 +60,7 @@ class StatefulSet;
 
 // Logs an operator's request, and wraps `answer` so that a failure is logged too.
 Operations::Answer logged_wish(const Wish& wish, Operations::Answer answer);
-// Returns an operation's state as /status shows it. No `result` means that it is still running.
+// Returns an operation's state as /status shows it. `result` is empty while the operation runs.
 std::string progress_text(const std::optional<OperationResult>& result);
 
 class Group {
@@ -74,8 +75,8 @@ class Group {
     std::function<void(const std::set<std::string>& nodes)> on_elsewhere;
     // Opens the tunnel port for `epoch` and closes all others (0: all). Reply by on_tunnel_port().
     std::function<void(std::uint64_t epoch)> want_tunnel;
-    // Points the replication tunnel at a node. Redis may take a full sync only from the given
-    // replication id. The owner must confirm by calling on_tunnel_source().
+    // Points the replication tunnel at a node. The tunnel admits a full sync only from the given
+    // replication id. The hook must confirm the change by calling on_tunnel_source().
     MemberRedis::SetTunnelSource set_tunnel_source;
     // On the leader: the nodes whose Redis is too old to load a copy of this one.
     std::function<void(const std::set<std::string>& nodes)> on_too_old;
@@ -121,23 +122,23 @@ class Group {
   // Applies the settings that can change without a restart.
   void apply(const Settings& settings);
   // Whether a restart with the settings `wanted` might change how many members are needed to create
-  // the cluster. Always false once the cluster exists. Requires `wanted.cluster`.
+  // the cluster. Always false once the cluster exists. `wanted.cluster` must be set.
   bool would_found_otherwise(const Settings& wanted) const;
 
   // The functions below start operations (health/operations/operations.h). Each `answer` is called
   // exactly once, possibly before the function returns.
   //
-  // ask() starts an operator's request. The kind must not be kRestore or kAwaitMove. A switchover's
-  // target may be a node, a zone or a region, and the primary may be there already. A refused
-  // request is retried for `retry_for`, or for a default time.
+  // ask() starts an operator's request; `wish.kind` must not be kRestore or kAwaitMove. A
+  // switchover's target may be a node, a zone or a region. A primary that is already there is not
+  // moved. A refused request is retried for `retry_for`, or for a default time.
   void ask(Wish wish, const Operations::Answer& answer, std::optional<Duration> retry_for = {});
-  // Starts a switchover to any other member, without logging an operator's request.
+  // Starts a switchover to any other member. Unlike ask(), this does not log the request.
   void step_down(Operations::Answer answer, std::optional<Duration> retry_for = {});
-  // Stops replicating from the external Redis in [source], and creates the cluster with that data.
+  // Stops replicating from the external Redis in [source], and creates the cluster from the copy.
   void take_over(const TakeoverTerms& terms, const Operations::Answer& answer);
-  // Retries begin_restore() until it succeeds.
+  // Reserves the local Redis for restoring a backup. Retries begin_restore() for a limited time.
   void reserve_for_restore(Operations::Answer answer);
-  // Repeats ask_to_leave() until the answer is final. cancel(wish.plan.id) stops the retries.
+  // Asks the primary for `azimuth leave` until the answer is final, or until cancel(wish.plan.id).
   void leave_cluster(const leave::Question& wish, Operations::Answer answer);
   void cancel(std::uint64_t id) { operations_.cancel(id); }
 
@@ -154,7 +155,7 @@ class Group {
 
   // Passes a question of `azimuth leave` to the primary's node. `take` is called once.
   void ask_to_leave(const leave::Question& wish, const LeaveDriver::TakeAnswer& take);
-  // Answers another node's request. The subject is the shared configuration, or `azimuth leave`.
+  // Answers another node's question about the shared configuration or about `azimuth leave`.
   std::string answer(std::string_view question);
   bool after_leave() const { return participation_.after_leave(); }
 
@@ -164,7 +165,7 @@ class Group {
   void prepare_to_stop();
   // Returns true if another node could become the primary, now or after catching up.
   bool has_successor() const;
-  // Tells the other nodes that this node stops, and restores Redis's settings. See has_stopped().
+  // Announces the shutdown, and begins to restore Redis's settings. Then wait for has_stopped().
   void stop();
   bool has_stopped() const;
   // Idempotent.
@@ -286,7 +287,7 @@ class Group {
   GroupView published_;  // leadership's view, except that a node without a say never leads
   std::shared_ptr<const Topology> topology_;
   bool topology_stale_ = false;
-  bool abstained_ = false;     // the last value of takeover_.abstains() that leadership_ was given
+  bool abstained_ = false;     // whether leadership_ was last told to stay out of elections
   bool peers_changed_ = true;  // whether the node list has changed since config_ last got it
   std::uint32_t write_delay_us_ = 0;
   struct {
@@ -295,7 +296,7 @@ class Group {
 
   struct {
     Instant ask_at{};
-    std::set<std::string> voters;  // the voters whose disks passed the last write test
+    std::set<std::string> voters;  // the voters that could save an election, as last probed
   } savers_;
 
   // Texts for /status: how the last switchover went, and how the last member or region change went.

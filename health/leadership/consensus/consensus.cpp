@@ -12,8 +12,8 @@ Consensus::Consensus(LeadershipSettings given, GroupState saved, std::uint64_t t
   if (settings.bootstrap_expect == 1) next_bootstrap_ = now + times.ballot;
   state.cluster = settings.cluster;
   state.node = settings.node;
-  // Drop the committed version ranges that are newer than the saved electorate. They exist if the
-  // node crashed after saving only one of group.state and group.members.
+  // Forget committed electorate versions that are newer than the saved electorate. A crash leaves
+  // such versions if group.members was saved and group.state was not.
   std::erase_if(state.members.committed,
                 [&](const VersionRange& range) { return range.last > state.electorate.version; });
   // Stay out of elections at first: this node may have granted a lease before its restart. A node
@@ -35,7 +35,7 @@ const Fork* ConsensusState::fork_of(std::uint64_t epoch) const {
   return found == state.forks.end() ? nullptr : &*found;
 }
 
-// Returns null unless `node` is a voter or gossip has reported it.
+// Finds `node` in `peers`. Adds a missing voter, and returns null for any other missing node.
 Consensus::Peer* Consensus::peer(std::string_view node) {
   const auto found = peers.find(node);
   if (found != peers.end()) return &found->second;
@@ -66,8 +66,8 @@ bool ConsensusState::hears_majority() const {
   return state.electorate.voters.size() - silent_voters().size() >= state.electorate.majority();
 }
 
-// Detects a sender from another cluster with the same name. Two such clusters ignore each other,
-// because a cluster that followed the other one would lose its data (I5).
+// Also keeps the set `foreign` up to date. Two clusters with the same name ignore each other,
+// because a node that followed the other cluster's leader would lose its data (I5).
 bool Consensus::is_foreign(std::string_view from, std::uint32_t founding) {
   if (founding == 0 || state.founding == 0 || founding == state.founding) {
     if (const auto found = foreign.find(from); found != foreign.end()) foreign.erase(found);
@@ -120,7 +120,7 @@ void Consensus::on_peer(Instant now, std::string_view node, const PeerFacts& fac
     if (const auto found = peers.find(node); found != peers.end()) peers.erase(found);
   } else {
     PeerFacts& known = peers[std::string(node)].facts;
-    // When a voter returns, retry sooner: its absence may have made the last ballot fail.
+    // When a voter returns, retry the election sooner: it may have failed for lack of that voter.
     const bool back = facts.alive && (!known.alive || known.boot != facts.boot);
     if (back && state.electorate.has(node)) {
       search_.next = earlier_of(search_.next, now + times.renew);
@@ -138,7 +138,7 @@ void Consensus::on_redis(Instant now, const LocalRedis& facts) {
   const bool back = facts.alive && !facts.loading && !ready_redis();
   redis = facts;
   redis_seen_ |= facts.alive;
-  // When Redis returns, retry at once: its absence may have made the last ballot fail.
+  // When Redis returns, retry the election at once: it may have failed because Redis was down.
   if (back) search_.next = earlier_of(search_.next, now);
   settle(now);
 }
@@ -161,8 +161,8 @@ void Consensus::on_leaving(Instant now) {
 void Consensus::on_followed(Instant now, std::uint64_t epoch) {
   const bool asks_for_era = epoch == era_end(epoch);
   if (epoch <= followed_ || (is_beyond_era(epoch) && !asks_for_era)) return;
-  // During a split, ignore the epoch of the other side. Otherwise two sides that hear the same
-  // sidecar could raise their epochs in turn for ever.
+  // During a split, do not start an epoch above the other side's. Otherwise two sides that hear the
+  // same client node could outbid each other for ever.
   const bool is_other_side = in_split() && is_split_epoch(epoch);
   if (is_other_side || !asks_for_era) see(epoch);
   if (is_other_side) return;
@@ -195,7 +195,7 @@ void Consensus::election_progress(Instant now) {
   ballot_progress(now);
   search_progress(now);
   bootstrap_progress(now);
-  answer_pending(now);  // answers this node's own Prepare, if its ballot has just begun
+  answer_pending(now);  // again, since a ballot that began above needs this node's own Promise
   ballot_progress(now);
   order = wanted_order(now);
   const bool may_spare = order.kind == OrderKind::kFence || order.kind == OrderKind::kLead;
@@ -274,8 +274,8 @@ GroupView Consensus::present_view(Instant now) const {
     const bool is_behind = counted_to(node) != Position{} || known_of(node).uncounted;
     return is_behind && !defective(Defect::kBehindStillCounted);
   });
-  // During a split, no `quorum` write may be acknowledged (I3). To ensure that, require two copies
-  // but count no replica's copy.
+  // During a split, no `quorum` write may be acknowledged (I3). So make the quorum unreachable:
+  // require at least two copies, but count no replica.
   if (in_split() && !defective(Defect::kQuorumInSplit)) {
     seen.quorum_copies = std::max<std::size_t>(seen.quorum_copies, 2);
     seen.counted.clear();

@@ -1,8 +1,8 @@
 // The safety-critical core of elections: promises, the lease and the set of voters (../README.md).
 //
 // Invariants: every change of `state` sets `dirty_`, so the state is saved before any message that
-// depends on it is sent. At any time a node either leads, or holds a ballot, or has granted a lease
-// to another node. A protected command does nothing if it would be unsafe at that moment. Pure.
+// depends on it is sent. A node does at most one of these at a time: lead, run a ballot (an attempt
+// at an election), or grant a lease. The protected commands do nothing when they are unsafe. Pure.
 #pragma once
 
 #include <algorithm>
@@ -25,23 +25,23 @@ class Consensus : private ConsensusState {
   void on_tick(Instant now, std::uint64_t random);
   void on_peer(Instant now, std::string_view node, const PeerFacts& facts);
   void on_redis(Instant now, const LocalRedis& facts);
-  // Call when the last write in flight has ended during a hand-over.
+  // Call during a hand-over (a switchover), once all writes in flight have ended.
   void on_drained(Instant now);
   // Call when this node's replication tunnel for `epoch` has been connected to the node `source`.
   void on_source(Instant now, std::uint64_t epoch, std::string_view source);
   void set_tunnel_tree(Instant now, bool wanted);
-  // Call when a non-voting node reports that it has followed `epoch`. That epoch may belong to an
-  // earlier cluster. If the leader's own epoch is lower, the leader starts an epoch above `epoch`.
+  // Call when a client node reports that it has followed `epoch`, perhaps in an earlier cluster.
+  // Client nodes never accept a lower epoch, so a leader below `epoch` starts an epoch above it.
   void on_followed(Instant now, std::uint64_t epoch);
   // Records that this node has agreed to `azimuth leave` (leave.h) under the leader of `epoch`.
-  // Pass 0 to cancel. While the agreement holds, this node's grant of the lease never expires. So
-  // this node votes in no election, unless the leader itself gives up the lease.
+  // Pass 0 to cancel. Until then, the lease that this node has granted never expires, so this node
+  // votes in no election unless the leader itself gives up the lease.
   void set_pledge(std::uint64_t epoch) { pledged_epoch = epoch; }
   // Call when this node begins to shut down, so that no leader picks it as a successor.
   void on_leaving(Instant now);
   // Call last in a shutdown, when no more writes can reach Redis. Then save the final state.
   void on_rest(Instant now);
-  // If this node leads, sends `node` a Renew without waiting for the next round.
+  // If this node leads, asks `node` to renew the lease now, ahead of the next regular renewal.
   void ask_again(Instant now, std::string_view node);
 
   Instant next_wakeup() const;
@@ -60,7 +60,7 @@ class Consensus : private ConsensusState {
 
   // --- commands ---
 
-  // Begins to change the electorate to `next`. At most one voter may be added or removed.
+  // Begins to change the electorate (the voters) to `next`, which may add or remove only one voter.
   void propose(Instant now, Electorate next);
   // Saves the proposed electorate. Returns false if too few of its voters hold all earlier writes.
   bool complete_change(Instant now);
@@ -71,12 +71,12 @@ class Consensus : private ConsensusState {
   // Begins a forced election of `node` and returns 0. If a lease may still be valid, starts nothing
   // and returns how long to wait.
   Duration force(Instant now, const std::string& node);
-  // Replaces the voters on an operator's command (../lost_voters.md).
+  // Enters a new era (era.h) with these voters, usually to replace lost ones (../lost_voters.md).
   void enter_era(Instant now, const Electorate& electorate);
   void reserve_for_restore();
   void note_backup(std::string_view replid) { restore->replid = replid; }
   void drop_restore() { restore.reset(); }
-  // Sends a Probe to every node, and returns this node's own reply.
+  // Asks the other nodes for their election state and data position. Returns this node's answer.
   ProbeReply probe_all(Instant now);
   void send(std::string_view to, GroupMessage message);
   void event(std::string name, std::string text, LogLevel level = LogLevel::kInfo);
@@ -89,8 +89,8 @@ class Consensus : private ConsensusState {
   void hand_over_progress(Instant now);
   void finish_restore();
   void readmit(Instant now);
-  void election_progress(Instant now);  // also updates `order`
-  void publish(Instant now);            // updates `view`
+  void election_progress(Instant now);  // also decides what Redis must do next (`order`)
+  void publish(Instant now);            // recomputes `view`, and notes whether it has changed
 
  private:
   // Called after every input. Takes all the steps that the input has made possible.
@@ -111,7 +111,7 @@ class Consensus : private ConsensusState {
   virtual std::string next_successor(Instant now) const = 0;  // empty if no member can take over
   virtual SourceOrder source_of(std::string_view node) const = 0;
   virtual std::string worded(const Why& reason) const = 0;
-  // Returns GroupView::why.
+  // The text for operators in GroupView::why, such as the reason why there is no leader.
   virtual std::string explain(Instant now, const GroupView& seen) const = 0;
 
   const std::uint64_t boot_;
@@ -120,14 +120,14 @@ class Consensus : private ConsensusState {
   bool dirty_ = false, view_changed_ = true;
   LeadershipOutbox outbox_;
   std::uint64_t highest_ = state.promised;  // the highest epoch that this node has heard of
-  std::uint64_t followed_ = 0;  // the highest epoch that a node without a vote has followed
+  std::uint64_t followed_ = 0;              // the highest epoch that a client node has followed
   bool all_ports_tried_ = true;
   Instant next_era_news_ = kLongAgo;
 
   // --- the local Redis ---
 
   bool redis_seen_ = false;
-  // The value of state.intact_run_id before the current full copy began.
+  // Holds state.intact_run_id while a full copy clears that field, so that it can be restored.
   std::string copying_run_id_;
   bool copied_nearby_ = false;  // the full copy comes from another replica
   Position diverged_at_;  // Redis's position when it failed to apply a write; {} if it has not
@@ -150,7 +150,7 @@ class Consensus : private ConsensusState {
     std::string coordinator;
     Instant since{};
     std::optional<Promise> answer = {};
-    bool shown = false;       // `answer` was taken after Redis stopped taking writes
+    bool shown = false;       // `answer` is final, because Redis had stopped taking writes
     std::string run_id = {};  // the run id of the Redis that the answer describes
   };
   std::optional<Pending> pending_;
@@ -175,7 +175,7 @@ class Consensus : private ConsensusState {
     bool by_hand = false;   // an operator has asked for the hand-over to `preferred`
     bool restores = false;  // `forced` wins only if it still holds the backup
     Electorate electorate = {};
-    // The voters that answered the Probe; empty if no Probe was sent.
+    // The voters whose Probe replies said that they were free to vote; empty if no Probe was sent.
     std::set<std::string, std::less<>> expected = {};
     unsigned attempt = 0;  // how often the ballot was repeated because of a rival coordinator
   };
@@ -191,15 +191,15 @@ class Consensus : private ConsensusState {
       return electorate.has(node) && (refuser == refusers.end() || !refuser->second.empty());
     }
     Promises promises = {};
-    Holdings others = {};  // the data held by members without a vote
-    // Maps each voter that refused to the rival coordinator that it has promised, or to "".
+    Holdings others = {};  // what each non-voter has reported about its data
+    // For each voter that refused: the rival coordinator that has its promise; "": it cannot vote.
     std::map<std::string, std::string, std::less<>> refusers = {};
     std::map<std::string, Instant, std::less<>> ask_at = {};
     std::string winner = {};
   };
   std::optional<Ballot> ballot_;
   unsigned ballots_failed_ = 0;
-  std::optional<Instant> absent_since_;  // since when only absent voters block the election
+  std::optional<Instant> absent_since_;  // when absent voters became the election's only obstacle
   Instant next_bootstrap_{};
 
   // --- a node on a side without a majority ---
@@ -207,8 +207,8 @@ class Consensus : private ConsensusState {
   struct Side {
     Instant cut_off_since = kNever, claims_since = kNever;
     Instant next_claim = kLongAgo;
-    Instant outbid_until = kLongAgo;  // a better Claim keeps this node from leading until then
-    // The last split epoch in which may_follow_split() allowed the local Redis to replicate.
+    Instant outbid_until = kLongAgo;  // until then, this node yields to a better candidate
+    // The last split epoch whose leader this Redis was allowed to follow (may_follow_split()).
     std::uint64_t joined = 0;
   } side_;
 
@@ -224,8 +224,8 @@ class Consensus : private ConsensusState {
   bool is_foreign(std::string_view from, std::uint32_t founding);
   Duration jitter(Duration most);
   // Whether `epoch` belongs to a later era (era.h) than this node's. Such an epoch is ignored: it
-  // may come from voters that an operator has declared lost, and they must not win against the
-  // voters that replaced them (I1).
+  // may come from voters that an operator has declared lost, and those voters must not win against
+  // their replacements (I1).
   bool is_beyond_era(std::uint64_t epoch) const { return in_group() && era_of(epoch) > era(); }
   void see(std::uint64_t epoch) {
     if (!is_beyond_era(epoch)) highest_ = std::max(highest_, epoch);
@@ -299,7 +299,7 @@ class Consensus : private ConsensusState {
   bool holds_unplaced() const;
   bool intact() const;
   bool restarted() const;
-  // Records which Redis process holds every write that this node has acknowledged.
+  // Updates state.intact_run_id, the Redis process that has every write this node has acknowledged.
   void watch_intactness();
   bool may_adopt();
   bool spares_redis() const;

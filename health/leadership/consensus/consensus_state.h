@@ -25,8 +25,8 @@ namespace azimuth {
 
 inline constexpr Instant kLongAgo{std::numeric_limits<std::int64_t>::min() / 2};
 
-// Timeouts derived from the length of the lease. Timeouts that wait for a disk or for Redis are
-// computed from a lease of at least kTimesFloor.
+// Timeouts derived from the length of the lease. A short lease does not speed up a disk or Redis,
+// so the timeouts that wait for those treat the lease as at least kTimesFloor.
 struct LeaseTimes {
   static constexpr Duration kTimesFloor = seconds(1);
   explicit LeaseTimes(Duration length) : lease(length) {}
@@ -34,25 +34,25 @@ struct LeaseTimes {
   Duration lease;
   Duration grant{lease.ms * 11 / 10};  // how long a voter keeps a grant; 10% extra for clock drift
   Duration renew{std::max<std::int64_t>(lease.ms / 5, 1)};        // between two rounds
-  Duration again{std::max<std::int64_t>(lease.ms * 6 / 100, 1)};  // between retransmissions
-  Duration rank_step{std::max<std::int64_t>(lease.ms / 25, 1)};   // staggers the coordinators
-  // The time limit of a ballot. Promises that arrive later are ignored.
+  Duration again{std::max<std::int64_t>(lease.ms * 6 / 100, 1)};  // wait before resending a message
+  Duration rank_step{std::max<std::int64_t>(lease.ms / 25, 1)};   // delay that keeps ballots apart
+  // The time limit of a ballot (one attempt at an election). Votes that arrive later are ignored.
   Duration ballot = std::max(lease, kTimesFloor);
-  // How long a coordinator that has a majority waits for the other voters' positions.
+  // How long a ballot waits for the remaining voters' positions, even though it has a majority.
   Duration grace{lease.ms * 4 / 10};
-  // How long a coordinator waits for non-voters, if the voters may lack a `quorum` write.
+  // How long a ballot waits for the non-voters' positions, if the voters may lack a `quorum` write.
   Duration hearing{ballot.ms * 8 / 10};
-  // How long to wait for a fenced Redis to show its last offset.
+  // How long a voter waits for its Redis to stop taking writes and report its final offset.
   Duration fence_wait{ballot.ms * 3 / 10};
   // How long to wait for the winner's Redis to take writes.
   Duration promotion{ballot.ms * 2};
-  // How long a voter that has lost its state must wait until its earlier promises have expired.
+  // After a voter has lost its state, the promises that it has forgotten expire within this time.
   Duration readmission{ballot.ms * 13 / 10};
   // A general long timeout. For example, elections avoid a node this long after a failed promotion.
   Duration patience{ballot.ms * 5};
   // How long one side of a split waits for a majority before it continues alone.
   Duration split{lease.ms * 2};
-  // In a split, a node waits at least this long for a better Claim before it leads its side.
+  // In a split, a node waits at least this long for a better candidate before it leads its side.
   Duration claims{lease.ms * 6 / 10};
 };
 
@@ -64,10 +64,10 @@ struct SourceOrder {
   friend bool operator==(const SourceOrder&, const SourceOrder&) = default;
 };
 
-// The request for a planned hand-over.
+// A request for a hand-over (a switchover) to the member `to`.
 struct Transfer {
   std::string to = {};
-  bool named = false;     // the hand-over fails if `to` cannot take over
+  bool named = false;     // `to` was requested by name, so no other member may take its place
   bool by_hand = false;   // an operator asked, so cluster.prefer must not undo the move
   bool restores = false;  // `to` has loaded a backup, so it need not catch up
 };
@@ -78,29 +78,29 @@ struct ConsensusState {
 
   struct Peer {
     PeerFacts facts;
-    // The fields from here to `refuses` apply to the epoch that this node leads.
+    // The fields from here to `refuses` track the peer's answers while this node is the leader.
     std::optional<Grant> grant;
-    Instant granted{};                 // when the last Renew that the peer granted was sent
-    Instant granted_until = kLongAgo;  // until when the leader may rely on that grant
-    Instant heard{};                   // when the last Renew that the peer answered was sent
+    Instant granted{};                 // the send time of the last Renew that the peer granted
+    Instant granted_until = kLongAgo;  // the leader may rely on that grant until this time
+    Instant heard{};                   // the send time of the last Renew that the peer answered
     Instant in_sync_at{};              // when the peer last said that it was in sync
-    std::optional<Instant> uncounted;  // when the leader stopped counting the peer's copies
+    std::optional<Instant> uncounted;  // since when the peer does not count for `quorum` writes
     RoundTrip round_trip;
-    Instant hastened = kLongAgo;  // when the peer was last sent an extra Renew
+    Instant hastened = kLongAgo;  // when a Renew was last sent early to make the peer intact()
     bool refuses = false;
-    // If the peer has lost its saved state: its boot id, and when this node learned of the loss.
+    // The peer's boot id when it reported the loss of its state, and when it first did so.
     std::uint64_t forgetful_boot = 0;
     Instant forgetful_since{};
-    std::uint64_t readmitted = 0;  // equals `forgetful_boot` once the peer may vote again
+    std::uint64_t readmitted = 0;  // the peer's boot id that is allowed to vote again, or 0
     bool forgetful = false;        // the peer's last ProbeReply said that it had lost its state
   };
 
   struct Lead {
     std::uint64_t epoch = 0;
     Instant since{};
-    Instant balloted = kLongAgo;  // when this node began the ballot that it won, if it did
+    Instant balloted = kLongAgo;  // when the winning ballot began, if this node coordinated it
     Instant lease_until = kLongAgo;
-    Instant without_since = kNever;  // when the lease was lost; kNever while it is held
+    Instant without_since = kNever;  // since when the leader has no lease; kNever if it has one
     bool ready = false;
     std::string run_id;  // of the Redis that won
     bool claimed = false;
@@ -113,7 +113,7 @@ struct ConsensusState {
     Instant round{}, next_round{}, next_again{};
     Instant refused_since = kNever;
     std::optional<Electorate> before;  // the electorate before this leader's last change
-    Why forced_while;  // why there was no primary, if this node was elected by force
+    Why forced_while;  // after a forced election: why there was no primary before it
   };
 
   // A proposed electorate that is not saved yet.
@@ -121,10 +121,9 @@ struct ConsensusState {
     Electorate next = {};
     std::string node = {};  // the voter to add or remove; empty: the voters do not change
     Instant since{};
-    // When `quorum` writes began to require the number of copies that `next` needs. A Redis offset
-    // that is read after this time includes all earlier writes.
+    // From this time on, `quorum` writes wait for at least as many copies as `next` needs.
     std::optional<Instant> told_at = {};
-    // The offset that a voter must reach to hold all the earlier writes.
+    // A Redis offset read after `told_at`. A voter that reaches it holds all earlier writes.
     std::optional<std::uint64_t> copied_at = {};
     Instant counted_from{};
   };
@@ -136,7 +135,7 @@ struct ConsensusState {
     std::uint64_t target = 0;  // the offset that the successor must reach
   };
 
-  // What a follower keeps of the leader's last Renew, and of its own answer.
+  // What a follower remembers of the leader's last Renew, and of the Grant that it sent back.
   struct News {
     // A previous process of the leader. Late SourceOrders from it are ignored until `until`.
     struct BootLeft {
@@ -149,12 +148,12 @@ struct ConsensusState {
     std::uint64_t offset = 0;
     unsigned since_sync = 0;  // the number of Renews received since Redis got in sync
     std::uint64_t whole_at = 0;
-    Position counted_to;  // Renew::counted_to; cleared once this Redis is in sync
+    Position counted_to;  // this voter counted for `quorum` writes only up to here; {}: no limit
     std::uint64_t leader_boot = 0, asked_ms = 0;
     std::size_t quorum_copies = 0;
     bool told_in_sync = false, told_intact = false, told_leaving = false;
-    // The node to replicate from, according to the leader's newest SourceOrder. `source_boot`
-    // identifies the leader's process that sent the order.
+    // The node to replicate from, according to the leader's newest SourceOrder. `source_boot` is
+    // the boot id of the leader process that sent the order.
     std::string source;
     std::uint64_t source_version = 0, source_boot = 0;
     std::deque<BootLeft> boots_left;
@@ -187,10 +186,10 @@ struct ConsensusState {
   std::optional<HandOver> hand_over;
   News news;
   std::optional<Restore> restore;
-  std::uint64_t pledged_epoch = 0;  // see Consensus::set_pledge()
+  std::uint64_t pledged_epoch = 0;  // the epoch in which this node agreed to `azimuth leave`, or 0
   bool leaving = false;
-  bool stays_out = false;  // Redis holds unknown data, so it must not become a replica
-  Why why;                 // the reason for the last failure, or for the current wait
+  bool stays_out = false;  // Redis has data unknown to the cluster, so it must not be overwritten
+  Why why;                 // why there is no primary: the last failure, or what is being awaited
   RedisOrder order;
   GroupView view;  // the view that publish() computed last
 

@@ -13,7 +13,7 @@ namespace {
 // kVacantAfter failures, the log reports that there is no primary.
 constexpr unsigned kBackoffSteps = 10;
 constexpr unsigned kVacantAfter = 5;
-// How many times a coordinator repeats its ballot at once when it meets a rival.
+// How many times a coordinator may repeat its ballot without a pause if a rival ballot blocks it.
 constexpr unsigned kAttempts = 3;
 // A forced election skips this many epochs and electorate versions. The voters may have lost their
 // disks and forgotten the latest numbers, and no number may be used twice.
@@ -33,8 +33,8 @@ bool Consensus::may_search(Instant now) const {
          now >= later_of(later_of(held_until_, quiet_until_), resting_until);
 }
 
-// Asks the other voters whether they have also lost the leader. This Probe changes no state, so one
-// badly connected node cannot depose a leader.
+// Asks the other voters whether they have also lost the leader, and starts a ballot if a majority
+// has. A Probe changes no state, so a single badly connected node cannot depose the leader.
 void Consensus::search_progress(Instant now) {
   if (!may_search(now)) {
     // Drop the answers so far, which would be outdated when the search resumes.
@@ -61,7 +61,7 @@ void Consensus::on_probe_reply(Instant now, std::string_view from, const ProbeRe
   if (!is_stranger) see(std::max(reply.promised, reply.accepted));
   if (Peer* const known = peer(from)) known->forgetful = reply.forgetful;
   if (ballot_ && reply.epoch == ballot_->epoch && !ballot_->has_vote(from)) {
-    // Ignore the data of another group's node, since its position means nothing in this history.
+    // A node of another cluster counts as holding no data, since its position means nothing here.
     const Holding holding{reply.position, reply.unplaced, reply.restarted, reply.at_least};
     ballot_->others.insert_or_assign(std::string(from), is_stranger ? Holding{} : holding);
     return;
@@ -76,7 +76,7 @@ void Consensus::on_probe_reply(Instant now, std::string_view from, const ProbeRe
   std::ranges::sort(free);
   const Instant majority = needed == 0 ? now : free[needed - 1];
   if (majority > now) {
-    // Probe again when a majority's grants expire, since the leader may renew them before then.
+    // Too many grants are still valid. Probe again when they expire, as they may get renewed.
     search_.next = earlier_of(search_.next, majority);
     return;
   }
@@ -98,7 +98,7 @@ void Consensus::bootstrap_progress(Instant now) {
 
 Duration Consensus::force(Instant now, const std::string& node) {
   if (!in_group()) {
-    next_bootstrap_ = now;  // plan_first_ballot() will name `node`
+    next_bootstrap_ = now;  // try the first ballot now; plan_first_ballot() will force `node`
     return {};
   }
   if (const Duration wait = busy(now, settings.node, state.accepted); wait.ms > 0) return wait;
@@ -145,8 +145,8 @@ void Consensus::send_prepares(Instant now) {
   if (all) ballot_->next_send = now + times.again;
   for (const std::string& voter : others_asked()) {
     const auto promised = ballot_->promises.find(voter);
-    // Keep asking a voter whose Redis has not reported its final position. The voter sends that
-    // position only once by itself, and the datagram may be lost.
+    // Keep asking a voter whose Redis has not reported its final position. Unless it is asked
+    // again, the voter sends that position only once, and the datagram may be lost.
     const bool told_all = promised != ballot_->promises.end() && !may_show_more(promised->second);
     if (told_all || ballot_->refusers.count(voter) != 0) continue;
     const auto later = ballot_->ask_at.find(voter);
@@ -209,7 +209,7 @@ void Consensus::ballot_progress(Instant now) {
   });
   if (now >= awaits_since_ + (rested ? times.patience : kAwaitNonVoters)) unheard.clear();
   const Choice choice = choose_winner(std::move(unheard));
-  // Members without a vote are waited for if the voters may have lost data.
+  // If the voters may lack a `quorum` write, wait to hear from the members without a vote.
   const bool waits = !choice.whole && any_unheard;
   // If a hand-over's successor is in another region, wait longer for its promise.
   const bool far = !ballot_->preferred.empty() &&
@@ -239,8 +239,8 @@ void Consensus::ballot_progress(Instant now) {
       event("elect_force", "given in advance: " + why.text());
       return announce(now, choice.without_absent);
     }
-    // If a voter has promised a rival coordinator, do not newly advise a forced election. That
-    // voter is alive and may hold the most data.
+    // A voter that has promised a rival coordinator is alive and may hold the most data. So drop
+    // this ballot's advice to force an election, but keep any advice that was given earlier.
     if (!lowest_rival().empty())
       return fail_ballot(now, why.force_advice.empty() ? Why{choice.why.fact} : why);
     return fail_ballot(now, choice.why);
@@ -248,8 +248,8 @@ void Consensus::ballot_progress(Instant now) {
   send_prepares(now);
 }
 
-// Whether to elect a leader without the absent voters. That requires that they have blocked the
-// election for `force_after`, and that every live voter has answered this ballot.
+// Whether to elect a leader without the absent voters. They must have blocked elections for
+// `force_after`, and every live voter must have answered this ballot.
 bool Consensus::gives_up_absent(Instant now, const Choice& choice) {
   if (choice.without_absent.empty()) {
     absent_since_.reset();
@@ -260,14 +260,14 @@ bool Consensus::gives_up_absent(Instant now, const Choice& choice) {
          lowest_rival().empty() && all_heard();
 }
 
-// Whether the voter may still send a second Promise with a later position. A busy Redis reports its
-// last offset late. A restarted Redis never does, but it looks the same to the coordinator.
+// Whether the voter may still send a second Promise with a later position, because its Redis was
+// busy. Also true for a restarted Redis, which the coordinator cannot tell from a busy one.
 bool Consensus::may_show_more(const Promise& promise) const {
   return !ballot_->bootstrap && ballot_->forced.empty() && promise.alive && !promise.intact;
 }
 
-// Whether every live voter has answered. A voter outside the majority may hold more data, so its
-// answer is worth waiting for.
+// Whether every live voter has answered. The coordinator waits for this even after it has a
+// majority, because a slower voter may hold more data.
 bool Consensus::all_heard() const {
   return std::ranges::all_of(ballot_->electorate.voters, [&](const std::string& voter) {
     return ballot_->promises.contains(voter) || ballot_->refusers.contains(voter) || !alive(voter);
@@ -294,8 +294,8 @@ std::string Consensus::lowest_rival() const {
 }
 
 // Whether to repeat the ballot although it has a winner. A live voter that has promised a rival
-// coordinator may hold the most data. Only a ballot in a later epoch can get that voter's promise.
-// `whole` means that the promises so far cover every `quorum` write, so one repetition is enough.
+// coordinator may hold the most data, and this node can get its promise only in a later epoch. If
+// the winner is known to hold every `quorum` write (`whole`), the ballot is repeated at most once.
 bool Consensus::rival_may_know(bool whole) const {
   const auto is_asked_again = [&](auto& one) { return !one.second.empty() && alive(one.first); };
   return std::ranges::any_of(ballot_->refusers, is_asked_again) && ballot_->forced.empty() &&
@@ -318,12 +318,12 @@ void Consensus::on_promise(Instant now, std::string_view from, const Promise& pr
   if (!ballot_ || promise.epoch != ballot_->epoch || !ballot_->winner.empty()) return;
   // Ignore a promise after the time limit: the other nodes may assume that the ballot has failed.
   if (now >= ballot_->since + times.ballot) return;
-  // Treat the promise as a refusal if the sender's history of voters contradicts this node's. The
-  // sender was then restored from an old disk, and may have forgotten later promises.
+  // Treat the promise as a refusal if the sender remembers electorates that contradict this node's.
+  // The sender's data_dir is then an old copy, so it may have forgotten later promises.
   if (contradicts(promise.electorate, promise.committed)) {
     if (!ballot_->asks(from)) return;
     ballot_->refusers.insert_or_assign(std::string(from), "");
-    // The sender's position is ignored.
+    // Record the sender as holding no data, so that the ballot does not wait for its position.
     ballot_->others.insert_or_assign(std::string(from), Holding{});
     return;
   }
@@ -351,7 +351,7 @@ void Consensus::on_reject(Instant now, std::string_view from, const Reject& reje
     ballot_->ask_at[voter] = now + told_wait(reject.wait_ms, times.ballot);
 }
 
-// The winner of an epoch never changes, so this message may be repeated.
+// The message that announces the winner. Resending it is safe: an epoch's winner never changes.
 Elected Consensus::result_of_ballot() const {
   return {ballot_->epoch,           ballot_->winner,
           !ballot_->forced.empty(), ballot_->electorate,
@@ -420,23 +420,23 @@ void Consensus::on_ballot_over(Instant now, std::string_view from, const BallotO
   if (over.epoch != state.promised || state.promised_to != from || state.accepted == over.epoch)
     return;
   why = Why::from_text(over.why);
-  // Wait briefly before starting an election, so that the same coordinator can try again first.
+  // Shorten this node's wait before it starts a ballot, but let the failed coordinator retry first.
   quiet_until_ = earlier_of(quiet_until_, now + times.renew + times.renew);
 }
 
 bool Consensus::adopt(const Electorate& electorate) {
   if (electorate.version == 0 || !electorate.newer_than(state.electorate)) return false;
-  // Before it joins a cluster, a node records any epoch that it hears of. Forget that epoch now if
-  // it is from a later era than the cluster's.
+  // Until it joins a cluster, a node records every epoch that it hears of. Forget an epoch from a
+  // later era than the cluster's, or this node's next ballot would jump into that era.
   const std::uint64_t own = std::max(state.promised, electorate.epoch);
   if (!in_group() && era_of(highest_) > era_of(own)) highest_ = own, followed_ = 0;
   const bool is_pod = !settings.stateful_set.empty();
-  // Set `adopted` again for a removed pod whose Redis once belonged to the cluster. The removal
-  // cleared the flag if the pod's settings did not name its StatefulSet at that time.
+  // A removed pod's Redis stays `adopted` if it ever belonged to the cluster. Restore the flag,
+  // because the removal cleared it if the pod's settings did not name its StatefulSet at that time.
   if (is_pod && removed() && !state.intact_run_id.empty()) state.adopted = true;
   state.electorate = electorate;
-  // A removed node's Redis no longer belongs to the group, since an operator may reuse it. A pod is
-  // the exception, because its volume is kept for that pod alone.
+  // The cluster may not overwrite a removed node's Redis, since an operator may reuse that Redis. A
+  // pod is the exception, because nothing else uses its volume.
   if (removed() && !is_pod) state.adopted = false;
   dirty_ = true;
   return true;

@@ -51,9 +51,8 @@ std::size_t ConsensusState::quorum_copies() const {
 }
 
 // Returns the voters whose copies count for `quorum` writes. While the voters change, only those in
-// both the old and the new electorate count. The exception is an old electorate that needs just one
-// copy. A new voter then counts at once, because the primary's own copy is enough if the change is
-// abandoned.
+// both the old and the new electorate count. But if the old electorate needs just one copy, the
+// primary's own copy satisfies it, so a new voter counts at once.
 std::vector<std::string> ConsensusState::counted() const {
   const auto& [before, next] = electorates();
   std::vector<std::string> nodes = next.voters;
@@ -103,9 +102,9 @@ bool Consensus::complete_change(Instant now) {
 }
 
 // Whether enough voters of the next electorate hold every write that was acknowledged before the
-// change began. Later writes already wait for the new number of copies. The voters must reach an
-// offset that was read from Redis after the change was published. That offset includes all earlier
-// writes, because a write is acknowledged only after Redis has run it.
+// change began. (Later writes already wait for the new number of copies.) A voter holds them once
+// it has reached `copied_at`, an offset read from Redis after the change was published. That offset
+// includes all earlier writes, because Redis runs a write before it is acknowledged.
 bool Consensus::copies_are_there(Instant now) {
   if (!change->copied_at) {
     if (!change->told_at || redis.asked.at <= *change->told_at) return false;
@@ -167,8 +166,8 @@ void Consensus::readmit(Instant now) {
 
 // --- eras ----------------------------------------------------------------------------------------
 
-// Two nodes must not pick the same era. So the choice depends on this node's index in the sorted
-// list of nodes, and also on a hash of that list, since nodes may know different peers.
+// Two nodes must not pick the same era. If they know the same peers, they differ in their index in
+// the sorted list of nodes. If they know different peers, they differ in the hash of that list.
 std::uint64_t ConsensusState::draw_era(std::uint64_t after) const {
   std::vector<std::string> everybody{settings.node};
   for (const auto& [node, known] : peers) everybody.push_back(node);
@@ -177,8 +176,8 @@ std::uint64_t ConsensusState::draw_era(std::uint64_t after) const {
   return next_era(after, digest(everybody) + static_cast<std::uint64_t>(place));
 }
 
-// Starts an epoch above the highest one that a sidecar has followed, since sidecars never accept an
-// earlier epoch. If a sidecar has asked for a new era (era_end()), the same voters start one.
+// Moves to an epoch above any that a sidecar has followed, since sidecars never go back. If a
+// sidecar has asked for a new era by reporting era_end(), begins one with the same voters.
 void Consensus::outrun_sidecars(Instant now) {
   const std::string_view reason =
       "sidecars have followed a later epoch, of a cluster before this one";
@@ -208,8 +207,8 @@ void Consensus::enter_era(Instant now, const Electorate& electorate) {
   event("voters_replaced", "the voters are " + listed(electorate.voters));
 }
 
-// The era is read from the electorate's version, because its epoch is not reliable. A node of an
-// older release may copy a new era's epoch from any message, but never copies a version.
+// Reads the sender's era from its electorate's version. An epoch would be unreliable: a node of an
+// older release may copy a new era's epoch from any message, but it never copies a version.
 bool Consensus::meets_era(Instant now, std::string_view from, const GroupMessage& message) {
   if (!in_group()) return true;
   const auto check = [&](const auto& got) {
@@ -227,8 +226,8 @@ bool Consensus::meets_era(Instant now, std::string_view from, const GroupMessage
   return std::visit(check, message);
 }
 
-// Announces this era to the nodes that gossip shows in an earlier era: survivors that have not
-// heard of it yet, and lost voters that have returned.
+// Announces this era to the nodes that gossip shows in an earlier era. They have either not heard
+// of this era yet, or are voters that were declared lost and have returned.
 void Consensus::era_progress(Instant now) {
   const std::uint64_t own = era_of(state.electorate.version);
   if (own == 0 || now < next_era_news_) return;

@@ -1,8 +1,8 @@
 // A leader gives up its lease on purpose. A planned hand-over has three stages, and then a ballot:
 //
 //   Stage::kDraining: new writes are held, and the writes in flight end
-//   Stage::kStanding: Redis is fenced, and the successor catches up with its offset
-//   Stage::kDemoting: Redis becomes a replica, so its offset stops; the successor catches up again
+//   Stage::kStanding: Redis is fenced (refuses writes), and the successor catches up with it
+//   Stage::kDemoting: Redis becomes a replica to freeze its offset; the successor catches up again
 #include <algorithm>
 
 #include "health/leadership/consensus/consensus.h"
@@ -56,11 +56,11 @@ void Consensus::hand_over_progress(Instant now) {
   const bool standing = redis.done == OrderKind::kStand && redis.done_epoch == lead->epoch;
   if (plan.stage == Stage::kStanding && standing) plan.target = redis.offset;
   const bool needs_nothing = plan.restores && (standing || !redis.master);
-  // In Stage::kStanding, the successor's Grant must answer a Renew that was sent during that stage.
-  // In Stage::kDemoting, any Grant that has reached the target is accepted.
+  // In Stage::kStanding, the successor's Grant must answer a Renew sent in that stage, as an older
+  // Grant may be outdated. In Stage::kDemoting, any Grant that has reached the target is enough.
   const bool fresh = plan.stage == Stage::kDemoting || successor.heard >= plan.stage_since;
-  // Raise the target to Redis's final offset. A ping to the replicas may have moved the offset
-  // since the target was read.
+  // Raise the target to Redis's final offset. Even a fenced primary pings its replicas, and each
+  // ping advances the offset.
   if (plan.stage == Stage::kDemoting && !redis.master)
     plan.target = std::max(plan.target, redis.offset);
   const bool caught_up = defective(Defect::kHandOverWithoutTarget) || needs_nothing ||

@@ -16,8 +16,8 @@ constexpr std::size_t kBootsLeftMost = 8;
 
 void Consensus::start_leading(Instant now, std::uint64_t epoch, std::string run_id, bool by_hand) {
   if (state.accepted != epoch || state.leader != settings.node) accept(epoch, settings.node);
-  // Write this epoch into the electorate, so that it overrides an earlier leader's unfinished
-  // change. Each voter saves this electorate before it grants the lease.
+  // Stamp the electorate with this epoch, so that it outranks any electorate from an earlier
+  // leader's unfinished change. Each voter saves the stamped electorate before granting the lease.
   if (state.electorate.epoch != epoch && !in_split()) {
     state.electorate.epoch = epoch;
     ++state.electorate.version;
@@ -80,8 +80,8 @@ void Consensus::lead_progress(Instant now) {
   if (now < may_re_elect_at()) return;
   if (lead->refused_since != kNever && now >= lead->refused_since + times.fence_wait)
     return re_elect(now, "a voter has voted in a later epoch");
-  // Begin a new era only after a majority has saved the present electorate, because the new era
-  // overrides all other electorates.
+  // A sidecar may ask for a new era, which overrides every other electorate. So begin that era only
+  // after a majority has saved the present electorate.
   const bool may_outrun = followed_ != era_end(followed_) || (committed() && !in_split());
   if (followed_ > lead->epoch && may_outrun && lead->ready) outrun_sidecars(now);
 }
@@ -143,8 +143,8 @@ void Consensus::hold_or_lose(Instant now) {
       state.electorate.voters, [&](const std::string& voter) { return !known_of(voter).refuses; });
   if (std::cmp_less(willing, state.electorate.majority()))
     end_lead(now, "a majority has gone on to a later epoch");
-  // Step down, in case the requests arrive and only the answers are lost. Further requests would
-  // then keep renewing the grants, and the voters could never elect another leader.
+  // Step down after too long without a lease. If only the answers are being lost, each further
+  // Renew would extend the voters' grants, and the voters could never elect another leader.
   else if (now >= gives_up_at())
     end_lead(now, "no majority of the voters has answered for long");
 }
@@ -189,7 +189,7 @@ void Consensus::send_rounds(Instant now) {
     for (const std::string& node : receivers) send_renew(now, node);
   } else if (now >= lead->next_again) {
     // Resend the Renew to the voters that have not answered this round, until the lease is renewed.
-    // During a change of voters, keep resending: the new majority may need the distant voters.
+    // During a change of voters, go on even then: the new majority may need the slower voters.
     lead->next_again = kNever;
     if (lead->lease_until >= lead->round + lead->pace.lease && !change) return;
     lead->next_again = now + lead->pace.again;
@@ -344,7 +344,7 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
     accept(renew.epoch, from);
     news = {};
     news.epoch = renew.epoch;
-    quiet_until_ = earlier_of(quiet_until_, now + times.lease);  // the ballot is over
+    quiet_until_ = earlier_of(quiet_until_, now + times.lease);  // the ballot is over, so wait less
     ballots_failed_ = 0;
     absent_since_.reset();
     why = {};
@@ -353,8 +353,8 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   adopt(renew.electorate);
   if (!renew.forks.empty() && renew.forks != state.forks) take_forks(renew.forks, renew.restored);
   std::vector<VersionRange>& committed = state.members.committed;
-  // Store the committed version ranges only if this node's electorate is at least as new. Otherwise
-  // contradicts() would find a conflict between the two.
+  // Store the leader's list of committed versions only once this node's electorate has reached the
+  // last of them. Otherwise contradicts() would reject that electorate when it arrives.
   if (!renew.committed.empty() && renew.committed.back().last <= state.electorate.version &&
       (committed.empty() || committed.back().last < renew.committed.back().last))
     store(committed, renew.committed);
@@ -380,10 +380,10 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   return true;
 }
 
-// Applies the leader's order that names the node to replicate from. Datagrams can be reordered, so
-// outdated orders are ignored. After the leader restarts, orders from its previous process are
-// ignored for a limited time. Without that limit, one late datagram could block the live process's
-// orders for ever.
+// Applies the leader's SourceOrder, unless it is outdated: datagrams can be reordered. A different
+// boot id suggests that the leader has restarted, so its previous process is ignored from then on.
+// That lasts only for a while, because the different boot id may come from a dead process's late
+// datagram. The live process would otherwise be ignored for ever.
 void Consensus::take_source(Instant now, const Renew& renew) {
   if (renew.boot == news.source_boot) {
     if (renew.source_version <= news.source_version) return;
@@ -433,7 +433,7 @@ void Consensus::on_grant(Instant now, std::string_view from, const Grant& grant)
     known->forgetful_boot = grant.boot;
     known->forgetful_since = now;
   }
-  // Send the next Renew early, because a replica becomes intact() only two Renews after its sync.
+  // Send the next Renew early: a replica becomes intact() only at the second Renew after its sync.
   if (grant.in_sync && !grant.intact && !in_split() && now >= known->hastened + times.again) {
     known->hastened = now;
     send_renew(now, from);
@@ -454,8 +454,8 @@ void Consensus::on_refuse(Instant now, std::string_view from, const Refuse& refu
   if (lead->refused_since == kNever) lead->refused_since = now;
 }
 
-// Starts an election for a new epoch from the leader. The leader can give up its own lease at once,
-// whereas any other node would have to wait for the lease to expire.
+// The leader starts an election itself. That is faster than leaving it to another node, because the
+// leader can give up its lease at once, while other nodes must wait for the lease to expire.
 void Consensus::re_elect(Instant now, std::string_view reason) {
   last_re_election_ = now;
   event("re_election", std::string(reason));

@@ -26,8 +26,8 @@ void Consensus::memory_progress(Instant now) {
   }
   if (!leading(now) || in_split()) return;
   if (lead->ready) watch_behind(now);
-  // A new leader waits one round before it records the committed electorate. This keeps the save
-  // from delaying a failover.
+  // A new leader waits for one round of Renews before it records that the electorate is committed.
+  // Otherwise that disk write would delay the failover.
   const bool settled = state.electorate.voters.size() == 1 || now >= lead->since + times.renew;
   if (settled && committed()) note_committed();
 }
@@ -98,8 +98,8 @@ void Consensus::note_committed() {
   dirty_ = true;
 }
 
-// A legitimate leader knows every electorate that a majority has saved. A leader that does not was
-// elected by voters with outdated disks, and following that leader would erase later writes (I5).
+// A legitimate leader knows every electorate that a majority has saved. Any other leader was
+// elected by voters with outdated disks, and following it would erase later writes (I5).
 bool Consensus::contradicts(const Electorate& electorate,
                             const std::vector<VersionRange>& committed) const {
   if (defective(Defect::kAnyLeaderFollowed)) return false;

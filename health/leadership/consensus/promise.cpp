@@ -21,17 +21,17 @@ bool Consensus::has_mark() const {
   return redis.aof_mark && in_group() && restarted() && !state.restoring;
 }
 
-// Whether Redis may hold data of the group at an unknown position. This is so if Redis is silent,
-// is taking a full copy, or has restarted from a file without a replication id. If Redis is
-// `loading` but not `copying`, a full copy has broken off and the old data is gone.
+// Whether Redis may hold cluster data whose position is unknown. That is so if Redis does not
+// answer, is taking a full copy, or has restarted from a file without a replication id. A Redis
+// that is `loading` but not `copying` holds nothing: a failed full copy has erased its data.
 bool Consensus::holds_unplaced() const {
   if (!settings.has_redis || !state.adopted) return false;
   if (!redis.alive || redis.copying) return true;
   return !redis.loading && !redis.empty && !own_position() && !state.restoring;
 }
 
-// Whether Redis is known to hold every write that it has acknowledged. That requires the Redis
-// process to be the one recorded in state.intact_run_id.
+// Whether Redis is known to hold every write that it has acknowledged. Only the process recorded in
+// state.intact_run_id qualifies, because a restart may lose writes.
 bool Consensus::intact() const {
   return ready_redis() && !redis.run_id.empty() && redis.run_id == state.intact_run_id &&
          own_position();
@@ -51,9 +51,9 @@ void Consensus::watch_intactness() {
   else if (diverged_at_ == Position{})
     diverged_at_ = own_position().value_or(kNoLimit);
   if (!settings.has_redis || lead) return;
-  // A full copy destroys the old data first, so intact() is false while Redis loads one. A
-  // completed copy from the leader has every acknowledged write, so intact() becomes true again at
-  // once. A copy from another replica may be behind, so Redis must catch up first.
+  // A full copy destroys the old data first, so intact() is false while Redis loads one. A copy
+  // from the leader has every acknowledged write, so it restores intact() as soon as it is loaded.
+  // A copy from another replica (copied_nearby_) may lag, so Redis must then catch up first.
   if (redis.alive && redis.loading && !carried_source().source.empty()) copied_nearby_ = true;
   if (redis.alive && redis.loading && !state.intact_run_id.empty()) {
     copying_run_id_ = std::exchange(state.intact_run_id, {});
@@ -65,21 +65,21 @@ void Consensus::watch_intactness() {
   }
   if (ready_redis()) copied_nearby_ = false;
   if (!in_sync()) news.since_sync = 0;
-  // intact() becomes true when Redis reaches the offset in the second Renew after the sync. Only
-  // the second Renew is sure to have been sent after the sync. So its offset includes every write
-  // that an earlier Redis process on this node acknowledged.
+  // Redis becomes intact() when it reaches `whole_at`, the leader's offset in the second Renew
+  // since the sync. That offset covers every write that an earlier Redis process on this node
+  // acknowledged. The first Renew is not enough, because it may have been sent before the sync.
   if (!in_sync() || news.since_sync < 2 || redis.offset < news.whole_at) return;
-  // Skip this during a split, because the leader of one side may itself lack acknowledged writes.
+  // Never become intact() in a split, because this side's leader may lack acknowledged writes.
   if (!in_split()) store(state.intact_run_id, redis.run_id);
 }
 
-// Whether the cluster may overwrite the local Redis's data. Sets state.adopted once that is safe.
+// Whether the cluster may overwrite ("adopt") the local Redis's data. A yes is saved, and is final.
 bool Consensus::may_adopt() {
   if (state.adopted) return true;
   if (!ready_redis()) return false;
   // Adopt an empty Redis only after its writes are blocked, since a client could still write to it.
   if (redis.empty && !own_position() && !redis.fenced && redis.trouble.empty()) return false;
-  // Redis may have taken its own writes on top of the cluster's data. Those writes must be kept.
+  // Never overwrite writes that Redis took outside the cluster, on top of the cluster's data.
   const bool wrote_since = epoch_of(history(), redis.replid) == 0 &&
                            std::cmp_greater_equal(redis.offset, redis.second_offset) &&
                            !defective(Defect::kFormerIdAdopted);
@@ -91,9 +91,9 @@ bool Consensus::may_adopt() {
   return true;
 }
 
-// Whether Redis may keep taking writes without a lease (I13). That is safe while no other Redis can
-// replace it as the primary. This holds if the cluster has not adopted its data yet, or if this
-// node is the last leader and the only voter.
+// Whether Redis may keep taking writes without a lease (invariant I13). This is safe while no other
+// Redis can replace it as the primary: either the cluster has not adopted its data yet, or this
+// node is both the last leader and the only voter.
 bool Consensus::spares_redis() const {
   if (removed()) return false;
   const bool is_to_follow = redis.empty && !state.leader.empty() && !is_self(state.leader);
@@ -103,7 +103,7 @@ bool Consensus::spares_redis() const {
   return voters.size() == 1 && is_self(voters.front()) && is_self(state.leader) && !makes_way;
 }
 
-// Compares replication ids, because the id changes if Redis restarts or takes another copy.
+// Whether Redis still holds the loaded backup. A restart or a full copy changes the replication id.
 bool ConsensusState::holds_backup() const {
   return is_restoring() && ready_redis() && !restore->replid.empty() &&
          redis.replid == restore->replid;
@@ -115,8 +115,8 @@ void Consensus::reserve_for_restore() {
 }
 
 void Consensus::finish_restore() {
-  // Clear `restoring` only after the AOF rewrite that follows a full copy. Until then the
-  // append-only file still holds the backup.
+  // If the restore was abandoned, a full copy replaces the backup in memory. Keep `restoring` set
+  // until the AOF has been rewritten too, because until then that file still holds the backup.
   if (!is_restoring() && in_sync() && !redis.aof_uncertain) store(state.restoring, false);
   if (is_restoring() && !restore->replid.empty() && lead && lead->ready)
     restore->epoch = lead->epoch;
@@ -159,8 +159,8 @@ ProbeReply Consensus::reply_to(Instant now, std::string_view from, const Probe& 
   reply.accepted = state.accepted;
   reply.promised = state.promised;
   Duration wait = std::max(busy(now, from, probe.released), quiet_until_ - now);
-  // A node outside any group has not lost its state if it remembers a promise. It voted in the
-  // first ballot, and has merely not heard from the winner yet.
+  // A node that is in no cluster counts as having lost its state, unless it has a saved promise.
+  // Such a promise means that it voted in the first ballot, and has not heard from the winner yet.
   reply.forgetful = state.forgetful || (!in_group() && state.promised == 0);
   if (reply.forgetful) wait = times.lease;
   reply.founding = state.founding;
@@ -191,9 +191,9 @@ std::optional<Reject> Consensus::objection(Instant now, std::string_view from,
     if ((settings.has_redis && !ready_redis()) || !all_ports_tried_)
       return reject(RejectReason::kNotReady, times.again);
   } else if (!in_group()) {
-    // This node is in no cluster yet, but may have voted in the first ballot and missed the result.
-    // In that case it has a saved promise, and accepts the Prepare. It refuses if the electorate is
-    // newer than that promise, because the node may then have lost later promises.
+    // This node is in no cluster, so it may have lost its state. It may still vote if it has a
+    // saved promise, which shows that it only missed the first ballot's result. But if the
+    // electorate is newer than that promise, the node may have made later promises and lost them.
     const bool first = state.promised > 0 && prepare.electorate.epoch <= state.promised;
     if (!first && !prepare.forced) return reject(RejectReason::kForgetful);
   } else if (state.forgetful && !prepare.forced) {
@@ -204,8 +204,8 @@ std::optional<Reject> Consensus::objection(Instant now, std::string_view from,
        !defective(Defect::kPromiseToAnyone)))
     return reject(RejectReason::kPromised);
   if (prepare.epoch == state.promised) return std::nullopt;  // asked again
-  // In a forced ballot, even a voter that has lost its state may promise. But that voter may have
-  // granted a lease before its restart, so it waits until such a lease has expired.
+  // In a forced ballot, even a voter that has lost its state may promise. It must first wait until
+  // any lease that it granted before its restart has expired.
   const bool forgot = !prepare.bootstrap && (!in_group() || state.forgetful);
   if (forgot && now < started_ + times.grant)
     return reject(RejectReason::kWaiting, started_ + times.grant - now);
@@ -222,7 +222,7 @@ void Consensus::on_prepare(Instant now, std::string_view from, const Prepare& pr
   if (is_split_epoch(prepare.epoch)) return;  // an older release has counted up to it
   if (const std::optional<Reject> reject = objection(now, from, prepare)) {
     send(from, *reject);
-    // If the rival coordinator has a lower id, give up this ballot. The rival will try again.
+    // If two nodes start a ballot for the same epoch, the higher id gives up and the lower retries.
     const bool rival = prepare.epoch == state.promised && is_self(state.promised_to);
     if (rival && from < settings.node && ballot_ && ballot_->winner.empty()) {
       event("ballot_yielded",
@@ -235,8 +235,8 @@ void Consensus::on_prepare(Instant now, std::string_view from, const Prepare& pr
   promise(now, from, prepare);
 }
 
-// Promises to refuse all epochs before the Prepare's. The promise blocks Redis's writes and stops
-// its replication. answer_pending() then sends Redis's final offset to the coordinator.
+// Promises to refuse all epochs before prepare.epoch. Redis is then told to block writes and stop
+// replicating. Once it has done so, answer_pending() sends its final offset to the coordinator.
 void Consensus::promise(Instant now, std::string_view coordinator, const Prepare& prepare) {
   if (prepare.epoch > state.promised) {
     state.promised = prepare.epoch;
@@ -249,7 +249,7 @@ void Consensus::promise(Instant now, std::string_view coordinator, const Prepare
     pending_.reset();
     if (!is_self(coordinator)) quiet_until_ = now + times.ballot;
   }
-  // In a new cluster Redis has acknowledged no write yet, so none can be missing.
+  // A new cluster has no acknowledged writes that Redis could lack, so Redis counts as intact().
   if (prepare.bootstrap && ready_redis()) store(state.intact_run_id, redis.run_id);
   if (prepare.forced) store(state.forgetful, false);
   if (!pending_) pending_ = Pending{prepare, std::string(coordinator), now};
@@ -264,9 +264,9 @@ void Consensus::answer_pending(Instant now) {
   const bool shown = !settings.has_redis || (ready_redis() && stands);
   const bool may_show = settings.has_redis && (ready_redis() || !redis_seen_);
   if (pending_->answer) {
-    // A busy Redis may report its offset after the first answer was sent. Then send a second
-    // answer, which counts while the ballot is open. Both answers must describe the same Redis
-    // process, because the first answer may already have won.
+    // The first answer went out before a slow Redis had reported its final offset. Send a second
+    // answer once that offset is known; it counts if the ballot is still open. Do not send it if
+    // Redis has restarted since, because the first answer may already have won the election.
     if (!shown || (pending_->answer->alive && redis.run_id != pending_->run_id)) return;
   } else if (may_show && !shown && now < pending_->since + times.fence_wait) {
     return;
@@ -296,7 +296,7 @@ Promise Consensus::stated(bool shown) const {
     promise.keyless = redis.empty;
     promise.appended = place(mark.replid, mark.offset);
     if (mark.start) {
-      // Ignore `end` if it is negative or too low, as after an AOF rewrite that azimuth missed.
+      // An unnoticed AOF rewrite makes this size-based offset too low or negative. Ignore it then.
       const std::uint64_t end = mark.start->offset + redis.aof_bytes;
       const Position at_end = end <= INT64_MAX ? place(mark.start->replid, end) : Position{};
       if (at_end >= promise.appended) promise.aof_end = at_end;
@@ -317,7 +317,7 @@ Promise Consensus::stated(bool shown) const {
   promise.behind = state.members.behind;
   promise.accepted = majority_epoch();
   if (in_split() ? state.split.led : is_self(state.leader)) promise.led = promise.accepted;
-  // A power cut just after an orderly stop may have taken the unflushed end of the AOF.
+  // Do not trust an orderly stop if the AOF is too short: a power cut may have lost the file's end.
   const bool is_short = promise.aof_end != Position{} && promise.reached != kNoLimit &&
                         promise.aof_end < promise.reached;
   promise.rested = promise.led != 0 && state.rested == promise.led && !is_short;

@@ -61,8 +61,8 @@ struct MetricLabel {
 // leaves the figure out of that output.
 struct WorkerFigure {
   int64_t (*read)(WorkerMetricsView workers);
-  std::string_view json;  // the path below "counters"
-  std::string_view info;  // the key, without "azimuth_"
+  std::string_view json;  // the JSON path in /status, below "counters"
+  std::string_view info;  // the key in INFO, without the prefix "azimuth_"
   std::string_view metric = {};
   std::string_view help = {};  // if empty, this row adds a sample to the previous row's metric
   MetricLabel label = {};
@@ -96,8 +96,8 @@ inline int64_t local_commands(WorkerMetricsView workers) {
   return static_cast<int64_t>(commands_by_route(workers)[kLocal]);
 }
 
-// The rows are in the order of INFO's lines. Histograms and counts by kind have no rows here,
-// because each document formats them differently.
+// INFO prints its lines in the order of these rows. Histograms and counts by kind have no rows,
+// because /status, INFO and /metrics each format them differently.
 // clang-format off
 inline constexpr WorkerFigure kRows[] = {
     {sum<&W::connections_current>, "/clients/connected", "connected_clients",

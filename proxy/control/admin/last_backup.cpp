@@ -9,12 +9,12 @@
 namespace azimuth {
 namespace {
 
-// Empty unless the node is a member.
+// The file that stores the last backup's time. Empty unless the node is a member with a Redis.
 std::string last_backup_file(const Settings& settings) {
   return settings.cluster && settings.redis ? settings.node.data_dir + "/backup.time" : "";
 }
 
-// If the file cannot be written, a restart makes the backup seem older, which is the safe side.
+// Ignores errors. At worst, the last backup seems older after a restart than it is, which is safe.
 void save_backup_time(const std::string& file, int64_t unix_s) {
   try {
     backup::DraftFile draft(std::filesystem::absolute(file));

@@ -13,9 +13,9 @@ namespace azimuth {
 
 class LastBackup {
  public:
-  // Seconds since 1970; 0 if there was none. Only the first call reads the file.
+  // The last backup's time in Unix seconds; 0 if there is none. Only the first call reads the file.
   int64_t unix_s(const Settings& settings);
-  // The returned function records a backup. It waits for the disk, so a job's thread calls it.
+  // The returned function records a backup. It blocks on the disk, so call it off the event loop.
   std::function<void()> recorder(const Settings& settings);
 
  private:

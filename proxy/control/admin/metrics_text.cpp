@@ -55,7 +55,7 @@ class Text {
     sample(value);
   }
 
-  // One sample for each of `items`.
+  // Writes a metric with one sample per item. The sample's value is the item's `field`.
   template <class Items, class Field>
   void each(std::string_view name, std::string_view help, const Items& items, Field field) {
     family(name, help);
@@ -94,7 +94,7 @@ void append_node_facts(Text& text, const NodeReport& node) {
     text.single("azimuth_redis_writes_fail", "Whether Redis lacks disk or memory for writes.",
                 node.redis->writes_fail);
   }
-  // A 0 says that backups are missing. Only a member can know that, so other nodes omit a 0.
+  // 0 means "never backed up". Only members remember backups across restarts, so others omit a 0.
   if (node.last_backup_unix_s != 0 || (node.cluster && node.redis)) {
     text.single("azimuth_last_backup_timestamp_seconds",
                 "When a backup last succeeded at this node, in seconds since 1970; 0 if none has.",
@@ -109,9 +109,9 @@ void append_node_facts(Text& text, const NodeReport& node) {
               node.process.start_unix_time_s);
 }
 
-// Writes the usage of Redis. A node that follows servers or has shards labels each server. Any
-// other node reports its own Redis. Servers that are down are left out, since their figures may be
-// stale.
+// Writes Redis's memory and key statistics. In follow and Redis Cluster mode, each server gets its
+// own labelled samples; otherwise the node reports its own Redis. Servers that are down are left
+// out, since their figures may be stale.
 void append_usage(Text& text, const NodeReport& node) {
   std::vector<std::pair<Labels, const RedisUsage*>> servers;
   const auto add = [&](const std::string& server) {
@@ -344,7 +344,7 @@ void append_command_counts(Text& text, WorkerMetricsView workers) {
   }
 }
 
-// The buckets below `first` and above `last` get no samples, but count in the next bucket shown.
+// Prints only buckets `first` to `last`, and +Inf. Counts are cumulative, so nothing is lost.
 void append_histogram(Text& text, MetricLabel label, const HistogramTotal& histogram,
                       size_t first = 0, size_t last = Histogram::kBuckets) {
   const auto& [buckets, sum_us] = histogram;

@@ -1,4 +1,4 @@
-// The documents of /status, /metrics, /tables and INFO. Each is made from the node's report
+// Builds the replies to /status, /metrics, /tables and INFO. Each is made from the node's report
 // (proxy/group/status/report.h) and the sums of the workers' counters. The functions are pure,
 // except read_process_facts.
 #pragma once
@@ -28,7 +28,7 @@ std::string status_json_without_info(const NodeReport& node);
 // The document of GET /status, whose fields scripts rely on; one line, no newline.
 std::string status_json(const NodeReport& node, WorkerMetricsView workers);
 
-// The document of GET /metrics. Metrics by command are left out for commands that never ran.
+// The body of GET /metrics. A command that has never run gets no per-command metrics.
 std::string prometheus_text(const NodeReport& node, WorkerMetricsView workers);
 inline constexpr const char* kPrometheusContentType = "text/plain; version=0.0.4; charset=utf-8";
 // The page of GET /tables: the facts of /status, as one self-contained HTML document for people.

@@ -13,7 +13,7 @@ namespace azimuth {
 using Json = nlohmann::ordered_json;
 
 std::string without_controls(std::string text);
-// Texts come from files and from peers, so invalid UTF-8 is replaced and throws nothing.
+// Returns compact JSON. Invalid UTF-8, which files and peers may supply, is replaced, not an error.
 std::string one_line(const Json& value);
 // A member of an object as text: strings as they are, the rest as JSON; "-" if there is none.
 std::string text_of(const Json& object, const char* key);

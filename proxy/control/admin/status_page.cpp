@@ -1,4 +1,4 @@
-// The page of GET /tables: what `azimuth status` prints.
+// Builds the HTML page of GET /tables, which shows the same text as `azimuth status`.
 #include <array>
 
 #include "conf/text.h"

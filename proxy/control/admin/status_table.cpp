@@ -14,7 +14,7 @@ namespace {
 
 using Rows = std::vector<std::vector<std::string>>;
 
-// Makes each column as wide as its widest cell.
+// Formats the rows as a text table. Each column is as wide as its widest cell.
 std::string columns(const Rows& rows) {
   std::vector<size_t> widths;
   for (const auto& row : rows) {
@@ -55,7 +55,7 @@ std::string redis_line(const Json& redis) {
   return out;
 }
 
-// A server or a Sentinel of a followed group.
+// Formats the address and the health of one followed server or Sentinel.
 std::string polled_line(const Json& polled) {
   const std::string trouble = text_of(polled, "trouble");
   const bool well = trouble == "-" && is_true(polled, "answers");
@@ -67,7 +67,7 @@ std::string latency_line(const Json& latency) {
   return "p50 " + text_of(latency, "p50") + " us, p99 " + text_of(latency, "p99") + " us";
 }
 
-// Says how the primary treats replicas that do not keep up. Empty if all keep up.
+// Says how long writes wait for slow replicas, and which replicas are not waited for. May be empty.
 std::string slowness_of(const Json& back_pressure) {
   std::string out;
   if (const double delay_us = number_of(back_pressure, "write_delay_us"); delay_us > 0) {
@@ -133,7 +133,7 @@ std::string size_of(const Json& object, const char* key) {
   return backup::size_text(static_cast<uint64_t>(std::clamp(number_of(object, key), 0.0, 1e18)));
 }
 
-// As much as is known of a copy's progress: "12.3 MiB of 40.0 MiB, 31 %, 8 s left".
+// Formats a full sync's progress, as far as known: "12.3 MiB of 40.0 MiB, 31 %, 8 s left".
 std::string copied_so_far(const Json& copy) {
   std::string out = size_of(copy, "bytes");
   if (number_of(copy, "total_bytes") > 0) out += " of " + size_of(copy, "total_bytes");
@@ -159,14 +159,14 @@ std::string sync_line(const Json& sync) {
   return text_of(sync, "reason") == "-" ? out : out + " (" + text_of(sync, "reason") + ")";
 }
 
-// A replica that takes a full copy from this node, or waits for one.
+// Describes a replica that is getting a full sync from this node, or is waiting for its turn.
 std::string copy_line(const Json& copy) {
   std::string out = text_of(copy, "node") + ": " + text_of(copy, "state");
   if (number_of(copy, "bytes") > 0) out += ", " + copied_so_far(copy);
   return out + " (" + text_of(copy, "reason") + ")";
 }
 
-// The node's present or last merge; empty if it has had none.
+// Describes the node's running or most recent merge. Empty if the node has never merged.
 std::string merge_line(const Json& merge) {
   std::string out = text_of(merge, "state");
   if (out == "-" || out == "none") return "";

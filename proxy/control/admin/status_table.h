@@ -1,5 +1,5 @@
-// The output of `azimuth status`, made from the /status of this release or a neighbouring one.
-// Control characters in the node's texts do not reach the terminal. Pure.
+// Formats a node's /status JSON as the output of `azimuth status`. The node may run one release
+// older or newer. Control characters in the JSON never reach the terminal. Pure.
 #pragma once
 
 #include <string>
@@ -11,13 +11,13 @@
 
 namespace azimuth {
 
-// The diagnosis and the tables, or only the table of members. An error if `document` is no status.
+// Formats the diagnosis and all tables, or only the members. Fails unless given /status JSON.
 Result<std::string> status_table(std::string_view document, bool only_members = false);
 
-// Rebuilds those fields of the node's report that live::diagnose() reads.
+// Converts /status JSON back to a NodeReport. Fills only the fields that live::diagnose() reads.
 NodeReport report_in(const Json& status);
 
-// A finding is labelled with its level, but a difference between members with `of_differences`.
+// Labels each finding with its level, except that "members_differ" gets the label `of_differences`.
 std::string diagnosis_text(const live::Diagnosis& diagnosis, std::string_view of_differences);
 
 }  // namespace azimuth

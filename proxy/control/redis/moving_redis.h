@@ -20,7 +20,7 @@ class MovingRedis {
  public:
   struct Hooks {
     std::function<const RedisWatch&()> watch;
-    // Returns the address to which the watch last connected.
+    // Returns the address to which the RedisWatch last connected.
     std::function<SocketAddress()> watched;
     // The watch is to look the name up and connect anew.
     std::function<void()> move_watch;

@@ -29,8 +29,8 @@ AofUse aof_use(std::string_view info);
 // error if it was on, and `conf` would load an older snapshot or none, unless `save` is "".
 Result<bool> must_load_snapshot(const RedisConf& conf, AofUse last);
 
-// Fails if `conf` makes Redis save to a folder that this user cannot write to. Such a Redis would
-// start, and lose its data at the next stop.
+// Fails if `conf` makes Redis save to a folder that this process cannot write to. Such a Redis
+// would start normally, but lose its data when it stops.
 Outcome check_can_save(const RedisConf& conf);
 
 // How a member's Redis comes to a snapshot at its exit, from which it can go on following.
@@ -49,9 +49,9 @@ DataStamps stamp_data(const RedisConf& conf);
 std::filesystem::path data_directory(const RedisConf& conf);
 
 inline constexpr const char* kRedisLockName = "/redis.pid";
-// Locks that file in `directory`. Returns the descriptor that holds the lock, or -errno.
+// Locks redis.pid in `directory`. Returns the descriptor that holds the lock, or -errno.
 int lock_redis_files(const std::string& directory);
-// The process that the file names, if it holds the lock; else 0. Its number may have been reused.
+// Returns the PID in redis.pid, or 0 unless that process holds the lock (PIDs get reused).
 int redis_lock_holder(const std::string& directory);
 
 }  // namespace azimuth

@@ -157,7 +157,7 @@ void RedisWatch::on_connected() {
 
 void RedisWatch::on_lost(std::string_view reason, int error) {
   if (error == RedisClient::kUnreadable) {
-    // Do not send COMMAND again after reconnecting, because its reply would be unreadable again.
+    // COMMAND's reply may be the unreadable one. Count it as answered, so that it is not resent.
     commands_due_ = false;
     return lost(reason);
   }
@@ -181,13 +181,13 @@ void RedisWatch::lost(std::string_view reason) {
 
 // Detects a dead host by its silence at the TCP level. A host that loses power or its network sends
 // no reset, so connections to it would hang for many minutes. If Redis is only busy or stopped, the
-// host's kernel still answers. Only the watch's own, quiet connection is tested. On a busy one, a
-// live host seems dead when its buffers are full, because its kernel then drops packets silently.
+// host's kernel still answers. Only this class's nearly idle connection is tested: on a busy
+// connection, a live host with full buffers drops packets silently, and would seem dead.
 uint64_t RedisWatch::machine_silent_ms() {
   const uint64_t now_ms = uv_now(loop_);
   if (remote_fd_ >= 0) {  // without a connection, keep the last result
-    // One retransmission may be a lost packet. A few TCP probes may be open because the kernel
-    // repeats them faster than a distant host can answer.
+    // A live host can cause one retransmission, through a lost packet. It can also leave a few TCP
+    // probes unanswered, because the kernel repeats them faster than a distant host can reply.
     const Hearing hearing = hearing_of(remote_fd_);
     const bool silent = hearing.probes > 3 || hearing.retransmits > 1;
     silent_since_ms_ = silent ? now_ms - hearing.heard_ms : 0;

@@ -68,7 +68,7 @@ class RedisWatch {
   // connection and for another one; 0: it answers, or nobody knows. To be called about once a
   // second.
   uint64_t machine_silent_ms();
-  // Treats Redis's host as down, and reconnects.
+  // Call when Redis's host counts as dead. Drops the connection, and resets machine_silent_ms().
   void give_up_machine(std::string_view reason);
   // Why it is not up, or that azimuth does not work with such a server, as a phrase; or empty.
   const std::string& trouble() const { return trouble_.empty() ? unsupported_ : trouble_; }
@@ -102,16 +102,16 @@ class RedisWatch {
   bool running_ = false;
 
   SocketAddress found_;           // where Redis last answered; the workers use this address
-  int remote_fd_ = -1;            // the connection's socket, if Redis is on another host
-  uint64_t silent_since_ms_ = 0;  // when that host fell silent; 0 unless it is known to be silent
+  int remote_fd_ = -1;            // the socket to Redis; -1 unless connected to a remote host
+  uint64_t silent_since_ms_ = 0;  // when Redis's host stopped answering TCP; 0: no silence seen
   const TlsTarget tls_;
   RedisClient client_;
   bool ever_heard_ = false;
   bool answered_ = false;
   size_t probe_replies_due_ = 0;
   bool commands_due_ = false;  // COMMAND has been sent, and not answered
-  std::string commands_of_;    // run_id of the Redis whose commands are known or requested
-  std::string modules_;        // the Modules section of INFO
+  std::string commands_of_;    // run_id of the Redis that was last sent COMMAND; empty: ask again
+  std::string modules_;        // INFO's last Modules section; if it changes, COMMAND is resent
   std::vector<ParsedReply> startup_;
   Instant login_again_at_{}, list_clients_at_{};
 };

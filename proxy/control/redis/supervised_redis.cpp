@@ -132,9 +132,9 @@ Outcome SupervisedRedis::read_command() {
   return Done{};
 }
 
-// After `azimuth leave`, the file is that of a plain primary or replica, and is not planned anew.
+// Replaces write_conf()'s work after `azimuth leave`: Redis keeps the redis.conf that was `found`.
 Outcome SupervisedRedis::keep_conf(const RedisConf& found) {
-  // An empty Redis in the place of the primary would wipe its replicas.
+  // Without redis.conf, Redis could start empty, and as a primary it would wipe its replicas.
   if (found.empty()) {
     return system_fault("this node has left its cluster, and " + plan_.directory +
                         " no longer holds its Redis: disable azimuth, or delete the file `" +
@@ -200,7 +200,7 @@ void SupervisedRedis::on_users(std::string_view list) {
                                      parse_conf(list, "").value_or({}));
   std::erase_if(users, [&](const Directive& user) { return changed_.contains(user[1]); });
   awaits_users_ = false;
-  // Ignore a failed write. Without this file, all users merely count as changed.
+  // A failed write is harmless: the next start then treats every ACL user as changed at run time.
   (void)files_->replace(kUnchangedConfFile, conf_text(users));
 }
 
@@ -335,7 +335,7 @@ void SupervisedRedis::turn() {
 }
 
 void SupervisedRedis::on_end(const Child::End& end) {
-  // Redis ends in order after a client's SHUTDOWN, or after a SIGTERM that only Redis got.
+  // Under `azimuth wrap`, a clean exit of Redis (after SHUTDOWN or SIGTERM) ends azimuth too.
   if (plan_.as_stock() && end.exit_code == 0 && end.signal == 0) {
     start_at_ = kNever;
     log_info("redis_stopped", {{"how", end.text()}});

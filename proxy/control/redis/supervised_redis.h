@@ -40,8 +40,8 @@ class SupervisedRedis {
   // SIGINT came first. Call stop() whatever the result. Only while there is no other thread, as
   // stop().
   Result<bool> start();
-  // Copies Redis's log into azimuth's, and restarts a Redis that has died. Under
-  // RedisPlan::as_stock(), an orderly exit of Redis ends the node too. Call many times a second.
+  // Copies Redis's log into azimuth's, and restarts a Redis that has died. Under `azimuth wrap`
+  // without a cluster, a clean exit of Redis ends the node instead. Call many times a second.
   void turn();
   // Call just before stop(). Asks Redis how it will save at its exit, and may block for a second.
   // `login` is the request that logs azimuth in.

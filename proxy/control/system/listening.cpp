@@ -44,7 +44,7 @@ bool shared_with_another(const SocketAddress& address) {
   const OwnedFd socket(::socket(address.family(), SOCK_STREAM | SOCK_CLOEXEC, 0));
   if (socket.fd < 0) return false;
   const int on = 1;
-  // SO_REUSEADDR keeps closed connections from being mistaken for a listener.
+  // Without SO_REUSEADDR, connections in TIME_WAIT would fail the bind() as a listener does.
   ::setsockopt(socket.fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
   if (address.family() == AF_INET6) {
     ::setsockopt(socket.fd, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof(on));

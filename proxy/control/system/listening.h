@@ -1,8 +1,8 @@
-// Opens the sockets on which a node listens for clients, one socket for each worker. This file can
-// also find the address on which another process listens.
+// Opens the sockets on which a node listens for clients, one socket for each worker. Also finds the
+// address on which another process listens.
 //
-// Invariants: if one endpoint fails to open, the earlier ones are closed. An address is refused if
-// another process listens on it. Otherwise SO_REUSEPORT would let two nodes silently share the
+// Invariants: if one socket fails to open, those opened before it are closed. An address is refused
+// if another process listens on it, because SO_REUSEPORT would let two nodes silently share the
 // clients. Looking up a host name blocks. Owned by the main thread, at start-up.
 #pragma once
 

@@ -13,9 +13,9 @@
 
 namespace azimuth {
 
-// A line of /proc/self/cgroup is "0::/path" in cgroup v2, and "4:memory:/path" in v1. The limits of
-// the path's ancestors are read too. In a container the path itself may be missing, because the
-// container's cgroup is mounted as the root.
+// A line of /proc/self/cgroup is "0::/path" in cgroup v2, and "4:memory:/path" in v1. The loop
+// reads the limit of that path and of each ancestor. In a container, the path may not exist under
+// /sys/fs/cgroup, because the container's cgroup is mounted as the root there.
 std::uint64_t memory_limit_bytes() {
   // cgroup v1 reports "no limit" as a number above this one.
   constexpr std::uint64_t kUnlimited = std::uint64_t{1} << 60U;

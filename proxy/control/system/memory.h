@@ -1,9 +1,9 @@
 // Measures this process's memory and its limit, and returns freed memory to the system.
 //
-// By itself, glibc returns free memory only from the end of a heap. One small allocation at the end
+// By itself, glibc returns free memory only from the end of a heap, and a small allocation there
 // prevents even that. malloc_trim returns the rest, but blocks allocating threads for milliseconds.
-// So FreeMemory trims only when the process is nearly idle and much memory can be freed. Workers
-// trim through HeapTrimmer, after they have released clients' buffers.
+// So the class FreeMemory trims only when the process is nearly idle and much memory can be freed.
+// Workers also trim, through HeapTrimmer, after they have released clients' buffers.
 #pragma once
 
 #include <cstddef>

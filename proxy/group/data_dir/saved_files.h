@@ -15,14 +15,14 @@ namespace azimuth {
 struct SavedFile {
   const char* name;
   std::size_t bytes_max = kGroupStateFileBytesMax;
-  // The advice to print if the file is damaged. A file with such advice stops the node from
-  // starting when it is damaged. Any other damaged file counts as missing.
+  // If set, damage to the file stops the node from starting, and this advice is printed. If null, a
+  // damaged file counts as missing.
   const char* if_damaged = nullptr;
 };
 
 namespace saved {
 
-// The advice to move this file away is safe, because a node without the file waits before it votes.
+// Moving this file away, as advised below, is safe: a node without it waits before it votes.
 inline constexpr SavedFile kState{
     "group.state", kGroupStateFileBytesMax,
     "This node does not start, since it might vote twice in one election. Put a copy of the file "

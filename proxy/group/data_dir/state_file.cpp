@@ -65,9 +65,9 @@ void keep_spares(int directory) {
   }
 }
 
-// Replaces a file on a full disk. A preallocated spare file is overwritten in place, and then the
-// two files swap names. The first fsync makes the previous swap durable. Otherwise a crash could
-// undo the previous swap, and the half-written spare would become the real file.
+// Replaces a file on a full disk: overwrites a preallocated spare file in place, and then swaps the
+// names of the two files. The first fsync makes the previous call's swap durable. Otherwise a crash
+// could undo that swap, and the half-written spare would become the real file.
 bool replace_by_spare(int directory, const char* name, std::string_view bytes) {
   const std::string spare = std::string(name) + kSpareSuffix;
   const OwnedFd file(::openat(directory, spare.c_str(), O_WRONLY | O_CLOEXEC | O_NOFOLLOW));
@@ -77,7 +77,7 @@ bool replace_by_spare(int directory, const char* name, std::string_view bytes) {
          ::fsync(directory) == 0;
 }
 
-// Reads one byte past the file's size limit, to detect an oversized file. Returns 0 or an errno.
+// Reads up to bytes_max + 1 bytes, so the caller can tell an oversized file. Returns 0 or an errno.
 int read_file(int directory, const SavedFile& saved, std::string& out) {
   const OwnedFd file(::openat(directory, saved.name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW));
   return file.fd >= 0 && read_up_to(file.fd, saved.bytes_max + 1, out) ? 0 : errno;

@@ -27,8 +27,8 @@ class StateFile {
 
   // Returns the saved state, or nothing if the file does not exist.
   Result<std::optional<GroupState>> load(const std::string& cluster, const std::string& node) const;
-  // Writes group.state and group.members if they have changed. On a full disk, preallocated spare
-  // files are used. If group.members is outdated and cannot be written, it is removed.
+  // Writes group.state and group.members if they have changed, using preallocated files on a full
+  // disk. If group.members cannot be written, and its old content is now false, it is removed.
   Outcome save(const GroupState& state);
   // Tests whether save() would succeed now, by rewriting the state file. This call blocks.
   bool can_save() const;
@@ -41,7 +41,7 @@ class StateFile {
   Result<std::string> load_bytes(const SavedFile& file) const;
   // Appends to an existing file. After an error, a part of `text` may have been written.
   Outcome append(const SavedFile& file, std::string_view text, bool durable) const;
-  // Removes the file and its spare file. A missing file is not an error.
+  // Removes the file, and NAME.spare (kept for a full disk). A missing file is not an error.
   Outcome remove(const SavedFile& file) const;
   // Renames the file to NAME.damaged. Returns false if there is no such file.
   bool set_aside(const SavedFile& file) const;
@@ -57,7 +57,7 @@ class StateFile {
   const std::string data_dir_;
   const OwnedFd directory_;
   const OwnedFd lock_;
-  bool in_doubt_ = false;  // the last save failed, so the files may not be durable
+  bool in_doubt_ = false;  // the last save failed, so the next rewrites even unchanged files
 };
 
 }  // namespace azimuth

@@ -54,7 +54,7 @@ class Followed {
   }
   // Stores a server's usage figures from its INFO reply. Forgets the server if the reply has none.
   void note_usage(const Endpoint& server, std::string_view info) {
-    // Clearing a full map drops the servers that no longer exist. Live servers soon report again.
+    // Vanished servers would pile up, so the map is cleared at this size. Live ones report again.
     constexpr size_t kServersMax = 4096;
     usage_.erase(to_string(server));
     if (usage_.size() >= kServersMax) usage_.clear();

@@ -12,7 +12,7 @@ namespace azimuth {
 namespace {
 
 constexpr Duration kScoutEvery = seconds(2);
-// The time that Sentinel needs for a failover once down-after-milliseconds is over, plus a margin.
+// How long Sentinel takes to fail over after down-after-milliseconds has passed, plus a margin.
 constexpr std::uint64_t kSentinelFailoverMs = 2000;
 
 std::string trouble_of(const SentinelPanel& panel, const SentinelPanel::Seat& seat) {

@@ -45,9 +45,9 @@ class Following final : public Followed {
   void log_troubles();
 
   Lease& lease_;
-  const std::string name_;  // the name under which the Sentinels know the group
+  const std::string name_;  // the master name in the Sentinels' configuration
   Follower follower_;
-  std::set<std::pair<std::string, std::string>> troubles_;  // logged (address, reason) pairs
+  std::set<std::pair<std::string, std::string>> troubles_;  // (address, reason), already logged
   std::uint32_t hold_timeout_ms_ = 0;
   bool warned_of_hold_ = false;
 

@@ -22,8 +22,8 @@ SealedDatagrams former_keys_seal(const ClusterKeys& key) {
           random_bytes(SealedDatagrams::kRandomBytes)};
 }
 
-// The name of kConfig is part of the encryption, even for passwords in other files. A different
-// name would make the passwords that are already saved unreadable.
+// The file name of kConfig is an input to the encryption, even for passwords in other files. Do not
+// change it: passwords that are already saved would become unreadable.
 SealedDatagrams password_seal(const ClusterKeys& key) {
   return {derive_key(key.root, "azimuth redis password v1"), saved::kConfig.name,
           random_bytes(SealedDatagrams::kRandomBytes)};

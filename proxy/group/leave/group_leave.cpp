@@ -1,6 +1,6 @@
-// What Group does during and after `azimuth leave` (leave_driver.h). After leaving, a node keeps
-// the last epoch and primary for good, so that its clients keep their connections. Only gossip
-// continues, so that the nodes can still find the primary's node.
+// What Group does during and after `azimuth leave` (leave_driver.h). A node that has left keeps
+// routing to the last primary, in the last epoch, so that its clients stay connected. Elections
+// end, but gossip continues, so that the nodes can still find the primary's node.
 #include <utility>
 
 #include "conf/defects.h"
@@ -101,7 +101,7 @@ void Group::take_leave(Instant now) {
   follow_leave();
 }
 
-// Applies the state of `azimuth leave` to leadership, the configuration and the topology.
+// Acts on the progress of `azimuth leave`: blocks elections, and later gives up control of Redis.
 void Group::follow_leave() {
   const leave::Machine& machine = leave_.machine();
   const leave::Plan& plan = machine.state().plan;

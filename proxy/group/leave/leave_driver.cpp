@@ -23,8 +23,8 @@ Result<leave::State> load_leave_state(const StateFile& file) {
   if (!left.ok()) return left.error();
   if (!state) return file.damaged(saved::kLeaveState, "it is damaged");
   if (state->stage < leave::Stage::kLeft || !left->empty()) return std::move(*state);
-  // After an unfinished leave, Redis still runs with azimuth's settings. The file redis.found is
-  // then the only record of the original ones, and must stay.
+  // Keep redis.found if `azimuth leave` did not finish. Redis then still has azimuth's settings,
+  // and that file is the only record of the original settings.
   Outcome removed =
       state->stage == leave::Stage::kDone ? file.remove(saved::kFoundSettings) : Done{};
   for (const SavedFile& each : saved::kOfCluster) {

@@ -22,8 +22,8 @@
 
 namespace azimuth {
 
-// Returns the saved state. If the node has left and the file `left` is gone, first removes the
-// node's files about its former cluster. An error means that the node cannot start.
+// Returns the saved state of `azimuth leave`. If an operator has removed the file `left`, deletes
+// the former cluster's files and returns a fresh state. On an error, the node cannot start.
 Result<leave::State> load_leave_state(const StateFile& file);
 
 class LeaveDriver {
@@ -41,8 +41,8 @@ class LeaveDriver {
   leave::Machine& machine() { return machine_; }
   const leave::Machine& machine() const { return machine_; }
 
-  // Call at the machine's next_wakeup(). While `piloted`, RedisPilot still controls the local
-  // Redis, so a job that would change Redis waits.
+  // Call at the machine's next_wakeup(). `piloted` means that RedisPilot still controls the local
+  // Redis. A job that would change Redis is held back until `piloted` is false.
   void turn(Instant now, const leave::Sight& sight, bool piloted);
   // Calls `take` with the answer of `node`, or with nullopt if there is none.
   void ask(const std::string& node, const leave::Question& question, TakeAnswer take);

@@ -25,7 +25,7 @@ constexpr std::uint64_t kFenceCount = 999999;
 constexpr std::size_t kFoundTextBytesMax = 16 * kKiB;
 constexpr Duration kLeaveJobPatience = seconds(4);
 
-// One job at the local Redis. Whatever goes wrong is thrown.
+// Runs one step of `azimuth leave` against the local Redis. Throws on any failure.
 class LeaveJob {
  public:
   LeaveJob(LeaveContext with, Plan& plan, const std::stop_token& stop)
@@ -69,8 +69,8 @@ class LeaveJob {
 
   void describe_primary() {
     const merge::Info info = check_is_primary();
-    // A Redis that azimuth runs stops with azimuth. If it came back empty, it would wipe its
-    // replicas.
+    // A Redis that azimuth runs stops with azimuth. Without persistence, it would restart empty and
+    // wipe its replicas, so refuse to leave.
     if (is_supervised() && !plan_.replicas.empty() &&
         !keeps_data(info.number("aof_enabled") != 0, !setting("save").empty())) {
       throw merge::Failure("the Redis of " + with_.node +
@@ -187,14 +187,14 @@ class LeaveJob {
                          info.text("master_host") + ":" + info.text("master_port"));
   }
 
-  // After the decision, nobody gives a restarted Redis the cluster's users and settings. A Redis
-  // that azimuth runs restarts with its node, so its file must hold them before the decision.
+  // Writes the cluster's users and settings to Redis's config file before the cluster is dissolved.
+  // From then on, a Redis that restarts with its node can get them only from that file.
   void save_for_restart() {
     const merge::Info info = redis_.info();
     std::ifstream file(info.text("config_file"));
     const Result<RedisConf> conf = parse_conf(std::string(std::istreambuf_iterator(file), {}), "");
-    // Redis may have just started without its AOF. A rewrite would then switch the AOF off for
-    // good.
+    // Azimuth may have started Redis with the AOF temporarily off, to load a snapshot. Skip CONFIG
+    // REWRITE then, because it would make `appendonly no` permanent.
     if (conf.ok() && has_aof(*conf) && info.number("aof_enabled") == 0) return;
     if (const auto error = error_of({"CONFIG", "REWRITE"}))
       throw merge::Failure("the Redis of " + with_.node + " cannot save its users: " + *error);
@@ -327,9 +327,9 @@ FoundSettings::FoundSettings(const StateFile& file, KeyChange& keys)
     values_[kSecretSetting] = std::move(*secret);
     if (keys.in_force()->accepted.size() > 1) reseal();
   } else {
-    // The password cannot be decrypted: the key was replaced while the node was stopped. Forget
-    // masteruser too, so that user and password are both read from Redis again. Redis has the
-    // original login, because an orderly stop restores it.
+    // The password cannot be decrypted, because the key was replaced while the node was stopped.
+    // Drop masteruser too, so that both are read from Redis again. Redis has the original values,
+    // because azimuth restores them when it stops cleanly.
     values_.erase("masteruser");
   }
 }

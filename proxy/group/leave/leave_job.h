@@ -1,8 +1,8 @@
 // What `azimuth leave` does at this node's Redis (health/operations/leave.h), and the file
 // `data_dir/redis.found`. That file holds the settings that Redis had before azimuth changed them.
 //
-// Invariants: a replica keeps its fence until it follows the primary. It follows only if the
-// primary's Redis still has the cluster's data. A job may be repeated at any point.
+// Invariants: a replica refuses writes until it replicates directly from the primary's Redis. It
+// does so only if that Redis still has the cluster's data. A job may be repeated at any point.
 #pragma once
 
 #include <map>
@@ -22,7 +22,7 @@ using RedisValues = std::map<std::string, std::string>;
 // Owned by the control thread.
 class FoundSettings {
  public:
-  // `file` and `keys` must outlive this object. masterauth is encrypted in the file.
+  // `file` and `keys` must outlive this object. `keys` encrypts the saved value of masterauth.
   FoundSettings(const StateFile& file, KeyChange& keys);
   FoundSettings(const FoundSettings&) = delete;
   FoundSettings& operator=(const FoundSettings&) = delete;

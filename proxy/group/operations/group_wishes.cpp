@@ -16,7 +16,7 @@ namespace {
 struct WishRow {
   Wish::Kind wish;
   OperationKind kind;
-  const char *asked, *refused;  // names of log events
+  const char *asked, *refused;  // the log events for a request and for its refusal
 };
 
 constexpr auto kWishEventNames = std::to_array<WishRow>({
@@ -113,8 +113,8 @@ void Group::pursue(Wish wish, Operations::Answer answer, std::optional<Duration>
   turns_.run();
 }
 
-// A sidecar is a node with neither a Redis nor a vote, so it forwards the request to the leader. If
-// there is no leader, the request goes to any live voter.
+// Passes a request to leadership, or returns why it cannot. A client node has no part in
+// leadership, so it forwards the request to the leader or, if there is none, to any live voter.
 std::string Group::send_wish(const Wish& wish) {
   if (!has_say()) return participation_.why_no_say();
   if (!is_sidecar()) {
@@ -130,9 +130,8 @@ std::string Group::send_wish(const Wish& wish) {
   return {};
 }
 
-// Returns the member that a switchover to `place` should promote. If `place` is a zone or a region,
-// the result is the best member there, and the current primary counts as the best. Any other name
-// is returned unchanged.
+// Resolves a switchover's target to a member's id. For a zone or a region, returns the primary if
+// it is there, and otherwise the best candidate there. Any other name is returned unchanged.
 std::string Group::member_at(const std::string& place) const {
   std::vector<const NodeRecord*> nodes = gossip_.nodes();
   nodes.push_back(&gossip_.self());
@@ -210,8 +209,8 @@ RestoreProgress Group::restore_progress() const {
   if (defective(Defect::kRestoreNotCounted) && progress.stage > RestoreProgress::Stage::kAsking &&
       progress.stage != RestoreProgress::Stage::kFailed && !leading())
     return {.stage = RestoreProgress::Stage::kDone, .durable = true};
-  // The flag GroupState::restoring must be on disk before Redis gets the backup file. If has_say()
-  // is false, the flag may be unsaved, so the restore fails.
+  // kFenced lets the caller give Redis the backup, which is safe only once GroupState::restoring is
+  // on disk. If has_say() is false, that flag may be unsaved, so report a failure instead.
   if (progress.stage != RestoreProgress::Stage::kFenced || has_say()) return progress;
   return {RestoreProgress::Stage::kFailed, participation_.why_no_say()};
 }

@@ -36,7 +36,7 @@ class Bypass {
   // clients have changed.
   bool set(const std::string& node, DirectClients found);
   const DirectClients& found() const { return found_; }
-  // Records that another client sent REPLICAOF to the local Redis. Status shows `text` for 10 min.
+  // Call when a direct client has sent REPLICAOF to Redis. The status shows `text` for 10 minutes.
   void on_repointed(Instant now, std::string text);
   void describe(Instant now, const Gossip& gossip, ClusterReport& report) const;
 

@@ -48,7 +48,7 @@ class RedisClient {
     TakeReply on_reply = {};
     std::function<void(std::string)> on_raw_reply = {};
     std::function<void(std::string_view)> on_stream = {};
-    // Called when Redis refuses the login. A repetition of the same error is not reported.
+    // Called when Redis refuses the login, unless the previous login failed with the same error.
     std::function<void(const std::string& error)> on_login_refused = {};
     std::function<void()> on_wake = {};  // see wake_in()
     // Around each bite that is read. Both may be unset.
@@ -83,8 +83,8 @@ class RedisClient {
   // special mix of upper and lower case, which marks them as azimuth's (session/own_command.h).
   void send(const Commands& commands);
   void send_bytes(std::string_view requests) { socket_.send(requests); }
-  // Like send(), but the replies go to `take`. `take` is not called once the connection has ended.
-  // Requires that all commands passed to send() have been answered.
+  // Like send(), but calls `take` with each reply. If the connection ends first, `take` is not
+  // told. Requires that all commands passed to send() have been answered.
   void ask(const Commands& commands, const TakeReply& take);
 
   bool connected() const { return socket_.connected(); }

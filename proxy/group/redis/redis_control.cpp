@@ -154,8 +154,8 @@ void RedisControl::rewrite_config(std::function<void(const std::string& error)> 
   carry_out();
 }
 
-// The pilot shares this connection, and knows how many of its own replies come before the reply to
-// ROLE. A count of the commands sent would be wrong, because REPLCONF GETACK has no reply.
+// Sends ROLE on the pilot's connection. To find ROLE's reply, on_reply() counts off the replies
+// that the pilot still awaits. Counting sent commands would fail: REPLCONF GETACK has no reply.
 void RedisControl::ask_offset(TakeOffset take) {
   if (!running_ || !client_.connected() || !pilot_.facts().alive) return take(std::nullopt);
   take_offset_ = std::move(take);

@@ -78,7 +78,7 @@ class Tap {
   void on_copy_head(const std::string& line);
   void skip_copy(std::string_view& bytes);
   void start_stream();
-  void acknowledge();  // also sets the timer for the next ACK
+  void acknowledge();  // sends REPLCONF ACK if may_ack() allows, and schedules the next ACK
   void command(std::vector<std::string> words) { client_.send({std::move(words)}); }
   void end();
   void leave_stream();

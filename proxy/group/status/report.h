@@ -66,11 +66,11 @@ struct NamedCount {
   uint64_t count = 0;
 };
 
-// The state of an operator's request (a "wish") is "under way", "done", or kWishRefused followed by
-// the reason.
+// If an operator's request (a "wish") is refused, its state is this prefix followed by the reason.
+// The other states are "under way" and "done".
 inline constexpr std::string_view kWishRefused = "refused: ";
 
-// The report of a member that copies, or once copied, from a source (takeover/takeover_driver.h).
+// A member's progress in migrating from an external Redis (takeover/takeover_driver.h).
 struct SourceReport {
   std::string address;
   std::string stage;     // a TakeoverStage, or "over"
@@ -101,7 +101,7 @@ struct PeerReport {
 
 // Adds one worker's counters to `peers`. New peers are appended in the order of first contact.
 void add_traffic(std::vector<PeerReport>& peers, const LinkTraffic& traffic);
-// Removes the peers that have left or died. Client nodes come and go under ever new names.
+// Removes the peers that have left or died. Otherwise short-lived client nodes would pile up.
 void drop_departed(std::vector<PeerReport>& peers, const std::vector<PeerNode>& living);
 
 // How replicas catch up: the syncs that this node's Redis has served and received, and the
@@ -131,7 +131,7 @@ struct ClusterReport {
   uint64_t sidecars = 0;                         // known other nodes that do not vote
   std::string switchover;  // outcome of the last switchover requested at this node
   std::string change;      // outcome of the last membership change requested here
-  std::vector<std::pair<std::string, std::string>> wishes;  // id and state of recent POSTs
+  std::vector<std::pair<std::string, std::string>> wishes;  // recent operator requests: id, state
   std::string aligned;  // what the last align requested here has done, in lines
   // How far this member's clock is ahead of the primary's. Unset if unknown, and on the primary.
   std::optional<int64_t> clock_ahead_ms;
@@ -144,7 +144,7 @@ struct ClusterReport {
   uint64_t source_changes = 0;       // changes of source that this node ordered as the primary
   std::vector<config::Note> config;  // where members differ, and what is not shared
   DirectClients direct;              // at this node's Redis
-  std::vector<std::string> bypass;   // warnings of direct clients at any member
+  std::vector<std::string> bypass;   // warnings about clients that bypass azimuth, at any member
   std::optional<SourceReport> source;
   std::vector<NamedCount> datagrams;
   std::vector<NamedCount> links;                   // three gauges, then totals since the start
@@ -178,7 +178,7 @@ struct ShardsReport {
     bool primary = false;
     // If the server's endpoint is unknown, `endpoint` holds the server's id.
     std::string id, endpoint, address, zone;
-    std::string trouble;  // empty if both the Redis Cluster and this node see the server online
+    std::string trouble;  // why this node or the Redis Cluster counts the server as down, or empty
     ShardCounts::Counts counts;
 
     const char* role() const { return primary ? "primary" : "replica"; }
@@ -186,13 +186,13 @@ struct ShardsReport {
 
   std::vector<std::vector<SlotRange>> slots;  // the slot ranges of each shard
   std::vector<Server> servers;                // sorted by shard, each primary first
-  std::size_t slots_served = 0;               // slots whose primary has no trouble
+  std::size_t slots_served = 0;               // the number of slots whose primary is up
   std::string why;                            // why some slots are not served; empty if all are
-  // Each server's trouble by endpoint, including servers that are not in the shard map.
+  // This node's problem with each server, by endpoint. May include servers that `servers` lacks.
   std::map<std::string, std::string> troubles;
 };
 
-// How full a Redis is, and how its lookups fare.
+// A Redis's memory use, number of keys, evictions, and keyspace hits and misses.
 struct RedisUsage {
   uint64_t memory_bytes = 0;
   uint64_t memory_bytes_max = 0;                    // 0: no limit
@@ -218,7 +218,7 @@ struct RedisFacts {
   std::optional<RedisUsage> usage = {};
 };
 
-using UsageByServer = std::map<std::string, RedisUsage>;  // by endpoint
+using UsageByServer = std::map<std::string, RedisUsage>;  // the key is the server's endpoint
 
 struct ProcessFacts {
   uint64_t resident_bytes = 0;
@@ -245,7 +245,7 @@ struct NodeReport {
   std::string not_ready_reason;  // for /readyz and people
   bool ready_for_reads = false;  // it is ready, or cut off with a replica to read
   bool draining = false;
-  bool admin_password = false;  // set only on the admin listener's own pages
+  bool admin_password = false;  // whether [admin] has a password; filled in only for admin pages
   uint32_t workers = 0;
   std::string_view io;  // "epoll" or "io_uring"
   uint64_t uptime_s = 0;
@@ -256,8 +256,8 @@ struct NodeReport {
   std::optional<ClusterReport> cluster;
   std::optional<FollowReport> follow;
   std::optional<ShardsReport> shards;
-  UsageByServer usage;             // for followed servers, or a Redis Cluster's
-  int64_t last_backup_unix_s = 0;  // the last backup taken at this node; 0: none
+  UsageByServer usage;             // filled in only in the follow and Redis Cluster modes
+  int64_t last_backup_unix_s = 0;  // when the last backup was taken at this node; 0: never
   ProcessFacts process;
   Findings findings;  // warnings and problems
 };

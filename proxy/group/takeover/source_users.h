@@ -58,9 +58,9 @@ class SourceUsers {
   UserRules listed_;     // the users in the local Redis's last reply to ACL LIST
   std::string refusal_;  // the error with which the local Redis refused a user, if any
 
-  UserRules owed_;           // the users in data_dir/source.users
+  UserRules owed_;           // the users yet to be recorded, as saved in data_dir/source.users
   bool recording_ = false;   // whether to call record() after Redis's next replies
-  std::uint64_t epoch_ = 0;  // the last epoch in which on_round() saw a primary; 0 if none
+  std::uint64_t epoch_ = 0;  // the last primary's epoch (0: none yet); a new epoch resets pause_
   Instant try_at_{};
   Duration pause_{};
 };

@@ -272,7 +272,7 @@ TakeoverDriver::Hindrance TakeoverDriver::why_not_following(Instant now) const {
 }
 
 // Returns why the cluster's first election cannot be held (see health/leadership/founding.cpp), or
-// an empty string. The election must include every member that forwards clients to the source.
+// an empty string. All members are needed: an absent one might keep sending writes to the source.
 std::string TakeoverDriver::why_no_ballot() const {
   std::vector<std::string> away, left;
   const std::size_t expected = gossip_.self().bootstrap_expect;
@@ -316,7 +316,7 @@ Takeover::Sight TakeoverDriver::sight(const std::string& why) const {
   seen.absent = why_no_ballot();
   seen.why = why;
   const LocalRedis& local = local_redis();
-  // A Redis with data that is not from the source must not be able to win the first election.
+  // Block the takeover if this Redis may hold unrelated data, since it could win the election.
   if (seen.absent.empty() && !(local.alive && (adopted_ || local.empty))) {
     seen.absent =
         "the Redis of " + settings_.node.id +
@@ -410,9 +410,9 @@ void TakeoverDriver::on_end(std::uint64_t attempt, const ParsedReply& clients, b
   takeover_.on_end(attempt, source.replid, static_cast<std::uint64_t>(source.offset));
 }
 
-// Makes the source refuse writes once the new cluster has a primary. A failed takeover thus leaves
-// the source unchanged. Every member does this, and repeats it after a restart until the member has
-// saved SourceMark::over.
+// Ends the takeover by making the source refuse writes. Waits until the cluster has a primary, so
+// that a failed takeover leaves the source unchanged. Every member that took part does this, and
+// does it again if it restarts before it has saved SourceMark::over.
 void TakeoverDriver::finish(Instant now, const GroupView& view) {
   const TakeoverTerms& terms = takeover_.own().terms;
   const bool took_part = takeover_.committed();
@@ -427,7 +427,7 @@ void TakeoverDriver::finish(Instant now, const GroupView& view) {
     if (!terms.keep_source) watch_->fence();
   }
   if (took_part) {
-    // After a restart, ask the source for its users again. Older releases did not save the users.
+    // After a restart, fetch the source's users again, in case an older release did not save them.
     const bool lacks_users = voted_ && watch_->users().empty();
     const bool lacks_fence = !terms.keep_source && !watch_->fence_result();
     if ((lacks_users || lacks_fence) && now < fence_by_) return watch_->poll();

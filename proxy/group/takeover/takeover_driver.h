@@ -36,8 +36,8 @@ namespace azimuth {
 // Once the cluster has been created, the line is the single word "over".
 struct SourceMark {
   std::string address = {};   // the source being copied; empty if none
-  std::uint32_t members = 0;  // the value of bootstrap_expect while this member copied
-  // Set when the member agrees to a takeover. From then on, the member may vote in an election.
+  std::uint32_t members = 0;  // how many members create the cluster (bootstrap_expect)
+  // The takeover's options, set once this member has agreed to it. Only then may the member vote.
   std::optional<TakeoverTerms> committed = {};
   bool over = false;  // the cluster has been created
 
@@ -72,8 +72,8 @@ class TakeoverDriver {
   // Call from the group's timer, outside a round.
   void on_tick();
   Instant next_wakeup() const;
-  // Starts a takeover. Returns why it cannot start, or an empty string if it has started. In that
-  // case, `reply` is called once the cluster has a primary or the takeover has failed.
+  // Starts a takeover and returns an empty string, or returns why it cannot start. If it has
+  // started, `reply` is called when the cluster has a primary or the takeover has failed.
   std::string take_over(Instant now, const TakeoverTerms& terms, Reply reply);
 
   // This member must have no part in a first ballot yet: not before its commit is on the disk.
@@ -130,13 +130,13 @@ class TakeoverDriver {
   SourceMark mark_;       // as it is on the disk
   bool adopted_ = false;  // this process has found it right to copy from the source
   bool copies_ = false;
-  std::string synced_run_id_;         // the local Redis's run id when it was last in sync
+  std::string synced_run_id_;         // the local Redis's run id when last in sync with the source
   bool over_ = false;                 // there is a cluster
   bool voted_ = false;                // in a takeover, before this process began
   std::vector<std::uint16_t> ports_;  // of the connections to the source when the hold began
   std::string gateway_;               // the member that this node goes through; empty: none
 
-  Reply reply_;  // set during a takeover that was requested at this node
+  Reply reply_;  // reports the result of a takeover requested at this node; null if none runs
   Instant fence_by_ = kNever;
   SourceReport report_;
 };
