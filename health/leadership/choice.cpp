@@ -124,12 +124,16 @@ bool led_last(const Question& q, const Promise& promise) {
   return promise.has_redis && promise.led == last_epoch(q);
 }
 
-// A power cut has left that file shorter than a snapshot of another voter.
+// Whether a power cut has left the AOF of `file` shorter than another member's snapshot.
 bool is_cut_short(const Question& q, const Promise& file) {
   const auto has_more = [&](const Promise* other) {
     return answers(other) && other->known && other->restarted && other->position > file.aof_end;
   };
-  return file.aof_end != Position{} && !file.rested && !voters_where(q, has_more).empty();
+  const auto reader_has_more = [&](const auto& entry) {
+    return entry.second.restarted && entry.second.position > file.aof_end;
+  };
+  return file.aof_end != Position{} && !file.rested &&
+         (!voters_where(q, has_more).empty() || std::ranges::any_of(q.others, reader_has_more));
 }
 
 // The last leader, if it has restarted from the AOF that it appended its writes to; or null. A
@@ -379,10 +383,10 @@ Why held_by_files(const Question& q, const std::string& best, const Names& uncer
   const bool leader_alone = leader != nullptr && runs && voters_where(q, is_whole).empty();
   if (files.empty() || (files.size() < copies_for(q.electorate, members_of(q)) && !leader_alone))
     return {};
-  const bool stopped_first = leader != nullptr && its.restarted && holds(its) < seen;
+  const bool ends_later = leader != nullptr && its.restarted && holds(its) < leader->second.aof_end;
   return {"the Redis of " + listed(files) +
               " have restarted with data of unknown age, which may be more than that of " + best,
-          ": " + force_advice(advised(q, stopped_first ? leader->first : best)) +
+          ": " + force_advice(advised(q, ends_later ? leader->first : best)) +
               " goes on from there"};
 }
 

@@ -86,6 +86,30 @@ TEST_CASE("I5: a snapshot beats the last leader's AOF if that ends before it") {
   CHECK(winner({5, 499}) == "b2");
   CHECK(winner({5, 500}) == "a1");
   CHECK(winner({}) == "a1");
+  // An operator must choose if the snapshot is that of a member without a vote.
+  leader.aof_end = {5, 499};
+  const Promises promises{{"a1", leader}, {"b2", empty_one()}, {"c3", empty_one()}};
+  Question question{kThree, promises, kForks, {}, {}, false};
+  question.others["d4"] = {.position = {5, 500}, .restarted = true};
+  CHECK_THAT(choose(question).why.force_advice, Catch::Contains("FORCE d4"));
+}
+
+TEST_CASE("the advice prefers the last leader's AOF to a higher mark only if the file is longer") {
+  Promise leader = dead();
+  leader.alive = leader.marked = leader.restarted = true;
+  leader.accepted = 5;
+  leader.appended = {5, 310};
+  Promise outlived = leader;
+  outlived.appended = outlived.reached = {5, 500};
+  const Promise file = leader;
+  leader.led = 5;
+  const auto advice = [&](Position end) {
+    leader.aof_end = end;
+    return choose_among({{"a1", leader}, {"b2", outlived}, {"c3", file}}).why.force_advice;
+  };
+  CHECK_THAT(advice({5, 501}), Catch::Contains("FORCE a1"));
+  CHECK_THAT(advice({5, 499}), Catch::Contains("FORCE b2"));
+  CHECK_THAT(advice({}), Catch::Contains("FORCE b2"));
 }
 
 TEST_CASE("I5: the snapshot of a leader that stopped in order waits for a member without a vote") {
