@@ -227,6 +227,7 @@ struct Wish {
   Kind kind = Kind::kSwitchOver;
   std::uint64_t id = 0;  // of a change of members: the same when it is asked again
   std::string node;      // empty: the best one
+  bool by_hand = true;   // false if the node steps down to stop or to restore; never sent
 
   bool is_about_region() const { return kind >= Kind::kMove && kind <= Kind::kResetRegion; }
   bool gives_up_voters() const { return kind == Kind::kLose || kind == Kind::kLoseConfirmed; }

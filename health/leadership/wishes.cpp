@@ -88,10 +88,8 @@ std::string Leadership::switch_by_hand(Instant now, std::string_view from, const
     mover_.placement.pin();
     return {};
   }
-  // `by_hand` keeps cluster.prefer from undoing the switchover. It is not set if the primary is
-  // only shutting down and no successor was named.
-  std::string obstacle =
-      begin_hand_over(now, {.to = wish.node, .by_hand = !core_.leaving || !wish.node.empty()});
+  // cluster.prefer does not undo a switchover that an operator has asked for.
+  std::string obstacle = begin_hand_over(now, {.to = wish.node, .by_hand = wish.by_hand});
   if (obstacle.empty()) hands_over_for_ = Wished{wish, std::string(from)};
   return obstacle;
 }

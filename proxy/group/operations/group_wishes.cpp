@@ -81,7 +81,7 @@ void Group::ask(Wish wish, const Operations::Answer& answer, std::optional<Durat
 }
 
 void Group::step_down(Operations::Answer answer, std::optional<Duration> retry_for) {
-  pursue({Wish::Kind::kSwitchOver, 0, {}}, std::move(answer), retry_for);
+  pursue({Wish::Kind::kSwitchOver, 0, {}, false}, std::move(answer), retry_for);
 }
 
 std::string Group::why_not_pursued(const Wish& wish) const {
