@@ -384,10 +384,10 @@ Why held_by_files(const Question& q, const std::string& best, const Names& uncer
   if (files.empty() || (files.size() < copies_for(q.electorate, members_of(q)) && !leader_alone))
     return {};
   const bool ends_later = leader != nullptr && its.restarted && holds(its) < leader->second.aof_end;
-  return {"the Redis of " + listed(files) +
-              " have restarted with data of unknown age, which may be more than that of " + best,
-          ": " + force_advice(advised(q, ends_later ? leader->first : best)) +
-              " goes on from there"};
+  return {
+      "the Redis of " + listed(files) +
+          " have restarted with data of unknown age, which may be more than that of " + best,
+      ": " + force_advice(advised(q, ends_later ? leader->first : best)) + " goes on from there"};
 }
 
 // I5: the members without a vote would be made copies of `best`.
