@@ -4,61 +4,35 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <array>
+#include <algorithm>
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
-#include <fstream>
 #include <map>
 #include <memory>
 #include <optional>
-#include <sstream>
 #include <utility>
 
 #include "conf/quoted.h"
 #include "proxy/group/network/node_probe.h"
 #include "proxy/net/socket.h"
+#include "proxy/net/tcp_listeners.h"
 #include "proxy/tools/status_client.h"
 
 namespace azimuth {
 namespace {
 
-constexpr const char* kTcpTable = "/proc/net/tcp";
 constexpr std::string_view kNoListener = "nothing on this machine listens there";
 
 std::map<std::string, SecretOrigin> offered_origins;  // by environment variable
 
-// The address as the kernel's tables spell it: 32-bit words in this machine's byte order.
-std::string table_text(const SocketAddress& address) {
-  std::array<std::uint32_t, 4> words{};
-  const bool is_v6 = address.family() == AF_INET6;
-  const std::size_t at =
-      is_v6 ? offsetof(sockaddr_in6, sin6_addr) : offsetof(sockaddr_in, sin_addr);
-  std::memcpy(words.data(), reinterpret_cast<const char*>(address.get()) + at, sizeof words);
-  std::array<char, 40> text{};
-  std::snprintf(text.data(), text.size(), "%08X%08X%08X%08X:%04X", words[0], words[1], words[2],
-                words[3], address.port());
-  return is_v6 ? std::string(text.data()) : std::string(text.data()).erase(8, 24);
-}
-
-// The user whose socket takes connections to `address`. An IPv6 socket may take IPv4 ones, too.
-std::optional<uid_t> listening_user(const SocketAddress& address) {
-  const std::string wanted = table_text(address), port = wanted.substr(wanted.find(':'));
-  for (const std::string version : {"", "6"}) {
-    if (version.empty() && address.family() == AF_INET6) continue;
-    const std::string mapped = wanted.size() < 32 ? "0000000000000000FFFF0000" + wanted : wanted;
-    std::ifstream table(kTcpTable + version);
-    for (std::string line; std::getline(table, line);) {
-      std::istringstream row(line);
-      std::string skipped, local, state;
-      uid_t user = 0;
-      row >> skipped >> local >> skipped >> state >> skipped >> skipped >> skipped >> user;
-      if (!row || state != "0A" || !local.ends_with(port)) continue;  // 0A: listening
-      if (local == wanted || local == mapped || local[local.find_first_not_of('0')] == ':')
-        return user;
-    }
-  }
-  return std::nullopt;
+// Whether `listener` may take the connections to `address`. An IPv6 socket may take IPv4 ones, too.
+bool takes_connections(const Endpoint& listener, const SocketAddress& address) {
+  if (is_wildcard(listener)) return is_ipv6(listener) || address.family() == AF_INET;
+  const std::string mapped = "::ffff:";
+  const std::size_t skipped =
+      address.family() == AF_INET && listener.host.starts_with(mapped) ? mapped.size() : 0;
+  return numeric_address(tcp_endpoint(listener.host.substr(skipped), listener.port)) == address;
 }
 
 // The file is read directly, since the static binary has no name service switch.
@@ -91,14 +65,17 @@ std::string why_withheld(const SecretOrigin& origin, const Endpoint& admin) {
   std::string error;
   const std::optional<SocketAddress> address = resolve_address(reached_locally(admin), error);
   if (!address) return std::string(kNoListener);
-  if (!is_local_address(*address) || ::access(kTcpTable, R_OK) != 0) return {};
-  const std::optional<uid_t> user = listening_user(*address);
-  if (!user) return std::string(kNoListener);
+  const auto listeners = is_local_address(*address) ? tcp_listeners(admin.port) : std::nullopt;
+  if (!listeners) return {};
+  const auto listener = std::ranges::find_if(*listeners, [&](const TcpListener& each) {
+    return takes_connections(each.address, *address);
+  });
+  if (listener == listeners->end()) return std::string(kNoListener);
+  const uid_t user = listener->user;
   struct stat folder {};
-  const bool owns_data = ::stat(origin.data_dir.c_str(), &folder) == 0 && folder.st_uid == *user;
-  if (*user == 0 || *user == ::geteuid() || owns_data || is_readable_by(*user, origin.file))
-    return {};
-  return "the listener belongs to the user " + std::to_string(*user) + ", who cannot read " +
+  const bool owns_data = ::stat(origin.data_dir.c_str(), &folder) == 0 && folder.st_uid == user;
+  if (user == 0 || user == ::geteuid() || owns_data || is_readable_by(user, origin.file)) return {};
+  return "the listener belongs to the user " + std::to_string(user) + ", who cannot read " +
          printable(origin.file);
 }
 
