@@ -7,7 +7,7 @@
 //     if (codec.more()) codec(m.added_later);
 //   }
 //
-// Invariants: a Decoder enforces each `most` limit, and skips bytes that a newer release appended.
+// Invariants: a Decoder enforces each field's limit, and skips bytes that a newer release appended.
 // wire.h defines the byte format, and tests/proxy/wire_formats.txt guards it against change. Pure.
 #pragma once
 
@@ -30,7 +30,7 @@ namespace azimuth {
 template <class M, class T>
 concept MaybeConst = std::same_as<std::remove_const_t<M>, T>;
 
-// The operations are documented in Decoder, below.
+// Each method is documented at its counterpart in Decoder, below.
 struct Encoder {
   WireWriter& out;
 
@@ -91,7 +91,7 @@ struct Decoder {
     value = static_cast<T>(read);
   }
   void text(std::string& value, std::size_t most) { value = in.text(most); }
-  // As text(), but the encoder truncates a text that is longer than `most`.
+  // Decodes like text(). Only the Encoder differs: its clipped() cuts the text to `most` bytes.
   void clipped(std::string& value, std::size_t most) { text(value, most); }
   // Decodes a count, then the elements of a vector, set or map. `each` decodes one element. Pass
   // the codec itself as `each` if operator() can decode the elements.
@@ -116,10 +116,10 @@ struct Decoder {
     if (in.boolean()) optional.emplace();
     return optional.has_value();
   }
-  // Guards trailing fields that older releases do not send. A Decoder returns whether any bytes
-  // remain. An Encoder returns `needed`, so that the sender can omit those fields.
+  // Whether to process the trailing fields, which older releases do not send. A Decoder returns
+  // true if any bytes remain. An Encoder returns `needed`, so pass false to omit those fields.
   bool more(bool /*needed*/ = true) const { return !in.at_end(); }
-  // Rejects the message if `right` is false. An encoder aborts instead.
+  // If `right` is false, a Decoder rejects the message, and an Encoder aborts the process.
   void check(bool right) {
     if (!right) in.fail();
   }
@@ -160,7 +160,7 @@ std::string to_wire(const T& value, std::string_view prefix = {}) {
   return out.take();
 }
 
-// Returns nothing for malformed bytes. `value` supplies the fields that the sender has omitted.
+// Returns nullopt for malformed bytes. Fields that the sender omitted stay as they are in `value`.
 template <class T>
 std::optional<T> from_wire(WireReader in, T value = {}) {
   Decoder{in}(value);

@@ -11,7 +11,7 @@ struct Event {
   std::string name;  // one of the event names in examples/manual/metrics.md
   std::string text;  // a message for people, which no code may parse
   LogLevel level = LogLevel::kInfo;
-  std::string node = {};  // another node that the event concerns; empty: none
+  std::string node = {};  // the id of another node that the event is about, or empty
 };
 
 }  // namespace azimuth

@@ -289,11 +289,11 @@ class ClusterConfig {
   bool gathered_ = false;
   Instant forget_at_{};  // of the next try
   Stamp announced_;
-  Stamp ordered_;  // the stamp of the last change to a user or setting
+  Stamp ordered_;  // the newest change to a user or setting, even if it is not on disk yet
   // The newest change to a user or setting that this leader has saved on disk. A member may answer
   // reads only after it has applied that change.
   Stamp needed_;
-  // The ACL rules of azimuth's Redis user before a change; restored if ACL LOAD locks azimuth out.
+  // The previous ACL rules of azimuth's own Redis user, to put back if ACL LOAD locks azimuth out.
   Value own_user_;
   Value protected_user_;  // `default` before the last ACL LOAD, if that must not open it
   std::map<std::string, Follower> followers_;

@@ -146,7 +146,7 @@ Verdict ClusterConfig::serve(Instant now, std::uint64_t id, const Request& reque
   return verdict;
 }
 
-// Finds a job whose change has yet to be recorded. Returns null if there is no such job.
+// Returns job `id` if its change is not in the record yet, and so has no stamp. Otherwise null.
 ClusterConfig::Job* ClusterConfig::open_job(std::uint64_t id) {
   const auto found = jobs_.find(id);
   return found != jobs_.end() && found->second.stamp == Stamp{} ? &found->second : nullptr;

@@ -89,8 +89,8 @@ class LocalConfig {
   const std::map<Name, Value>& drift() const { return drift_; }
   // Whether Redis would start with another value than the cluster's.
   bool unsaved(const Name& name) const;
-  // The settings for which the cluster's value has replaced Redis's startup argument or default.
-  // Empty if Redis has a configuration file, since CONFIG REWRITE can then save the new value.
+  // The settings where the cluster's value overrides Redis's startup argument or default. Empty if
+  // Redis has a configuration file, because CONFIG REWRITE can then remove the difference.
   std::set<Name> overridden() const;
 
   // --- what Redis has

@@ -26,7 +26,7 @@ std::string described(const Name& name) {
 
 }  // namespace
 
-// Returns the users or settings (by `kind`) that exist in Redis or have an entry in `memory_`.
+// Returns all names of this `kind` (user or setting) that Redis has or that `memory_` lists.
 std::set<Name> LocalConfig::known_names(Kind kind) const {
   std::set<Name> names;
   for (const auto& each : present_) names.insert(each.first);

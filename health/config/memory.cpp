@@ -31,7 +31,7 @@ void Memory::set(const Name& name, const Entry& entry) {
   }
 }
 
-// Encodes or decodes Memory's part of one frame of the saved file (store.h).
+// Encodes or decodes this object's fields and `changes`, for one frame of the file (see store.h).
 void Memory::transfer(auto& codec, std::map<Name, Entry>& changes) {
   codec.text(run_id_, kKiB), codec.text(version_, kKiB), codec(saves_.users, saves_.settings);
   codec.list(changes, kAnyCount, [&](auto& each) {

@@ -11,8 +11,8 @@ void note_fields(auto codec, auto& note) {
   codec.number(note.kind, Note::Kind::kLimit), codec.text(note.text, kNotesBytesMax);
 }
 
-// Encodes the notes as one length-prefixed block, leaving out those that do not fit. The decoding
-// overload stops at the first malformed note.
+// Encodes `notes` as one length-prefixed block, skipping any note that would make it too large. The
+// overload below decodes the block, and stops at the first malformed note.
 void notes_block(Encoder& codec, const std::vector<Note>& notes) {
   WireWriter block;
   for (const Note& note : notes) {
@@ -28,8 +28,8 @@ void notes_block(Decoder& codec, std::vector<Note>& notes) {
   }
 }
 
-// Encodes Change::given, or an empty block if the message would grow too large. Without the
-// client's rules, the leader relies on how Redis describes the users.
+// Encodes Change::given, the client's ACL rules. If they would make the message too large, encodes
+// an empty block instead. The leader then takes each user's rules from Redis's description of it.
 void given_block(Encoder& codec, const Change& change) {
   WireWriter block;
   for (const auto& [user, rules] : change.given) {

@@ -76,7 +76,7 @@ class Record {
  public:
   // Null if there is none.
   const Item* find(const Name& name) const;
-  // The item's value; empty if there is no such item, or it has no value.
+  // The value of the item called `name`; empty if the item is missing or has no value.
   std::string text_of(const Name& name) const;
   const std::map<Name, Item>& items() const { return items_; }
   Stamp version() const { return version_; }
@@ -111,7 +111,7 @@ class Record {
 // The fields() functions below define the encoding in files and in messages.
 void fields(auto& codec, MaybeConst<Stamp> auto& m) { codec(m.epoch, m.number); }
 
-// Accepts unknown Kind values from later releases. Their items are kept and sent, but not applied.
+// Accepts a Kind that only a later release knows. Such items are stored and sent, but not applied.
 void fields(auto& codec, MaybeConst<Name> auto& m) {
   codec.number(m.kind, UINT8_MAX), codec.text(m.text, kRecordBytesMax);
 }

@@ -162,9 +162,9 @@ bool names_server(std::string_view word) {
   return word.ends_with("-server") && !word.starts_with('-');
 }
 
-// Whether the next word is this option's value even if it begins with `--`, as in Redis 7.0.1 and
-// later. False for options that azimuth sets itself: azimuth drops those, and would also drop a
-// following `--requirepass` that it had taken for their value.
+// Whether the next word is the value of the option `line` even if it begins with `--`, as in Redis
+// 7.0.1 and later. False for options that azimuth replaces with its own: dropping such an option
+// would also drop a following option, such as `--requirepass`, that was mistaken for its value.
 bool awaits_value(const Directive& line) {
   return line.size() == 1 && line[0] != "save" && line[0] != "sentinel" && !is_replicaof(line) &&
          !is_azimuths(line, false);
@@ -192,8 +192,8 @@ RedisConf default_directives(const RedisConf& users, const RedisPlan& plan) {
   const auto offer = [&](Directive line) {
     if (!given.contains(subject_of(line))) conf.push_back(std::move(line));
   };
-  // Turn the AOF on, except in two cases. Under `azimuth wrap`, the AOF would go stale whenever
-  // Redis runs without azimuth. And `save ""` usually means that Redis is only a cache.
+  // Turn the AOF on by default. But not under `azimuth wrap` (as_stock), where it would go stale
+  // whenever Redis runs without azimuth, and not with `save ""`, which usually marks a cache.
   if (!plan.as_stock() && saves) offer({"appendonly", "yes"});
   offer({"save", "3600", "1"});
   if (plan.as_stock()) {
@@ -202,7 +202,7 @@ RedisConf default_directives(const RedisConf& users, const RedisPlan& plan) {
     // Its own port is 0, which a replica would tell its primary and the Sentinels.
     const std::string port = value_in(users, "port", "6379");
     offer({"replica-announce-port", port == "0" ? value_in(users, "tls-port", "0") : port});
-    // Azimuth refuses REPLICAOF, so a Sentinel must not choose this server in a failover.
+    // Priority 0 stops Sentinels from promoting this server: azimuth would refuse their REPLICAOF.
     offer({"replica-priority", "0"});
   }
   if (plan.memory_bytes != 0) {
@@ -256,7 +256,7 @@ Result<RedisCommand> read_redis_command(const std::vector<std::string>& words,
     if (line[0] != "bind" && line[0] != "user" && is_azimuths(line, false)) {
       return system_fault("--" + line[0] + " takes one value: name the server's file first");
     }
-    // Azimuth may drop this option, and would also lose a next option that was read as its value.
+    // In `--a --b x`, `--b` was read as the value of `--a`, and is lost if azimuth drops `--a`.
     if (line[1].starts_with("--") && (is_azimuths(line, true) || line[0] == "requirepass"))
       return system_fault("--" + line[0] + " has no value before the next option");
   }

@@ -49,7 +49,7 @@ struct RedisPlan {
   // would have started without azimuth. Redis keeps its data in that folder.
   std::string working_directory = {};
 
-  // Whether Redis must save and shut down as it would without azimuth (`azimuth wrap`, no cluster).
+  // True under `azimuth wrap` outside a cluster. Redis must then save and exit as stock Redis does.
   bool as_stock() const { return !working_directory.empty() && !member; }
 };
 // The user's directives between azimuth's defaults and what azimuth must set.
@@ -64,8 +64,8 @@ RedisConf users_as_planned(const RedisConf& planned, const RedisConf& conf, Redi
 RedisConf with_kept_changes(const RedisConf& planned, const RedisConf& before,
                             const RedisConf& left, const RedisConf& unchanged = {});
 
-// The configuration for a restart after `azimuth leave`. If `conf` still blocks writes, the command
-// has not yet checked that the primary has all the data, so `replicaof` is removed.
+// Adapts `conf` for a restart after `azimuth leave`. Removes `replicaof` if `conf` still blocks
+// writes: `leave` has then not checked that the primary has all data, so a sync could lose some.
 RedisConf without_unchecked_primary(RedisConf conf);
 
 struct DroppedRule {
@@ -89,7 +89,7 @@ std::string value_in(const RedisConf& conf, std::string_view name, std::string_v
 // Whether a new client has to log in.
 bool has_default_password(const RedisConf& conf);
 bool has_aof(const RedisConf& conf);
-// Redis has save points unless `save ""` removes them.
+// Whether Redis takes periodic snapshots. It does unless the last `save` directive is `save ""`.
 bool has_save_points(const RedisConf& conf);
 // Whether Redis writes an AOF or snapshots. With neither, it restarts empty or with outdated data.
 constexpr bool keeps_data(bool appends, bool saves) { return appends || saves; }

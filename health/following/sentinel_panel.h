@@ -18,7 +18,7 @@
 
 namespace azimuth {
 
-// The limit on servers discovered through Sentinels. Discovered Sentinels have the same limit.
+// At most this many servers, and this many Sentinels, are learned from the Sentinels' replies.
 inline constexpr std::size_t kDiscoveredMax = 32;
 
 struct SentinelWord {
@@ -39,8 +39,8 @@ struct SentinelWord {
 // The requests of one round. The lists of replicas and Sentinels are asked for only if `thorough`.
 std::vector<std::string> sentinel_questions(std::string_view name, bool thorough);
 
-// Parses the replies to sentinel_questions(). Lists that were not asked for are taken from
-// `before`. An error's message says what is wrong with the Sentinel.
+// Parses the replies to sentinel_questions(). If the round was not `thorough`, copies the lists of
+// replicas and Sentinels from `before`. An error's message says what is wrong with the Sentinel.
 Result<SentinelWord> read_sentinel_word(std::span<const std::string> replies,
                                         const SentinelWord& before);
 

@@ -90,7 +90,7 @@ void fields(Decoder& codec, GossipItem& m) { item_fields(codec, m.record, m.accu
 
 namespace {
 
-// Encodes a GossipItem. The item is passed as two arguments to avoid copying the record.
+// Encodes a GossipItem from its two fields, since building a GossipItem would copy the record.
 std::string item_block(const NodeRecord& record, const std::vector<std::string>& accusers) {
   WireWriter item, block;
   Encoder encoder{item};

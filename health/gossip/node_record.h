@@ -1,4 +1,4 @@
-// The facts about one node that gossip spreads to all others. Pure.
+// The facts about one node, which gossip spreads to all other nodes. Pure.
 #pragma once
 
 #include <cstdint>

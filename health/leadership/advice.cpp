@@ -1,4 +1,4 @@
-// Messages for operators: why there is no primary, why force is refused, and what to do.
+// Messages for operators: why there is no primary, why ELECT FORCE is refused, and what to do.
 #include <algorithm>
 #include <utility>
 
@@ -90,8 +90,8 @@ std::string why_no_force(const Core& core, PodCount pods, const std::string& nod
          listed(core.silent_voters()) + " cannot be reached";
 }
 
-// Explains why a forced election cannot begin yet. Waiting usually helps, but not once this node
-// has agreed to `azimuth leave`: the lease that it has granted then never expires.
+// Tells the operator that a forced election must wait for a lease to expire. If this node has
+// agreed to `azimuth leave` (is_pledged), the lease never expires, so the advice is different.
 std::string why_busy(const Core& core, Duration wait) {
   if (!core.is_pledged())
     return "a lease may still live for " + std::to_string(wait.ms) + " ms: try again then";
@@ -141,7 +141,7 @@ std::string Advice::explain(Instant now, const GroupView& seen, PodCount pods) c
     text = why_too_old(too_old, self);
   }
   const auto add = [&](const std::string& more) { text += (text.empty() ? "" : "; ") + more; };
-  Names strangers;  // voters of another cluster with the same name
+  Names strangers;  // this cluster's voters that are in another cluster of the same name
   for (const std::string& node : core_.foreign)
     if (core_.state.electorate.has(node)) strangers.push_back(node);
   if (!strangers.empty()) add(core_.other_group(strangers));

@@ -52,20 +52,20 @@ struct Question {
 };
 
 inline constexpr std::string_view kForceCommand = "AZIMUTH ELECT FORCE";
-// A warning that ends all advice to elect by force, since the guarantee I3 does not cover force.
+// Appended to advice to force an election, as force voids the guarantee for `quorum` writes (I3).
 inline constexpr std::string_view kForceCosts =
     "; force may lose acknowledged writes, even quorum ones";
 
 // Why there is no primary, as a message for operators.
 struct Why {
   std::string fact = {};
-  // The advice to use kForceCommand, including its leading ";" or ":". Empty if force would not
-  // help.
+  // The rest of the message, which advises kForceCommand and begins with ";" or ":". Empty if a
+  // forced election would not help.
   std::string force_advice = {};
 
   bool empty() const { return fact.empty(); }
   std::string text() const { return fact + force_advice; }
-  // Splits the result of text() into its two parts. A BallotOver message carries only that text.
+  // The inverse of text(). Needed because a BallotOver message carries both fields as one string.
   static Why from_text(const std::string& text);
 };
 

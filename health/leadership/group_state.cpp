@@ -172,7 +172,7 @@ bool read_members_line(std::string_view line, MembersState& members) {
   return what != "lease_ms" || read_number(words.back(), members.lease_ms);
 }
 
-// If `forks` ends in epochs of a split, returns the first of them. Otherwise returns forks.end().
+// Returns where the trailing run of split epochs begins in `forks`; forks.end() if there is none.
 std::vector<Fork>::const_iterator start_of_split(const std::vector<Fork>& forks) {
   const auto of_majority = [](const Fork& fork) { return !is_split_epoch(fork.epoch); };
   return std::find_if(forks.rbegin(), forks.rend(), of_majority).base();
@@ -365,8 +365,8 @@ Position base_of(const std::vector<Fork>& forks, Position position) {
 const std::vector<Fork>& history_of(const GroupState& state, const LocalRedis& redis) {
   const std::vector<Fork>& kept = state.split.kept;
   if (kept.empty()) return state.forks;
-  // After a restart from its AOF, Redis has a replication id that neither table knows. In that
-  // case, use the position that was recorded for the AOF (AofMark).
+  // After a restart from its AOF, Redis has a replication id that neither fork table lists. In that
+  // case, use the replication id and offset that azimuth recorded for the AOF (AofMark).
   const bool is_listed = epoch_of(kept, redis.replid) + epoch_of(state.forks, redis.replid) != 0;
   const StreamOffset own = is_listed || !redis.aof_mark
                                ? StreamOffset{redis.replid, redis.offset}
@@ -375,8 +375,8 @@ const std::vector<Fork>& history_of(const GroupState& state, const LocalRedis& r
     const std::optional<Position> at = position_of(forks, own.replid, own.offset, {}, -1);
     return at ? std::optional(base_of(forks, *at)) : std::nullopt;
   };
-  // Choose the table in which Redis has the later position. The positions can differ, because one
-  // replication id may span several epochs and a table may lack the later epochs.
+  // Choose the table that gives Redis the later position. The tables can disagree, because one
+  // replication id may span several epochs, and one table may lack the last of those epochs.
   return base_in(state.forks) > base_in(kept) ? state.forks : kept;
 }
 

@@ -14,8 +14,8 @@
 
 namespace azimuth {
 
-// Combines Consensus with the policies in policies.h. Consensus declares the rest of the public
-// interface: further inputs, next_wakeup() and take_outbox().
+// Combines Consensus with the policies in policies.h. The rest of the public interface is inherited
+// from Consensus: more input methods, next_wakeup() and take_outbox().
 class Leadership final : public Consensus {
  public:
   // `saved`: what the state file held; none: a node that has never been in a group, or has lost its
@@ -52,9 +52,9 @@ class Leadership final : public Consensus {
   // The members whose Redis is too old to load a full copy from this node's Redis.
   std::set<std::string> too_old() const { return {advice_.too_old.begin(), advice_.too_old.end()}; }
 
-  // Submits a Wish, which is an operator's command, of any kind but kRestore. A node that does not
-  // lead forwards the wish to the leader. The answer appears in LeadershipOutbox::results, unless a
-  // datagram is lost. The caller may resubmit an unanswered wish with the same id.
+  // Submits an operator's command (a Wish) of any kind except kRestore. A node that does not lead
+  // forwards the command to the leader. The answer appears in LeadershipOutbox::results, unless a
+  // datagram is lost. The caller may resubmit an unanswered command with the same id.
   //
   // For a switchover or a forced election, the answer only says whether the operation has begun
   // (`accepted`), and view() shows the outcome. If a switchover is abandoned later, a second answer
@@ -120,7 +120,7 @@ class Leadership final : public Consensus {
   void on_hand_over_failed(const std::string& failure) override;
   std::string begin_force(Instant now, const Wish& wish);
   void on_member_wish(Instant now, std::string_view from, const Wish& wish);
-  bool members_progress(Instant now);  // advances `wished_`; true: other changes must wait
+  bool members_progress(Instant now);  // works on `wished_`; true: no other voter change may start
   void on_loss_wish(Instant now, const Wish& wish);
   void answer_wished(const policy::Objection& said);
   void answer_wish(std::string_view by, WishResult result);
@@ -138,13 +138,13 @@ class Leadership final : public Consensus {
   struct Wished {
     Wish wish;
     std::string by;        // the id of the node that asked, which may be this one
-    bool written = false;  // true: this node has saved the change, and awaits a majority
+    bool written = false;  // the leader has saved the change, and waits for a majority to save it
   };
-  std::optional<Wished> wished_;          // the change of members that is under way
-  std::optional<Wished> hands_over_for_;  // the command to answer if its hand-over fails
-  std::uint64_t loss_wish_ = 0;           // the id of the command that replaced lost voters
+  std::optional<Wished> wished_;          // the command to change members that is under way
+  std::optional<Wished> hands_over_for_;  // the command to refuse if the current hand-over fails
+  std::uint64_t loss_wish_ = 0;           // the id of the last command that declared voters lost
   Instant loss_granted_at_{};
-  std::string forced_founder_;  // the node that an operator has forced as the first primary
+  std::string forced_founder_;  // a new cluster's first primary, if an operator has forced one
   Instant forced_until_{};
 
   // The fields below are reset whenever this node becomes the leader.

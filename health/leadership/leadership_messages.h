@@ -227,7 +227,7 @@ struct Wish {
   Kind kind = Kind::kSwitchOver;
   std::uint64_t id = 0;  // of a change of members: the same when it is asked again
   std::string node;      // empty: the best one
-  bool by_hand = true;   // false if the node steps down to stop or to restore; never sent
+  bool by_hand = true;   // true: cluster.prefer must not undo the switchover; a local-only field
 
   bool is_about_region() const { return kind >= Kind::kMove && kind <= Kind::kResetRegion; }
   bool gives_up_voters() const { return kind == Kind::kLose || kind == Kind::kLoseConfirmed; }
@@ -298,7 +298,7 @@ struct Unreached {
   friend bool operator==(const Unreached&, const Unreached&) = default;
 };
 
-// A member asks for the primary's offset, to learn how stale its own replica is
+// Asks the primary for its offset. The sender uses the answer to learn how stale its local Redis is
 // (proxy/group/replication/proofs.h).
 struct AskOffset {
   std::uint64_t asked_ms = 0;  // the member's clock; comes back in the answer

@@ -38,7 +38,7 @@ struct LeadershipSettings {
   // If absent voters block an election for this long, a leader is elected without them, and data
   // that only they hold is lost. 0 disables such forced elections.
   Duration force_after{0};
-  bool splits = false;  // a side without a majority keeps taking writes (splits.md)
+  bool splits = false;  // true: every side of a split keeps taking writes (splits.md)
   Preference prefer = {};
   std::string stateful_set = {};  // this pod's StatefulSet; empty if there is none
 };
@@ -46,7 +46,7 @@ struct LeadershipSettings {
 // What a pod knows of the size of its StatefulSet. 0: not known.
 struct PodCount {
   std::uint32_t replicas = 0;
-  std::uint32_t founders = 0;  // this many pods, from ordinal 0 up, create a new cluster
+  std::uint32_t founders = 0;  // a new cluster is created by the pods with ordinals below this
 
   friend bool operator==(const PodCount&, const PodCount&) = default;
 };
@@ -72,10 +72,10 @@ struct PeerFacts {
 
 // The cluster's leadership state, as published to the other components of this node.
 struct GroupView {
-  std::uint64_t epoch = 0;    // the leader's epoch, or the last one known
+  std::uint64_t epoch = 0;    // the current leader's epoch; if there is none, the last leader's
   std::string leader;         // empty: there is no leader
   bool leader_ready = false;  // the leader's Redis is promoted, and takes commands
-  std::string replid;         // this epoch's replication id, once it is known
+  std::string replid;         // the primary's replication id in this epoch; empty until known
   bool leading = false;       // this node is the leader
   bool handing_over = false;  // this node leads and is about to step down: no new writes
   std::string successor;      // the node that this leader is handing over to, if any
@@ -85,7 +85,7 @@ struct GroupView {
   std::size_t quorum_copies = 1;
   // On the leader only: the ids of the nodes whose acknowledgements count towards `quorum_copies`.
   std::vector<std::string> counted;
-  bool isolated = false;  // this node is a voter, and does not hear a majority of the voters
+  bool isolated = false;  // this node is a voter, but is cut off from a majority of the voters
   bool removed = false;   // this node and its Redis have been removed from the cluster
   // The node that this follower should replicate from. Empty means the leader.
   std::string source;

@@ -9,15 +9,15 @@
 namespace azimuth::policy {
 namespace {
 
-// How many lease periods a change of voters may wait for the new voters to catch up. After that the
-// change is withdrawn and retried later, so that changes for other nodes get their turn.
+// How long a change of voters may wait for the new voters to catch up, in units of times.ballot.
+// The change is then withdrawn and retried later, so that changes for other nodes get their turn.
 constexpr std::int64_t kChangeLeases = 10;
 
 void insert_sorted(Names& names, const std::string& name) {
   names.insert(std::upper_bound(names.begin(), names.end(), name), name);
 }
 
-// Objects to removing the voter `without` if the rest (`next`) lack a majority or enough copies.
+// Objects to removing the voter `without` if too few remaining voters answer or are in sync.
 Objection objection_to_voters(const Core& core, Instant now, const Electorate& next,
                               const std::string& without) {
   Names silent, behind;
@@ -86,8 +86,8 @@ Objection objection_to_removal(const Core& core, Instant now, const std::string&
   return objection_to_voters(core, now, electorate_by(core, {Wish::Kind::kRemove, 0, node}), node);
 }
 
-// Whether voters outside the primary region must keep their votes for now. They must while the
-// primary is outside too, or while the region's members await votes and there is room to add them.
+// Whether voters outside the primary region must keep their votes for now. They must until that
+// region's members all vote and one of them leads, unless kVotersMax leaves no room for both.
 bool needs_votes_outside(const Core& core) {
   if (awaiting_votes(core).empty()) return is_outside(core, core.settings.node);
   return core.state.electorate.voters.size() < kVotersMax;
@@ -120,8 +120,8 @@ Objection objection_to(const Core& core, const Successors& successors, PodCount 
   }
   if (wish.is_about_region()) return objection_to_move(core, successors, now, wish);
   // Refuse a change that contradicts the StatefulSet's `replicas`, because automatic scaling would
-  // undo it. A removed pod that no longer runs may still be added, because that only deletes its
-  // name from the list of removed nodes.
+  // undo the change. The exception is adding a removed pod that no longer runs, because that only
+  // deletes the pod's name from the list of removed nodes.
   const std::optional<std::uint32_t> ordinal = pod_ordinal(core.settings.stateful_set, wish.node);
   const bool is_out = core.state.electorate.removes(wish.node);
   if (ordinal && pods.replicas != 0 &&
@@ -143,20 +143,20 @@ std::optional<Electorate> VoterChanges::wanted(const Core& core, Instant now) co
     return next;
   };
   const bool full = core.state.electorate.voters.size() >= kVotersMax;
-  std::string again;  // a node whose change was abandoned before; it is tried last
+  std::string again;  // a node whose change of vote was abandoned earlier; it is tried last
   if (is_to_vote(core, core.settings.node) && !core.state.electorate.has(core.settings.node) &&
       !core.removed() && !full)
-    return change_by(core.settings.node);  // a leader elected by force may not be a voter yet
+    return change_by(core.settings.node);  // after a forced election, the leader can lack a vote
   for (const auto& [node, known] : core.peers) {
     const bool voter = core.state.electorate.has(node);
     const PeerFacts& facts = known.facts;
     if (is_to_vote(core, node) == voter || core.state.electorate.removes(node)) continue;
     if (voter && is_outside(core, node) ? needs_votes_outside(core) : !facts.alive) continue;
     if (voter) {
-      // Remove a voter only if the remaining voters can provide a majority and enough copies.
+      // Remove a voter only if the rest can still form a majority and acknowledge `quorum` writes.
       if (!objection_to_voters(core, now, change_by(node), node).why.empty()) continue;
     } else {
-      // Add a voter only if its last Grant is recent. Allow for the round trip to another region.
+      // Add a voter only if it has answered recently. A node in another region gets more time.
       const Duration lately = facts.region == core.settings.region
                                   ? core.times.renew + core.times.renew
                                   : core.times.lease;

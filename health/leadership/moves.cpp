@@ -29,8 +29,8 @@ std::uint32_t Preference::digest() const {
 namespace policy {
 namespace {
 
-// After this long, every node has tried to connect to this primary at least once. Each node tries
-// every two seconds (proxy/group/network/port_watch.h).
+// How long the primary must be unreachable for some nodes before it moves. By then every node has
+// tried to connect, since each tries every two seconds (proxy/group/network/port_watch.h).
 constexpr Duration kAllHaveTried = seconds(3);
 
 constexpr const char* kUnreachedEvent = "primary_unreached";
@@ -41,7 +41,7 @@ constexpr const char* kPreferredEvent = "preferred";
 
 std::optional<Move> Mover::wanted_move(Instant now, bool members_change) {
   if (core_.follows(now) && !core_.lead) placement.release();
-  if (members_change) placement.reset_back_off();  // do not delay moves that the change needs
+  if (members_change) placement.reset_back_off();  // the operator's change may need a move at once
   if (core_.lead && !core_.lead->ready) unready_at_ = now;
   const Names missing = cut_off(now);
   cut_off_since_ = missing.empty() ? kNever : earlier_of(cut_off_since_, now);
@@ -53,7 +53,7 @@ std::optional<Move> Mover::wanted_move(Instant now, bool members_change) {
     return std::nullopt;
   }
   std::optional<Move> move = needed_move(now, missing);
-  // Stepping down after a failed hand-over completes the same attempt, so it skips the back-off.
+  // If a hand-over was tried (`offered_`) and failed, step down without waiting for the back-off.
   const bool completes = move && offered_ && move->cause == Move::Cause::kCutOff;
   const bool urgent = move && move->cause != Move::Cause::kOther;
   if (!move || (placement.is_paused(now, urgent) && !completes)) return preferred_move(now);
@@ -62,14 +62,14 @@ std::optional<Move> Mover::wanted_move(Instant now, bool members_change) {
   return move;
 }
 
-// Returns the move with the most urgent cause, if any. preferred_move() handles cluster.prefer.
+// Returns the most urgent move that is needed, if any. For cluster.prefer, see preferred_move().
 std::optional<Move> Mover::needed_move(Instant now, const Names& missing) const {
   using Cause = Move::Cause;
   const std::string& self = core_.settings.node;
   if (now >= cut_off_since_ + kAllHaveTried) {
-    // Try a hand-over first, if more nodes can reach the successor. That often fails, because
-    // replicas rarely catch up with an unreachable primary. The primary then steps down, provided
-    // that the others can elect a new one. Its last writes are merged afterwards.
+    // The nodes in `missing` cannot reach this primary. Hand over if more nodes can reach the
+    // successor. If that does not help or has failed (a cut-off replica rarely catches up), step
+    // down, provided that those nodes can elect a primary. Unreplicated writes are merged later.
     const Event event{kUnreachedEvent, listed(missing) + " cannot reach " + self + " by TCP",
                       LogLevel::kWarn};
     const std::string to = successors_.best(now).node;
@@ -130,9 +130,9 @@ Names Mover::cut_off(Instant now) const {
   return nodes;
 }
 
-// Whether the nodes in `missing`, which cannot reach this primary, could elect a better one. They
-// must hold a majority of the votes, not counting members that may have lost data. One such voter
-// must lag by at most kElectionLagBytesMax, and be reachable by more nodes than this primary.
+// Whether the nodes in `missing`, which cannot reach this primary, could elect a better primary.
+// They must include a majority of the voters, not counting any whose Redis may have lost data. One
+// of these voters must lag by at most kElectionLagBytesMax, and be more reachable than this node.
 bool Mover::others_can_elect(const Names& missing) const {
   std::size_t voters = 0;
   bool better = false;
@@ -177,8 +177,8 @@ std::string Placement::on_tick(Instant now, const Preference& preference,
     if (each.obstacle.empty()) fit[each.id] = fit_since_.try_emplace(each.id, now).first->second;
   }
   fit_since_ = std::move(fit);
-  // Choose the best-ranked member that can take over, even if a worse one has been ready for
-  // longer. Otherwise the primary would move twice.
+  // Choose the best-ranked member that can take over, even if a lower-ranked member has waited
+  // longer. Otherwise the primary would move to that member first, and then move again.
   const Candidate& best = *std::ranges::min_element(better, {}, [this](const Candidate& each) {
     const auto since = fit_since_.find(each.id);
     const bool unfit = since == fit_since_.end();

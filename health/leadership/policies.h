@@ -36,7 +36,7 @@ class Successors {
   enum class Need : std::uint8_t {
     kOrdinary,
     kMustGo,  // the primary is being removed, so a member with replica-priority 0 may take over
-    kInside,  // the successor must be in the primary region, with no trouble (Grant::reluctant)
+    kInside,  // the successor must be in the primary region, and healthy (not Grant::reluctant)
   };
   struct Pick {
     std::string node = {};      // empty: nobody can take over
@@ -45,18 +45,18 @@ class Successors {
 
   explicit Successors(const Core& core) : core_(core) {}
 
-  // Records which nodes this node cannot reach by TCP. Returns the messages that tell other nodes.
+  // Records which nodes this node cannot reach by TCP. Returns the reports to send to other nodes.
   Sends on_reach(Names unreached);
   void on_unreached(Instant now, std::string_view from, const Unreached& told);
   void note_offset(Instant now);
 
   Names unreached_by(std::string_view node) const;
   // Both return why `node` cannot take over; empty if it can. unready() checks only that the node
-  // is healthy and in sync. unfit() also checks that it has a Redis, a vote and a usable priority.
+  // is healthy and in sync. unfit() also checks for a Redis, a vote and a usable replica-priority.
   std::string unfit(Instant now, const std::string& node, Need need = Need::kOrdinary) const;
   std::string unready(Instant now, const std::string& node) const;
   Pick best(Instant now, Need need = Need::kOrdinary) const;
-  // Returns `to` if a switchover to it is possible now. If `to` is empty, picks the best member.
+  // Checks that a switchover to `to` is possible now. If `to` is empty, picks the best member.
   Pick choose(Instant now, const std::string& to, Need need) const;
 
  private:
@@ -67,8 +67,8 @@ class Successors {
 
   const Core& core_;
   Names unreached_;                        // the nodes that this node cannot reach
-  std::map<std::string, Report> reports_;  // the nodes that each other node cannot reach
-  OffsetTrail offsets_;                    // this primary's recent offsets, to measure lag
+  std::map<std::string, Report> reports_;  // for each other node, the nodes that it cannot reach
+  OffsetTrail offsets_;                    // this primary's recent offsets, to measure replica lag
 };
 
 // --- moves.cpp ---
@@ -81,8 +81,8 @@ class Successors {
 // keeps failing therefore interrupts writes less and less often.
 class Placement {
  public:
-  // The back-off doubles at most this many times. It starts over once no move has been attempted
-  // for twice the longest back-off.
+  // The back-off doubles at most this many times. It returns to its initial length once no move has
+  // been attempted for twice its maximum length.
   static constexpr unsigned kDoublingsMax = 6;
 
   // A member that ranks better than the primary.
@@ -96,7 +96,7 @@ class Placement {
   // Call regularly while this node is the primary and free to hand over. Returns the node to hand
   // over to now, or an empty string. Each returned node counts as an attempt for the back-off.
   std::string on_tick(Instant now, const Preference& preference, std::vector<Candidate> better);
-  // Call when on_tick() does not apply. Forgets how long each candidate has been able to take over.
+  // Call instead of on_tick() while no move is allowed. Restarts every candidate's waiting time.
   void on_rest();
 
   // Starts the back-off after a move for any cause other than cluster.prefer. The wait is `first`,
@@ -128,10 +128,10 @@ class Placement {
 struct Move {
   enum class Cause : std::uint8_t {
     kUnreached,  // other nodes cannot reach the primary by TCP
-    kCutOff,     // as kUnreached, but no hand-over can help, so the primary steps down
+    kCutOff,     // like kUnreached, but a hand-over failed or cannot help: the primary steps down
     kOther,
   };
-  std::string to;    // empty: any successor will do
+  std::string to;    // the new primary; empty: any successor will do
   Event event = {};  // logged when the move begins, unless its name is empty
   Cause cause = Cause::kOther;
 };
@@ -157,7 +157,7 @@ class Mover {
   const Core& core_;
   const Successors& successors_;
   Instant cut_off_since_ = kNever;
-  bool offered_ = false;  // a hand-over was already tried while the primary was unreachable
+  bool offered_ = false;  // a hand-over was already tried because nodes cannot reach this primary
   Instant unready_at_ = kLongAgo;
 };
 
@@ -165,15 +165,16 @@ class Mover {
 
 // Whether a primary region is set (Electorate::region), and `node` is a known member outside it.
 bool is_outside(const Core& core, std::string_view node);
-// Whether `node` should be a voter. If a primary region is set, only that region's members should.
-// Without one, and for a witness, the node's own setting (cluster.voter) decides.
+// Whether `node` should be a voter. Its cluster.voter decides if no primary region is set, or if it
+// is a witness. Otherwise the primary region's members vote, and so does a leader outside that
+// region. If the primary region has no members left, the members of the leader's region vote.
 bool is_to_vote(const Core& core, std::string_view node);
 Names members_in(const Core& core, std::string_view region);  // sorted by id; includes dead members
 Names voters_outside(const Core& core);
 // The members of the primary region that are not voters yet.
 Names awaiting_votes(const Core& core);
-// Ranks `node`'s location as a place for the primary; lower is better. The criteria, by weight: (1)
-// it is in the primary region, (2) cluster.prefer, (3) it is in the last primary's region.
+// Ranks `node` as a place for the primary; lower is better. Being in the primary region counts
+// most, then the order in cluster.prefer, then being in the same region as the last primary.
 std::size_t place_rank(const Core& core, const std::string& node);
 Objection objection_to_move(const Core& core, const Successors& successors, Instant now,
                             const Wish& wish);
@@ -186,34 +187,34 @@ Electorate electorate_by(const Core& core, const Wish& wish);
 Objection objection_to(const Core& core, const Successors& successors, PodCount pods, Instant now,
                        const Wish& wish);
 
-// Adds and removes voters, one at a time, until the voters match is_to_vote().
+// Adds and removes voters, one at a time, until exactly the nodes that pass is_to_vote() vote.
 class VoterChanges {
  public:
   std::optional<Electorate> wanted(const Core& core, Instant now) const;
-  // Whether to abandon the change of voters under way, because it is too slow or its node is dead.
+  // Whether to abandon adding or removing a voter, because that takes too long or the node is dead.
   bool gives_up(const Core& core, Instant now);
 
  private:
   Instant paused_until_ = kLongAgo;
-  // The nodes whose change of vote was abandoned. They are retried after all other nodes.
+  // Nodes that this leader gave up adding or removing as voters. wanted() tries them last.
   std::set<std::string, std::less<>> given_up_;
 };
 
 // --- founding.cpp ---
 
-// Fills in the voters of a new cluster's first election, or returns why this node must not start
-// that election. `by_force` is true if an operator has named the winner.
+// Sets `voters` for a new cluster's first election, or returns why this node must not start that
+// election. `by_force` is true if an operator has named the first primary (AZIMUTH ELECT FORCE).
 Why plan_founding(const Core& core, PodCount pods, bool by_force, Names& voters);
-// The node that starts a new cluster's first election. Requests to force that election go there.
+// The node that starts a new cluster's first election. Other nodes forward ELECT FORCE to it.
 std::string founding_coordinator(const Core& core);
 
 // --- lost_voters.cpp ---
 
 using NodeSet = std::set<std::string>;
-// Fills `lost` from `names`, a space-separated list of nodes or regions.
+// Parses `names`, the space-separated nodes or regions that an operator declares lost, into `lost`.
 Objection find_lost(const Core& core, PodCount pods, std::string_view names, NodeSet& lost);
 
-// Collects the positions of the surviving nodes, before an operator declares voters lost.
+// Asks the surviving nodes how much data they have, before an operator declares voters lost.
 class Survey {
  public:
   explicit Survey(const Core& core) : core_(core) {}
@@ -243,7 +244,7 @@ std::string why_no_restore(const Core& core, Instant now);
 // Returns why this primary cannot step down for `node`, which has loaded a backup; empty if it can.
 std::string why_not_make_way(const Core& core, Instant now, const std::string& node);
 
-// Tracks one restore at the replica that loads the backup (restore.h).
+// Tracks one restore (restore.h). Runs at the replica that loads the backup.
 class Restorer {
  public:
   Restorer(const Core& core, std::uint64_t wish)
@@ -265,7 +266,7 @@ class Restorer {
   Instant next_ask_{}, ask_until_{};
   bool agreed_ = false;  // a primary has begun to step down
   std::string refusal_;  // the primary's last answer; empty if it agreed
-  // Each member's position, which shows if it has the backup. Used only while another node leads.
+  // Each member's reported position, for holds(). Used only if another node leads after a restore.
   std::map<std::string, Position> positions_;
 };
 
@@ -275,7 +276,7 @@ inline constexpr std::string_view kNotInSplit =
     "this side of a split has no majority of the voters: try again when it has healed";
 
 std::string taken_out(const Core& core, PodCount pods);
-// The answer to a node that has mistaken this node for the primary.
+// The error text for a request that needs the primary, when this node is not the primary.
 std::string not_the_primary(const Core& core);
 // Why `node` cannot be elected by force; empty if it can. The election may still have to wait for a
 // lease to run out (why_busy()).
@@ -296,11 +297,11 @@ class Advice {
   std::string worded(const Why& why) const;
 
   bool hears_other_key = false;
-  Names too_old;  // members that cannot load a full copy of this leader's Redis
+  Names too_old;  // members whose Redis is too old to load a full copy from this primary
 
  private:
   const Core& core_;
-  bool overruled_ = false, stayed_out_ = false;  // the warning was given and still applies
+  bool overruled_ = false, stayed_out_ = false;  // each avoids logging its warning twice
 };
 
 }  // namespace azimuth::policy

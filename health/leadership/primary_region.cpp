@@ -1,8 +1,8 @@
-// Moves the primary and the votes to the region that an operator chose (Electorate::region). The
-// command only records the region's name. Whichever node leads does the steps below, so a move goes
-// on after a restart, an election or a lost client connection:
+// Moves the primary and the votes to the region that an operator chose (Electorate::region).
+// `azimuth region move` only records the region's name. Whichever node leads does the steps below,
+// so a move goes on after a restart, an election or a lost client connection:
 //
-//   the region's members get votes -> a hand-over to one of them -> the other members lose theirs
+//   the region's members get votes -> one of them becomes primary -> members outside it lose votes
 //
 // VoterChanges adds or removes one voter at a time. A move does not affect the votes of witnesses.
 #include <algorithm>
@@ -69,7 +69,7 @@ Names voters_outside(const Core& core) {
   return voters;
 }
 
-// The primary region's members that still need a vote. A move waits even for those that are dead.
+// The primary region's members, even dead ones, that a region move must still make voters.
 Names awaiting_votes(const Core& core) {
   Names can_make_room = voters_outside(core);
   std::erase(can_make_room, core.settings.node);

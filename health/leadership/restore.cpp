@@ -29,8 +29,8 @@ std::string why_not_make_way(const Core& core, Instant now, const std::string& n
   const std::optional<Grant>& grant = core.known_of(node).grant;
   if (!grant || !core.state.electorate.has(node)) return node + " does not vote";
   if (grant->in_sync) return node + " follows the primary";
-  // Refuse while a live voter has lost its state. A restore uses a forced election, which would
-  // count that voter's vote without an operator's consent.
+  // Refuse while a live voter has lost its saved election state. A restore forces an election, and
+  // force would count that voter's unreliable vote, which only an operator may allow.
   for (const auto& [voter, each] : core.peers) {
     if (each.facts.alive && core.has_forgotten(voter, each, is_to_vote(core, voter)))
       return voter + " has lost its state, and has not been admitted again";
@@ -55,8 +55,8 @@ void Restorer::on_reply(std::string_view from, const ProbeReply& reply) {
     positions_[std::string(from)] = std::max(reply.position, reply.at_least);
 }
 
-// Returns the requests that are due. Until this node is elected, they ask the primary to step down.
-// If another node leads after that, they ask for the members' positions, to see who has the backup.
+// Returns the requests to send now. Until this node is elected, it asks the primary to step down.
+// If another node leads later, this node asks each member's position, to see who has the backup.
 Sends Restorer::take_questions(Instant now) {
   if (core_.lead || !core_.follows(now) || now < next_ask_) return {};
   Sends sends;
@@ -113,7 +113,7 @@ RestoreProgress Restorer::spreading(Instant now) const {
                             : known.facts.redis_loading;
   }
   std::ranges::sort(spread.holders);
-  // The leader's own copy counts even if the leader is not a voter, as in quorum_copies().
+  // Count the voters that hold the backup. As in quorum_copies(), a non-voting leader counts too.
   const auto copies = std::ranges::count_if(spread.holders, [&](const std::string& node) {
     return core_.state.electorate.has(node) || (core_.lead && core_.is_self(node));
   });
@@ -122,8 +122,8 @@ RestoreProgress Restorer::spreading(Instant now) const {
   return spread;
 }
 
-// Whether `node` is known to hold the backup. A restore starts a new fork table (the history of
-// epochs), so a node whose position is in an epoch of that table has the backup.
+// Whether `node` is known to hold the backup. A restore begins a new history of epochs, so a node
+// has the backup if fork_of() finds the epoch of the node's position in that history.
 bool Restorer::holds(Instant now, const std::string& node) const {
   if (node == core_.view.leader) return true;
   if (core_.is_self(node))

@@ -14,8 +14,8 @@
 namespace azimuth::policy {
 namespace {
 
-// How long an Unreached message stays valid. This covers three connection attempts, which are made
-// every two seconds (proxy/group/network/port_watch.h).
+// How long another node's report of the nodes that it cannot reach stays valid. This covers three
+// connection attempts, which are made every two seconds (proxy/group/network/port_watch.h).
 constexpr Duration kReportLasts = seconds(6);
 
 }  // namespace
@@ -52,8 +52,8 @@ Sends Successors::on_reach(Names unreached) {
   Sends sends;
   if (unreached_.empty() && before.empty()) return sends;
   for (const auto& [node, known] : core_.peers) {
-    // Report the unreachable nodes to the voters, and to each node that is or just was on the list.
-    // A node has no other way to learn that it is unreachable.
+    // Send the list of unreachable nodes to the voters, and to each node that is on it or has just
+    // left it (`named`). A node has no other way to learn whether others can reach it.
     const bool named = std::ranges::count(unreached_, node) + std::ranges::count(before, node) != 0;
     const bool listens = known.facts.alive && known.facts.tries_tcp;
     if (listens && (known.facts.wants_vote || named))
@@ -107,14 +107,14 @@ std::string Successors::unready(Instant now, const std::string& node) const {
   if (!known.grant || now - known.heard > core_.times.lease) return node + " does not answer";
   if (known.grant->leaving) return node + " is about to leave";
   if (known.grant->forgetful) return node + " has lost its state";
-  // Refuse a member that is harder to reach than this primary, unless the primary is shutting down.
+  // Unless this primary is stopping, refuse a member that fewer nodes can reach than can reach us.
   const Names missing = unreached_by(node);
   if (!core_.leaving && missing.size() > unreached_by(core_.settings.node).size()) {
     return listed(missing) + " cannot reach " + node +
            " by TCP, and could not write if it led: open its peer port for TCP";
   }
   if (!known.grant->in_sync || !known.grant->intact) return node + " is not in sync yet";
-  // For a member in another region, the writes made during the round trip do not count as lag.
+  // Compare a member in another region with our offset when we asked it, so distance is not lag.
   const std::uint64_t due = core_.region_of(node) == core_.settings.region
                                 ? core_.redis.offset
                                 : offsets_.at(known.heard);

@@ -1,5 +1,5 @@
-// Handles operators' commands (Wish). The policies check a command, and Consensus carries it out. A
-// change of members may arrive twice, so the leader keeps its last answers and repeats them.
+// Handles operators' commands (Wish): policies.h checks them, and Consensus carries them out. A
+// request to change members may arrive twice, so the leader stores its recent answers to repeat.
 #include <algorithm>
 #include <utility>
 
@@ -43,7 +43,7 @@ void Leadership::on_wish(Instant now, std::string_view from, const Wish& wish) {
   if (wish.kind == Wish::Kind::kForce)
     obstacle = begin_force(now, wish);
   else if (!core_.lead && !core_.is_self(from))
-    obstacle = policy::not_the_primary(core_);  // a forwarded wish is not forwarded again
+    obstacle = policy::not_the_primary(core_);  // another node sent it: do not forward it again
   else if (wish.kind == Wish::Kind::kRestore)
     obstacle = make_way_for_restore(now, std::string(from));
   else
@@ -66,7 +66,7 @@ void Leadership::answer_wish(std::string_view by, WishResult result) {
 
 // --- the primary ---------------------------------------------------------------------------------
 
-// If `plan` names nobody, the best successor is chosen.
+// Returns why the hand-over cannot begin, or "". An empty `plan.to` means the best successor.
 std::string Leadership::begin_hand_over(Instant now, Transfer plan, Need need) {
   const auto [to, obstacle] = successors_.choose(now, plan.to, need);
   if (to.empty()) return obstacle;
@@ -88,7 +88,7 @@ std::string Leadership::switch_by_hand(Instant now, std::string_view from, const
     mover_.placement.pin();
     return {};
   }
-  // cluster.prefer does not undo a switchover that an operator has asked for.
+  // `by_hand` tells the new primary not to undo an operator's switchover because of cluster.prefer.
   std::string obstacle = begin_hand_over(now, {.to = wish.node, .by_hand = wish.by_hand});
   if (obstacle.empty()) hands_over_for_ = Wished{wish, std::string(from)};
   return obstacle;

@@ -79,9 +79,9 @@ void append_commands(std::vector<Command>& commands, const std::string& key, con
 // Whose change of a key this is. A key that several units wrote has a change for each.
 struct Share {
   UnitId unit = 0;
-  bool atomic = false;  // true for a transaction or script; false for a run of single writes
-  // True if a later single write replaced the value that the unit wrote to this key. The change no
-  // longer depends on the unit, so it is merged even if the unit goes to the conflict log.
+  bool atomic = false;  // `unit` is a transaction or script, not a run of single writes
+  // True if a plain write later replaced the value that the transaction or script wrote to this
+  // key. The change is then merged even if the rest of `unit` goes to the conflict log.
   bool stands_alone = false;
   bool leaves_ttl = false;             // other units changed the key's TTL
   std::vector<UnitId> builds_on = {};  // the units that incremented the same counters just before

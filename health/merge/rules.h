@@ -18,7 +18,7 @@ namespace azimuth::merge {
 Plan plan_merge(const Change& change, const Touch& winner, const Present& present,
                 const std::string& marker);
 
-// Adds the merge of a stream to `plan` (stream_rules.cpp). `change` has the losing side's commands.
+// Adds to `plan` the commands that merge a Redis stream. `change` holds the losing side's commands.
 void plan_stream(const Change& change, const Touch& winner, const Present& present, Plan& plan);
 
 // The plan that only files a change.

@@ -1,8 +1,8 @@
 // Merges a Redis stream that both sides of a split have written.
 //
-// Invariants: no entry of the winning side is removed or skipped. An entry that a consumer group
-// acknowledged on the losing side is not delivered to that group again, unless the entry predates
-// the split and the merge cannot move the group's last delivered id past it. Pure.
+// Invariants: no entry of the winning side is removed or skipped. If a consumer group acknowledged
+// an entry on the losing side, the group does not get that entry again. The exception is an entry
+// from before the split, if the merge cannot move the group's last delivered id past it. Pure.
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>

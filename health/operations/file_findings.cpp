@@ -8,7 +8,7 @@
 namespace azimuth {
 namespace {
 
-// Whether advice may put `path` into a chown or chgrp command: it needs no quotes and is not "/".
+// Whether `path` is safe in a suggested chown or chgrp command: it needs no quotes and is not "/".
 bool fits_command(const std::string& path) {
   const auto is_plain = [](char c) {
     return is_letter(c) || is_digit(c) || std::strchr("/._-", c);
@@ -16,8 +16,8 @@ bool fits_command(const std::string& path) {
   return path.size() > 1 && std::ranges::all_of(path, is_plain);
 }
 
-// Advises chgrp for the settings file or a folder that blocks the path. Otherwise advises chown, as
-// no group may read a key or a password. If other services may use the path, advises a copy.
+// Advises a private copy if other services may use the path. Otherwise advises chgrp for a closed
+// folder or the settings file, and chown for the rest: no group may read a key or a password.
 std::string advice_for(const FileDenial& denial) {
   const std::string& path = denial.folder.empty() ? denial.path : denial.folder;
   const auto holds_path = [&](const std::string& own) {

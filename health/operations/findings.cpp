@@ -33,7 +33,7 @@ Finding fine(std::string name, std::string subject, std::string text) {
 
 std::string port_in(const std::string& address) { return address.substr(address.rfind(':') + 1); }
 
-// Whether `address` has a host name. If so, its lookup failed: resolved addresses are numeric.
+// Whether `address` still has a host name instead of an IP address, which means that DNS failed.
 bool is_named(const std::string& address) {
   return !address.starts_with('[') &&
          address.find_first_not_of("0123456789.:") != std::string::npos;

@@ -30,20 +30,20 @@ using Findings = std::vector<Finding>;
 Finding problem_of(std::string name, std::string subject, std::string text, std::string advice);
 // "ok", "warning" or "problem".
 std::string_view to_string(Finding::Level level);
-// Appended to any advice to start a node.
+// The hint that is appended to advice that tells the operator to start a node.
 inline constexpr std::string_view kBySystemd = " (with systemd: `sudo systemctl start azimuth`)";
-// Call while there is no primary. Drops or postpones advice to run commands that need a primary.
+// Call while there is no primary. Rewrites any advice that suggests a command that needs a primary.
 void advise_without_primary(Findings& findings);
 
 // --- the network ---------------------------------------------------------------------------------
 
-// The result of trying one address of the cluster by TCP and by UDP.
+// The result of contacting one node's address by TCP and by UDP.
 struct NodeAnswer {
   enum class Tcp : std::uint8_t {
     kUnreachable,  // no connection: no route, a firewall, or a name that does not resolve
     kNotListening,
     kSilent,    // connected, and no answer in time
-    kOtherKey,  // an azimuth with another cluster key
+    kOtherKey,  // an azimuth answers, but its cluster key differs from ours
     kRefuses,   // the handshake failed for another reason
     kAnswers,
   };
@@ -51,12 +51,12 @@ struct NodeAnswer {
   std::string address;  // "host:port"
   Tcp tcp = Tcp::kUnreachable;
   std::string detail = {};  // the cause, unless `tcp` is kAnswers
-  bool udp = false;         // the node answers by UDP under this cluster's key and name
-  // These three are empty or 0 if unknown. `cluster` is known only if the node answered by TCP.
+  bool udp = false;         // the node answers by UDP, with our cluster key and cluster name
+  // `id`, `cluster` and `boot` are empty or 0 if unknown. Only an answer by TCP reveals `cluster`.
   std::string id = {}, cluster = {};
   std::uint64_t boot = 0;
   std::optional<ClockSight::Ahead> clock = {};  // how far the node's clock is ahead of ours
-  // The gossip records that the node sent by UDP: first its own, then those of its peers.
+  // The gossip records that the node sent by UDP: first the one about itself, then its peers'.
   std::vector<NodeRecord> records = {};
 };
 
@@ -91,9 +91,9 @@ Finding own_redis_down(const std::string& program, bool found, bool node_runs);
 Finding login_refused(const std::string& address, const std::string& error, bool member);
 // `fault`: a sentence about the password_file or password_command of the listener at `address`.
 Finding secret_fails(const std::string& address, const std::string& fault);
-// A Redis refuses writes. `address` may also be its node's id. `why` is from trouble_with_writes().
+// Reports that Redis at `address` (or a node id) refuses writes. `why`: see trouble_with_writes().
 Finding writes_fail(const std::string& address, const std::string& why);
-// A Redis outside the cluster listens at Redis's default `address`, and needs no password.
+// Warns of a Redis without a password that listens at the default port but is not in the cluster.
 Finding stray_redis(const std::string& address, std::uint64_t keys);
 // `why`: a sentence that names the slots and their server.
 Finding shard_down(const std::string& why);
@@ -119,13 +119,13 @@ struct RedisSight {
   bool appends = false;
   std::uint64_t machine_bytes = 0;  // of memory; 0: not known
   bool is_own = false;              // the node starts this Redis itself (redis.command)
-  // The remaining fields are read from /proc, and keep their defaults if Redis is not found there.
+  // The fields below are read from /proc. They keep their defaults if Redis's process is not found.
   bool program_replaced = false;
   std::uint32_t user = 0;
   std::string denied_folder = {};  // Redis's `dir`, if Redis may not write there
   bool folder_is_shared = true;    // whether other programs may use `denied_folder`
 };
-// Judges Redis's version, mode, process, persistence and memory.
+// Checks Redis's version, cluster mode, executable, persistence and memory limit.
 Findings redis_findings(const RedisSight& sight);
 // Reports that Redis may not write to `sight.denied_folder`, which must not be empty.
 Finding cannot_save(const RedisSight& sight);
@@ -139,21 +139,21 @@ Finding members_differ(const std::string& difference);
 // --- the node ------------------------------------------------------------------------------------
 
 struct RunSight {
-  enum class Unit : std::uint8_t { kNone, kDisabled, kEnabled, kFailing };  // systemd unit's state
+  enum class Unit : std::uint8_t { kNone, kDisabled, kEnabled, kFailing };  // of azimuth.service
 
   bool runs = false;
-  bool has_state = false;  // the node has been in a cluster
+  bool has_state = false;  // the node has saved state, so it has been in a cluster
   Unit unit = Unit::kNone;
-  std::string last_words = {};  // the last log line of a failing unit; may be empty
+  std::string last_words = {};  // the service's last log line, if `unit` is kFailing; may be empty
 };
-// `file` is the path of the node's settings.
+// Reports whether the node `id` is running. `file` is its settings file, which the advice names.
 Finding running_finding(const std::string& id, const std::string& file, const RunSight& sight);
 
-// A file that the node's user cannot use.
+// A file or folder that the node's Unix user has no permission to read or to write.
 struct FileDenial {
   std::string setting;  // the setting that names `path`; empty if `path` is the settings file
   std::string path, user;
-  std::uint32_t group = 0;  // the user's primary group
+  std::uint32_t group = 0;  // the id of `user`'s primary Unix group
   bool is_written = false;
   std::string folder = {};  // a folder above `path` that the user may not enter, if any
   std::vector<std::string> own_paths = {};  // the files and folders that only this node uses
@@ -161,7 +161,7 @@ struct FileDenial {
 Finding file_denied(const FileDenial& denial);
 // `fault` is the finding's text: a sentence that says which certificate has expired.
 Finding certificate_expired(const std::string& fault);
-// If `advice` is empty, the finding advises running `azimuth doctor`.
+// Reports that this node cannot serve clients. An empty `advice` means: run `azimuth doctor`.
 Finding not_ready(const std::string& reason, const std::string& advice);
 Finding settings_unknown();
 // For an admin listener without a password. Requires `settings.admin`.

@@ -7,9 +7,9 @@
 //   leave   each node saves that decision, and restores the original settings of its Redis
 //
 // Invariants: the primary's Redis may take writes without a lease only after all nodes have pledged
-// and the decision is saved, so no other Redis can be promoted beside it (I2). A timeout or a
-// restart abandons an undecided attempt, which has changed no setting of any Redis. Every question
-// is safe to repeat. Pure; owned by the control thread.
+// and the decision is saved, so no second primary can be elected (I2). A timeout or a restart
+// before the decision abandons the attempt; no Redis setting has changed by then. Every request
+// (Question) is safe to repeat. Pure; owned by the control thread.
 #pragma once
 
 #include <cstdint>
@@ -85,7 +85,7 @@ std::optional<Answer> decode_answer(std::string_view bytes);
 // Work at this node's Redis.
 struct Job {
   enum class Kind : std::uint8_t {
-    kCheck,    // changes no setting; at the primary, fills in the plan's fields about Redis
+    kCheck,    // changes no setting; the primary fills in `plan`'s run_id, host, port and tls
     kUnfence,  // at the primary, as soon as the cluster has ended
     kFinish,   // at the primary, only after all replicas
   };
@@ -171,8 +171,8 @@ class Machine {
   State state_;
   bool unsaved_ = false;
   bool unfenced_ = false;
-  // Set if this node has pledged again while its question kOutcome was open. The answer to that
-  // question may then be about the earlier attempt, and must not end the new pledge.
+  // True if this node made a new pledge while it awaited the answer to a kOutcome question. That
+  // answer may be about the earlier attempt to leave, so it must not cancel the new pledge.
   bool pledged_anew_ = false;
   Instant wakeup_{};
 

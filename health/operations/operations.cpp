@@ -15,7 +15,7 @@ struct OperationTimes {
   Duration ask_every;
   Duration retry_for;    // a refused request is retried for this long
   Duration patience;     // the operation times out after this long
-  bool repeats = false;  // resend until answered, in case the primary changes
+  bool repeats = false;  // resend without waiting for a reply, as the primary may change
 };
 
 constexpr Duration kNoTimeLimit{kNever.ms};
@@ -24,12 +24,12 @@ constexpr Duration kMovePatience = seconds(60);
 
 OperationTimes times_of(OperationKind kind) {
   switch (kind) {
-    // `retry_for` covers a few lease renewals, so that a new member has time to report that it is
-    // in sync. `patience` restarts with each request, and covers a hand-over plus an election.
+    // `retry_for` lasts a few lease renewals, so that a new member has time to report that it is in
+    // sync. `patience` restarts with each request, and allows for a hand-over plus an election.
     case OperationKind::kSwitchOver:
     case OperationKind::kForce:
       return {milliseconds(50), milliseconds(1500), seconds(10)};
-    // `retry_for` covers an election. `patience` also covers a hand-over and a replica's catch-up.
+    // `retry_for` allows for an election; `patience` also for a hand-over and a replica's catch-up.
     case OperationKind::kMemberChange:
     case OperationKind::kRegionMove:
       return {milliseconds(200), seconds(6), seconds(12), true};
@@ -37,7 +37,7 @@ OperationTimes times_of(OperationKind kind) {
       return {milliseconds(200), {}, kNoTimeLimit, true};
     case OperationKind::kRestore:
       return {milliseconds(10), seconds(15), kNoTimeLimit};
-    // `azimuth leave` is abandoned if the primary's node sends no reply within `retry_for`.
+    // This node gives up waiting if the primary's node sends no reply for `retry_for`.
     case OperationKind::kLeave:
       return {milliseconds(10), seconds(5), seconds(30)};
     case OperationKind::kTakeover:
@@ -190,14 +190,14 @@ void Operations::Pending::on_member_reply(Instant now, const WishResult& reply) 
     if (unanswered < 2) unanswered = 0;
     return put_off(now, reply.text);
   }
-  // kAlready counts as success if an earlier, unanswered request may have made the change.
+  // kAlready (nothing to change) is a success if our own earlier request may have made the change.
   const bool may_be_own = unanswered > 1 || kind == OperationKind::kRegionMove;
   if (reply.standing != WishStanding::kDone &&
       (reply.standing != WishStanding::kAlready || !may_be_own)) {
     result = OperationResult::refused(reply.text);
   } else if (wish.kind == Wish::Kind::kMove || wish.kind == Wish::Kind::kMoveToFewer) {
-    // The region move has begun. Next, ask the primary until the move is complete. This request
-    // needs a new id, because the primary would answer the old id with its stored reply.
+    // The region move has begun. Now poll the primary with kAwaitMove until the move is complete.
+    // Use a new id, because the primary would answer the old id with its stored reply.
     wish = {Wish::Kind::kAwaitMove, (reply.id + 2) | 1, wish.node};
     retry_until = kNever;
     deadline = now + kMovePatience;
@@ -207,7 +207,7 @@ void Operations::Pending::on_member_reply(Instant now, const WishResult& reply) 
   }
 }
 
-// A switchover without a target is done once the primary has changed, whatever the cause.
+// Whether this is a switchover without a target, and the primary has changed (for any reason).
 bool Operations::Pending::has_other_leader(const GroupView& view) const {
   return kind == OperationKind::kSwitchOver && wish.node.empty() && !first_leader.empty() &&
          !view.leader.empty() && view.leader != first_leader;
@@ -215,8 +215,8 @@ bool Operations::Pending::has_other_leader(const GroupView& view) const {
 
 void Operations::Pending::on_view(Instant now, const GroupView& view) {
   if (!view.leader_ready) return;
-  // While there is a primary, keep postponing a takeover's deadline. The remaining step, which
-  // blocks writes at the old Redis, has its own time limit.
+  // The cluster has elected a primary, so do not let a takeover time out here. The takeover's last
+  // step, which blocks writes at the old Redis, has its own time limit.
   if (kind == OperationKind::kTakeover) deadline = now + times_of(kind).patience;
   if (!names_primary(kind)) return;
   const bool elected = is_asked() && view.epoch > epoch;

@@ -22,7 +22,7 @@ enum class OperationKind : std::uint8_t {
   kForce,
   kMemberChange,
   kRegionMove,
-  kScaling,  // adds or removes a member to match a StatefulSet's `replicas`
+  kScaling,  // adds or removes a member to match a Kubernetes StatefulSet's `replicas`
   kRestore,  // only a restore's first step, which reserves the local Redis for the backup
   kLeave,
   kTakeover,
@@ -32,7 +32,7 @@ struct OperationResult {
   enum class Kind : std::uint8_t {
     kDone,
     kRefused,
-    kUnfinished,  // the cluster is still working towards the goal
+    kUnfinished,  // not done yet, but the cluster keeps working on the operation
     kUnknown,     // no final reply came, so the operation may have taken effect or not
   };
   Kind kind = Kind::kDone;
@@ -45,7 +45,7 @@ struct OperationResult {
 // Which long-running operations are in progress at a node.
 struct UnderWay {
   std::string node;
-  bool takeover = false;    // the cluster has not yet taken over from the external Redis
+  bool takeover = false;    // the cluster still copies from an external Redis ([source])
   bool switchover = false;  // a switchover or an election is under way
   bool restore = false;
   bool leave = false;  // the node has agreed to `azimuth leave`
@@ -62,13 +62,13 @@ class Operations {
   // reply must be passed to on_reply(), during this call or later.
   using Ask = std::function<std::string(const Wish&)>;
 
-  // `retry_for` overrides how long this kind of operation is retried after a refusal.
+  // Starts an operation. If set, `retry_for` overrides how long a refused request is retried.
   void add(Instant now, OperationKind kind, Wish wish, Ask ask, Answer answer,
            std::optional<Duration> retry_for = {});
   // Sends the requests that are due.
   void ask_due(Instant now, const GroupView& view);
   void on_reply(Instant now, const WishResult& reply);
-  // Calls the Answer of each operation that has ended, whether by a reply, by `view` or by timeout.
+  // Ends the operations that got a final reply, are done in `view` or timed out. Calls each Answer.
   void on_view(Instant now, const GroupView& view);
   // Drops the operation without calling its Answer. A request that was sent may still take effect.
   void cancel(std::uint64_t id);
@@ -84,16 +84,16 @@ class Operations {
     Wish wish;
     Ask ask;
     Answer answer;
-    // When to send the next request. kNever while waiting for a reply, unless this kind `repeats`.
+    // When to send the next request. kNever while awaiting a reply, unless OperationTimes::repeats.
     Instant ask_at;
     Instant retry_until;  // a refusal after this time ends the operation
     Instant deadline;
-    // The number of requests in a row that got no reply. If there are two or more, a primary may
-    // have carried out an earlier request and then died.
+    // How many requests in a row have no reply yet, including the latest. At two or more, a primary
+    // may have carried out an earlier request and died before it could reply.
     unsigned unanswered = 0;
     std::string obstacle = {};      // why the last request did not succeed
     std::string first_leader = {};  // the first primary seen, to detect a change of primary
-    std::uint64_t epoch = 0;        // the view's epoch at the last request
+    std::uint64_t epoch = 0;        // the cluster's epoch when the last request was sent
     std::optional<OperationResult> result = {};
 
     bool is_asked() const { return ask_at == kNever; }
@@ -106,7 +106,7 @@ class Operations {
     void time_out(const GroupView& view);
   };
 
-  std::list<Pending> pending_;  // std::list, as a callback may add an operation during a loop
+  std::list<Pending> pending_;  // a list, as callbacks may call add() while we iterate
 };
 
 }  // namespace azimuth

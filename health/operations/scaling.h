@@ -53,7 +53,7 @@ class Scaling {
   void on_answer(ScaleAnswer answer);
   PodCount count(Instant now) const;
 
-  // The change of members that this pod should request now, if any. The caller assigns its id.
+  // The change of members that this pod should request now, if any. The caller sets Wish::id.
   std::optional<Wish> wish(Instant now) const;
   void on_result(Instant now, const OperationResult& result);
 

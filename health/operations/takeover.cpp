@@ -23,8 +23,8 @@ bool is_held(TakeoverStage stage) {
   return stage >= TakeoverStage::kHolding && stage < TakeoverStage::kCommitted;
 }
 
-// Returns why a member at this stage cannot join the takeover; empty if it can. Normally it must be
-// replicating the source Redis. With --without-source it must not be, and it needs no copy yet.
+// Returns why `node`, at `stage`, is not ready for the takeover; empty if it is. Normally the node
+// must be following the source Redis. With --without-source, any stage except kFollowing will do.
 std::string why_unfit(const std::string& node, TakeoverStage stage, const std::string& why,
                       const TakeoverTerms& terms) {
   if (!terms.without_source) return stage < TakeoverStage::kFollowing ? node + ": " + why : "";

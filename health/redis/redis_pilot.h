@@ -66,9 +66,9 @@ struct RedisNumbers {
   bool expired = false;                         // it has removed a key by its TTL
 };
 
-// The pilot works in rounds. A round reads INFO, ROLE and the settings that block writes. Commands
-// that change Redis wait until no reply is outstanding, and the next round shows their effect. The
-// exception is the command that blocks writes, which is sent at once.
+// The pilot polls Redis in rounds. A round reads INFO, ROLE and the settings that block writes. A
+// command that changes Redis is sent only when no reply is outstanding, and the next round checks
+// its effect. Only the command that blocks writes (the fence) is sent without waiting.
 class RedisPilot {
  public:
   RedisPilot(std::string announce_host, std::uint16_t announce_port, Instant now);

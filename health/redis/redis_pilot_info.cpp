@@ -12,9 +12,9 @@ namespace {
 // After the load. An AOF that is still off then may stay so.
 constexpr Duration kAofSwitchedOnWithin = seconds(3);
 
-// A replica has caught up once its link has been up for kCatchingUpFor, and it lags by at most
-// kAbreastBytes or by at most kAbreastSeconds of writes. Until then the write rate is not measured,
-// because missed writes arrive faster than they were made.
+// A replica has caught up once its link has been up for kCatchingUpFor and its lag is within either
+// kAbreastBytes or kAbreastSeconds of writes. Until then its write rate is not measured: a replica
+// that is catching up receives writes faster than clients made them.
 constexpr Duration kCatchingUpFor = seconds(5);
 constexpr double kAbreastSeconds = 2;
 constexpr double kAbreastBytes = 1 * kMiB;
@@ -68,12 +68,12 @@ bool RedisPilot::follows_steadily(Instant now) const {
 }
 
 bool RedisPilot::is_behind() const {
-  if (primary_replid_ != known_.replid) return false;  // the offsets cannot be compared
+  if (primary_replid_ != known_.replid) return false;  // offsets of two histories do not compare
   const double room = std::max(kAbreastBytes, kAbreastSeconds * writes_.bytes_per_s());
   return static_cast<double>(facts_.offset) + room < static_cast<double>(primary_offset_);
 }
 
-// A replica's backlog is resized too, because the replica may become the primary.
+// Sizes the backlog to fit the write rate. Also on a replica, because it may become the primary.
 void RedisPilot::size_backlog(Instant now) {
   const std::uint64_t size = extras_.number("repl_backlog_size");
   if (size == 0) return;
@@ -113,7 +113,7 @@ RedisNumbers RedisPilot::numbers() const {
   numbers.backlog_first = extras_.number("repl_backlog_first_byte_offset");
   numbers.backlog_held = extras_.number("repl_backlog_histlen");
   numbers.write_bytes_per_s = writes_.bytes_per_s();
-  // Cap used_memory_dataset, which wraps around when Redis overestimates its overhead.
+  // Redis computes used_memory_dataset as used_memory minus overhead, which can underflow. Cap it.
   numbers.dataset_bytes =
       std::min(extras_.number("used_memory_dataset"), extras_.number("used_memory"));
   numbers.aof_bytes = facts_.aof_bytes;

@@ -65,7 +65,7 @@ void RedisProbe::on_reply(Instant now, const RedisReply& reply, uint64_t random)
   if (++answers_ == kProbeCommands.size()) finish_round(now);
 }
 
-// Records the reply to the oldest unanswered command. Returns false if no Redis would reply so.
+// Records the reply to the oldest unanswered command. Returns false if the reply is malformed.
 bool RedisProbe::take_answer(const RedisReply& reply) {
   if (reply.kind == RedisReply::Kind::kError) {
     round_refusal_ = refusal_of(reply.text);

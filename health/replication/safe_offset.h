@@ -1,12 +1,12 @@
-// Computes the offset up to which `quorum` writes may be acknowledged. Every later primary has the
-// writes up to that offset (I3).
+// Computes the safe offset, up to which `quorum` writes may be acknowledged. Every later primary
+// has the writes up to that offset (I3).
 //
 // Each voter reports the offset that its Redis has applied (HasApplied). An offset is safe once
-// GroupView::quorum_copies members, including the primary, have reached it. It stays safe when the
-// voters change, as the change waits until enough of them have it (Consensus::copies_are_there()).
+// GroupView::quorum_copies members, including the primary, have reached it. A change of voters
+// keeps it safe, by waiting until enough of the new voters have it (Consensus::copies_are_there()).
 //
-// Invariants: within an epoch the safe offset only grows. A report is ignored unless its sender is
-// in set_rules()'s `counted` when the report arrives. Pure.
+// Invariants: within an epoch the safe offset only grows. A report is ignored unless the latest
+// call of set_rules() listed its sender in `counted`. Pure.
 #pragma once
 
 #include <cstddef>

@@ -1,5 +1,5 @@
-// The parts of Control that deal with the cluster: starting the Group, applying its topologies, the
-// switchover before a shutdown, and operators' requests.
+// The cluster-related parts of Control. They start the Group, pass its topologies to the workers,
+// switch over before a shutdown, and handle operators' requests.
 #include <utility>
 
 #include "proxy/base/log.h"

@@ -125,8 +125,8 @@ void Control::try_password() {
   apply(wanted);
 }
 
-// If Redis is azimuth's child process, puts azimuth's login for that Redis into `wanted`. Outside a
-// cluster, a changed redis.password is also set in Redis at once, because clients log in with it.
+// If azimuth runs Redis as its child, returns `wanted` with the login that azimuth uses there.
+// Outside a cluster, also sets a changed redis.password in Redis, as clients log in with it.
 Settings Control::with_supervised_login(Settings wanted) {
   if (supervised_ == nullptr || !wanted.redis) return wanted;
   const std::string& password = wanted.redis->password;

@@ -162,7 +162,7 @@ NodeReport Control::status_without_secrets() {
   return node;
 }
 
-// Lists the problems for /status. `azimuth doctor` detects the same Redis problems with other code.
+// Lists the problems for /status. `azimuth doctor` has its own checks for the same Redis problems.
 Findings Control::findings() const {
   Findings all = group_ ? group_->findings() : Findings{};
   if (wiring_) {

@@ -133,7 +133,7 @@ void GroupWiring::mail_topology(const SocketAddress& redis) {
   const auto set = [shown = quiet_.shown(topology), redis, step = quiet_.hand_over()](
                        Worker& each) { each.backend().set_topology(shown, redis, step); };
   for (unsigned i = 0; i < process_.workers.size(); ++i) {
-    if (!process_.workers[i]->post(set)) quiet_.say(i, quiet_.hand_over());  // ended counts as idle
+    if (!process_.workers[i]->post(set)) quiet_.say(i, quiet_.hand_over());  // dead worker: no wait
   }
 }
 
@@ -218,7 +218,7 @@ void GroupWiring::serve_workers() {
 void GroupWiring::on_worker_quiet(unsigned index, std::uint64_t hand_over) {
   if (!holding_ || !quiet_.say(index, hand_over)) return;
   for (std::size_t i = 0; i < process_.workers.size(); ++i) {
-    // Wait only for workers that still run. Posting an empty task fails if the worker has ended.
+    // Keep waiting if a worker is still busy. The empty task tests that the worker has not ended.
     if (!quiet_.is_quiet(i) && process_.workers[i]->post([](Worker&) {})) return;
   }
   if (!quiet_.announces()) return group_.on_drained();

@@ -1,6 +1,6 @@
-// Connects a node's Group to the worker threads, through their mailboxes. The messages carry new
-// topologies, and requests that a worker must send to other nodes. Further messages control
-// switchovers, full syncs and the replication tunnel. The simulator runs this class too.
+// Connects a node's Group to the worker threads, through their mailboxes. It sends the workers new
+// topologies, and requests to forward to other nodes. It also coordinates their part in
+// switchovers, full syncs and replication (proxy/peer/tunnel.h). The simulator runs this class too.
 //
 // Invariant: Group::on_drained() is called only after every worker has reported, during the current
 // switchover, that it has no write in flight. Owned by the control thread; destroy this object
@@ -27,7 +27,7 @@ class GroupWiring {
   struct Hooks {
     // Called when the topology changes. The hook must call mail_topology().
     std::function<void(const std::shared_ptr<const Topology>&)> on_topology;
-    // /status has something new to show.
+    // Called when the cluster's part of /status has changed.
     std::function<void()> on_news;
     // Called when the cluster changes the password with which azimuth logs in to Redis.
     std::function<void(const std::string& password)> on_password;
@@ -71,7 +71,7 @@ class GroupWiring {
   bool holding_ = false;               // whether the last topology sent pauses writes
   SocketAddress redis_;                // the local Redis's address, as last sent to the workers
   std::uint64_t tunnel_wanted_ = 0;    // the epoch of the last tunnel requested
-  std::uint64_t tunnel_to_retry_ = 0;  // the epoch whose tunnel on_tick() must try to open; 0: none
+  std::uint64_t tunnel_to_retry_ = 0;  // on_tick() retries this epoch's failed tunnel; 0: none
 };
 
 }  // namespace azimuth

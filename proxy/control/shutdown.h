@@ -2,7 +2,7 @@
 //
 //   signal -> [the primary hands over] -> the workers drain -> [goodbye to the cluster] -> exit
 //
-// A Kubernetes pod may delay the start of this sequence (proxy/group/scale/stateful_set.h).
+// A Kubernetes pod may first wait, in case a scale-down removes it (health/operations/scaling.h).
 //
 // Invariants: a shutdown is never cancelled, and its deadline is never extended. Times are
 // milliseconds from uv_now(). Pure; owned by the control thread.

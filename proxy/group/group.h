@@ -75,8 +75,8 @@ class Group {
     std::function<void(const std::set<std::string>& nodes)> on_elsewhere;
     // Opens the tunnel port for `epoch` and closes all others (0: all). Reply by on_tunnel_port().
     std::function<void(std::uint64_t epoch)> want_tunnel;
-    // Points the replication tunnel at a node. The tunnel admits a full sync only from the given
-    // replication id. The hook must confirm the change by calling on_tunnel_source().
+    // Points the replication tunnel (proxy/peer/tunnel.h) at `node`, and lets a full sync through
+    // only if its replication id is `replid`. The hook must confirm by calling on_tunnel_source().
     MemberRedis::SetTunnelSource set_tunnel_source;
     // On the leader: the nodes whose Redis is too old to load a copy of this one.
     std::function<void(const std::set<std::string>& nodes)> on_too_old;
@@ -102,7 +102,7 @@ class Group {
   std::vector<PeerNode> peers() const { return living_peers(sight()); }
   // Pings a node out of turn; see Hooks::on_pinged.
   void ping(const std::string& node);
-  // Gossips the addresses where this node serves clients. Returns the other live nodes' addresses.
+  // Gossips this node's client addresses (`own`), and returns those of the other live nodes.
   std::vector<DirectoryEntry> exchange_listings(const DirectoryEntry& own);
   // The tunnel port requested by `want_tunnel` is listening.
   void on_tunnel_port(std::uint64_t epoch, std::uint16_t port);
@@ -128,17 +128,17 @@ class Group {
   // The functions below start operations (health/operations/operations.h). Each `answer` is called
   // exactly once, possibly before the function returns.
   //
-  // ask() starts an operator's request; `wish.kind` must not be kRestore or kAwaitMove. A
-  // switchover's target may be a node, a zone or a region. A primary that is already there is not
-  // moved. A refused request is retried for `retry_for`, or for a default time.
+  // ask() starts an operator's request (`wish`), of any kind but kRestore and kAwaitMove. A
+  // switchover may name a node, a zone or a region; if the primary already matches, it stays.
+  // A refused request is retried for `retry_for`, whose default depends on the kind of request.
   void ask(Wish wish, const Operations::Answer& answer, std::optional<Duration> retry_for = {});
   // Starts a switchover to any other member. Unlike ask(), this does not log the request.
   void step_down(Operations::Answer answer, std::optional<Duration> retry_for = {});
-  // Stops replicating from the external Redis in [source], and creates the cluster from the copy.
+  // Starts a takeover: stops copying the external Redis ([source]), and creates the cluster.
   void take_over(const TakeoverTerms& terms, const Operations::Answer& answer);
-  // Reserves the local Redis for restoring a backup. Retries begin_restore() for a limited time.
+  // Reserves the local Redis for a backup's data, by retrying begin_restore() for a limited time.
   void reserve_for_restore(Operations::Answer answer);
-  // Asks the primary for `azimuth leave` until the answer is final, or until cancel(wish.plan.id).
+  // Sends `azimuth leave` to the primary, and retries until a yes, a no, or cancel(wish.plan.id).
   void leave_cluster(const leave::Question& wish, Operations::Answer answer);
   void cancel(std::uint64_t id) { operations_.cancel(id); }
 
@@ -159,13 +159,13 @@ class Group {
   std::string answer(std::string_view question);
   bool after_leave() const { return participation_.after_leave(); }
 
-  // Returns true if this Kubernetes pod must delay its shutdown until `go_on` is called.
+  // Call before a shutdown. True means that this Kubernetes pod must wait until `go_on` is called.
   bool delay_stop(std::function<void()> go_on);
   // Announces that this node is shutting down, so that no leader hands over to it.
   void prepare_to_stop();
   // Returns true if another node could become the primary, now or after catching up.
   bool has_successor() const;
-  // Announces the shutdown, and begins to restore Redis's settings. Then wait for has_stopped().
+  // Gossips that this node is gone, and starts restoring Redis's settings. Then poll has_stopped().
   void stop();
   bool has_stopped() const;
   // Idempotent.
@@ -263,7 +263,7 @@ class Group {
   BackPressure back_pressure_;
   Operations operations_;
 
-  // The parts that supply the machines' input and carry out their decisions.
+  // The components that feed input to the state machines and carry out their decisions.
   Participation participation_;
   Messenger messenger_;
   KeyChange keys_;
@@ -287,8 +287,8 @@ class Group {
   GroupView published_;  // leadership's view, except that a node without a say never leads
   std::shared_ptr<const Topology> topology_;
   bool topology_stale_ = false;
-  bool abstained_ = false;     // whether leadership_ was last told to stay out of elections
-  bool peers_changed_ = true;  // whether the node list has changed since config_ last got it
+  bool abstained_ = false;     // takeover_.abstains(), as last passed to leadership_
+  bool peers_changed_ = true;  // gossip has reported a change that config_ has not been told of
   std::uint32_t write_delay_us_ = 0;
   struct {
     std::set<std::string> elsewhere, too_old;
@@ -296,10 +296,10 @@ class Group {
 
   struct {
     Instant ask_at{};
-    std::set<std::string> voters;  // the voters that could save an election, as last probed
+    std::set<std::string> voters;  // the voters whose disks work; see may_leave_bad_disk()
   } savers_;
 
-  // Texts for /status: how the last switchover went, and how the last member or region change went.
+  // For /status: the progress of the last switchover, and of the last member or region change.
   std::string last_switchover_, last_change_;
 };
 

@@ -1,8 +1,8 @@
-// Decides whether this node may vote and lead. has_say() is false while the node's state cannot be
-// saved, while another node uses the same id, after stop(), and after `azimuth leave`.
+// Decides whether this node may vote and lead, which has_say() reports. It may not while its state
+// cannot be saved, while another node uses the same id, after stop(), or after `azimuth leave`.
 //
-// Invariant: has_say() is false until the last state passed to save() is on disk. So a restart
-// cannot make the node forget a vote that it has sent (I1). Owned by the control thread.
+// Invariant: has_say() is false until the last state passed to save() is on disk, so no restart can
+// make the node forget a vote it has sent (I1, session/invariants.md). Owned by the control thread.
 #pragma once
 
 #include <optional>
@@ -35,7 +35,7 @@ class Participation {
   // Records gossip's description of that other node.
   void set_id_taken_by(std::string text) { id_taken_by_ = std::move(text); }
 
-  // Records that shutdown has begun. has_say() stays true, because a primary must still hand over.
+  // Records that shutdown has begun. has_say() is unaffected, so a primary can still switch over.
   void prepare_to_stop() { will_stop_ = true; }
   bool will_stop() const { return will_stop_; }
   // Makes has_say() false permanently.

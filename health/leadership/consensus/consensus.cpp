@@ -12,12 +12,12 @@ Consensus::Consensus(LeadershipSettings given, GroupState saved, std::uint64_t t
   if (settings.bootstrap_expect == 1) next_bootstrap_ = now + times.ballot;
   state.cluster = settings.cluster;
   state.node = settings.node;
-  // Forget committed electorate versions that are newer than the saved electorate. A crash leaves
-  // such versions if group.members was saved and group.state was not.
+  // Forget committed versions of the voter list (electorate) that are newer than the saved list.
+  // They exist if the node crashed after saving group.members but before saving group.state.
   std::erase_if(state.members.committed,
                 [&](const VersionRange& range) { return range.last > state.electorate.version; });
-  // Stay out of elections at first: this node may have granted a lease before its restart. A node
-  // that was the leader has granted no lease, so it need not wait.
+  // Stay out of elections until any lease that this node granted before its restart has expired. A
+  // node that was itself the leader has granted no lease, so it need not wait.
   if (in_group() && state.leader != settings.node && !defective(Defect::kNoWaitAfterBoot))
     resting_until = now + LeaseTimes(std::max(times.lease, {state.members.lease_ms})).grant;
 }
@@ -35,7 +35,7 @@ const Fork* ConsensusState::fork_of(std::uint64_t epoch) const {
   return found == state.forks.end() ? nullptr : &*found;
 }
 
-// Finds `node` in `peers`. Adds a missing voter, and returns null for any other missing node.
+// Returns the entry for `node` in `peers`, or null. For a voter, a missing entry is created.
 Consensus::Peer* Consensus::peer(std::string_view node) {
   const auto found = peers.find(node);
   if (found != peers.end()) return &found->second;
@@ -66,8 +66,8 @@ bool ConsensusState::hears_majority() const {
   return state.electorate.voters.size() - silent_voters().size() >= state.electorate.majority();
 }
 
-// Also keeps the set `foreign` up to date. Two clusters with the same name ignore each other,
-// because a node that followed the other cluster's leader would lose its data (I5).
+// Two clusters with the same name must ignore each other, because a node that followed the other
+// cluster's leader would lose its data (I5). Also adds `from` to the set `foreign`, or removes it.
 bool Consensus::is_foreign(std::string_view from, std::uint32_t founding) {
   if (founding == 0 || state.founding == 0 || founding == state.founding) {
     if (const auto found = foreign.find(from); found != foreign.end()) foreign.erase(found);
@@ -115,7 +115,7 @@ bool Consensus::receive(Instant now, std::string_view from, const GroupMessage& 
 
 void Consensus::on_peer(Instant now, std::string_view node, const PeerFacts& facts) {
   if (is_self(node)) return;
-  // Forget a node that has gone, if it had neither a Redis nor a vote.
+  // Forget a node that is no longer alive, unless it has a Redis or a vote.
   if (!facts.alive && !facts.member && !state.electorate.has(node)) {
     if (const auto found = peers.find(node); found != peers.end()) peers.erase(found);
   } else {
@@ -124,7 +124,7 @@ void Consensus::on_peer(Instant now, std::string_view node, const PeerFacts& fac
     const bool back = facts.alive && (!known.alive || known.boot != facts.boot);
     if (back && state.electorate.has(node)) {
       search_.next = earlier_of(search_.next, now + times.renew);
-      // Restart the `force_after` timer, since the voter's Redis may need time to load its data.
+      // Restart the timers for giving up on absent members: the voter's Redis may still be loading.
       absent_since_.reset();
       awaits_since_ = now;
     }
@@ -161,8 +161,8 @@ void Consensus::on_leaving(Instant now) {
 void Consensus::on_followed(Instant now, std::uint64_t epoch) {
   const bool asks_for_era = epoch == era_end(epoch);
   if (epoch <= followed_ || (is_beyond_era(epoch) && !asks_for_era)) return;
-  // During a split, do not start an epoch above the other side's. Otherwise two sides that hear the
-  // same client node could outbid each other for ever.
+  // In a split, `epoch` may be the other side's. Note it, but do not start a higher epoch: two
+  // sides that hear the same client node would otherwise raise their epochs in turn for ever.
   const bool is_other_side = in_split() && is_split_epoch(epoch);
   if (is_other_side || !asks_for_era) see(epoch);
   if (is_other_side) return;
@@ -280,8 +280,8 @@ GroupView Consensus::present_view(Instant now) const {
     seen.quorum_copies = std::max<std::size_t>(seen.quorum_copies, 2);
     seen.counted.clear();
   }
-  // A follower requires at least as many copies as the leader has announced. The leader's number
-  // may be higher while it is changing the voters.
+  // A follower uses the leader's number of copies for `quorum` writes if that is higher than the
+  // number it has computed itself. This can happen while the leader is changing the voters.
   if (!lead && news.epoch == state.accepted)
     seen.quorum_copies = std::max(seen.quorum_copies, news.quorum_copies);
   seen.isolated = votes() && !hears_majority();
@@ -299,7 +299,7 @@ std::string Consensus::neighbour() const {
   return {};
 }
 
-// Ignores deadlines up to `last_now`, which have been handled already.
+// Returns the earliest deadline. Skips those up to `last_now`, which have been handled already.
 Instant Consensus::next_wakeup() const {
   Instant due = kNever;
   const auto at = [&](Instant when) {

@@ -2,7 +2,7 @@
 //
 // Invariants: every change of `state` sets `dirty_`, so the state is saved before any message that
 // depends on it is sent. A node does at most one of these at a time: lead, run a ballot (an attempt
-// at an election), or grant a lease. The protected commands do nothing when they are unsafe. Pure.
+// at an election), or grant a lease. A method under "commands" does nothing if it is unsafe. Pure.
 #pragma once
 
 #include <algorithm>
@@ -14,8 +14,7 @@
 
 namespace azimuth {
 
-// Leadership derives from this class. Leadership can call the protected commands, but has only read
-// access to the state.
+// The base class of Leadership, which can call the protected methods but can only read the state.
 class Consensus : private ConsensusState {
  public:
   Consensus(const Consensus&) = delete;
@@ -31,15 +30,15 @@ class Consensus : private ConsensusState {
   void on_source(Instant now, std::uint64_t epoch, std::string_view source);
   void set_tunnel_tree(Instant now, bool wanted);
   // Call when a client node reports that it has followed `epoch`, perhaps in an earlier cluster.
-  // Client nodes never accept a lower epoch, so a leader below `epoch` starts an epoch above it.
+  // A client node never goes back to a lower epoch, so a leader below `epoch` must move above it.
   void on_followed(Instant now, std::uint64_t epoch);
-  // Records that this node has agreed to `azimuth leave` (leave.h) under the leader of `epoch`.
-  // Pass 0 to cancel. Until then, the lease that this node has granted never expires, so this node
-  // votes in no election unless the leader itself gives up the lease.
+  // Records that this node has agreed to `azimuth leave` (leave.h) under the leader of `epoch`; 0
+  // cancels the agreement. While it stands, the lease that this node has granted does not expire,
+  // so this node votes in no election unless the leader itself gives up the lease.
   void set_pledge(std::uint64_t epoch) { pledged_epoch = epoch; }
   // Call when this node begins to shut down, so that no leader picks it as a successor.
   void on_leaving(Instant now);
-  // Call last in a shutdown, when no more writes can reach Redis. Then save the final state.
+  // Records a leader's clean shutdown. Call last, when no write can reach Redis; then save `state`.
   void on_rest(Instant now);
   // If this node leads, asks `node` to renew the lease now, ahead of the next regular renewal.
   void ask_again(Instant now, std::string_view node);
@@ -52,7 +51,7 @@ class Consensus : private ConsensusState {
   // Must be the first call. A node that was the leader before its restart resumes leading.
   void start(Instant now);
   const ConsensusState& read() const { return *this; }
-  // Returns false if the message was dropped.
+  // Returns false if it drops the message for coming from this node or from another era (era.h).
   bool receive(Instant now, std::string_view from, const GroupMessage& message,
                std::uint64_t random);
   void set_ports_tried(bool all) { all_ports_tried_ = all; }
@@ -60,9 +59,9 @@ class Consensus : private ConsensusState {
 
   // --- commands ---
 
-  // Begins to change the electorate (the voters) to `next`, which may add or remove only one voter.
+  // Begins to change the electorate (the voters) to `next`, which may differ by at most one voter.
   void propose(Instant now, Electorate next);
-  // Saves the proposed electorate. Returns false if too few of its voters hold all earlier writes.
+  // Puts the proposed electorate into effect. Returns false while too few voters have caught up.
   bool complete_change(Instant now);
   void withdraw_change() { change.reset(); }
   void transfer(Instant now, const Transfer& plan);
@@ -71,7 +70,7 @@ class Consensus : private ConsensusState {
   // Begins a forced election of `node` and returns 0. If a lease may still be valid, starts nothing
   // and returns how long to wait.
   Duration force(Instant now, const std::string& node);
-  // Enters a new era (era.h) with these voters, usually to replace lost ones (../lost_voters.md).
+  // Starts a new era (a range of epochs: era.h) with these voters, usually to replace lost voters.
   void enter_era(Instant now, const Electorate& electorate);
   void reserve_for_restore();
   void note_backup(std::string_view replid) { restore->replid = replid; }
@@ -93,13 +92,13 @@ class Consensus : private ConsensusState {
   void publish(Instant now);            // recomputes `view`, and notes whether it has changed
 
  private:
-  // Called after every input. Takes all the steps that the input has made possible.
+  // Called after every input. Runs the steps listed above, to do whatever has become possible.
   virtual void settle(Instant now) = 0;
   // Called when this node becomes the leader. `by_hand` is true after an operator's switchover.
   virtual void on_lead_begins(Instant now, bool by_hand) = 0;
   virtual void on_hand_over_failed(const std::string& failure) = 0;
-  // Called only while no cluster exists. Fills in the voters of the first election, or returns why
-  // that election cannot be held yet.
+  // Called only while no cluster exists. Fills in the first election's `voters`, and `forced` if an
+  // operator has named the winner. Returns why that election must wait; empty if it can begin.
   virtual Why plan_first_ballot(std::vector<std::string>& voters, std::string& forced) const = 0;
 
   // The methods below consult the policies (../policies.h). A bad answer can slow an election down,
@@ -127,16 +126,16 @@ class Consensus : private ConsensusState {
   // --- the local Redis ---
 
   bool redis_seen_ = false;
-  // Holds state.intact_run_id while a full copy clears that field, so that it can be restored.
+  // state.intact_run_id is cleared while Redis loads a full copy. This keeps the value to put back.
   std::string copying_run_id_;
-  bool copied_nearby_ = false;  // the full copy comes from another replica
-  Position diverged_at_;  // Redis's position when it failed to apply a write; {} if it has not
+  bool copied_nearby_ = false;  // Redis is loading a full copy from a replica, which may lag
+  Position diverged_at_;  // the position at which Redis failed to apply a write; {}: no failure
   Instant in_sync_at_ = started_;  // when Redis was last in sync
 
   // --- a follower ---
 
-  Instant held_until_{};    // the end of the lease granted to state.leader
-  Position leader_at_;      // the last offset that a leader reported, with that leader's epoch
+  Instant held_until_{};    // when the lease that this node granted to state.leader expires
+  Position leader_at_;      // the epoch and offset that a leader last reported to this node
   Instant leader_heard_{};  // when `leader_at_` was received
   struct Carried {          // the node that this node's replication tunnel is connected to
     std::uint64_t epoch = 0;
@@ -150,7 +149,7 @@ class Consensus : private ConsensusState {
     std::string coordinator;
     Instant since{};
     std::optional<Promise> answer = {};
-    bool shown = false;       // `answer` is final, because Redis had stopped taking writes
+    bool shown = false;       // `answer` is final: it was made after Redis stopped taking writes
     std::string run_id = {};  // the run id of the Redis that the answer describes
   };
   std::optional<Pending> pending_;
@@ -159,7 +158,7 @@ class Consensus : private ConsensusState {
   // --- a coordinator ---
 
   Instant last_re_election_ = kLongAgo;
-  // Elections prefer other candidates until this time, for example after a failed promotion.
+  // Until this time, this node asks not to be elected, for example because its promotion failed.
   Instant reluctant_until_ = kLongAgo;
   Instant awaits_since_ = started_;  // when the election began to wait for non-voting members
   struct Search {
@@ -168,38 +167,38 @@ class Consensus : private ConsensusState {
     Instant ballot_at = kNever;
   } search_;
 
-  // The part of a ballot that is kept when the ballot is repeated in a later epoch.
+  // The inputs of a ballot. They are reused if the ballot is repeated in a later epoch.
   struct BallotPlan {
     bool bootstrap = false;
     std::string preferred = {}, forced = {};
     bool by_hand = false;   // an operator has asked for the hand-over to `preferred`
     bool restores = false;  // `forced` wins only if it still holds the backup
     Electorate electorate = {};
-    // The voters whose Probe replies said that they were free to vote; empty if no Probe was sent.
+    // The voters that said before the ballot (in a ProbeReply) that they can vote; empty: no Probe.
     std::set<std::string, std::less<>> expected = {};
-    unsigned attempt = 0;  // how often the ballot was repeated because of a rival coordinator
+    unsigned attempt = 0;  // how often this ballot was repeated because a rival ballot blocked it
   };
   struct Ballot : BallotPlan {
     std::uint64_t epoch = 0, released = 0;
     Instant since{}, next_send{}, announced{};
     // An operator may name a member that does not vote.
     bool asks(std::string_view node) const { return electorate.has(node) || node == forced; }
-    // Whether `node` can vote in this ballot. A voter cannot if it has lost its saved state, or
-    // belongs to another cluster.
+    // Whether `node` is a voter that can vote in this ballot. It cannot if `refusers` maps it to
+    // "", which means that its saved state is lost or outdated, or that it is in another cluster.
     bool has_vote(std::string_view node) const {
       const auto refuser = refusers.find(node);
       return electorate.has(node) && (refuser == refusers.end() || !refuser->second.empty());
     }
     Promises promises = {};
     Holdings others = {};  // what each non-voter has reported about its data
-    // For each voter that refused: the rival coordinator that has its promise; "": it cannot vote.
+    // Maps each voter that refused to the rival node that it promised, or to "" if it cannot vote.
     std::map<std::string, std::string, std::less<>> refusers = {};
     std::map<std::string, Instant, std::less<>> ask_at = {};
     std::string winner = {};
   };
   std::optional<Ballot> ballot_;
   unsigned ballots_failed_ = 0;
-  std::optional<Instant> absent_since_;  // when absent voters became the election's only obstacle
+  std::optional<Instant> absent_since_;  // since when only absent voters have blocked the election
   Instant next_bootstrap_{};
 
   // --- a node on a side without a majority ---
@@ -207,8 +206,8 @@ class Consensus : private ConsensusState {
   struct Side {
     Instant cut_off_since = kNever, claims_since = kNever;
     Instant next_claim = kLongAgo;
-    Instant outbid_until = kLongAgo;  // until then, this node yields to a better candidate
-    // The last split epoch whose leader this Redis was allowed to follow (may_follow_split()).
+    Instant outbid_until = kLongAgo;  // do not lead before this: a better candidate was heard
+    // Caches a yes from may_follow_split(): the epoch whose leader the local Redis may follow.
     std::uint64_t joined = 0;
   } side_;
 
@@ -220,12 +219,12 @@ class Consensus : private ConsensusState {
     dirty_ |= std::exchange(field, value) != value;
   }
   Peer* peer(std::string_view node);
-  // Whether the sender belongs to another group with the same name (GroupState::founding).
+  // Whether `from` is in another cluster of the same name, judging by its GroupState::founding.
   bool is_foreign(std::string_view from, std::uint32_t founding);
   Duration jitter(Duration most);
-  // Whether `epoch` belongs to a later era (era.h) than this node's. Such an epoch is ignored: it
-  // may come from voters that an operator has declared lost, and those voters must not win against
-  // their replacements (I1).
+  // Whether `epoch` is in a later era (a range of epochs: era.h) than this node's. Such an epoch is
+  // ignored, because this node may be a voter that an operator has declared lost. It must then
+  // never start a ballot in a higher epoch than the voters that have replaced it (I1).
   bool is_beyond_era(std::uint64_t epoch) const { return in_group() && era_of(epoch) > era(); }
   void see(std::uint64_t epoch) {
     if (!is_beyond_era(epoch)) highest_ = std::max(highest_, epoch);
@@ -262,18 +261,18 @@ class Consensus : private ConsensusState {
   void forget(const std::function<bool(const std::string&)>& is_gone);
   void memory_progress(Instant now);
   void watch_behind(Instant now);
-  // For a voter that has fallen behind: the last position at which its copy counted for `quorum`
-  // writes. Returns {} for any other node.
+  // If the leader has stopped counting `node`'s copy for `quorum` writes because `node` lags,
+  // returns the leader's position at that time. Otherwise returns {}.
   Position counted_to(std::string_view node) const;
   void note_committed();
-  // Whether another node's history of voter changes conflicts with this node's history.
-  // `electorate` has version 0 if the other node did not send one.
+  // Whether the `electorate` or `committed` versions that another node has sent conflict with the
+  // voter changes that this node remembers. `electorate` has version 0 if none was sent.
   bool contradicts(const Electorate& electorate, const std::vector<VersionRange>& committed) const;
   void notice_put_back(Instant now, std::string_view from, const Electorate& electorate);
 
   // --- splits.cpp ---
 
-  // The last accepted epoch, not counting the epochs of a split.
+  // The last epoch that this node accepted from a leader with a majority, so not during a split.
   std::uint64_t majority_epoch() const {
     return in_split() ? state.split.accepted : state.accepted;
   }
@@ -291,8 +290,8 @@ class Consensus : private ConsensusState {
 
   // --- promise.cpp ---
 
-  // Converts a replication id and offset to a Position, leaving out writes made during a split.
-  // Returns {} for an unknown replication id.
+  // Converts a replication id and offset to a Position, or to {} if the id is unknown. For an
+  // offset written on a side without a majority, returns the position at which that split began.
   Position place(const std::string& replid, std::uint64_t offset) const;
   bool has_mark() const;
   bool holds_untaken() const { return state.restoring && !own_position(); }
@@ -343,7 +342,7 @@ class Consensus : private ConsensusState {
 
   bool copies_are_there(Instant now);
   void outrun_sidecars(Instant now);
-  // Switches to the era (era.h) of `message` if that is later. Returns false to drop the message.
+  // Enters the sender's era (era.h) if it is later. Returns false if `message` is of another era.
   bool meets_era(Instant now, std::string_view from, const GroupMessage& message);
   void era_progress(Instant now);
 

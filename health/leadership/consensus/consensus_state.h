@@ -25,20 +25,20 @@ namespace azimuth {
 
 inline constexpr Instant kLongAgo{std::numeric_limits<std::int64_t>::min() / 2};
 
-// Timeouts derived from the length of the lease. A short lease does not speed up a disk or Redis,
-// so the timeouts that wait for those treat the lease as at least kTimesFloor.
+// Timeouts derived from the length of the lease. Disks and Redis are no faster under a short lease,
+// so the timeouts that wait for them derive from `ballot`, which is at least kTimesFloor.
 struct LeaseTimes {
   static constexpr Duration kTimesFloor = seconds(1);
   explicit LeaseTimes(Duration length) : lease(length) {}
 
   Duration lease;
-  Duration grant{lease.ms * 11 / 10};  // how long a voter keeps a grant; 10% extra for clock drift
+  Duration grant{lease.ms * 11 / 10};  // how long a voter honours the lease: +10% for clock drift
   Duration renew{std::max<std::int64_t>(lease.ms / 5, 1)};        // between two rounds
   Duration again{std::max<std::int64_t>(lease.ms * 6 / 100, 1)};  // wait before resending a message
-  Duration rank_step{std::max<std::int64_t>(lease.ms / 25, 1)};   // delay that keeps ballots apart
+  Duration rank_step{std::max<std::int64_t>(lease.ms / 25, 1)};   // staggers the start of ballots
   // The time limit of a ballot (one attempt at an election). Votes that arrive later are ignored.
   Duration ballot = std::max(lease, kTimesFloor);
-  // How long a ballot waits for the remaining voters' positions, even though it has a majority.
+  // How long a ballot that has a majority still waits for the other voters' data positions.
   Duration grace{lease.ms * 4 / 10};
   // How long a ballot waits for the non-voters' positions, if the voters may lack a `quorum` write.
   Duration hearing{ballot.ms * 8 / 10};
@@ -46,9 +46,9 @@ struct LeaseTimes {
   Duration fence_wait{ballot.ms * 3 / 10};
   // How long to wait for the winner's Redis to take writes.
   Duration promotion{ballot.ms * 2};
-  // After a voter has lost its state, the promises that it has forgotten expire within this time.
+  // How long a voter that has lost its state must wait for its forgotten promises to expire.
   Duration readmission{ballot.ms * 13 / 10};
-  // A general long timeout. For example, elections avoid a node this long after a failed promotion.
+  // A long timeout with many uses, such as how long elections avoid a node whose promotion failed.
   Duration patience{ballot.ms * 5};
   // How long one side of a split waits for a majority before it continues alone.
   Duration split{lease.ms * 2};
@@ -84,14 +84,14 @@ struct ConsensusState {
     Instant granted_until = kLongAgo;  // the leader may rely on that grant until this time
     Instant heard{};                   // the send time of the last Renew that the peer answered
     Instant in_sync_at{};              // when the peer last said that it was in sync
-    std::optional<Instant> uncounted;  // since when the peer does not count for `quorum` writes
+    std::optional<Instant> uncounted;  // when `quorum` writes stopped counting the peer's copy
     RoundTrip round_trip;
-    Instant hastened = kLongAgo;  // when a Renew was last sent early to make the peer intact()
+    Instant hastened = kLongAgo;  // when the peer was last sent an early Renew (see on_grant())
     bool refuses = false;
-    // The peer's boot id when it reported the loss of its state, and when it first did so.
+    // The boot id of the peer process that reported losing its state, and when it first did so.
     std::uint64_t forgetful_boot = 0;
     Instant forgetful_since{};
-    std::uint64_t readmitted = 0;  // the peer's boot id that is allowed to vote again, or 0
+    std::uint64_t readmitted = 0;  // equals `forgetful_boot` once the peer may vote again
     bool forgetful = false;        // the peer's last ProbeReply said that it had lost its state
   };
 
@@ -100,30 +100,30 @@ struct ConsensusState {
     Instant since{};
     Instant balloted = kLongAgo;  // when the winning ballot began, if this node coordinated it
     Instant lease_until = kLongAgo;
-    Instant without_since = kNever;  // since when the leader has no lease; kNever if it has one
+    Instant without_since = kNever;  // the leader has had no lease since then; kNever: it has one
     bool ready = false;
     std::string run_id;  // of the Redis that won
     bool claimed = false;
     // The position of the winning Redis before its promotion.
     std::optional<Position> from;
-    std::vector<Fork> history;  // the fork table that `from` refers to
+    std::vector<Fork> history;  // the fork table (group_state.h) in which `from` is a position
     Instant promote_by = kNever;
-    // The renewal intervals. They are derived from the shortest lease that any node has reported.
+    // Sets how often Renews are sent. Derived from the shortest lease that any node has reported.
     LeaseTimes pace{Duration{}};
     Instant round{}, next_round{}, next_again{};
     Instant refused_since = kNever;
     std::optional<Electorate> before;  // the electorate before this leader's last change
-    Why forced_while;  // after a forced election: why there was no primary before it
+    Why forced_while;  // if elected by force: why the cluster had no primary until then
   };
 
   // A proposed electorate that is not saved yet.
   struct Change {
     Electorate next = {};
-    std::string node = {};  // the voter to add or remove; empty: the voters do not change
+    std::string node = {};  // the voter to add or remove; empty if the voters stay the same
     Instant since{};
-    // From this time on, `quorum` writes wait for at least as many copies as `next` needs.
+    // When the change was published. Later `quorum` writes get the copies that `next` requires.
     std::optional<Instant> told_at = {};
-    // A Redis offset read after `told_at`. A voter that reaches it holds all earlier writes.
+    // The leader's offset, read after `told_at`. A voter at this offset has all earlier writes.
     std::optional<std::uint64_t> copied_at = {};
     Instant counted_from{};
   };
@@ -137,7 +137,7 @@ struct ConsensusState {
 
   // What a follower remembers of the leader's last Renew, and of the Grant that it sent back.
   struct News {
-    // A previous process of the leader. Late SourceOrders from it are ignored until `until`.
+    // A leader process from before a restart. Its late SourceOrders are ignored until `until`.
     struct BootLeft {
       std::uint64_t boot = 0;
       Instant until{};
@@ -148,7 +148,7 @@ struct ConsensusState {
     std::uint64_t offset = 0;
     unsigned since_sync = 0;  // the number of Renews received since Redis got in sync
     std::uint64_t whole_at = 0;
-    Position counted_to;  // this voter counted for `quorum` writes only up to here; {}: no limit
+    Position counted_to;  // no `quorum` write past this position relies on this voter; {} if unset
     std::uint64_t leader_boot = 0, asked_ms = 0;
     std::size_t quorum_copies = 0;
     bool told_in_sync = false, told_intact = false, told_leaving = false;
@@ -162,11 +162,11 @@ struct ConsensusState {
 
   struct Restore {
     std::string replid;       // the backup's replication id; empty until Redis has loaded it
-    std::uint64_t epoch = 0;  // the epoch that this node won with the backup; 0 until then
+    std::uint64_t epoch = 0;  // the epoch in which the backup became the primary's data, or 0
   };
 
-  // A leader that this node refuses to follow, because the two remember different elections. That
-  // happens when the data_dir of one of them was restored from an old copy.
+  // A leader that this node refuses to follow, because their records of past elections conflict.
+  // That happens when either node's data_dir was restored from an old copy.
   struct PutBack {
     std::string node;
     Instant until = kLongAgo;
@@ -188,7 +188,7 @@ struct ConsensusState {
   std::optional<Restore> restore;
   std::uint64_t pledged_epoch = 0;  // the epoch in which this node agreed to `azimuth leave`, or 0
   bool leaving = false;
-  bool stays_out = false;  // Redis has data unknown to the cluster, so it must not be overwritten
+  bool stays_out = false;  // Redis must not become a replica: it has data unknown to the cluster
   Why why;                 // why there is no primary: the last failure, or what is being awaited
   RedisOrder order;
   GroupView view;  // the view that publish() computed last
@@ -221,7 +221,7 @@ struct ConsensusState {
   std::optional<Position> own_position() const;
   const Fork* fork_of(std::uint64_t epoch) const;
   std::uint64_t era() const { return era_of(state.promised); }
-  // Picks a new era (era.h) that begins after the epoch `after`. Returns the era's first epoch.
+  // Picks an era (a range of epochs, era.h) later than the epoch `after`. Returns its first epoch.
   std::uint64_t draw_era(std::uint64_t after) const;
 
   // --- the others ---
@@ -232,7 +232,7 @@ struct ConsensusState {
   std::string_view region_of(std::string_view node) const;  // empty: none, or not known
   std::vector<std::string> silent_voters() const;
   bool hears_majority() const;
-  // Whether `node` has lost its state, and is a voter or is to become one.
+  // Whether `node` has lost its saved state, and either is a voter or should be one (`is_to_vote`).
   bool has_forgotten(std::string_view node, const Peer& known, bool is_to_vote) const;
   std::string other_group(const std::vector<std::string>& nodes) const;
   std::string put_back_in_words() const;
@@ -247,7 +247,7 @@ struct ConsensusState {
   std::pair<const Electorate&, const Electorate&> electorates() const;
   std::size_t quorum_copies() const;
   std::vector<std::string> counted() const;
-  bool committed() const;  // a majority of the voters has saved the present electorate
+  bool committed() const;  // whether a majority of the voters has saved state.electorate
   bool may_propose() const;
 };
 

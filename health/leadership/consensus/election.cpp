@@ -1,5 +1,5 @@
-// Elections. A node asks for promises only after a majority has confirmed that the leader is lost.
-// The node that asks is the coordinator, and its attempt is a ballot.
+// Elections. In each attempt (a ballot), one node (the coordinator) asks the voters for promises. A
+// follower starts a ballot only after a majority has confirmed that the leader is lost.
 #include <algorithm>
 #include <utility>
 
@@ -9,19 +9,19 @@
 namespace azimuth {
 namespace {
 
-// The wait after a failed ballot grows with each failure in a row, up to one lease. After
-// kVacantAfter failures, the log reports that there is no primary.
+// The pause between ballots grows with each failure in a row, and reaches one lease after
+// kBackoffSteps failures. After kVacantAfter failures, the log reports that there is no primary.
 constexpr unsigned kBackoffSteps = 10;
 constexpr unsigned kVacantAfter = 5;
-// How many times a coordinator may repeat its ballot without a pause if a rival ballot blocks it.
+// How many times a coordinator may retry at once when a rival coordinator blocks its ballot.
 constexpr unsigned kAttempts = 3;
-// A forced election skips this many epochs and electorate versions. The voters may have lost their
-// disks and forgotten the latest numbers, and no number may be used twice.
+// A forced election skips this many epochs and electorate versions. Voters that have lost their
+// disks do not know the highest numbers used so far, and no number may be used twice.
 constexpr std::uint64_t kForcedStep = 100;
 // How long an absent member without a vote may hold up an election.
 constexpr Duration kAwaitNonVoters = seconds(60);
 
-// Converts a wait that another node has requested to a Duration of at most `most`.
+// Converts a wait of `ms`, which another node has requested, to a Duration capped at `most`.
 Duration told_wait(std::uint64_t ms, Duration most) {
   return {static_cast<std::int64_t>(std::min(ms, static_cast<std::uint64_t>(most.ms)))};
 }
@@ -37,7 +37,7 @@ bool Consensus::may_search(Instant now) const {
 // has. A Probe changes no state, so a single badly connected node cannot depose the leader.
 void Consensus::search_progress(Instant now) {
   if (!may_search(now)) {
-    // Drop the answers so far, which would be outdated when the search resumes.
+    // Drop the Probe replies collected so far. They would be outdated when probing resumes.
     search_.free_at.clear();
     search_.ballot_at = kNever;
     return;
@@ -76,7 +76,7 @@ void Consensus::on_probe_reply(Instant now, std::string_view from, const ProbeRe
   std::ranges::sort(free);
   const Instant majority = needed == 0 ? now : free[needed - 1];
   if (majority > now) {
-    // Too many grants are still valid. Probe again when they expire, as they may get renewed.
+    // Too many voters are still bound by the lease. Probe again at its end, as it may be renewed.
     search_.next = earlier_of(search_.next, majority);
     return;
   }
@@ -98,7 +98,7 @@ void Consensus::bootstrap_progress(Instant now) {
 
 Duration Consensus::force(Instant now, const std::string& node) {
   if (!in_group()) {
-    next_bootstrap_ = now;  // try the first ballot now; plan_first_ballot() will force `node`
+    next_bootstrap_ = now;  // create the cluster now; plan_first_ballot() makes `node` the winner
     return {};
   }
   if (const Duration wait = busy(now, settings.node, state.accepted); wait.ms > 0) return wait;
@@ -145,8 +145,8 @@ void Consensus::send_prepares(Instant now) {
   if (all) ballot_->next_send = now + times.again;
   for (const std::string& voter : others_asked()) {
     const auto promised = ballot_->promises.find(voter);
-    // Keep asking a voter whose Redis has not reported its final position. Unless it is asked
-    // again, the voter sends that position only once, and the datagram may be lost.
+    // Keep asking a voter whose Redis has not reported its final position. The voter does send that
+    // position unasked, but only once, and that datagram may be lost.
     const bool told_all = promised != ballot_->promises.end() && !may_show_more(promised->second);
     if (told_all || ballot_->refusers.count(voter) != 0) continue;
     const auto later = ballot_->ask_at.find(voter);
@@ -203,15 +203,15 @@ void Consensus::ballot_progress(Instant now) {
     return fail_ballot(now, {ballot_->forced + " was taken out of the cluster"});
   std::vector<std::string> unheard = others_to_hear(now);
   const bool any_unheard = !unheard.empty();
-  // If the last leader shut down cleanly, data loss is unlikely. So wait less for absent members.
+  // Give up on silent non-voters sooner if the last leader stopped cleanly: data loss is unlikely.
   const bool rested = std::ranges::any_of(ballot_->promises, [&](const auto& entry) {
     return entry.second.rested && entry.second.known && entry.second.led >= state.accepted;
   });
   if (now >= awaits_since_ + (rested ? times.patience : kAwaitNonVoters)) unheard.clear();
   const Choice choice = choose_winner(std::move(unheard));
-  // If the voters may lack a `quorum` write, wait to hear from the members without a vote.
+  // Unless the winner surely has every `quorum` write (`whole`), wait for the non-voters' reports.
   const bool waits = !choice.whole && any_unheard;
-  // If a hand-over's successor is in another region, wait longer for its promise.
+  // A hand-over's successor (`preferred`) gets more time to promise if it is in another region.
   const bool far = !ballot_->preferred.empty() &&
                    region_of(ballot_->preferred) != settings.region &&
                    !ballot_->promises.contains(ballot_->preferred);
@@ -239,8 +239,8 @@ void Consensus::ballot_progress(Instant now) {
       event("elect_force", "given in advance: " + why.text());
       return announce(now, choice.without_absent);
     }
-    // A voter that has promised a rival coordinator is alive and may hold the most data. So drop
-    // this ballot's advice to force an election, but keep any advice that was given earlier.
+    // A voter that has promised a rival coordinator may hold data that this ballot has not seen. So
+    // do not advise the operator to force a winner, but keep such advice from earlier ballots.
     if (!lowest_rival().empty())
       return fail_ballot(now, why.force_advice.empty() ? Why{choice.why.fact} : why);
     return fail_ballot(now, choice.why);
@@ -248,8 +248,8 @@ void Consensus::ballot_progress(Instant now) {
   send_prepares(now);
 }
 
-// Whether to elect a leader without the absent voters. They must have blocked elections for
-// `force_after`, and every live voter must have answered this ballot.
+// Whether to stop waiting for absent voters and force a winner. Their absence must have blocked
+// elections for `force_after`, and every live voter must have answered this ballot.
 bool Consensus::gives_up_absent(Instant now, const Choice& choice) {
   if (choice.without_absent.empty()) {
     absent_since_.reset();
@@ -260,8 +260,8 @@ bool Consensus::gives_up_absent(Instant now, const Choice& choice) {
          lowest_rival().empty() && all_heard();
 }
 
-// Whether the voter may still send a second Promise with a later position, because its Redis was
-// busy. Also true for a restarted Redis, which the coordinator cannot tell from a busy one.
+// Whether the voter may send a second Promise, because its Redis was too busy to report its final
+// position. A restarted Redis looks the same (`alive` but not `intact`), so it also yields true.
 bool Consensus::may_show_more(const Promise& promise) const {
   return !ballot_->bootstrap && ballot_->forced.empty() && promise.alive && !promise.intact;
 }
@@ -285,7 +285,7 @@ bool Consensus::hopeless() const {
   return static_cast<std::size_t>(possible) < ballot_->electorate.majority();
 }
 
-// Returns the lowest id of a rival coordinator that a voter has promised; empty if there is none.
+// Of the rival coordinators that hold a voter's promise, returns the lowest id; empty if none.
 std::string Consensus::lowest_rival() const {
   std::string lowest;
   for (const auto& [voter, rival] : ballot_->refusers)
@@ -302,8 +302,8 @@ bool Consensus::rival_may_know(bool whole) const {
          lowest_rival() > settings.node && ballot_->attempt < (whole ? 1 : kAttempts);
 }
 
-// Two coordinators refuse each other if they begin together. The one with the lower id tries again
-// at once in a later epoch. The other one waits.
+// Two coordinators that begin at the same time refuse each other's ballots. To break the tie, the
+// one with the lower id retries at once in a later epoch, and the other gives up and waits.
 void Consensus::try_again_or_yield(Instant now) {
   const bool first = !ballot_->forced.empty() || lowest_rival() > settings.node;
   if (!first || ballot_->attempt >= kAttempts) {
@@ -316,10 +316,10 @@ void Consensus::try_again_or_yield(Instant now) {
 
 void Consensus::on_promise(Instant now, std::string_view from, const Promise& promise) {
   if (!ballot_ || promise.epoch != ballot_->epoch || !ballot_->winner.empty()) return;
-  // Ignore a promise after the time limit: the other nodes may assume that the ballot has failed.
+  // Ignore a promise once the ballot has timed out: other nodes may rely on the ballot's failure.
   if (now >= ballot_->since + times.ballot) return;
-  // Treat the promise as a refusal if the sender remembers electorates that contradict this node's.
-  // The sender's data_dir is then an old copy, so it may have forgotten later promises.
+  // Treat the promise as a refusal if the sender's history of voter changes contradicts this
+  // node's. The sender's data_dir is then an old copy, which may lack promises made since.
   if (contradicts(promise.electorate, promise.committed)) {
     if (!ballot_->asks(from)) return;
     ballot_->refusers.insert_or_assign(std::string(from), "");
@@ -404,7 +404,7 @@ void Consensus::on_elected(Instant now, std::string_view from, const Elected& el
   if (is_foreign(from, elected.founding)) return;
   see(elected.epoch);
   if (elected.epoch != state.promised || state.promised_to != from) return;
-  if (elected.epoch == state.accepted) return;  // this node has already led or followed that epoch
+  if (elected.epoch == state.accepted) return;  // late message: this node already began the epoch
   if (!is_self(elected.winner)) {
     quiet_until_ = later_of(quiet_until_, now + times.ballot);
     return;
@@ -412,7 +412,7 @@ void Consensus::on_elected(Instant now, std::string_view from, const Elected& el
   adopt(elected.electorate);
   if (!in_group() || !settings.has_redis) return;
   const std::string run_id = pending_ && pending_->answer ? pending_->run_id : std::string();
-  if (run_id.empty()) return;  // this process has sent no promise, so it cannot have won
+  if (run_id.empty()) return;  // only the process that sent the winning Promise may take over
   take_over(now, elected, run_id);
 }
 
@@ -420,19 +420,19 @@ void Consensus::on_ballot_over(Instant now, std::string_view from, const BallotO
   if (over.epoch != state.promised || state.promised_to != from || state.accepted == over.epoch)
     return;
   why = Why::from_text(over.why);
-  // Shorten this node's wait before it starts a ballot, but let the failed coordinator retry first.
+  // This node may now start a ballot sooner, but leaves the sender time to retry first.
   quiet_until_ = earlier_of(quiet_until_, now + times.renew + times.renew);
 }
 
 bool Consensus::adopt(const Electorate& electorate) {
   if (electorate.version == 0 || !electorate.newer_than(state.electorate)) return false;
-  // Until it joins a cluster, a node records every epoch that it hears of. Forget an epoch from a
-  // later era than the cluster's, or this node's next ballot would jump into that era.
+  // Outside a cluster, `highest_` rises to any epoch that this node hears of. On joining, reset it
+  // if its era (era.h) is later than the cluster's, or the next ballot would jump into that era.
   const std::uint64_t own = std::max(state.promised, electorate.epoch);
   if (!in_group() && era_of(highest_) > era_of(own)) highest_ = own, followed_ = 0;
   const bool is_pod = !settings.stateful_set.empty();
-  // A removed pod's Redis stays `adopted` if it ever belonged to the cluster. Restore the flag,
-  // because the removal cleared it if the pod's settings did not name its StatefulSet at that time.
+  // The cluster may overwrite a removed pod's Redis (`adopted`) if that Redis was once a member's.
+  // Set the flag again: the removal cleared it if `stateful_set` was not configured at that time.
   if (is_pod && removed() && !state.intact_run_id.empty()) state.adopted = true;
   state.electorate = electorate;
   // The cluster may not overwrite a removed node's Redis, since an operator may reuse that Redis. A

@@ -39,8 +39,8 @@ std::pair<const Electorate&, const Electorate&> ConsensusState::electorates() co
   return {state.electorate, state.electorate};
 }
 
-// Like copies_for(), but adds one if this leader is not a voter, as after a forced election. The
-// leader's own copy then does not count as a voter's copy.
+// The number of copies that a `quorum` write needs: copies_for(), plus one if this leader is not a
+// voter (as after a forced election), because the leader's copy is then not a voter's copy.
 std::size_t ConsensusState::copies_beside(const Electorate& electorate) const {
   return copies_for(electorate) + (lead && !electorate.has(settings.node));
 }
@@ -115,7 +115,7 @@ bool Consensus::copies_are_there(Instant now) {
   std::size_t live = copies;
   bool fit = true;
   for (const auto& [node, known] : peers) {
-    // Only an answer to a Renew sent after `counted_from` proves that the node is still alive.
+    // A node counts as live only if it has granted a Renew sent after `copied_at` was read.
     const bool answers = known.grant && known.grant->granted && known.heard > change->counted_from;
     const bool copied = answers && known.grant->has_redis && known.grant->in_sync &&
                         known.grant->offset >= *change->copied_at;
@@ -135,8 +135,8 @@ bool ConsensusState::has_forgotten(std::string_view node, const Peer& known,
 }
 
 // Lets a voter vote again after it has lost its saved state. The voter may have forgotten a
-// promise, so two things must happen first. Any ballot that holds the promise must have timed out.
-// A majority of the other voters must also have promised a later epoch.
+// promise, so two things must happen first. Every ballot that could count that promise must time
+// out. After that, a majority must elect a leader in a later epoch without this voter.
 void Consensus::readmit(Instant now) {
   if (!leads_undisturbed(now)) return;
   // Use the longest lease of any node, since a ballot's timeout depends on its coordinator's lease.
@@ -152,7 +152,7 @@ void Consensus::readmit(Instant now) {
     due.push_back(&known);
   }
   if (due.empty()) return;
-  // No new election is needed if this leader's ballot began after the forgotten promises expired.
+  // Readmit at once if this leader's ballot began after the forgotten promises had expired.
   const auto has_expired = [&](const Peer* known) {
     return lead->balloted >= known->forgetful_since + readmission;
   };
@@ -166,8 +166,8 @@ void Consensus::readmit(Instant now) {
 
 // --- eras ----------------------------------------------------------------------------------------
 
-// Two nodes must not pick the same era. If they know the same peers, they differ in their index in
-// the sorted list of nodes. If they know different peers, they differ in the hash of that list.
+// Two nodes must not pick the same era. So the pick depends on a hash of the sorted list of known
+// nodes, plus this node's index in that list, which separates nodes that have the same list.
 std::uint64_t ConsensusState::draw_era(std::uint64_t after) const {
   std::vector<std::string> everybody{settings.node};
   for (const auto& [node, known] : peers) everybody.push_back(node);
@@ -176,8 +176,8 @@ std::uint64_t ConsensusState::draw_era(std::uint64_t after) const {
   return next_era(after, digest(everybody) + static_cast<std::uint64_t>(place));
 }
 
-// Moves to an epoch above any that a sidecar has followed, since sidecars never go back. If a
-// sidecar has asked for a new era by reporting era_end(), begins one with the same voters.
+// Moves to an epoch above `followed_`, since client nodes never accept a lower one. A client node
+// reports era_end() to ask for a new era (era.h). The leader then begins one with the same voters.
 void Consensus::outrun_sidecars(Instant now) {
   const std::string_view reason =
       "sidecars have followed a later epoch, of a cluster before this one";
@@ -188,8 +188,8 @@ void Consensus::outrun_sidecars(Instant now) {
   enter_era(now, same);
 }
 
-// Switches to the era of `electorate`. Messages of earlier eras are dropped from now on. A lease
-// that this node has granted stays in force, so the leases of the two eras cannot overlap.
+// Adopts `electorate`, which begins a new era (a range of epochs, era.h). To avoid two leaders,
+// this node grants the old leader no further lease, and votes only once its last grant has expired.
 void Consensus::enter_era(Instant now, const Electorate& electorate) {
   end_lead(now, "an operator has given up the voters");
   ballot_.reset();
@@ -207,8 +207,8 @@ void Consensus::enter_era(Instant now, const Electorate& electorate) {
   event("voters_replaced", "the voters are " + listed(electorate.voters));
 }
 
-// Reads the sender's era from its electorate's version. An epoch would be unreliable: a node of an
-// older release may copy a new era's epoch from any message, but it never copies a version.
+// The sender's era is read from its electorate's version, not from its epoch. A node of an older
+// release may have copied a new era's epoch from some message without entering that era.
 bool Consensus::meets_era(Instant now, std::string_view from, const GroupMessage& message) {
   if (!in_group()) return true;
   const auto check = [&](const auto& got) {
@@ -226,8 +226,8 @@ bool Consensus::meets_era(Instant now, std::string_view from, const GroupMessage
   return std::visit(check, message);
 }
 
-// Announces this era to the nodes that gossip shows in an earlier era. They have either not heard
-// of this era yet, or are voters that were declared lost and have returned.
+// Sends this era's electorate to the nodes whose epoch in gossip is of an earlier era. Such a node
+// has missed the change, or is a voter that has come back after an operator declared it lost.
 void Consensus::era_progress(Instant now) {
   const std::uint64_t own = era_of(state.electorate.version);
   if (own == 0 || now < next_era_news_) return;

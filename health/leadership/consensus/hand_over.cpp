@@ -1,4 +1,4 @@
-// A leader gives up its lease on purpose. A planned hand-over has three stages, and then a ballot:
+// A hand-over (a switchover) moves the primary to a successor in three stages, and then a ballot:
 //
 //   Stage::kDraining: new writes are held, and the writes in flight end
 //   Stage::kStanding: Redis is fenced (refuses writes), and the successor catches up with it
@@ -13,7 +13,7 @@ void Consensus::transfer(Instant now, const Transfer& plan) {
   if (leads_undisturbed(now)) hand_over = HandOver{plan, Stage::kDraining, now, now};
 }
 
-// The node stays out of elections until the voters' grants have expired, plus two more leases.
+// Stays out of elections until two leases after the voters' grants end, so that another node wins.
 void Consensus::stand_aside(Instant now, std::string_view reason) {
   end_lead(now, reason);
   resting_until = now + times.grant + times.lease + times.lease;
@@ -29,7 +29,7 @@ void Consensus::on_drained(Instant now) {
 }
 
 void Consensus::hand_over_progress(Instant now) {
-  // Redis takes no writes while its disk fails. So elections should prefer other candidates.
+  // A Redis with a failing disk refuses writes, so ask elections to prefer other candidates.
   if (!redis.disk_trouble.empty()) reluctant_until_ = later_of(reluctant_until_, now + times.lease);
   if (!hand_over || !lead) return;
   HandOver& plan = *hand_over;
@@ -56,11 +56,11 @@ void Consensus::hand_over_progress(Instant now) {
   const bool standing = redis.done == OrderKind::kStand && redis.done_epoch == lead->epoch;
   if (plan.stage == Stage::kStanding && standing) plan.target = redis.offset;
   const bool needs_nothing = plan.restores && (standing || !redis.master);
-  // In Stage::kStanding, the successor's Grant must answer a Renew sent in that stage, as an older
-  // Grant may be outdated. In Stage::kDemoting, any Grant that has reached the target is enough.
+  // In kStanding, trust only a Grant that answers a Renew sent during that stage, since an older
+  // Grant may be outdated. In kDemoting, any Grant whose offset has reached the target is enough.
   const bool fresh = plan.stage == Stage::kDemoting || successor.heard >= plan.stage_since;
-  // Raise the target to Redis's final offset. Even a fenced primary pings its replicas, and each
-  // ping advances the offset.
+  // Redis is now a replica, so its offset is final. Raise the target to that offset: while Redis
+  // was a fenced primary, its pings to the replicas still advanced the offset.
   if (plan.stage == Stage::kDemoting && !redis.master)
     plan.target = std::max(plan.target, redis.offset);
   const bool caught_up = defective(Defect::kHandOverWithoutTarget) || needs_nothing ||
@@ -83,7 +83,7 @@ void Consensus::hand_over_progress(Instant now) {
   }
 }
 
-// The lease is still valid and Redis has not been demoted, so this node simply goes on leading.
+// Cancels the hand-over. This node still has the lease and the primary, so it goes on leading.
 void Consensus::abandon_hand_over(Instant now, std::string_view reason) {
   const std::string failure = "to " + hand_over->to + ": " + std::string(reason);
   event("hand_over_failed", failure);

@@ -9,7 +9,7 @@
 namespace azimuth {
 namespace {
 
-// How many previous processes of the leader a follower remembers, to ignore their late datagrams.
+// After restarts of the leader, a follower ignores late SourceOrders from this many old processes.
 constexpr std::size_t kBootsLeftMost = 8;
 
 }  // namespace
@@ -70,8 +70,9 @@ void Consensus::lead_progress(Instant now) {
   const bool done = redis.done == OrderKind::kLead && redis.done_epoch == lead->epoch;
   if (!lead->ready && lead->claimed && done) become_ready(now);
   if (!lead) return;
-  // If Redis is not promoted in time, let another member try. But keep waiting if only this Redis
-  // has the data, since its promotion may be waiting for a snapshot.
+  // If Redis is not promoted in time, let another member try. The exception is a Redis with data
+  // that is just joining (not `adopted`) and still takes its application's writes (`spared`). No
+  // other member has that data, so keep waiting: a long snapshot may be delaying the promotion.
   const bool late = now >= lead->promote_by && (state.adopted || !redis.spared || redis.empty);
   if (!lead->ready && (late || !redis.trouble.empty())) {
     reluctant_until_ = now + times.patience;
@@ -80,8 +81,8 @@ void Consensus::lead_progress(Instant now) {
   if (now < may_re_elect_at()) return;
   if (lead->refused_since != kNever && now >= lead->refused_since + times.fence_wait)
     return re_elect(now, "a voter has voted in a later epoch");
-  // A sidecar may ask for a new era, which overrides every other electorate. So begin that era only
-  // after a majority has saved the present electorate.
+  // A client node asks for a new era (era.h) by reporting era_end(). A new era's electorate
+  // overrides all others, so begin the era only after a majority has saved the present voters.
   const bool may_outrun = followed_ != era_end(followed_) || (committed() && !in_split());
   if (followed_ > lead->epoch && may_outrun && lead->ready) outrun_sidecars(now);
 }
@@ -106,7 +107,7 @@ std::string Consensus::redis_lost() const {
 void Consensus::renew_lease(Instant now) {
   std::vector<Instant> ends;
   for (const std::string& voter : state.electorate.voters) {
-    const bool is_sure = is_self(voter) || in_split();  // in a split, no grants are needed
+    const bool is_sure = is_self(voter) || in_split();  // in a split, the leader needs no grants
     ends.push_back(is_sure ? now + times.lease : known_of(voter).granted_until);
   }
   if (defective(Defect::kRemovedVoterCounts)) {
@@ -136,15 +137,15 @@ void Consensus::hold_or_lose(Instant now) {
   }
   if (leased && !in_split() && state.founding == 0 && state.electorate.version == 1) {
     store(state.founding, std::max(1U, static_cast<std::uint32_t>(boot_ ^ (boot_ >> 32U))));
-    lead->next_round = now;  // sends the new `founding` to the others at once
+    lead->next_round = now;  // announce the cluster's new random id (`founding`) at once
   }
   if (leased) return;
   const auto willing = std::ranges::count_if(
       state.electorate.voters, [&](const std::string& voter) { return !known_of(voter).refuses; });
   if (std::cmp_less(willing, state.electorate.majority()))
     end_lead(now, "a majority has gone on to a later epoch");
-  // Step down after too long without a lease. If only the answers are being lost, each further
-  // Renew would extend the voters' grants, and the voters could never elect another leader.
+  // Step down after too long without a lease. The voters may still receive the Renews while their
+  // answers are lost. They would then keep granting the lease, and never elect another leader.
   else if (now >= gives_up_at())
     end_lead(now, "no majority of the voters has answered for long");
 }
@@ -188,8 +189,8 @@ void Consensus::send_rounds(Instant now) {
     receivers.erase(settings.node);
     for (const std::string& node : receivers) send_renew(now, node);
   } else if (now >= lead->next_again) {
-    // Resend the Renew to the voters that have not answered this round, until the lease is renewed.
-    // During a change of voters, go on even then: the new majority may need the slower voters.
+    // Resend the Renew to the voters that have not answered this round. Stop once the lease is
+    // renewed, unless the voters are being changed: the new majority may need the slower voters.
     lead->next_again = kNever;
     if (lead->lease_until >= lead->round + lead->pace.lease && !change) return;
     lead->next_again = now + lead->pace.again;
@@ -224,7 +225,7 @@ void Consensus::send_renew(Instant now, std::string_view node) {
   const bool has_electorate = last && last->electorate_epoch == state.electorate.epoch &&
                               last->electorate_version == state.electorate.version;
   if (!has_electorate && !in_split()) renew.electorate = state.electorate;
-  // Send the fork table only after this epoch has been added to it.
+  // Send the fork table if the peer's copy differs, but only once the table includes this epoch.
   if (fork_of(lead->epoch) && (!last || last->forks_digest != digest(state.forks))) {
     renew.forks = state.forks;
     renew.restored = restore && !restore->replid.empty();
@@ -233,7 +234,7 @@ void Consensus::send_renew(Instant now, std::string_view node) {
     renew.counted_to = counted_to(node);
     renew.committed = state.members.committed;
   }
-  // With long names a Renew may not fit into a datagram. Leave some fields for the next Renew.
+  // Long node names may make a Renew too big for a datagram. Then send these fields in a later one.
   if (renew.electorate.version != 0 || !renew.forks.empty()) {
     if (!fits(renew)) renew.forks.clear();
     if (!fits(renew)) renew.committed.clear();
@@ -317,16 +318,16 @@ void Consensus::tell_sync() {
   send_grant(state.leader, state.accepted, true);
 }
 
-// Applies a Renew. Returns false if this node is in no group and the Renew has no electorate.
+// Applies a Renew. Returns false if this node is in no cluster yet and the Renew lists no voters.
 bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   if (!in_group()) {
     if (renew.electorate.version == 0) return false;
     // A voter that knows of no promise has lost its state.
     const bool was = renew.electorate.has(settings.node) || renew.electorate.removes(settings.node);
     state.forgetful = state.promised == 0 && was && !defective(Defect::kAmnesiacVotes);
-    // Mark a voter's Redis as adopted, which allows the cluster to overwrite its data. The voter
-    // either agreed to that in the first ballot, or was a member before. The exception is a Redis
-    // that was reported as empty and may have taken writes since.
+    // Let the cluster overwrite a voter's Redis (`adopted`): the voter was a member before, or
+    // consented in the first ballot. The exception is a Redis that was reported as empty (not
+    // `agreed`) and was left writable (`open`), because it may hold new data by now.
     const bool agreed =
         pending_ && pending_->answer && (!pending_->answer->empty || pending_->prepare.forced);
     const bool open = settings.has_redis && state.promised != 0 && (!redis_seen_ || redis.spared);
@@ -344,7 +345,7 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
     accept(renew.epoch, from);
     news = {};
     news.epoch = renew.epoch;
-    quiet_until_ = earlier_of(quiet_until_, now + times.lease);  // the ballot is over, so wait less
+    quiet_until_ = earlier_of(quiet_until_, now + times.lease);  // allow the next election sooner
     ballots_failed_ = 0;
     absent_since_.reset();
     why = {};
@@ -353,8 +354,8 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   adopt(renew.electorate);
   if (!renew.forks.empty() && renew.forks != state.forks) take_forks(renew.forks, renew.restored);
   std::vector<VersionRange>& committed = state.members.committed;
-  // Store the leader's list of committed versions only once this node's electorate has reached the
-  // last of them. Otherwise contradicts() would reject that electorate when it arrives.
+  // Store the leader's list of committed electorate versions only once this node has the newest of
+  // those electorates. Otherwise contradicts() would reject it as outdated when it arrives.
   if (!renew.committed.empty() && renew.committed.back().last <= state.electorate.version &&
       (committed.empty() || committed.back().last < renew.committed.back().last))
     store(committed, renew.committed);
@@ -380,10 +381,10 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   return true;
 }
 
-// Applies the leader's SourceOrder, unless it is outdated: datagrams can be reordered. A different
-// boot id suggests that the leader has restarted, so its previous process is ignored from then on.
-// That lasts only for a while, because the different boot id may come from a dead process's late
-// datagram. The live process would otherwise be ignored for ever.
+// Applies the SourceOrder in a Renew, unless a newer order has arrived first. A different boot id
+// suggests that the leader has restarted, so orders with the previous boot id are then ignored.
+// They are ignored only for a while: the different id may instead come from a dead process's late
+// datagram, and the live process must not be ignored for ever.
 void Consensus::take_source(Instant now, const Renew& renew) {
   if (renew.boot == news.source_boot) {
     if (renew.source_version <= news.source_version) return;
@@ -412,7 +413,7 @@ void Consensus::on_grant(Instant now, std::string_view from, const Grant& grant)
   const Instant asked{static_cast<std::int64_t>(grant.asked_ms)};
   if (!lead || grant.epoch != lead->epoch || grant.leader_boot != boot_ || asked > now) return;
   Peer* known = peer(from);
-  if (!known || known->heard > asked) return;  // a newer answer has overtaken this one
+  if (!known || known->heard > asked) return;  // a Grant for a later Renew has arrived first
   if (known->heard < asked) known->round_trip.on_answer(asked, now);
   known->heard = asked;
   known->grant = grant;
@@ -433,7 +434,7 @@ void Consensus::on_grant(Instant now, std::string_view from, const Grant& grant)
     known->forgetful_boot = grant.boot;
     known->forgetful_since = now;
   }
-  // Send the next Renew early: a replica becomes intact() only at the second Renew after its sync.
+  // A replica needs two Renews after its sync to become intact(), so send the next Renew early.
   if (grant.in_sync && !grant.intact && !in_split() && now >= known->hastened + times.again) {
     known->hastened = now;
     send_renew(now, from);
@@ -445,8 +446,8 @@ void Consensus::on_grant(Instant now, std::string_view from, const Grant& grant)
 void Consensus::on_refuse(Instant now, std::string_view from, const Refuse& refuse) {
   see(refuse.promised);
   if (!lead || refuse.epoch != lead->epoch) return;
-  // A refusal from a non-voter also causes a new election. That node has promised a later epoch,
-  // and can follow this leader only after the leader has moved to a later epoch too.
+  // Even a non-voter's refusal makes lead_progress() hold a new election. The sender has promised a
+  // later epoch, so it cannot follow this leader until the leader is in a later epoch too.
   Peer* known = peer(from);
   if (!known || (!state.electorate.has(from) && !known->facts.member && !known->facts.wants_vote))
     return;

@@ -53,8 +53,8 @@ void Consensus::forget(const std::function<bool(const std::string&)>& is_gone) {
 // --- voters that are behind ----------------------------------------------------------------------
 
 // Records the voters that have fallen behind. The leader first stops counting such a voter's copy
-// for `quorum` writes. It then saves its own offset, so an election knows that no later write
-// relies on that voter. The saved entry is erased before the voter's copy counts again (I3).
+// for `quorum` writes. It then saves the primary's offset, which tells an election that no later
+// write relies on that voter. That record is erased before the copy counts again (invariant I3).
 void Consensus::watch_behind(Instant now) {
   std::vector<Behind>& behind = state.members.behind;
   dirty_ |= std::erase_if(behind, [&](auto& one) { return !state.electorate.has(one.node); }) > 0;
@@ -98,8 +98,8 @@ void Consensus::note_committed() {
   dirty_ = true;
 }
 
-// A legitimate leader knows every electorate that a majority has saved. Any other leader was
-// elected by voters with outdated disks, and following it would erase later writes (I5).
+// A legitimate leader knows every electorate that a majority has saved. A leader that does not was
+// elected by voters with outdated disks, and following it would erase newer writes (invariant I5).
 bool Consensus::contradicts(const Electorate& electorate,
                             const std::vector<VersionRange>& committed) const {
   if (defective(Defect::kAnyLeaderFollowed)) return false;
@@ -112,9 +112,9 @@ bool Consensus::contradicts(const Electorate& electorate,
   });
 }
 
-// Detects that this node's data_dir was restored from a time when the node was the only voter. Only
-// this node could have added more voters. So if it hears of voters that it does not know, its saved
-// state is outdated. The node then acts like a voter that has lost its state.
+// Detects that this node's data_dir is an old copy, from when the node was the only voter. Only
+// that sole voter could have added more voters. So if a message lists other voters, this node has
+// forgotten adding them. It then acts like a voter that has lost its state.
 void Consensus::notice_put_back(Instant now, std::string_view from, const Electorate& electorate) {
   std::vector<VersionRange>& own = state.members.committed;
   if (own.size() != 1 || electorate.version < own.front().first || !is_self(state.leader)) return;

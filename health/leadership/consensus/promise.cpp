@@ -22,8 +22,8 @@ bool Consensus::has_mark() const {
 }
 
 // Whether Redis may hold cluster data whose position is unknown. That is so if Redis does not
-// answer, is taking a full copy, or has restarted from a file without a replication id. A Redis
-// that is `loading` but not `copying` holds nothing: a failed full copy has erased its data.
+// answer, is taking a full copy, or has loaded a file that stores no replication id. A Redis that
+// is `loading` but not `copying` holds nothing: a failed full copy has erased its data.
 bool Consensus::holds_unplaced() const {
   if (!settings.has_redis || !state.adopted) return false;
   if (!redis.alive || redis.copying) return true;
@@ -51,9 +51,9 @@ void Consensus::watch_intactness() {
   else if (diverged_at_ == Position{})
     diverged_at_ = own_position().value_or(kNoLimit);
   if (!settings.has_redis || lead) return;
-  // A full copy destroys the old data first, so intact() is false while Redis loads one. A copy
-  // from the leader has every acknowledged write, so it restores intact() as soon as it is loaded.
-  // A copy from another replica (copied_nearby_) may lag, so Redis must then catch up first.
+  // intact() is false while Redis loads a full copy, because loading erases the old data first. A
+  // copy from the leader has every acknowledged write, so intact() is true again once it is loaded.
+  // A copy from another replica (`copied_nearby_`) may lag, so Redis must then catch up first.
   if (redis.alive && redis.loading && !carried_source().source.empty()) copied_nearby_ = true;
   if (redis.alive && redis.loading && !state.intact_run_id.empty()) {
     copying_run_id_ = std::exchange(state.intact_run_id, {});
@@ -65,21 +65,21 @@ void Consensus::watch_intactness() {
   }
   if (ready_redis()) copied_nearby_ = false;
   if (!in_sync()) news.since_sync = 0;
-  // Redis becomes intact() when it reaches `whole_at`, the leader's offset in the second Renew
-  // since the sync. That offset covers every write that an earlier Redis process on this node
-  // acknowledged. The first Renew is not enough, because it may have been sent before the sync.
+  // Redis becomes intact() at the offset `whole_at`, which covers all writes that it acknowledged
+  // before any restart. `whole_at` is the leader's offset in the second Renew since Redis got in
+  // sync. The first Renew is not enough, because the leader may have sent it before the sync.
   if (!in_sync() || news.since_sync < 2 || redis.offset < news.whole_at) return;
   // Never become intact() in a split, because this side's leader may lack acknowledged writes.
   if (!in_split()) store(state.intact_run_id, redis.run_id);
 }
 
-// Whether the cluster may overwrite ("adopt") the local Redis's data. A yes is saved, and is final.
+// Whether the cluster may overwrite ("adopt") this Redis's data. state.adopted makes a yes final.
 bool Consensus::may_adopt() {
   if (state.adopted) return true;
   if (!ready_redis()) return false;
-  // Adopt an empty Redis only after its writes are blocked, since a client could still write to it.
+  // A client could still write to an empty Redis, so adopt it only once its writes are blocked.
   if (redis.empty && !own_position() && !redis.fenced && redis.trouble.empty()) return false;
-  // Never overwrite writes that Redis took outside the cluster, on top of the cluster's data.
+  // `wrote_since`: Redis has left the cluster's history and taken writes, which must not be erased.
   const bool wrote_since = epoch_of(history(), redis.replid) == 0 &&
                            std::cmp_greater_equal(redis.offset, redis.second_offset) &&
                            !defective(Defect::kFormerIdAdopted);
@@ -91,9 +91,9 @@ bool Consensus::may_adopt() {
   return true;
 }
 
-// Whether Redis may keep taking writes without a lease (invariant I13). This is safe while no other
-// Redis can replace it as the primary: either the cluster has not adopted its data yet, or this
-// node is both the last leader and the only voter.
+// Whether Redis is spared the write block, and so may take writes without a lease (invariant I13).
+// That is safe while no other Redis can replace it as the primary: either its data is not part of
+// the cluster yet (may_adopt()), or this node is both the last leader and the only voter.
 bool Consensus::spares_redis() const {
   if (removed()) return false;
   const bool is_to_follow = redis.empty && !state.leader.empty() && !is_self(state.leader);
@@ -103,7 +103,7 @@ bool Consensus::spares_redis() const {
   return voters.size() == 1 && is_self(voters.front()) && is_self(state.leader) && !makes_way;
 }
 
-// Whether Redis still holds the loaded backup. A restart or a full copy changes the replication id.
+// Whether Redis still holds the backup to restore. A restart or full copy would change its replid.
 bool ConsensusState::holds_backup() const {
   return is_restoring() && ready_redis() && !restore->replid.empty() &&
          redis.replid == restore->replid;
@@ -115,8 +115,8 @@ void Consensus::reserve_for_restore() {
 }
 
 void Consensus::finish_restore() {
-  // If the restore was abandoned, a full copy replaces the backup in memory. Keep `restoring` set
-  // until the AOF has been rewritten too, because until then that file still holds the backup.
+  // After an abandoned restore, a full copy replaces the backup in Redis's memory, but the AOF
+  // still holds it. So clear `restoring` only when Redis is in sync and has rewritten its AOF.
   if (!is_restoring() && in_sync() && !redis.aof_uncertain) store(state.restoring, false);
   if (is_restoring() && !restore->replid.empty() && lead && lead->ready)
     restore->epoch = lead->epoch;
@@ -159,8 +159,8 @@ ProbeReply Consensus::reply_to(Instant now, std::string_view from, const Probe& 
   reply.accepted = state.accepted;
   reply.promised = state.promised;
   Duration wait = std::max(busy(now, from, probe.released), quiet_until_ - now);
-  // A node that is in no cluster counts as having lost its state, unless it has a saved promise.
-  // Such a promise means that it voted in the first ballot, and has not heard from the winner yet.
+  // `forgetful`: this node may have lost its saved state. Assume so if it is in no cluster, unless
+  // it has a saved promise. In that case it voted in the first ballot, and only missed the result.
   reply.forgetful = state.forgetful || (!in_group() && state.promised == 0);
   if (reply.forgetful) wait = times.lease;
   reply.founding = state.founding;
@@ -191,9 +191,9 @@ std::optional<Reject> Consensus::objection(Instant now, std::string_view from,
     if ((settings.has_redis && !ready_redis()) || !all_ports_tried_)
       return reject(RejectReason::kNotReady, times.again);
   } else if (!in_group()) {
-    // This node is in no cluster, so it may have lost its state. It may still vote if it has a
-    // saved promise, which shows that it only missed the first ballot's result. But if the
-    // electorate is newer than that promise, the node may have made later promises and lost them.
+    // A node that is in no cluster may have lost its state, so it must not vote. The exception
+    // (`first`) is a node with a saved promise, which has only missed the first ballot's result. If
+    // the electorate is newer than that promise, though, the node may have lost later promises.
     const bool first = state.promised > 0 && prepare.electorate.epoch <= state.promised;
     if (!first && !prepare.forced) return reject(RejectReason::kForgetful);
   } else if (state.forgetful && !prepare.forced) {
@@ -204,8 +204,8 @@ std::optional<Reject> Consensus::objection(Instant now, std::string_view from,
        !defective(Defect::kPromiseToAnyone)))
     return reject(RejectReason::kPromised);
   if (prepare.epoch == state.promised) return std::nullopt;  // asked again
-  // In a forced ballot, even a voter that has lost its state may promise. It must first wait until
-  // any lease that it granted before its restart has expired.
+  // A voter that may have lost its state (`forgot`) can still promise, as in a forced ballot. But
+  // it must first wait until any lease that it granted before its restart has expired.
   const bool forgot = !prepare.bootstrap && (!in_group() || state.forgetful);
   if (forgot && now < started_ + times.grant)
     return reject(RejectReason::kWaiting, started_ + times.grant - now);
@@ -222,7 +222,7 @@ void Consensus::on_prepare(Instant now, std::string_view from, const Prepare& pr
   if (is_split_epoch(prepare.epoch)) return;  // an older release has counted up to it
   if (const std::optional<Reject> reject = objection(now, from, prepare)) {
     send(from, *reject);
-    // If two nodes start a ballot for the same epoch, the higher id gives up and the lower retries.
+    // `rival`: both nodes began a ballot for this epoch. The node with the higher id gives up.
     const bool rival = prepare.epoch == state.promised && is_self(state.promised_to);
     if (rival && from < settings.node && ballot_ && ballot_->winner.empty()) {
       event("ballot_yielded",
@@ -236,7 +236,7 @@ void Consensus::on_prepare(Instant now, std::string_view from, const Prepare& pr
 }
 
 // Promises to refuse all epochs before prepare.epoch. Redis is then told to block writes and stop
-// replicating. Once it has done so, answer_pending() sends its final offset to the coordinator.
+// replicating. Once Redis has obeyed, answer_pending() sends Redis's final offset to `coordinator`.
 void Consensus::promise(Instant now, std::string_view coordinator, const Prepare& prepare) {
   if (prepare.epoch > state.promised) {
     state.promised = prepare.epoch;
@@ -249,7 +249,7 @@ void Consensus::promise(Instant now, std::string_view coordinator, const Prepare
     pending_.reset();
     if (!is_self(coordinator)) quiet_until_ = now + times.ballot;
   }
-  // A new cluster has no acknowledged writes that Redis could lack, so Redis counts as intact().
+  // Before a cluster's first ballot there are no acknowledged writes to lose, so Redis is intact().
   if (prepare.bootstrap && ready_redis()) store(state.intact_run_id, redis.run_id);
   if (prepare.forced) store(state.forgetful, false);
   if (!pending_) pending_ = Pending{prepare, std::string(coordinator), now};
@@ -264,9 +264,9 @@ void Consensus::answer_pending(Instant now) {
   const bool shown = !settings.has_redis || (ready_redis() && stands);
   const bool may_show = settings.has_redis && (ready_redis() || !redis_seen_);
   if (pending_->answer) {
-    // The first answer went out before a slow Redis had reported its final offset. Send a second
-    // answer once that offset is known; it counts if the ballot is still open. Do not send it if
-    // Redis has restarted since, because the first answer may already have won the election.
+    // This node has already answered, but its Redis was too slow to report its final offset. Answer
+    // again once the offset is known (`shown`), in case the ballot is still open. Do not if Redis
+    // has restarted since, because the previous Redis process may already have been elected.
     if (!shown || (pending_->answer->alive && redis.run_id != pending_->run_id)) return;
   } else if (may_show && !shown && now < pending_->since + times.fence_wait) {
     return;
@@ -296,7 +296,7 @@ Promise Consensus::stated(bool shown) const {
     promise.keyless = redis.empty;
     promise.appended = place(mark.replid, mark.offset);
     if (mark.start) {
-      // An unnoticed AOF rewrite makes this size-based offset too low or negative. Ignore it then.
+      // Derive the AOF's last offset from its size. Ignore the result if a rewrite shrank the AOF.
       const std::uint64_t end = mark.start->offset + redis.aof_bytes;
       const Position at_end = end <= INT64_MAX ? place(mark.start->replid, end) : Position{};
       if (at_end >= promise.appended) promise.aof_end = at_end;
@@ -317,7 +317,7 @@ Promise Consensus::stated(bool shown) const {
   promise.behind = state.members.behind;
   promise.accepted = majority_epoch();
   if (in_split() ? state.split.led : is_self(state.leader)) promise.led = promise.accepted;
-  // Do not trust an orderly stop if the AOF is too short: a power cut may have lost the file's end.
+  // A leader that stopped cleanly (`rested`) has all writes, unless a power cut truncated its AOF.
   const bool is_short = promise.aof_end != Position{} && promise.reached != kNoLimit &&
                         promise.aof_end < promise.reached;
   promise.rested = promise.led != 0 && state.rested == promise.led && !is_short;

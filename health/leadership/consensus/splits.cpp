@@ -75,8 +75,8 @@ void Consensus::on_claim(Instant now, std::string_view from, const Claim& claim)
     side_.outbid_until = now + times.lease;
 }
 
-// Makes this node its side's leader. The first call promises a new epoch, which blocks Redis's
-// writes. A later call starts to lead once the writes are blocked, so that the offset is final.
+// Makes this node the leader of its side of a split. The first call promises a new epoch, which
+// makes Redis block writes. A later call takes the lead, once Redis's offset can no longer change.
 void Consensus::lead_split(Instant now) {
   if (!pending_ || !is_split_epoch(pending_->prepare.epoch)) {
     Prepare own;
@@ -91,11 +91,11 @@ void Consensus::lead_split(Instant now) {
 
 void Consensus::on_split_renew(Instant now, std::string_view from, const Renew& renew) {
   if (!is_cut_off(now)) return;
-  // When two sides of a split meet, the leader with the later epoch wins. Ignore the other leader's
-  // Renew without an answer, because a Refuse would make that leader raise its epoch.
+  // When two sides of a split meet, the leader with the later epoch wins. Drop the losing leader's
+  // Renew silently, because a Refuse would make that leader try again with a higher epoch.
   if (renew.epoch < state.promised && (lead || follows(now))) return;
-  // A node stores at most two fork tables, so a third must replace one. Redis's position decides
-  // which table is dropped, so ignore a Renew with a third table until Redis is ready.
+  // A node has room for two fork tables, and must keep the one that describes Redis's data. Only a
+  // ready Redis shows which one that is, so until then ignore a Renew that brings a third table.
   const bool brings_table = !renew.forks.empty() && renew.forks != state.forks;
   if (brings_table && !state.split.kept.empty() && !ready_redis()) return;
   on_renew(now, from, renew);
@@ -166,7 +166,7 @@ void Consensus::add_fork(std::vector<Fork> forks, const std::optional<Position>&
 // A Redis that is in sync holds its leader's history and nothing else.
 void Consensus::note_rejoined() {
   if (lead || !in_sync()) return;
-  // Keep the old fork table while only that table knows the AOF's replication id (AofMark).
+  // Keep the old fork table (`kept`) while it is needed to find the position of the AOF's data.
   if (redis.aof_mark && epoch_of(state.forks, redis.aof_mark->replid) == 0 &&
       epoch_of(state.split.kept, redis.aof_mark->replid) != 0)
     return;

@@ -1,5 +1,5 @@
-// The totals of the workers' counters, and the table that names each figure in /status, INFO and
-// /metrics. Pure.
+// Sums the worker threads' counters, and lists the name that each total (a figure) has in /status,
+// INFO and /metrics. Pure.
 #pragma once
 
 #include <algorithm>
@@ -57,8 +57,8 @@ struct MetricLabel {
   std::string_view name = {}, value = {};
 };
 
-// One figure summed over the workers, with its names in /status, INFO and /metrics. An empty name
-// leaves the figure out of that output.
+// One statistic over all workers, with its names in /status, INFO and /metrics. If `json`, `info`
+// or `metric` is empty, that output omits the statistic.
 struct WorkerFigure {
   int64_t (*read)(WorkerMetricsView workers);
   std::string_view json;  // the JSON path in /status, below "counters"
@@ -96,8 +96,8 @@ inline int64_t local_commands(WorkerMetricsView workers) {
   return static_cast<int64_t>(commands_by_route(workers)[kLocal]);
 }
 
-// INFO prints its lines in the order of these rows. Histograms and counts by kind have no rows,
-// because /status, INFO and /metrics each format them differently.
+// INFO prints its lines in the order of these rows. Histograms and arrays of counters (such as
+// errors by kind) are not in this table: /status, INFO and /metrics each format them differently.
 // clang-format off
 inline constexpr WorkerFigure kRows[] = {
     {sum<&W::connections_current>, "/clients/connected", "connected_clients",

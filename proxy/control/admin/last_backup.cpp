@@ -14,7 +14,7 @@ std::string last_backup_file(const Settings& settings) {
   return settings.cluster && settings.redis ? settings.node.data_dir + "/backup.time" : "";
 }
 
-// Ignores errors. At worst, the last backup seems older after a restart than it is, which is safe.
+// Ignores errors: at worst, a restarted node reports its last backup as older than it really is.
 void save_backup_time(const std::string& file, int64_t unix_s) {
   try {
     backup::DraftFile draft(std::filesystem::absolute(file));

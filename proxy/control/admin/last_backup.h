@@ -1,5 +1,5 @@
-// When `azimuth backup` last succeeded at this node. A member also keeps the time in its data_dir,
-// so that a restart does not forget it. Owned by the control thread, but any thread may call the
+// Remembers when `azimuth backup` last succeeded at this node. A member also saves the time in its
+// data_dir, so that it survives a restart. Owned by the control thread, but any thread may call the
 // function that recorder() returns.
 #pragma once
 
@@ -15,7 +15,7 @@ class LastBackup {
  public:
   // The last backup's time in Unix seconds; 0 if there is none. Only the first call reads the file.
   int64_t unix_s(const Settings& settings);
-  // The returned function records a backup. It blocks on the disk, so call it off the event loop.
+  // Returns a function that records the time of a backup. It blocks: call it off the event loop.
   std::function<void()> recorder(const Settings& settings);
 
  private:

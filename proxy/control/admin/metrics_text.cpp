@@ -1,4 +1,4 @@
-// The document of GET /metrics: Prometheus's text format, version 0.0.4.
+// Builds the response to GET /metrics, in Prometheus's text format, version 0.0.4.
 #include <algorithm>
 #include <charconv>
 #include <utility>
@@ -22,7 +22,7 @@ Labels labels_of(const NamedCount& count) { return {{"kind", count.name}}; }
 // One metric family after another: its HELP and TYPE, then its samples.
 class Text {
  public:
-  // A name that ends in "_total" is declared a counter, which is Prometheus's convention.
+  // Begins a metric. By Prometheus's convention, a name ending in "_total" gets the type counter.
   void family(std::string_view name, std::string_view help, std::string_view type = "gauge") {
     name_ = name;
     out_.append("# HELP ").append(name).append(" ").append(help);
@@ -94,7 +94,7 @@ void append_node_facts(Text& text, const NodeReport& node) {
     text.single("azimuth_redis_writes_fail", "Whether Redis lacks disk or memory for writes.",
                 node.redis->writes_fail);
   }
-  // 0 means "never backed up". Only members remember backups across restarts, so others omit a 0.
+  // 0 means "never backed up". Only members report 0, as other nodes forget backups on a restart.
   if (node.last_backup_unix_s != 0 || (node.cluster && node.redis)) {
     text.single("azimuth_last_backup_timestamp_seconds",
                 "When a backup last succeeded at this node, in seconds since 1970; 0 if none has.",
@@ -344,7 +344,7 @@ void append_command_counts(Text& text, WorkerMetricsView workers) {
   }
 }
 
-// Prints only buckets `first` to `last`, and +Inf. Counts are cumulative, so nothing is lost.
+// Prints buckets `first` to `last`, and +Inf. A skipped bucket counts towards the next printed one.
 void append_histogram(Text& text, MetricLabel label, const HistogramTotal& histogram,
                       size_t first = 0, size_t last = Histogram::kBuckets) {
   const auto& [buckets, sum_us] = histogram;

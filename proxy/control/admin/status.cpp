@@ -23,7 +23,7 @@ Json array_of(const Items& items, JsonOf json_of) {
   return array;
 }
 
-// `items` are pairs of a name and a value.
+// Builds a JSON object from (name, value) pairs.
 template <class Items>
 Json object_of(const Items& items) {
   Json object = Json::object();

@@ -31,9 +31,9 @@ std::string status_json(const NodeReport& node, WorkerMetricsView workers);
 // The body of GET /metrics. A command that has never run gets no per-command metrics.
 std::string prometheus_text(const NodeReport& node, WorkerMetricsView workers);
 inline constexpr const char* kPrometheusContentType = "text/plain; version=0.0.4; charset=utf-8";
-// The page of GET /tables: the facts of /status, as one self-contained HTML document for people.
+// The body of GET /tables: a self-contained HTML page that shows /status in readable form.
 std::string status_page(const NodeReport& node, WorkerMetricsView workers);
-// The `# Azimuth` section of INFO: key:value lines, as Redis writes its own sections.
+// The `# Azimuth` section of INFO, in Redis's own key:value format.
 std::string info_section(const NodeReport& node, WorkerMetricsView workers);
 
 // For AZIMUTH STATUS, whose user may not be allowed to list users or clients.

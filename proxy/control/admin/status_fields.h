@@ -13,14 +13,14 @@ namespace azimuth {
 using Json = nlohmann::ordered_json;
 
 std::string without_controls(std::string text);
-// Returns compact JSON. Invalid UTF-8, which files and peers may supply, is replaced, not an error.
+// Returns compact JSON. Invalid UTF-8 (from a file or a peer) becomes U+FFFD instead of throwing.
 std::string one_line(const Json& value);
 // A member of an object as text: strings as they are, the rest as JSON; "-" if there is none.
 std::string text_of(const Json& object, const char* key);
 // Null if there is none; lives as long as the object.
 const Json& member(const Json& object, const char* key);
 bool is_true(const Json& object, const char* key);
-// Whether the field `key` equals to_string(value), which is how the node writes an enum value.
+// Whether the field `key` holds the enum `value`. /status writes enums with to_string().
 template <class Enum>
 bool says(const Json& object, const char* key, Enum value) {
   return text_of(object, key) == to_string(value);

@@ -67,7 +67,7 @@ std::string latency_line(const Json& latency) {
   return "p50 " + text_of(latency, "p50") + " us, p99 " + text_of(latency, "p99") + " us";
 }
 
-// Says how long writes wait for slow replicas, and which replicas are not waited for. May be empty.
+// Describes the delay that slow replicas add to writes, and lists replicas too slow to wait for.
 std::string slowness_of(const Json& back_pressure) {
   std::string out;
   if (const double delay_us = number_of(back_pressure, "write_delay_us"); delay_us > 0) {
@@ -262,7 +262,7 @@ void add_cluster_rows(const Json& status, Rows& rows) {
   for (const Json& each : member(cluster, "copies")) add("copy to", copy_line(each));
 }
 
-// The witnesses and the removed nodes, which the table of members leaves out.
+// Formats the witnesses and the removed nodes, which member_table() leaves out.
 std::string other_nodes(const Json& cluster) {
   Rows rows;
   for (const Json& each : member(cluster, "witnesses")) {

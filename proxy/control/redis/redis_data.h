@@ -1,6 +1,6 @@
-// Looks at the data files of a Redis that is about to start. With `appendonly yes` Redis ignores
-// its snapshot, and with `appendonly no` it ignores its AOF. With the wrong setting, Redis would
-// start empty or outdated, and later overwrite the better file.
+// Inspects the data files of a Redis that is about to start. With `appendonly yes` Redis ignores
+// its snapshot, and with `appendonly no` it ignores its AOF. If the ignored file is the newer one,
+// Redis starts with old data or none, and later overwrites that file.
 #pragma once
 
 #include <cstdint>
@@ -51,7 +51,7 @@ std::filesystem::path data_directory(const RedisConf& conf);
 inline constexpr const char* kRedisLockName = "/redis.pid";
 // Locks redis.pid in `directory`. Returns the descriptor that holds the lock, or -errno.
 int lock_redis_files(const std::string& directory);
-// Returns the PID in redis.pid, or 0 unless that process holds the lock (PIDs get reused).
+// Returns the PID in redis.pid if that process holds the file's lock (PIDs get reused); else 0.
 int redis_lock_holder(const std::string& directory);
 
 }  // namespace azimuth

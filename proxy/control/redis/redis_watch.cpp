@@ -157,7 +157,7 @@ void RedisWatch::on_connected() {
 
 void RedisWatch::on_lost(std::string_view reason, int error) {
   if (error == RedisClient::kUnreadable) {
-    // COMMAND's reply may be the unreadable one. Count it as answered, so that it is not resent.
+    // If the unreadable reply was to COMMAND, asking again would fail too, so count it as answered.
     commands_due_ = false;
     return lost(reason);
   }
@@ -186,8 +186,8 @@ void RedisWatch::lost(std::string_view reason) {
 uint64_t RedisWatch::machine_silent_ms() {
   const uint64_t now_ms = uv_now(loop_);
   if (remote_fd_ >= 0) {  // without a connection, keep the last result
-    // A live host can cause one retransmission, through a lost packet. It can also leave a few TCP
-    // probes unanswered, because the kernel repeats them faster than a distant host can reply.
+    // The thresholds allow for a live host: a lost packet causes one retransmission, and our kernel
+    // may send a few TCP probes before a distant host's first answer arrives.
     const Hearing hearing = hearing_of(remote_fd_);
     const bool silent = hearing.probes > 3 || hearing.retransmits > 1;
     silent_since_ms_ = silent ? now_ms - hearing.heard_ms : 0;

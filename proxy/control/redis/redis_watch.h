@@ -68,7 +68,7 @@ class RedisWatch {
   // connection and for another one; 0: it answers, or nobody knows. To be called about once a
   // second.
   uint64_t machine_silent_ms();
-  // Call when Redis's host counts as dead. Drops the connection, and resets machine_silent_ms().
+  // Call after deciding that Redis's host is dead. Disconnects, and resets machine_silent_ms().
   void give_up_machine(std::string_view reason);
   // Why it is not up, or that azimuth does not work with such a server, as a phrase; or empty.
   const std::string& trouble() const { return trouble_.empty() ? unsupported_ : trouble_; }

@@ -132,7 +132,7 @@ Outcome SupervisedRedis::read_command() {
   return Done{};
 }
 
-// Replaces write_conf()'s work after `azimuth leave`: Redis keeps the redis.conf that was `found`.
+// The variant of write_conf() for after `azimuth leave`: keeps the existing redis.conf (`found`).
 Outcome SupervisedRedis::keep_conf(const RedisConf& found) {
   // Without redis.conf, Redis could start empty, and as a primary it would wipe its replicas.
   if (found.empty()) {
@@ -200,7 +200,7 @@ void SupervisedRedis::on_users(std::string_view list) {
                                      parse_conf(list, "").value_or({}));
   std::erase_if(users, [&](const Directive& user) { return changed_.contains(user[1]); });
   awaits_users_ = false;
-  // A failed write is harmless: the next start then treats every ACL user as changed at run time.
+  // Ignore a failure: without this file, the next start assumes that clients changed all users.
   (void)files_->replace(kUnchangedConfFile, conf_text(users));
 }
 
@@ -335,7 +335,7 @@ void SupervisedRedis::turn() {
 }
 
 void SupervisedRedis::on_end(const Child::End& end) {
-  // Under `azimuth wrap`, a clean exit of Redis (after SHUTDOWN or SIGTERM) ends azimuth too.
+  // as_stock() is `azimuth wrap` without a cluster. There, a clean exit of Redis ends azimuth too.
   if (plan_.as_stock() && end.exit_code == 0 && end.signal == 0) {
     start_at_ = kNever;
     log_info("redis_stopped", {{"how", end.text()}});

@@ -43,8 +43,8 @@ class SupervisedRedis {
   // Copies Redis's log into azimuth's, and restarts a Redis that has died. Under `azimuth wrap`
   // without a cluster, a clean exit of Redis ends the node instead. Call many times a second.
   void turn();
-  // Call just before stop(). Asks Redis how it will save at its exit, and may block for a second.
-  // `login` is the request that logs azimuth in.
+  // Call just before stop(). Asks Redis whether its AOF is on, and whether it will save at exit.
+  // May block for a second. `login` is the encoded command that authenticates azimuth.
   void take_last_look(std::string login);
   // Asks Redis to save and end, and waits for as long as that takes. Returns false if a further
   // signal has cut that short.

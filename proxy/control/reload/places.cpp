@@ -111,8 +111,8 @@ std::vector<std::string> users_paths(const std::string& folder) {
   return paths;
 }
 
-// A dangling symlink counts as an error, not as a deleted file. The symlink may point to a volume
-// that is only briefly unavailable.
+// A dangling symlink is returned as an unreadable file, so that it does not look deleted. Its
+// target may be on a volume that is only briefly unavailable.
 Result<config::Folder> read_users_folder(const std::string& folder) {
   const Result<std::set<std::string>> names = names_in(folder);
   if (!names.ok()) return names.error();
@@ -122,7 +122,7 @@ Result<config::Folder> read_users_folder(const std::string& folder) {
     if (bytes.ok() && bytes->size() > config::kUserFileBytesMax) {
       bytes = system_fault("it is longer than 16 KiB");
     }
-    files.emplace(name, bytes);  // unlike a move, a copy drops the string's spare capacity
+    files.emplace(name, bytes);  // copy, as a move would keep the read buffer's spare capacity
   }
   return files;
 }

@@ -26,8 +26,8 @@ inline constexpr const char* kUsersSecret = "cluster.users_dir";
 
 // Whether this node takes its ACL users from cluster.users_dir. Only a node with a Redis does.
 bool follows_users_dir(const Settings& settings);
-// Whether redis.password_file lies in cluster.users_dir. If so, azimuth reads its Redis password
-// from that file only at start-up. A later edit is handled like an edit of any user's file there.
+// Whether redis.password_file is one of the user files in cluster.users_dir. If so, it sets
+// redis.password only at start-up; later edits take effect as changes to that ACL user.
 bool has_password_among_users(const Settings& settings);
 // The paths to watch for changes: the folder and its files.
 std::vector<std::string> users_paths(const std::string& folder);

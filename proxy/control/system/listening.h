@@ -1,5 +1,5 @@
-// Opens the sockets on which a node listens for clients, one socket for each worker. Also finds the
-// address on which another process listens.
+// Opens the sockets on which a node listens for clients, one socket for each worker. Also helps to
+// diagnose an unreachable Redis, by finding which local address has a listener on its port.
 //
 // Invariants: if one socket fails to open, those opened before it are closed. An address is refused
 // if another process listens on it, because SO_REUSEPORT would let two nodes silently share the

@@ -14,10 +14,10 @@
 namespace azimuth {
 
 // A line of /proc/self/cgroup is "0::/path" in cgroup v2, and "4:memory:/path" in v1. The loop
-// reads the limit of that path and of each ancestor. In a container, the path may not exist under
-// /sys/fs/cgroup, because the container's cgroup is mounted as the root there.
+// reads the limit of that path and of each ancestor, skipping missing ones: a container may have
+// only the root, because its own cgroup is mounted as the root of /sys/fs/cgroup.
 std::uint64_t memory_limit_bytes() {
-  // cgroup v1 reports "no limit" as a number above this one.
+  // cgroup v1 reports "no limit" as a huge number, greater than kUnlimited.
   constexpr std::uint64_t kUnlimited = std::uint64_t{1} << 60U;
   std::uint64_t lowest = kUnlimited;
   std::ifstream groups("/proc/self/cgroup");

@@ -1,7 +1,7 @@
 // Measures this process's memory and its limit, and returns freed memory to the system.
 //
-// By itself, glibc returns free memory only from the end of a heap, and a small allocation there
-// prevents even that. malloc_trim returns the rest, but blocks allocating threads for milliseconds.
+// glibc's free() only shrinks a heap from its end, so one live allocation there pins all the free
+// memory below. malloc_trim releases that memory, but blocks allocating threads for milliseconds.
 // So the class FreeMemory trims only when the process is nearly idle and much memory can be freed.
 // Workers also trim, through HeapTrimmer, after they have released clients' buffers.
 #pragma once

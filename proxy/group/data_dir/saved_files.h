@@ -1,6 +1,6 @@
-// The files that a cluster node keeps in its data_dir, and the rules for each. The files that hold
-// unmerged writes are not listed here; see proxy/merge. Passwords in the files below are encrypted
-// with KeyChange::cipher().
+// Lists the files that a cluster node keeps in its data_dir, with each file's size limit and what
+// to do if it is damaged. The files of unmerged writes are not listed; see proxy/merge. Passwords
+// in the listed files are encrypted with KeyChange::cipher().
 #pragma once
 
 #include <array>
@@ -22,15 +22,15 @@ struct SavedFile {
 
 namespace saved {
 
-// Moving this file away, as advised below, is safe: a node without it waits before it votes.
+// The node's votes. Moving the file away is safe, because a node without it waits before voting.
 inline constexpr SavedFile kState{
     "group.state", kGroupStateFileBytesMax,
     "This node does not start, since it might vote twice in one election. Put a copy of the file "
     "back that is known to be the latest; or, if there is none, move the file away: the node then "
     "joins as one that knows nothing"};
 inline constexpr SavedFile kMembers{"group.members"};
-// This file holds the cluster's users and settings, a log of later changes, and notes on each user.
-// The size limit leaves room for all three parts.
+// The cluster's users and settings, and which of them the local Redis has (health/config/store.h).
+// Changes are appended to the file, so its limit is far above the size of the data itself.
 inline constexpr SavedFile kConfig{
     "cluster.config", 16 * config::kRecordBytesMax,
     "Move it away: the node then fetches the cluster's users and settings from the primary"};

@@ -66,8 +66,8 @@ void keep_spares(int directory) {
 }
 
 // Replaces a file on a full disk: overwrites a preallocated spare file in place, and then swaps the
-// names of the two files. The first fsync makes the previous call's swap durable. Otherwise a crash
-// could undo that swap, and the half-written spare would become the real file.
+// names of the two files. The first fsync ensures that any earlier swap is on disk. If a crash
+// undid that swap, the spare that we are overwriting would be the real file again, half-written.
 bool replace_by_spare(int directory, const char* name, std::string_view bytes) {
   const std::string spare = std::string(name) + kSpareSuffix;
   const OwnedFd file(::openat(directory, spare.c_str(), O_WRONLY | O_CLOEXEC | O_NOFOLLOW));
@@ -77,7 +77,7 @@ bool replace_by_spare(int directory, const char* name, std::string_view bytes) {
          ::fsync(directory) == 0;
 }
 
-// Reads up to bytes_max + 1 bytes, so the caller can tell an oversized file. Returns 0 or an errno.
+// Reads one byte past bytes_max, so the caller can detect an oversized file. Returns 0 or an errno.
 int read_file(int directory, const SavedFile& saved, std::string& out) {
   const OwnedFd file(::openat(directory, saved.name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW));
   return file.fd >= 0 && read_up_to(file.fd, saved.bytes_max + 1, out) ? 0 : errno;

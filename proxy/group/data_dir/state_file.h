@@ -27,8 +27,8 @@ class StateFile {
 
   // Returns the saved state, or nothing if the file does not exist.
   Result<std::optional<GroupState>> load(const std::string& cluster, const std::string& node) const;
-  // Writes group.state and group.members if they have changed, using preallocated files on a full
-  // disk. If group.members cannot be written, and its old content is now false, it is removed.
+  // Writes group.state and group.members if they have changed, even on a full disk. If writing
+  // group.members fails, the old file is removed unless it is safe to keep (is_still_true()).
   Outcome save(const GroupState& state);
   // Tests whether save() would succeed now, by rewriting the state file. This call blocks.
   bool can_save() const;
@@ -41,7 +41,7 @@ class StateFile {
   Result<std::string> load_bytes(const SavedFile& file) const;
   // Appends to an existing file. After an error, a part of `text` may have been written.
   Outcome append(const SavedFile& file, std::string_view text, bool durable) const;
-  // Removes the file, and NAME.spare (kept for a full disk). A missing file is not an error.
+  // Removes the file and its preallocated spare, NAME.spare. A missing file is not an error.
   Outcome remove(const SavedFile& file) const;
   // Renames the file to NAME.damaged. Returns false if there is no such file.
   bool set_aside(const SavedFile& file) const;
@@ -57,7 +57,7 @@ class StateFile {
   const std::string data_dir_;
   const OwnedFd directory_;
   const OwnedFd lock_;
-  bool in_doubt_ = false;  // the last save failed, so the next rewrites even unchanged files
+  bool in_doubt_ = false;  // the files may not be durable: a save failed, so rewrite them both
 };
 
 }  // namespace azimuth

@@ -52,9 +52,9 @@ class Followed {
     topology_ = std::make_shared<const Topology>(std::move(topology));
     on_topology_(topology_);
   }
-  // Stores a server's usage figures from its INFO reply. Forgets the server if the reply has none.
+  // Stores a server's memory and key statistics from INFO. If `info` has none, drops the old ones.
   void note_usage(const Endpoint& server, std::string_view info) {
-    // Vanished servers would pile up, so the map is cleared at this size. Live ones report again.
+    // Entries of vanished servers pile up, so clear the map at this size. Live servers refill it.
     constexpr size_t kServersMax = 4096;
     usage_.erase(to_string(server));
     if (usage_.size() >= kServersMax) usage_.clear();

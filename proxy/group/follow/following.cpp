@@ -31,7 +31,7 @@ void log_follow_change(const Topology& before, const Topology& now) {
   const Member* const old = before.primary_member();
   const Member* const primary = now.primary_member();
   if (primary == nullptr) {
-    // A missing primary is normal at start-up, so warn only after a primary has been seen.
+    // `starts` is empty until the first primary is seen. Until then, having none is normal.
     const LogLevel level = now.starts.empty() ? LogLevel::kInfo : LogLevel::kWarn;
     if (now.why != before.why) log_event(level, "follow_vacant", {{"reason", now.why}});
     return;

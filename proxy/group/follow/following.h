@@ -47,7 +47,7 @@ class Following final : public Followed {
   Lease& lease_;
   const std::string name_;  // the master name in the Sentinels' configuration
   Follower follower_;
-  std::set<std::pair<std::string, std::string>> troubles_;  // (address, reason), already logged
+  std::set<std::pair<std::string, std::string>> troubles_;  // logged problems: (address, reason)
   std::uint32_t hold_timeout_ms_ = 0;
   bool warned_of_hold_ = false;
 

@@ -22,8 +22,8 @@ SealedDatagrams former_keys_seal(const ClusterKeys& key) {
           random_bytes(SealedDatagrams::kRandomBytes)};
 }
 
-// The file name of kConfig is an input to the encryption, even for passwords in other files. Do not
-// change it: passwords that are already saved would become unreadable.
+// saved::kConfig.name is an input to the encryption of every saved password, whichever file holds
+// the password. Do not change this input: existing passwords could no longer be decrypted.
 SealedDatagrams password_seal(const ClusterKeys& key) {
   return {derive_key(key.root, "azimuth redis password v1"), saved::kConfig.name,
           random_bytes(SealedDatagrams::kRandomBytes)};

@@ -1,6 +1,6 @@
-// What Group does during and after `azimuth leave` (leave_driver.h). A node that has left keeps
-// routing to the last primary, in the last epoch, so that its clients stay connected. Elections
-// end, but gossip continues, so that the nodes can still find the primary's node.
+// What Group does during and after `azimuth leave` (leave_driver.h). Once the cluster is dissolved,
+// a node keeps routing to the last primary under the last epoch, so that clients stay connected.
+// There are no more elections, but gossip continues, so that the primary's node can still be found.
 #include <utility>
 
 #include "conf/defects.h"
@@ -101,7 +101,7 @@ void Group::take_leave(Instant now) {
   follow_leave();
 }
 
-// Acts on the progress of `azimuth leave`: blocks elections, and later gives up control of Redis.
+// Applies the current stage of `azimuth leave`: first blocks elections, later releases Redis.
 void Group::follow_leave() {
   const leave::Machine& machine = leave_.machine();
   const leave::Plan& plan = machine.state().plan;

@@ -23,8 +23,8 @@ Result<leave::State> load_leave_state(const StateFile& file) {
   if (!left.ok()) return left.error();
   if (!state) return file.damaged(saved::kLeaveState, "it is damaged");
   if (state->stage < leave::Stage::kLeft || !left->empty()) return std::move(*state);
-  // Keep redis.found if `azimuth leave` did not finish. Redis then still has azimuth's settings,
-  // and that file is the only record of the original settings.
+  // The operator has removed `left`, so delete the cluster's files. But keep redis.found unless
+  // `azimuth leave` finished: it is the only record of the Redis settings still to be restored.
   Outcome removed =
       state->stage == leave::Stage::kDone ? file.remove(saved::kFoundSettings) : Done{};
   for (const SavedFile& each : saved::kOfCluster) {
@@ -67,7 +67,7 @@ void LeaveDriver::turn(Instant now, const leave::Sight& sight, bool piloted) {
       if (std::exchange(last_failure_, job.text) != job.text) {
         log_warning("leave_failed", {{"reason", job.text}});
       }
-      return;  // the state machine waits before it tries again
+      return;  // skip machine_.turn(), which would retry the job without a pause
     }
   }
   leave::Outbox outbox = machine_.turn(now, sight);

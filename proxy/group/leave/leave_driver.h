@@ -1,10 +1,10 @@
-// Carries out what the state machine of `azimuth leave` (health/operations/leave.h) decides: writes
-// files in data_dir, sends questions to other nodes, and runs each job at the local Redis on a
-// thread (leave_job.h).
+// Carries out the decisions of the `azimuth leave` state machine (health/operations/leave.h).
+// LeaveDriver writes files in data_dir, sends questions to other nodes, and runs jobs. A job is a
+// step at the local Redis, and runs on a separate thread (leave_job.h).
 //
-// The file `leave.state` holds the state. The file `left` is for operators: removing it makes the
-// node forget its cluster at the next start. Owned by the control thread, which waits for the job's
-// thread only in close().
+// The file `leave.state` holds the machine's state. The file `left` is written when the cluster is
+// dissolved; if an operator removes it, the node forgets the cluster at its next start. Owned by
+// the control thread, which waits for a job's thread only in close().
 #pragma once
 
 #include <functional>

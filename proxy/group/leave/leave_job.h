@@ -1,8 +1,8 @@
-// What `azimuth leave` does at this node's Redis (health/operations/leave.h), and the file
-// `data_dir/redis.found`. That file holds the settings that Redis had before azimuth changed them.
+// The jobs that `azimuth leave` (health/operations/leave.h) runs at the local Redis. FoundSettings
+// keeps Redis's original settings in data_dir/redis.found, so that the jobs can restore them.
 //
-// Invariants: a replica refuses writes until it replicates directly from the primary's Redis. It
-// does so only if that Redis still has the cluster's data. A job may be repeated at any point.
+// Invariants: a replica is pointed directly at the primary's Redis only if that Redis still has the
+// cluster's data. Until then, the replica refuses writes. Any job is safe to interrupt and repeat.
 #pragma once
 
 #include <map>

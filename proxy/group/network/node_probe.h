@@ -69,7 +69,7 @@ class LinkProbe {
   void connect();
   void on_open();
   void on_bytes(std::string_view bytes);
-  void on_lost(int error);  // an errno, or 0 if the node has closed the connection
+  void on_lost(int error);  // `error` is an errno, or 0 if the probed node hung up
   void on_frame(const FrameView& frame);
   void flush();
   void end(NodeAnswer::Tcp tcp, std::string detail);

@@ -16,7 +16,7 @@ namespace {
 struct WishRow {
   Wish::Kind wish;
   OperationKind kind;
-  const char *asked, *refused;  // the log events for a request and for its refusal
+  const char *asked, *refused;  // the names of the log events for a request and for its refusal
 };
 
 constexpr auto kWishEventNames = std::to_array<WishRow>({
@@ -113,8 +113,8 @@ void Group::pursue(Wish wish, Operations::Answer answer, std::optional<Duration>
   turns_.run();
 }
 
-// Passes a request to leadership, or returns why it cannot. A client node has no part in
-// leadership, so it forwards the request to the leader or, if there is none, to any live voter.
+// Passes an operator's request to leadership_, or returns why it cannot. A client node does not run
+// leadership_, so it forwards the request to the primary or, if there is none, to any live voter.
 std::string Group::send_wish(const Wish& wish) {
   if (!has_say()) return participation_.why_no_say();
   if (!is_sidecar()) {
@@ -130,8 +130,8 @@ std::string Group::send_wish(const Wish& wish) {
   return {};
 }
 
-// Resolves a switchover's target to a member's id. For a zone or a region, returns the primary if
-// it is there, and otherwise the best candidate there. Any other name is returned unchanged.
+// Resolves a switchover's target to a member's id. A zone or region resolves to the primary if the
+// primary is in it, or else to its best candidate. Any other name is returned unchanged.
 std::string Group::member_at(const std::string& place) const {
   std::vector<const NodeRecord*> nodes = gossip_.nodes();
   nodes.push_back(&gossip_.self());

@@ -35,7 +35,7 @@ class BlockingLoop {
 using Opener = std::function<int(RedisSocket&)>;
 // For a connected `fd`, as in RedisSocket::adopt().
 Opener adopter_of(int fd, const std::shared_ptr<const TlsContext>& tls = {});
-// Connects through a new socket pair. `take_other_end` gets the far end, and must use or close it.
+// Returns an Opener that makes a socket pair. `take_other_end` gets and owns the other end's fd.
 Opener pipe_opener(std::function<void(int fd)> take_other_end);
 
 // Each connection to it is a BlockingSocket with these arguments.

@@ -27,16 +27,16 @@
 
 namespace azimuth {
 
-// Tracks the clients and tools that connect directly to a member's Redis, bypassing azimuth.
-// `azimuth status` shows them, and a switchover warns of them. For the local Redis, their hosts are
-// known. For another member's Redis, gossip only says whether there are any.
+// Tracks the clients and Sentinels that bypass azimuth and connect directly to a member's Redis.
+// `azimuth status` shows them, and a switchover warns of them. This node knows the hosts of its own
+// Redis's direct clients. For other members, gossip only says whether such clients exist.
 class Bypass {
  public:
   // Records the direct clients of the local Redis. `node` is this node's id. Returns true if the
   // clients have changed.
   bool set(const std::string& node, DirectClients found);
   const DirectClients& found() const { return found_; }
-  // Call when a direct client has sent REPLICAOF to Redis. The status shows `text` for 10 minutes.
+  // Call when a direct client has sent REPLICAOF. /status shows the warning `text` for 10 minutes.
   void on_repointed(Instant now, std::string text);
   void describe(Instant now, const Gossip& gossip, ClusterReport& report) const;
 

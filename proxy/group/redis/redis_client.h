@@ -42,9 +42,9 @@ class RedisClient {
     std::function<void()> on_open;
     // `error`: -errno, or 0 if Redis has closed the connection.
     std::function<void(std::string_view reason, int error)> on_lost;
-    // Set exactly one of the next three hooks. on_reply gets parsed replies, except those to ask()
-    // and to AUTH. on_raw_reply gets the bytes of each reply, including the reply to AUTH.
-    // on_stream gets all bytes as they arrive.
+    // Set exactly one of the next three hooks. on_reply gets each reply parsed, except the replies
+    // to ask() and to AUTH. on_raw_reply gets each whole reply as bytes, including the reply to
+    // AUTH. on_stream gets all bytes as they arrive, not split into replies.
     TakeReply on_reply = {};
     std::function<void(std::string)> on_raw_reply = {};
     std::function<void(std::string_view)> on_stream = {};
@@ -79,12 +79,12 @@ class RedisClient {
   bool has_login() const { return !login_.empty(); }
   // Sends AUTH again. Requires that all commands passed to send() have been answered.
   void log_in();
-  // Sends the commands in one write. Does nothing without a connection. The command names get a
-  // special mix of upper and lower case, which marks them as azimuth's (session/own_command.h).
+  // Sends the commands in one write; does nothing if not connected. Command names are sent in mixed
+  // case, as in "rolE", so that MONITOR shows which are azimuth's (session/own_command.h).
   void send(const Commands& commands);
   void send_bytes(std::string_view requests) { socket_.send(requests); }
-  // Like send(), but calls `take` with each reply. If the connection ends first, `take` is not
-  // told. Requires that all commands passed to send() have been answered.
+  // Like send(), but calls `take` with each reply. `take` is not called for replies that are lost
+  // with the connection. Requires that all commands passed to send() have been answered.
   void ask(const Commands& commands, const TakeReply& take);
 
   bool connected() const { return socket_.connected(); }
@@ -119,7 +119,7 @@ class RedisClient {
   ReplyCursor cursor_;
   std::string raw_reply_;
   std::size_t reply_bytes_ = 0;   // received since the last whole reply
-  std::deque<TakeReply> takers_;  // a callback for each outstanding reply to ask()
+  std::deque<TakeReply> takers_;  // one callback for each reply that ask() or log_in() awaits
   std::string login_;             // the encoded login request
   std::string login_error_;
 };

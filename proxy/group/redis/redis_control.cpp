@@ -154,8 +154,8 @@ void RedisControl::rewrite_config(std::function<void(const std::string& error)> 
   carry_out();
 }
 
-// Sends ROLE on the pilot's connection. To find ROLE's reply, on_reply() counts off the replies
-// that the pilot still awaits. Counting sent commands would fail: REPLCONF GETACK has no reply.
+// ROLE shares the pilot's connection, so on_reply() first passes on the `before_offset_` replies
+// that the pilot awaits. The pilot supplies that count, as some of its commands get no reply.
 void RedisControl::ask_offset(TakeOffset take) {
   if (!running_ || !client_.connected() || !pilot_.facts().alive) return take(std::nullopt);
   take_offset_ = std::move(take);
@@ -254,7 +254,7 @@ void RedisControl::lost(std::string_view reason) {
 void RedisControl::drop_connection() {
   client_.close();
   if (take_offset_) std::exchange(take_offset_, {})(std::nullopt);
-  process_id_ = 0;  // the next connection may reach another process
+  process_id_ = 0;  // Redis may have restarted by the next connection
   look_at_ = kNever;
 }
 

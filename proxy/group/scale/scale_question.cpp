@@ -78,7 +78,7 @@ ScaleQuestion::ScaleQuestion(uv_loop_t* loop, const ClusterSettings& cluster,
                            ended();
                          }}) {}
 
-// The token is read each time, since the kubelet replaces it every hour or so.
+// Rereads the service account's token on every call, since the kubelet replaces it about hourly.
 void ScaleQuestion::ask(Instant now) {
   close();
   asked_ = now;

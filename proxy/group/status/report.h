@@ -66,8 +66,8 @@ struct NamedCount {
   uint64_t count = 0;
 };
 
-// If an operator's request (a "wish") is refused, its state is this prefix followed by the reason.
-// The other states are "under way" and "done".
+// /status shows an operator's request (a "wish") as "under way", as "done", or as this prefix
+// followed by the reason for the failure.
 inline constexpr std::string_view kWishRefused = "refused: ";
 
 // A member's progress in migrating from an external Redis (takeover/takeover_driver.h).
@@ -101,7 +101,7 @@ struct PeerReport {
 
 // Adds one worker's counters to `peers`. New peers are appended in the order of first contact.
 void add_traffic(std::vector<PeerReport>& peers, const LinkTraffic& traffic);
-// Removes the peers that have left or died. Otherwise short-lived client nodes would pile up.
+// Removes the peers that are not in `living`, so that short-lived client nodes do not pile up.
 void drop_departed(std::vector<PeerReport>& peers, const std::vector<PeerNode>& living);
 
 // How replicas catch up: the syncs that this node's Redis has served and received, and the
@@ -127,11 +127,11 @@ struct ClusterReport {
   std::vector<std::string> removed;  // taken out by an operator
   std::string primary_region;        // named by an operator; empty: none
   std::vector<WitnessStatus> witnesses;
-  std::map<std::string, std::string> addresses;  // the peer address of each member, by id
+  std::map<std::string, std::string> addresses;  // each member's node-to-node address, by id
   uint64_t sidecars = 0;                         // known other nodes that do not vote
   std::string switchover;  // outcome of the last switchover requested at this node
   std::string change;      // outcome of the last membership change requested here
-  std::vector<std::pair<std::string, std::string>> wishes;  // recent operator requests: id, state
+  std::vector<std::pair<std::string, std::string>> wishes;  // operators' requests: id, progress
   std::string aligned;  // what the last align requested here has done, in lines
   // How far this member's clock is ahead of the primary's. Unset if unknown, and on the primary.
   std::optional<int64_t> clock_ahead_ms;
@@ -171,24 +171,24 @@ struct FollowReport {
   std::vector<Polled> servers, sentinels;
 };
 
-// The part of the report that only a node in front of a Redis Cluster has.
+// The part of the report that only a node in Redis Cluster mode has.
 struct ShardsReport {
   struct Server {
     std::size_t shard = 0;  // the index of this server's shard in `slots`
     bool primary = false;
     // If the server's endpoint is unknown, `endpoint` holds the server's id.
     std::string id, endpoint, address, zone;
-    std::string trouble;  // why this node or the Redis Cluster counts the server as down, or empty
+    std::string trouble;  // why the server counts as down; empty if it is up
     ShardCounts::Counts counts;
 
     const char* role() const { return primary ? "primary" : "replica"; }
   };
 
   std::vector<std::vector<SlotRange>> slots;  // the slot ranges of each shard
-  std::vector<Server> servers;                // sorted by shard, each primary first
+  std::vector<Server> servers;                // sorted by shard, with a shard's primary first
   std::size_t slots_served = 0;               // the number of slots whose primary is up
   std::string why;                            // why some slots are not served; empty if all are
-  // This node's problem with each server, by endpoint. May include servers that `servers` lacks.
+  // The errors that polling has found, by endpoint. May include endpoints that `servers` lacks.
   std::map<std::string, std::string> troubles;
 };
 
@@ -245,7 +245,7 @@ struct NodeReport {
   std::string not_ready_reason;  // for /readyz and people
   bool ready_for_reads = false;  // it is ready, or cut off with a replica to read
   bool draining = false;
-  bool admin_password = false;  // whether [admin] has a password; filled in only for admin pages
+  bool admin_password = false;  // whether [admin] has a password; node_status() leaves it false
   uint32_t workers = 0;
   std::string_view io;  // "epoll" or "io_uring"
   uint64_t uptime_s = 0;
@@ -256,7 +256,7 @@ struct NodeReport {
   std::optional<ClusterReport> cluster;
   std::optional<FollowReport> follow;
   std::optional<ShardsReport> shards;
-  UsageByServer usage;             // filled in only in the follow and Redis Cluster modes
+  UsageByServer usage;             // empty except in follow mode and Redis Cluster mode
   int64_t last_backup_unix_s = 0;  // when the last backup was taken at this node; 0: never
   ProcessFacts process;
   Findings findings;  // warnings and problems

@@ -32,7 +32,7 @@ SourceUsers::SourceUsers(uv_loop_t* loop, const Settings& settings, const TlsCon
           loop, settings.redis->address, access_,
           {[this](const Endpoint&, bool) { return questions(); },
            [this](const PolledServer&, const PolledServer::Round& round) { on_replies(round); }}) {
-  const std::string text = file.read(saved::kSourceUsers);  // one user a line, as in ACL LIST
+  const std::string text = file.read(saved::kSourceUsers);  // in the format of ACL LIST
   owed_ = read_users(config::split(text, '\n'));
 }
 
@@ -55,8 +55,8 @@ void SourceUsers::copy(const UserRules& users) {
 
 std::vector<std::string> SourceUsers::questions() {
   std::vector all{question_of({"INFO", "server"})};
-  // Once the cluster exists, its shared configuration manages the users. So a user that is no
-  // longer wanted is only dropped from `copied_`, and is not deleted from Redis.
+  // commands_for_users() deletes the users in `copied_` that are no longer wanted. Once the cluster
+  // exists (epoch_ != 0), only its configuration may delete users, so drop them from `copied_`.
   std::erase_if(copied_,
                 [this](auto& user) { return epoch_ != 0 && !wanted_.contains(user.first); });
   sent_ = state_.run_id.empty() ? copied_ : wanted_;
@@ -130,8 +130,8 @@ void SourceUsers::on_round(Instant now, const GroupView& view) {
   owe(left);
   if (!view.leading || !owes()) return;
   if (defective(Defect::kSourceUsersDropped) && epoch_ > 1) return;
-  // record() reads the users from the primary's Redis, which may have lost them in a restart. So
-  // copy the users to Redis again first.
+  // The recorded rules are read from the primary's Redis, which may have lost the users in a
+  // restart. So copy the users to Redis again; on_replies() then calls record().
   recording_ = true;
   copy(owed_);
 }

@@ -2,10 +2,10 @@
 // After the takeover, this class also records the users in the cluster's configuration.
 //
 // Invariants: a member that agrees to a takeover saves the users in data_dir/source.users. A user
-// is called "owed" until the member's copy of the configuration has that user, and stays in the
-// file until then. So any primary can record the users, even after a restart and without the
-// source. This class never changes azimuth's own user, or a user that is already recorded. Owned by
-// the control thread; `on_news` must not destroy this object.
+// stays in that file, and is called "owed", until it appears in this member's copy of the
+// configuration. So any primary can record the users, even after a restart and without the source.
+// This class never changes the user that azimuth logs in as, or a user that is already recorded.
+// Owned by the control thread; `on_news` must not destroy this object.
 #pragma once
 
 #include <uv.h>
@@ -28,15 +28,15 @@ class SourceUsers {
               const StateFile& file, ConfigKeeper& config, std::function<void()> on_news);
   void set_login(const RedisSettings& redis);
 
-  // Starts copying `users` to the local Redis, unless earlier commands still await their replies.
+  // Starts copying `users` to the local Redis, unless the previous copy is still in progress.
   void copy(const UserRules& users);
   // Why the local Redis would refuse logins that the source accepts; empty if all would work.
   std::string why_logins_fail(const UserRules& users, const RedisSettings& source) const;
 
-  // Sets the users that must still be recorded, and saves them. Returns false if saving fails.
+  // Saves `users` as the ones still to be added to the cluster's configuration. False on failure.
   bool owe(const UserRules& users);
   bool owes() const { return !owed_.empty(); }
-  // Call in each round of the group.
+  // Call in each Group::run_round(). On the primary, adds the owed users to the configuration.
   void on_round(Instant now, const GroupView& view);
 
  private:
@@ -53,14 +53,14 @@ class SourceUsers {
   PolledServer redis_;
 
   RedisState state_;
-  // The users to copy, the users in the unanswered request, and the users that Redis has accepted.
+  // The users to copy, the users last sent to the local Redis, and the users that it has accepted.
   UserRules wanted_, sent_, copied_;
   UserRules listed_;     // the users in the local Redis's last reply to ACL LIST
   std::string refusal_;  // the error with which the local Redis refused a user, if any
 
   UserRules owed_;           // the users yet to be recorded, as saved in data_dir/source.users
-  bool recording_ = false;   // whether to call record() after Redis's next replies
-  std::uint64_t epoch_ = 0;  // the last primary's epoch (0: none yet); a new epoch resets pause_
+  bool recording_ = false;   // call record() when the copy in progress has been answered
+  std::uint64_t epoch_ = 0;  // the epoch in which on_round() last saw a primary; 0 if never
   Instant try_at_{};
   Duration pause_{};
 };

@@ -129,7 +129,7 @@ void SourceWatch::on_source_trouble(Contact contact, const std::string& why) {
              (why.find("Redis") != std::string::npos || why.find("reset") != std::string::npos)) {
     trouble_ += ": if it wants TLS, write rediss:// in source.address";
   }
-  // Call on_news() only if the error has changed. It may poll and fail again, which would loop.
+  // Report only a changed error. on_news() may poll and fail again, which could loop forever.
   if (trouble_ != before) hooks_.on_news();
 }
 

@@ -22,7 +22,7 @@
 
 namespace azimuth {
 
-inline constexpr std::size_t kSourceReplyBytesMax = 64 * kMiB;  // large enough for CLIENT LIST
+inline constexpr std::size_t kSourceReplyBytesMax = 64 * kMiB;  // must fit CLIENT LIST's reply
 
 // Returns the login, TLS settings and limits for polling a Redis during a takeover.
 PolledServer::Access takeover_access(const RedisSettings& login, const TlsContexts& tls);

@@ -168,8 +168,8 @@ void TakeoverDriver::watch_cluster(const GroupState& state) {
           std::ranges::any_of(gossip_.nodes(), &NodeRecord::has_state);
 }
 
-// Saves the SourceMark, and returns true if the file is up to date. If the mark records this
-// member's agreement to a takeover, the source's users are saved first.
+// Saves the SourceMark, and returns true if the file is up to date. Before it first saves that this
+// member has agreed to a takeover (`committed`), it saves the source's users.
 bool TakeoverDriver::keep_mark() {
   SourceMark wanted{report_.address, gossip_.self().bootstrap_expect, std::nullopt, over_};
   if (takeover_.committed()) wanted.committed = takeover_.own().terms;
@@ -316,7 +316,7 @@ Takeover::Sight TakeoverDriver::sight(const std::string& why) const {
   seen.absent = why_no_ballot();
   seen.why = why;
   const LocalRedis& local = local_redis();
-  // Block the takeover if this Redis may hold unrelated data, since it could win the election.
+  // Block the takeover if the local Redis is down, or has unrelated data that could get elected.
   if (seen.absent.empty() && !(local.alive && (adopted_ || local.empty))) {
     seen.absent =
         "the Redis of " + settings_.node.id +
@@ -410,9 +410,9 @@ void TakeoverDriver::on_end(std::uint64_t attempt, const ParsedReply& clients, b
   takeover_.on_end(attempt, source.replid, static_cast<std::uint64_t>(source.offset));
 }
 
-// Ends the takeover by making the source refuse writes. Waits until the cluster has a primary, so
-// that a failed takeover leaves the source unchanged. Every member that took part does this, and
-// does it again if it restarts before it has saved SourceMark::over.
+// Ends the takeover by making the source refuse writes. This waits until the cluster has a primary,
+// so that a failed takeover leaves the source unchanged. Every member that agreed to the takeover
+// runs this step, and repeats it after a restart unless SourceMark::over was saved.
 void TakeoverDriver::finish(Instant now, const GroupView& view) {
   const TakeoverTerms& terms = takeover_.own().terms;
   const bool took_part = takeover_.committed();
@@ -427,7 +427,8 @@ void TakeoverDriver::finish(Instant now, const GroupView& view) {
     if (!terms.keep_source) watch_->fence();
   }
   if (took_part) {
-    // After a restart, fetch the source's users again, in case an older release did not save them.
+    // `voted_` means that this member voted in the takeover and then restarted. It then waits for
+    // the source's users, because it may have voted under an older release that did not save them.
     const bool lacks_users = voted_ && watch_->users().empty();
     const bool lacks_fence = !terms.keep_source && !watch_->fence_result();
     if ((lacks_users || lacks_fence) && now < fence_by_) return watch_->poll();

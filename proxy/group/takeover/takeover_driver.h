@@ -36,17 +36,16 @@ namespace azimuth {
 // Once the cluster has been created, the line is the single word "over".
 struct SourceMark {
   std::string address = {};   // the source being copied; empty if none
-  std::uint32_t members = 0;  // how many members create the cluster (bootstrap_expect)
-  // The takeover's options, set once this member has agreed to it. Only then may the member vote.
+  std::uint32_t members = 0;  // how many members are needed to create the cluster
+  // The takeover's options, set when this member agrees to take over. It must not vote before that.
   std::optional<TakeoverTerms> committed = {};
   bool over = false;  // the cluster has been created
 
   friend bool operator==(const SourceMark&, const SourceMark&) = default;
 };
 
-// Returns how many members are needed to create the cluster, normally cluster.bootstrap_expect. If
-// that setting is 0 and this member has begun to copy from a source, the result is the value that
-// was saved when the copying began.
+// Returns how many members are needed to create the cluster: cluster.bootstrap_expect. If that is 0
+// and a source is configured, returns the SourceMark::members that was saved when copying began.
 std::uint32_t founding_members(const Settings& settings, const StateFile& file);
 
 class TakeoverDriver {
@@ -136,7 +135,7 @@ class TakeoverDriver {
   std::vector<std::uint16_t> ports_;  // of the connections to the source when the hold began
   std::string gateway_;               // the member that this node goes through; empty: none
 
-  Reply reply_;  // reports the result of a takeover requested at this node; null if none runs
+  Reply reply_;  // the callback passed to take_over(); null once it has been called
   Instant fence_by_ = kNever;
   SourceReport report_;
 };

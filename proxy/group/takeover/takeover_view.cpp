@@ -1,4 +1,4 @@
-// Builds the workers' topology and the status report while a cluster copies from a source.
+// Builds the workers' topology and the status report while the members copy from an external Redis.
 #include <tuple>
 #include <utility>
 
