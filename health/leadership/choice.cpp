@@ -124,16 +124,12 @@ bool led_last(const Question& q, const Promise& promise) {
   return promise.has_redis && promise.led == last_epoch(q);
 }
 
-// Whether a power cut has left the AOF of `file` shorter than another member's snapshot.
+// Whether a power cut has left the AOF of `file` shorter than another voter's snapshot.
 bool is_cut_short(const Question& q, const Promise& file) {
   const auto has_more = [&](const Promise* other) {
     return answers(other) && other->known && other->restarted && other->position > file.aof_end;
   };
-  const auto reader_has_more = [&](const auto& entry) {
-    return entry.second.restarted && entry.second.position > file.aof_end;
-  };
-  return file.aof_end != Position{} && !file.rested &&
-         (!voters_where(q, has_more).empty() || std::ranges::any_of(q.others, reader_has_more));
+  return file.aof_end != Position{} && !file.rested && !voters_where(q, has_more).empty();
 }
 
 // The last leader, if it has restarted from the AOF that it appended its writes to; or null. A
@@ -162,11 +158,12 @@ bool has_all_until_stop(const Question& q, const Promise& promise) {
 }
 
 // Whether `other` is known to hold more than the AOF of that leader, which has all but what a power
-// cut kept it from flushing. A mark proves more only beyond where the leader was last seen.
+// cut kept it from flushing. Another file proves more only beyond the end of a shortened AOF, or by
+// a mark beyond where the leader was last seen.
 bool outruns(const Holding& other, const Promise& leader) {
   if (leader.rested || defective(Defect::kAnyLeaderAofWins)) return false;
-  if (other.restarted) return other.at_least > leader.reached;
-  return holds(other) > holds(leader);
+  if (!other.restarted) return holds(other) > holds(leader);
+  return leader.lost_aof_end() ? holds(other) > leader.aof_end : other.at_least > leader.reached;
 }
 
 // A replica that outlived its link has all in its AOF that it had in memory.
@@ -371,7 +368,8 @@ Why held_by_files(const Question& q, const std::string& best, const Names& uncer
   if (has_all_until_stop(q, its) || (led_last(q, its) && is_unplaced(&its))) return {};
   if (holds(its) == Position{}) return {};  // nothing is known of any, so the epochs have decided
   const auto* leader = appending_leader(q);
-  const Position seen = leader != nullptr ? leader->second.reached : Position{};
+  const Position seen =
+      leader != nullptr ? std::max(leader->second.reached, leader->second.aof_end) : Position{};
   const bool runs = its.known && !its.restarted;
   const bool together = !runs && counted_to(q, best) == kNoLimit;
   Names files = voters_where(q, is_unplaced);
@@ -383,7 +381,8 @@ Why held_by_files(const Question& q, const std::string& best, const Names& uncer
   const bool leader_alone = leader != nullptr && runs && voters_where(q, is_whole).empty();
   if (files.empty() || (files.size() < copies_for(q.electorate, members_of(q)) && !leader_alone))
     return {};
-  const bool ends_later = leader != nullptr && its.restarted && holds(its) < leader->second.aof_end;
+  const bool ends_later = leader != nullptr && !leader->second.lost_aof_end() && its.restarted &&
+                          holds(its) < leader->second.aof_end;
   return {
       "the Redis of " + listed(files) +
           " have restarted with data of unknown age, which may be more than that of " + best,

@@ -161,6 +161,10 @@ struct Promise {
   bool priority_zero = false;  // as in Grant
   Position aof_end = {};  // if `marked`: where a primary's file ends, by its size; {}: not known
 
+  // Whether the AOF is shorter than when the primary was last seen, as after a power cut.
+  bool lost_aof_end() const {
+    return aof_end != Position{} && reached != kNoLimit && aof_end < reached;
+  }
   friend bool operator==(const Promise&, const Promise&) = default;
 };
 

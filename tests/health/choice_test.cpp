@@ -94,6 +94,41 @@ TEST_CASE("I5: a snapshot beats the last leader's AOF if that ends before it") {
   CHECK_THAT(choose(question).why.force_advice, Catch::Contains("FORCE d4"));
 }
 
+TEST_CASE("I5: a mark beats the last leader's AOF only if that has lost its end before the mark") {
+  Promise leader = dead();
+  leader.alive = leader.marked = leader.restarted = true;
+  leader.accepted = 5;
+  Promise file = leader;
+  file.appended = {5, 500};
+  leader.led = 5;
+  leader.appended = {5, 310};
+  leader.reached = {5, 520};
+  const auto winner = [&](Position end) {
+    leader.aof_end = end;
+    return choose_among({{"a1", leader}, {"b2", file}, {"c3", empty_one()}}).winner;
+  };
+  CHECK(winner({5, 499}) == "b2");
+  CHECK(winner({5, 500}) == "a1");
+  CHECK(winner({}) == "a1");
+}
+
+TEST_CASE("I3: marks do not decide while the last leader's AOF is longer than all of them") {
+  Promise leader = dead();
+  leader.alive = leader.marked = leader.restarted = true;
+  leader.accepted = 5;
+  Promise high = leader, low = leader;
+  high.appended = {5, 500};
+  low.appended = {5, 450};
+  leader.led = 5;
+  leader.appended = {5, 310};
+  leader.aof_end = leader.reached = {5, 400};
+  CHECK(choose_among({{"a1", leader}, {"b2", high}, {"c3", low}}).winner == "b2");
+  leader.aof_end = {5, 600};
+  const Choice choice = choose_among({{"a1", leader}, {"b2", high}, {"c3", low}});
+  CHECK(choice.winner.empty());
+  CHECK_THAT(choice.why.force_advice, Catch::Contains("FORCE a1"));
+}
+
 TEST_CASE("the advice prefers the last leader's AOF to a higher mark only if the file is longer") {
   Promise leader = dead();
   leader.alive = leader.marked = leader.restarted = true;

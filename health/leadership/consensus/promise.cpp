@@ -317,10 +317,7 @@ Promise Consensus::stated(bool shown) const {
   promise.behind = state.members.behind;
   promise.accepted = majority_epoch();
   if (in_split() ? state.split.led : is_self(state.leader)) promise.led = promise.accepted;
-  // A leader that stopped cleanly (`rested`) has all writes, unless a power cut truncated its AOF.
-  const bool is_short = promise.aof_end != Position{} && promise.reached != kNoLimit &&
-                        promise.aof_end < promise.reached;
-  promise.rested = promise.led != 0 && state.rested == promise.led && !is_short;
+  promise.rested = promise.led != 0 && state.rested == promise.led && !promise.lost_aof_end();
   promise.copy_format = copy_format(redis.release);
   promise.trouble = redis.trouble.substr(0, kReasonBytesMax);
   promise.reluctant = leaving || last_now < reluctant_until_ || redis.refuses_users;
