@@ -167,8 +167,8 @@ std::uint64_t replace_data(const Job& job, const merge::Info& info, bool had_spa
   job.client.report("loading into " + job.around.node, 0);
   check_restorer(job);
   step_down(job);
+  reservation.emplace(job);  // at once, or cluster.prefer might make this node the primary again
   if (had_spare_copy) await_spare_copy(job);
-  reservation.emplace(job);
   await_fence(job);
   log_info("restore_loading", {{"bytes", size}});
   const Loaded loaded = load_into_local_redis(job, file, size);
