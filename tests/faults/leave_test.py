@@ -374,18 +374,10 @@ def a_restart_gives_the_users_that_were_in_force(stage: Stage) -> None:
         wait_until(lambda: users_at(owner) == ["app-added"], 30, "the replica has the users")
         wait_told(stage, primary)
 
-        # As if the replica's node had died after the decision, before it handed its Redis back.
-        owner.kill()
-        left = pathlib.Path(owner.data_dir, "left")
-        left.write_text("left")
-        owner.start()
-        started_with = pathlib.Path(owner.data_dir, "redis/redis.conf").read_text()
-        assert "app-added" in started_with and "app-revoked" not in started_with and "replicaof" not in started_with
-        owner.end()
-        left.unlink()
-        owner.start()
-
-        wait_told(stage, primary)
+        rewritten = pathlib.Path(owner.data_dir, "redis/redis.conf")
+        before = rewritten.read_text()
+        fails(leave(stage, primary, given=b"n\n"), "cancelled")
+        assert rewritten.read_text() == before
         succeeds(leave(stage, primary, "--yes"), "users.acl is rewritten")
         for node in cluster.nodes:
             node.end()

@@ -1,8 +1,6 @@
 #include "proxy/group/leave/leave_job.h"
 
 #include <chrono>
-#include <fstream>
-#include <iterator>
 #include <thread>
 #include <utility>
 
@@ -51,7 +49,6 @@ class LeaveJob {
     switch (kind) {
       case leave::Job::Kind::kCheck:
         is_primary() ? describe_primary() : check_way_to_primary();
-        if (is_supervised()) save_for_restart();
         break;
       case leave::Job::Kind::kUnfence:
         unfence_primary();
@@ -185,19 +182,6 @@ class LeaveJob {
     if (info.text("role") == "master") return info;
     throw merge::Failure("the Redis of " + with_.node + " is a replica, of " +
                          info.text("master_host") + ":" + info.text("master_port"));
-  }
-
-  // Writes the cluster's users and settings to Redis's config file before the cluster is dissolved.
-  // From then on, a Redis that restarts with its node can get them only from that file.
-  void save_for_restart() {
-    const merge::Info info = redis_.info();
-    std::ifstream file(info.text("config_file"));
-    const Result<RedisConf> conf = parse_conf(std::string(std::istreambuf_iterator(file), {}), "");
-    // Azimuth may have started Redis with the AOF temporarily off, to load a snapshot. Skip CONFIG
-    // REWRITE then, because it would make `appendonly no` permanent.
-    if (conf.ok() && has_aof(*conf) && info.number("aof_enabled") == 0) return;
-    if (const auto error = error_of({"CONFIG", "REWRITE"}))
-      throw merge::Failure("the Redis of " + with_.node + " cannot save its users: " + *error);
   }
 
   // A primary that has restarted empty, or from an older snapshot, would wipe the replica.
