@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdio>
+#include <cstdlib>
 #include <filesystem>
 #include <map>
 #include <set>
@@ -197,6 +198,12 @@ void add_findings_of_node(const Findings& told, Findings& all) {
   }
 }
 
+// An older release does not say. Such a node surely has none only if it was asked without one.
+bool may_have_password(const Json& status) {
+  return status.contains("admin_password") ? is_true(status, "admin_password")
+                                           : std::getenv(kAdminPasswordVariable) != nullptr;
+}
+
 int print_diagnosis(const live::Diagnosis& diagnosis, bool as_json) {
   const Findings& all = diagnosis.findings;
   const auto problems = std::ranges::count(all, Finding::Level::kProblem, &Finding::level);
@@ -238,7 +245,7 @@ int run_doctor(const RunOptions* options, const std::optional<Installation>& ins
   const bool answers = asked.ok() && text_of(*asked, "node") == settings.node.id;
   // The node may have been given its password by arguments that this program does not see.
   const bool refused = !asked.ok() && asked.error().code == ErrorCode::kRefused;
-  const bool guarded = refused || (asked.ok() && is_true(*asked, "admin_password"));
+  const bool guarded = refused || (asked.ok() && may_have_password(*asked));
   const Json status = answers ? *asked : Json::object();
   RunSight run = installed ? installed->sight : RunSight{};
   run.runs = run.runs || answers || refused;

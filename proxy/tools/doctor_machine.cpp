@@ -90,12 +90,13 @@ fs::path without_links(const fs::path& path) {
   return fs::canonical(path, error);
 }
 
-// The data_dir and the folder of the settings. Of a top-level folder such as /etc, the node owns
-// only the settings file.
+// The data_dir, the settings file, and the folder in which that file was named, unless that is a
+// top-level folder such as /etc. If the file is a link, its target's folder may serve others too.
 std::vector<std::string> own_paths_of(const RunOptions& options) {
-  const fs::path file = without_links(options.config_file), folder = file.parent_path();
-  return {without_links(options.settings.node.data_dir),
-          folder.parent_path().has_relative_path() ? folder : file};
+  std::error_code error;
+  const fs::path folder = without_links(fs::absolute(options.config_file, error).parent_path());
+  return {without_links(options.settings.node.data_dir), without_links(options.config_file),
+          folder.parent_path().has_relative_path() ? folder : fs::path()};
 }
 
 // The topmost folder above `path` that the user may not enter; empty if there is none.

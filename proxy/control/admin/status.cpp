@@ -352,7 +352,7 @@ std::string status_json(const NodeReport& node, WorkerMetricsView workers) {
   if (!node.findings.empty()) document["findings"] = findings_json(node.findings);
   if (is_split_epoch(node.epoch)) document["split"] = true;
   document["draining"] = node.draining;
-  if (node.admin_password) document["admin_password"] = true;
+  document["admin_password"] = node.admin_password;
   document["version"] = node.version;
   document["uptime_s"] = node.uptime_s;
   document["workers"] = node.workers;
