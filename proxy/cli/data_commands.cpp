@@ -26,7 +26,9 @@ void find_redis_login(const NodeArguments& node, BackupOptions& options) {
   const auto stored = password_in_file(read_regular_file(redis.password_file).value_or(""));
   options.password = stored.value_or(redis.password);
   if (options.password.empty()) return;
-  options.origin = {stored.ok() ? redis.password_file : file, settings.node.data_dir};
+  const std::optional<RedisSettings> written = settings_as_written(file).redis;
+  const std::string holder = written && written->password == redis.password ? file : "";
+  options.origin = SecretOrigin{stored.ok() ? redis.password_file : holder, settings.node.data_dir};
   // With its name, `default` accepts a password that was removed since.
   options.user = redis.username.empty() ? "default" : redis.username;
 }

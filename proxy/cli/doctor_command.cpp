@@ -5,7 +5,6 @@
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
 #include "proxy/tools/doctor.h"
-#include "proxy/tools/node_secret.h"
 #include "proxy/tools/status_client.h"
 
 namespace azimuth::cli {
@@ -35,8 +34,7 @@ int examine_node(const Command& command, const DoctorArguments& given) {
   if (const int wrong = load_settings(settings, false, options); wrong != 0) return wrong;
   std::string address = given.address;
   if (const auto& admin = options.settings.admin; admin && !settings.config_file.empty()) {
-    offer_password(kAdminPasswordVariable, admin->password,
-                   {settings.config_file, options.settings.node.data_dir});
+    offer_admin_password(options.settings, settings.config_file);
     if (address.empty()) address = to_string(reached_locally(admin->address));
   }
   return run_doctor(&options, installation_of(options), address, given.as_json);

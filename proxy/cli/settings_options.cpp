@@ -140,6 +140,19 @@ Settings unchecked_settings(SettingsArguments arguments) {
   return parse_settings(text, {}, overrides_of(arguments, text), {}, std::getenv).settings;
 }
 
+Settings settings_as_written(const std::string& file) {
+  const auto no_variable = [](const char*) -> char* { return nullptr; };
+  return parse_settings(read_regular_file(file).value_or(""), {}, {}, {}, no_variable).settings;
+}
+
+void offer_admin_password(const Settings& settings, const std::string& file) {
+  if (!settings.admin || settings.admin->password.empty()) return;
+  const std::optional<AdminSettings> written = settings_as_written(file).admin;
+  const bool is_in_file = written && written->password == settings.admin->password;
+  offer_password(kAdminPasswordVariable, settings.admin->password,
+                 {is_in_file ? file : "", settings.node.data_dir});
+}
+
 int load_settings(const SettingsArguments& arguments, bool key_may_lack, RunOptions& options) {
   options.config_file = arguments.config_file;
   std::string text;
@@ -215,7 +228,7 @@ std::string node_address(const Command& command, const NodeArguments& arguments)
   const SettingsResult result =
       parse_settings(text, file, overrides_in_environment(), host_name(), std::getenv);
   const AdminSettings admin = result.settings.admin.value_or(AdminSettings{});
-  offer_password(kAdminPasswordVariable, admin.password, {file, result.settings.node.data_dir});
+  offer_admin_password(result.settings, file);
   if (!arguments.address.empty()) return arguments.address;
   const Endpoint address = reached_locally(admin.address);
   if (address.port != 0 || !address.path.empty()) return to_string(address);

@@ -42,6 +42,10 @@ Option& add_settings_options(Command& command, SettingsArguments& arguments);
 
 // What the arguments and their file say so far. Mistakes are left for load_settings() to report.
 Settings unchecked_settings(SettingsArguments arguments);
+// Only what `file` itself holds, without "env:NAME" and AZIMUTH_SET. Errors are ignored.
+Settings settings_as_written(const std::string& file);
+// Makes the admin.password of `settings`, which were read from `file`, the one that requests carry.
+void offer_admin_password(const Settings& settings, const std::string& file);
 
 // Puts the settings, and what the files hold that they name, into `options`. Returns 0, or the exit
 // code after it has printed the errors. `key_may_lack`: a missing cluster.key_file is no error.

@@ -79,13 +79,8 @@ class NodeJob {
   // Asks the node at `address` for the job `what`. `lost` is the error when the connection ends.
   NodeJob(const char* what, const std::string& address, const BackupOptions& options,
           std::string lost)
-      : socket_("the node", {}, open(what, address), backup::kLongPatience + seconds(60)),
+      : socket_("the node", {}, open(what, address, options), backup::kLongPatience + seconds(60)),
         conversation_(socket_, std::move(lost)) {
-    const std::string why = why_withheld(options.origin, *admin_endpoint(address));
-    if (!why.empty()) {
-      throw Failure("the node's login is not sent to " + address + ": " + why +
-                    ". If that is your node, put Redis's password into REDISCLI_AUTH");
-    }
     conversation_.say(
         {what, options.user, options.password, options.from_primary ? "from-primary" : ""});
   }
@@ -102,10 +97,18 @@ class NodeJob {
   }
 
  private:
-  static Opener open(const char* what, const std::string& address) {
+  // The listener is judged before and after connecting: a stranger may accept the connection, and
+  // then give the port back to the node.
+  static Opener open(const char* what, const std::string& address, const BackupOptions& options) {
+    const Result<Endpoint> admin = admin_endpoint(address);
+    std::string why = admin.ok() ? why_withheld(options.origin, *admin) : "";
     const int fd = open_transfer(what, address);
     if (fd < 0) throw Reported{-fd};
-    return adopter_of(fd);
+    if (why.empty()) why = why_withheld(options.origin, *admin);
+    if (why.empty()) return adopter_of(fd);
+    ::close(fd);
+    throw Failure("the node's login is not sent to " + address + ": " + why +
+                  ". If that is your node, put Redis's password into REDISCLI_AUTH");
   }
 
   BlockingSocket socket_;

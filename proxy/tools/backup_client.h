@@ -1,6 +1,7 @@
 // `azimuth backup`, `restore` and `leave`: the client's side of proxy/backup. They block.
 #pragma once
 
+#include <optional>
 #include <string>
 
 #include "proxy/tools/node_secret.h"
@@ -8,11 +9,11 @@
 namespace azimuth {
 
 struct BackupOptions {
-  std::string file;            // "-": standard output, or standard input
-  std::string user, password;  // at Redis
-  SecretOrigin origin;         // of that password
-  bool from_primary = false;   // backup
-  bool yes = false;            // restore, leave: without a question
+  std::string file;                    // "-": standard output, or standard input
+  std::string user, password;          // at Redis
+  std::optional<SecretOrigin> origin;  // of that password
+  bool from_primary = false;           // backup
+  bool yes = false;                    // restore, leave: without a question
 };
 
 // `address` is a node's admin address. Exit code 0; 1 with the reason on standard error; 2 for an

@@ -1,10 +1,13 @@
 #include "proxy/tools/node_secret.h"
 
+#include <arpa/inet.h>
+#include <ifaddrs.h>
 #include <pwd.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
@@ -22,17 +25,49 @@
 namespace azimuth {
 namespace {
 
-constexpr std::string_view kNoListener = "nothing on this machine listens there";
+constexpr std::string_view kNoListener = "this machine shows no listener on that port";
 
-std::map<std::string, SecretOrigin> offered_origins;  // by environment variable
+struct PasswordOffer {
+  std::optional<SecretOrigin> origin = {};
+  std::string why_withheld = {};  // from the last request
+};
+
+std::map<std::string, PasswordOffer> password_offers;  // by environment variable
+
+// An IPv6 socket spells the IPv4 address 1.2.3.4 as "::ffff:1.2.3.4".
+std::string unmapped_host(const std::string& host) {
+  const std::string mapped = "::ffff:";
+  return host.starts_with(mapped) ? host.substr(mapped.size()) : host;
+}
+
+// Empty if `address` is no IP address.
+std::string numeric_host(const sockaddr* address) {
+  std::array<char, INET6_ADDRSTRLEN> text{};
+  const void* bytes = &reinterpret_cast<const sockaddr_in*>(address)->sin_addr;
+  if (address->sa_family == AF_INET6)
+    bytes = &reinterpret_cast<const sockaddr_in6*>(address)->sin6_addr;
+  ::inet_ntop(address->sa_family, bytes, text.data(), text.size());
+  return unmapped_host(text.data());
+}
+
+// Asks the interfaces, because is_local_address() accepts every address under ip_nonlocal_bind.
+bool is_on_an_interface(const SocketAddress& address) {
+  const std::string host = numeric_host(address.get());
+  if (host.starts_with("127.") || host == "0.0.0.0" || host == "::") return true;
+  ifaddrs* all = nullptr;
+  if (::getifaddrs(&all) != 0) return is_local_address(address);
+  bool found = false;
+  for (const ifaddrs* each = all; each != nullptr && !found; each = each->ifa_next)
+    found = each->ifa_addr != nullptr && numeric_host(each->ifa_addr) == host;
+  ::freeifaddrs(all);
+  return found;
+}
 
 // Whether `listener` may take the connections to `address`. An IPv6 socket may take IPv4 ones, too.
 bool takes_connections(const Endpoint& listener, const SocketAddress& address) {
-  if (is_wildcard(listener)) return is_ipv6(listener) || address.family() == AF_INET;
-  const std::string mapped = "::ffff:";
-  const std::size_t skipped =
-      address.family() == AF_INET && listener.host.starts_with(mapped) ? mapped.size() : 0;
-  return numeric_address(tcp_endpoint(listener.host.substr(skipped), listener.port)) == address;
+  const std::string host = numeric_host(address.get());
+  if (is_wildcard(listener)) return is_ipv6(listener) || host.find(':') == std::string::npos;
+  return unmapped_host(listener.host) == host;
 }
 
 // The file is read directly, since the static binary has no name service switch.
@@ -60,12 +95,12 @@ bool is_readable_by(uid_t user, const std::string& file) {
 
 }  // namespace
 
-std::string why_withheld(const SecretOrigin& origin, const Endpoint& admin) {
-  if (origin.file.empty() || admin.kind != Endpoint::Kind::kTcp) return {};
+std::string why_withheld(const std::optional<SecretOrigin>& origin, const Endpoint& admin) {
+  if (!origin || admin.kind != Endpoint::Kind::kTcp) return {};
   std::string error;
   const std::optional<SocketAddress> address = resolve_address(reached_locally(admin), error);
   if (!address) return std::string(kNoListener);
-  const auto listeners = is_local_address(*address) ? tcp_listeners(admin.port) : std::nullopt;
+  const auto listeners = is_on_an_interface(*address) ? tcp_listeners(admin.port) : std::nullopt;
   if (!listeners) return {};
   const auto listener = std::ranges::find_if(*listeners, [&](const TcpListener& each) {
     return takes_connections(each.address, *address);
@@ -73,20 +108,23 @@ std::string why_withheld(const SecretOrigin& origin, const Endpoint& admin) {
   if (listener == listeners->end()) return std::string(kNoListener);
   const uid_t user = listener->user;
   struct stat folder {};
-  const bool owns_data = ::stat(origin.data_dir.c_str(), &folder) == 0 && folder.st_uid == user;
-  if (user == 0 || user == ::geteuid() || owns_data || is_readable_by(user, origin.file)) return {};
-  return "the listener belongs to the user " + std::to_string(user) + ", who cannot read " +
-         printable(origin.file);
+  const bool owns_data = ::stat(origin->data_dir.c_str(), &folder) == 0 && folder.st_uid == user;
+  if (user == 0 || user == ::geteuid() || owns_data || is_readable_by(user, origin->file))
+    return {};
+  return "the listener belongs to the user " + std::to_string(user) + ", who " +
+         (origin->file.empty() ? "does not own " + printable(origin->data_dir)
+                               : "cannot read " + printable(origin->file));
 }
 
 void offer_password(const char* variable, const std::string& password, SecretOrigin origin) {
   if (password.empty() || std::getenv(variable) != nullptr) return;
   ::setenv(variable, password.c_str(), 0);
-  offered_origins[variable] = std::move(origin);
+  password_offers[variable].origin = std::move(origin);
 }
 
 const char* password_for(const char* variable, const Endpoint& admin) {
-  const std::string why = why_withheld(offered_origins[variable], admin);
+  PasswordOffer& offer = password_offers[variable];
+  const std::string& why = offer.why_withheld = why_withheld(offer.origin, admin);
   if (why.empty()) return std::getenv(variable);
   // A node that is merely down is reported by the request. Later requests do not repeat the line.
   static bool warned = false;
@@ -95,6 +133,10 @@ const char* password_for(const char* variable, const Endpoint& admin) {
                  why.c_str());
   }
   return nullptr;
+}
+
+std::string why_last_withheld(const char* variable) {
+  return password_offers[variable].why_withheld;
 }
 
 }  // namespace azimuth

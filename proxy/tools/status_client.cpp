@@ -77,6 +77,10 @@ Endpoint reached_locally(Endpoint bind) {
 
 std::string why_unauthorized() {
   const std::string name = kAdminPasswordVariable;
+  if (const std::string why = why_last_withheld(kAdminPasswordVariable); !why.empty()) {
+    return "admin.password was not sent, because " + why +
+           ". If that is your node, put the password into the environment variable " + name;
+  }
   return std::getenv(kAdminPasswordVariable) != nullptr
              ? name + " is not this node's admin.password"
              : "this node has an admin.password: put it in the environment variable " + name;
@@ -148,6 +152,12 @@ int run_wish(const char* command, const std::string& address, const std::string&
   if (asked->status == 401) return node->no(why_unauthorized());
   std::string body = asked->body;
   while (body.ends_with('\n')) body.pop_back();
+  if (const std::string why = why_last_withheld(kOperationsPasswordVariable);
+      asked->status == 403 && !why.empty()) {
+    return node->no("the proof of the cluster key was not sent, because " + why +
+                    ". Give --addr the address on which the node itself listens, or run the "
+                    "command as the node's user");
+  }
   if (asked->status == 405) return node->no("that node runs an older azimuth, which cannot do it");
   if (asked->status != 202) return refused(body);
   const std::string wish = body.substr(body.rfind(' ') + 1);

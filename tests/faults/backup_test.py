@@ -8,12 +8,14 @@
 import argparse
 import contextlib
 import os
+import pathlib
 import pty
 import re
 import resource
 import signal
 import socket
 import subprocess
+import tempfile
 import threading
 import time
 
@@ -254,7 +256,8 @@ def i9_another_machine_needs_the_admin_password(stage: Stage) -> None:
         node.stop()
 
 
-def heard_by_listener(stage: Stage, listener: socket.socket, *words: object) -> tuple[bytes, bytes]:
+def heard_by_listener(stage: Stage, listener: socket.socket, *words: object, answer: bytes = b"200 OK",
+                      variables: dict[str, str] | None = None) -> tuple[bytes, bytes]:
     """Runs a command against a mock of a node's admin port. Returns what the mock got, and the command's errors."""
     heard = bytearray()
 
@@ -265,13 +268,14 @@ def heard_by_listener(stage: Stage, listener: socket.socket, *words: object) -> 
                 if not request:
                     return
                 heard.extend(request)
-                connection.sendall(b"HTTP/1.1 200 OK\r\n\r\n")
+                connection.sendall(b"HTTP/1.1 " + answer + b"\r\n\r\n")
                 if request.startswith(b"POST /transfer"):
                     heard.extend(connection.recv(65536))
 
     server = threading.Thread(target=serve, daemon=True)
     server.start()
-    done = subprocess.run([stage.binary, *map(str, words)], capture_output=True, timeout=60, input=b"")
+    done = subprocess.run([stage.binary, *map(str, words)], capture_output=True, timeout=60, input=b"",
+                          env={**os.environ, **(variables or {})})
     socket.create_connection(listener.getsockname()).close()
     server.join()
     return bytes(heard), done.stderr
@@ -310,6 +314,23 @@ def the_nodes_passwords_go_to_no_other_users_listener(stage: Stage) -> None:
                 os.chown(data, stranger, 0)  # now the listener is the node's
                 heard, said = heard_by_listener(stage, listener, *words, "--config", settings)
                 assert b"Authorization" in heard and (b"sesame" in heard) == (b"/transfer" in heard), (words, said)
+
+        os.chown(data, 0, 0)
+        said = heard_by_listener(stage, listener, "switchover", "--config", settings, answer=b"403 Forbidden")[1]
+        assert b"cluster key was not sent" in said, said
+
+        # Anybody can read this file. That tells a password only if the file holds it.
+        with tempfile.NamedTemporaryFile("w", dir="/tmp") as public:
+            os.chmod(public.name, 0o644)
+            for password, is_sent in (("sesame", True), ("env:SECRET", False)):
+                pathlib.Path(public.name).write_text(
+                    f'[node]\ndata_dir = "{data}"\n[redis]\naddress = "unix:{home}/none"\npassword = "{password}"\n'
+                    f'[admin]\naddress = "127.0.0.1:{listener.getsockname()[1]}"\npassword = "{password}"\n')
+                words, variables = ["--config", public.name], {"SECRET": "sesame"}
+                heard, said = heard_by_listener(stage, listener, "leave", *words, variables=variables)
+                assert (b"Authorization" in heard) == (b"sesame" in heard) == is_sent, (heard, said)
+                said = heard_by_listener(stage, listener, "status", *words, answer=b"401 No", variables=variables)[1]
+                assert (b"admin.password was not sent" in said) != is_sent, said
 
 
 @only_azimuth
