@@ -200,6 +200,11 @@ def files_are_seen_as_by_the_user_of_the_service_and_its_failure_is_named(stage:
         code, said = run("check", "--set", 'redis.command=["no-such-server"]')
         assert code == 2 and "there is no no-such-server" in said, said
 
+        (home / "shared").mkdir(0o755)
+        file.symlink_to(file.rename(home / "shared/target.toml"))
+        os.chown(password, 0, 0)
+        assert f"sudo chown nobody {password}" in run("doctor")[1]  # beside the link, not beside its target
+
 
 @only_azimuth
 def a_replaced_program_and_a_folder_that_redis_cannot_save_to_are_named(stage: Stage) -> None:
