@@ -67,6 +67,12 @@ void TakeoverDriver::start(uv_loop_t* loop, const TlsContexts& tls, Instant now,
                            std::function<void()> on_news) {
   if (!settings_.redis) return;
   users_ = std::make_unique<SourceUsers>(loop, settings_, tls, file_, config_, on_news);
+  if (!settings_.source && users_->owes()) {
+    // A copy that was given up before its takeover must not bring the source's users into a
+    // cluster.
+    const SourceMark mark = load_source_mark(file_);
+    if (!mark.over && !mark.committed) users_->owe({});
+  }
   if (!settings_.source || !votes(settings_)) return;
   const std::uint32_t expected = gossip_.self().bootstrap_expect;
   if (expected == 0) return;  // it founds no cluster
@@ -151,6 +157,7 @@ bool TakeoverDriver::on_round(Instant now, const GroupState& state, const GroupV
     poll_at_ = now + kSourcePollEvery;
     watch_->poll();
     if (copies_ && !takeover_.holds()) users_->copy(watch_->users());
+    if (copies_) keep_users();
   }
   return before != shown();
 }
@@ -168,16 +175,18 @@ void TakeoverDriver::watch_cluster(const GroupState& state) {
           std::ranges::any_of(gossip_.nodes(), &NodeRecord::has_state);
 }
 
-// Saves the SourceMark, and returns true if the file is up to date. Before it first saves that this
-// member has agreed to a takeover (`committed`), it saves the source's users.
+// Saves the source's users, unless the source has not listed them since this node started.
+bool TakeoverDriver::keep_users() {
+  return watch_->users().empty() || users_->owe(watch_->users());
+}
+
+// Saves the SourceMark, and returns true if the file is up to date. The source's users are saved
+// before this member agrees to a takeover, and dropped if a cluster was founded without one.
 bool TakeoverDriver::keep_mark() {
   SourceMark wanted{report_.address, gossip_.self().bootstrap_expect, std::nullopt, over_};
   if (takeover_.committed()) wanted.committed = takeover_.own().terms;
-  const bool commits = wanted.committed.has_value();
-  if (commits != mark_.committed.has_value() && (commits || !over_) &&
-      !users_->owe(commits ? watch_->users() : UserRules{})) {
-    return false;
-  }
+  if (wanted.committed && !mark_.committed && !keep_users()) return false;
+  if (over_ && !wanted.committed && !mark_.committed && !users_->owe({})) return false;
   if (wanted != mark_ && save_source_mark(file_, wanted).ok()) mark_ = wanted;
   return wanted == mark_;
 }

@@ -95,6 +95,7 @@ class TakeoverDriver {
   };
 
   void watch_cluster(const GroupState& state);
+  bool keep_users();
   bool keep_mark();
   const LocalRedis& local_redis() const { return redis_.control().pilot().facts(); }
   bool marked() const { return mark_.address == report_.address; }
