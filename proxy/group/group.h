@@ -10,7 +10,7 @@
 // get a lease before they get the topology that needs it. Owned by the control thread; destroy this
 // object after close(), once the loop has ended.
 //
-// This class is large because it owns all the state machines, and the objects that do their I/O.
+// Large because this class owns all the state machines, and the objects that do their I/O.
 #pragma once
 
 #include <uv.h>
