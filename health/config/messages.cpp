@@ -29,7 +29,7 @@ void notes_block(Decoder& codec, std::vector<Note>& notes) {
 }
 
 // Encodes Change::given, the client's ACL rules. If they would make the message too large, encodes
-// an empty block instead. The leader then takes each user's rules from Redis's description of it.
+// an empty block instead. The leader then uses the rules that Redis reports for each user.
 void given_block(Encoder& codec, const Change& change) {
   WireWriter block;
   for (const auto& [user, rules] : change.given) {

@@ -133,7 +133,8 @@ void GroupWiring::mail_topology(const SocketAddress& redis) {
   const auto set = [shown = quiet_.shown(topology), redis, step = quiet_.hand_over()](
                        Worker& each) { each.backend().set_topology(shown, redis, step); };
   for (unsigned i = 0; i < process_.workers.size(); ++i) {
-    if (!process_.workers[i]->post(set)) quiet_.say(i, quiet_.hand_over());  // dead worker: no wait
+    // post() fails if the worker has ended. A hand-over must not wait for such a worker.
+    if (!process_.workers[i]->post(set)) quiet_.say(i, quiet_.hand_over());
   }
 }
 

@@ -112,9 +112,9 @@ bool Consensus::contradicts(const Electorate& electorate,
   });
 }
 
-// Detects that this node's data_dir is an old copy, from when the node was the only voter. Only
-// that sole voter could have added more voters. So if a message lists other voters, this node has
-// forgotten adding them. It then acts like a voter that has lost its state.
+// Detects that data_dir was restored from an old copy. If the saved state lists this node as the
+// only voter, no other node can have added voters. So a message that lists more voters shows that
+// this node added them and forgot. The node then acts like a voter that has lost its state.
 void Consensus::notice_put_back(Instant now, std::string_view from, const Electorate& electorate) {
   std::vector<VersionRange>& own = state.members.committed;
   if (own.size() != 1 || electorate.version < own.front().first || !is_self(state.leader)) return;

@@ -115,8 +115,8 @@ void Consensus::reserve_for_restore() {
 }
 
 void Consensus::finish_restore() {
-  // After an abandoned restore, a full copy replaces the backup in Redis's memory, but the AOF
-  // still holds it. So clear `restoring` only when Redis is in sync and has rewritten its AOF.
+  // After an abandoned restore, a full resync replaces the data in memory, but the AOF still holds
+  // the backup. So clear `restoring` only when Redis is in sync and has rewritten its AOF.
   if (!is_restoring() && in_sync() && !redis.aof_uncertain) store(state.restoring, false);
   if (is_restoring() && !restore->replid.empty() && lead && lead->ready)
     restore->epoch = lead->epoch;
