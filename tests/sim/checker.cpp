@@ -158,6 +158,7 @@ void Checker::check_lead(std::size_t index) {
     }
     return;
   }
+  if (fresh) last_with_lease_ = index;
   for (std::size_t other = 0; other < world_.size(); ++other) {
     if (other == index || !world_.node(other).running() || strays_.contains(other)) continue;
     const std::uint64_t its_epoch = world_.node(other).led_epoch();

@@ -77,6 +77,8 @@ class Checker {
   const TrueHoldings& holdings() const { return holdings_; }
   // The machine that led the newest epoch that was ready.
   std::size_t last_leader() const { return last_leader_; }
+  // The machine that was the last to get a lease, whether it became ready or not.
+  std::size_t last_with_lease() const { return last_with_lease_; }
 
   std::uint64_t elections() const { return elections_; }
   std::uint64_t acked() const { return acked_; }
@@ -134,7 +136,7 @@ class Checker {
   std::vector<WriteId> of_source_;
   DataSet first_;  // what the first epoch began with
   bool expects_source_ = false;
-  std::size_t last_leader_ = 0;
+  std::size_t last_leader_ = 0, last_with_lease_ = 0;
   bool expecting_ = false, files_count_ = false, majority_forgot_ = false;
   std::optional<std::size_t> failed_;
   std::uint64_t elections_ = 0, acked_ = 0, quorum_acked_ = 0, quorum_forgiven_ = 0;

@@ -54,8 +54,7 @@ bool one_without_a_vote_has_data(const World& world, const Electorate& electorat
 
 // Every Redis has restarted, and nothing suggests that the last leader's AOF lacks a write: it was
 // being appended to, no replica outlived it with a later mark, and none is known to keep more.
-bool last_leader_has_most(const World& world) {
-  const std::size_t last = world.checker.last_leader();
+bool last_leader_has_most(const World& world, std::size_t last) {
   const TrueHoldings& holdings = world.checker.holdings();
   const std::optional<AofMark>& own = world.node(last).aof_mark();
   if (!own || own->reached == StreamOffset{}) return false;
@@ -78,7 +77,7 @@ bool last_leader_has_most(const World& world) {
 
 // A `quorum` write may be on files of unknown end alone: AOFs, or snapshots under an id of their
 // own.
-bool files_are_in_doubt(const World& world, const Electorate& electorate) {
+bool files_are_in_doubt(const World& world, const Electorate& electorate, std::size_t last) {
   std::size_t files = 0;
   bool of_last_leader = false;
   for (const std::string& voter : electorate.voters) {
@@ -90,9 +89,9 @@ bool files_are_in_doubt(const World& world, const Electorate& electorate) {
     const bool has_data = world.server(i).has_aof() ? has_aof_data : snapshot.has_value();
     if (!has_data || world.checker.holdings().is_placed(i)) continue;
     ++files;
-    of_last_leader = of_last_leader || i == world.checker.last_leader();
+    of_last_leader = of_last_leader || i == last;
   }
-  if (of_last_leader) return !last_leader_has_most(world);
+  if (of_last_leader) return !last_leader_has_most(world, last);
   return files >= world.checker.copies_needed(electorate);
 }
 
@@ -123,7 +122,9 @@ bool may_need_force(const World& world) {
   const Electorate electorate = newest_electorate(world);
   if (world.checker.majority_forgot() || waits_for_a_lost_disk(world)) return true;
   return too_few_are_fit(world, electorate) &&
-         (one_without_a_vote_has_data(world, electorate) || files_are_in_doubt(world, electorate));
+         (one_without_a_vote_has_data(world, electorate) ||
+          files_are_in_doubt(world, electorate, world.checker.last_leader()) ||
+          files_are_in_doubt(world, electorate, world.checker.last_with_lease()));
 }
 
 std::optional<std::size_t> advised_member(const World& world) {
