@@ -371,7 +371,7 @@ Why held_by_files(const Question& q, const std::string& best, const Names& uncer
   const Position seen =
       leader != nullptr ? std::max(leader->second.reached, leader->second.aof_end) : Position{};
   const bool runs = its.known && !its.restarted;
-  const bool together = !runs && counted_to(q, best) == kNoLimit;
+  const bool together = !runs && !ends_at_mark(its) && counted_to(q, best) == kNoLimit;
   Names files = voters_where(q, is_unplaced);
   std::erase_if(files, [&](const std::string& voter) {
     const Promise& file = promise_of(q, voter);

@@ -178,6 +178,9 @@ TEST_CASE("I3: the mark of a member that had fallen behind says nothing about th
   };
   Promises promises{{"a1", file(400)}, {"b2", file(410)}, {"c3", file(420)}};
   CHECK(choose_among(promises).winner == "c3");
+  Promises outlived = promises;  // c3's mark is its end, while the others' marks trail
+  outlived["c3"].reached = {5, 420};
+  CHECK(choose_among(outlived).winner.empty());
   promises["c3"].counted_to = {5, 450};
   CHECK(choose_among(promises).winner.empty());
   for (auto& [voter, promise] : promises) promise.keyless = true;
