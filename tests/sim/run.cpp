@@ -233,7 +233,12 @@ class Run {
   bool wait_same() {
     const auto settled = [this] { return same_data(); };
     stage_.set_writing(false);
-    const bool same = wait_for(kSameDataWithin, settled);
+    bool same = wait_for(kSameDataWithin, settled);
+    // On a narrow line, a replica that is far behind needs longer. It may not stand still.
+    for (std::uint64_t before = 0; !same && going() && before < writes_held();) {
+      before = writes_held();
+      same = wait_for(seconds_of(1), settled);
+    }
     stage_.set_writing(true);
     if (!same && going()) world_.fail(0, "liveness", "data sets differ in a whole, quiet group");
     pass(world_.random.between(ms(50), ms(500)));
@@ -302,6 +307,15 @@ class Run {
     };
     if (!wait_for(kServedWithin, served) && going())
       world_.fail(0, "liveness", "whole, and a session is not served");
+  }
+
+  // The sum over all Redises.
+  std::uint64_t writes_held() const {
+    std::uint64_t sum = 0;
+    for (std::size_t i = 0; i < world_.size(); ++i) {
+      if (const FakeRedis* redis = world_.server(i).redis()) sum += redis->data().count;
+    }
+    return sum;
   }
 
   bool same_data() const {
