@@ -72,6 +72,7 @@ void TunnelTree::take_in(Instant now) {
     const bool present = node.alive || node.heard;
     if (present && !link.present && !fit(node)) link.placed = false;
     link.present = present;
+    if (node.in_sync) link.held = node.votes ? node.offset : 0;
     if (fit(node) && !link.asks) link.asked = kNever;  // (what it told may be from before)
     if (!node.heard) {
       link.settled = false;
@@ -158,11 +159,12 @@ std::string TunnelTree::in_vain(Instant now, const TreeNode& node) const {
 }
 
 // A former primary may hold what nobody else does. It would be refused there, where less is held,
-// until that has come so far.
+// until that has come so far. A voter's restarted Redis reports no offset, but its files may hold
+// `quorum` writes, which a copy from a lagging source would wipe (I5).
 bool TunnelTree::is_ahead(const TreeNode& node, const std::string& source) const {
   const TreeNode* feeder = find(source);
   return node.heard && !node.in_sync && !node.copying && feeder->heard &&
-         node.offset > feeder->offset;
+         std::max(node.offset, links_.at(node.id).held) > feeder->offset;
 }
 
 // No order makes a ring. But what a node has told to a leader that has just started is taken for

@@ -111,6 +111,7 @@ class TunnelTree {
     bool large = false;                          // what it asks for
     Instant missing_since = kNever;              // out of sync and nothing on its way, since
     std::optional<std::uint64_t> broken_before;  // copies, not of this source
+    std::uint64_t held = 0;                      // a voter's offset when it was last in sync
     std::string shunned;
     Instant shunned_until{};
   };

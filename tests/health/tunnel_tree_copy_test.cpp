@@ -49,6 +49,23 @@ TEST_CASE("the head of a zone that has lost its data is copied to by its neighbo
   CHECK(group.replicas.at("b1").source == "b2");
 }
 
+TEST_CASE("I5: a restarted voter takes no copy from a neighbour that lacks what it held") {
+  Group group;
+  group.add("a2", "a");
+  for (const char* id : {"b1", "b2"}) group.add(id, "b");
+  group.replicas.at("b2").offset = 900;
+  group.pass(seconds(20));
+  REQUIRE(group.replicas.at("b1").source.empty());
+  lose(group, "b1");
+  group.replicas.at("b1").offset = 0;
+  ask(group, "b1");
+  group.pass(seconds(1));
+  CHECK(group.replicas.at("b1").source.empty());
+  group.replicas.at("b2").offset = 1000;
+  group.pass(seconds(1));
+  CHECK(group.replicas.at("b1").source == "b2");
+}
+
 TEST_CASE("a former primary without its data waits until its neighbours are in sync") {
   Group group(2);
   group.add("a2", "a");
