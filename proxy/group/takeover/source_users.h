@@ -1,7 +1,7 @@
 // Copies ACL users from the source (the external Redis that is being migrated) to the local Redis.
 // After the takeover, this class also records the users in the cluster's configuration.
 //
-// Invariants: a member that copies from the source saves the users in data_dir/source.users. A user
+// Invariants: a member that agrees to a takeover saves the users in data_dir/source.users. A user
 // stays in that file, and is called "owed", until it appears in this member's copy of the
 // configuration. So any primary can record the users, even after a restart and without the source.
 // This class never changes the user that azimuth logs in as, or a user that is already recorded.

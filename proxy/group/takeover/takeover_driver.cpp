@@ -67,11 +67,12 @@ void TakeoverDriver::start(uv_loop_t* loop, const TlsContexts& tls, Instant now,
                            std::function<void()> on_news) {
   if (!settings_.redis) return;
   users_ = std::make_unique<SourceUsers>(loop, settings_, tls, file_, config_, on_news);
-  if (!settings_.source && users_->owes()) {
-    // A copy that was given up before its takeover must not bring the source's users into a
-    // cluster.
+  if (users_->owes()) {
+    // If the copying was given up before a takeover, the source's users must not enter a cluster.
     const SourceMark mark = load_source_mark(file_);
-    if (!mark.over && !mark.committed) users_->owe({});
+    const bool goes_on = settings_.source && votes(settings_) &&
+                         mark.address == to_string(settings_.source->address);
+    if (!mark.over && !mark.committed && !goes_on) users_->owe({});
   }
   if (!settings_.source || !votes(settings_)) return;
   const std::uint32_t expected = gossip_.self().bootstrap_expect;
@@ -131,7 +132,10 @@ bool TakeoverDriver::on_round(Instant now, const GroupState& state, const GroupV
   const Takeover::Sight seen = sight(hindrance.text);
   if (seen.stage == TakeoverStage::kFollowing) synced_run_id_ = local_redis().run_id;
   takeover_.on_sight(now, seen);
-  if (takeover_.committed()) keep_mark();
+  if (takeover_.committed())
+    keep_mark();
+  else if (takeover_.holds() != users_->owes())
+    keep_users();
   if (takeover_.holds() && ports_.empty()) ports_ = watch_->own_ports();
   if (!takeover_.holds()) ports_.clear();
   steer_redis(abstains() && adopted_);
@@ -157,7 +161,6 @@ bool TakeoverDriver::on_round(Instant now, const GroupState& state, const GroupV
     poll_at_ = now + kSourcePollEvery;
     watch_->poll();
     if (copies_ && !takeover_.holds()) users_->copy(watch_->users());
-    if (copies_) keep_users();
   }
   return before != shown();
 }
@@ -175,9 +178,11 @@ void TakeoverDriver::watch_cluster(const GroupState& state) {
           std::ranges::any_of(gossip_.nodes(), &NodeRecord::has_state);
 }
 
-// Saves the source's users, unless the source has not listed them since this node started.
+// Keeps the source's users on disk from a takeover's hold on. Outside a takeover they could go
+// stale. The file is left alone if the source has listed no users since this node started.
 bool TakeoverDriver::keep_users() {
-  return watch_->users().empty() || users_->owe(watch_->users());
+  if (watch_->users().empty()) return true;
+  return users_->owe(takeover_.holds() || takeover_.committed() ? watch_->users() : UserRules{});
 }
 
 // Saves the SourceMark, and returns true if the file is up to date. The source's users are saved
