@@ -60,6 +60,12 @@ TEST_CASE("redis.command: an option without its value does not swallow the next 
   CHECK(command->conf.back() == Directive{"requirepass", "secret"});
 }
 
+TEST_CASE("after a leave, a Redis follows its saved primary only once the fence is gone") {
+  const Directive fence{"min-replicas-to-write", "999999"}, follow{"replicaof", "10.0.0.1", "6379"};
+  CHECK(without_unchecked_primary({fence, follow}) == RedisConf{fence});
+  CHECK(without_unchecked_primary({follow}) == RedisConf{follow});
+}
+
 TEST_CASE("redis.command: what cannot be read is an error") {
   CHECK_FALSE(command_of({"redis-server", "a"}, {{"a", "include a"}}).ok());
   CHECK_FALSE(command_of({"redis-server", "a", "b"}, {{"a", ""}}).ok());
