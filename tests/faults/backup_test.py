@@ -299,7 +299,8 @@ def the_nodes_passwords_go_to_no_other_users_listener(stage: Stage) -> None:
     file.write_bytes(b"REDIS0009\xff" + bytes(8))
     with listener:
         for admin, commands in (('password = "operator"', (["status"], ["top", "--once"], ["doctor"], ["align"],
-                                                           ["restore", str(file)], ["leave"], ["backup", f"{home}/out"])),
+                                                           ["restore", str(file)], ["leave"],
+                                                           ["backup", f"{home}/out"])),
                                 ("", (["switchover"],))):
             settings.write_text(f'[node]\ndata_dir = "{data}"\n[redis]\naddress = "unix:{home}/none"\n'
                                 f'password = "sesame"\n[[listen]]\naddress = "127.0.0.1:0"\n'
