@@ -687,7 +687,7 @@ constexpr SettingRow kRows[] = {
     {.section = "cluster",
      .key = "old_key_ms",
      .field = field<&Settings::cluster, &ClusterSettings::old_key_ms>,
-     .doc = "How long a key that was taken out of key_file is still accepted, at most. Nodes that "
+     .doc = "How long a key that was removed from key_file is still accepted, at most. Nodes that "
             "lack the new one by then are shut out. 0: until every node has the new one.",
      .least = 0,
      .most = 2'592'000'000},

@@ -41,7 +41,7 @@ Why why_no_primary(const Core& core, Instant now) {
             "; AZIMUTH ELECT FORCE <node> goes on" + std::string(kForceCosts)};
   }
   if (core.state.forgetful)
-    return {"this node has lost its state, and votes again when a leader has admitted it"};
+    return {"this node has lost its state, and votes again when a primary has admitted it"};
   if (!core.why.empty()) return core.why;
   if (now < core.resting_until)
     return {"just started: a lease that this node may have granted before runs out first"};
@@ -57,8 +57,8 @@ std::string taken_out(const Core& core, PodCount pods) {
     return core.settings.node + " is out of the cluster until the replicas of the StatefulSet " +
            core.settings.stateful_set + " include it";
   }
-  return core.settings.node + " was taken out of the cluster by an operator; `azimuth member add " +
-         core.settings.node + "` at any other node takes it in again";
+  return core.settings.node + " was removed from the cluster by an operator; `azimuth member add " +
+         core.settings.node + "` at any other node adds it again";
 }
 
 std::string not_the_primary(const Core& core) {
@@ -72,8 +72,8 @@ std::string why_no_force(const Core& core, PodCount pods, const std::string& nod
            "; AZIMUTH SWITCHOVER moves it";
   }
   if (core.state.electorate.removes(node)) {
-    return node + " was taken out of the cluster; it takes azimuth member add " + node +
-           ", and a primary, to let it in again";
+    return node + " was removed from the cluster; azimuth member add " + node +
+           " adds it again, once there is a primary";
   }
   if (core.removed()) return taken_out(core, pods);
   if (!core.has_redis(node)) return node + " is no member that is known here";

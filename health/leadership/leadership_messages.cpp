@@ -169,11 +169,12 @@ Result<GroupMessage> decode_kind(std::size_t kind, WireReader& in) {
     Decoder decoder{in};
     message_fields(decoder, message);
     if (!in.ok())
-      return make_error(ErrorCode::kInvalid, Fault::kPeer, "a group message is cut short or lies");
+      return make_error(ErrorCode::kInvalid, Fault::kPeer,
+                        "a cluster message is cut short or lies");
     return GroupMessage(std::move(message));
   } else {
     return make_error(ErrorCode::kUnsupported, Fault::kPeer,
-                      "a group message of a kind that this release does not know");
+                      "a cluster message of a kind that this release does not know");
   }
 }
 
@@ -205,7 +206,7 @@ Result<GroupMessage> decode_group_message(std::string_view bytes) {
   WireReader in(bytes);
   const std::uint8_t first = in.u8();
   if (!in.ok() || bytes.size() > kGroupMessageBytesMax || first < kFirstKind)
-    return make_error(ErrorCode::kInvalid, Fault::kPeer, "no group message");
+    return make_error(ErrorCode::kInvalid, Fault::kPeer, "no cluster message");
   return decode_kind(first - kFirstKind, in);
 }
 

@@ -85,8 +85,8 @@ Objection find_lost(const Core& core, PodCount pods, std::string_view names, Nod
   if (left == voters) return refusal("none of these has a vote; " + the_voters);
   if (left.size() < core.state.electorate.majority()) return {};
   return refusal(listed(left) + " are still a majority of the voters, and can elect a primary " +
-                 "without loss. If they are lost too, name them; else `azimuth member remove` " +
-                 "takes out those that are");
+                 "without loss. If they are lost too, name them; else remove the lost ones with " +
+                 "`azimuth member remove`");
 }
 
 void Survey::on_asked(Instant now, const ProbeReply& own) {
@@ -174,8 +174,8 @@ Objection Survey::choose_survivors(Instant now, const NodeSet& lost, Electorate&
   next = core_.state.electorate;
   next.region = core_.region_of(best);
   if (!core_.state.electorate.has_room_for_region(next.region)) {
-    return refusal(best +
-                   " has the most data, and too many nodes are kept out to record its region");
+    return refusal(
+        best + " has the most data, and the list of removed nodes leaves no room for its region");
   }
   // The others of the region get their votes once they are in sync.
   next.voters.clear();

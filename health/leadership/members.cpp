@@ -79,7 +79,8 @@ Objection objection_to_removal(const Core& core, Instant now, const std::string&
     return refusal(node +
                    " is a client node (sidecar): it has neither a Redis nor a vote; just stop it");
   if (!core.state.electorate.has_room_to_remove(node)) {
-    return refusal("no more nodes can be kept out than " + listed(core.state.electorate.removed) +
+    return refusal("no more nodes can be listed as removed than " +
+                   listed(core.state.electorate.removed) +
                    ": forget one whose process is gone for good by `azimuth member add NODE`");
   }
   if (!voter) return {};

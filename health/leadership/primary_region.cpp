@@ -25,7 +25,7 @@ std::string older_members(const Core& core) {
   }
   if (older.empty()) return {};
   return listed(older) + (older.size() == 1 ? " runs" : " run") +
-         " an older azimuth: upgrade and start all members first, or take out those that are gone";
+         " an older azimuth: upgrade and start all members first, or remove those that are gone";
 }
 
 }  // namespace
@@ -109,7 +109,7 @@ Objection objection_to_move(const Core& core, const Successors& successors, Inst
   if (!present.has_room_for_region(region)) {
     return refusal(
         "there is no room to record it: it takes a name of at most 63 bytes, or `azimuth member "
-        "add NODE` to forget a node that was taken out and is gone for good");
+        "add NODE` to forget a node that was removed and is gone for good");
   }
   // While a move is under way, two regions vote.
   const std::size_t before =
@@ -122,7 +122,7 @@ Objection objection_to_move(const Core& core, const Successors& successors, Inst
   for (const std::string& node : members) {
     if (core.is_self(node)) continue;
     if (!core.alive(node)) {
-      std::string text = node + " has left, or does not answer: start it, or take it out by ";
+      std::string text = node + " has left, or does not answer: start it, or remove it with ";
       return refusal(text.append("`azimuth member remove ").append(node).append("`"));
     }
     if (std::string flaw = successors.unready(now, node); !flaw.empty()) return not_yet(flaw);
@@ -157,7 +157,7 @@ Objection move_standing(const Core& core, const Successors& successors, Instant 
     return not_yet("the vote of " + listed(voters) + " is needed until the others are in sync");
   for (const std::string& voter : core.other_voters(core.state.electorate)) {
     if (core.known_of(voter).facts.boot != 0) continue;
-    return not_yet("the region of the voter " + voter + " is not known: start it, or take it out");
+    return not_yet("the region of the voter " + voter + " is not known: start it, or remove it");
   }
   if (!core.committed())
     return not_yet("a majority does not know of the last change of voters yet");

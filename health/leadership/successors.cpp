@@ -90,7 +90,7 @@ std::string Successors::unfit(Instant now, const std::string& node, Need need) c
   if (!core_.peers.contains(node)) return node + " is not known";
   const Peer& known = core_.known_of(node);
   if (!known.facts.member) return node + " has no Redis";
-  if (core_.state.electorate.removes(node)) return node + " was taken out of the cluster";
+  if (core_.state.electorate.removes(node)) return node + " was removed from the cluster";
   const bool must_go = need == Need::kMustGo || core_.leaving ||
                        is_outside(core_, core_.settings.node) || !core_.redis.disk_trouble.empty();
   if (known.grant && known.grant->priority_zero && !core_.redis.priority_zero && !must_go)
@@ -111,7 +111,7 @@ std::string Successors::unready(Instant now, const std::string& node) const {
   const Names missing = unreached_by(node);
   if (!core_.leaving && missing.size() > unreached_by(core_.settings.node).size()) {
     return listed(missing) + " cannot reach " + node +
-           " by TCP, and could not write if it led: open its peer port for TCP";
+           " by TCP, and could not write to it as the primary: open its peer port for TCP";
   }
   if (!known.grant->in_sync || !known.grant->intact) return node + " is not in sync yet";
   // Compare a member in another region with our offset when we asked it, so distance is not lag.
@@ -139,7 +139,7 @@ Successors::Pick Successors::best(Instant now, Need need) const {
        inside ? members_in(core_, electorate.region) : core_.other_voters(electorate)) {
     std::string flaw = unfit(now, node, need);
     if (inside && flaw.empty() && core_.peers.at(node).grant->reluctant)
-      flaw = node + " has failed to lead, lacks users, or its disk fails";
+      flaw = node + " has failed as primary, lacks users, or its disk fails";
     if (flaw.empty() && (pick.node.empty() || rank(node) > rank(pick.node))) pick.node = node;
     if (!flaw.empty() && !core_.is_self(node) && core_.has_redis(node))
       pick.obstacle = std::move(flaw);

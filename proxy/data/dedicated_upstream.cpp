@@ -130,7 +130,7 @@ void DedicatedUpstream::unblock() {
 
 void DedicatedUpstream::on_tick(uint64_t now_ms) {
   if (parked() && now_ms - parked_since_ms_ > io_.deadline_ms(kHandOverMsMax)) {
-    return lost("its redis leads no longer, and is silent", false);
+    return lost("its redis is no longer the primary, and is silent", false);
   }
   if (ready() && owner() != nullptr) owner()->identity->watched = true;
   if (move_.standby) move_.standby->on_tick(now_ms);

@@ -152,7 +152,7 @@ void Upstream::on_stream_end(StreamEnd end, uint64_t delivered) {
   } else if (connector_.over_limit()) {
     why = "the primary's node has no connection left for this one's (limits.peer_connections_max)";
   } else if (refused) {
-    why = "the node leads no longer, or its redis is away";
+    why = "the node is no longer the primary, or its redis is away";
   }
   // A refusal of a new stream usually means an election, which is logged where it is held.
   const bool turned_away = refused && !ready();
@@ -201,7 +201,7 @@ void Upstream::check_proof(const RedisProof& proof) {
   } else if (asks_own_redis() && proof.process() != worker_.process().lease.users_process) {
     lost("it has restarted, and lacks the cluster's users", true);
   } else if (!asks_own_redis() && !shows_primary(backend_, proof)) {
-    lost("it is another redis-server than the one that leads", false);
+    lost("it is another redis-server than the primary", false);
   } else if (const std::string& rest = connector_.handshake().after_proof(); !rest.empty()) {
     send_handshake(rest);
   }
@@ -310,7 +310,7 @@ void Upstream::on_stream_hold() {
 
 void Upstream::leave_far_node() {
   hand_over_.release();
-  lost("its node hands over", true);
+  lost("its node begins a switchover", true);
 }
 
 // Only present clients may use it: a login without a primary must not count there (I12).
@@ -408,7 +408,7 @@ void Upstream::on_tick(uint64_t now_ms) {
     // The far node must have given its hand-over up, or the epoch would be over by now.
     if (io_.stream() != nullptr && held_ms > io_.deadline_ms(kHandOverMsMax) && !blocks()) {
       release();
-      return lost("its node did not hand over", false);
+      return lost("its node did not complete a switchover", false);
     }
   }
   if (retired_ && forsaken()) return close();

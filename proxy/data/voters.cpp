@@ -71,7 +71,7 @@ void Voters::warn_uncounted() {
   warned_ms_ = worker_.now_ms();
   log_warning("quorum_not_said",
               {{"node", backend_.target().node},
-               {"reason", "it leads, and has not said how many copies a `quorum` write takes"},
+               {"reason", "the primary has not said how many copies a `quorum` write takes"},
                {"effect", "`quorum` writes and `strong` reads at this node are refused"},
                {"advice", "that node's azimuth is older than this one's: upgrade it"}});
 }

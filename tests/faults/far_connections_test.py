@@ -113,7 +113,7 @@ def a_write_is_sent_again_when_the_news_of_a_switchover_overtakes_its_refusal(st
         primary, sidecar = cluster["eu1"], cluster["ap1s"]
 
         def streams_held() -> int:
-            return sum("its node hands over" in line for line in sidecar.events("upstream_lost"))
+            return sum("its node begins a switchover" in line for line in sidecar.events("upstream_lost"))
 
         with sidecar.client(timeout=60) as client, cluster["us1"].redis.connect() as successor:
             assert client.cmd("LLEN", "list") == 0  # opens the stream for reads, which will be idle

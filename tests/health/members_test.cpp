@@ -322,15 +322,15 @@ TEST_CASE("neither a switchover nor force moves the writes to one that was taken
   three(world);
   world.run(500);
   REQUIRE(change(world, "a1", kRemove, "c3").accepted);
-  CHECK_THAT(world.switch_over("a1", "c3").error().message, Catch::Contains("taken out"));
+  CHECK_THAT(world.switch_over("a1", "c3").error().message, Catch::Contains("was removed"));
   world.kill_redis("a1");
   world.kill_redis("b2");
   world.run(3000);
   REQUIRE(world.leader().empty());
   const Outcome forced = world.force("b2", "c3");
   REQUIRE_FALSE(forced.ok());
-  CHECK_THAT(forced.error().message, Catch::Contains("taken out"));
-  CHECK_THAT(world.force("c3", "c3").error().message, Catch::Contains("taken out"));
+  CHECK_THAT(forced.error().message, Catch::Contains("was removed"));
+  CHECK_THAT(world.force("c3", "c3").error().message, Catch::Contains("was removed"));
 }
 
 TEST_CASE("I1: a removal that no majority has is not said to be done, and dies with its leader") {

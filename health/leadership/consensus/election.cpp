@@ -113,7 +113,7 @@ void Consensus::start_ballot(Instant now, const BallotPlan& plan) {
     cause = ", by force: " + plan.forced;
   else if (!plan.bootstrap && !state.leader.empty() && !is_self(state.leader))
     cause = ", as " + state.leader + " has not renewed its lease";
-  end_lead(now, "holds a ballot");
+  end_lead(now, "it calls an election");
   search_ = {};
   ballot_ = Ballot{plan};
   highest_ += ballot_->forced.empty() ? 1 : kForcedStep;
@@ -200,7 +200,7 @@ void Consensus::ballot_progress(Instant now) {
   }
   const Electorate& electorate = ballot_->electorate;
   if (electorate.removes(ballot_->forced))
-    return fail_ballot(now, {ballot_->forced + " was taken out of the cluster"});
+    return fail_ballot(now, {ballot_->forced + " was removed from the cluster"});
   std::vector<std::string> unheard = others_to_hear(now);
   const bool any_unheard = !unheard.empty();
   // Give up on silent non-voters sooner if the last leader stopped cleanly: data loss is unlikely.
@@ -308,7 +308,7 @@ void Consensus::try_again_or_yield(Instant now) {
   const bool first = !ballot_->forced.empty() || lowest_rival() > settings.node;
   if (!first || ballot_->attempt >= kAttempts) {
     if (!first) quiet_until_ = now + times.ballot;
-    return fail_ballot(now, {"another ballot is under way"});
+    return fail_ballot(now, {"another election is running"});
   }
   ++ballot_->attempt;
   start_ballot(now, *ballot_);

@@ -180,7 +180,7 @@ std::uint64_t ConsensusState::draw_era(std::uint64_t after) const {
 // reports era_end() to ask for a new era (era.h). The leader then begins one with the same voters.
 void Consensus::outrun_sidecars(Instant now) {
   const std::string_view reason =
-      "sidecars have followed a later epoch, of a cluster before this one";
+      "client nodes have followed a later epoch, of a cluster before this one";
   if (followed_ != era_end(followed_)) return re_elect(now, reason);
   Electorate same = state.electorate;
   same.epoch = same.version = draw_era(followed_);

@@ -56,7 +56,7 @@ void Consensus::end_lead(Instant now, std::string_view reason) {
 
 void Consensus::lead_progress(Instant now) {
   if (!lead) return;
-  if (removed()) return end_lead(now, "it was taken out of the cluster");
+  if (removed()) return end_lead(now, "it was removed from the cluster");
   if (const std::string lost = redis_lost(); !lost.empty()) return re_elect(now, lost);
   renew_lease(now);
   hold_or_lose(now);
@@ -334,7 +334,7 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
     state.adopted = renew.electorate.has(settings.node) && (agreed || !open);
   }
   if (renew.epoch > state.accepted) {
-    end_lead(now, std::string(from) + " leads epoch " + std::to_string(renew.epoch));
+    end_lead(now, std::string(from) + " is the primary of epoch " + std::to_string(renew.epoch));
     if (ballot_ && ballot_->epoch <= renew.epoch) ballot_.reset();
     pending_.reset();
     search_ = {};

@@ -131,7 +131,7 @@ void Consensus::accept(std::uint64_t epoch, std::string_view leader) {
           LogLevel::kWarn);
   } else if (!is_split_epoch(epoch) && in_split()) {
     split.accepted = 0;
-    event("split_ended", std::string(leader) + " leads a majority");
+    event("split_ended", std::string(leader) + " is the primary of a majority");
   }
   split.led = split.led && is_split_epoch(epoch) && is_self(leader);
   state.members.behind.clear();
