@@ -134,7 +134,7 @@ std::string Advice::explain(Instant now, const GroupView& seen, PodCount pods) c
   } else if (core_.stays_out) {
     text = unknown_data(self);
   } else if (core_.lead && !core_.lead->forced_while.empty() &&
-             std::ranges::any_of(core_.other_voters(core_.state.electorate), lags)) {
+             std::ranges::any_of(core_.other_voters(), lags)) {
     const std::string before = core_.lead->forced_while.text();
     text = self + " was elected by force; before that: " + before.substr(0, before.find(';'));
   } else {

@@ -51,7 +51,7 @@ Why plan_founding(const Core& core, PodCount pods, bool by_force, Names& voters)
            core.ready_redis());
   for (const auto& [node, known] : core.peers) {
     const PeerFacts& facts = known.facts;
-    if (!facts.alive || (!facts.member && !facts.wants_vote)) continue;
+    if (!facts.alive || !facts.takes_part()) continue;
     if (facts.has_state)
       return {"this node is new to the cluster (" + node +
               " is in it) and waits to hear from the primary"};

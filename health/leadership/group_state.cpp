@@ -9,6 +9,7 @@
 #include "conf/fnv.h"
 #include "conf/limits.h"
 #include "conf/split_epoch.h"
+#include "conf/text.h"
 #include "health/base/numbers.h"
 #include "health/leadership/split_history.h"
 
@@ -19,12 +20,6 @@ constexpr std::string_view kTitle = "azimuth group state 1";
 constexpr std::string_view kMembersTitle = "azimuth group members 1";
 constexpr std::string_view kNobody = "-";  // no name: one is never empty, and none is this
 constexpr char kRegionMark = '@';
-
-bool fit_as_removed(const std::vector<std::string>& names) {
-  std::size_t bytes = 0;
-  for (const std::string& each : names) bytes += each.size();
-  return names.size() <= kRemovedMax && bytes <= kRemovedBytesMax;
-}
 
 std::string hexadecimal(std::uint64_t value) {
   std::string text(16, '0');
@@ -179,6 +174,10 @@ std::vector<Fork>::const_iterator start_of_split(const std::vector<Fork>& forks)
 }
 
 }  // namespace
+
+bool fit_as_removed(const std::vector<std::string>& names) {
+  return names.size() <= kRemovedMax && joined(names, "").size() <= kRemovedBytesMax;
+}
 
 bool Electorate::has(std::string_view node) const noexcept {
   return std::ranges::find(voters, node) != voters.end();

@@ -57,6 +57,7 @@ struct Electorate {
   }
   friend bool operator==(const Electorate&, const Electorate&) = default;
 };
+bool fit_as_removed(const std::vector<std::string>& names);  // within the limits of `removed`
 
 // What a node remembers of a split (splits.md). Empty again once it has rejoined a majority.
 struct SplitState {

@@ -68,10 +68,8 @@ void Leadership::settle(Instant now) {
 }
 
 void Leadership::on_lead_begins(Instant now, bool by_hand) {
-  const auto tenths = [&](std::int64_t count) {
-    return Duration{core_.times.lease.ms * count / 10};
-  };
-  tree_ = TunnelTree(now, {tenths(30), tenths(5), tenths(100), tenths(600)});
+  const std::int64_t lease_ms = core_.times.lease.ms;
+  tree_ = TunnelTree(now, {{3 * lease_ms}, {lease_ms / 2}, {10 * lease_ms}, {60 * lease_ms}});
   voter_changes_ = {};
   answered_.clear();
   if (by_hand) mover_.placement.pin();

@@ -11,9 +11,6 @@ namespace {
 // The first byte. A kind is its place in the variant, and stays what it is for good.
 constexpr std::uint8_t kFirstKind = 0x40;
 
-template <class M, class T>
-constexpr bool kIs = MaybeConst<M, T>;
-
 void node_names(auto& codec, auto& nodes, std::size_t most) {
   codec.list(nodes, most, [&](auto& node) { codec.clipped(node, kNameBytesMax); });
 }
@@ -28,9 +25,7 @@ void removed_fields(auto& codec, auto& electorate) {
   if (!codec.more()) return;
   std::vector<std::string> names = electorate.removed_and_region();
   node_names(codec, names, kRemovedMax);
-  std::size_t bytes = 0;
-  for (const std::string& node : names) bytes += node.size();
-  codec.check(bytes <= kRemovedBytesMax);
+  codec.check(fit_as_removed(names));
   if constexpr (kDecodes<decltype(codec)>) electorate.set_removed_and_region(std::move(names));
   judge(codec, electorate);
 }
@@ -65,7 +60,7 @@ namespace {
 
 template <class Codec, class M>
 void message_fields(Codec& codec, M& m) {
-  if constexpr (kIs<M, Renew>) {
+  if constexpr (MaybeConst<M, Renew>) {
     codec(m.epoch, m.boot, m.asked_ms, m.offset, m.ready);
     codec(m.readmitted, m.electorate), codec.list(m.forks, kForksMax, codec);
     codec(m.quorum_copies), removed_fields(codec, m.electorate);
@@ -74,7 +69,7 @@ void message_fields(Codec& codec, M& m) {
     if (codec.more()) codec(m.restored);
     if (codec.more(m.counted_to != Position{} || !m.committed.empty()))
       codec(m.counted_to), codec.list(m.committed, kVersionRangesMax, codec);
-  } else if constexpr (kIs<M, Grant>) {
+  } else if constexpr (MaybeConst<M, Grant>) {
     codec(m.epoch, m.leader_boot, m.asked_ms, m.granted, m.forgetful);
     codec(m.boot, m.has_redis, m.in_sync, m.intact, m.offset);
     codec(m.electorate_epoch, m.electorate_version, m.forks_digest, m.leaving);
@@ -89,11 +84,11 @@ void message_fields(Codec& codec, M& m) {
     if (codec.more()) codec(m.prefer_digest, m.reluctant);
     if (codec.more()) codec(m.lease_ms);
     if (codec.more()) codec(m.priority_zero);
-  } else if constexpr (kIs<M, Refuse>) {
+  } else if constexpr (MaybeConst<M, Refuse>) {
     codec(m.epoch, m.promised);
-  } else if constexpr (kIs<M, Probe>) {
+  } else if constexpr (MaybeConst<M, Probe>) {
     codec(m.epoch, m.released);
-  } else if constexpr (kIs<M, ProbeReply>) {
+  } else if constexpr (MaybeConst<M, ProbeReply>) {
     codec(m.epoch, m.accepted, m.promised, m.busy_ms);
     if (codec.more()) codec(m.position);
     if (codec.more()) codec(m.unplaced);
@@ -103,11 +98,11 @@ void message_fields(Codec& codec, M& m) {
     if (codec.more()) codec(m.restarted);
     if (codec.more()) codec(m.leader_at, m.leader_heard_ms);
     if (codec.more()) codec(m.at_least);
-  } else if constexpr (kIs<M, Prepare>) {
+  } else if constexpr (MaybeConst<M, Prepare>) {
     codec(m.epoch, m.released, m.forced, m.bootstrap);
     codec(m.electorate), removed_fields(codec, m.electorate);
     if (codec.more()) codec(m.founding);
-  } else if constexpr (kIs<M, Promise>) {
+  } else if constexpr (MaybeConst<M, Promise>) {
     codec(m.epoch, m.has_redis, m.alive, m.empty, m.intact);
     codec(m.known, m.position, m.led, m.leader_at, m.electorate, m.accepted);
     codec.clipped(m.trouble, kReasonBytesMax), codec(m.reluctant, m.rested);
@@ -125,37 +120,37 @@ void message_fields(Codec& codec, M& m) {
                     m.priority_zero))
       return;
     codec(m.diverged_at, m.priority_zero, m.keyless, m.aof_end);
-  } else if constexpr (kIs<M, Reject>) {
+  } else if constexpr (MaybeConst<M, Reject>) {
     codec(m.epoch, m.promised), codec.clipped(m.promised_to, kNameBytesMax);
     codec.byte(m.reason, RejectReason::kNotReady);
     codec(m.wait_ms);
-  } else if constexpr (kIs<M, Elected>) {
+  } else if constexpr (MaybeConst<M, Elected>) {
     codec(m.epoch), codec.clipped(m.winner, kNameBytesMax), codec(m.forced);
     codec(m.electorate), removed_fields(codec, m.electorate);
     if (codec.more()) codec(m.founding);
     if (codec.more()) codec(m.by_hand);
-  } else if constexpr (kIs<M, Wish>) {
+  } else if constexpr (MaybeConst<M, Wish>) {
     codec.byte(m.kind, Wish::Kind::kResetRegion), codec(m.id), codec.clipped(m.node, kNameBytesMax);
-  } else if constexpr (kIs<M, BallotOver>) {
+  } else if constexpr (MaybeConst<M, BallotOver>) {
     codec(m.epoch), codec.clipped(m.why, kReasonBytesMax);
-  } else if constexpr (kIs<M, TellApplied>) {
+  } else if constexpr (MaybeConst<M, TellApplied>) {
     codec(m.epoch);
-  } else if constexpr (kIs<M, HasApplied>) {
+  } else if constexpr (MaybeConst<M, HasApplied>) {
     codec(m.position);
-  } else if constexpr (kIs<M, AskOffset>) {
+  } else if constexpr (MaybeConst<M, AskOffset>) {
     codec(m.asked_ms);
-  } else if constexpr (kIs<M, HasOffset>) {
+  } else if constexpr (MaybeConst<M, HasOffset>) {
     codec(m.asked_ms, m.position);
-  } else if constexpr (kIs<M, Claim>) {
+  } else if constexpr (MaybeConst<M, Claim>) {
     codec(m.promised, m.base, m.offset, m.primary, m.founding);
-  } else if constexpr (kIs<M, SplitRenew>) {
+  } else if constexpr (MaybeConst<M, SplitRenew>) {
     message_fields(codec, m.renew);
-  } else if constexpr (kIs<M, NewEra>) {
+  } else if constexpr (MaybeConst<M, NewEra>) {
     codec(m.founding, m.electorate), removed_fields(codec, m.electorate);
-  } else if constexpr (kIs<M, Unreached>) {
+  } else if constexpr (MaybeConst<M, Unreached>) {
     node_names(codec, m.nodes, kVotersMax);
   } else {
-    static_assert(kIs<M, WishResult>);
+    static_assert(MaybeConst<M, WishResult>);
     codec(m.id, m.accepted), codec.clipped(m.text, kReasonBytesMax);
     if (codec.more()) codec.byte(m.standing, WishStanding::kNotYet);
   }

@@ -67,6 +67,7 @@ struct PeerFacts {
   bool redis_loading = false;  // likewise
   bool knows_regions = true;   // likewise
 
+  bool takes_part() const { return member || wants_vote; }  // false for a client node
   friend bool operator==(const PeerFacts&, const PeerFacts&) = default;
 };
 

@@ -21,7 +21,7 @@ void insert_sorted(Names& names, const std::string& name) {
 Objection objection_to_voters(const Core& core, Instant now, const Electorate& next,
                               const std::string& without) {
   Names silent, behind;
-  std::size_t members = 0, live = 0, copies = 0;
+  std::size_t members = 0, copies = 0;
   for (const std::string& each : next.voters) {
     const Peer& known = core.known_of(each);
     const bool member = core.is_self(each) ? core.settings.has_redis : known.facts.member;
@@ -29,7 +29,6 @@ Objection objection_to_voters(const Core& core, Instant now, const Electorate& n
                                                 now - known.heard < core.times.lease);
     const bool in_sync = core.is_self(each) || (answers && known.grant->in_sync);
     members += member;
-    live += answers;
     copies += member && in_sync;
     if (!answers)
       silent.push_back(each);
@@ -37,7 +36,7 @@ Objection objection_to_voters(const Core& core, Instant now, const Electorate& n
       behind.push_back(each);
   }
   if (members == 0) return refusal(without + " is the last member: nobody else has a Redis");
-  if (live < next.majority()) {
+  if (next.voters.size() - silent.size() < next.majority()) {
     return refusal("without " + without + " the voters are " + listed(next.voters) +
                    ", and they make no majority: no word from " + listed(silent));
   }
@@ -52,10 +51,9 @@ Objection objection_to_voters(const Core& core, Instant now, const Electorate& n
 
 Objection objection_to_add(const Core& core, const std::string& node) {
   if (core.state.electorate.removes(node)) return {};
-  const auto found = core.peers.find(node);
   if (core.is_self(node) || core.state.electorate.has(node))
     return {WishStanding::kAlready, node + " is a member already"};
-  if (found != core.peers.end() && (found->second.facts.member || found->second.facts.wants_vote)) {
+  if (core.peers.contains(node) && core.known_of(node).facts.takes_part()) {
     return {WishStanding::kAlready,
             node +
                 " is in the cluster already, and votes once its copy is whole, if it wants a vote; "
@@ -69,13 +67,12 @@ Objection objection_to_removal(const Core& core, Instant now, const std::string&
   if (core.state.electorate.removes(node))
     return {WishStanding::kAlready, node + " was removed from the cluster already"};
   const bool voter = core.state.electorate.has(node);
-  const auto found = core.peers.find(node);
   const bool is_member = core.is_self(node) || voter ||
                          std::ranges::binary_search(core.state.members.with_redis, node);
-  if (!is_member && found == core.peers.end())
+  if (!is_member && !core.peers.contains(node))
     return refusal("no member or witness " + node +
                    " is known here; just stop a client node (sidecar)");
-  if (!is_member && !found->second.facts.member && !found->second.facts.wants_vote)
+  if (!is_member && !core.known_of(node).facts.takes_part())
     return refusal(node +
                    " is a client node (sidecar): it has neither a Redis nor a vote; just stop it");
   if (!core.state.electorate.has_room_to_remove(node)) {

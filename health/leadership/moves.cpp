@@ -101,7 +101,7 @@ std::optional<Move> Mover::preferred_move(Instant now) {
   }
   const std::size_t own_rank = place_rank(core_, self);
   std::vector<Placement::Candidate> better;
-  for (const std::string& node : core_.other_voters(core_.state.electorate)) {
+  for (const std::string& node : core_.other_voters()) {
     const std::size_t rank = place_rank(core_, node);
     if (rank >= own_rank || !core_.known_of(node).facts.member) continue;
     Placement::Candidate each{node, rank, successors_.unfit(now, node), 0};
@@ -150,12 +150,11 @@ bool Mover::others_can_elect(const Names& missing) const {
 }
 
 bool Mover::has_better_successor(Instant now) const {
-  return std::ranges::any_of(
-      core_.other_voters(core_.state.electorate), [&](const std::string& voter) {
-        if (!successors_.unfit(now, voter).empty()) return false;
-        const Grant& its = *core_.peers.at(voter).grant;
-        return !its.reluctant && (!its.priority_zero || !core_.redis.disk_trouble.empty());
-      });
+  return std::ranges::any_of(core_.other_voters(), [&](const std::string& voter) {
+    if (!successors_.unfit(now, voter).empty()) return false;
+    const Grant& its = *core_.peers.at(voter).grant;
+    return !its.reluctant && (!its.priority_zero || !core_.redis.disk_trouble.empty());
+  });
 }
 
 void Placement::on_rest() {

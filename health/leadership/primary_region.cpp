@@ -155,7 +155,7 @@ Objection move_standing(const Core& core, const Successors& successors, Instant 
   }
   if (const Names voters = voters_outside(core); !voters.empty())
     return not_yet("the vote of " + listed(voters) + " is needed until the others are in sync");
-  for (const std::string& voter : core.other_voters(core.state.electorate)) {
+  for (const std::string& voter : core.other_voters()) {
     if (core.known_of(voter).facts.boot != 0) continue;
     return not_yet("the region of the voter " + voter + " is not known: start it, or remove it");
   }

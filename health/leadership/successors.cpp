@@ -131,12 +131,10 @@ Successors::Pick Successors::best(Instant now, Need need) const {
                       -std::ssize(too_old_for(core_, node)), SIZE_MAX - place_rank(core_, node),
                       its.offset);
   };
-  const Electorate& electorate = core_.state.electorate;
+  const std::string& region = core_.state.electorate.region;
   const bool inside = need == Need::kInside;
-  Pick pick{{},
-            inside ? "no member is in the region " + electorate.region : "no other member votes"};
-  for (const std::string& node :
-       inside ? members_in(core_, electorate.region) : core_.other_voters(electorate)) {
+  Pick pick{{}, inside ? "no member is in the region " + region : "no other member votes"};
+  for (const std::string& node : inside ? members_in(core_, region) : core_.other_voters()) {
     std::string flaw = unfit(now, node, need);
     if (inside && flaw.empty() && core_.peers.at(node).grant->reluctant)
       flaw = node + " has failed as primary, lacks users, or its disk fails";

@@ -223,11 +223,10 @@ void Leadership::on_loss_wish(Instant now, const Wish& wish) {
   Objection flaw = policy::find_lost(core_, pods_, wish.node, lost);
   if (!flaw.why.empty()) return answer(flaw);
   survey_.on_asked(now, probe_all(now));
-  flaw = survey_.objection_to_loss(now, lost);
-  if (!flaw.why.empty()) return answer(flaw);
   Electorate next;
   std::string outlook;
-  flaw = survey_.choose_survivors(now, lost, next, outlook);
+  flaw = survey_.objection_to_loss(now, lost);
+  if (flaw.why.empty()) flaw = survey_.choose_survivors(now, lost, next, outlook);
   if (!flaw.why.empty()) return answer(flaw);
   if (wish.kind != Wish::Kind::kLoseConfirmed)
     return answer(refusal(std::string(kNotConfirmed) + outlook));

@@ -125,7 +125,7 @@ void Consensus::on_peer(Instant now, std::string_view node, const PeerFacts& fac
     if (back && state.electorate.has(node)) {
       search_.next = earlier_of(search_.next, now + times.renew);
       // Restart the timers for giving up on absent members: the voter's Redis may still be loading.
-      absent_since_.reset();
+      absent_since_ = kNever;
       awaits_since_ = now;
     }
     known = facts;
@@ -221,9 +221,7 @@ void Consensus::event(std::string name, std::string text, LogLevel level) {
 
 Duration Consensus::jitter(Duration most) {
   random_ = random_ * 6364136223846793005U + 1442695040888963407U;
-  return {most.ms <= 0 ? 0
-                       : static_cast<std::int64_t>((random_ >> 33U) %
-                                                   static_cast<std::uint64_t>(most.ms + 1))};
+  return {static_cast<std::int64_t>(random_ >> 33U) % (most.ms + 1)};
 }
 
 RedisOrder Consensus::wanted_order(Instant now) {
@@ -264,7 +262,7 @@ GroupView Consensus::present_view(Instant now) const {
     seen.leader = state.leader;
     seen.leader_ready = news.ready && fork_of(state.accepted) != nullptr;
   }
-  if (!lead && news.epoch == state.accepted) seen.source = news.source;
+  if (!lead && news.epoch == state.accepted) seen.source = news.ordered.source;
   if (!lead && defective(Defect::kOwnSource)) seen.source = neighbour();
   if (const Fork* fork = fork_of(state.accepted)) seen.replid = fork->replid;
 
@@ -311,8 +309,7 @@ Instant Consensus::next_wakeup() const {
     at(lead->lease_until);
     at(lead->promote_by);
     at(gives_up_at());
-    if (lead->refused_since != kNever)
-      at(later_of(lead->refused_since + times.fence_wait, may_re_elect_at()));
+    at(later_of(lead->refused_since + times.fence_wait, may_re_elect_at()));
     if (followed_ > lead->epoch) at(may_re_elect_at());
     if (change) at(last_now + times.renew);
     if (hand_over) at(last_now + milliseconds(5));

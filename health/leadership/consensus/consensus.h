@@ -183,6 +183,7 @@ class Consensus : private ConsensusState {
     Instant since{}, next_send{}, announced{};
     // An operator may name a member that does not vote.
     bool asks(std::string_view node) const { return electorate.has(node) || node == forced; }
+    bool forces_non_voter() const { return !forced.empty() && !electorate.has(forced); }
     // Whether `node` is a voter that can vote in this ballot. It cannot if `refusers` maps it to
     // "", which means that its saved state is lost or outdated, or that it is in another cluster.
     bool has_vote(std::string_view node) const {
@@ -198,7 +199,7 @@ class Consensus : private ConsensusState {
   };
   std::optional<Ballot> ballot_;
   unsigned ballots_failed_ = 0;
-  std::optional<Instant> absent_since_;  // since when only absent voters have blocked the election
+  Instant absent_since_ = kNever;  // since when only absent voters have blocked the election
   Instant next_bootstrap_{};
 
   // --- a node on a side without a majority ---
@@ -333,7 +334,7 @@ class Consensus : private ConsensusState {
   void on_reject(Instant now, std::string_view from, const Reject& reject);
   Elected result_of_ballot() const;
   void announce(Instant now, const std::string& winner);
-  void take_over(Instant now, const Elected& elected, std::string run_id);
+  void take_over(Instant now, const Elected& elected);
   void fail_ballot(Instant now, Why reason);
   bool gives_up_absent(Instant now, const Choice& choice);
   void on_elected(Instant now, std::string_view from, const Elected& elected);

@@ -131,7 +131,7 @@ struct ConsensusState {
   enum class Stage : std::uint8_t { kDraining, kStanding, kDemoting };  // see hand_over.cpp
   struct HandOver : Transfer {
     Stage stage = Stage::kDraining;
-    Instant since{}, stage_since{}, next_ask{};
+    Instant stage_since{}, next_ask{};
     std::uint64_t target = 0;  // the offset that the successor must reach
   };
 
@@ -145,17 +145,14 @@ struct ConsensusState {
     std::uint64_t epoch = 0;
     Instant valid_until{};
     bool ready = false;
-    std::uint64_t offset = 0;
     unsigned since_sync = 0;  // the number of Renews received since Redis got in sync
     std::uint64_t whole_at = 0;
     Position counted_to;  // no `quorum` write past this position relies on this voter; {} if unset
     std::uint64_t leader_boot = 0, asked_ms = 0;
     std::size_t quorum_copies = 0;
     bool told_in_sync = false, told_intact = false, told_leaving = false;
-    // The node to replicate from, according to the leader's newest SourceOrder. `source_boot` is
-    // the boot id of the leader process that sent the order.
-    std::string source;
-    std::uint64_t source_version = 0, source_boot = 0;
+    SourceOrder ordered;            // the leader's newest order
+    std::uint64_t source_boot = 0;  // the boot id of the leader process that sent `ordered`
     std::deque<BootLeft> boots_left;
     SourceOrder told_source;
   };
@@ -239,7 +236,7 @@ struct ConsensusState {
 
   // --- the electorate ---
 
-  std::vector<std::string> other_voters(const Electorate& electorate) const;
+  std::vector<std::string> other_voters() const;
   // The voters that are known to have no Redis.
   std::vector<std::string> witnesses_of(const Electorate& electorate) const;
   std::size_t copies_for(const Electorate& electorate) const;

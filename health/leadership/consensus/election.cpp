@@ -50,7 +50,7 @@ void Consensus::search_progress(Instant now) {
   }
   if (now < search_.next) return;
   search_.next = now + times.renew;
-  const std::vector<std::string> others = other_voters(state.electorate);
+  const std::vector<std::string> others = other_voters();
   if (others.empty()) return start_ballot(now, {});
   const std::uint64_t released = is_self(state.leader) ? state.accepted : 0;
   for (const std::string& voter : others) send(voter, Probe{state.accepted, released});
@@ -131,10 +131,9 @@ void Consensus::start_ballot(Instant now, const BallotPlan& plan) {
 }
 
 std::vector<std::string> Consensus::others_asked() const {
-  std::vector<std::string> others = other_voters(ballot_->electorate);
-  const std::string& forced = ballot_->forced;
-  if (!forced.empty() && !is_self(forced) && !ballot_->electorate.has(forced))
-    others.push_back(forced);
+  std::vector<std::string> others = ballot_->electorate.voters;
+  if (ballot_->forces_non_voter()) others.push_back(ballot_->forced);
+  std::erase(others, settings.node);
   return others;
 }
 
@@ -225,8 +224,8 @@ void Consensus::ballot_progress(Instant now) {
   } else if (hopeless()) {
     return try_again_or_yield(now);
   }
-  const bool one_more = !ballot_->forced.empty() && !electorate.has(ballot_->forced);
-  const bool complete = ballot_->promises.size() == electorate.voters.size() + one_more;
+  const bool complete =
+      ballot_->promises.size() == electorate.voters.size() + ballot_->forces_non_voter();
   const bool more = waits || std::ranges::any_of(ballot_->promises, [&](auto& one) {
                       return may_show_more(one.second);
                     });
@@ -251,12 +250,8 @@ void Consensus::ballot_progress(Instant now) {
 // Whether to stop waiting for absent voters and force a winner. Their absence must have blocked
 // elections for `force_after`, and every live voter must have answered this ballot.
 bool Consensus::gives_up_absent(Instant now, const Choice& choice) {
-  if (choice.without_absent.empty()) {
-    absent_since_.reset();
-    return false;
-  }
-  if (!absent_since_) absent_since_ = now;
-  return settings.force_after.ms > 0 && now >= *absent_since_ + settings.force_after &&
+  absent_since_ = choice.without_absent.empty() ? kNever : earlier_of(absent_since_, now);
+  return settings.force_after.ms > 0 && now >= absent_since_ + settings.force_after &&
          lowest_rival().empty() && all_heard();
 }
 
@@ -367,22 +362,21 @@ void Consensus::announce(Instant now, const std::string& winner) {
   for (const std::string& voter : others_asked()) send(voter, elected);
   if (!is_self(winner)) return;
   adopt(elected.electorate);
-  const std::string run_id = pending_ ? pending_->run_id : redis.run_id;
   const Instant balloted = ballot_->since;
   ballot_.reset();
-  take_over(now, elected, run_id);
+  take_over(now, elected);
   lead->balloted = balloted;
   lead_progress(now);
   send_rounds(now);
 }
 
-void Consensus::take_over(Instant now, const Elected& elected, std::string run_id) {
+void Consensus::take_over(Instant now, const Elected& elected) {
   Why awaited = elected.forced ? why : Why{};
   if (elected.forced && state.electorate.epoch != elected.epoch) {
     state.electorate.version += kForcedStep;
     state.members.committed.clear();
   }
-  start_leading(now, elected.epoch, std::move(run_id), elected.by_hand);
+  start_leading(now, elected.epoch, pending_ ? pending_->run_id : redis.run_id, elected.by_hand);
   lead->forced_while = std::move(awaited);
 }
 
@@ -411,9 +405,8 @@ void Consensus::on_elected(Instant now, std::string_view from, const Elected& el
   }
   adopt(elected.electorate);
   if (!in_group() || !settings.has_redis) return;
-  const std::string run_id = pending_ && pending_->answer ? pending_->run_id : std::string();
-  if (run_id.empty()) return;  // only the process that sent the winning Promise may take over
-  take_over(now, elected, run_id);
+  // Only the process that sent the winning Promise may take over.
+  if (pending_ && pending_->answer && !pending_->run_id.empty()) take_over(now, elected);
 }
 
 void Consensus::on_ballot_over(Instant now, std::string_view from, const BallotOver& over) {

@@ -9,8 +9,8 @@
 
 namespace azimuth {
 
-std::vector<std::string> ConsensusState::other_voters(const Electorate& electorate) const {
-  std::vector<std::string> others = electorate.voters;
+std::vector<std::string> ConsensusState::other_voters() const {
+  std::vector<std::string> others = state.electorate.voters;
   std::erase(others, settings.node);
   return others;
 }
@@ -196,7 +196,7 @@ void Consensus::enter_era(Instant now, const Electorate& electorate) {
   pending_.reset();
   search_ = {.next = now};
   ballots_failed_ = 0;
-  absent_since_.reset();
+  absent_since_ = kNever;
   why = {};
   adopt(electorate);
   forget([&](const std::string& node) { return !alive(node); });

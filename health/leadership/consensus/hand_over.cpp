@@ -10,7 +10,7 @@
 namespace azimuth {
 
 void Consensus::transfer(Instant now, const Transfer& plan) {
-  if (leads_undisturbed(now)) hand_over = HandOver{plan, Stage::kDraining, now, now};
+  if (leads_undisturbed(now)) hand_over = HandOver{plan, Stage::kDraining, now};
 }
 
 // Stays out of elections until two leases after the voters' grants end, so that another node wins.
@@ -45,7 +45,7 @@ void Consensus::hand_over_progress(Instant now) {
   }
   const Peer& successor = peers[plan.to];
   if (plan.stage == Stage::kDraining) {
-    if (now >= plan.since + settings.hold)
+    if (now >= plan.stage_since + settings.hold)
       abandon_hand_over(now, "writes in flight did not end in time");
     return;
   }
@@ -74,11 +74,9 @@ void Consensus::hand_over_progress(Instant now) {
       abandon_hand_over(now, plan.to + " did not catch up in time");
     }
   } else if ((!redis.master && caught_up) || gone || now >= plan.stage_since + times.ballot) {
-    BallotPlan asked;
+    BallotPlan asked{.by_hand = plan.by_hand, .restores = plan.restores};
     if (plan.named || redis.disk_trouble.empty()) asked.preferred = plan.to;
-    asked.by_hand = plan.by_hand;
     if (plan.restores) asked.forced = plan.to;
-    asked.restores = plan.restores;
     start_ballot(now, asked);
   }
 }

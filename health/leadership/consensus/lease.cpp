@@ -3,7 +3,6 @@
 #include <functional>
 #include <utility>
 
-#include "conf/limits.h"
 #include "health/leadership/consensus/consensus.h"
 
 namespace azimuth {
@@ -79,7 +78,7 @@ void Consensus::lead_progress(Instant now) {
     return re_elect(now, late ? "its Redis was not promoted in time" : redis.trouble);
   }
   if (now < may_re_elect_at()) return;
-  if (lead->refused_since != kNever && now >= lead->refused_since + times.fence_wait)
+  if (now >= lead->refused_since + times.fence_wait)
     return re_elect(now, "a voter has voted in a later epoch");
   // A client node asks for a new era (era.h) by reporting era_end(). A new era's electorate
   // overrides all others, so begin the era only after a majority has saved the present voters.
@@ -89,11 +88,7 @@ void Consensus::lead_progress(Instant now) {
 
 // Why the elected Redis cannot be the primary any more; empty if it can.
 std::string Consensus::redis_lost() const {
-  if (!lead->claimed) {
-    const bool another = ready_redis() && redis.run_id != lead->run_id;
-    return another ? "its Redis has restarted" : "";
-  }
-  if (!ready_redis()) return "its Redis does not answer";
+  if (!ready_redis()) return lead->claimed ? "its Redis does not answer" : "";
   if (redis.run_id != lead->run_id) return "its Redis has restarted";
   const bool demoting = hand_over && hand_over->stage == Stage::kDemoting;
   if (!lead->ready || demoting) return {};
@@ -116,8 +111,7 @@ void Consensus::renew_lease(Instant now) {
   }
   const std::size_t majority = state.electorate.majority();
   if (ends.size() < majority) return;
-  std::nth_element(ends.begin(), ends.begin() + static_cast<std::ptrdiff_t>(majority - 1),
-                   ends.end(), std::greater<>());
+  std::ranges::sort(ends, std::greater<>());
   lead->lease_until = later_of(lead->lease_until, ends[majority - 1]);
   if (defective(Defect::kWriteAfterLease)) lead->lease_until = lead->lease_until + times.lease;
 }
@@ -166,7 +160,7 @@ void Consensus::become_ready(Instant now) {
   store(state.adopted, true);
   store(state.rested, 0);
   lead->ready = true;
-  absent_since_.reset();
+  absent_since_ = kNever;
   reluctant_until_ = kLongAgo;
   lead->next_round = now;
   ballots_failed_ = 0;
@@ -182,10 +176,8 @@ void Consensus::send_rounds(Instant now) {
     lead->next_round = now + lead->pace.renew;
     lead->next_again = now + lead->pace.again;
     std::set<std::string> receivers(state.electorate.voters.begin(), state.electorate.voters.end());
-    for (const auto& [node, known] : peers) {
-      if (known.facts.alive && (known.facts.member || known.facts.wants_vote))
-        receivers.insert(node);
-    }
+    for (const auto& [node, known] : peers)
+      if (known.facts.alive && known.facts.takes_part()) receivers.insert(node);
     receivers.erase(settings.node);
     for (const std::string& node : receivers) send_renew(now, node);
   } else if (now >= lead->next_again) {
@@ -194,7 +186,7 @@ void Consensus::send_rounds(Instant now) {
     lead->next_again = kNever;
     if (lead->lease_until >= lead->round + lead->pace.lease && !change) return;
     lead->next_again = now + lead->pace.again;
-    std::vector<std::string> asked = other_voters(state.electorate);
+    std::vector<std::string> asked = other_voters();
     if (change && !state.electorate.has(change->node)) asked.push_back(change->node);
     for (const std::string& voter : asked) {
       const Peer* known = peer(voter);
@@ -344,10 +336,9 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
     }
     accept(renew.epoch, from);
     news = {};
-    news.epoch = renew.epoch;
     quiet_until_ = earlier_of(quiet_until_, now + times.lease);  // allow the next election sooner
     ballots_failed_ = 0;
-    absent_since_.reset();
+    absent_since_ = kNever;
     why = {};
     event("follows", std::string(from) + " in epoch " + std::to_string(renew.epoch));
   }
@@ -371,7 +362,6 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   news.epoch = renew.epoch;
   news.valid_until = now + times.grant;
   news.ready = renew.ready;
-  news.offset = renew.offset;
   news.quorum_copies = renew.quorum_copies;
   take_source(now, renew);
   if (renew.ready && !in_split()) {
@@ -387,7 +377,7 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
 // datagram, and the live process must not be ignored for ever.
 void Consensus::take_source(Instant now, const Renew& renew) {
   if (renew.boot == news.source_boot) {
-    if (renew.source_version <= news.source_version) return;
+    if (renew.source_version <= news.ordered.version) return;
   } else {
     std::deque<News::BootLeft>& left = news.boots_left;
     std::erase_if(left, [&](const News::BootLeft& each) { return now >= each.until; });
@@ -396,17 +386,15 @@ void Consensus::take_source(Instant now, const Renew& renew) {
     if (left.size() > kBootsLeftMost) left.pop_front();
     news.source_boot = renew.boot;
   }
-  news.source_version = renew.source_version;
+  news.ordered.version = renew.source_version;
   if (renew.source_version == 0) return;  // the leader has just started, and has no order yet
-  news.source = renew.source == settings.node ? std::string() : renew.source;
+  news.ordered.source = renew.source == settings.node ? std::string() : renew.source;
 }
 
 SourceOrder Consensus::carried_source() const {
   if (carried_.epoch != state.accepted) return {};
-  SourceOrder told;
-  told.source = carried_.node == state.leader ? std::string() : carried_.node;
-  if (told.source == news.source) told.version = news.source_version;
-  return told;
+  const std::string source = carried_.node == state.leader ? std::string() : carried_.node;
+  return source == news.ordered.source ? news.ordered : SourceOrder{0, source};
 }
 
 void Consensus::on_grant(Instant now, std::string_view from, const Grant& grant) {
@@ -449,8 +437,7 @@ void Consensus::on_refuse(Instant now, std::string_view from, const Refuse& refu
   // Even a non-voter's refusal makes lead_progress() hold a new election. The sender has promised a
   // later epoch, so it cannot follow this leader until the leader is in a later epoch too.
   Peer* known = peer(from);
-  if (!known || (!state.electorate.has(from) && !known->facts.member && !known->facts.wants_vote))
-    return;
+  if (!known || (!state.electorate.has(from) && !known->facts.takes_part())) return;
   known->refuses = true;
   if (lead->refused_since == kNever) lead->refused_since = now;
 }

@@ -2,7 +2,6 @@
 // wait only for the members that may hold acknowledged writes.
 #include <algorithm>
 
-#include "conf/limits.h"
 #include "health/leadership/consensus/consensus.h"
 
 namespace azimuth {
@@ -58,7 +57,7 @@ void Consensus::forget(const std::function<bool(const std::string&)>& is_gone) {
 void Consensus::watch_behind(Instant now) {
   std::vector<Behind>& behind = state.members.behind;
   dirty_ |= std::erase_if(behind, [&](auto& one) { return !state.electorate.has(one.node); }) > 0;
-  for (const std::string& voter : other_voters(state.electorate)) {
+  for (const std::string& voter : other_voters()) {
     Peer& known = *peer(voter);
     const Duration wait = known.facts.alive ? times.ballot : times.grace;
     if (now < known.in_sync_at + wait) {

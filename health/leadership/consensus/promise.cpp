@@ -147,7 +147,7 @@ void Consensus::on_probe(Instant now, std::string_view from, const Probe& probe)
 
 ProbeReply Consensus::probe_all(Instant now) {
   const Probe probe{state.accepted, 0};
-  for (const std::string& voter : other_voters(state.electorate)) peer(voter);
+  for (const std::string& voter : other_voters()) peer(voter);
   for (const auto& [node, known] : peers)
     if (!state.electorate.removes(node)) send(node, probe);
   return reply_to(now, settings.node, probe);

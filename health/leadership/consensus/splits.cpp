@@ -44,7 +44,7 @@ void Consensus::split_progress(Instant now) {
   side_.claims_since = earlier_of(side_.claims_since, now);
   if (now >= side_.next_claim) {
     side_.next_claim = now + times.renew;
-    for (const std::string& voter : other_voters(state.electorate))
+    for (const std::string& voter : other_voters())
       if (alive(voter)) send(voter, *claim);
   }
   if (now >= side_.cut_off_since + times.split && now >= side_.claims_since + times.claims &&
