@@ -14,6 +14,7 @@
 #include <filesystem>
 
 #include "proxy/net/name_lookup.h"
+#include "proxy/net/owned_fd.h"
 
 namespace azimuth {
 namespace {
@@ -128,6 +129,36 @@ std::string peer_text(int fd) {
   const SocketAddress address = peer_address(fd);
   // The peer of a UNIX listener has no name of its own; redis-server shows the socket's path.
   return address.family() == AF_UNIX ? local_text(fd) : address_text(address, true);
+}
+
+SocketAddress unmapped(const SocketAddress& address) {
+  const auto* v6 = reinterpret_cast<const sockaddr_in6*>(&address.storage);
+  if (address.family() != AF_INET6 || !IN6_IS_ADDR_V4MAPPED(&v6->sin6_addr)) return address;
+  const sockaddr_in v4{AF_INET, v6->sin6_port, {v6->sin6_addr.s6_addr32[3]}, {}};
+  SocketAddress out{.size = sizeof(v4)};
+  std::memcpy(&out.storage, &v4, sizeof(v4));
+  return out;
+}
+
+bool is_local_address(const SocketAddress& address) {
+  SocketAddress host = unmapped(address);
+  if (!is_remote(host)) return true;
+  auto* v4 = reinterpret_cast<sockaddr_in*>(&host.storage);
+  v4->sin_port = 0;  // sin6_port is at the same place
+  const OwnedFd bound(::socket(host.family(), SOCK_DGRAM | SOCK_CLOEXEC, 0));
+  if (::bind(bound.fd, host.get(), host.size) != 0) return errno != EADDRNOTAVAIL;
+  // Under ip_nonlocal_bind, bind() accepts any address. IP_MULTICAST_IF still needs a local one.
+  if (host.family() == AF_INET) {
+    const in_addr ip = v4->sin_addr;
+    return ::setsockopt(bound.fd, IPPROTO_IP, IP_MULTICAST_IF, &ip, sizeof(ip)) == 0 ||
+           errno != EADDRNOTAVAIL;
+  }
+  // IPv6 has no such option, but sends to a local address from that same address (RFC 6724).
+  const OwnedFd sender(::socket(AF_INET6, SOCK_DGRAM | SOCK_CLOEXEC, 0));
+  if (::connect(sender.fd, host.get(), host.size) != 0)
+    return errno != ENETUNREACH && errno != EHOSTUNREACH && errno != EADDRNOTAVAIL;
+  const std::string text = address_text(host, false);
+  return text == "[::]:0" || local_text(sender.fd).starts_with(text.substr(0, text.rfind(':')));
 }
 
 bool is_remote(const SocketAddress& address) {

@@ -40,6 +40,12 @@ std::optional<SocketAddress> resolve_address(const Endpoint& endpoint, std::stri
 // "path:0", as redis-server prints it.
 std::string address_text(const SocketAddress& address, bool redis_style);
 
+// Turns ::ffff:1.2.3.4, as an IPv6 socket spells IPv4, into 1.2.3.4. Other addresses stay.
+SocketAddress unmapped(const SocketAddress& address);
+
+// Whether `address` leads to this machine, as loopback and wildcard addresses do. True also if the
+// kernel does not say. Sends no packet, and needs no netlink, which a sandbox may forbid.
+bool is_local_address(const SocketAddress& address);
 // Whether it is a TCP address outside the loopback range.
 bool is_remote(const SocketAddress& address);
 // Of size 0 if the socket has none.

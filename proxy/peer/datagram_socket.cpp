@@ -81,11 +81,9 @@ std::string datagram_address_text(const sockaddr* address) {
   }
   const auto* v6 = reinterpret_cast<const sockaddr_in6*>(address);
   if (IN6_IS_ADDR_V4MAPPED(&v6->sin6_addr)) {
-    sockaddr_in v4{};
-    v4.sin_family = AF_INET;
-    v4.sin_port = v6->sin6_port;
-    std::memcpy(&v4.sin_addr, &v6->sin6_addr.s6_addr[12], 4);
-    return datagram_address_text(reinterpret_cast<const sockaddr*>(&v4));
+    SocketAddress mapped;
+    std::memcpy(&mapped.storage, v6, sizeof(*v6));
+    return datagram_address_text(unmapped(mapped).get());
   }
   uv_ip6_name(v6, host.data(), host.size());
   std::string text = host.data();

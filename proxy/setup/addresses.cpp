@@ -10,7 +10,6 @@
 #include <limits>
 #include <optional>
 
-#include "proxy/group/network/node_probe.h"
 #include "proxy/net/owned_fd.h"
 #include "proxy/net/socket.h"
 #include "proxy/peer/datagram_socket.h"

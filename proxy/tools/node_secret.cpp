@@ -1,13 +1,10 @@
 #include "proxy/tools/node_secret.h"
 
-#include <arpa/inet.h>
-#include <ifaddrs.h>
 #include <pwd.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <array>
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
@@ -17,7 +14,6 @@
 #include <utility>
 
 #include "conf/quoted.h"
-#include "proxy/group/network/node_probe.h"
 #include "proxy/net/socket.h"
 #include "proxy/net/tcp_listeners.h"
 #include "proxy/tools/status_client.h"
@@ -34,40 +30,13 @@ struct PasswordOffer {
 
 std::map<std::string, PasswordOffer> password_offers;  // by environment variable
 
-// An IPv6 socket spells the IPv4 address 1.2.3.4 as "::ffff:1.2.3.4".
-std::string unmapped_host(const std::string& host) {
-  const std::string mapped = "::ffff:";
-  return host.starts_with(mapped) ? host.substr(mapped.size()) : host;
-}
-
-// Empty if `address` is no IP address.
-std::string numeric_host(const sockaddr* address) {
-  std::array<char, INET6_ADDRSTRLEN> text{};
-  const void* bytes = &reinterpret_cast<const sockaddr_in*>(address)->sin_addr;
-  if (address->sa_family == AF_INET6)
-    bytes = &reinterpret_cast<const sockaddr_in6*>(address)->sin6_addr;
-  ::inet_ntop(address->sa_family, bytes, text.data(), text.size());
-  return unmapped_host(text.data());
-}
-
-// Asks the interfaces, because is_local_address() accepts every address under ip_nonlocal_bind.
-bool is_on_an_interface(const SocketAddress& address) {
-  const std::string host = numeric_host(address.get());
-  if (host.starts_with("127.") || host == "0.0.0.0" || host == "::") return true;
-  ifaddrs* all = nullptr;
-  if (::getifaddrs(&all) != 0) return is_local_address(address);
-  bool found = false;
-  for (const ifaddrs* each = all; each != nullptr && !found; each = each->ifa_next)
-    found = each->ifa_addr != nullptr && numeric_host(each->ifa_addr) == host;
-  ::freeifaddrs(all);
-  return found;
-}
-
 // Whether `listener` may take the connections to `address`. An IPv6 socket may take IPv4 ones, too.
 bool takes_connections(const Endpoint& listener, const SocketAddress& address) {
-  const std::string host = numeric_host(address.get());
-  if (is_wildcard(listener)) return is_ipv6(listener) || host.find(':') == std::string::npos;
-  return unmapped_host(listener.host) == host;
+  const SocketAddress target = unmapped(address);
+  if (is_wildcard(listener)) return is_ipv6(listener) || target.family() == AF_INET;
+  // The texts have no IPv6 scope, which /proc/net does not show.
+  const std::optional<SocketAddress> bound = numeric_address(listener);
+  return bound && address_text(unmapped(*bound), false) == address_text(target, false);
 }
 
 // The file is read directly, since the static binary has no name service switch.
@@ -100,7 +69,7 @@ std::string why_withheld(const std::optional<SecretOrigin>& origin, const Endpoi
   std::string error;
   const std::optional<SocketAddress> address = resolve_address(reached_locally(admin), error);
   if (!address) return std::string(kNoListener);
-  const auto listeners = is_on_an_interface(*address) ? tcp_listeners(admin.port) : std::nullopt;
+  const auto listeners = is_local_address(*address) ? tcp_listeners(admin.port) : std::nullopt;
   if (!listeners) return {};
   const auto listener = std::ranges::find_if(*listeners, [&](const TcpListener& each) {
     return takes_connections(each.address, *address);

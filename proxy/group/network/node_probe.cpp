@@ -1,7 +1,5 @@
 #include "proxy/group/network/node_probe.h"
 
-#include <netinet/in.h>
-
 #include <array>
 #include <cerrno>
 #include <cstring>
@@ -14,7 +12,6 @@
 #include "proxy/base/random.h"
 #include "proxy/data/target.h"
 #include "proxy/group/redis/blocking_socket.h"
-#include "proxy/net/owned_fd.h"
 #include "proxy/peer/datagram_socket.h"
 #include "proxy/peer/frame_writer.h"
 #include "proxy/peer/sealed_datagram.h"
@@ -153,14 +150,6 @@ std::string ask_primary(const std::string& address, std::uint64_t epoch, std::st
   loop.run_until(RoundTrip::kDeadlineMost,
                  [&] { return link.done() || link.overdue(clock_now(), kProbePatience); });
   return link.replies();
-}
-
-bool is_local_address(const SocketAddress& address) {
-  SocketAddress any_port = address;
-  static_assert(offsetof(sockaddr_in, sin_port) == offsetof(sockaddr_in6, sin6_port));
-  reinterpret_cast<sockaddr_in*>(&any_port.storage)->sin_port = 0;
-  const OwnedFd socket(::socket(address.family(), SOCK_DGRAM | SOCK_CLOEXEC, 0));
-  return ::bind(socket.fd, any_port.get(), any_port.size) == 0 || errno != EADDRNOTAVAIL;
 }
 
 // --- TCP -----------------------------------------------------------------------------------------

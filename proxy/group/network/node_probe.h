@@ -45,9 +45,6 @@ std::vector<NodeAnswer> probe_nodes(const std::vector<Endpoint>& nodes, const Pe
 std::string ask_primary(const std::string& address, std::uint64_t epoch, std::string commands,
                         const PeerAccess& access);
 
-// Whether `address` is one of this machine's.
-bool is_local_address(const SocketAddress& address);
-
 // The TCP half of a probe. It has no timer: answer() is at any moment what is known so far.
 class LinkProbe {
  public:
