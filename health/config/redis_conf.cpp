@@ -9,7 +9,9 @@
 #include "conf/quoted.h"
 #include "conf/text.h"
 #include "health/config/change.h"
+#include "health/config/forgotten.h"
 #include "health/config/stand_in.h"
+#include "health/config/user_rules.h"
 #include "session/inline_words.h"
 #include "session/words.h"
 
@@ -24,8 +26,6 @@ constexpr std::string_view kMembersDirectives[] = {
     "replicaof",       "slaveof",          "masterauth",          "masteruser",
     "primaryauth",     "primaryuser",      "min-replicas-*",      "min-slaves-*",
     "tls-replication", "slave-announce-*", "replica-announce-ip", "replica-announce-port"};
-constexpr const char* kFenceDirective = "min-replicas-to-write";
-constexpr const char* kFenceReplicas = "999999";
 // The rest is for azimuth, for Redis's buffers, and for the pages that are copied during a save.
 constexpr std::uint64_t kMaxmemoryPercent = 60;
 // A Redis that evicts takes writes while it is full, so a save can copy all its pages.
@@ -34,11 +34,13 @@ constexpr int kIncludeDepthMax = 8;
 // Only under this head, of earlier releases, may a line that begins with `user "` be azimuth's.
 constexpr std::string_view kEarlierHead = "# Written by azimuth at each start,";
 
+bool sets_user(const Directive& line) { return line[0] == "user" && line.size() > 1; }
+
 bool is_azimuths(const Directive& line, bool member) {
   const auto matches = [&](std::string_view each) { return matches_pattern(each, line[0]); };
   return std::ranges::any_of(kSupervisorsDirectives, matches) ||
          (member && std::ranges::any_of(kMembersDirectives, matches)) ||
-         (line[0] == "user" && line.size() > 1 && line[1] == kSupervisorUser);
+         (sets_user(line) && line[1] == kSupervisorUser);
 }
 
 bool is_ignored(const Directive& line, const RedisPlan& plan) {
@@ -48,7 +50,7 @@ bool is_ignored(const Directive& line, const RedisPlan& plan) {
 
 // Lines with one subject replace each other.
 std::string subject_of(const Directive& line) {
-  return line[0] == "user" && line.size() > 1 ? "user " + line[1] : line[0];
+  return sets_user(line) ? "user " + line[1] : line[0];
 }
 
 std::map<std::string, RedisConf> by_subject(const RedisConf& conf) {
@@ -105,36 +107,6 @@ Outcome check_renames(const RedisConf& conf) {
   return Done{};
 }
 
-// Redis writes users without quotes, even if a name or a rule holds one. So conf_text() begins its
-// own lines with USER. Redis 6.0 writes `requirepass` without quotes, too.
-Result<RedisConf> parse_lines(std::string_view text, const std::string& file, bool by_redis) {
-  RedisConf conf;
-  InlineArgs words;
-  const bool is_earlier = text.starts_with(kEarlierHead);
-  for (std::size_t number = 1; !text.empty(); ++number) {
-    std::string_view line = take_until(text, '\n');
-    while (!line.empty() && is_blank(line.front())) line.remove_prefix(1);
-    while (!line.empty() && is_blank(line.back())) line.remove_suffix(1);
-    if (line.empty() || line.front() == '#') continue;
-    const bool splits =
-        line.find('\0') == line.npos && split_inline(line, words) && !words.args.empty();
-    const bool is_quoted = is_earlier && splits && line.starts_with("user \"");
-    if (by_redis && line.starts_with("user ") && !is_quoted) {
-      Directive& user = conf.emplace_back(config::split(line, ' '));
-      if (line.starts_with("user  on ") || line.starts_with("user  off "))
-        user.emplace(user.begin() + 1);
-    } else if (by_redis && line.starts_with("requirepass ") && (!splits || words.args.size() > 2)) {
-      conf.push_back({"requirepass", std::string(line.substr(line.find(' ') + 1))});
-    } else if (splits) {
-      conf.emplace_back(words.args.begin(), words.args.end())[0] = lower_case(words.args[0]);
-    } else {
-      return system_fault(azimuth::printable(file) + ":" + std::to_string(number) +
-                          ": unbalanced quotes, or no text");
-    }
-  }
-  return conf;
-}
-
 // Redis takes users from an aclfile or from its configuration, not from both, and forgets
 // `requirepass` with the first. So the file's users become lines.
 Outcome flatten(const RedisConf& conf, const ReadFiles& read, int depth, RedisConf& out) {
@@ -151,7 +123,7 @@ Outcome flatten(const RedisConf& conf, const ReadFiles& read, int depth, RedisCo
     Result<std::string> text = in_dir ? read(value_in(out, "dir") + "/" + line[1]) : std::string();
     if (!text.ok() || text->empty()) text = read(line[1]);
     if (!text.ok()) return text.error();
-    const Result<RedisConf> inner = parse_lines(*text, line[1], line[0] == "aclfile");
+    const Result<RedisConf> inner = parse_conf(*text, line[1], line[0] == "aclfile");
     if (!inner.ok()) return inner.error();
     if (Outcome done = flatten(*inner, read, depth + 1, out); !done.ok()) return done;
   }
@@ -170,19 +142,16 @@ bool awaits_value(const Directive& line) {
          !is_azimuths(line, false);
 }
 
-void append_word(std::string& text, std::string_view word) {
+std::string conf_word(const std::string& word) {
   const auto plain = [](char c) {
     return c > ' ' && c < 127 && c != '"' && c != '\'' && c != '\\';
   };
-  if (!word.empty() && std::ranges::all_of(word, plain)) {
-    text += word;
-    return;
-  }
-  text += '"';
+  if (!word.empty() && std::ranges::all_of(word, plain)) return word;
+  std::string text = "\"";
   for (const char c : word) {
     text += plain(c) || c == ' ' ? std::string{c} : "\\x" + to_hex({&c, 1});
   }
-  text += '"';
+  return text + '"';
 }
 
 RedisConf default_directives(const RedisConf& users, const RedisPlan& plan) {
@@ -236,7 +205,7 @@ Result<RedisCommand> read_redis_command(const std::vector<std::string>& words,
     if (*next == "-" && (!in_option || given.back().size() > 1 || next + 1 == words.end())) {
       has_input = true;
     } else if (next->starts_with("--") && !(in_option && awaits_value(given.back()))) {
-      const Result<RedisConf> line = parse_lines(next->substr(2), "redis.command", false);
+      const Result<RedisConf> line = parse_conf(next->substr(2), "redis.command", false);
       if (!line.ok()) return line.error();
       if (line->size() != 1) return system_fault("redis.command has a `--` without a name");
       given.push_back(line->front());
@@ -328,7 +297,7 @@ RedisConf with_kept_changes(const RedisConf& planned, const RedisConf& before,
     as_given.erase("user default");
   std::erase_if(as_given, [&](const auto& user) { return found[user.first] != user.second; });
   const bool member = has_fence(planned) || has_fence(before);
-  const std::map<std::string, RedisConf> now = by_subject(planned), then = by_subject(before);
+  std::map<std::string, RedisConf> now = by_subject(planned), then = by_subject(before);
   const DefaultUser user = DefaultUser::in(planned), user_then = DefaultUser::in(before);
   const bool new_password = user.password != user_then.password;
   const bool user_edited = user.rules != user_then.rules || (new_password && user.password.empty());
@@ -337,14 +306,9 @@ RedisConf with_kept_changes(const RedisConf& planned, const RedisConf& before,
     if (as_given.contains(subject_of(line))) return false;
     if (is_default_user(line)) return !user_edited;
     if (line[0] == "requirepass" && user_edited) return false;
-    const auto a = now.find(subject_of(line)), b = then.find(subject_of(line));
-    return a == now.end() || b == then.end() ? a == now.end() && b == then.end()
-                                             : a->second == b->second;
+    return now[subject_of(line)] == then[subject_of(line)];
   };
-  RedisConf conf;
-  for (const Directive& line : planned) {
-    if (line[0] == "dir") conf.push_back(line);
-  }
+  RedisConf conf = now["dir"];
   // A rewritten `replicaof` may have ended since, and would then wipe the data. The user's own
   // holds until a rewrite has removed it.
   for (const Directive& line : left) {
@@ -360,8 +324,28 @@ RedisConf with_kept_changes(const RedisConf& planned, const RedisConf& before,
   return conf;
 }
 
-RedisConf without_unchecked_primary(RedisConf conf) {
-  if (has_fence(conf)) std::erase_if(conf, is_replicaof);
+RedisConf conf_after_leave(RedisConf conf, const config::Record& record,
+                           const config::Memory& memory) {
+  if (!has_fence(conf)) return conf;
+  std::vector<std::string> users;
+  for (const Directive& line : conf) {
+    if (sets_user(line) && !record.find({config::Kind::kUser, line[1]})) users.push_back(line[1]);
+  }
+  users = config::forgotten_among(record.text_of({config::Kind::kForgotten, {}}), users, {});
+  std::set<std::string> outdated(users.begin(), users.end());
+  RedisConf recorded;
+  for (const auto& [name, item] : record.items()) {
+    const config::Memory::Entry entry = memory.get(name);
+    if (name.kind != config::Kind::kUser || (entry.kept && entry.applied == item.ordered)) continue;
+    outdated.insert(name.text);
+    if (!item.value) continue;
+    Directive& line = recorded.emplace_back(config::rules_for(*item.value, memory.version()));
+    line.insert(line.begin(), {"user", name.text, "reset"});
+  }
+  std::erase_if(conf, [&](const Directive& line) {
+    return is_replicaof(line) || (sets_user(line) && outdated.contains(line[1]));
+  });
+  conf.insert(conf.end(), recorded.begin(), recorded.end());
   return conf;
 }
 
@@ -373,7 +357,7 @@ std::vector<DroppedRule> drop_refused_rule(RedisConf& conf, const RedisConf& pla
   std::vector<DroppedRule> dropped;
   Directive* faulty = nullptr;
   for (Directive& line : conf) {
-    if (line[0] != "user" || line.size() < 2 || std::ranges::count(planned, line) != 0) continue;
+    if (!sets_user(line) || std::ranges::count(planned, line) != 0) continue;
     if (says("at line " + std::to_string(&line - conf.data() + 2) + ">")) faulty = &line;
     for (auto rule = line.begin() + 2, end = rule; rule != line.end(); rule = end) {
       for (++end;
@@ -436,12 +420,9 @@ bool has_aof(const RedisConf& conf) { return lower_case(value_in(conf, "appendon
 
 bool has_save_points(const RedisConf& conf) { return !value_in(conf, "save", "unset").empty(); }
 
-std::string directive_text(const Directive& line) {
-  std::string text;
-  for (std::size_t i = 0; i < line.size(); ++i) {
-    append_word(text.append(i == 0 ? "" : " "), i == 0 && line[0] == "user" ? "USER" : line[i]);
-  }
-  return text;
+std::string directive_text(Directive line) {
+  if (line[0] == "user") line[0] = "USER";
+  return joined(line, " ", conf_word);
 }
 
 std::string conf_text(const RedisConf& conf) {
@@ -451,8 +432,34 @@ std::string conf_text(const RedisConf& conf) {
   return text;
 }
 
-Result<RedisConf> parse_conf(std::string_view text, const std::string& file) {
-  return parse_lines(text, file, true);
+// Redis writes users without quotes, even if a name or a rule holds one. So conf_text() begins its
+// own lines with USER. Redis 6.0 writes `requirepass` without quotes, too.
+Result<RedisConf> parse_conf(std::string_view text, const std::string& file, bool by_redis) {
+  RedisConf conf;
+  InlineArgs words;
+  const bool is_earlier = text.starts_with(kEarlierHead);
+  for (std::size_t number = 1; !text.empty(); ++number) {
+    std::string_view line = take_until(text, '\n');
+    while (!line.empty() && is_blank(line.front())) line.remove_prefix(1);
+    while (!line.empty() && is_blank(line.back())) line.remove_suffix(1);
+    if (line.empty() || line.front() == '#') continue;
+    const bool splits =
+        line.find('\0') == line.npos && split_inline(line, words) && !words.args.empty();
+    const bool is_quoted = is_earlier && splits && line.starts_with("user \"");
+    if (by_redis && line.starts_with("user ") && !is_quoted) {
+      Directive& user = conf.emplace_back(config::split(line, ' '));
+      if (line.starts_with("user  on ") || line.starts_with("user  off "))
+        user.emplace(user.begin() + 1);
+    } else if (by_redis && line.starts_with("requirepass ") && (!splits || words.args.size() > 2)) {
+      conf.push_back({"requirepass", std::string(line.substr(line.find(' ') + 1))});
+    } else if (splits) {
+      conf.emplace_back(words.args.begin(), words.args.end())[0] = lower_case(words.args[0]);
+    } else {
+      return system_fault(azimuth::printable(file) + ":" + std::to_string(number) +
+                          ": unbalanced quotes, or no text");
+    }
+  }
+  return conf;
 }
 
 }  // namespace azimuth

@@ -18,6 +18,7 @@
 
 #include "conf/result.h"
 #include "conf/settings.h"
+#include "health/config/memory.h"
 
 namespace azimuth {
 
@@ -27,6 +28,7 @@ using RedisConf = std::vector<Directive>;
 
 // The user that azimuth logs in as where its Redis is in no cluster.
 inline constexpr std::string_view kSupervisorUser = "azimuth-supervisor";
+inline constexpr const char *kFenceDirective = "min-replicas-to-write", *kFenceReplicas = "999999";
 
 struct RedisCommand {
   std::vector<std::string> program;  // the server, after any wrapper such as numactl
@@ -64,9 +66,11 @@ RedisConf users_as_planned(const RedisConf& planned, const RedisConf& conf, Redi
 RedisConf with_kept_changes(const RedisConf& planned, const RedisConf& before,
                             const RedisConf& left, const RedisConf& unchanged = {});
 
-// Adapts `conf` for a restart after `azimuth leave`. Removes `replicaof` if `conf` still blocks
-// writes: `leave` has then not checked that the primary has all data, so a sync could lose some.
-RedisConf without_unchecked_primary(RedisConf conf);
+// Adapts `conf` for a start after `azimuth leave`. If `conf` still blocks writes, `leave` has not
+// rewritten the file. The users of `record` then replace the file's, except an operator's edits.
+// `replicaof` is removed, because `leave` has not checked that the primary has all the data.
+RedisConf conf_after_leave(RedisConf conf, const config::Record& record,
+                           const config::Memory& memory);
 
 struct DroppedRule {
   std::string user, rule;
@@ -95,9 +99,9 @@ bool has_save_points(const RedisConf& conf);
 constexpr bool keeps_data(bool appends, bool saves) { return appends || saves; }
 
 // One line, without its end.
-std::string directive_text(const Directive& line);
+std::string directive_text(Directive line);
 std::string conf_text(const RedisConf& conf);
-// Reads what conf_text() or CONFIG REWRITE has written. `file` is for the error.
-Result<RedisConf> parse_conf(std::string_view text, const std::string& file);
+// `by_redis`: conf_text() or Redis has written `text`, not an operator. `file` is for the error.
+Result<RedisConf> parse_conf(std::string_view text, const std::string& file, bool by_redis = true);
 
 }  // namespace azimuth

@@ -295,8 +295,7 @@ void Machine::finish(const Sight& sight, Outbox& out) {
   }
   const bool open = state_.stage == Stage::kLeft;
   const auto has_reported = [&](const std::string& node) {
-    const auto found = answers_.find(node);
-    return found != answers_.end() && found->second.kind == Answer::Kind::kYes;
+    return answers_[node].kind == Answer::Kind::kYes;
   };
   if (!is_primary()) {
     if (open) start({Job::Kind::kFinish, state_.plan}, out);
@@ -319,8 +318,7 @@ std::string Machine::unfinished() const {
   if (state_.stage != Stage::kLeft) return {};
   if (!trouble_.empty()) return trouble_;
   for (const std::string& node : is_primary() ? state_.plan.replicas : std::vector<std::string>()) {
-    const auto found = answers_.find(node);
-    const Answer answer = found == answers_.end() ? Answer{} : found->second;
+    const Answer answer = answers_.contains(node) ? answers_.at(node) : Answer{};
     if (answer.kind == Answer::Kind::kYes) continue;
     return answer.text.empty() ? node + " has not handed its Redis back yet" : answer.text;
   }

@@ -3,11 +3,14 @@
 # full: tsan --only no_write_fails
 # full: release --rounds 10 --only no_write_fails
 # full: release --server redis-6.0 --only no_write_fails
+# full: release --server redis-6.0 --only before_the_hand_back
 # full: release --server valkey-9 --only no_write_fails
 import argparse
+import contextlib
 import os
 import pathlib
 import shutil
+import signal
 import subprocess
 from typing import Any, Callable
 
@@ -16,7 +19,7 @@ from backups import azimuth, fails, succeeds, wait_seen_whole
 from netns import PlacedCluster, PlacedRedis
 
 from cluster import Cluster
-from harness import Stage, only_azimuth, wait_until
+from harness import Stage, freeze, only_azimuth, wait_until
 from load import Loops
 from rotation import Counter, give_key
 
@@ -344,13 +347,18 @@ def a_redis_of_azimuths_own_becomes_a_plain_replica(stage: Stage) -> None:
               "has left its cluster")
 
 
-def users_at(node: Any) -> list[str]:
+def ask_own_redis(node: Any, words: list[str], login: dict[str, str] | None = None) -> str:
+    """One command at the Redis that the node runs."""
+    return subprocess.run(["redis-cli", "-s", f"{node.data_dir}/redis/redis.sock", *words], capture_output=True,
+                          text=True, timeout=30, check=True, env={**os.environ, **(login or {})}).stdout
+
+
+def users_at(node: Any, login: dict[str, str] | None = None) -> list[str]:
     """The applications' users at the node's own Redis."""
     if node.redis:
         names = [each.decode() for each in ask(node.redis, "ACL", "USERS")]
     else:
-        names = subprocess.run(["redis-cli", "-s", f"{node.data_dir}/redis/redis.sock", "ACL", "USERS"],
-                               capture_output=True, text=True, timeout=30).stdout.split()
+        names = ask_own_redis(node, ["ACL", "USERS"], login).split()
     return sorted(name for name in names if name.startswith("app-"))
 
 
@@ -386,11 +394,60 @@ def a_restart_gives_the_users_that_were_in_force(stage: Stage) -> None:
         owner.start()
         assert users_at(primary) == users_at(owner) == ["app-added"]
         for words in (["ACL", "DELUSER", "app-added"], ["CONFIG", "REWRITE"]):
-            subprocess.run(["redis-cli", "-s", f"{owner.data_dir}/redis/redis.sock", *words], capture_output=True,
-                           timeout=30, check=True)
+            ask_own_redis(owner, words)
         owner.end()
         owner.start()
         assert users_at(owner) == []
+
+
+@only_azimuth
+def a_node_that_dies_before_the_hand_back_starts_its_redis_with_the_clusters_users(stage: Stage) -> None:
+    with Cluster(stage, members=2, start=False) as cluster:
+        primary, owner = cluster.nodes
+        owner.redis = None
+        owner.more_text = '[redis]\ncommand = ["redis-server", "--user", "app-revoked", "on", ">old", "+ping"]'
+        primary.start()
+        owner.start()
+        cluster.lead_by(primary.id)
+        assert ask(primary, "ACL", "SETUSER", "app-revoked", "on", ">old", "+ping") == "OK"
+        assert ask(primary, "ACL", "DELUSER", "app-revoked") == 1
+        assert ask(primary, "ACL", "SETUSER", "app-added", "on", ">new", "+ping") == "OK"
+        assert ask(primary, "CONFIG", "SET", "requirepass", "sesame") == "OK"
+        login = {"REDISCLI_AUTH": "sesame"}
+        wait_until(lambda: users_at(owner, login) == ["app-added"], 30, "the replica has the users")
+        wait_told(stage, primary, env=login)
+
+        # The replica's Redis stands still from the pledge on, so that its node cannot hand it back.
+        unblock = block(primary, "left")
+        words = [stage.binary, "leave", "--yes", "--addr", f"127.0.0.1:{primary.admin_port}"]
+        with subprocess.Popen(words, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
+                              env={**os.environ, **login}) as command:
+            wait_why(primary, "cannot write")
+            command.kill()
+        pid = int(pathlib.Path(owner.data_dir, "redis/redis.pid").read_text())
+        os.kill(pid, signal.SIGSTOP)
+        try:
+            unblock()
+            wait_why(owner, "dissolved")
+        finally:
+            owner.kill()
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
+
+        # Without the primary's Redis, the hand-back cannot complete after the restart either.
+        freeze(primary.redis.process)
+        try:
+            owner.start()
+            assert (users := users_at(owner, login)) == ["app-added"], users
+            assert "NOAUTH" in ask_own_redis(owner, ["PING"])
+            for change in (["ACL", "SETUSER", "app-later"], ["ACL", "DELUSER", "app-added"], ["CONFIG", "REWRITE"]):
+                ask_own_redis(owner, change, login)
+            owner.end()
+            owner.start()
+            assert users_at(owner, login) == ["app-later"]
+        finally:
+            primary.redis.process.send_signal(signal.SIGCONT)
+        wait_until(lambda: leave(stage, primary, env=login).returncode == 0, 40, "the leave completes")
 
 
 @only_azimuth

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <map>
 
+#include "health/config/forgotten.h"
 #include "tests/catch.h"
 
 namespace azimuth::redis_conf_test {
@@ -62,8 +63,34 @@ TEST_CASE("redis.command: an option without its value does not swallow the next 
 
 TEST_CASE("after a leave, a Redis follows its saved primary only once the fence is gone") {
   const Directive fence{"min-replicas-to-write", "999999"}, follow{"replicaof", "10.0.0.1", "6379"};
-  CHECK(without_unchecked_primary({fence, follow}) == RedisConf{fence});
-  CHECK(without_unchecked_primary({follow}) == RedisConf{follow});
+  CHECK(conf_after_leave({fence, follow}, {}, {}) == RedisConf{fence});
+  CHECK(conf_after_leave({follow}, {}, {}) == RedisConf{follow});
+}
+
+TEST_CASE("after a leave, a file that still has the fence gets the cluster's users") {
+  config::Record record;
+  config::Memory memory;
+  const auto put = [&](const config::Name& name, const config::Value& value) {
+    const config::Stamp stamp = record.next_stamp(1);
+    record.put(name, {value, stamp, stamp});
+    return stamp;
+  };
+  const auto user = [](const char* name) { return config::Name{config::Kind::kUser, name}; };
+  memory.set_process("run", "6.0");
+  put(user("deleted"), std::nullopt);
+  put({config::Kind::kForgotten, {}}, config::with_forgotten("", {user("forgotten")}, {1, 1}));
+  put({config::Kind::kSetting, "appendonly"}, "yes");
+  memory.set(user("edited"), {.applied = put(user("edited"), "off"), .kept = true});
+  memory.set(user("changed"), {.applied = {1, 1}, .kept = true});
+  put(user("changed"), "on\n#new\nresetchannels\n&*\n+get");
+
+  RedisConf conf;
+  for (const char* name : {"changed", "deleted", "forgotten", "edited", "local"})
+    conf.push_back({"user", name, "on", ">old"});
+  CHECK(conf_after_leave(conf, record, memory) == conf);
+  conf.push_back({"min-replicas-to-write", "999999"});
+  const Directive changed{"user", "changed", "reset", "on", "#new", "+get"};
+  CHECK(conf_after_leave(conf, record, memory) == RedisConf{conf[3], conf[4], conf[5], changed});
 }
 
 TEST_CASE("redis.command: what cannot be read is an error") {

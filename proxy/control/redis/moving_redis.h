@@ -29,8 +29,6 @@ class MovingRedis {
   };
 
   MovingRedis(uv_loop_t* loop, const Endpoint& name, Hooks hooks);
-  MovingRedis(const MovingRedis&) = delete;
-  MovingRedis& operator=(const MovingRedis&) = delete;
 
  private:
   void on_timer();

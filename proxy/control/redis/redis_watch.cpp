@@ -14,7 +14,8 @@
 namespace azimuth {
 namespace {
 
-constexpr size_t kArrayElementsMax = 65536;  // COMMAND of Redis 7.0 has 240 entries
+constexpr size_t kArrayElementsMax = 65536;            // COMMAND of Redis 7.0 has 240 entries
+constexpr size_t kKeySpecsAt = 8, kSubcommandsAt = 9;  // in an entry, since Redis 7.0
 // Stands for the run_id of a Redis that does not say who it is: INFO may be forbidden.
 constexpr std::string_view kNameless = "nameless";
 constexpr Duration kLoginAgainAfter = seconds(2);
@@ -24,14 +25,12 @@ int small_int(const ParsedReply& reply) {
   return static_cast<int>(std::clamp(reply.integer, -kMost, kMost));
 }
 
-constexpr size_t kKeySpecsAt = 8, kSubcommandsAt = 9;  // since Redis 7.0
-
 void append_commands(const ParsedReply& list, std::vector<BackendCommand>& out) {
   for (const ParsedReply& entry : list.elements) {
     const std::vector<ParsedReply>& fields = entry.elements;
     if (out.size() >= ExtraCommands::kCommandsMax + kCommandCount) return;
     if (fields.size() < 6 || fields[0].kind != ParsedReply::Kind::kText) continue;
-    BackendCommand command;
+    BackendCommand& command = out.emplace_back();
     command.name = fields[0].text;
     command.arity = small_int(fields[1]);
     for (const ParsedReply& flag : fields[2].elements) command.flags.push_back(flag.text);
@@ -42,7 +41,6 @@ void append_commands(const ParsedReply& list, std::vector<BackendCommand>& out) 
       for (const ParsedReply& spec : fields[kKeySpecsAt].elements)
         command.key_specs.add(flattened(spec, KeySpecs::kWordsMax));
     }
-    out.push_back(std::move(command));
     if (fields.size() > kSubcommandsAt) append_commands(fields[kSubcommandsAt], out);
   }
 }

@@ -12,6 +12,7 @@
 
 #include "conf/quoted.h"
 #include "conf/text.h"
+#include "health/config/store.h"
 #include "health/redis/parked.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
@@ -30,6 +31,9 @@ constexpr SavedFile kPlannedConfFile{"planned.conf", kRedisConfFile.bytes_max};
 constexpr SavedFile kUnchangedConfFile{"unchanged.conf", kRedisConfFile.bytes_max};
 constexpr SavedFile kAofOffFile{"aof.off"};
 constexpr SavedFile kLastSaveFile{"last.save"};
+constexpr SavedFile kLeftInDataDir{"../left"};
+constexpr SavedFile kConfigInDataDir{"../cluster.config", saved::kConfig.bytes_max,
+                                     saved::kConfig.if_damaged};
 constexpr std::size_t kRedisLogPipeBytes = 1 * kMiB;
 constexpr std::size_t kLastLinesMax = 10;
 constexpr std::uint32_t kAwaitTurnMs = 10;
@@ -140,7 +144,17 @@ Outcome SupervisedRedis::keep_conf(const RedisConf& found) {
                         " no longer holds its Redis: disable azimuth, or delete the file `" +
                         saved::kLeft.name + "` to start anew");
   }
-  conf_ = without_unchecked_primary(found);
+  // A redis.conf that was written after the leave has the cluster's users already, or later ones.
+  std::error_code ignored;
+  const bool outdated =
+      std::filesystem::last_write_time(files_->path_of(kRedisConfFile), ignored) <=
+      std::filesystem::last_write_time(files_->path_of(kLeftInDataDir), ignored);
+  const Result<std::string> bytes = outdated ? files_->load_bytes(kConfigInDataDir) : std::string();
+  if (!bytes.ok()) return bytes.error();
+  const config::Cipher no_key{{}, [](std::string_view) { return std::nullopt; }};
+  const Result<config::Store> cluster = config::Store::load(*bytes, no_key);
+  if (!cluster.ok()) return files_->damaged(kConfigInDataDir, cluster.error().message);
+  conf_ = conf_after_leave(found, cluster->record, cluster->memory);
   parked_ = awaits_aof_ = false;
   return conf_ == found ? Done{} : files_->replace(kRedisConfFile, conf_text(conf_));
 }
@@ -154,7 +168,7 @@ Outcome SupervisedRedis::write_conf() {
   const Result<RedisConf> before = load(kPlannedConfFile), left = load(kRedisConfFile);
   if (!before.ok()) return before.error();
   if (!left.ok()) return left.error();
-  if (plan_.member && ::access((plan_.directory + "/../" + saved::kLeft.name).c_str(), F_OK) == 0)
+  if (plan_.member && ::access(files_->path_of(kLeftInDataDir).c_str(), F_OK) == 0)
     return keep_conf(*left);
   plan_.memory_bytes = memory_limit_bytes();
   const RedisConf planned = planned_conf(command_.conf, plan_);
@@ -291,15 +305,14 @@ Result<bool> SupervisedRedis::start() {
     log_warning("redis_directive_ignored", {{"name", name}, {"reason", "azimuth sets it"}});
   }
   if (Result<bool> free = await_former(signals); !free.ok() || !*free) return free;
-  if (Outcome spawned = spawn(); !spawned.ok()) return spawned.error();
-  while (!asks_to_end(signals.take(kAwaitTurnMs))) {
+  while (true) {
+    if (Outcome spawned = child_.running() ? Done{} : spawn(); !spawned.ok())
+      return spawned.error();
+    if (asks_to_end(signals.take(kAwaitTurnMs))) return false;
     const std::optional<std::string> reply = ask_briefly(plan_.redis.address, "PING\r\n", "\n");
     const std::optional<Child::End> end = child_.take_end();
     pass_log_on();
-    if (end && (drop_refused_rules() || drop_last_save(*end))) {
-      if (Outcome spawned = spawn(); !spawned.ok()) return spawned.error();
-      continue;
-    }
+    if (end && (drop_refused_rules() || drop_last_save(*end))) continue;
     const std::string name = printable(command_.program.back());
     if (end) return system_fault(name + " " + end->text() + " at its start" + last_lines());
     const bool late = clock_now() - started_at_ > kRedisListensWithin;
@@ -309,7 +322,6 @@ Result<bool> SupervisedRedis::start() {
                           ". A script must pass its arguments on to the server" + last_lines());
     }
   }
-  return false;
 }
 
 // --- running

@@ -24,12 +24,10 @@ std::string Group::answer(std::string_view question) {
 
 void Group::leave_cluster(const leave::Question& wish, Operations::Answer answer) {
   const auto take = [this, id = wish.plan.id](const std::optional<leave::Answer>& given) {
-    WishResult reply{id, false, {}};
-    if (given) {
-      const bool waits = given->kind == leave::Answer::Kind::kWait;
-      reply = {id, given->kind == leave::Answer::Kind::kYes, given->text,
-               waits ? WishStanding::kNotYet : WishStanding::kDone};
-    }
+    const leave::Answer said = given.value_or(leave::Answer{});
+    const bool waits = said.kind == leave::Answer::Kind::kWait;
+    WishResult reply{id, said.kind == leave::Answer::Kind::kYes, said.text};
+    if (given) reply.standing = waits ? WishStanding::kNotYet : WishStanding::kDone;
     operations_.on_reply(clock_now(), reply);
     turns_.run();
   };

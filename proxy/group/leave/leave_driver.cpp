@@ -46,16 +46,13 @@ LeaveDriver::LeaveDriver(const Settings& settings, const Membership& membership,
 }
 
 Outcome LeaveDriver::save(const leave::State& state) const {
-  if (state.stage >= leave::Stage::kLeft) {
-    if (Outcome marked = membership_.file->replace(saved::kLeft, kLeftText); !marked.ok())
-      return marked;
-  }
-  Outcome saved = membership_.file->replace(saved::kLeaveState, encode(state));
+  const StateFile& file = *membership_.file;
+  Outcome saved =
+      state.stage >= leave::Stage::kLeft ? file.replace(saved::kLeft, kLeftText) : Done{};
+  if (saved.ok()) saved = file.replace(saved::kLeaveState, encode(state));
   constexpr const char* kStageNames[] = {"given up", "pledged", "left", "done"};
-  if (saved.ok()) {
-    log_info("leave", {{"stage", kStageNames[static_cast<std::size_t>(state.stage)]},
-                       {"text", state.report}});
-  }
+  const char* const stage = kStageNames[static_cast<std::size_t>(state.stage)];
+  if (saved.ok()) log_info("leave", {{"stage", stage}, {"text", state.report}});
   return saved;
 }
 

@@ -15,20 +15,17 @@
 namespace azimuth {
 namespace {
 
-using leave::Plan;
-
-constexpr const char* kFenceSetting = "min-replicas-to-write";
 constexpr const char* kSecretSetting = "masterauth";
-constexpr std::uint64_t kFenceCount = 999999;
 constexpr std::size_t kFoundTextBytesMax = 16 * kKiB;
 constexpr Duration kLeaveJobPatience = seconds(4);
 
 // Runs one step of `azimuth leave` against the local Redis. Throws on any failure.
 class LeaveJob {
  public:
-  LeaveJob(LeaveContext with, Plan& plan, const std::stop_token& stop)
+  LeaveJob(LeaveContext with, leave::Job& job, const std::stop_token& stop)
       : with_(std::move(with)),
-        plan_(plan),
+        plan_(job.plan),
+        lines_(job.text),
         stop_(stop),
         redis_(server_at("the Redis of " + with_.node, with_.redis.address, with_.tls)) {
     RedisValues& found = with_.found;
@@ -40,24 +37,19 @@ class LeaveJob {
       found["min-replicas-max-lag"] = "10";
     }
     if (taken_over || found["replica-announce-port"].empty()) found["replica-announce-port"] = "0";
-    found_fenced_ = leading_number(found[kFenceSetting]) >= kFenceCount;
-    if (taken_over || found_fenced_ || found[kFenceSetting].empty()) found[kFenceSetting] = "0";
+    found_fenced_ = leading_number(found[kFenceDirective]) >= leading_number(kFenceReplicas);
+    if (taken_over || found_fenced_ || found[kFenceDirective].empty()) found[kFenceDirective] = "0";
   }
 
-  // Carries out one kind of job, and returns the lines for the operator.
-  std::string run(leave::Job::Kind kind) {
+  void run(leave::Job::Kind kind) {
     switch (kind) {
       case leave::Job::Kind::kCheck:
-        is_primary() ? describe_primary() : check_way_to_primary();
-        break;
+        return is_primary() ? describe_primary() : check_way_to_primary();
       case leave::Job::Kind::kUnfence:
-        unfence_primary();
-        break;
+        return unfence_primary();
       case leave::Job::Kind::kFinish:
-        is_primary() ? finish_primary() : finish_replica();
-        break;
+        return is_primary() ? finish_primary() : finish_replica();
     }
-    return lines_;
   }
 
  private:
@@ -119,16 +111,16 @@ class LeaveJob {
                            " has restarted, and may lack data that its replicas have. If it does "
                            "not, run `CONFIG SET min-replicas-to-write 0` at it");
     }
-    set(kFenceSetting, "0");
+    redis_.ask({"CONFIG", "SET", kFenceDirective, "0"});
     restore(false);
     rewrite();
   }
 
   void finish_primary() {
-    const std::string& wanted = with_.found[kFenceSetting];
+    const std::string& wanted = with_.found[kFenceDirective];
     if (leading_number(wanted) > plan_.replicas.size()) {
-      tell(std::string(kFenceSetting) + " stays 0 instead of " + wanted + ": too few replicas");
-      with_.found[kFenceSetting] = "0";
+      tell(std::string(kFenceDirective) + " stays 0 instead of " + wanted + ": too few replicas");
+      with_.found[kFenceDirective] = "0";
     }
     hand_back("primary at " + (plan_.port == 0 ? to_string(with_.redis.address) : plan_.address()));
   }
@@ -156,7 +148,7 @@ class LeaveJob {
 
   void hand_back(const std::string& role) {
     restore(true);
-    set(kFenceSetting, with_.found[kFenceSetting]);
+    redis_.ask({"CONFIG", "SET", kFenceDirective, with_.found[kFenceDirective]});
     rewrite();
     lines_ = with_.node + ": " + role + "\n" + lines_;
   }
@@ -213,10 +205,6 @@ class LeaveJob {
     tell("masteruser and masterauth keep azimuth's login, since it has no other for the primary");
   }
 
-  void set(const std::string& name, const std::string& value) {
-    redis_.ask({"CONFIG", "SET", name, value});
-  }
-
   std::string setting(const char* name) {
     const merge::Reply reply = redis_.ask({"CONFIG", "GET", name});
     return reply.elements.size() == 2 ? reply.elements[1].text.value_or("") : "";
@@ -231,7 +219,7 @@ class LeaveJob {
   // The backlog comes last, since partial syncs need it and Redis 6 empties it when it is resized.
   void restore(bool backlog) {
     for (const auto& [name, value] : with_.found) {
-      if (name == kFenceSetting || name.starts_with("repl-backlog-") != backlog) continue;
+      if (name == kFenceDirective || name.starts_with("repl-backlog-") != backlog) continue;
       if (const auto error = error_of({"CONFIG", "SET", name, value}))
         tell(name + " could not be restored: " + *error);
     }
@@ -253,7 +241,7 @@ class LeaveJob {
     const std::string file = info.text("config_file");
     save_acl_file();
     const auto error = error_of({"CONFIG", "REWRITE"});
-    const std::string fence = "`" + std::string(kFenceSetting) + " 999999`";
+    const std::string fence = "`" + std::string(kFenceDirective) + " " + kFenceReplicas + "`";
     if (!error) {
       tell(file + " is rewritten");
       if (is_supervised()) {
@@ -278,18 +266,18 @@ class LeaveJob {
   void tell(const std::string& line) { lines_ += "  " + line + "\n"; }
 
   LeaveContext with_;
-  Plan& plan_;
+  leave::Plan& plan_;
+  std::string& lines_;  // for the operator
   const std::stop_token stop_;
   merge::Redis redis_;
   bool found_fenced_ = false;
-  std::string lines_;
 };
 
 }  // namespace
 
 leave::Job run_leave_job(leave::Job job, LeaveContext with, const std::stop_token& stop) {
   try {
-    job.text = LeaveJob(std::move(with), job.plan, stop).run(job.kind);
+    LeaveJob(std::move(with), job, stop).run(job.kind);
   } catch (const std::exception& failure) {
     job.failed = true;
     job.text = failure.what();
