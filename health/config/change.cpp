@@ -57,12 +57,9 @@ constexpr std::string_view kPersistence[] = {"*appendfsync*", "appendonly", "sav
 constexpr std::string_view kSafest[] = {"appendonly yes", "appendfsync always", "no-append* no",
                                         "stop-writes-on-bgsave-error yes"};
 
-// What azimuth's own user cannot do without, and the ACL categories of each.
-struct Needed {
-  std::string_view command, categories;
-};
 constexpr std::string_view kAdminCategories = "all admin slow dangerous";
-constexpr Needed kNeeded[] = {
+// What azimuth's own user cannot do without, and the ACL categories of each.
+constexpr std::pair<std::string_view, std::string_view> kNeeded[] = {
     {"info", "all slow dangerous"},    {"role", "all admin fast dangerous"},
     {"ping", "all fast connection"},   {"config|get", kAdminCategories},
     {"config|set", kAdminCategories},  {"replicaof", kAdminCategories},
@@ -138,9 +135,8 @@ struct Access {
 
   void allow(const std::string& what, bool allowed) {
     for (const auto& [command, categories] : kNeeded) {
-      const bool named = what.starts_with('@')
-                             ? std::ranges::count(split(categories, ' '), what.substr(1)) != 0
-                             : command == what || command.starts_with(what + '|');
+      const bool named = what.starts_with('@') ? is_in(what.substr(1), split(categories, ' '))
+                                               : command == what || command.starts_with(what + '|');
       if (named && allowed) commands.emplace(command);
       if (named && !allowed) commands.erase(std::string(command));
     }
@@ -237,7 +233,7 @@ bool defeats_protection(std::string_view command, std::span<const std::string_vi
                         Protection now) {
   Access user{now.on, now.nopass, {}, {}};
   const Change change = change_of(command, args).value_or(Change());
-  if (std::ranges::count(change.names, Name{Kind::kUser, "default"}) != 0) {
+  if (is_in(Name{Kind::kUser, "default"}, change.names)) {
     user.apply(change.rules, no_hash);
   }
   std::optional<bool> mode;

@@ -1,7 +1,6 @@
 // What every node does: the turn, the record's way from another node to the disk, and the login.
 #include "health/config/cluster_config.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "conf/defects.h"
@@ -39,8 +38,7 @@ bool ClusterConfig::follows() const {
 }
 
 const Sight::Peer* ClusterConfig::find_peer(std::string_view id) const {
-  const auto found = std::ranges::find(sight_.peers, id, &Sight::Peer::id);
-  return found == sight_.peers.end() ? nullptr : &*found;
+  return find_by(sight_.peers, &Sight::Peer::id, id);
 }
 
 void ClusterConfig::on_group(Instant now, Sight sight) {
@@ -298,8 +296,7 @@ void ClusterConfig::renew_login() {
     std::erase(learned, *item->value);
     learned.insert(learned.begin(), *item->value);
     // Redis's file may keep the first password for ever, whatever the settings say later.
-    if (std::ranges::count(learned, *configured_) == 0)
-      learned.insert(learned.begin() + 1, *configured_);
+    if (!is_in(*configured_, learned)) learned.insert(learned.begin() + 1, *configured_);
     while (learned.size() > kPasswordsMax) learned.erase(learned.end() - 2);
     configured_is_newer_ = false;
   }
@@ -308,13 +305,10 @@ void ClusterConfig::renew_login() {
 
 std::vector<std::string> ClusterConfig::known_passwords(const Change& change) const {
   std::vector<std::string> known = passwords_in(change.rules);
-  const auto add = [&](const std::string& password) {
-    if (std::ranges::count(known, password) == 0) known.push_back(password);
-  };
-  if (configured_is_newer_) add(configured_.value_or(""));
-  std::ranges::for_each(store_.passwords, add);
-  add(configured_.value_or(""));
-  std::ranges::for_each(offered_, add);
+  if (configured_is_newer_) add_once(known, configured_.value_or(""));
+  for (const std::string& password : store_.passwords) add_once(known, password);
+  add_once(known, configured_.value_or(""));
+  for (const std::string& password : offered_) add_once(known, password);
   return known;
 }
 

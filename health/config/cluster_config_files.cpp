@@ -182,14 +182,12 @@ void ClusterConfig::on_files_verdict(Instant now, Verdict verdict) {
 // cluster may each be ahead of or behind. So all that are known are tried, also with `echo`'s end.
 std::vector<std::string> ClusterConfig::with_filed_passwords(std::vector<std::string> known) const {
   if (!files_) return known;
-  const auto add = [&known](const std::string& password) {
-    if (std::ranges::count(known, password) == 0) known.push_back(password);
-  };
-  if (const auto own = files_->find(local_.own_user().text); own != files_->end()) {
-    std::ranges::for_each(own->second.passwords, add);
+  if (const FiledUser* const own = find_in(*files_, local_.own_user().text)) {
+    for (const std::string& password : own->passwords) add_once(known, password);
   }
   for (const std::string& each : std::vector(known)) {
-    if (!each.empty()) std::ranges::for_each(std::vector{each + "\n", each + "\r\n"}, add);
+    if (each.empty()) continue;
+    for (const char* const end : {"\n", "\r\n"}) add_once(known, each + end);
   }
   return known;
 }

@@ -37,14 +37,13 @@ void ClusterConfig::on_report(Instant now, const std::string& from, Report repor
 
 void ClusterConfig::send_notice(Instant now, const std::string& to, std::uint64_t asked_ms,
                                 bool may_read) {
-  follower(to).notice_at = now + kNoticeAgainAfter;
-  const bool ready = gathered_ && store_.saved() == record().version();
-  const Follower& each = follower(to);
-  const auto is_of_user = [](const Name& name) { return name.kind == Kind::kUser; };
-  const bool users_alike =
-      each.compared.first != 0 && each.report && each.compared.first == each.report->present &&
-      std::ranges::none_of(each.differences, is_of_user) && why_alone().empty() &&
-      local_.why_no_users().empty() && sight_.older_sidecar.empty();
+  Follower& each = follower(to);
+  each.notice_at = now + kNoticeAgainAfter;
+  const bool ready = gathered_ && is_record_saved();
+  const bool users_alike = each.compared.first != 0 && each.report &&
+                           each.compared.first == each.report->present &&
+                           std::ranges::none_of(each.differences, is_user) && why_alone().empty() &&
+                           local_.why_no_users().empty() && sight_.older_sidecar.empty();
   out_.datagrams.push_back(
       {to, encode(Datagram(Notice{sight_.view.epoch, asked_ms, ready, record().version(),
                                   record().digest(), may_read, group_notes(now), users_alike}))});
@@ -249,9 +248,8 @@ void ClusterConfig::compare(Instant now, const std::string& node, const Survey& 
     }
   };
   for (const auto& [name, hash] : local_.present()) {
-    const auto there = survey.present.find(name);
-    check(name, there != survey.present.end(),
-          there != survey.present.end() && there->second == hash);
+    const std::uint64_t* const there = find_in(survey.present, name);
+    check(name, there != nullptr, there != nullptr && *there == hash);
   }
   for (const auto& there : survey.present) {
     if (!local_.present().contains(there.first)) check(there.first, false, false);

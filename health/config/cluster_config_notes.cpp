@@ -143,11 +143,9 @@ bool ClusterConfig::members_differ() const {
     return !std::ranges::all_of(notes, &Note::is_limit);
   };
   const auto differs = [&](const Sight::Peer& peer) {
-    const auto found = followers_.find(peer.id);
-    if (found == followers_.end()) return false;
-    const Follower& each = found->second;
-    return !each.differences.empty() || !each.unlike.empty() ||
-           (each.report && any_in(each.report->notes));
+    const Follower* const each = find_in(followers_, peer.id);
+    return each != nullptr && (!each->differences.empty() || !each->unlike.empty() ||
+                               (each->report && any_in(each->report->notes)));
   };
   return leads() && (any_in(own_notes()) || std::ranges::any_of(sight_.peers, differs));
 }

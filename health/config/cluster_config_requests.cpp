@@ -21,17 +21,14 @@ constexpr std::size_t kOfferedMax = 4;
 // Nodes without a Redis cache for a second whether clients need AUTH (proxy/data/login_rule.h).
 constexpr Duration kLoginRuleExpires = milliseconds(1100);
 
-bool is_user(const Name& name) { return name.kind == Kind::kUser; }
-
 // Empty unless the change builds on a user that the primary's Redis has refused. What that Redis
 // has in its place must not reach the other members.
 std::string why_closed(const LocalConfig& local, const Change& change, const Name& name) {
   const auto refusal = local.refused().find(name);
   if (!is_user(name) || refusal == local.refused().end() || change.all_users) return {};
-  const auto given = change.given.find(name.text);
-  const bool has_given = given != change.given.end();
-  if (!has_given && change.rules == Rules{"off"}) return {};  // an older node's ACL DELUSER
-  for (const std::string& rule : has_given ? given->second : change.rules) {
+  const Rules* const given = find_in(change.given, name.text);
+  if (!given && change.rules == Rules{"off"}) return {};  // an older node's ACL DELUSER
+  for (const std::string& rule : given ? *given : change.rules) {
     if (lower_case(rule) == "reset") return {};
   }
   return "the primary's Redis refuses the user " + printable(name.text) + " (" +

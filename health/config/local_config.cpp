@@ -255,7 +255,9 @@ bool LocalConfig::settled(std::string_view run_id) const {
 
 bool LocalConfig::has_users(std::string_view run_id) const {
   if (record_.items().empty()) return true;
-  return memory_.run_id() == run_id && !has_stray_users() &&
+  // A user that was edited in the files is not stray, except the one that may need no login.
+  const bool stray = doubted_.contains({Kind::kUser, "default"}) || !left_open_.empty();
+  return memory_.run_id() == run_id && !stray &&
          std::ranges::none_of(due_, is_of_users, &std::pair<Stamp, Name>::second) &&
          std::ranges::none_of(missed_, is_of_users);
 }
@@ -379,34 +381,29 @@ Reply LocalConfig::check_applied(const std::string& rules, const Value& descript
 }
 
 void LocalConfig::on_applied(const Name& name, Stamp ordered, const Reply& reply) {
-  const auto finish = [this, name, ordered] {
-    due_.erase({ordered, name});
-    const Item* const item = record_.find(name);
-    if (item == nullptr || item->ordered != ordered) return;
+  if (reply.error && name.kind != Kind::kCommand) {  // a command is not repeated if it fails
+    refuse(name, reply);
+    // It stays due until an older form of the user can do no more harm.
+    const bool shut = name.kind == Kind::kUser && name != own_user();
+    return send(shut ? Command{"ACL", "SETUSER", name.text, "reset"} : Command{"PING"},
+                [this, name, ordered, shut](const Reply& closed) {
+                  due_.erase({ordered, name});
+                  left_open_.erase(name);
+                  if (is_of_users(name) && (!shut || closed.error)) left_open_.insert(name);
+                });
+  }
+  due_.erase({ordered, name});
+  if (const Item* const item = record_.find(name); item != nullptr && item->ordered == ordered) {
     Memory::Entry entry = memory_.get(name);
     entry.kept = false;
     memory_.set(name, entry);
     adopt(name);
-  };
-  if (name.kind == Kind::kCommand) {
-    finish();  // it is not repeated if it fails
-    if (reply.error) return refuse(name, reply);
-    if (name.text == kConfigRewrite) to_refile_.insert(Kind::kSetting);
-    if (name.text == (has_acl_file_ ? kAclSave : kConfigRewrite)) to_refile_.insert(Kind::kUser);
-    surveying_ = surveying_ && to_refile_.empty();
-  } else if (reply.error) {
-    refuse(name, reply);
-    // It stays due until an older form of the user can do no more harm.
-    const bool shut = name.kind == Kind::kUser && name != own_user();
-    send(shut ? Command{"ACL", "SETUSER", name.text, "reset"} : Command{"PING"},
-         [this, name, ordered, shut](const Reply& closed) {
-           due_.erase({ordered, name});
-           left_open_.erase(name);
-           if (is_of_users(name) && (!shut || closed.error)) left_open_.insert(name);
-         });
-  } else {
-    finish();
   }
+  if (name.kind != Kind::kCommand) return;
+  if (reply.error) return refuse(name, reply);
+  if (name.text == kConfigRewrite) to_refile_.insert(Kind::kSetting);
+  if (name.text == (has_acl_file_ ? kAclSave : kConfigRewrite)) to_refile_.insert(Kind::kUser);
+  surveying_ = surveying_ && to_refile_.empty();
 }
 
 // Redis's error may quote a rule, and a rule may be a password's hash.
@@ -444,16 +441,13 @@ void LocalConfig::read(const Change& change, bool has_run,
     surveyed_ = surveying_ = false;  // the right may have been granted
   }
   const bool before_load = change.all_users && !has_run;
+  const auto take = [this, before_load, done = std::move(done)](const auto&, const Values& values) {
+    if (before_load) remember(known_names(Kind::kUser), memory_);
+    done(values);
+  };
+  const Form form = has_run || before_load ? Form::kGiven : Form::kDescribed;
   readings_.push_back(
-      {{names.begin(), names.end()},
-       all_users,
-       std::move(first),
-       [this, before_load, done = std::move(done)](const std::string&, const Values& values) {
-         if (before_load) remember(known_names(Kind::kUser), memory_);
-         done(values);
-       },
-       change.given,
-       has_run || before_load ? Form::kGiven : Form::kDescribed});
+      {{names.begin(), names.end()}, all_users, std::move(first), take, change.given, form});
 }
 
 void LocalConfig::read(std::set<Name> names, std::function<void(const Values&)> done) {

@@ -77,10 +77,6 @@ class LocalConfig {
   bool lacks_users() const;
   // The same, and these users are not closed.
   bool has_wrong_users() const { return !doubted_.empty() || !left_open_.empty(); }
-  // The same without users that were edited in its files, except the one that may need no login.
-  bool has_stray_users() const {
-    return doubted_.contains({Kind::kUser, "default"}) || !left_open_.empty();
-  }
   // Items that Redis has refused, with its errors.
   const std::map<Name, std::string>& refused() const { return refused_; }
   // Users that Redis has restarted with, which are neither what it had nor the cluster's.

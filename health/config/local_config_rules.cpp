@@ -21,9 +21,8 @@ void LocalConfig::find_rules(const Name& name, const std::string& description, R
   const Given recorded = given_in(record_.text_of(name));
   Rules candidates;
   const auto add = [&](const Given& given) {
-    std::string rules = with_given(description, given);
-    const bool fits = rules.size() <= description.size() + kGivenExcessBytesMax;
-    if (fits && std::ranges::count(candidates, rules) == 0) candidates.push_back(std::move(rules));
+    const std::string rules = with_given(description, given);
+    if (rules.size() <= description.size() + kGivenExcessBytesMax) add_once(candidates, rules);
   };
   Unexplained open{recorded, {}};
   if (const auto found = unexplained_.find(name); found != unexplained_.end()) {
@@ -43,7 +42,7 @@ void LocalConfig::find_rules(const Name& name, const std::string& description, R
               if (unexplained_.size() == kUnexplainedUsersMax)
                 unexplained_.erase(unexplained_.begin());
               const bool fits = open.arguments.size() <= kUnexplainedArgumentsMax;
-              if (fits && std::ranges::count(explaining, rules) == 0) unexplained_[name] = open;
+              if (fits && !is_in(rules, explaining)) unexplained_[name] = open;
               take(rules);
             });
 }

@@ -27,11 +27,6 @@ std::uint64_t hash_of(const Value& value) {
   return std::max<std::uint64_t>(hash ^ hash >> 31U, 1);
 }
 
-const Item* Record::find(const Name& name) const {
-  const auto found = items_.find(name);
-  return found == items_.end() ? nullptr : &found->second;
-}
-
 std::string Record::text_of(const Name& name) const {
   const Item* const item = find(name);
   return item != nullptr ? item->value.value_or("") : "";

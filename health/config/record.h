@@ -16,6 +16,7 @@
 
 #include "conf/limits.h"
 #include "health/base/codec.h"
+#include "health/base/lookup.h"
 
 namespace azimuth::config {
 
@@ -43,6 +44,8 @@ struct Name {
   // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 mistakes the 0 of the comparison
   friend auto operator<=>(const Name&, const Name&) = default;
 };
+
+inline bool is_user(const Name& name) { return name.kind == Kind::kUser; }
 
 // Nothing: Redis has no such user or setting.
 using Value = std::optional<std::string>;
@@ -75,7 +78,7 @@ struct Delta {
 class Record {
  public:
   // Null if there is none.
-  const Item* find(const Name& name) const;
+  const Item* find(const Name& name) const { return find_in(items_, name); }
   // The value of the item called `name`; empty if the item is missing or has no value.
   std::string text_of(const Name& name) const;
   const std::map<Name, Item>& items() const { return items_; }

@@ -127,8 +127,7 @@ bool is_current(const Item* history, std::uint64_t digest) {
 }
 
 bool is_news(const Item* history, FilesChange change) {
-  return is_current(history, change.from) ||
-         std::ranges::count(digests_in(history), std::to_string(change.to)) == 0;
+  return is_current(history, change.from) || !is_in(std::to_string(change.to), digests_in(history));
 }
 
 std::string history_with(const Item* history, std::uint64_t digest) {

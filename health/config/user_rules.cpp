@@ -118,7 +118,7 @@ Rules rules_for(std::string_view user, std::string_view version) {
   // Redis 6.0 has no rules for channels, and allows all.
   if (version == "6.0") {
     if (std::erase(rules, "&*") != 0) std::erase(rules, "resetchannels");
-  } else if (std::ranges::count(rules, "resetchannels") == 0) {
+  } else if (!is_in("resetchannels", rules)) {
     rules.insert(rules.begin(), {"resetchannels", "&*"});
   }
   return rules;

@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "conf/letters.h"
+#include "health/base/lookup.h"
 #include "router/read_sample.h"
 #include "session/replication_info.h"
 #include "session/reply_framer.h"
@@ -123,8 +124,7 @@ void Follower::decide(Instant now) {
 void Follower::renew_servers() {
   const std::vector<Endpoint>& known = panel_.servers();
   std::erase_if(servers_, [&](const FollowedServer& each) {
-    return !each.listed && each.address != last_.address &&
-           std::ranges::find(known, each.address) == known.end();
+    return !each.listed && each.address != last_.address && !is_in(each.address, known);
   });
   for (const Endpoint& address : known) {
     if (find(address) == nullptr) servers_.push_back({.address = address});
@@ -161,8 +161,7 @@ void Follower::adopt(const FollowedServer& server) {
 // --- looking servers up ------------------------------------------------------------------------
 
 const FollowedServer* Follower::find(const Endpoint& address) const {
-  const auto found = std::ranges::find(servers_, address, &FollowedServer::address);
-  return found != servers_.end() ? &*found : nullptr;
+  return find_by(servers_, &FollowedServer::address, address);
 }
 
 // The processes that pass the test, each under its first address.

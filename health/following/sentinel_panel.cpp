@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "health/base/lookup.h"
+
 namespace azimuth {
 namespace {
 
@@ -11,12 +13,8 @@ std::size_t votes_for(const std::vector<const SentinelWord*>& words, const Senti
       words, [&](const auto* each) { return each->primary.address == word.primary.address; }));
 }
 
-bool has_address(const std::vector<Endpoint>& list, const Endpoint& address) {
-  return std::ranges::find(list, address) != list.end();
-}
-
 void add_address(std::vector<Endpoint>& list, const Endpoint& address) {
-  if (list.size() < kDiscoveredMax && !has_address(list, address)) list.push_back(address);
+  if (list.size() < kDiscoveredMax) add_once(list, address);
 }
 
 }  // namespace
@@ -106,7 +104,7 @@ void SentinelPanel::discover(const Words& ours) {
   const bool alone = ours.size() == 1;
   std::erase_if(seats_, [&](const Seat& seat) {
     const bool last = alone && seat.contact == Contact::kAnswers && is_ours(seat.word);
-    return !seat.listed && !last && !has_address(others, seat.address);
+    return !seat.listed && !last && !is_in(seat.address, others);
   });
   for (const Endpoint& address : others) {
     const auto is_it = [&, text = to_string(address)](const Seat& seat) {
@@ -127,7 +125,7 @@ bool SentinelPanel::is_ours(const SentinelWord& word) const {
   const auto is_primary = [&named = verdict_->primary.address](const SentinelWord::Server& each) {
     return each.address == named;
   };
-  return is_primary(word.primary) || has_address(servers_, word.primary.address) ||
+  return is_primary(word.primary) || is_in(word.primary.address, servers_) ||
          std::ranges::any_of(word.replicas, is_primary);
 }
 

@@ -105,7 +105,7 @@ void Gossip::on_tick(Instant now, std::uint64_t bits) {
   }
   const Duration late = now - timers();
   if (late >= std::max(kLate, milliseconds(times_.probe_interval.ms / 4))) forgive(late);
-  if (news_due_ && now - told_news_ >= kNewsGap) tell_news(now);
+  tell_due_news(now);
   check_probes(now);
   check_suspects(now);
   check_relays(now);
@@ -119,7 +119,7 @@ void Gossip::on_tick(Instant now, std::uint64_t bits) {
     next_forget_ = now + kForgetEvery;
     nodes_.forget(now - kDeadKept);
   }
-  if (news_due_ && now - told_news_ >= kNewsGap) tell_news(now);
+  tell_due_news(now);
 }
 
 // The time that we were not there is nobody's silence: an answer may lie in the socket, unread.
@@ -221,15 +221,13 @@ void Gossip::send(std::string_view to, const GossipHead& head, const GossipNode*
   GossipHead dated = head;
   if (since_1970_.ms > 0) dated.day_ms = ms_until(last_ + since_1970_, {});
   GossipPacketWriter writer(dated, self_);
-  if (about != nullptr) {
-    writer.add(about->record,
-               about->suspicion ? about->suspicion->accusers : std::vector<std::string>());
-  }
+  if (about != nullptr) writer.add(about->record, about->accusers());
   nodes_.fill(writer, sends_max(), about != nullptr ? std::string_view(about->record.id) : to_id);
   outbox_.packets.push_back({std::string(to), writer.take()});
 }
 
-void Gossip::tell_news(Instant now) {
+void Gossip::tell_due_news(Instant now) {
+  if (!news_due_ || now - told_news_ < kNewsGap) return;
   news_due_ = false;
   told_news_ = now;
   send_news(kNewsTo);
@@ -263,8 +261,7 @@ void Gossip::update_self(const NodeRecord& facts) {
 void Gossip::judge_clock(NodeRecord& own) {
   own.hasty = self_.hasty;
   if (!own.member || own.leader.empty()) return;
-  const GossipNode* const leader = nodes_.find(own.leader);  // null: this node leads
-  const auto clock = leader == nullptr ? std::nullopt : leader->clock.ahead();
+  const auto clock = clock_of(own.leader);  // none if this node leads
   own.hasty = is_hasty(clock, self_.hasty);
   if (own.hasty == self_.hasty) return;
   emit(News::kClock, own.leader, clock ? std::to_string(-clock->by.ms) + " ms" : std::string());

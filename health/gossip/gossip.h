@@ -11,7 +11,7 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <deque>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -71,12 +71,6 @@ struct GossipProbe {
   unsigned nacks_due = 0, nacks = 0;
 };
 
-// A ping of our own. It outlasts its probe, since an answer that is too late tells the distance.
-struct GossipPing {
-  std::uint64_t number = 0;
-  Instant sent;
-};
-
 // A question of another node that we pass on.
 struct GossipRelay {
   std::uint64_t number = 0, asked_number = 0;
@@ -99,7 +93,6 @@ struct GossipPull {
 // Somebody else is said to have our id.
 struct GossipContest {
   NodeRecord other;
-  std::uint64_t number = 0;
   Instant ask_again, deadline;
 };
 
@@ -150,7 +143,7 @@ class Gossip {
   // `about`: a node whose record goes first, because the receiver should know what is believed.
   void send(std::string_view to, const GossipHead& head, const GossipNode* about = nullptr,
             std::string_view to_id = {});
-  void tell_news(Instant now);
+  void tell_due_news(Instant now);
   void send_news(std::size_t to_count);
   void emit(News news, const std::string& id, std::string text = {});
   unsigned sends_max() const;
@@ -165,7 +158,7 @@ class Gossip {
   void probe_next(Instant now);
   bool probed(const GossipNode& node) const;
   void probe_region_of(Instant now, const std::string& leader);
-  void start_probe(Instant now, const GossipNode* target);
+  void start_probe(Instant now, const GossipNode& target);
   void check_probes(Instant now);
   void check_relays(Instant now);
   void ask_others(Instant now, GossipProbe& probe, const GossipNode& target);
@@ -235,8 +228,9 @@ class Gossip {
   bool news_due_ = false;
 
   std::vector<GossipProbe> probes_;
-  std::string silent_leader_;     // that this member has just lost; its region is yet to be probed
-  std::deque<GossipPing> pings_;  // by number
+  std::string silent_leader_;  // that this member has just lost; its region is yet to be probed
+  // When each ping was sent, by number. Kept beyond its probe: a late answer tells the distance.
+  std::map<std::uint64_t, Instant> pings_;
   std::vector<GossipRelay> relays_;
   std::optional<GossipPull> pull_;
   std::string page_after_;  // where the slow round through everybody's records stands

@@ -35,18 +35,15 @@ void Gossip::learn(Instant now, const GossipItem& item, bool direct, bool tell_o
   if (!refuted && record.boot != known.boot) return;
   const bool facts = refuted || record.version > known.version;
   if (facts) {
-    const NodeStatus status = known.status;
-    // An older release drops the listing from the records that it passes on.
-    const bool dropped =
-        record.listing.empty() && record.boot == known.boot && record.address == known.address;
-    std::string listing = dropped ? known.listing : record.listing;
     const NodeRecord before = std::exchange(node->record, record);
     if (record.boot == before.boot) {
       for (const auto flag : kReleaseFlags) node->record.*flag |= before.*flag;
       node->record.lease_ms = std::max(before.lease_ms, record.lease_ms);
+      // An older release drops the listing from the records that it passes on.
+      if (record.listing.empty() && record.address == before.address)
+        node->record.listing = before.listing;
     }
-    node->record.listing = std::move(listing);
-    node->record.status = status;
+    node->record.status = before.status;
   } else if (direct) {
     node->record.offset = record.offset;
     if (record.version == known.version && record.address == known.address) {
@@ -163,7 +160,7 @@ void Gossip::check_suspects(Instant now) {
 }
 
 void Gossip::declare(Instant now, GossipNode& node, NodeStatus status) {
-  std::string text = node.suspicion ? joined(node.suspicion->accusers) : std::string();
+  std::string text = joined(node.accusers());
   nodes_.set_status(node, status, now);
   node.pings.answers = 0;
   outbox_.pinged.push_back(node.record.id);

@@ -13,8 +13,6 @@ constexpr unsigned kMissesMax = 3;
 
 constexpr unsigned kQuestionsMax = 3;
 
-const std::vector<std::string> no_accusers;
-
 }  // namespace
 
 Duration suspicion_time(Duration least, Duration most, unsigned wanted, unsigned confirmations) {
@@ -36,8 +34,7 @@ Instant Suspicion::next_question() const {
 }
 
 bool Suspicion::accuse(const std::string& accuser) {
-  if (accusers.size() >= kGossipAccusersMax) return false;
-  if (std::ranges::find(accusers, accuser) != accusers.end()) return false;
+  if (accusers.size() >= kGossipAccusersMax || is_in(accuser, accusers)) return false;
   accusers.push_back(accuser);
   return true;
 }
@@ -50,23 +47,12 @@ std::uint64_t GossipRandom::next() {
   return mixed ^ (mixed >> 31U);
 }
 
-GossipNode* GossipNodes::find(std::string_view id) {
-  const auto found = nodes_.find(id);
-  return found == nodes_.end() ? nullptr : &found->second;
-}
-
-const GossipNode* GossipNodes::find(std::string_view id) const {
-  const auto found = nodes_.find(id);
-  return found == nodes_.end() ? nullptr : &found->second;
-}
-
 GossipNode* GossipNodes::add(const NodeRecord& record, Instant now, GossipRandom& random) {
   if (nodes_.size() >= kGossipNodesMax) return nullptr;
   GossipNode& node = nodes_[record.id];
   node.record = record;
   node.record.status = NodeStatus::kAlive;
   node.since = now;
-  ++live_;
   // Somewhere in what is left of this round or in the next, so that those who join together are not
   // probed together by all.
   ring_.push_back(&node);
@@ -97,7 +83,7 @@ void GossipNodes::fill(GossipPacketWriter& writer, unsigned sends_max, std::stri
   for (const Queued& queued : queue_) {
     GossipNode* node = std::get<GossipNode*>(queued);
     if (node->record.id == except) continue;
-    if (writer.add(node->record, node->suspicion ? node->suspicion->accusers : no_accusers)) {
+    if (writer.add(node->record, node->accusers())) {
       told.push_back(node);
     } else if (++misses == kMissesMax) {
       break;
@@ -113,15 +99,13 @@ void GossipNodes::fill(GossipPacketWriter& writer, unsigned sends_max, std::stri
 }
 
 void GossipNodes::set_status(GossipNode& node, NodeStatus status, Instant now) {
-  const bool was_live = node.record.lives();
   if (node.record.status == NodeStatus::kSuspect) std::erase(suspects_, &node);
-  if (!was_live) std::erase(dead_, &node);
+  if (!node.record.lives()) std::erase(dead_, &node);
   node.record.status = status;
   node.since = now;
   if (status != NodeStatus::kSuspect) node.suspicion.reset();
   if (status == NodeStatus::kSuspect) suspects_.push_back(&node);
   if (!node.record.lives()) dead_.push_back(&node);
-  live_ = live_ - (was_live ? 1 : 0) + (node.record.lives() ? 1 : 0);
 }
 
 void GossipNodes::shuffle(GossipRandom& random) {

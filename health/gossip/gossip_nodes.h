@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "conf/instant.h"
+#include "health/base/lookup.h"
 #include "health/base/round_trip.h"
 #include "health/gossip/clock_sight.h"
 #include "health/gossip/gossip_packet.h"
@@ -53,6 +54,10 @@ struct GossipNode {
   unsigned excused = 0;                  // probes in a row that only `heard` spoke against
   std::unique_ptr<Suspicion> suspicion;  // while kSuspect
 
+  std::vector<std::string> accusers() const {
+    return suspicion ? suspicion->accusers : std::vector<std::string>();
+  }
+
  private:
   friend class GossipNodes;
   unsigned sends_ = 0;
@@ -72,8 +77,8 @@ class GossipRandom {
 
 class GossipNodes {
  public:
-  GossipNode* find(std::string_view id);
-  const GossipNode* find(std::string_view id) const;
+  GossipNode* find(std::string_view id) { return find_in(nodes_, id); }
+  const GossipNode* find(std::string_view id) const { return find_in(nodes_, id); }
   // Null where there is no room.
   GossipNode* add(const NodeRecord& record, Instant now, GossipRandom& random);
   // Dead and left ones whose status is older than `before`.
@@ -111,7 +116,7 @@ class GossipNodes {
 
   // By status; a caller that changes a record's status says so here.
   void set_status(GossipNode& node, NodeStatus status, Instant now);
-  std::size_t live() const { return live_; }
+  std::size_t live() const { return nodes_.size() - dead_.size(); }
   std::size_t size() const { return nodes_.size(); }
   const std::map<std::string, GossipNode, std::less<>>& all() const { return nodes_; }
   const std::vector<GossipNode*>& suspects() const { return suspects_; }
@@ -128,7 +133,6 @@ class GossipNodes {
   std::vector<GossipNode*> ring_;
   std::size_t turn_ = 0;
   std::vector<GossipNode*> suspects_, dead_;
-  std::size_t live_ = 0;
   std::set<Queued> queue_;
   std::uint64_t queued_last_ = 0;
 };

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <utility>
 
 #include "conf/limits.h"
 #include "health/base/codec.h"
@@ -12,11 +13,7 @@ namespace {
 constexpr std::uint8_t kFormatVersion = 1;
 
 // A release that adds a flag leaves the others alone.
-struct Flag {
-  std::uint64_t bit;
-  bool NodeRecord::*field;
-};
-constexpr Flag kFlags[] = {
+constexpr std::pair<std::uint64_t, bool NodeRecord::*> kFlags[] = {
     {1, &NodeRecord::member},
     {2, &NodeRecord::wants_vote},
     {4, &NodeRecord::has_state},
@@ -63,10 +60,10 @@ void fields(auto& codec, MaybeConst<NodeRecord> auto& m) {
   printable_text(codec, m.replid, kGossipReplidBytesMax);
   codec(m.boot, m.incarnation, m.version), codec.byte(m.status, NodeStatus::kLeft);
   std::uint64_t flags = 0;
-  for (const Flag& flag : kFlags) flags |= m.*flag.field ? flag.bit : 0;
+  for (const auto& [bit, field] : kFlags) flags |= m.*field ? bit : 0;
   codec(flags, m.bootstrap_expect, m.epoch, m.offset);
   if constexpr (kDecodes<decltype(codec)>) {
-    for (const Flag& flag : kFlags) m.*flag.field = (flags & flag.bit) != 0;
+    for (const auto& [bit, field] : kFlags) m.*field = (flags & bit) != 0;
     codec.check(!m.id.empty() && !m.address.empty());
   }
   if (codec.more()) codec(m.replica_port);

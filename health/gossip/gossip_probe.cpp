@@ -1,7 +1,6 @@
 // Probes: whose turn it is, who is asked to try when there is no answer, and what the answers say
 // about the target and about ourselves.
 #include <algorithm>
-#include <utility>
 
 #include "conf/limits.h"
 #include "health/gossip/gossip.h"
@@ -27,8 +26,8 @@ constexpr Duration kPingKept = seconds(3);
 
 // Returns its number. Lifeguard's buddy: a suspect hears of it from everybody who pings it.
 std::uint64_t Gossip::ping(Instant now, const GossipNode& target) {
-  while (!pings_.empty() && now - pings_.front().sent > kPingKept) pings_.pop_front();
-  pings_.push_back({++numbers_, now});
+  while (!pings_.empty() && now - pings_.begin()->second > kPingKept) pings_.erase(pings_.begin());
+  pings_[++numbers_] = now;
   const NodeRecord& record = target.record;
   send(record.address, {GossipKind::kPing, numbers_, record.id, {}},
        record.status == NodeStatus::kSuspect ? &target : nullptr, record.id);
@@ -37,10 +36,8 @@ std::uint64_t Gossip::ping(Instant now, const GossipNode& target) {
 
 // Only what went straight there and back tells the distance.
 void Gossip::measure(Instant now, const GossipHead& ack, GossipNode& target) {
-  const auto asked = std::ranges::lower_bound(pings_, ack.number, {}, &GossipPing::number);
-  if (asked == pings_.end() || asked->number != ack.number || !target.record.lives()) return;
-  const Instant sent = asked->sent;
-  pings_.erase(asked);
+  if (!pings_.contains(ack.number) || !target.record.lives()) return;
+  const Instant sent = pings_.extract(ack.number).mapped();
   target.pings.round_trip.on_answer(sent, now);
   ++target.pings.answers;
   outbox_.pinged.push_back(ack.target);
@@ -58,7 +55,7 @@ void Gossip::probe_next(Instant now) {
     return !probed(node) &&
            (!remote(node.record) || random_.below(times_.remote_region_factor) == 0);
   });
-  if (target != nullptr) start_probe(now, target);
+  if (target != nullptr) start_probe(now, *target);
 }
 
 bool Gossip::probed(const GossipNode& node) const {
@@ -75,35 +72,27 @@ void Gossip::probe_region_of(Instant now, const std::string& leader) {
     const bool matters =
         record.region == lost->record.region && (record.member || record.wants_vote);
     if (matters && node.record.lives() && !probed(node) && probes_.size() < kGossipProbesMax)
-      start_probe(now, &node);
+      start_probe(now, node);
   }
 }
 
-void Gossip::start_probe(Instant now, const GossipNode* target) {
-  const NodeRecord& record = target->record;
-  const RoundTrip& trip = target->pings.round_trip;
+void Gossip::start_probe(Instant now, const GossipNode& target) {
+  const NodeRecord& record = target.record;
+  const RoundTrip& trip = target.pings.round_trip;
   Duration patience = times_.probe_timeout;
   if (trip.known()) patience = std::min(patience, milliseconds(4 * trip.smoothed().ms) + kTurn);
   const Instant ask_at = now + trip.deadline(scaled(patience, record), 1);
   const Instant deadline = now + trip.deadline(scaled(times_.probe_interval, record), kProbeTrips);
-  probes_.push_back({ping(now, *target), record.id, now, ask_at, deadline});
+  probes_.push_back({ping(now, target), record.id, now, ask_at, deadline});
 }
 
 void Gossip::check_probes(Instant now) {
-  for (std::size_t i = 0; i < probes_.size();) {
-    GossipNode* target = nodes_.find(probes_[i].target);
-    if (target == nullptr || !target->record.lives()) {
-      probes_.erase(probes_.begin() + static_cast<std::ptrdiff_t>(i));
-      continue;
-    }
-    if (now >= probes_[i].ask_at) ask_others(now, probes_[i], *target);
-    if (now < probes_[i].deadline) {
-      ++i;
-      continue;
-    }
-    const GossipProbe failed = std::move(probes_[i]);
-    probes_.erase(probes_.begin() + static_cast<std::ptrdiff_t>(i));
-    probe_failed(now, failed, *target);
+  for (auto probe = probes_.begin(); probe != probes_.end();) {
+    GossipNode* const target = nodes_.find(probe->target);
+    const bool lives = target != nullptr && target->record.lives();
+    if (lives && now >= probe->ask_at) ask_others(now, *probe, *target);
+    if (lives && now >= probe->deadline) probe_failed(now, *probe, *target);
+    probe = lives && now < probe->deadline ? std::next(probe) : probes_.erase(probe);
   }
 }
 

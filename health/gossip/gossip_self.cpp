@@ -40,22 +40,20 @@ void Gossip::on_own_record(Instant now, const NodeRecord& record) {
     return fall_silent(now);
   }
   if (contest_) return;
-  contest_ = GossipContest{record, 0, now, now + times_.suspicion};
+  contest_ = GossipContest{record, now, now + times_.suspicion};
   ask_namesake(now);
 }
 
 void Gossip::ask_namesake(Instant now) {
-  contest_->number = ++numbers_;
   contest_->ask_again = now + milliseconds(times_.suspicion.ms / 4);
-  send(contest_->other.address, {GossipKind::kPing, contest_->number, self_.id, {}});
+  send(contest_->other.address, {GossipKind::kPing, ++numbers_, self_.id, {}});
 }
 
 void Gossip::check_contest(Instant now) {
   if (!contest_) return;
   if (now >= contest_->deadline) {  // nobody there: the id is ours again
-    const std::uint32_t incarnation = contest_->other.incarnation;
-    contest_.reset();
-    return exceed(std::max(incarnation, self_.incarnation));
+    exceed(contest_->other.incarnation);
+    return contest_.reset();
   }
   if (now >= contest_->ask_again) ask_namesake(now);
 }

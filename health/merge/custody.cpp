@@ -1,7 +1,6 @@
 #include "health/merge/custody.h"
 
 #include <algorithm>
-#include <utility>
 
 #include "conf/limits.h"
 #include "conf/split_epoch.h"
@@ -58,8 +57,6 @@ std::optional<Past> past_from(std::string_view text) {
                             origin.likely, aof.replid, aof.offset, aof.bytes, aof.base);
   return ok && title == "past" ? std::optional(past) : std::nullopt;
 }
-
-Custody::Custody(Reign saved) : reign_(std::move(saved)) {}
 
 void Custody::observe(const std::vector<Fork>& forks, const std::string& leader,
                       const ReplidOf& replid_of) {

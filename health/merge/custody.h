@@ -11,6 +11,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "health/leadership/group_state.h"
@@ -65,7 +66,7 @@ class Custody {
   // The lineage that a node's Redis has now; empty if it is not known.
   using ReplidOf = std::function<std::string_view(const std::string& node)>;
 
-  explicit Custody(Reign saved);
+  explicit Custody(Reign saved) : reign_(std::move(saved)) {}
 
   // `leader` leads the last epoch of `forks`, which must not be empty.
   void observe(const std::vector<Fork>& forks, const std::string& leader,

@@ -4,6 +4,7 @@
 #include <tuple>
 
 #include "conf/letters.h"
+#include "health/base/lookup.h"
 #include "health/base/numbers.h"
 #include "health/merge/job_queues.h"
 
@@ -243,9 +244,7 @@ void Touches::apply(const Pending& pending, bool in_unit) {
 
 // Null for a key that a winner does not follow.
 Touch* Touches::find(int db, std::string_view key) {
-  Keys& keys = databases_[db];
-  const auto found = keys.find(key);
-  if (found != keys.end()) return &found->second;
+  if (Touch* const found = find_in(databases_[db], key)) return found;
   return is_winner() ? nullptr : &track(db, key);
 }
 

@@ -158,14 +158,12 @@ class Claims {
 };
 
 // The shares of one key, by their unit and whether they stand alone.
-class Shares {
- public:
-  explicit Shares(Change& whole) : writes_(std::exchange(whole.writes, {})), blank_(whole) {
-    blank_.did.left.taken = blank_.did.right.taken = 0;
-  }
+struct Shares {
+  Change blank;  // what each share begins as
+  std::map<std::pair<UnitId, bool>, Change> all = {};
 
   Change& of(UnitId unit, bool stands_alone = false) {
-    return shares_.try_emplace({unit, stands_alone}, blank_).first->second;
+    return all.try_emplace({unit, stands_alone}, blank).first->second;
   }
 
   // The increments in front of the first claim are single writes.
@@ -185,14 +183,6 @@ class Shares {
       share.stamp = 1;  // its value has the other shares in it, and must not beat any write
     }
   }
-
-  std::vector<Write>& writes() { return writes_; }
-  std::map<std::pair<UnitId, bool>, Change>& all() { return shares_; }
-
- private:
-  std::vector<Write> writes_;
-  Change blank_;
-  std::map<std::pair<UnitId, bool>, Change> shares_;
 };
 
 }  // namespace
@@ -282,8 +272,10 @@ std::vector<Change> Units::split(Change change, const Touch& touch) const {
     return result;
   }
 
-  Shares shares(change);
-  for (Write& write : shares.writes()) {
+  std::vector<Write> writes = std::exchange(change.writes, {});
+  Shares shares{change};
+  shares.blank.did.left.taken = shares.blank.did.right.taken = 0;
+  for (Write& write : writes) {
     std::vector<Claim>& claimed = claims.by_field[write.field];
     for (Claim& claim : claimed) claim.unit = root_[claim.unit];
     if (write.kind != Kind::kZset && !write.increment.empty()) {
@@ -298,7 +290,7 @@ std::vector<Change> Units::split(Change change, const Touch& touch) const {
   // A unit of which nothing is left in the key has still written it.
   for (const UnitId unit : writers) shares.of(unit);
   for (const UnitId unit : ttl_writers) shares.of(unit);
-  for (auto& [whose, share] : shares.all()) {
+  for (auto& [whose, share] : shares.all) {
     if (share.writes.empty() && !share.did.popped_shared()) share.did.written = 0;
     share.share.stands_alone = whose.second;
     share.share.leaves_ttl =

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "conf/limits.h"
+#include "health/base/lookup.h"
 
 namespace azimuth {
 namespace {
@@ -72,7 +73,7 @@ std::string conflict_of(OperationKind kind, const UnderWay& under_way) {
       {under_way.restore, {kLeave}, node + " is restoring a backup"},
   };
   for (const Row& row : rows) {
-    if (row.holds && std::ranges::count(row.refuses, kind) != 0) return row.why;
+    if (row.holds && is_in(kind, row.refuses)) return row.why;
   }
   return {};
 }

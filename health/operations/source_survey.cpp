@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "health/base/lookup.h"
 #include "health/base/numbers.h"
 #include "health/config/change.h"
 #include "health/leadership/choice.h"
@@ -37,9 +38,8 @@ struct SourceClient {
   bool may_write() const {
     if (field("flags").find_first_of("SMOP") != std::string_view::npos) return false;
     const std::string_view command = field("cmd").substr(0, field("cmd").find('|'));
-    if (std::ranges::count(kWatchingCommands, command) != 0) return false;
-    if (leading_number(field("age")) <= kOpeningAgeMaxS &&
-        std::ranges::count(kOpeningCommands, command) != 0)
+    if (is_in(command, kWatchingCommands)) return false;
+    if (leading_number(field("age")) <= kOpeningAgeMaxS && is_in(command, kOpeningCommands))
       return false;
     return !field("name").starts_with("sentinel-");
   }
@@ -117,9 +117,9 @@ std::vector<std::vector<std::string>> commands_for_users(const UserRules& copied
 }
 
 bool accepts_logins(const std::vector<std::string>& own, const std::vector<std::string>& source) {
-  if (std::ranges::count(source, "off") != 0) return true;
+  if (is_in("off", source)) return true;
   return std::ranges::all_of(source, [&](const std::string& rule) {
-    return (rule != "nopass" && !rule.starts_with('#')) || std::ranges::count(own, rule) != 0;
+    return (rule != "nopass" && !rule.starts_with('#')) || is_in(rule, own);
   });
 }
 

@@ -7,6 +7,7 @@
 #include "conf/limits.h"
 #include "conf/names.h"
 #include "health/base/codec.h"
+#include "health/base/lookup.h"
 #include "health/leadership/choice.h"
 
 namespace azimuth {
@@ -56,9 +57,7 @@ bool Takeover::holds() const { return is_held(own_.stage); }
 
 void Takeover::on_sight(Instant now, Sight sight) {
   sight_ = std::move(sight);
-  std::erase_if(notices_, [this](const auto& entry) {
-    return std::ranges::find(sight_.others, entry.first) == sight_.others.end();
-  });
+  std::erase_if(notices_, [this](const auto& each) { return !is_in(each.first, sight_.others); });
   if (committed()) return;
   if (!holds()) own_.stage = sight_.stage;
   join(now);
@@ -157,11 +156,10 @@ void Takeover::advance(Instant now) {
 std::vector<std::string> Takeover::short_of(TakeoverStage stage) const {
   std::vector<std::string> nodes = sight_.others;
   std::erase_if(nodes, [&](const std::string& node) {
-    const auto found = notices_.find(node);
-    if (found == notices_.end()) return false;
-    const TakeoverNotice& notice = found->second;
-    return notice.stage == TakeoverStage::kCommitted ||
-           (notice.attempt == own_.attempt && notice.stage >= stage);
+    const TakeoverNotice* const notice = find_in(notices_, node);
+    if (notice == nullptr) return false;
+    return notice->stage == TakeoverStage::kCommitted ||
+           (notice->attempt == own_.attempt && notice->stage >= stage);
   });
   return nodes;
 }

@@ -57,14 +57,11 @@ void BacklogSizer::forget() {
   inherited_ = false;
 }
 
-bool BacklogSizer::may_be_ours(std::uint64_t bytes) const {
-  return bytes == rules_.least || bytes == rules_.most ||
-         (std::has_single_bit(bytes) && bytes < rules_.most);
-}
-
 void BacklogSizer::on_size(std::uint64_t bytes, bool resizable) {
   const bool first = wanted_ == 0;
-  const bool ours = first ? inherited_ && may_be_ours(bytes) : bytes == size_ || bytes == wanted_;
+  const bool may_be_ours = bytes == rules_.least || bytes == rules_.most ||
+                           (std::has_single_bit(bytes) && bytes < rules_.most);
+  const bool ours = first ? inherited_ && may_be_ours : bytes == size_ || bytes == wanted_;
   if (!ours) floor_ = bytes;
   size_ = bytes;
   resizable_ = resizable;
@@ -82,16 +79,10 @@ void BacklogSizer::on_rate(Instant now, double bytes_per_s, std::uint64_t maxmem
   if (stretched_) rules.least = std::max(rules.least, rules.most);
   const std::uint64_t needed = std::max(backlog_bytes_for(rules, bytes_per_s, maxmemory), floor_);
   const std::uint64_t most = std::max(part, floor_);
-  if (needed >= size_ || size_ > most) {
-    wanted_ = size_ > most ? most : needed;
-    plenty_since_ = kNever;
-  } else if (needed > size_ / kPlentyTimes) {
-    wanted_ = size_;
-    plenty_since_ = kNever;
-  } else {
-    plenty_since_ = earlier_of(plenty_since_, now);
-    wanted_ = now - plenty_since_ >= kPlentyFor ? std::min(2 * needed, most) : size_;
-  }
+  const bool plenty = size_ <= most && needed <= size_ / kPlentyTimes;
+  plenty_since_ = plenty ? earlier_of(plenty_since_, now) : kNever;
+  wanted_ = size_ > most ? most : std::max(needed, size_);
+  if (plenty && now - plenty_since_ >= kPlentyFor) wanted_ = std::min(2 * needed, most);
 }
 
 }  // namespace azimuth

@@ -70,8 +70,6 @@ class BacklogSizer {
   bool shrinks() const { return size_ != 0 && wanted_ < size_; }
 
  private:
-  bool may_be_ours(std::uint64_t bytes) const;
-
   BacklogRules rules_;
   std::uint64_t size_ = 0;    // as it is
   std::uint64_t floor_ = 0;   // as somebody else has set it

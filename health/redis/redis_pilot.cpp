@@ -107,6 +107,11 @@ void RedisPilot::on_disconnected(Instant now, std::string_view reason, std::uint
   publish(next);
 }
 
+void RedisPilot::hang_up(Instant now, std::string_view reason, std::uint64_t random) {
+  out_.close = true;
+  on_disconnected(now, reason, random);
+}
+
 void RedisPilot::on_tick(Instant now, std::uint64_t random) {
   switch (phase_) {
     case Phase::kWaitToConnect:
@@ -116,26 +121,20 @@ void RedisPilot::on_tick(Instant now, std::uint64_t random) {
       wakeup_ = now + kConnectTimeout;
       return;
     case Phase::kConnecting:
-      if (now < wakeup_) return;
-      out_.close = true;
-      return on_disconnected(now, "connect timed out", random);
+      if (now >= wakeup_) hang_up(now, "connect timed out", random);
+      return;
     case Phase::kOpen:
       break;
   }
   if (leaving_ && now >= leave_until_) left_ = true;
   if (asked_.empty()) {
-    if (now >= poll_at_ && !leaving_) {
-      ask_round(now,
-                now - settings_asked_ >= (is_order_done() ? kSettingsInterval : kSettingsAgain));
-    }
+    const Duration interval = is_order_done() ? kSettingsInterval : kSettingsAgain;
+    if (now >= poll_at_ && !leaving_) ask_round(now, now - settings_asked_ >= interval);
     return;
   }
   const Duration silence = now - progress_;
   const auto reason = [&] { return "no reply for " + std::to_string(silence.ms) + " ms"; };
-  if (silence >= give_up_after()) {
-    out_.close = true;
-    return on_disconnected(now, reason(), random);
-  }
+  if (silence >= give_up_after()) return hang_up(now, reason(), random);
   if (silence >= silence_max_ && facts_.alive) {
     emit("redis_stuck", reason());
     set_fact(facts_.alive, false);
@@ -212,10 +211,7 @@ void RedisPilot::on_reply(Instant now, const RedisReply& reply) {
   if (phase_ != Phase::kOpen) return;
   const bool error = reply.kind == RedisReply::Kind::kError;
   if (error && nudged_ && lower_case(reply.text).find("replconf") != std::string::npos) return;
-  if (asked_.empty()) {
-    out_.close = true;
-    return on_disconnected(now, "a reply to no question", 0);
-  }
+  if (asked_.empty()) return hang_up(now, "a reply to no question", 0);
   const bool was_silent = now - progress_ >= kRecountAfter;
   progress_ = now;
   const Asked asked = std::move(asked_.front());
@@ -227,28 +223,23 @@ void RedisPilot::on_reply(Instant now, const RedisReply& reply) {
 
 void RedisPilot::answer(Instant now, const Asked& question, const RedisReply& reply) {
   const bool error = reply.kind == RedisReply::Kind::kError;
+  const auto succeeded = [&](const std::string& what) {
+    error ? refused(now, what, reply.text) : accepted(now, what);
+    return !error;
+  };
   switch (question.question) {
     case Question::kInfo:
-      info_read_ = !error;
-      if (error) return refused(now, "INFO", reply.text);
-      accepted(now, "INFO");
+      info_read_ = succeeded("INFO");
+      if (!info_read_) return;
       round_orders_ = question.orders;
       round_asked_ = question.when;
       return answer_info(reply);
     case Question::kRole:
-      role_read_ = !error;
-      if (error) return refused(now, "ROLE", reply.text);
-      accepted(now, "ROLE");
-      role_read_ = apply_role(known_, reply);
+      role_read_ = succeeded("ROLE") && apply_role(known_, reply);
       return;
     case Question::kSetting:
     case Question::kRoundOver:
-      if (error) {
-        refused(now, "CONFIG GET", reply.text);
-      } else {
-        accepted(now, "CONFIG GET");
-        answer_setting(question.name, reply);
-      }
+      if (succeeded("CONFIG GET")) answer_setting(question.name, reply);
       if (question.question == Question::kRoundOver) finish_round(now);
       return;
     case Question::kTry:
@@ -260,8 +251,7 @@ void RedisPilot::answer(Instant now, const Asked& question, const RedisReply& re
     case Question::kFence:
     case Question::kChange:
     case Question::kCommand:
-      if (error) return refused(now, question.name, reply.text);
-      accepted(now, question.name);
+      if (!succeeded(question.name)) return;
       if (question.question == Question::kChange) settings_.on_changed(question.name);
       if (question.text.empty()) return;
       return emit(question.question == Question::kCommand ? "redis_ordered" : "redis_setting",

@@ -169,6 +169,7 @@ class RedisPilot {
   };
 
   // redis_pilot.cpp
+  void hang_up(Instant now, std::string_view reason, std::uint64_t random);
   void send(Instant now, std::vector<std::string> words, Asked question);
   void send_setting(Instant now, Question question, const std::string& name, std::string value,
                     std::string text = {});

@@ -1,6 +1,5 @@
 #include "health/redis/redis_pilot_settings.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "health/base/numbers.h"
@@ -94,9 +93,8 @@ std::vector<PilotSettings::Change> PilotSettings::due() const {
 }
 
 bool PilotSettings::holds(std::string_view name) const {
-  return std::ranges::any_of(settings_, [&](const Setting& setting) {
-    return setting.name == name && setting.value == setting.needed;
-  });
+  const Setting* const setting = find_by(settings_, &Setting::name, name);
+  return setting != nullptr && setting->value == setting->needed;
 }
 
 void PilotSettings::recall(const std::map<std::string, std::string>& found) {
@@ -121,11 +119,6 @@ void PilotSettings::forget() {
     setting.value.reset();
     setting.former.reset();
   }
-}
-
-PilotSettings::Setting* PilotSettings::find(std::string_view name) {
-  const auto found = std::ranges::find(settings_, name, &Setting::name);
-  return found == settings_.end() ? nullptr : &*found;
 }
 
 }  // namespace azimuth

@@ -13,6 +13,8 @@
 #include <string_view>
 #include <vector>
 
+#include "health/base/lookup.h"
+
 namespace azimuth {
 
 // Why a command was refused and what to do about it; empty for what passes by itself (LOADING,
@@ -56,7 +58,7 @@ class PilotSettings {
     std::optional<std::string> value;   // as last read
     std::optional<std::string> former;  // before the first change
   };
-  Setting* find(std::string_view name);
+  Setting* find(std::string_view name) { return find_by(settings_, &Setting::name, name); }
 
   std::vector<Setting> settings_;
 };

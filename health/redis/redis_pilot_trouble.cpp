@@ -15,16 +15,6 @@ constexpr Duration kRetryRefused = milliseconds(5000);
 constexpr Duration kTapRefusedFor = milliseconds(10000);
 constexpr Duration kTellTroubleAgain = milliseconds(10000);
 
-// Without these no order can be carried out. (A setting that is refused may do without.)
-constexpr std::string_view kVital[] = {"INFO",
-                                       "ROLE",
-                                       "CONFIG GET",
-                                       "REPLICAOF",
-                                       "PSYNC",
-                                       "min-replicas-to-write",
-                                       "min-replicas-max-lag",
-                                       "its version"};
-
 }  // namespace
 
 void RedisPilot::refused(Instant now, const std::string& what, std::string_view error) {
@@ -40,6 +30,9 @@ void RedisPilot::accepted(Instant now, const std::string& what) {
 }
 
 void RedisPilot::tell_trouble(Instant now) {
+  // Without these no order can be carried out. (A setting that is refused may do without.)
+  constexpr std::string_view kVital[] = {"INFO",   "ROLE",     "CONFIG GET", "REPLICAOF",
+                                         kTapName, kFenceName, kLagName,     kReleaseName};
   std::string text, vital;
   for (const auto& [what, refusal] : refusals_) {
     if (text.empty()) text = refusal.text;

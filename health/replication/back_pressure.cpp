@@ -108,14 +108,10 @@ void BackPressure::on_progress(Instant now, std::uint64_t own_offset,
 void BackPressure::on_rest(Instant now) {
   if (!last_) return;
   pressure_ = 0;
-  delay_us_ = 0;
   tell_slowness(now);
-  slow_told_ = false;
-  replicas_.clear();
-  own_.clear();
-  rate_now_ = rate_ = 0;
-  first_.reset();
-  last_.reset();
+  BackPressure rested(ramp_);
+  rested.events_ = take_events();
+  *this = std::move(rested);
 }
 
 // --- what is known -------------------------------------------------------------------------------
@@ -134,9 +130,7 @@ void BackPressure::sample(Instant now, std::uint64_t own_offset) {
 }
 
 void BackPressure::hear(Instant now, const ReplicaProgress& told) {
-  auto at = replicas_.find(told.id);
-  if (at == replicas_.end()) at = replicas_.emplace(std::string(told.id), Replica{}).first;
-  Replica& replica = at->second;
+  Replica& replica = replicas_[std::string(told.id)];
   if (told.asked <= replica.asked) return;
   replica.asked = told.asked;
   replica.heard = now;

@@ -31,11 +31,6 @@ std::string_view to_string(CopyState state) {
   return name_of(kNames, state);
 }
 
-CopyQueue::Copy* CopyQueue::find(CopyId id) {
-  const auto at = std::ranges::find(copies_, id, &Copy::id);
-  return at == copies_.end() ? nullptr : &*at;
-}
-
 CopyQueue::Copy& CopyQueue::add(Instant now, CopyId id, const std::string& node,
                                 const SyncChoice& choice) {
   Copy& copy = copies_.emplace_back(Copy{id, node, choice});
@@ -168,8 +163,7 @@ CopyQueue::Copy* CopyQueue::next_in_turn() {
 void CopyQueue::make_way(Instant now, const Copy& next) {
   if (readers_.contains(next.node) || next.progress.since(now) < kVoterWaits) return;
   // A voter whose copies keep breaking would keep a reader from ever getting its own.
-  const auto failed = failures_.find(next.node);
-  if (failed != failures_.end() && failed->second >= kVoterFailuresMax) return;
+  if (failures_[next.node] >= kVoterFailuresMax) return;
   for (Copy& each : copies_) {
     const bool in_the_way = each.state != CopyState::kWaits && readers_.contains(each.node);
     if (in_the_way && !std::exchange(each.ended, true))

@@ -21,6 +21,7 @@
 #include <vector>
 
 #include "conf/instant.h"
+#include "health/base/lookup.h"
 #include "health/replication/copy_progress.h"
 #include "health/replication/sync_choice.h"
 
@@ -102,7 +103,7 @@ class CopyQueue {
     double share = 0;        // that Redis told of last
     double whole_bytes = 0;  // by that, when it last moved; 0: it has not
   };
-  Copy* find(CopyId id);
+  Copy* find(CopyId id) { return find_by(copies_, &Copy::id, id); }
   Copy& add(Instant now, CopyId id, const std::string& node, const SyncChoice& choice);
   const Copy* awaited() const;
   std::string why_waits(const Copy& copy) const;

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "conf/defects.h"
+#include "health/base/lookup.h"
 
 namespace azimuth {
 
@@ -12,9 +13,7 @@ void SafeOffset::set_rules(std::uint64_t epoch, std::size_t copies,
   epoch_ = epoch;
   replicas_ = std::max<std::size_t>(copies, 1) - 1;
   // Who does not count any more, and who is new, has reported nothing.
-  std::erase_if(applied_, [&](const auto& each) {
-    return std::ranges::find(counted, each.first) == counted.end();
-  });
+  std::erase_if(applied_, [&](const auto& each) { return !is_in(each.first, counted); });
   for (const std::string& node : counted) applied_.try_emplace(node);
   look();
 }

@@ -22,12 +22,6 @@ constexpr std::size_t kCopyHeadBytes = 9;
 constexpr std::string_view kRedisTwoChannels = "+RDBCHANNELSYNC";
 constexpr std::string_view kValkeyTwoChannels = "+DUALCHANNELSYNC";
 
-// The lineage in a reply to PSYNC, found the way that the replica finds it.
-std::string lineage_of_full(std::string_view line) {
-  take_until(line, ' ');
-  return std::string(take_until(line, ' '));
-}
-
 }  // namespace
 
 SyncGate::SyncGate(std::string replid, std::string announced)
@@ -112,7 +106,8 @@ void SyncGate::judge(std::string_view line) {
   if (std::exchange(pinged_, true) && is_login_refusal(line)) login_error_ = line.substr(1);
   // A replica looks at the beginning alone, so "+CONTINUED" would be one, too.
   if (line.starts_with(kFullSync)) {
-    const std::string replid = lineage_of_full(line);
+    take_until(line, ' ');  // the lineage is the second word, as the replica reads it
+    const std::string replid(take_until(line, ' '));
     const bool known = (!replid_.empty() && replid == replid_) || defective(Defect::kAnyFullSync);
     if (known) return accept(SyncVerdict::kFull);
     refuse("a full sync of the lineage " + replid + " instead of " + replid_);

@@ -28,10 +28,8 @@ std::string SyncAskReader::feed(std::string_view bytes) {
     const FrameStatus status = frame_request(held_.data() + passes, held_.data() + held_.size(),
                                              kAuthenticatedLimits, frame, error);
     if (status == FrameStatus::kNeedMore) break;
-    if (status == FrameStatus::kError) {
-      lost_ = true;
-      break;
-    }
+    lost_ = status == FrameStatus::kError;
+    if (lost_) break;
     if (status == FrameStatus::kComplete && frame.stored > 0) {
       const bool partial = equal_ignoring_case(frame.args[0], "psync") && frame.stored >= 3;
       if (partial || equal_ignoring_case(frame.args[0], "sync")) {
@@ -54,18 +52,11 @@ std::string SyncAskReader::feed(std::string_view bytes) {
 std::string SyncAskReader::take_held() { return std::exchange(held_, {}); }
 
 void SyncMeter::feed(std::string_view bytes) {
-  while (!bytes.empty()) {
-    switch (phase_) {
-      case Phase::kPartial:
-        bytes_ += bytes.size();
-        return;
-      case Phase::kCopied:
-        return;
-      case Phase::kCopying:
-        return copy(bytes);
-      case Phase::kHandshake:
-      case Phase::kFull:
-        break;
+  while (!bytes.empty() && phase_ != Phase::kCopied) {
+    if (phase_ == Phase::kCopying) return copy(bytes);
+    if (phase_ == Phase::kPartial) {
+      bytes_ += bytes.size();
+      return;
     }
     const std::size_t end = bytes.find('\n');
     const std::string_view piece = bytes.substr(0, end);

@@ -6,6 +6,7 @@
 
 #include "conf/defects.h"
 #include "conf/limits.h"
+#include "health/base/lookup.h"
 
 namespace azimuth {
 namespace {
@@ -54,8 +55,7 @@ std::set<std::string> TunnelTree::copied_elsewhere() const {
 }
 
 const TreeNode* TunnelTree::find(std::string_view node) const {
-  const auto found = std::ranges::find(sight_.nodes, node, &TreeNode::id);
-  return found == sight_.nodes.end() ? nullptr : &*found;
+  return find_by(sight_.nodes, &TreeNode::id, node);
 }
 
 // What each has told, beside what it was ordered.
@@ -241,8 +241,7 @@ bool TunnelTree::enough_direct(const Names& direct) const {
     if (!fit(node) || !node.votes) continue;
     ++all;
     ++fit_in[{node.region, node.zone}];
-    const bool is_direct = std::ranges::find(direct, node.id) != direct.end();
-    direct_in[{node.region, node.zone}] += is_direct;
+    direct_in[{node.region, node.zone}] += is_in(node.id, direct);
   }
   if (direct.size() < std::min(needed + 1, all)) return false;
   return std::ranges::all_of(fit_in, [&](const auto& entry) {
@@ -457,8 +456,7 @@ void TunnelTree::order(Instant now, const std::string& node, const std::string& 
                        std::string why) {
   Link& link = links_.at(node);
   changes_.push_back({node, link.source, source, std::move(why)});
-  const TreeNode* const known = find(node);
-  link.was_in_sync = known != nullptr && known->in_sync;
+  link.was_in_sync = find(node)->in_sync;
   link.source = source;
   link.version = ++last_version_;
   link.since = now;

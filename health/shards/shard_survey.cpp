@@ -51,11 +51,6 @@ ShardSurvey::ShardSurvey(const ShardSettings& settings) : seeds_(settings.nodes)
   }
 }
 
-const ShardSurvey::Server* ShardSurvey::find(const Endpoint& endpoint) const {
-  const auto found = servers_.find(to_string(endpoint));
-  return found == servers_.end() ? nullptr : &found->second;
-}
-
 // --- news --------------------------------------------------------------------------------------
 
 void ShardSurvey::on_replies(const Endpoint& asked, const std::string& reached,
@@ -265,13 +260,10 @@ void ShardSurvey::choose_home(Instant now) {
 
 std::vector<Endpoint> ShardSurvey::wanted(Instant now) const {
   std::vector<Endpoint> out;
-  const auto add = [&out](const Endpoint& endpoint) {
-    if (std::ranges::find(out, endpoint) == out.end()) out.push_back(endpoint);
-  };
   const auto watch = [&](const ShardServer& each) {
     if (out.size() >= kWatched || !each.online) return;
     const Server* const server = find(each.endpoint);
-    if (server != nullptr && server->trouble.empty()) add(each.endpoint);
+    if (server != nullptr && server->trouble.empty()) add_once(out, each.endpoint);
   };
   if (map_) {
     for (const Shard& shard : map_->shards) watch(shard.primary);
@@ -283,12 +275,13 @@ std::vector<Endpoint> ShardSurvey::wanted(Instant now) const {
   std::multimap<Instant, const Server*> due;
   for (const auto& [name, server] : servers_) {
     const bool is_home = home_ && server.endpoint == home_->endpoint;
-    if (is_home || server.endpoint == source_ || (lost && server.seed)) add(server.endpoint);
+    if (is_home || server.endpoint == source_ || (lost && server.seed))
+      add_once(out, server.endpoint);
     if (server.due <= now) due.emplace(server.due, &server);
   }
   const std::size_t most = out.size() + kVisitsMax;
   for (auto each = due.begin(); each != due.end() && out.size() < most; ++each) {
-    add(each->second->endpoint);
+    add_once(out, each->second->endpoint);
   }
   return out;
 }

@@ -13,6 +13,7 @@
 
 #include "conf/instant.h"
 #include "conf/settings.h"
+#include "health/base/lookup.h"
 #include "health/redis/divergence.h"
 #include "health/shards/shard_view.h"
 #include "router/topology.h"
@@ -71,7 +72,7 @@ class ShardSurvey {
     bool unasked() const { return !well && trouble.empty(); }
   };
 
-  const Server* find(const Endpoint& endpoint) const;
+  const Server* find(const Endpoint& at) const { return find_in(servers_, to_string(at)); }
   bool believes(const ShardView& view, const Server& teller, Instant now) const;
   void adopt(ShardView view, const Endpoint& teller, Instant now);
   void choose_cluster(Instant now);
