@@ -19,9 +19,7 @@ constexpr uint64_t kDepartTickMs = 10;
 constexpr uint64_t kDepartMsMax = 1000;
 constexpr std::array<int, 3> kSignals = {SIGTERM, SIGINT, SIGHUP};
 
-const char* name_of_signal(int number) {
-  return number == SIGTERM ? "SIGTERM" : number == SIGINT ? "SIGINT" : "SIGHUP";
-}
+const char* name_of_signal(int number) { return number == SIGTERM ? "SIGTERM" : "SIGINT"; }
 
 }  // namespace
 
@@ -53,9 +51,7 @@ Control::Control(Process& process, const RunOptions& options,
   }
   refresh_board();
   process_.post_to_control = [this](std::function<void()> task) { post(std::move(task)); };
-  process_.on_secret_judged = [this](size_t listener, uint32_t number, const std::string& why) {
-    post([this, listener, number, why] { on_secret_judged(listener, number, why); });
-  };
+  process_.on_secret_judged = process_.posted(std::bind_front(&Control::on_secret_judged, this));
   process_.status_json = [this](bool with_info) {
     NodeReport node = board_.read();
     if (!with_info) return status_json_without_info(node);
@@ -144,11 +140,8 @@ void Control::on_signal(int number) {
   if (!shutdown_.begun()) reload();
 }
 
-// A worker whose loop has ended reads no mail any more.
 void Control::post_to_workers(const std::function<void(Worker&)>& task) {
-  for (size_t i = 0; i < process_.workers.size(); ++i) {
-    if (!pulses_.ended(i)) process_.workers[i]->post(task);
-  }
+  for (const std::unique_ptr<Worker>& worker : process_.workers) worker->post(task);
 }
 
 // --- the local Redis ---------------------------------------------------------------------------
@@ -157,12 +150,10 @@ void Control::supervise(SupervisedRedis& redis) {
   supervised_ = &redis;
   supervision_ = std::make_unique<Supervision>(&loop_, redis, *settings_->redis);
   if (group_) return;
-  process_.shared_config.ask = [this](config::Request request, Duration within,
-                                      ConfigKeeper::TakeVerdict take) {
-    post([this, request = std::move(request), within, take = std::move(take)] {
-      supervision_->request(request, within, topology_->epoch, take);
-    });
-  };
+  process_.shared_config.ask =
+      process_.posted([this](const config::Request& request, Duration within, const auto& take) {
+        supervision_->request(request, within, topology_->epoch, take);
+      });
 }
 
 void Control::start_watch(const SocketAddress& redis) {
@@ -179,12 +170,10 @@ void Control::start_watch(const SocketAddress& redis) {
   hooks.on_commands = [this](const std::shared_ptr<const ExtraCommands>& extra) {
     post_to_workers([extra](Worker& each) { each.set_extra_commands(extra); });
   };
-  if (settings_->cluster) {
-    hooks.on_direct_clients = [this](DirectClients found) {
-      if (group_) group_->on_direct_clients(std::move(found));
-    };
+  if (group_) {
+    hooks.on_direct_clients = std::bind_front(&Group::on_direct_clients, group_);
     hooks.on_startup = [this](const std::vector<ParsedReply>& replies) {
-      if (group_) group_->config().set_startup(startup_in(replies));
+      group_->config().set_startup(startup_in(replies));
     };
   }
   watch_ = std::make_unique<RedisWatch>(&loop_, *watched, redis, std::move(hooks),

@@ -1,6 +1,4 @@
 // What the control thread tells a backup or a restore about its surroundings (proxy/backup).
-#include <unistd.h>
-
 #include <tuple>
 #include <utility>
 
@@ -58,10 +56,7 @@ std::optional<backup::Way> Control::way_to(const Member* member) {
   const StreamKind kind =
       member == topology_->primary_member() ? StreamKind::kCommands : StreamKind::kReads;
   const auto attach = [this, to, node = member->id, epoch = topology_->epoch, kind](int fd) {
-    const bool posted = process_.workers[0]->post([=](Worker& worker) {
-      worker.peers().command_pipes().open(*worker.peers().links(), fd, to, node, epoch, kind);
-    });
-    if (!posted) ::close(fd);
+    wiring_->pipe_to(fd, to, node, epoch, kind);
   };
   return backup::Way{member->id, pipe_opener(attach)};
 }
@@ -96,11 +91,9 @@ backup::Surroundings Control::surroundings() {
     around.data_dir = settings_->node.data_dir;
     around.announced = group_->announced();
     around.tunnel = process_.tls.tunnel;
-    around.post = [this](std::function<void(Group&)> task) {
-      post([this, task = std::move(task)] {
-        if (!admin_->transfers().jobs.closed()) task(*group_);
-      });
-    };
+    around.post = process_.posted([this](const std::function<void(Group&)>& task) {
+      if (!admin_->transfers().jobs.closed()) task(*group_);
+    });
   }
   return around;
 }

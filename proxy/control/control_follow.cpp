@@ -12,7 +12,7 @@ void Control::make_following() {
   const auto publish = [this](const auto& topology) { on_followed(topology); };
   if (settings_->follow) {
     auto group = std::make_unique<Following>(&loop_, *settings_->follow, process_.lease, publish);
-    process_.await_copies = [this, to = group.get()] { post([to] { to->await_copies(); }); };
+    process_.await_copies = process_.posted([to = group.get()] { to->await_copies(); });
     process_.lease.safe.set_workers(settings_->node.workers,
                                     [this](unsigned index) { process_.workers[index]->wake(); });
     process_.worker_quiet = [](unsigned, std::uint64_t) {};  // Sentinel waits for nobody
@@ -46,11 +46,9 @@ void Control::follow_name() {
   MovingRedis::Hooks hooks;
   hooks.watch = [this]() -> const RedisWatch& { return *watch_; };
   hooks.watched = [this] { return redis_address_; };
-  hooks.move_watch = [this] {
-    post([this] {
-      if (moving_) start_watch({});
-    });
-  };
+  hooks.move_watch = process_.posted([this] {
+    if (moving_) start_watch({});
+  });
   hooks.move_clients = [this] {
     post_to_workers([](Worker& each) { each.backend().follow_name(); });
   };

@@ -19,11 +19,10 @@ void Control::make_group(Membership membership) {
   wiring_ = std::make_unique<GroupWiring>(&loop_, process_, *settings_, std::move(membership),
                                           std::move(hooks));
   group_ = &wiring_->group();
-  process_.ask_group = [this](Wish::Kind kind, std::string node, auto answer) {
-    post([this, kind, node = std::move(node), answer = std::move(answer)] {
-      ask({kind, 0, node}, [answer](const OperationResult& result) { answer(result.text); });
-    });
-  };
+  process_.ask_group =
+      process_.posted([this](Wish::Kind kind, const auto& node, const auto& answer) {
+        ask({kind, 0, node}, [answer](const OperationResult& result) { answer(result.text); });
+      });
 }
 
 void Control::set_topology(const std::shared_ptr<const Topology>& topology) {

@@ -165,10 +165,7 @@ NodeReport Control::status_without_secrets() {
 // Lists the problems for /status. `azimuth doctor` has its own checks for the same Redis problems.
 Findings Control::findings() const {
   Findings all = group_ ? group_->findings() : Findings{};
-  if (wiring_) {
-    if (auto refused = wiring_->syncs().login_refusal(clock_now()))
-      all.push_back(std::move(*refused));
-  }
+  if (wiring_) wiring_->syncs().add_findings(clock_now(), all);
   const RedisPilot* const pilot = group_ ? group_->pilot() : nullptr;
   const std::optional<RedisSettings> redis = watched_redis();
   if (!redis || !watch_) return all;
@@ -233,14 +230,8 @@ std::string Control::why_not_ready() const {
   const std::string name = "Redis at " + to_string(redis->address);
   if (!watch_) return name + " has not been asked yet";
   const RedisProbe& probe = watch_->probe();
-  switch (probe.status()) {
-    case RedisStatus::kDown:
-      return name + " is down: " + watch_->trouble();
-    case RedisStatus::kStuck:
-      return name + " is stuck: " + watch_->trouble();
-    case RedisStatus::kUp:
-      break;
-  }
+  if (probe.status() == RedisStatus::kDown) return name + " is down: " + watch_->trouble();
+  if (probe.status() == RedisStatus::kStuck) return name + " is stuck: " + watch_->trouble();
   if (!watch_->trouble().empty()) return name + ": " + watch_->trouble();
   if (probe.loading()) return name + " is loading its data set";
   if (!LoginRule::why_shut().empty()) return trouble_with_login();

@@ -98,30 +98,31 @@ Group::Hooks GroupWiring::group_hooks() {
   };
   hooks.pipe_to_primary = [this](int fd, const SocketAddress& address, const std::string& node,
                                  std::uint64_t epoch) {
-    const bool posted = mail_first([=](Worker& worker) {
-      worker.peers().command_pipes().open(*worker.peers().links(), fd, address, node, epoch);
-    });
-    if (!posted) ::close(fd);
+    pipe_to(fd, address, node, epoch, StreamKind::kCommands);
   };
   return hooks;
+}
+
+void GroupWiring::pipe_to(int fd, const SocketAddress& address, const std::string& node,
+                          std::uint64_t epoch, StreamKind kind) const {
+  const bool posted = mail_first([=](Worker& worker) {
+    worker.peers().command_pipes().open(*worker.peers().links(), fd, address, node, epoch, kind);
+  });
+  if (!posted) ::close(fd);
 }
 
 ConfigKeeper::Hooks GroupWiring::config_hooks() {
   ConfigKeeper::Hooks hooks;
   hooks.ask = [this](PeerNode node, std::string question, ConfigKeeper::TakeAnswer take) {
-    const auto finished = [this, take = std::move(take)](NodeAnswers answers) {
-      post([take, text = answers.given.empty() ? "" : std::move(answers.given[0].text)] {
-        take(text);
-      });
-    };
+    const auto finished = process_.posted([take = std::move(take)](const NodeAnswers& answers) {
+      take(answers.given.empty() ? "" : answers.given[0].text);
+    });
     mail_first([node = std::move(node), question = std::move(question), finished](Worker& worker) {
       worker.peers().links()->asker().ask({node}, question, finished);
     });
   };
   hooks.on_applied = [] { LoginRule::on_change(); };
-  hooks.on_password = [this](const std::string& password) {
-    post([this, password] { hooks_.on_password(password); });
-  };
+  hooks.on_password = process_.posted(hooks_.on_password);
   return hooks;
 }
 
@@ -185,35 +186,20 @@ void GroupWiring::mail_relay(const CopyQueue::Outbox::Send& order) const {
 // --- from the workers to the group ---------------------------------------------------------------
 
 void GroupWiring::serve_workers() {
-  process_.await_copies = [this] { post([this] { group_.await_copies(); }); };
-  process_.worker_quiet = [this](unsigned index, std::uint64_t hand_over) {
-    post([this, index, hand_over] { on_worker_quiet(index, hand_over); });
-  };
-  process_.ping = [this](std::string node) {
-    post([this, node = std::move(node)] { group_.ping(node); });
-  };
-  process_.list_peers = [this](std::function<void(std::vector<PeerNode>)> take) {
-    post([this, take = std::move(take)] { take(group_.peers()); });
-  };
-  process_.on_copy = [this](unsigned worker, CopyNews news) {
-    post([this, worker, news = std::move(news)] {
-      if (news.kind == CopyNews::Kind::kWant) group_.on_copy_wanted(news.node);
-      syncs_.set_readers(group_.readers());
-      syncs_.on_copy(clock_now(), worker, news);
-      hooks_.on_news();
-    });
-  };
-  process_.shared_config.ask = [this](config::Request request, Duration within,
-                                      ConfigKeeper::TakeVerdict take) {
-    post([this, request = std::move(request), within, take = std::move(take)] {
-      group_.config().request(request, within, take);
-    });
-  };
-  process_.shared_config.answer = [this](std::string question, ConfigKeeper::TakeAnswer take) {
-    post([this, question = std::move(question), take = std::move(take)] {
-      take(group_.answer(question));
-    });
-  };
+  process_.await_copies = process_.posted([this] { group_.await_copies(); });
+  process_.worker_quiet = process_.posted(std::bind_front(&GroupWiring::on_worker_quiet, this));
+  process_.ping = process_.posted([this](const std::string& node) { group_.ping(node); });
+  process_.list_peers = process_.posted([this](const auto& take) { take(group_.peers()); });
+  process_.on_copy = process_.posted([this](unsigned worker, const CopyNews& news) {
+    if (news.kind == CopyNews::Kind::kWant) group_.on_copy_wanted(news.node);
+    syncs_.set_readers(group_.readers());
+    syncs_.on_copy(clock_now(), worker, news);
+    hooks_.on_news();
+  });
+  process_.shared_config.ask =
+      process_.posted(std::bind_front(&ConfigKeeper::request, &group_.config()));
+  process_.shared_config.answer = process_.posted(
+      [this](const std::string& question, const auto& take) { take(group_.answer(question)); });
 }
 
 void GroupWiring::on_worker_quiet(unsigned index, std::uint64_t hand_over) {

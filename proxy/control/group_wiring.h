@@ -43,6 +43,9 @@ class GroupWiring {
 
   // Sends the group's topology to the workers, with the address of the local Redis.
   void mail_topology(const SocketAddress& redis);
+  // Joins the socket `fd` to the Redis of `node`, or closes it. Any thread may call this.
+  void pipe_to(int fd, const SocketAddress& address, const std::string& node, std::uint64_t epoch,
+               StreamKind kind) const;
   // Call once a second.
   void on_tick();
 

@@ -21,7 +21,6 @@ class WorkerPulses {
 
   void start(size_t workers) { pulses_.resize(workers); }
   void on_ended(size_t worker) { pulses_[worker].ended = true; }
-  bool ended(size_t worker) const { return pulses_[worker].ended; }
   size_t running() const {
     return static_cast<size_t>(std::ranges::count(pulses_, false, &Pulse::ended));
   }

@@ -10,6 +10,7 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "health/config/messages.h"
@@ -63,6 +64,12 @@ struct Process {
 
   // --- calls into the control thread
   std::function<void(std::function<void()>)> post_to_control;
+  // Returns a callback for any thread, which has the control thread run `task` with its arguments.
+  auto posted(auto task) const {
+    return [this, task = std::move(task)](auto... arguments) {
+      post_to_control([task, ... kept = std::move(arguments)] { task(kept...); });
+    };
+  }
   // AZIMUTH STATUS. `with_info`: the user may ask INFO.
   std::function<std::string(bool with_info)> status_json;
   // Azimuth's section of INFO.

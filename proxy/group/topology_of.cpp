@@ -357,10 +357,8 @@ void describe(const GroupSight& sight, NodeReport& report) {
     member.role = "unknown";
   }
   std::ranges::sort(report.members, {}, &MemberStatus::id);
-  uint64_t head = 0;
-  for (const MemberStatus& each : report.members) {
-    if (each.role == "primary") head = each.position.offset;
-  }
+  const auto primary = std::ranges::find(report.members, "primary", &MemberStatus::role);
+  const uint64_t head = primary != report.members.end() ? primary->position.offset : 0;
   for (MemberStatus& each : report.members) {
     each.lag_bytes = head > each.position.offset ? head - each.position.offset : 0;
   }

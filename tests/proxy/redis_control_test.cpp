@@ -217,7 +217,7 @@ struct Control {
     hooks.may_ack = [this] { return acks; };
     control =
         std::make_unique<RedisControl>(&loop.loop, settings, "10.9.8.7", 7380, std::move(hooks));
-    control->start();
+    control->start({});
   }
   ~Control() { control->close(); }
   const LocalRedis& facts() const { return control->pilot().facts(); }

@@ -94,8 +94,7 @@ HttpResponse answer(const AdminServer::Handler& handler, const AdminServer::Acti
 bool lacks_copy(const NodeReport& node) {
   if (node.cluster && node.cluster->source && node.cluster->source->copied) return false;
   const auto own_copy = [&](const MemberStatus& each) { return each.id == node.id && each.ready; };
-  return node.cluster && node.redis &&
-         std::none_of(node.members.begin(), node.members.end(), own_copy);
+  return node.cluster && node.redis && std::ranges::none_of(node.members, own_copy);
 }
 
 AdminResponse readiness_page(const NodeReport& node, bool needs_copy) {

@@ -195,8 +195,7 @@ void append_syncs(Text& text, const SyncsReport& syncs) {
   samples("given", syncs.given);
   text.single("azimuth_copies_waited_total", "Full copies that had to wait.", syncs.given.waited);
   const auto waiting = static_cast<uint64_t>(
-      std::count_if(syncs.copies.begin(), syncs.copies.end(),
-                    [](const CopyReport& each) { return each.state == CopyState::kWaits; }));
+      std::ranges::count(syncs.copies, CopyState::kWaits, &CopyReport::state));
   text.family("azimuth_copies", "Full copies of this node's Redis now.");
   text.sample(syncs.copies.size() - waiting, {{"state", "copying"}});
   text.sample(waiting, {{"state", "waiting"}});

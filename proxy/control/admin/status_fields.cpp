@@ -24,15 +24,11 @@ std::string text_of(const Json& object, const char* key) {
 
 const Json& member(const Json& object, const char* key) {
   static const Json nothing;
-  if (!object.is_object()) return nothing;
-  const auto it = object.find(key);
+  const auto it = object.find(key);  // finds nothing in a value that is no object
   return it == object.end() ? nothing : *it;
 }
 
-bool is_true(const Json& object, const char* key) {
-  const Json& value = member(object, key);
-  return value.is_boolean() && value.get<bool>();
-}
+bool is_true(const Json& object, const char* key) { return member(object, key) == Json(true); }
 
 double number_of(const Json& object, const char* key) {
   const Json& value = member(object, key);

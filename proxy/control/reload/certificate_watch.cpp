@@ -91,8 +91,7 @@ std::vector<CertificateExpiry> CertificateWatch::expiries(const Settings& runnin
 
 bool CertificateWatch::any() const {
   return certificates_ || tls_.redis || tls_.sentinels ||
-         std::any_of(tls_.listeners.begin(), tls_.listeners.end(),
-                     [](const auto& each) { return each != nullptr; });
+         std::ranges::any_of(tls_.listeners, [](const auto& each) { return each != nullptr; });
 }
 
 std::vector<CertificateExpiry> CertificateWatch::with_links(const Settings& running) const {

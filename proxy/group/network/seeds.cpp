@@ -4,6 +4,7 @@
 #include <set>
 #include <utility>
 
+#include "conf/text.h"
 #include "proxy/base/log.h"
 #include "proxy/peer/datagram_socket.h"
 
@@ -16,13 +17,13 @@ constexpr Duration kAskAgain = seconds(60);
 
 }  // namespace
 
-Seeds::Seeds(const std::vector<Endpoint>& endpoints, std::string own)
-    : endpoints_(endpoints), own_(std::move(own)), next_(kNever) {
+Seeds::Seeds(const std::vector<Endpoint>& endpoints, std::string own) : own_(std::move(own)) {
   for (const Endpoint& endpoint : endpoints) {
     if (const auto address = numeric_address(endpoint)) {
-      numeric_.push_back(datagram_address_text(address->get()));
+      seeds_.push_back({endpoint, {datagram_address_text(address->get())}});
     } else {
-      names_.push_back({endpoint, {}, {}});
+      names_.push_back(seeds_.size());
+      seeds_.push_back({endpoint});
       next_ = Instant{};
     }
   }
@@ -44,12 +45,12 @@ bool Seeds::on_tick(Instant now, bool alone) {
       return changed;
     }
   }
-  lookup_.start(names_[at_].endpoint);
+  lookup_.start(seeds_[names_[at_]].endpoint);
   return changed;
 }
 
 bool Seeds::take(const NameLookup::Answer& answer) {
-  Seed& seed = names_[at_];
+  Seed& seed = seeds_[names_[at_]];
   if (answer.addresses.empty()) {
     if (std::exchange(seed.error, answer.error) != answer.error) {
       log_warning("seed_unknown", {{"seed", to_string(seed.endpoint)},
@@ -67,21 +68,16 @@ bool Seeds::take(const NameLookup::Answer& answer) {
 }
 
 bool Seeds::gather() {
-  std::set<std::string> all(numeric_.begin(), numeric_.end());
-  for (const Seed& each : names_) all.insert(each.addresses.begin(), each.addresses.end());
+  std::set<std::string> all;
+  for (const Seed& each : seeds_) all.insert(each.addresses.begin(), each.addresses.end());
   all.erase(own_);
   return std::exchange(addresses_, {all.begin(), all.end()}) != addresses_;
 }
 
 std::string Seeds::text() const {
-  std::string out;
-  for (const Endpoint& each : endpoints_) {
-    out += (out.empty() ? "" : ", ") + to_string(each);
-    for (const Seed& name : names_) {
-      if (name.endpoint == each && !name.error.empty()) out += " (" + name.error + ")";
-    }
-  }
-  return out;
+  return joined(seeds_, ", ", [](const Seed& each) {
+    return to_string(each.endpoint) + (each.error.empty() ? "" : " (" + each.error + ")");
+  });
 }
 
 }  // namespace azimuth

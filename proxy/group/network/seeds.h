@@ -30,21 +30,20 @@ class Seeds {
  private:
   struct Seed {
     Endpoint endpoint;
-    std::vector<std::string> addresses;
-    std::string error;  // of the last look-up
+    std::vector<std::string> addresses = {};
+    std::string error = {};  // of the last look-up
   };
 
   bool take(const NameLookup::Answer& answer);
   bool gather();
 
-  std::vector<Seed> names_;
-  std::vector<Endpoint> endpoints_;
+  std::vector<Seed> seeds_;
+  std::vector<std::size_t> names_;  // the indices of the seeds that need a look-up
   const std::string own_;
-  std::vector<std::string> numeric_;
   std::vector<std::string> addresses_;
   NameLookup lookup_;
   std::size_t at_ = 0;  // of names_: that is looked up, or is next
-  Instant next_;
+  Instant next_ = kNever;
 };
 
 }  // namespace azimuth

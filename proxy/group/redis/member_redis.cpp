@@ -70,8 +70,7 @@ void MemberRedis::start(uv_loop_t* loop, const Endpoint& announced, const StateF
   directory_ = &state;
   divergence_ = state.read(saved::kDivergence);
   control_->pilot().set_divergence(divergence_);
-  control_->set_tls(tls);
-  control_->start();
+  control_->start(tls);
   if (!is_loopback(settings_->address)) {
     log_warning("redis_not_local",
                 {{"addr", to_string(settings_->address)},

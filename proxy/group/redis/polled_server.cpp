@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "conf/text.h"
 #include "proxy/base/clock.h"
 #include "proxy/redis/handshake.h"
 #include "session/own_login.h"
@@ -118,9 +119,7 @@ void PolledServer::fail(Contact contact, const std::string& why) {
 void PolledServer::ask() {
   round_ = {{}, now() >= thorough_at_};
   const std::vector<std::string> requests = hooks_.questions(endpoint_, round_.thorough);
-  std::string bytes;
-  for (const std::string& each : requests) bytes += each;
-  client_.send_bytes(bytes);
+  client_.send_bytes(joined(requests, ""));
   asked_ = requests.size();
   enter(Phase::kAsking);
 }

@@ -101,20 +101,17 @@ Tap::Hooks RedisControl::tap_hooks() {
   return hooks;
 }
 
-void RedisControl::set_tls(const TlsContexts& tls) {
+void RedisControl::start(const TlsContexts& tls) {
   tls_ = tls.target(settings_.address);
   tap_.set_tls(tls_);
-  if (!tls.redis) return;
-  pilot_.set_tls_replication(tls.tunnel != nullptr);
-  if (tls.tunnel) return;
-  log_warning(
-      "tunnel_plain",
-      {{"reason",
-        "Redis replicates from a plain port on 127.0.0.1. For TLS there, redis.tls_cert_file must "
-        "be valid for servers too, and come from a CA in redis.tls_ca_file"}});
-}
-
-void RedisControl::start() {
+  if (tls.redis) pilot_.set_tls_replication(tls.tunnel != nullptr);
+  if (tls.redis && !tls.tunnel) {
+    log_warning(
+        "tunnel_plain",
+        {{"reason",
+          "Redis replicates from a plain port on 127.0.0.1. For TLS there, redis.tls_cert_file "
+          "must be valid for servers too, and come from a CA in redis.tls_ca_file"}});
+  }
   running_ = true;
   on_timer();
 }

@@ -60,9 +60,7 @@ class RedisControl {
     silence_ = most;
     pilot_.set_silence(most);
   }
-  // Before start().
-  void set_tls(const TlsContexts& tls);
-  void start();
+  void start(const TlsContexts& tls);
   void set_order(const RedisOrder& order);
   void on_tunnel_port(const TunnelPort& port);
   // After a reload. A new login is for the next connection; that is now where the old one is of no

@@ -150,8 +150,8 @@ void Syncs::on_tick(Instant now, const RedisPilot* pilot) {
   carry_out();
 }
 
-std::optional<Finding> Syncs::login_refusal(Instant now) const {
-  return now < login_refused_until_ ? std::optional(login_refusal_) : std::nullopt;
+void Syncs::add_findings(Instant now, Findings& all) const {
+  if (now < login_refused_until_) all.push_back(login_refusal_);
 }
 
 void Syncs::carry_out() {

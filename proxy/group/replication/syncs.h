@@ -7,7 +7,6 @@
 #pragma once
 
 #include <functional>
-#include <optional>
 #include <set>
 #include <string>
 
@@ -39,8 +38,8 @@ class Syncs {
   // About once a second.
   void on_tick(Instant now, const RedisPilot* pilot);
   bool waits(Instant now) const { return catch_up_.waits(now); }
-  // Set while the local Redis cannot log in at the one that it is to replicate from.
-  std::optional<Finding> login_refusal(Instant now) const;
+  // Adds a finding while the local Redis cannot log in at the one that it is to replicate from.
+  void add_findings(Instant now, Findings& all) const;
   void describe(Instant now, const RedisPilot* pilot, ClusterReport& report) const;
 
  private:
