@@ -50,12 +50,6 @@ ReplicaLag lag_of(const MemberStatus& member) {
           measured.position > 0};
 }
 
-// The journal's datagrams carry trouble_with_writes() only as text.
-bool Vitals::refuses_writes() const {
-  return trouble.find("takes no writes") != std::string::npos ||
-         trouble.find("writes that need memory fail") != std::string::npos;
-}
-
 void Journal::observe(const NodeReport& node) {
   const SyncsReport* const sync =
       node.cluster && node.cluster->syncs ? &*node.cluster->syncs : nullptr;
@@ -66,6 +60,7 @@ void Journal::observe(const NodeReport& node) {
     vitals_.activity = activity_of(*node.redis, sync ? sync->state : CatchUpState::kNone);
   }
   vitals_.trouble = trouble_at(node);
+  vitals_.writes_fail = node.redis && node.redis->writes_fail;
   vitals_.lags = measured_lags(node);
   vitals_.load.lag_bytes = vitals_.lags.empty() ? 0 : static_cast<float>(vitals_.lags[0].bytes);
   if (!node.cluster) return;

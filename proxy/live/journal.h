@@ -57,9 +57,8 @@ struct Vitals {
   RefusalCounts refusals{};  // in the last kRefusalSeconds
   Pause pause;
   std::optional<RedisUsage> usage;
-
-  // Whether `trouble` says that Redis lacks the disk or the memory for writes.
-  bool refuses_writes() const;
+  // Redis refuses writes, for the reason in `trouble`. Older releases do not send this flag.
+  bool writes_fail = false;
 };
 
 class Journal {

@@ -18,7 +18,8 @@ enum class Tag : uint8_t {
   kSample,
   kMore,
   kRankings,
-  kRank
+  kRank,
+  kWritesFail  // an empty record, which older releases skip
 };
 
 using Sample = std::pair<int64_t, Load>;  // one slot of a History
@@ -174,6 +175,7 @@ std::string encode_excerpt(const Query& query, Instant now, const Journal& journ
   WireWriter out = start_message(Tag::kExcerpt, query);
   out.number(static_cast<uint64_t>(now.ms));
   put_record(out, Tag::kVitals, to_wire(journal.vitals()), 0);
+  if (journal.vitals().writes_fail) put_record(out, Tag::kWritesFail, {}, 0);
   for (const ReplicaLag& lag : journal.vitals().lags) {
     if (!put_record(out, Tag::kLag, to_wire(lag), kEventRecordBytesMax + kMoreRecordBytes)) break;
   }
@@ -195,6 +197,7 @@ std::optional<Excerpt> decode_excerpt(std::string_view bytes) {
   Decoder{in}.number(excerpt.sent.ms, kWireTimeMax);
   const auto take = [&](Tag tag, Decoder record) {
     if (tag == Tag::kVitals) record(excerpt.vitals);
+    if (tag == Tag::kWritesFail) excerpt.vitals.writes_fail = true;
     if (tag == Tag::kLag) record(excerpt.vitals.lags.emplace_back());
     if (tag == Tag::kEvent) record(excerpt.events.emplace_back());
     if (tag == Tag::kMore) excerpt.more = true;

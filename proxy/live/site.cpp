@@ -61,7 +61,7 @@ void Site::on_tick(const NodeReport& node, std::span<const WorkerMetrics* const>
 void Site::add_primary_finding(NodeReport& node) const {
   if (!node.primary || node.primary == node.id) return;
   const Vitals* const primary = collector_.vitals_of(now(), *node.primary);
-  if (primary != nullptr && primary->epoch == node.epoch && primary->refuses_writes()) {
+  if (primary != nullptr && primary->epoch == node.epoch && primary->writes_fail) {
     node.findings.push_back(writes_fail(*node.primary, primary->trouble));
   }
 }

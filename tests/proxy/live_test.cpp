@@ -249,20 +249,14 @@ TEST_CASE("a primary that refuses writes does not pass for one that serves") {
   CHECK(diagnose(node).service == "Clients can read, but writes fail");
 }
 
-TEST_CASE("a node that asks only for vitals learns each reason for which Redis refuses writes") {
-  RedisState state;
-  SECTION("a failed snapshot") { state.snapshot_failed = true; }
-  SECTION("a failed append") { state.append_failed = true; }
-  SECTION("no memory") {
-    state.evicts = false;
-    state.memory_max = 1;
-    state.memory_used = 2;
-  }
+TEST_CASE("a node that asks only for vitals learns whether Redis refuses writes, in any words") {
+  const bool refuses = GENERATE(false, true);
   TwoNodes two;
   for (int second = 0; second < 20; ++second) two.pass_second();
   two.other.note(event_named("leads", "other became the primary"));
   NodeReport primary;
-  primary.redis.emplace().reason = trouble_with_writes(state);
+  primary.redis.emplace().reason = refuses ? "it is full" : "it takes no writes, perhaps";
+  primary.redis->writes_fail = refuses;
   two.other.observe(primary);
   two.viewer.poll_vitals(two.now, two.other_record);
   two.viewer.poll_vitals(two.now + seconds(1), two.other_record);
@@ -271,7 +265,7 @@ TEST_CASE("a node that asks only for vitals learns each reason for which Redis r
   two.viewer.on_message(two.now, "other", "other", std::string(two.datagrams.back().second));
   const Vitals* const vitals = two.viewer.vitals_of(two.now, "other");
   REQUIRE(vitals != nullptr);
-  CHECK(vitals->refuses_writes());
+  CHECK(vitals->writes_fail == refuses);
   CHECK(two.viewer.timeline().events().empty());
 
   two.datagrams.clear();
