@@ -6,6 +6,7 @@
 
 #include "conf/endpoint.h"
 #include "conf/limits.h"
+#include "conf/names.h"
 #include "health/config/redis_conf.h"
 #include "health/leadership/choice.h"
 #include "health/redis/divergence.h"
@@ -14,8 +15,6 @@ namespace azimuth {
 namespace {
 
 constexpr std::int64_t kClocksApartMs = 100;  // from here on a replica is not read (is_hasty)
-constexpr std::string_view kIfGone = "; if it is gone for good, run azimuth member remove ";
-constexpr std::string_view kAlign = "run azimuth align to give all members what the primary has";
 
 Finding as_warning(Finding finding) {
   finding.level = Finding::Level::kWarning;
@@ -29,6 +28,14 @@ Finding warning_of(std::string name, std::string subject, std::string text, std:
 
 Finding fine(std::string name, std::string subject, std::string text) {
   return {Finding::Level::kOk, std::move(name), std::move(subject), std::move(text)};
+}
+
+// Adds the advice to remove `node`, if its id is known. Only a primary can remove a node.
+Finding or_remove(const std::string& node, Finding missing) {
+  missing.advice_without_primary = missing.advice;
+  if (!node.empty())
+    missing.advice += "; if it is gone for good, run azimuth member remove " + node;
+  return missing;
 }
 
 std::string port_in(const std::string& address) { return address.substr(address.rfind(':') + 1); }
@@ -123,11 +130,9 @@ Finding memory_finding(const RedisSight& sight) {
 // Sentences of other parts have the form "what is wrong: what to do".
 Finding split_at(std::string name, std::string subject, const std::string& sentence,
                  std::size_t colon) {
-  if (colon == std::string::npos) {
-    return problem_of(std::move(name), std::move(subject), sentence, "see the log of that Redis");
-  }
-  return problem_of(std::move(name), std::move(subject), sentence.substr(0, colon),
-                    sentence.substr(colon + 2));
+  return problem_of(
+      std::move(name), std::move(subject), sentence.substr(0, colon),
+      colon == std::string::npos ? "see the log of that Redis" : sentence.substr(colon + 2));
 }
 
 }  // namespace
@@ -138,15 +143,12 @@ Finding problem_of(std::string name, std::string subject, std::string text, std:
 }
 
 std::string_view to_string(Finding::Level level) {
-  return level == Finding::Level::kOk        ? "ok"
-         : level == Finding::Level::kWarning ? "warning"
-                                             : "problem";
+  return name_of(std::array<std::string_view, 3>{"ok", "warning", "problem"}, level);
 }
 
 void advise_without_primary(Findings& findings) {
   for (Finding& each : findings) {
-    each.advice.erase(std::min(each.advice.find(kIfGone), each.advice.size()));
-    if (each.advice == kAlign) each.advice.insert(0, "once there is a primary, ");
+    if (!each.advice_without_primary.empty()) each.advice = each.advice_without_primary;
   }
 }
 
@@ -187,11 +189,11 @@ Finding node_finding(const NodeAnswer& node, std::string_view cluster) {
         return found("unresolved", " has a name that does not resolve" + cause,
                      "correct cluster.seeds, or this machine's DNS");
       }
-      return found("missing", " is missing" + cause,
-                   "start azimuth there" + std::string(kBySystemd) +
-                       "; if it runs, check the address, and open TCP and UDP port " + port +
-                       " in the firewalls" +
-                       (node.id.empty() ? "" : std::string(kIfGone) + node.id));
+      return or_remove(
+          node.id, found("missing", " is missing" + cause,
+                         "start azimuth there" + std::string(kBySystemd) +
+                             "; if it runs, check the address, and open TCP and UDP port " + port +
+                             " in the firewalls"));
     case Tcp::kAnswers:
       break;
   }
@@ -226,8 +228,8 @@ Findings network_findings(const NetworkSight& sight) {
     add(clock_finding(node));
   }
   for (const std::string& voter : sight.unheard) {
-    add(problem_of("missing", voter, voter + " is missing: this node has not heard from it",
-                   "start it" + std::string(kBySystemd) + std::string(kIfGone) + voter));
+    const std::string text = voter + " is missing: this node has not heard from it";
+    add(or_remove(voter, problem_of("missing", voter, text, "start it" + std::string(kBySystemd))));
   }
   if (!sight.unreached_by.empty() && !explained) {
     add(problem_of(
@@ -243,22 +245,18 @@ Findings network_findings(const NetworkSight& sight) {
 
 Finding redis_unreachable(const std::string& address, const std::string& error,
                           const std::string& listening) {
-  const std::string text = "Redis at " + address + " cannot be reached (" + error + ")";
+  std::string text = "Redis at " + address + " cannot be reached (" + error + ")";
+  std::string advice =
+      "start it (on Debian: `sudo systemctl start redis-server`); if it runs, make "
+      "redis.address agree with bind and port in redis.conf, and redis.tls with tls-port";
   if (error.find("SHA-256 fingerprint") != std::string::npos) {
-    return problem_of("redis_down", address, text,
-                      "if that is its certificate, trust it by redis.tls_ca_file or "
-                      "redis.tls_fingerprints");
+    advice = "if that is its certificate, trust it by redis.tls_ca_file or redis.tls_fingerprints";
+  } else if (!listening.empty()) {
+    text += ", but something listens at " + listening;
+    advice = "add the host of redis.address to bind in redis.conf, or set redis.address = \"" +
+             listening + "\"";
   }
-  if (listening.empty()) {
-    return problem_of(
-        "redis_down", address, text,
-        "start it (on Debian: `sudo systemctl start redis-server`); if it runs, make "
-        "redis.address agree with bind and port in redis.conf, and redis.tls with tls-port");
-  }
-  return problem_of(
-      "redis_down", address, text + ", but something listens at " + listening,
-      "add the host of redis.address to bind in redis.conf, or set redis.address = \"" + listening +
-          "\"");
+  return problem_of("redis_down", address, text, advice);
 }
 
 Finding own_redis_down(const std::string& program, bool found, bool node_runs) {
@@ -399,7 +397,9 @@ Finding members_differ(const std::string& what, const std::string& here, const s
 Finding members_differ(const std::string& difference) {
   if (const std::size_t remedy = difference.rfind(": run "); remedy != std::string::npos)
     return as_warning(split_at("members_differ", difference, difference, remedy));
-  return warning_of("members_differ", difference, difference, std::string(kAlign));
+  const std::string align = "run azimuth align to give all members what the primary has";
+  return {Finding::Level::kWarning,           "members_differ", difference, difference, align,
+          "once there is a primary, " + align};
 }
 
 // --- the node ------------------------------------------------------------------------------------

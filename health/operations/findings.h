@@ -25,6 +25,7 @@ struct Finding {
   std::string subject;  // an address, a node or a setting; with `name` it identifies the finding
   std::string text;
   std::string advice = {};
+  std::string advice_without_primary = {};  // set if a command in `advice` needs a primary
 };
 using Findings = std::vector<Finding>;
 Finding problem_of(std::string name, std::string subject, std::string text, std::string advice);
@@ -32,7 +33,7 @@ Finding problem_of(std::string name, std::string subject, std::string text, std:
 std::string_view to_string(Finding::Level level);
 // The hint that is appended to advice that tells the operator to start a node.
 inline constexpr std::string_view kBySystemd = " (with systemd: `sudo systemctl start azimuth`)";
-// Call while there is no primary. Rewrites any advice that suggests a command that needs a primary.
+// Call while there is no primary. Replaces any advice whose command needs a primary.
 void advise_without_primary(Findings& findings);
 
 // --- the network ---------------------------------------------------------------------------------

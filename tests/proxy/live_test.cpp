@@ -241,6 +241,15 @@ TEST_CASE("an outage is told as cause, safe advice, and then the shell's command
   CHECK(diagnose(node).findings.at(0).name == "unresolved");
 }
 
+TEST_CASE("without a primary, the advice to align says to wait for one") {
+  NodeReport node = report_without_primary("waiting for other");
+  node.cluster->config.push_back({config::Note::Kind::kSettings, "maxmemory differs"});
+  CHECK_THAT(diagnose(node).findings.back().advice,
+             Catch::StartsWith("once there is a primary, run azimuth align"));
+  node.primary = node.id;
+  CHECK_THAT(diagnose(node).findings.back().advice, Catch::StartsWith("run azimuth align"));
+}
+
 TEST_CASE("a primary that refuses writes does not pass for one that serves") {
   NodeReport node = report_of_two();
   node.findings = {writes_fail("127.0.0.1:6379", "it is full: make room")};
