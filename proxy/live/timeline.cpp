@@ -31,7 +31,7 @@ constexpr Wording kWordings[] = {
     {"lease_lost", Tone::kBad, "{} lost its lease", "no majority of the voters answers"},
     {"vacant", Tone::kBad, "No primary can be elected", "{text}"},
     {"leads", Tone::kGood, "{} became the primary", "epoch {epoch}"},
-    {"two_leaders", Tone::kBad, "Two nodes claim to lead", "{text}"},
+    {"two_leaders", Tone::kBad, "Two nodes claim to be the primary", "{text}"},
     {"hand_over", Tone::kPlain, "Switchover {text}", ""},
     {"hand_over_failed", Tone::kWarning, "A switchover failed", "{text}"},
     {"primary_unreached", Tone::kBad, "{} cannot be reached by TCP, and makes way", "{text}"},
