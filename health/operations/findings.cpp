@@ -30,11 +30,10 @@ Finding fine(std::string name, std::string subject, std::string text) {
   return {Finding::Level::kOk, std::move(name), std::move(subject), std::move(text)};
 }
 
-// Adds the advice to remove `node`, if its id is known. Only a primary can remove a node.
-Finding or_remove(const std::string& node, Finding missing) {
+// Adds the advice to remove the node `id`, unless `id` is empty. Only a primary can remove a node.
+Finding or_remove(const std::string& id, Finding missing) {
   missing.advice_without_primary = missing.advice;
-  if (!node.empty())
-    missing.advice += "; if it is gone for good, run azimuth member remove " + node;
+  if (!id.empty()) missing.advice += "; if it is gone for good, run azimuth member remove " + id;
   return missing;
 }
 
@@ -106,6 +105,10 @@ Finding persistence_finding(const RedisSight& sight) {
   const std::string redis = "Redis at " + sight.address;
   if (!sight.denied_folder.empty() && keeps_data(sight.appends, sight.saves.value_or(false)))
     return cannot_save(sight);
+  if (sight.state.snapshot_failed && sight.saves == true) {
+    return warning_of("persistence", sight.address, redis + " could not save its last snapshot",
+                      "see its log, and make room on its disk");
+  }
   if (sight.appends) return fine("persistence", sight.address, redis + " has an append-only file");
   if (*sight.saves) return fine("persistence", sight.address, redis + " saves snapshots");
   return warning_of("persistence", sight.address,
@@ -398,8 +401,8 @@ Finding members_differ(const std::string& difference) {
   if (const std::size_t remedy = difference.rfind(": run "); remedy != std::string::npos)
     return as_warning(split_at("members_differ", difference, difference, remedy));
   const std::string align = "run azimuth align to give all members what the primary has";
-  return {Finding::Level::kWarning,           "members_differ", difference, difference, align,
-          "once there is a primary, " + align};
+  const std::string later = "once there is a primary, " + align;
+  return {Finding::Level::kWarning, "members_differ", difference, difference, align, later};
 }
 
 // --- the node ------------------------------------------------------------------------------------
