@@ -1,5 +1,6 @@
 #include "health/redis/redis_probe.h"
 
+#include <array>
 #include <utility>
 
 #include "conf/names.h"
@@ -60,13 +61,19 @@ void RedisProbe::on_closed(Instant now, std::string_view reason, uint64_t random
 
 void RedisProbe::on_reply(Instant now, const RedisReply& reply, uint64_t random) {
   if (phase_ == Phase::kWaitToConnect || phase_ == Phase::kConnecting) return;
-  if (phase_ != Phase::kAsking || !take_answer(reply))
+  if (!awaits_reply() || !take_answer(reply))
     return hang_up(now, "a reply that no Redis gives", random);
-  if (++answers_ == kProbeCommands.size()) finish_round(now);
+  if (++answers_ < kProbeCommands.size()) return;
+  const bool was_ping = answers_ > kProbeCommands.size();
+  outbox_.ping = !was_ping && !trouble_with_disk(state_).empty();
+  if (outbox_.ping) return;
+  state_.ping = was_ping ? refusal_of(reply.text) : RedisRefusal::kNone;
+  finish_round(now);
 }
 
 // Records the reply to the oldest unanswered command. Returns false if the reply is malformed.
 bool RedisProbe::take_answer(const RedisReply& reply) {
+  if (answers_ == kProbeCommands.size()) return true;  // any reply to PING will do
   if (reply.kind == RedisReply::Kind::kError) {
     round_refusal_ = refusal_of(reply.text);
     round_error_ = reply.text.substr(0, kProbeReasonBytesMax);
@@ -104,8 +111,7 @@ void RedisProbe::finish_round(Instant now) {
 void RedisProbe::retry_later(Instant now, uint64_t random) {
   phase_ = Phase::kWaitToConnect;
   has_worked_ = false;
-  outbox_.connect = false;  // what was not carried out yet is out of date
-  outbox_.ask = false;
+  outbox_.connect = outbox_.ask = outbox_.ping = false;  // these orders are out of date
   wakeup_ = now + backoff_.next(random);
 }
 
@@ -127,8 +133,7 @@ void RedisProbe::compare_with_last_round() {
   if (!last_.run_id.empty() && state_.run_id != last_.run_id) {
     emit(RedisEventKind::kRestarted, "run_id " + last_.run_id + " -> " + state_.run_id);
   }
-  if (loading() != was_loading_) {
-    was_loading_ = loading();
+  if (std::exchange(was_loading_, loading()) != loading()) {
     emit(was_loading_ ? RedisEventKind::kLoading : RedisEventKind::kLoaded,
          was_loading_ ? "its data set is being loaded" : "its data set is loaded");
   }
@@ -148,7 +153,7 @@ void RedisProbe::compare_with_last_round() {
   const std::string trouble = trouble_with_writes(state_);
   if (trouble.empty() != trouble_with_writes(last_).empty()) {
     emit(trouble.empty() ? RedisEventKind::kWritesPass : RedisEventKind::kWritesFail,
-         trouble.empty() ? "its disk and its memory have room again" : trouble);
+         trouble.empty() ? "it takes writes again" : trouble);
   }
 }
 

@@ -16,7 +16,6 @@
 // well). An error reply counts as an answer. Pure; owned by one thread.
 #pragma once
 
-#include <array>
 #include <cstdint>
 #include <string>
 #include <string_view>
@@ -61,18 +60,16 @@ struct RedisEvent {
 
 // The questions of one round, to be sent in one write, in this order. Sections one by one: only
 // Redis 7 and later takes several at once.
-inline constexpr std::array<std::array<std::string_view, 2>, 5> kProbeCommands = {{
-    {"INFO", "server"},
-    {"INFO", "replication"},
-    {"INFO", "persistence"},
-    {"INFO", "memory"},
-    {"ROLE", ""},  // no argument
-}};
+inline const std::vector<std::vector<std::string>> kProbeCommands = {
+    {"INFO", "server"}, {"INFO", "replication"}, {"INFO", "persistence"}, {"INFO", "memory"},
+    {"ROLE"},
+};
 
 struct ProbeOutbox {
   bool close = false;    // first: drop the connection (no on_disconnected is expected)
   bool connect = false;  // then: open one, log in
   bool ask = false;      // send kProbeCommands
+  bool ping = false;     // send PING, as the last question of this round
   std::vector<RedisEvent> events;
 };
 
@@ -98,6 +95,7 @@ class RedisProbe {
 
   RedisStatus status() const { return status_; }
   bool reachable() const { return status_ == RedisStatus::kUp; }
+  bool awaits_reply() const { return phase_ == Phase::kAsking; }
   // It can serve commands.
   bool ready() const { return reachable() && !loading(); }
   bool loading() const {

@@ -78,6 +78,8 @@ void ask_server(merge::Redis& redis, const Settings& settings, const std::string
   }
   RedisSight sight{address};
   apply_info(sight.state, text);
+  if (!trouble_with_disk(sight.state).empty())
+    sight.state.ping = refusal_of(reply_to(redis, {"PING"}).text.value_or(""));
   sight.appends = info_value(text, "aof_enabled") == "1";
   read_number(info_value(text, "total_system_memory"), sight.machine_bytes);
   sight.sharded = settings.shards.has_value();

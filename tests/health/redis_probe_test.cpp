@@ -16,6 +16,7 @@ struct Story {
   Instant now{1000};
   ProbeOutbox out;
   std::string run_id = "r1", loading = "0", role = "master", saved = "ok";
+  RedisReply pong{RedisReply::Kind::kError, "MISCONF", 0, {}};
 
   void collect() { out = probe.take_outbox(); }
   void tick() {
@@ -47,6 +48,10 @@ struct Story {
     const std::vector<std::string> as_replica = {"slave", "h", "1", "connected", "5"};
     const auto& elements = role == "master" ? as_master : as_replica;
     probe.on_reply(now, RedisReply{Kind::kList, "", 0, elements}, 0);
+    collect();
+    REQUIRE(out.ping == (saved == "err"));
+    if (!out.ping) return;
+    probe.on_reply(now, pong, 0);
     collect();
   }
   void bring_up() {
@@ -100,6 +105,19 @@ TEST_CASE("a Redis that cannot save is up, and its writes fail") {
   s.saved = "ok";
   s.round();
   CHECK(s.events() == "redis_writes_pass");
+}
+
+TEST_CASE("a failed snapshot is no news while Redis takes writes all the same") {
+  Story s;
+  s.bring_up();
+  s.saved = "err";
+  const RedisReply refusal = s.pong;
+  s.pong = {RedisReply::Kind::kText, "PONG", 0, {}};
+  s.round();
+  CHECK(s.events().empty());
+  s.pong = refusal;
+  s.round();
+  CHECK(s.events() == "redis_writes_fail");
 }
 
 TEST_CASE("a Redis that is not there: one event, then tries that back off") {

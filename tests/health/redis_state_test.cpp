@@ -62,6 +62,9 @@ TEST_CASE("what makes writes fail: the disk, and memory that nothing is evicted 
   CHECK(state.memory_used == 2500);
   CHECK(trouble_with_writes(state).find("maxmemory") != std::string::npos);
   CHECK(trouble_with_disk(state).empty());
+  RedisState replica = state;
+  replica.role = RedisRole::kReplica;
+  CHECK(trouble_with_writes(replica).empty());
   apply_info(state, "maxmemory_policy:allkeys-random\r\n");
   CHECK(trouble_with_writes(state).empty());
   CHECK_FALSE(state.evicts_unused);
@@ -76,6 +79,8 @@ TEST_CASE("what makes writes fail: the disk, and memory that nothing is evicted 
   apply_info(state, "rdb_last_bgsave_status:err\r\naof_last_write_status:ok\r\n");
   CHECK(trouble_with_disk(state).find("snapshot") != std::string::npos);
   apply_info(state, "rdb_last_bgsave_status:ok\r\naof_last_write_status:err\r\n");
+  CHECK(trouble_with_writes(state).empty());  // the error outlives `appendonly no`
+  state.ping = GENERATE(RedisRefusal::kMisconf, RedisRefusal::kNoPerm);
   CHECK(trouble_with_writes(state).find("append-only") != std::string::npos);
 }
 

@@ -45,14 +45,6 @@ void append_commands(const ParsedReply& list, std::vector<BackendCommand>& out) 
   }
 }
 
-std::vector<std::vector<std::string>> probe_commands() {
-  std::vector<std::vector<std::string>> commands;
-  for (const auto& words : kProbeCommands) {
-    commands.emplace_back(words.begin(), std::ranges::find(words, std::string_view()));
-  }
-  return commands;
-}
-
 }  // namespace
 
 std::vector<BackendCommand> backend_commands(const ParsedReply& reply) {
@@ -132,10 +124,9 @@ void RedisWatch::carry_out() {
     }
     if (!outbox.events.empty()) hooks_.on_news();
     if (outbox.connect) client_.connect(settings_.address, tls_);
-    if (outbox.ask && client_.connected()) {
-      probe_replies_due_ += kProbeCommands.size();
-      client_.ask(probe_commands(), [this](const ParsedReply& reply) { on_probe_reply(reply); });
-    }
+    const auto on_reply = [this](const ParsedReply& reply) { on_probe_reply(reply); };
+    if (outbox.ask && client_.connected()) client_.ask(kProbeCommands, on_reply);
+    if (outbox.ping && client_.connected()) client_.ask({{"PING"}}, on_reply);
     if (!outbox.close && !outbox.connect && !outbox.ask && outbox.events.empty()) break;
   }
   if (running_) client_.wake_in(ms_until(probe_.next_wakeup(), now()));
@@ -208,7 +199,6 @@ void RedisWatch::drop_connection() {
   if (std::exchange(commands_due_, false)) commands_of_.clear();
   client_.close();
   answered_ = false;
-  probe_replies_due_ = 0;
   startup_.clear();
 }
 
@@ -226,9 +216,8 @@ void RedisWatch::on_usage_reply(std::string_view info) {
 
 void RedisWatch::on_probe_reply(const ParsedReply& reply) {
   probe_.on_reply(now(), flat_reply(reply), random_());
-  const bool round_over = --probe_replies_due_ == 0;
   carry_out();
-  if (!round_over || !client_.connected()) return;
+  if (probe_.awaits_reply() || !client_.connected()) return;
   answered_ = true;
   const std::string why = why_unsupported(server_release(probe_.state().version, {}, {}));
   if (std::exchange(unsupported_, why) != why && !why.empty())

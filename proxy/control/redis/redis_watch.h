@@ -108,7 +108,6 @@ class RedisWatch {
   RedisClient client_;
   bool ever_heard_ = false;
   bool answered_ = false;
-  size_t probe_replies_due_ = 0;
   bool commands_due_ = false;  // COMMAND has been sent, and not answered
   std::string commands_of_;    // run_id of the Redis that was last sent COMMAND; empty: ask again
   std::string modules_;        // INFO's last Modules section; if it changes, COMMAND is resent
