@@ -244,6 +244,27 @@ def every_node_says_that_the_primary_refuses_writes(stage: Stage) -> None:
 
 
 @only_azimuth
+def a_failed_snapshot_is_a_problem_only_while_redis_refuses_writes(stage: Stage) -> None:
+    with Cluster(stage, members=1, sidecars=1) as cluster:
+        redis = cluster.wait_whole().redis
+        at_redis(redis, "CONFIG", "SET", "save", "3600 1")
+        blocker = pathlib.Path(*(at_redis(redis, "CONFIG", "GET", name)[1].decode() for name in ("dir", "dbfilename")))
+        blocker.unlink(missing_ok=True)
+        blocker.mkdir()  # Redis cannot rename a snapshot onto a folder
+        at_redis(redis, "BGSAVE", "SCHEDULE")
+        for name, value in (("stop-writes-on-bgsave-error", "no"), ("save", "")):
+            at_redis(redis, "CONFIG", "SET", "stop-writes-on-bgsave-error", "yes")
+            wait_until(lambda: all("snapshot failed" in problems_of(node) for node in cluster.nodes), 60, "the finding")
+            assert "snapshot failed" in texts(doctor(stage, "--redis", redis.endpoint), "problem")
+            at_redis(redis, "CONFIG", "SET", name, value)
+            assert at_redis(redis, "SET", "k", "v") == "OK"
+            found = doctor(stage, "--redis", redis.endpoint)
+            assert not texts(found, "problem"), found
+            assert ("could not save" in texts(found, "warning")) == (name != "save"), found
+            wait_until(lambda: not any(problems_of(node) for node in cluster.nodes), 60, "no problem")
+
+
+@only_azimuth
 def a_removed_seed_is_no_problem(stage: Stage) -> None:
     with Cluster(stage, members=1) as cluster:
         node = cluster.wait_whole()
