@@ -20,7 +20,7 @@ HttpResponse perform(const AdminServer::Action& action, const HttpRequest& reque
     if (request.from_page && !is_button) return {.status = 403, .body = "Not for web pages.\n"};
     if (auto done = action(request.path, request.query)) {
       std::string node;
-      for (const char* name : {"to", "force", "add", "remove", "move", "reset"}) {
+      for (const char* name : {"to", "force", "add", "remove", "lost", "move", "reset"}) {
         const std::string value = query_value(request.query, name);
         if (!value.empty()) node = std::string(name) + " " + value;
       }
