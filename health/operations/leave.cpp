@@ -226,7 +226,7 @@ std::string Machine::obstacle(const Plan& plan, const Sight& sight) const {
   for (const Sight::Node& node : sight.others) {
     if (takes_part(node) && !node.alive) {
       return node.id + " is away, and would come back as a node of the cluster. Start it, or " +
-             "take it out by `azimuth member remove " + node.id + "`";
+             "remove it with `azimuth member remove " + node.id + "`";
     }
     if (node.alive && !node.able && !node.removed) {
       return node.id + " runs an older azimuth, which cannot leave. Upgrade it first";

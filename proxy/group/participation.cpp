@@ -34,7 +34,7 @@ void Participation::save(Instant now, std::optional<GroupState> state) {
   if (!retrying || now >= failure_logged_at_ + seconds(1)) {
     failure_logged_at_ = now;
     log_error("state_not_saved", {{"reason", saved.error().message},
-                                  {"effect", "this node neither votes nor leads until it can"}});
+                                  {"effect", "meanwhile it cannot vote or be the primary"}});
   }
 }
 
@@ -49,7 +49,7 @@ void Participation::watch_id(Instant now, const std::string& id, bool conflict) 
   if (taken) {
     log_error(
         "node_silent",
-        {{"node", id}, {"reason", id_taken_by_}, {"effect", "this node neither votes nor leads"}});
+        {{"node", id}, {"reason", id_taken_by_}, {"effect", "it cannot vote or be the primary"}});
   } else {
     log_info("node_id_free", {{"node", id}});
   }

@@ -217,7 +217,7 @@ GroupView view_by_gossip(const std::vector<const NodeRecord*>& others, std::uint
   } else if (view.isolated) {
     view.why = "no node that votes answers";
   } else if (view.leader.empty() && behind != nullptr) {
-    view.why = behind->leader + " leads epoch " + std::to_string(behind->epoch) +
+    view.why = behind->leader + " is the primary of epoch " + std::to_string(behind->epoch) +
                ", and this node has heard of epoch " + std::to_string(known) +
                " (if the cluster was created again, restart this node)";
   } else if (view.leader.empty()) {

@@ -120,7 +120,7 @@ def a_dead_voter_is_taken_out_and_the_loss_of_another_is_survived(stage):
             node.kill()
         for node in cluster.nodes:
             node.start()
-        wait_until(lambda: "removed from the cluster" in dead.get("/readyz")[1], 20, "it is told")
+        wait_until(lambda: "taken out" in dead.get("/readyz")[1], 20, "it is told")
         status = dead.status()
         assert status["ready"] is False and status["role"] == "removed", status
         assert f"azimuth member add {dead.id}" in status["why"], status
@@ -192,7 +192,7 @@ def refusals_are_clear_and_change_nothing(stage):
         cluster.write(sidecar, "k", "v")
         shown = subprocess.run([stage.binary, "status", "--addr", f"127.0.0.1:{primary.admin_port}"],
                                capture_output=True, text=True, timeout=20).stdout
-        assert "taken out" in shown and replicas[0].id in shown, shown
+        assert "removed" in shown and replicas[0].id in shown, shown
 
 
 @only_azimuth

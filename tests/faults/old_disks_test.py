@@ -288,7 +288,7 @@ def i5_a_removed_member_whose_redis_was_put_to_another_use_stays_out(stage: Stag
         Ledger().write(primary)
         cluster.wait_same_data()
         wait_until(lambda: command_line(primary, "member", "remove", gone.id).returncode == 0, what="removed")
-        wait_until(lambda: "removed from the cluster" in why(gone), what="it has heard of that")
+        wait_until(lambda: "taken out" in why(gone), what="it has heard of that")
         shut_down([gone])
         assert os.path.exists(os.path.join(gone.redis.dir, "dump.rdb"))  # which keeps the replication id
         write_own_key(gone.redis.restart())

@@ -344,7 +344,7 @@ TEST_CASE("I4: where epochs begin is told only if the table reaches the present 
 }
 
 TEST_CASE("I1: a sidecar does not go back to an older epoch") {
-  Scene scene;  // b1 leads epoch 4
+  Scene scene;  // b1 is the primary of epoch 4
   const std::vector<const NodeRecord*> others = {&scene.a1, &scene.b1, &scene.c1};
   for (NodeRecord* each : {&scene.a1, &scene.b1, &scene.c1}) {
     each->epoch = 4;
@@ -360,7 +360,7 @@ TEST_CASE("I1: a sidecar does not go back to an older epoch") {
     CHECK(later.epoch == 5);
     CHECK(later.leader.empty());
     CHECK_FALSE(later.leader_ready);
-    CHECK(later.why.find("b1 leads epoch 4") != std::string::npos);
+    CHECK(later.why.find("b1 is the primary of epoch 4") != std::string::npos);
   }
   SECTION("nobody leads") {
     for (NodeRecord* each : {&scene.a1, &scene.b1, &scene.c1}) each->leader.clear();

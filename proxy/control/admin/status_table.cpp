@@ -270,7 +270,7 @@ std::string other_nodes(const Json& cluster) {
                                    (is_true(each, "alive") ? ", alive" : ", dead")});
   }
   if (const std::string removed = names_of(cluster, "removed"); removed != "-")
-    rows.push_back({"taken out", removed});
+    rows.push_back({"removed", removed});
   return columns(rows);
 }
 

@@ -9,8 +9,8 @@
 #include <cstring>
 #include <optional>
 
-#include "proxy/group/network/node_probe.h"
 #include "proxy/net/owned_fd.h"
+#include "proxy/net/socket.h"
 #include "proxy/net/tcp_listeners.h"
 
 namespace azimuth {

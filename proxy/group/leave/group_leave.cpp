@@ -70,7 +70,7 @@ std::string Group::why_not_leave() const {
   if (!redis_.started()) return {};
   if (merges_.pending()) return id + " has writes of its own that are not merged yet";
   if (is_readable(redis_.reported_facts(), view)) return {};
-  return "the Redis of " + id + " is not in sync. Wait for it, or take it out by `azimuth member " +
+  return "the Redis of " + id + " is not in sync. Wait for it, or remove it with `azimuth member " +
          "remove " + id + "`";
 }
 

@@ -41,7 +41,7 @@ merge::Reign load_reign(const StateFile& directory) {
   if (directory.set_aside(saved::kReign)) {
     log_warning("merge_state_damaged",
                 {{"file", directory.path_of(saved::kReign)},
-                 {"effect", "if this node led a side of a split, its writes may not be merged"}});
+                 {"effect", "writes that this node took during a split may not be merged"}});
   }
   return {};
 }
