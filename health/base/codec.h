@@ -160,7 +160,7 @@ std::string to_wire(const T& value, std::string_view prefix = {}) {
   return out.take();
 }
 
-// Returns nullopt for malformed bytes. Fields that the sender omitted stay as they are in `value`.
+// Returns nullopt for malformed bytes. `value` supplies defaults for fields that the sender omits.
 template <class T>
 std::optional<T> from_wire(WireReader in, T value = {}) {
   Decoder{in}(value);

@@ -1,4 +1,4 @@
-// Look-ups in lists and maps that need no iterators. A pointer is null if nothing was found. Pure.
+// Searches lists and maps without exposing iterators. A null pointer means not found. Pure.
 #pragma once
 
 #include <algorithm>

@@ -103,7 +103,7 @@ std::vector<Note> ClusterConfig::group_notes(Instant now) const {
     }
   }
   // Warn about settings where the cluster's value overrides Redis's startup argument or default. An
-  // operator may expect a restart to apply the argument, but only an edited argument is applied.
+  // operator may expect a restart to undo that, but it does so only if the argument was edited.
   if (const std::string names = listed(local_.overridden(), Kind::kSetting); !names.empty()) {
     notes.push_back({Note::Kind::kLimit,
                      "an earlier CONFIG SET overrides Redis's arguments or defaults for " + names});

@@ -255,7 +255,8 @@ bool LocalConfig::settled(std::string_view run_id) const {
 
 bool LocalConfig::has_users(std::string_view run_id) const {
   if (record_.items().empty()) return true;
-  // A user that was edited in the files is not stray, except the one that may need no login.
+  // `stray`: Redis may allow access that the cluster forbids. Of the users that were edited in
+  // Redis's files (`doubted_`), only `default` counts, because it may need no login.
   const bool stray = doubted_.contains({Kind::kUser, "default"}) || !left_open_.empty();
   return memory_.run_id() == run_id && !stray &&
          std::ranges::none_of(due_, is_of_users, &std::pair<Stamp, Name>::second) &&
@@ -381,7 +382,7 @@ Reply LocalConfig::check_applied(const std::string& rules, const Value& descript
 }
 
 void LocalConfig::on_applied(const Name& name, Stamp ordered, const Reply& reply) {
-  if (reply.error && name.kind != Kind::kCommand) {  // a command is not repeated if it fails
+  if (reply.error && name.kind != Kind::kCommand) {  // a failed kCommand item is never retried
     refuse(name, reply);
     // It stays due until an older form of the user can do no more harm.
     const bool shut = name.kind == Kind::kUser && name != own_user();

@@ -134,9 +134,9 @@ bool names_server(std::string_view word) {
   return word.ends_with("-server") && !word.starts_with('-');
 }
 
-// Whether the next word is the value of the option `line` even if it begins with `--`, as in Redis
-// 7.0.1 and later. False for options that azimuth replaces with its own: dropping such an option
-// would also drop a following option, such as `--requirepass`, that was mistaken for its value.
+// Whether the option `line` takes the next word as its value even if that word begins with `--`, as
+// in Redis 7.0.1 and later. False for options that azimuth drops in favour of its own: a following
+// option, such as `--requirepass`, would be mistaken for the value and be dropped too.
 bool awaits_value(const Directive& line) {
   return line.size() == 1 && line[0] != "save" && line[0] != "sentinel" && !is_replicaof(line) &&
          !is_azimuths(line, false);
@@ -225,7 +225,7 @@ Result<RedisCommand> read_redis_command(const std::vector<std::string>& words,
     if (line[0] != "bind" && line[0] != "user" && is_azimuths(line, false)) {
       return system_fault("--" + line[0] + " takes one value: name the server's file first");
     }
-    // In `--a --b x`, `--b` was read as the value of `--a`, and is lost if azimuth drops `--a`.
+    // Refuse `--a --b x` if azimuth may drop `--a`: `--b` was read as its value and would be lost.
     if (line[1].starts_with("--") && (is_azimuths(line, true) || line[0] == "requirepass"))
       return system_fault("--" + line[0] + " has no value before the next option");
   }

@@ -18,7 +18,7 @@
 
 namespace azimuth {
 
-// At most this many servers, and this many Sentinels, are learned from the Sentinels' replies.
+// Limits how many servers, and how many Sentinels, azimuth learns from the Sentinels' replies.
 inline constexpr std::size_t kDiscoveredMax = 32;
 
 struct SentinelWord {

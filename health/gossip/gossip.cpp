@@ -261,7 +261,7 @@ void Gossip::update_self(const NodeRecord& facts) {
 void Gossip::judge_clock(NodeRecord& own) {
   own.hasty = self_.hasty;
   if (!own.member || own.leader.empty()) return;
-  const auto clock = clock_of(own.leader);  // none if this node leads
+  const auto clock = clock_of(own.leader);  // the leader's clock skew; none if this node leads
   own.hasty = is_hasty(clock, self_.hasty);
   if (own.hasty == self_.hasty) return;
   emit(News::kClock, own.leader, clock ? std::to_string(-clock->by.ms) + " ms" : std::string());

@@ -142,7 +142,7 @@ std::string Advice::explain(Instant now, const GroupView& seen, PodCount pods) c
     text = why_too_old(too_old, self);
   }
   const auto add = [&](const std::string& more) { text += (text.empty() ? "" : "; ") + more; };
-  Names strangers;  // this cluster's voters that are in another cluster of the same name
+  Names strangers;  // nodes on the voter list that belong to another cluster of the same name
   for (const std::string& node : core_.foreign)
     if (core_.state.electorate.has(node)) strangers.push_back(node);
   if (!strangers.empty()) add(core_.other_group(strangers));

@@ -124,7 +124,7 @@ bool led_last(const Question& q, const Promise& promise) {
   return promise.has_redis && promise.led == last_epoch(q);
 }
 
-// Whether a power cut has left the AOF of `file` shorter than another voter's snapshot.
+// Whether a power cut has left one voter's AOF (`file`) shorter than another voter's snapshot.
 bool is_cut_short(const Question& q, const Promise& file) {
   const auto has_more = [&](const Promise* other) {
     return answers(other) && other->known && other->restarted && other->position > file.aof_end;
@@ -157,9 +157,10 @@ bool has_all_until_stop(const Question& q, const Promise& promise) {
   return has_rested_aof(q) && holds(promise) >= appending_leader(q)->second.reached;
 }
 
-// Whether `other` is known to hold more than the AOF of that leader, which has all but what a power
-// cut kept it from flushing. Another file proves more only beyond the end of a shortened AOF, or by
-// a mark beyond where the leader was last seen.
+// Whether `other` is known to hold more than the last leader's AOF, which can lack writes only
+// after a power cut. If `other` has restarted too, stronger proof is needed: data past the end of
+// the leader's AOF if that AOF was cut short, or else an AOF mark (aof_mark.h) past the position at
+// which the leader was last seen.
 bool outruns(const Holding& other, const Promise& leader) {
   if (leader.rested || defective(Defect::kAnyLeaderAofWins)) return false;
   if (!other.restarted) return holds(other) > holds(leader);
@@ -336,8 +337,8 @@ Names others_with_more(const Question& q, const std::string& best) {
   return holders;
 }
 
-// The member that an operator is advised to elect by force. Normally `best`. If a non-voter is
-// known to hold more data than `best`, it is the member with the most known data; voters win ties.
+// The member that an operator is advised to elect by force. That is the top-ranked voter, `best`,
+// unless a non-voter is known to hold more. Then the most known data wins, and voters win ties.
 std::string advised(const Question& q, const std::string& best) {
   const Names more = others_with_more(q, best);
   if (more.empty()) return best;

@@ -52,7 +52,7 @@ struct Question {
 };
 
 inline constexpr std::string_view kForceCommand = "AZIMUTH ELECT FORCE";
-// Appended to advice to force an election, as force voids the guarantee for `quorum` writes (I3).
+// A warning to append when advising a forced election, which can lose `quorum` writes (I3).
 inline constexpr std::string_view kForceCosts =
     "; force may lose acknowledged writes, even quorum ones";
 

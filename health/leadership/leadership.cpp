@@ -12,8 +12,8 @@ TreeSight tree_sight(const policy::Core& core, Instant now, bool members_change)
   sight.zone = core.settings.zone;
   sight.region = core.settings.region;
   sight.wanted = core.settings.tunnel_tree;
-  // Redis's WAIT counts only direct replicas. So enough voters for a `quorum` write must replicate
-  // directly from the primary, which itself provides one of the copies.
+  // Redis's WAIT counts only direct replicas, so the voters that a `quorum` write needs must
+  // replicate directly from the primary. Subtract one for the primary's own copy.
   sight.direct_needed = core.quorum_copies() - 1;
   const std::vector<std::string> count = core.counted();
   sight.quiet = core.hand_over || core.change || members_change || !core.committed();
@@ -26,8 +26,8 @@ TreeSight tree_sight(const policy::Core& core, Instant now, bool members_change)
     each.votes = std::ranges::find(count, node) != count.end();
     each.alive = known.facts.alive;
     each.round_trip = known.round_trip.smoothed();
-    // A member's last Grant stays `valid` for longer if the member is far away. Such a Grant is
-    // already old when it arrives, and a long-distance link may lose the next Grants.
+    // Trust a member's last Grant for the time `valid`, which grows with the round trip. A distant
+    // member's Grant is already old when it arrives, and its next Grants are more easily lost.
     const Duration valid =
         std::max(core.times.lease + each.round_trip, Duration{5 * each.round_trip.ms});
     if (!known.grant || now - known.heard >= valid) continue;
@@ -157,7 +157,7 @@ void Leadership::set_preference(Instant now, Preference preference) {
 }
 
 void Leadership::on_copy_wanted(Instant now, std::string_view node, std::uint64_t dataset_bytes) {
-  // Ask TunnelTree for a nearer node that `node` could copy from. An empty Redis is cheap to copy.
+  // Let TunnelTree find `node` a nearer source, unless this Redis is empty and so cheap to copy.
   if (core_.lead && !core_.redis.empty) tree_.on_copy_wanted(now, node, dataset_bytes);
   settle(now);
 }

@@ -120,7 +120,7 @@ class Leadership final : public Consensus {
   void on_hand_over_failed(const std::string& failure) override;
   std::string begin_force(Instant now, const Wish& wish);
   void on_member_wish(Instant now, std::string_view from, const Wish& wish);
-  bool members_progress(Instant now);  // works on `wished_`; true: no other voter change may start
+  bool members_progress(Instant now);  // advances `wished_`; true: do not change other voters
   void on_loss_wish(Instant now, const Wish& wish);
   void answer_wished(const policy::Objection& said);
   void answer_wish(std::string_view by, WishResult result);
@@ -140,11 +140,11 @@ class Leadership final : public Consensus {
     std::string by;        // the id of the node that asked, which may be this one
     bool written = false;  // the leader has saved the change, and waits for a majority to save it
   };
-  std::optional<Wished> wished_;          // the command to change members that is under way
-  std::optional<Wished> hands_over_for_;  // the command to refuse if the current hand-over fails
+  std::optional<Wished> wished_;          // the operator's change of members that is under way
+  std::optional<Wished> hands_over_for_;  // the command that began the current hand-over, if any
   std::uint64_t loss_wish_ = 0;           // the id of the last command that declared voters lost
   Instant loss_granted_at_{};
-  std::string forced_founder_;  // a new cluster's first primary, if an operator has forced one
+  std::string forced_founder_;  // the node that an operator named as a new cluster's first primary
   Instant forced_until_{};
 
   // The fields below are reset whenever this node becomes the leader.

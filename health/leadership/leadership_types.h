@@ -18,7 +18,7 @@ namespace azimuth {
 // The setting cluster.prefer: where the primary should be (moves.cpp).
 struct Preference {
   std::vector<std::string> names;  // of nodes, zones or regions, the best first
-  Duration after = seconds(10);    // a preferred member must be in sync this long to take over
+  Duration after = seconds(10);    // how long a preferred member must first be in sync
 
   // The index of the first name that equals `node`, `zone` or `region`; names.size() if none does.
   std::size_t rank(std::string_view node, std::string_view zone, std::string_view region) const;
@@ -46,7 +46,7 @@ struct LeadershipSettings {
 // What a pod knows of the size of its StatefulSet. 0: not known.
 struct PodCount {
   std::uint32_t replicas = 0;
-  std::uint32_t founders = 0;  // a new cluster is created by the pods with ordinals below this
+  std::uint32_t founders = 0;  // a new cluster is created by this many pods, from ordinal 0 up
 
   friend bool operator==(const PodCount&, const PodCount&) = default;
 };
@@ -60,7 +60,7 @@ struct PeerFacts {
   bool redis_ready = false;  // alive, not loading
   bool redis_empty = true;
   std::uint64_t boot = 0;   // differs at each start of the process
-  std::uint64_t epoch = 0;  // the epoch of the last leader that the node knows
+  std::uint64_t epoch = 0;  // the epoch of the last leader that the node has heard of
   std::uint32_t bootstrap_expect = 1;
   std::string zone, region;
   bool tries_tcp = true;       // as in NodeRecord
@@ -108,7 +108,7 @@ struct LeadershipOutbox {
     std::string to;  // node id
     GroupMessage message;
   };
-  std::vector<Send> sends;  // sent after the save
+  std::vector<Send> sends;  // the messages to send, once `save` is on disk
   RedisOrder order;         // the role that the local Redis should have; always set
   bool view_changed = false;
   std::vector<Event> events;

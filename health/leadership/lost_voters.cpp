@@ -26,9 +26,9 @@ std::string place_in_words(Position at) {
   return "offset " + std::to_string(at.offset) + " of epoch " + std::to_string(at.epoch);
 }
 
-// Tells the operator which writes may be lost. `best` is the survivor with the most data, `its` is
-// the reply from `best`, and `led_last` is true if `best` was the last known primary. `last` is the
-// reply of the survivor with the newest knowledge of the old primary's position (`leader_at`).
+// Returns a message on which writes may be lost. `best` is the survivor with the most data, and
+// `its` is that survivor's reply. `last` is the reply with the old primary's latest known position
+// (`leader_at`). `led_last` is true if `best` was itself the last known primary.
 std::string what_is_missing(const std::string& best, const ProbeReply& its, const ProbeReply& last,
                             bool led_last) {
   std::string text = best;
@@ -200,8 +200,8 @@ Objection Survey::choose_survivors(Instant now, const NodeSet& lost, Electorate&
   outlook += next.region.empty() ? " The new voters: "
                                  : " The region " + next.region + " gets the votes: ";
   outlook += listed(next.voters) + ".";
-  // Warn about lost nodes that run an older release. If such nodes returned, they would not
-  // understand that the voters have been replaced, and could elect a second primary.
+  // Warn about lost nodes whose release is too old (`knows_regions` is false). If they returned,
+  // they would not understand that the voters have been replaced, and could elect a second primary.
   Names older;
   for (const std::string& node : lost)
     if (!core_.known_of(node).facts.knows_regions) older.push_back(node);

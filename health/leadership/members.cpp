@@ -17,7 +17,7 @@ void insert_sorted(Names& names, const std::string& name) {
   names.insert(std::upper_bound(names.begin(), names.end(), name), name);
 }
 
-// Objects to removing the voter `without` if too few remaining voters answer or are in sync.
+// Objects to removing the voter `without` if too few of the voters in `next` answer or are in sync.
 Objection objection_to_voters(const Core& core, Instant now, const Electorate& next,
                               const std::string& without) {
   Names silent, behind;
@@ -84,8 +84,8 @@ Objection objection_to_removal(const Core& core, Instant now, const std::string&
   return objection_to_voters(core, now, electorate_by(core, {Wish::Kind::kRemove, 0, node}), node);
 }
 
-// Whether voters outside the primary region must keep their votes for now. They must until that
-// region's members all vote and one of them leads, unless kVotersMax leaves no room for both.
+// Whether voters outside the primary region must keep their votes for now. They keep them until all
+// members inside it vote and one of those leads, or until kVotersMax forces them to make room.
 bool needs_votes_outside(const Core& core) {
   if (awaiting_votes(core).empty()) return is_outside(core, core.settings.node);
   return core.state.electorate.voters.size() < kVotersMax;
@@ -118,8 +118,8 @@ Objection objection_to(const Core& core, const Successors& successors, PodCount 
   }
   if (wish.is_about_region()) return objection_to_move(core, successors, now, wish);
   // Refuse a change that contradicts the StatefulSet's `replicas`, because automatic scaling would
-  // undo the change. The exception is adding a removed pod that no longer runs, because that only
-  // deletes the pod's name from the list of removed nodes.
+  // undo the change. One exception: an operator may re-add a removed pod that no longer runs, since
+  // that only deletes the pod's name from the list of removed nodes.
   const std::optional<std::uint32_t> ordinal = pod_ordinal(core.settings.stateful_set, wish.node);
   const bool is_out = core.state.electorate.removes(wish.node);
   if (ordinal && pods.replicas != 0 &&
@@ -141,10 +141,10 @@ std::optional<Electorate> VoterChanges::wanted(const Core& core, Instant now) co
     return next;
   };
   const bool full = core.state.electorate.voters.size() >= kVotersMax;
-  std::string again;  // a node whose change of vote was abandoned earlier; it is tried last
+  std::string again;  // a node that this leader failed to add or remove before; it is tried last
   if (is_to_vote(core, core.settings.node) && !core.state.electorate.has(core.settings.node) &&
       !core.removed() && !full)
-    return change_by(core.settings.node);  // after a forced election, the leader can lack a vote
+    return change_by(core.settings.node);  // a forced election can make a non-voter the leader
   for (const auto& [node, known] : core.peers) {
     const bool voter = core.state.electorate.has(node);
     const PeerFacts& facts = known.facts;

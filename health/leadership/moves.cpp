@@ -29,8 +29,8 @@ std::uint32_t Preference::digest() const {
 namespace policy {
 namespace {
 
-// How long the primary must be unreachable for some nodes before it moves. By then every node has
-// tried to connect, since each tries every two seconds (proxy/group/network/port_watch.h).
+// The primary moves only after some nodes have been unable to reach it for this long. By then all
+// nodes have tried to connect, as each does every two seconds (proxy/group/network/port_watch.h).
 constexpr Duration kAllHaveTried = seconds(3);
 
 constexpr const char* kUnreachedEvent = "primary_unreached";
@@ -53,7 +53,7 @@ std::optional<Move> Mover::wanted_move(Instant now, bool members_change) {
     return std::nullopt;
   }
   std::optional<Move> move = needed_move(now, missing);
-  // If a hand-over was tried (`offered_`) and failed, step down without waiting for the back-off.
+  // `completes`: the primary steps down after a failed hand-over (`offered_`). Skip the back-off.
   const bool completes = move && offered_ && move->cause == Move::Cause::kCutOff;
   const bool urgent = move && move->cause != Move::Cause::kOther;
   if (!move || (placement.is_paused(now, urgent) && !completes)) return preferred_move(now);
@@ -62,14 +62,14 @@ std::optional<Move> Mover::wanted_move(Instant now, bool members_change) {
   return move;
 }
 
-// Returns the most urgent move that is needed, if any. For cluster.prefer, see preferred_move().
+// Returns the most urgent move that is needed, if any. preferred_move() handles cluster.prefer.
 std::optional<Move> Mover::needed_move(Instant now, const Names& missing) const {
   using Cause = Move::Cause;
   const std::string& self = core_.settings.node;
   if (now >= cut_off_since_ + kAllHaveTried) {
-    // The nodes in `missing` cannot reach this primary. Hand over if more nodes can reach the
-    // successor. If that does not help or has failed (a cut-off replica rarely catches up), step
-    // down, provided that those nodes can elect a primary. Unreplicated writes are merged later.
+    // The nodes in `missing` cannot reach this primary. Hand over to a successor that more nodes
+    // can reach. If there is none, or a hand-over has already failed (`offered_`), step down, but
+    // only if `missing` can elect a primary. This Redis's unreplicated writes are merged later.
     const Event event{kUnreachedEvent, listed(missing) + " cannot reach " + self + " by TCP",
                       LogLevel::kWarn};
     const std::string to = successors_.best(now).node;
@@ -77,8 +77,8 @@ std::optional<Move> Mover::needed_move(Instant now, const Names& missing) const 
     if ((offered_ || !helps) && others_can_elect(missing)) return Move{{}, event, Cause::kCutOff};
     if (helps) return Move{to, event, Cause::kUnreached};
   }
-  // Move to the primary region only after this primary has been ready for a whole lease. Before
-  // that, a distant voter's report that it is in sync may be outdated.
+  // A primary outside the primary region hands over to a member inside it. It first waits until it
+  // has been ready for one lease, so that distant voters' reports of being in sync are fresh.
   if (is_outside(core_, self) && now >= unready_at_ + core_.times.lease && core_.committed() &&
       awaiting_votes(core_).empty()) {
     const std::string to = successors_.best(now, Successors::Need::kInside).node;

@@ -56,7 +56,7 @@ class Successors {
   std::string unfit(Instant now, const std::string& node, Need need = Need::kOrdinary) const;
   std::string unready(Instant now, const std::string& node) const;
   Pick best(Instant now, Need need = Need::kOrdinary) const;
-  // Checks that a switchover to `to` is possible now. If `to` is empty, picks the best member.
+  // Picks `to` if a switchover to it is possible now. If `to` is empty, picks the best member.
   Pick choose(Instant now, const std::string& to, Need need) const;
 
  private:
@@ -81,8 +81,8 @@ class Successors {
 // keeps failing therefore interrupts writes less and less often.
 class Placement {
  public:
-  // The back-off doubles at most this many times. It returns to its initial length once no move has
-  // been attempted for twice its maximum length.
+  // The back-off doubles at most this many times. It is reset when the time since the last
+  // attempted move exceeds twice the longest back-off.
   static constexpr unsigned kDoublingsMax = 6;
 
   // A member that ranks better than the primary.
@@ -96,11 +96,11 @@ class Placement {
   // Call regularly while this node is the primary and free to hand over. Returns the node to hand
   // over to now, or an empty string. Each returned node counts as an attempt for the back-off.
   std::string on_tick(Instant now, const Preference& preference, std::vector<Candidate> better);
-  // Call instead of on_tick() while no move is allowed. Restarts every candidate's waiting time.
+  // Call instead of on_tick() while no move is allowed. Resets each candidate's time in sync to 0.
   void on_rest();
 
-  // Starts the back-off after a move for any cause other than cluster.prefer. The wait is `first`,
-  // doubled for each recent attempt.
+  // Call after attempting a move that is not due to cluster.prefer. is_paused() is then true for
+  // the duration `first`, doubled once for each recent attempt.
   void pause_after_attempt(Instant now, Duration first);
   // Whether a move must still wait. An `urgent` move (one that ends an outage) waits 60 s at most.
   bool is_paused(Instant now, bool urgent) const {
@@ -132,7 +132,7 @@ struct Move {
     kOther,
   };
   std::string to;    // the new primary; empty: any successor will do
-  Event event = {};  // logged when the move begins, unless its name is empty
+  Event event = {};  // logged when the move begins, unless event.name is empty
   Cause cause = Cause::kOther;
 };
 
@@ -165,9 +165,9 @@ class Mover {
 
 // Whether a primary region is set (Electorate::region), and `node` is a known member outside it.
 bool is_outside(const Core& core, std::string_view node);
-// Whether `node` should be a voter. Its cluster.voter decides if no primary region is set, or if it
-// is a witness. Otherwise the primary region's members vote, and so does a leader outside that
-// region. If the primary region has no members left, the members of the leader's region vote.
+// Whether `node` should be a voter. For a witness, or if no primary region is set, the node's
+// cluster.voter setting decides. Otherwise the primary region's members vote, as does the leader.
+// If the primary region has no members left, the members of the leader's region vote instead.
 bool is_to_vote(const Core& core, std::string_view node);
 Names members_in(const Core& core, std::string_view region);  // sorted by id; includes dead members
 Names voters_outside(const Core& core);
@@ -191,12 +191,12 @@ Objection objection_to(const Core& core, const Successors& successors, PodCount 
 class VoterChanges {
  public:
   std::optional<Electorate> wanted(const Core& core, Instant now) const;
-  // Whether to abandon adding or removing a voter, because that takes too long or the node is dead.
+  // Whether to abandon the current change of voters: it takes too long, or its node is dead.
   bool gives_up(const Core& core, Instant now);
 
  private:
   Instant paused_until_ = kLongAgo;
-  // Nodes that this leader gave up adding or removing as voters. wanted() tries them last.
+  // The nodes whose addition or removal as a voter was abandoned. wanted() tries them last.
   std::set<std::string, std::less<>> given_up_;
 };
 
@@ -266,7 +266,7 @@ class Restorer {
   Instant next_ask_{}, ask_until_{};
   bool agreed_ = false;  // a primary has begun to step down
   std::string refusal_;  // the primary's last answer; empty if it agreed
-  // Each member's reported position, for holds(). Used only if another node leads after a restore.
+  // The members' replication positions. They show who has the backup if another node leads by now.
   std::map<std::string, Position> positions_;
 };
 
@@ -292,8 +292,8 @@ class Advice {
   // Returns the warnings that are new since the last call.
   std::vector<Event> take_warnings(Instant now);
   std::string explain(Instant now, const GroupView& seen, PodCount pods) const;
-  // Returns `why` as a message. Advice to force an election is replaced where a safer step may
-  // help: fixing the cluster key, or waiting for a Redis to load its data.
+  // Returns `why` as a message. If `why` advises forcing an election, the message advises a safer
+  // step instead where one may help: fix the cluster key, or wait for a Redis to load its data.
   std::string worded(const Why& why) const;
 
   bool hears_other_key = false;
@@ -301,7 +301,7 @@ class Advice {
 
  private:
   const Core& core_;
-  bool overruled_ = false, stayed_out_ = false;  // each avoids logging its warning twice
+  bool overruled_ = false, stayed_out_ = false;  // "voter_overruled" / "stays_out" was logged
 };
 
 }  // namespace azimuth::policy

@@ -113,7 +113,7 @@ RestoreProgress Restorer::spreading(Instant now) const {
                             : known.facts.redis_loading;
   }
   std::ranges::sort(spread.holders);
-  // Count the voters that hold the backup. As in quorum_copies(), a non-voting leader counts too.
+  // Count the voters with the backup, plus a non-voting leader, which quorum_copies() includes too.
   const auto copies = std::ranges::count_if(spread.holders, [&](const std::string& node) {
     return core_.state.electorate.has(node) || (core_.lead && core_.is_self(node));
   });
@@ -122,8 +122,8 @@ RestoreProgress Restorer::spreading(Instant now) const {
   return spread;
 }
 
-// Whether `node` is known to hold the backup. A restore begins a new history of epochs, so a node
-// has the backup if fork_of() finds the epoch of the node's position in that history.
+// Whether `node` is known to hold the backup. After a restore, fork_of() finds only the epochs
+// since that restore. So a node has the backup if its position is in one of those epochs.
 bool Restorer::holds(Instant now, const std::string& node) const {
   if (node == core_.view.leader) return true;
   if (core_.is_self(node))

@@ -52,8 +52,8 @@ Sends Successors::on_reach(Names unreached) {
   Sends sends;
   if (unreached_.empty() && before.empty()) return sends;
   for (const auto& [node, known] : core_.peers) {
-    // Send the list of unreachable nodes to the voters, and to each node that is on it or has just
-    // left it (`named`). A node has no other way to learn whether others can reach it.
+    // Send `unreached_` to the voters, and to each node that is in this list or was in the previous
+    // one (`named`). A node has no other way to learn whether others can reach it.
     const bool named = std::ranges::count(unreached_, node) + std::ranges::count(before, node) != 0;
     const bool listens = known.facts.alive && known.facts.tries_tcp;
     if (listens && (known.facts.wants_vote || named))
@@ -107,14 +107,15 @@ std::string Successors::unready(Instant now, const std::string& node) const {
   if (!known.grant || now - known.heard > core_.times.lease) return node + " does not answer";
   if (known.grant->leaving) return node + " is about to leave";
   if (known.grant->forgetful) return node + " has lost its state";
-  // Unless this primary is stopping, refuse a member that fewer nodes can reach than can reach us.
+  // Refuse a member that fewer nodes reach than reach this primary, unless the primary is stopping.
   const Names missing = unreached_by(node);
   if (!core_.leaving && missing.size() > unreached_by(core_.settings.node).size()) {
     return listed(missing) + " cannot reach " + node +
            " by TCP, and could not write to it as the primary: open its peer port for TCP";
   }
   if (!known.grant->in_sync || !known.grant->intact) return node + " is not in sync yet";
-  // Compare a member in another region with our offset when we asked it, so distance is not lag.
+  // A report from another region is old when it arrives. To avoid counting that delay as lag,
+  // compare the report with the offset that this primary had when it asked (at `known.heard`).
   const std::uint64_t due = core_.region_of(node) == core_.settings.region
                                 ? core_.redis.offset
                                 : offsets_.at(known.heard);

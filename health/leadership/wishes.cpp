@@ -1,5 +1,5 @@
 // Handles operators' commands (Wish): policies.h checks them, and Consensus carries them out. A
-// request to change members may arrive twice, so the leader stores its recent answers to repeat.
+// request to change members may arrive twice; the leader then repeats its stored answer.
 #include <algorithm>
 #include <utility>
 
@@ -43,7 +43,7 @@ void Leadership::on_wish(Instant now, std::string_view from, const Wish& wish) {
   if (wish.kind == Wish::Kind::kForce)
     obstacle = begin_force(now, wish);
   else if (!core_.lead && !core_.is_self(from))
-    obstacle = policy::not_the_primary(core_);  // another node sent it: do not forward it again
+    obstacle = policy::not_the_primary(core_);  // a forwarded request is not forwarded again
   else if (wish.kind == Wish::Kind::kRestore)
     obstacle = make_way_for_restore(now, std::string(from));
   else
@@ -88,7 +88,7 @@ std::string Leadership::switch_by_hand(Instant now, std::string_view from, const
     mover_.placement.pin();
     return {};
   }
-  // `by_hand` tells the new primary not to undo an operator's switchover because of cluster.prefer.
+  // `by_hand` marks an operator's switchover, after which the new primary ignores cluster.prefer.
   std::string obstacle = begin_hand_over(now, {.to = wish.node, .by_hand = wish.by_hand});
   if (obstacle.empty()) hands_over_for_ = Wished{wish, std::string(from)};
   return obstacle;

@@ -159,7 +159,7 @@ class Claims {
 
 // The shares of one key, by their unit and whether they stand alone.
 struct Shares {
-  Change blank;  // what each share begins as
+  Change blank;  // each new entry of `all` starts as a copy of this
   std::map<std::pair<UnitId, bool>, Change> all = {};
 
   Change& of(UnitId unit, bool stands_alone = false) {

@@ -16,8 +16,8 @@ bool fits_command(const std::string& path) {
   return path.size() > 1 && std::ranges::all_of(path, is_plain);
 }
 
-// Advises a private copy if other services may use the path. Otherwise advises chgrp for a closed
-// folder or the settings file, and chown for the rest: no group may read a key or a password.
+// Advises a private copy if other services may use the path; chgrp for the settings file or for a
+// folder that the user may not enter; otherwise chown, as no group may read a key or a password.
 std::string advice_for(const FileDenial& denial) {
   const std::string& path = denial.folder.empty() ? denial.path : denial.folder;
   const auto holds_path = [&](const std::string& own) {

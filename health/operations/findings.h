@@ -31,7 +31,7 @@ using Findings = std::vector<Finding>;
 Finding problem_of(std::string name, std::string subject, std::string text, std::string advice);
 // "ok", "warning" or "problem".
 std::string_view to_string(Finding::Level level);
-// The hint that is appended to advice that tells the operator to start a node.
+// This hint follows advice that tells the operator to start a node.
 inline constexpr std::string_view kBySystemd = " (with systemd: `sudo systemctl start azimuth`)";
 // Call while there is no primary. Replaces any advice whose command needs a primary.
 void advise_without_primary(Findings& findings);
@@ -57,7 +57,7 @@ struct NodeAnswer {
   std::string id = {}, cluster = {};
   std::uint64_t boot = 0;
   std::optional<ClockSight::Ahead> clock = {};  // how far the node's clock is ahead of ours
-  // The gossip records that the node sent by UDP: first the one about itself, then its peers'.
+  // The gossip records that the node sent by UDP. The first describes it, the rest its peers.
   std::vector<NodeRecord> records = {};
 };
 
@@ -92,7 +92,7 @@ Finding own_redis_down(const std::string& program, bool found, bool node_runs);
 Finding login_refused(const std::string& address, const std::string& error, bool member);
 // `fault`: a sentence about the password_file or password_command of the listener at `address`.
 Finding secret_fails(const std::string& address, const std::string& fault);
-// Reports that Redis at `address` (or a node id) refuses writes. `why`: see trouble_with_writes().
+// Reports a Redis that refuses writes. `address` may be a node id. `why` is "cause: advice".
 Finding writes_fail(const std::string& address, const std::string& why);
 // Warns of a Redis without a password that listens at the default port but is not in the cluster.
 Finding stray_redis(const std::string& address, std::uint64_t keys);
@@ -140,7 +140,7 @@ Finding members_differ(const std::string& difference);
 // --- the node ------------------------------------------------------------------------------------
 
 struct RunSight {
-  enum class Unit : std::uint8_t { kNone, kDisabled, kEnabled, kFailing };  // of azimuth.service
+  enum class Unit : std::uint8_t { kNone, kDisabled, kEnabled, kFailing };  // systemd unit state
 
   bool runs = false;
   bool has_state = false;  // the node has saved state, so it has been in a cluster

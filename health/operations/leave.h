@@ -85,7 +85,7 @@ std::optional<Answer> decode_answer(std::string_view bytes);
 // Work at this node's Redis.
 struct Job {
   enum class Kind : std::uint8_t {
-    kCheck,    // changes no setting; the primary fills in `plan`'s run_id, host, port and tls
+    kCheck,    // a read-only test; at the primary it also sets `plan`'s run_id, host, port and tls
     kUnfence,  // at the primary, as soon as the cluster has ended
     kFinish,   // at the primary, only after all replicas
   };

@@ -30,7 +30,7 @@ OperationTimes times_of(OperationKind kind) {
     case OperationKind::kSwitchOver:
     case OperationKind::kForce:
       return {milliseconds(50), milliseconds(1500), seconds(10)};
-    // `retry_for` allows for an election; `patience` also for a hand-over and a replica's catch-up.
+    // `retry_for` covers an election. `patience` also covers a hand-over and a replica's catch-up.
     case OperationKind::kMemberChange:
     case OperationKind::kRegionMove:
       return {milliseconds(200), seconds(6), seconds(12), true};
@@ -191,7 +191,8 @@ void Operations::Pending::on_member_reply(Instant now, const WishResult& reply) 
     if (unanswered < 2) unanswered = 0;
     return put_off(now, reply.text);
   }
-  // kAlready (nothing to change) is a success if our own earlier request may have made the change.
+  // kAlready means that there was nothing to change. That counts as a success for a region move,
+  // and also after an unanswered request, because that request may have made the change.
   const bool may_be_own = unanswered > 1 || kind == OperationKind::kRegionMove;
   if (reply.standing != WishStanding::kDone &&
       (reply.standing != WishStanding::kAlready || !may_be_own)) {
@@ -208,7 +209,7 @@ void Operations::Pending::on_member_reply(Instant now, const WishResult& reply) 
   }
 }
 
-// Whether this is a switchover without a target, and the primary has changed (for any reason).
+// Whether this is a switchover without a target that is done, because another node leads by now.
 bool Operations::Pending::has_other_leader(const GroupView& view) const {
   return kind == OperationKind::kSwitchOver && wish.node.empty() && !first_leader.empty() &&
          !view.leader.empty() && view.leader != first_leader;
@@ -216,8 +217,8 @@ bool Operations::Pending::has_other_leader(const GroupView& view) const {
 
 void Operations::Pending::on_view(Instant now, const GroupView& view) {
   if (!view.leader_ready) return;
-  // The cluster has elected a primary, so do not let a takeover time out here. The takeover's last
-  // step, which blocks writes at the old Redis, has its own time limit.
+  // The cluster has a primary, so keep extending the deadline of `azimuth takeover`. Its last step,
+  // which blocks writes at the source Redis, has a separate time limit.
   if (kind == OperationKind::kTakeover) deadline = now + times_of(kind).patience;
   if (!names_primary(kind)) return;
   const bool elected = is_asked() && view.epoch > epoch;

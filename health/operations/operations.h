@@ -23,7 +23,7 @@ enum class OperationKind : std::uint8_t {
   kMemberChange,
   kRegionMove,
   kScaling,  // adds or removes a member to match a Kubernetes StatefulSet's `replicas`
-  kRestore,  // only a restore's first step, which reserves the local Redis for the backup
+  kRestore,  // covers only the first step of a restore: reserving the local Redis for the backup
   kLeave,
   kTakeover,
 };
@@ -36,7 +36,7 @@ struct OperationResult {
     kUnknown,     // no final reply came, so the operation may have taken effect or not
   };
   Kind kind = Kind::kDone;
-  std::string text = {};  // why the operation failed, or the report of `azimuth leave`
+  std::string text = {};  // the reason for a failure, or the report that `azimuth leave` prints
 
   static OperationResult refused(std::string why) { return {Kind::kRefused, std::move(why)}; }
   bool done() const { return kind == Kind::kDone; }
@@ -51,8 +51,8 @@ struct UnderWay {
   bool leave = false;  // the node has agreed to `azimuth leave`
   bool dissolved = false;
 };
-// Returns why an operation of this kind must not begin now; empty if it may. Overlapping
-// switchovers and changes of members are not detected here, because the primary refuses those.
+// Returns why an operation of this kind must not begin now; empty if it may. It does not check
+// switchovers and changes of members against each other, because the primary does that.
 std::string conflict_of(OperationKind kind, const UnderWay& under_way);
 
 class Operations {
@@ -68,7 +68,7 @@ class Operations {
   // Sends the requests that are due.
   void ask_due(Instant now, const GroupView& view);
   void on_reply(Instant now, const WishResult& reply);
-  // Ends the operations that got a final reply, are done in `view` or timed out. Calls each Answer.
+  // Calls the Answer of each operation that a reply, the new `view` or a timeout has ended.
   void on_view(Instant now, const GroupView& view);
   // Drops the operation without calling its Answer. A request that was sent may still take effect.
   void cancel(std::uint64_t id);
@@ -84,7 +84,7 @@ class Operations {
     Wish wish;
     Ask ask;
     Answer answer;
-    // When to send the next request. kNever while awaiting a reply, unless OperationTimes::repeats.
+    // When to send the next request. kNever while awaiting a reply, if this kind does not resend.
     Instant ask_at;
     Instant retry_until;  // a refusal after this time ends the operation
     Instant deadline;
@@ -106,7 +106,7 @@ class Operations {
     void time_out(const GroupView& view);
   };
 
-  std::list<Pending> pending_;  // a list, as callbacks may call add() while we iterate
+  std::list<Pending> pending_;  // not a vector, as callbacks may call add() while we iterate
 };
 
 }  // namespace azimuth

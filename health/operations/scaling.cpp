@@ -28,8 +28,8 @@ PodLife life_of(const PodLives& pods, std::uint32_t ordinal) {
   return found == pods.end() ? PodLife{} : found->second;
 }
 
-// Returns the pods beyond `replicas`, dead ones first: those endanger the majority and block a
-// region move. The primary is left out until it is the last, so it hands over to a pod that stays.
+// Returns the pods beyond `replicas`. Dead ones come first, as they endanger the majority and block
+// a region move. The primary is omitted until no other is left, so its successor will not go too.
 std::vector<std::string> pods_to_remove(std::string_view set, const ScaleAnswer& answer,
                                         PodLives pods, const GroupView& view) {
   bool one_votes = false, one_stays = false;
@@ -92,8 +92,8 @@ void Scaling::on_view(Instant now, const GroupView& view) {
   // An earlier primary may have acted on a later answer than this pod has.
   if (view.epoch != view_.epoch) epoch_since_ = now;
   view_ = view;
-  // Forget dead pods that are no longer members. The cluster eventually drops a pod from its list
-  // of removed nodes, and a pod still in `pods_` would then be removed a second time.
+  // Forget dead pods that were removed. Otherwise, once the cluster drops such a pod from its list
+  // of removed nodes, the pod would look like a member and be removed a second time.
   std::erase_if(pods_, [this](const auto& pod) {
     return !pod.second.alive && view_.electorate.removes(pod_name(set_, pod.first));
   });

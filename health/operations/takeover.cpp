@@ -24,8 +24,8 @@ bool is_held(TakeoverStage stage) {
   return stage >= TakeoverStage::kHolding && stage < TakeoverStage::kCommitted;
 }
 
-// Returns why `node`, at `stage`, is not ready for the takeover; empty if it is. Normally the node
-// must be following the source Redis. With --without-source, any stage except kFollowing will do.
+// Returns why `node` is not ready for the takeover; empty if it is. Normally it must be following
+// the source Redis. With --without-source it must not be, as that option declares the source lost.
 std::string why_unfit(const std::string& node, TakeoverStage stage, const std::string& why,
                       const TakeoverTerms& terms) {
   if (!terms.without_source) return stage < TakeoverStage::kFollowing ? node + ": " + why : "";

@@ -68,12 +68,12 @@ bool RedisPilot::follows_steadily(Instant now) const {
 }
 
 bool RedisPilot::is_behind() const {
-  if (primary_replid_ != known_.replid) return false;  // offsets of two histories do not compare
+  if (primary_replid_ != known_.replid) return false;  // offsets of two replids are not comparable
   const double room = std::max(kAbreastBytes, kAbreastSeconds * writes_.bytes_per_s());
   return static_cast<double>(facts_.offset) + room < static_cast<double>(primary_offset_);
 }
 
-// Sizes the backlog to fit the write rate. Also on a replica, because it may become the primary.
+// Sizes the backlog to fit the write rate. A replica does so too, as it may become the primary.
 void RedisPilot::size_backlog(Instant now) {
   const std::uint64_t size = extras_.number("repl_backlog_size");
   if (size == 0) return;

@@ -3,7 +3,7 @@
 //
 // Each voter reports the offset that its Redis has applied (HasApplied). An offset is safe once
 // GroupView::quorum_copies members, including the primary, have reached it. A change of voters
-// keeps it safe, by waiting until enough of the new voters have it (Consensus::copies_are_there()).
+// waits until enough of the new voters have the safe offset (Consensus::copies_are_there()).
 //
 // Invariants: within an epoch the safe offset only grows. A report is ignored unless the latest
 // call of set_rules() listed its sender in `counted`. Pure.

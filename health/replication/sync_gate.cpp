@@ -106,7 +106,7 @@ void SyncGate::judge(std::string_view line) {
   if (std::exchange(pinged_, true) && is_login_refusal(line)) login_error_ = line.substr(1);
   // A replica looks at the beginning alone, so "+CONTINUED" would be one, too.
   if (line.starts_with(kFullSync)) {
-    take_until(line, ' ');  // the lineage is the second word, as the replica reads it
+    take_until(line, ' ');  // skip the first word, as Redis does; the replication id follows
     const std::string replid(take_until(line, ' '));
     const bool known = (!replid_.empty() && replid == replid_) || defective(Defect::kAnyFullSync);
     if (known) return accept(SyncVerdict::kFull);

@@ -158,9 +158,9 @@ std::string TunnelTree::in_vain(Instant now, const TreeNode& node) const {
   return leads_to_itself(node.id) ? link.source + " feeds from it" : std::string();
 }
 
-// A former primary may hold what nobody else does. It would be refused there, where less is held,
-// until that has come so far. A voter's restarted Redis reports no offset, but its files may hold
-// `quorum` writes, which a copy from a lagging source would wipe (I5).
+// Whether `node` is out of sync and has more data than `source`. A former primary may, and `source`
+// would refuse it until `source` has caught up. A voter's restarted Redis reports no offset, so use
+// `held`: its files may hold `quorum` writes, which a copy from a lagging source would wipe (I5).
 bool TunnelTree::is_ahead(const TreeNode& node, const std::string& source) const {
   const TreeNode* feeder = find(source);
   return node.heard && !node.in_sync && !node.copying && feeder->heard &&

@@ -1,5 +1,5 @@
-// The cluster-related parts of Control. They start the Group, pass its topologies to the workers,
-// switch over before a shutdown, and handle operators' requests.
+// The cluster-related methods of Control. They start the Group, pass its topologies to the workers,
+// start a switchover before the primary shuts down, and handle operators' requests.
 #include <utility>
 
 #include "proxy/base/log.h"

@@ -125,8 +125,8 @@ void Control::try_password() {
   apply(wanted);
 }
 
-// If azimuth runs Redis as its child, returns `wanted` with the login that azimuth uses there.
-// Outside a cluster, also sets a changed redis.password in Redis, as clients log in with it.
+// If Redis is azimuth's child process, replaces the login in `wanted` with azimuth's own login.
+// Outside a cluster, also gives Redis a changed redis.password, which the clients log in with.
 Settings Control::with_supervised_login(Settings wanted) {
   if (supervised_ == nullptr || !wanted.redis) return wanted;
   const std::string& password = wanted.redis->password;

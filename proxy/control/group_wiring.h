@@ -1,6 +1,6 @@
-// Connects a node's Group to the worker threads, through their mailboxes. It sends the workers new
-// topologies, and requests to forward to other nodes. It also coordinates their part in
-// switchovers, full syncs and replication (proxy/peer/tunnel.h). The simulator runs this class too.
+// Connects a node's Group to the worker threads, through their mailboxes. GroupWiring gives the
+// workers new topologies and the Group's requests for other nodes. It also coordinates the workers
+// in switchovers, full syncs and replication (proxy/peer/tunnel.h). The simulator runs it too.
 //
 // Invariant: Group::on_drained() is called only after every worker has reported, during the current
 // switchover, that it has no write in flight. Owned by the control thread; destroy this object
@@ -43,7 +43,7 @@ class GroupWiring {
 
   // Sends the group's topology to the workers, with the address of the local Redis.
   void mail_topology(const SocketAddress& redis);
-  // Joins the socket `fd` to the Redis of `node`, or closes it. Any thread may call this.
+  // Pipes the socket `fd` to the Redis of `node`; closes `fd` on failure. Any thread may call this.
   void pipe_to(int fd, const SocketAddress& address, const std::string& node, std::uint64_t epoch,
                StreamKind kind) const;
   // Call once a second.
@@ -74,7 +74,7 @@ class GroupWiring {
   bool holding_ = false;               // whether the last topology sent pauses writes
   SocketAddress redis_;                // the local Redis's address, as last sent to the workers
   std::uint64_t tunnel_wanted_ = 0;    // the epoch of the last tunnel requested
-  std::uint64_t tunnel_to_retry_ = 0;  // on_tick() retries this epoch's failed tunnel; 0: none
+  std::uint64_t tunnel_to_retry_ = 0;  // epoch of a tunnel that failed to open; 0 if none
 };
 
 }  // namespace azimuth

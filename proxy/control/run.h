@@ -31,7 +31,7 @@ struct RunOptions {
   FileStamps stamps;  // of all these files, before they were read
   // `azimuth wrap`: redis.command keeps its data where it would without azimuth.
   bool stands_in = false;
-  std::optional<Endpoint> spare_admin;  // where to listen if admin.address cannot be bound
+  std::optional<Endpoint> spare_admin;  // fallback address if admin.address cannot be bound
 };
 
 // Runs the node until SIGTERM or SIGINT has drained it and ended its Redis, if it runs one, and

@@ -2,7 +2,7 @@
 //
 //   signal -> [the primary hands over] -> the workers drain -> [goodbye to the cluster] -> exit
 //
-// A Kubernetes pod may first wait, in case a scale-down removes it (health/operations/scaling.h).
+// In a Kubernetes scale-down, a pod first waits to be removed (health/operations/scaling.md).
 //
 // Invariants: a shutdown is never cancelled, and its deadline is never extended. Times are
 // milliseconds from uv_now(). Pure; owned by the control thread.

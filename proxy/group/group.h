@@ -75,8 +75,8 @@ class Group {
     std::function<void(const std::set<std::string>& nodes)> on_elsewhere;
     // Opens the tunnel port for `epoch` and closes all others (0: all). Reply by on_tunnel_port().
     std::function<void(std::uint64_t epoch)> want_tunnel;
-    // Points the replication tunnel (proxy/peer/tunnel.h) at `node`, and lets a full sync through
-    // only if its replication id is `replid`. The hook must confirm by calling on_tunnel_source().
+    // Points the replication tunnel (proxy/peer/tunnel.h) at `node`. The tunnel then accepts a full
+    // sync only with the replication id `replid`. The hook must confirm with on_tunnel_source().
     MemberRedis::SetTunnelSource set_tunnel_source;
     // On the leader: the nodes whose Redis is too old to load a copy of this one.
     std::function<void(const std::set<std::string>& nodes)> on_too_old;
@@ -128,17 +128,17 @@ class Group {
   // The functions below start operations (health/operations/operations.h). Each `answer` is called
   // exactly once, possibly before the function returns.
   //
-  // ask() starts an operator's request (`wish`), of any kind but kRestore and kAwaitMove. A
-  // switchover may name a node, a zone or a region; if the primary already matches, it stays.
-  // A refused request is retried for `retry_for`, whose default depends on the kind of request.
+  // ask() starts the operator's request `wish`, whose kind must not be kRestore or kAwaitMove. A
+  // switchover's target is a node, a zone or a region; a primary that matches the target is kept. A
+  // refused request is retried for `retry_for`, whose default depends on the kind of request.
   void ask(Wish wish, const Operations::Answer& answer, std::optional<Duration> retry_for = {});
   // Starts a switchover to any other member. Unlike ask(), this does not log the request.
   void step_down(Operations::Answer answer, std::optional<Duration> retry_for = {});
   // Starts a takeover: stops copying the external Redis ([source]), and creates the cluster.
   void take_over(const TakeoverTerms& terms, const Operations::Answer& answer);
-  // Reserves the local Redis for a backup's data, by retrying begin_restore() for a limited time.
+  // Reserves the local Redis for loading a backup: retries begin_restore() for a limited time.
   void reserve_for_restore(Operations::Answer answer);
-  // Sends `azimuth leave` to the primary, and retries until a yes, a no, or cancel(wish.plan.id).
+  // Asks the primary to dissolve the cluster, and retries until a verdict, a timeout or cancel().
   void leave_cluster(const leave::Question& wish, Operations::Answer answer);
   void cancel(std::uint64_t id) { operations_.cancel(id); }
 
@@ -159,13 +159,13 @@ class Group {
   std::string answer(std::string_view question);
   bool after_leave() const { return participation_.after_leave(); }
 
-  // Call before a shutdown. True means that this Kubernetes pod must wait until `go_on` is called.
+  // Call before a shutdown. If it returns true, delay the shutdown until `go_on` is called.
   bool delay_stop(std::function<void()> go_on);
   // Announces that this node is shutting down, so that no leader hands over to it.
   void prepare_to_stop();
   // Returns true if another node could become the primary, now or after catching up.
   bool has_successor() const;
-  // Gossips that this node is gone, and starts restoring Redis's settings. Then poll has_stopped().
+  // Gossips that this node is gone, and starts to undo its changes to Redis. Poll has_stopped().
   void stop();
   bool has_stopped() const;
   // Idempotent.
@@ -287,7 +287,7 @@ class Group {
   GroupView published_;  // leadership's view, except that a node without a say never leads
   std::shared_ptr<const Topology> topology_;
   bool topology_stale_ = false;
-  bool abstained_ = false;     // takeover_.abstains(), as last passed to leadership_
+  bool abstained_ = false;     // the value of takeover_.abstains() last told to leadership_
   bool peers_changed_ = true;  // gossip has reported a change that config_ has not been told of
   std::uint32_t write_delay_us_ = 0;
   struct {
@@ -296,7 +296,7 @@ class Group {
 
   struct {
     Instant ask_at{};
-    std::set<std::string> voters;  // the voters whose disks work; see may_leave_bad_disk()
+    std::set<std::string> voters;  // the voters that can save an election's state to disk
   } savers_;
 
   // For /status: the progress of the last switchover, and of the last member or region change.

@@ -161,8 +161,8 @@ void Consensus::on_leaving(Instant now) {
 void Consensus::on_followed(Instant now, std::uint64_t epoch) {
   const bool asks_for_era = epoch == era_end(epoch);
   if (epoch <= followed_ || (is_beyond_era(epoch) && !asks_for_era)) return;
-  // In a split, `epoch` may be the other side's. Note it, but do not start a higher epoch: two
-  // sides that hear the same client node would otherwise raise their epochs in turn for ever.
+  // In a split, `epoch` may belong to the other side. Record it with see(), but do not move above
+  // it: two sides that hear the same client node would otherwise outbid each other for ever.
   const bool is_other_side = in_split() && is_split_epoch(epoch);
   if (is_other_side || !asks_for_era) see(epoch);
   if (is_other_side) return;

@@ -2,7 +2,7 @@
 //
 // Invariants: every change of `state` sets `dirty_`, so the state is saved before any message that
 // depends on it is sent. A node does at most one of these at a time: lead, run a ballot (an attempt
-// at an election), or grant a lease. A method under "commands" does nothing if it is unsafe. Pure.
+// at an election), or grant a lease. Methods in the section "commands" ignore unsafe calls. Pure.
 #pragma once
 
 #include <algorithm>
@@ -14,7 +14,7 @@
 
 namespace azimuth {
 
-// The base class of Leadership, which can call the protected methods but can only read the state.
+// The base class of Leadership. Leadership may call the protected methods, but only reads state.
 class Consensus : private ConsensusState {
  public:
   Consensus(const Consensus&) = delete;
@@ -26,7 +26,7 @@ class Consensus : private ConsensusState {
   void on_redis(Instant now, const LocalRedis& facts);
   // Call during a hand-over (a switchover), once all writes in flight have ended.
   void on_drained(Instant now);
-  // Call when this node's replication tunnel for `epoch` has been connected to the node `source`.
+  // Call when this node, in `epoch`, has connected to the node `source` to replicate from it.
   void on_source(Instant now, std::uint64_t epoch, std::string_view source);
   void set_tunnel_tree(Instant now, bool wanted);
   // Call when a client node reports that it has followed `epoch`, perhaps in an earlier cluster.
@@ -51,7 +51,7 @@ class Consensus : private ConsensusState {
   // Must be the first call. A node that was the leader before its restart resumes leading.
   void start(Instant now);
   const ConsensusState& read() const { return *this; }
-  // Returns false if it drops the message for coming from this node or from another era (era.h).
+  // Handles `message`. Drops it and returns false if it is from this node or another era (era.h).
   bool receive(Instant now, std::string_view from, const GroupMessage& message,
                std::uint64_t random);
   void set_ports_tried(bool all) { all_ports_tried_ = all; }
@@ -137,7 +137,7 @@ class Consensus : private ConsensusState {
   Instant held_until_{};    // when the lease that this node granted to state.leader expires
   Position leader_at_;      // the epoch and offset that a leader last reported to this node
   Instant leader_heard_{};  // when `leader_at_` was received
-  struct Carried {          // the node that this node's replication tunnel is connected to
+  struct Carried {          // the node that this node replicates from, as told to on_source()
     std::uint64_t epoch = 0;
     std::string node;
   } carried_;
@@ -174,7 +174,7 @@ class Consensus : private ConsensusState {
     bool by_hand = false;   // an operator has asked for the hand-over to `preferred`
     bool restores = false;  // `forced` wins only if it still holds the backup
     Electorate electorate = {};
-    // The voters that said before the ballot (in a ProbeReply) that they can vote; empty: no Probe.
+    // The voters whose ProbeReply said that they are free to vote. Empty if no Probe came first.
     std::set<std::string, std::less<>> expected = {};
     unsigned attempt = 0;  // how often this ballot was repeated because a rival ballot blocked it
   };
@@ -192,14 +192,14 @@ class Consensus : private ConsensusState {
     }
     Promises promises = {};
     Holdings others = {};  // what each non-voter has reported about its data
-    // Maps each voter that refused to the rival node that it promised, or to "" if it cannot vote.
+    // For each refusing voter: the rival coordinator that has its promise, or "" if it cannot vote.
     std::map<std::string, std::string, std::less<>> refusers = {};
     std::map<std::string, Instant, std::less<>> ask_at = {};
     std::string winner = {};
   };
   std::optional<Ballot> ballot_;
   unsigned ballots_failed_ = 0;
-  Instant absent_since_ = kNever;  // since when only absent voters have blocked the election
+  Instant absent_since_ = kNever;  // when absent voters became the election's only obstacle
   Instant next_bootstrap_{};
 
   // --- a node on a side without a majority ---
@@ -207,8 +207,8 @@ class Consensus : private ConsensusState {
   struct Side {
     Instant cut_off_since = kNever, claims_since = kNever;
     Instant next_claim = kLongAgo;
-    Instant outbid_until = kLongAgo;  // do not lead before this: a better candidate was heard
-    // Caches a yes from may_follow_split(): the epoch whose leader the local Redis may follow.
+    Instant outbid_until = kLongAgo;  // until then, this node defers to a better candidate
+    // The split epoch whose leader Redis may follow. Caches a true result of may_follow_split().
     std::uint64_t joined = 0;
   } side_;
 
@@ -220,19 +220,19 @@ class Consensus : private ConsensusState {
     dirty_ |= std::exchange(field, value) != value;
   }
   Peer* peer(std::string_view node);
-  // Whether `from` is in another cluster of the same name, judging by its GroupState::founding.
+  // Whether `from` is in another cluster of the same name. `founding` is its cluster's random id.
   bool is_foreign(std::string_view from, std::uint32_t founding);
   Duration jitter(Duration most);
   // Whether `epoch` is in a later era (a range of epochs: era.h) than this node's. Such an epoch is
-  // ignored, because this node may be a voter that an operator has declared lost. It must then
-  // never start a ballot in a higher epoch than the voters that have replaced it (I1).
+  // ignored, because an operator may have declared this node lost and replaced it. A replaced voter
+  // must never start a ballot in a higher epoch than the new voters use (I1).
   bool is_beyond_era(std::uint64_t epoch) const { return in_group() && era_of(epoch) > era(); }
   void see(std::uint64_t epoch) {
     if (!is_beyond_era(epoch)) highest_ = std::max(highest_, epoch);
   }
   RedisOrder wanted_order(Instant now);
   GroupView present_view(Instant now) const;
-  std::string neighbour() const;  // used only by the simulator's Defect::kOwnSource
+  std::string neighbour() const;  // a member in this zone; only for the simulator's kOwnSource
 
   // --- lease.cpp ---
 
@@ -266,14 +266,14 @@ class Consensus : private ConsensusState {
   // returns the leader's position at that time. Otherwise returns {}.
   Position counted_to(std::string_view node) const;
   void note_committed();
-  // Whether the `electorate` or `committed` versions that another node has sent conflict with the
-  // voter changes that this node remembers. `electorate` has version 0 if none was sent.
+  // Whether another node's voter list (`electorate`; version 0 if not sent) or its history of voter
+  // lists (`committed`) conflicts with this node's history. If so, a data_dir is an old copy.
   bool contradicts(const Electorate& electorate, const std::vector<VersionRange>& committed) const;
   void notice_put_back(Instant now, std::string_view from, const Electorate& electorate);
 
   // --- splits.cpp ---
 
-  // The last epoch that this node accepted from a leader with a majority, so not during a split.
+  // The last epoch that this node accepted from a leader with a majority. Split epochs are skipped.
   std::uint64_t majority_epoch() const {
     return in_split() ? state.split.accepted : state.accepted;
   }

@@ -44,9 +44,9 @@ struct LeaseTimes {
   Duration hearing{ballot.ms * 8 / 10};
   // How long a voter waits for its Redis to stop taking writes and report its final offset.
   Duration fence_wait{ballot.ms * 3 / 10};
-  // How long to wait for the winner's Redis to take writes.
+  // How long a leader waits for its Redis to be promoted and take writes.
   Duration promotion{ballot.ms * 2};
-  // How long a voter that has lost its state must wait for its forgotten promises to expire.
+  // After a voter loses its state, the promises that it forgot can still count for this long.
   Duration readmission{ballot.ms * 13 / 10};
   // A long timeout with many uses, such as how long elections avoid a node whose promotion failed.
   Duration patience{ballot.ms * 5};
@@ -69,7 +69,7 @@ struct Transfer {
   std::string to = {};
   bool named = false;     // `to` was requested by name, so no other member may take its place
   bool by_hand = false;   // an operator asked, so cluster.prefer must not undo the move
-  bool restores = false;  // `to` has loaded a backup, so it need not catch up
+  bool restores = false;  // `to` takes over with a restored backup, so it need not catch up
 };
 
 struct ConsensusState {
@@ -86,12 +86,12 @@ struct ConsensusState {
     Instant in_sync_at{};              // when the peer last said that it was in sync
     std::optional<Instant> uncounted;  // when `quorum` writes stopped counting the peer's copy
     RoundTrip round_trip;
-    Instant hastened = kLongAgo;  // when the peer was last sent an early Renew (see on_grant())
+    Instant hastened = kLongAgo;  // when on_grant() last sent an extra Renew; limits their rate
     bool refuses = false;
     // The boot id of the peer process that reported losing its state, and when it first did so.
     std::uint64_t forgetful_boot = 0;
     Instant forgetful_since{};
-    std::uint64_t readmitted = 0;  // equals `forgetful_boot` once the peer may vote again
+    std::uint64_t readmitted = 0;  // the boot id of the peer process that may vote again, or 0
     bool forgetful = false;        // the peer's last ProbeReply said that it had lost its state
   };
 
@@ -100,28 +100,28 @@ struct ConsensusState {
     Instant since{};
     Instant balloted = kLongAgo;  // when the winning ballot began, if this node coordinated it
     Instant lease_until = kLongAgo;
-    Instant without_since = kNever;  // the leader has had no lease since then; kNever: it has one
+    Instant without_since = kNever;  // when the time without a lease began; kNever if one is held
     bool ready = false;
     std::string run_id;  // of the Redis that won
     bool claimed = false;
     // The position of the winning Redis before its promotion.
     std::optional<Position> from;
-    std::vector<Fork> history;  // the fork table (group_state.h) in which `from` is a position
+    std::vector<Fork> history;  // the fork table (where each epoch began) that `from` refers to
     Instant promote_by = kNever;
     // Sets how often Renews are sent. Derived from the shortest lease that any node has reported.
     LeaseTimes pace{Duration{}};
     Instant round{}, next_round{}, next_again{};
     Instant refused_since = kNever;
-    std::optional<Electorate> before;  // the electorate before this leader's last change
+    std::optional<Electorate> before;  // the voters before this leader last changed them
     Why forced_while;  // if elected by force: why the cluster had no primary until then
   };
 
-  // A proposed electorate that is not saved yet.
+  // A proposed change of the electorate (the list of voters) that has not been saved yet.
   struct Change {
     Electorate next = {};
     std::string node = {};  // the voter to add or remove; empty if the voters stay the same
     Instant since{};
-    // When the change was published. Later `quorum` writes get the copies that `next` requires.
+    // When the proxy learned of the change. Later `quorum` writes get the copies `next` requires.
     std::optional<Instant> told_at = {};
     // The leader's offset, read after `told_at`. A voter at this offset has all earlier writes.
     std::optional<std::uint64_t> copied_at = {};
@@ -147,11 +147,11 @@ struct ConsensusState {
     bool ready = false;
     unsigned since_sync = 0;  // the number of Renews received since Redis got in sync
     std::uint64_t whole_at = 0;
-    Position counted_to;  // no `quorum` write past this position relies on this voter; {} if unset
+    Position counted_to;  // `quorum` writes count this node's copy only up to here; {}: no limit
     std::uint64_t leader_boot = 0, asked_ms = 0;
     std::size_t quorum_copies = 0;
     bool told_in_sync = false, told_intact = false, told_leaving = false;
-    SourceOrder ordered;            // the leader's newest order
+    SourceOrder ordered;            // the replication source that the leader ordered last
     std::uint64_t source_boot = 0;  // the boot id of the leader process that sent `ordered`
     std::deque<BootLeft> boots_left;
     SourceOrder told_source;
@@ -162,7 +162,7 @@ struct ConsensusState {
     std::uint64_t epoch = 0;  // the epoch in which the backup became the primary's data, or 0
   };
 
-  // A leader that this node refuses to follow, because their records of past elections conflict.
+  // A leader that this node refuses to follow, because the two nodes remember different elections.
   // That happens when either node's data_dir was restored from an old copy.
   struct PutBack {
     std::string node;
@@ -223,7 +223,7 @@ struct ConsensusState {
 
   // --- the others ---
 
-  const Peer& known_of(std::string_view node) const;  // a default Peer for an unknown node
+  const Peer& known_of(std::string_view node) const;  // returns a default Peer if `node` is unknown
   bool alive(std::string_view node) const { return is_self(node) || known_of(node).facts.alive; }
   bool has_redis(std::string_view node) const;              // false for an unknown node
   std::string_view region_of(std::string_view node) const;  // empty: none, or not known

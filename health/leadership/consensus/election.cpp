@@ -1,5 +1,5 @@
-// Elections. In each attempt (a ballot), one node (the coordinator) asks the voters for promises. A
-// follower starts a ballot only after a majority has confirmed that the leader is lost.
+// Elections. In each attempt (a ballot), one node (the coordinator) asks the voters to promise to
+// ignore older epochs. A follower starts a ballot only after a majority has lost the leader too.
 #include <algorithm>
 #include <utility>
 
@@ -33,8 +33,8 @@ bool Consensus::may_search(Instant now) const {
          now >= later_of(later_of(held_until_, quiet_until_), resting_until);
 }
 
-// Asks the other voters whether they have also lost the leader, and starts a ballot if a majority
-// has. A Probe changes no state, so a single badly connected node cannot depose the leader.
+// Sends Probes to ask whether the other voters have also lost the leader, and starts a ballot if a
+// majority has. A Probe changes no state, so one badly connected node cannot depose the leader.
 void Consensus::search_progress(Instant now) {
   if (!may_search(now)) {
     // Drop the Probe replies collected so far. They would be outdated when probing resumes.
@@ -76,7 +76,7 @@ void Consensus::on_probe_reply(Instant now, std::string_view from, const ProbeRe
   std::ranges::sort(free);
   const Instant majority = needed == 0 ? now : free[needed - 1];
   if (majority > now) {
-    // Too many voters are still bound by the lease. Probe again at its end, as it may be renewed.
+    // The lease still binds too many voters. Ask again at its expiry: the leader may renew it.
     search_.next = earlier_of(search_.next, majority);
     return;
   }
@@ -106,7 +106,7 @@ Duration Consensus::force(Instant now, const std::string& node) {
   return {};
 }
 
-// If this node leads, starting a ballot gives up its lease.
+// Starts a ballot for a new epoch. If this node is the leader, it first gives up its lease.
 void Consensus::start_ballot(Instant now, const BallotPlan& plan) {
   std::string cause;
   if (!plan.forced.empty())
@@ -144,8 +144,8 @@ void Consensus::send_prepares(Instant now) {
   if (all) ballot_->next_send = now + times.again;
   for (const std::string& voter : others_asked()) {
     const auto promised = ballot_->promises.find(voter);
-    // Keep asking a voter whose Redis has not reported its final position. The voter does send that
-    // position unasked, but only once, and that datagram may be lost.
+    // Keep asking a voter until it has reported its Redis's final position (`told_all`). A voter
+    // sends that position as soon as it is known, but only once, and the datagram may be lost.
     const bool told_all = promised != ballot_->promises.end() && !may_show_more(promised->second);
     if (told_all || ballot_->refusers.count(voter) != 0) continue;
     const auto later = ballot_->ask_at.find(voter);
@@ -202,7 +202,7 @@ void Consensus::ballot_progress(Instant now) {
     return fail_ballot(now, {ballot_->forced + " was removed from the cluster"});
   std::vector<std::string> unheard = others_to_hear(now);
   const bool any_unheard = !unheard.empty();
-  // Give up on silent non-voters sooner if the last leader stopped cleanly: data loss is unlikely.
+  // If the last leader stopped cleanly (`rested`), data loss is unlikely: wait less for non-voters.
   const bool rested = std::ranges::any_of(ballot_->promises, [&](const auto& entry) {
     return entry.second.rested && entry.second.known && entry.second.led >= state.accepted;
   });
@@ -239,7 +239,7 @@ void Consensus::ballot_progress(Instant now) {
       return announce(now, choice.without_absent);
     }
     // A voter that has promised a rival coordinator may hold data that this ballot has not seen. So
-    // do not advise the operator to force a winner, but keep such advice from earlier ballots.
+    // give the operator no new advice to force a winner. If an earlier ballot gave any, repeat it.
     if (!lowest_rival().empty())
       return fail_ballot(now, why.force_advice.empty() ? Why{choice.why.fact} : why);
     return fail_ballot(now, choice.why);
@@ -255,8 +255,8 @@ bool Consensus::gives_up_absent(Instant now, const Choice& choice) {
          lowest_rival().empty() && all_heard();
 }
 
-// Whether the voter may send a second Promise, because its Redis was too busy to report its final
-// position. A restarted Redis looks the same (`alive` but not `intact`), so it also yields true.
+// Whether the voter may still send a second Promise, with the final position that its Redis was too
+// busy to report. Also true for a restarted Redis, which is likewise `alive` but not `intact`.
 bool Consensus::may_show_more(const Promise& promise) const {
   return !ballot_->bootstrap && ballot_->forced.empty() && promise.alive && !promise.intact;
 }
@@ -311,10 +311,10 @@ void Consensus::try_again_or_yield(Instant now) {
 
 void Consensus::on_promise(Instant now, std::string_view from, const Promise& promise) {
   if (!ballot_ || promise.epoch != ballot_->epoch || !ballot_->winner.empty()) return;
-  // Ignore a promise once the ballot has timed out: other nodes may rely on the ballot's failure.
+  // Ignore a promise after the ballot's timeout: readmit() assumes that promises expire by then.
   if (now >= ballot_->since + times.ballot) return;
-  // Treat the promise as a refusal if the sender's history of voter changes contradicts this
-  // node's. The sender's data_dir is then an old copy, which may lack promises made since.
+  // Treat the promise as a refusal if the sender and this node remember different voter changes.
+  // The sender's data_dir is then an old copy, so the sender may have forgotten later promises.
   if (contradicts(promise.electorate, promise.committed)) {
     if (!ballot_->asks(from)) return;
     ballot_->refusers.insert_or_assign(std::string(from), "");
@@ -405,7 +405,7 @@ void Consensus::on_elected(Instant now, std::string_view from, const Elected& el
   }
   adopt(elected.electorate);
   if (!in_group() || !settings.has_redis) return;
-  // Only the process that sent the winning Promise may take over.
+  // Take over only if this process sent the winning Promise (`answer`), so not after a restart.
   if (pending_ && pending_->answer && !pending_->run_id.empty()) take_over(now, elected);
 }
 
@@ -413,23 +413,23 @@ void Consensus::on_ballot_over(Instant now, std::string_view from, const BallotO
   if (over.epoch != state.promised || state.promised_to != from || state.accepted == over.epoch)
     return;
   why = Why::from_text(over.why);
-  // This node may now start a ballot sooner, but leaves the sender time to retry first.
+  // The sender's ballot failed. Shorten this node's wait, but leave the sender time to retry first.
   quiet_until_ = earlier_of(quiet_until_, now + times.renew + times.renew);
 }
 
 bool Consensus::adopt(const Electorate& electorate) {
   if (electorate.version == 0 || !electorate.newer_than(state.electorate)) return false;
-  // Outside a cluster, `highest_` rises to any epoch that this node hears of. On joining, reset it
-  // if its era (era.h) is later than the cluster's, or the next ballot would jump into that era.
+  // A node in no cluster raises `highest_` to any epoch it hears of, even one of a later era (range
+  // of epochs) than the cluster's. Undo that on joining, or the next ballot would jump to that era.
   const std::uint64_t own = std::max(state.promised, electorate.epoch);
   if (!in_group() && era_of(highest_) > era_of(own)) highest_ = own, followed_ = 0;
   const bool is_pod = !settings.stateful_set.empty();
-  // The cluster may overwrite a removed pod's Redis (`adopted`) if that Redis was once a member's.
-  // Set the flag again: the removal cleared it if `stateful_set` was not configured at that time.
+  // `adopted` lets the cluster overwrite Redis. Set it again for a removed pod whose Redis was once
+  // in the cluster: the code below cleared it if the pod was removed before `stateful_set` was set.
   if (is_pod && removed() && !state.intact_run_id.empty()) state.adopted = true;
   state.electorate = electorate;
-  // The cluster may not overwrite a removed node's Redis, since an operator may reuse that Redis. A
-  // pod is the exception, because nothing else uses its volume.
+  // An operator may reuse a removed node's Redis, so forbid the cluster to overwrite it. A pod
+  // stays `adopted`, because nothing else uses the pod's volume.
   if (removed() && !is_pod) state.adopted = false;
   dirty_ = true;
   return true;

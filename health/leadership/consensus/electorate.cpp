@@ -25,7 +25,7 @@ std::vector<std::string> ConsensusState::witnesses_of(const Electorate& electora
   return witnesses;
 }
 
-// The copies that a `quorum` write needs, including the primary's own.
+// How many voters of `electorate` must hold a `quorum` write, including the primary if it votes.
 std::size_t ConsensusState::copies_for(const Electorate& electorate) const {
   return azimuth::copies_for(electorate,
                              electorate.voters.size() - witnesses_of(electorate).size());
@@ -39,8 +39,8 @@ std::pair<const Electorate&, const Electorate&> ConsensusState::electorates() co
   return {state.electorate, state.electorate};
 }
 
-// The number of copies that a `quorum` write needs: copies_for(), plus one if this leader is not a
-// voter (as after a forced election), because the leader's copy is then not a voter's copy.
+// How many copies a `quorum` write needs in all. copies_for() counts only the voters' copies, so
+// this adds one for the leader's copy if the leader is not a voter (as after a forced election).
 std::size_t ConsensusState::copies_beside(const Electorate& electorate) const {
   return copies_for(electorate) + (lead && !electorate.has(settings.node));
 }
@@ -52,7 +52,7 @@ std::size_t ConsensusState::quorum_copies() const {
 
 // Returns the voters whose copies count for `quorum` writes. While the voters change, only those in
 // both the old and the new electorate count. But if the old electorate needs just one copy, the
-// primary's own copy satisfies it, so a new voter counts at once.
+// primary alone provides that copy, so a new voter may count at once.
 std::vector<std::string> ConsensusState::counted() const {
   const auto& [before, next] = electorates();
   std::vector<std::string> nodes = next.voters;
@@ -115,13 +115,13 @@ bool Consensus::copies_are_there(Instant now) {
   std::size_t live = copies;
   bool fit = true;
   for (const auto& [node, known] : peers) {
-    // A node counts as live only if it has granted a Renew sent after `copied_at` was read.
+    // A node is live (`answers`) only if it has granted a Renew sent after `copied_at` was read.
     const bool answers = known.grant && known.grant->granted && known.heard > change->counted_from;
     const bool copied = answers && known.grant->has_redis && known.grant->in_sync &&
                         known.grant->offset >= *change->copied_at;
     if (answers && change->next.has(node)) ++live;
     if (copied && change->next.has(node)) ++copies;
-    // A new voter must hold every earlier write. Otherwise a new majority could lack a write.
+    // A new voter is `fit` only if it holds all earlier writes, or a new majority could lack one.
     if (node == change->node && known.facts.member && change->next.has(node)) fit = copied;
   }
   return fit && copies >= copies_for(change->next) && live >= change->next.majority();
@@ -152,7 +152,7 @@ void Consensus::readmit(Instant now) {
     due.push_back(&known);
   }
   if (due.empty()) return;
-  // Readmit at once if this leader's ballot began after the forgotten promises had expired.
+  // No new election is needed if this leader's ballot began after the forgotten promises expired.
   const auto has_expired = [&](const Peer* known) {
     return lead->balloted >= known->forgetful_since + readmission;
   };
@@ -166,8 +166,8 @@ void Consensus::readmit(Instant now) {
 
 // --- eras ----------------------------------------------------------------------------------------
 
-// Two nodes must not pick the same era. So the pick depends on a hash of the sorted list of known
-// nodes, plus this node's index in that list, which separates nodes that have the same list.
+// Two nodes must not pick the same era (era.h), so the pick depends on a hash of the known nodes.
+// Two nodes that know the same nodes still differ, as each adds its own index in the sorted list.
 std::uint64_t ConsensusState::draw_era(std::uint64_t after) const {
   std::vector<std::string> everybody{settings.node};
   for (const auto& [node, known] : peers) everybody.push_back(node);
@@ -176,8 +176,8 @@ std::uint64_t ConsensusState::draw_era(std::uint64_t after) const {
   return next_era(after, digest(everybody) + static_cast<std::uint64_t>(place));
 }
 
-// Moves to an epoch above `followed_`, since client nodes never accept a lower one. A client node
-// reports era_end() to ask for a new era (era.h). The leader then begins one with the same voters.
+// Client nodes refuse epochs below the highest they have followed (`followed_`), so move above it.
+// An election does that, unless `followed_` is the end of an era (era.h): then begin a new era.
 void Consensus::outrun_sidecars(Instant now) {
   const std::string_view reason =
       "client nodes have followed a later epoch, of a cluster before this one";
@@ -226,8 +226,8 @@ bool Consensus::meets_era(Instant now, std::string_view from, const GroupMessage
   return std::visit(check, message);
 }
 
-// Sends this era's electorate to the nodes whose epoch in gossip is of an earlier era. Such a node
-// has missed the change, or is a voter that has come back after an operator declared it lost.
+// Sends the electorate to each node that, according to gossip, is still in an earlier era. Such a
+// node has missed the new era's start, or is a voter that is back after being declared lost.
 void Consensus::era_progress(Instant now) {
   const std::uint64_t own = era_of(state.electorate.version);
   if (own == 0 || now < next_era_news_) return;

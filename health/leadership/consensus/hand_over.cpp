@@ -1,4 +1,4 @@
-// A hand-over (a switchover) moves the primary to a successor in three stages, and then a ballot:
+// A hand-over (a switchover) goes through three stages, after which a ballot elects the successor:
 //
 //   Stage::kDraining: new writes are held, and the writes in flight end
 //   Stage::kStanding: Redis is fenced (refuses writes), and the successor catches up with it
@@ -13,7 +13,7 @@ void Consensus::transfer(Instant now, const Transfer& plan) {
   if (leads_undisturbed(now)) hand_over = HandOver{plan, Stage::kDraining, now};
 }
 
-// Stays out of elections until two leases after the voters' grants end, so that another node wins.
+// Steps down and stays out of elections for about three leases, so that another node wins.
 void Consensus::stand_aside(Instant now, std::string_view reason) {
   end_lead(now, reason);
   resting_until = now + times.grant + times.lease + times.lease;
@@ -29,7 +29,7 @@ void Consensus::on_drained(Instant now) {
 }
 
 void Consensus::hand_over_progress(Instant now) {
-  // A Redis with a failing disk refuses writes, so ask elections to prefer other candidates.
+  // A Redis with a failing disk refuses writes, so this node asks not to be elected meanwhile.
   if (!redis.disk_trouble.empty()) reluctant_until_ = later_of(reluctant_until_, now + times.lease);
   if (!hand_over || !lead) return;
   HandOver& plan = *hand_over;
@@ -56,11 +56,11 @@ void Consensus::hand_over_progress(Instant now) {
   const bool standing = redis.done == OrderKind::kStand && redis.done_epoch == lead->epoch;
   if (plan.stage == Stage::kStanding && standing) plan.target = redis.offset;
   const bool needs_nothing = plan.restores && (standing || !redis.master);
-  // In kStanding, trust only a Grant that answers a Renew sent during that stage, since an older
-  // Grant may be outdated. In kDemoting, any Grant whose offset has reached the target is enough.
+  // `fresh`: the successor's Grant can be trusted. In kStanding it must answer a Renew sent in this
+  // stage, or it may be outdated. In kDemoting, any Grant that has reached the target is enough.
   const bool fresh = plan.stage == Stage::kDemoting || successor.heard >= plan.stage_since;
-  // Redis is now a replica, so its offset is final. Raise the target to that offset: while Redis
-  // was a fenced primary, its pings to the replicas still advanced the offset.
+  // Once Redis is a replica, its offset is final, so raise the target to that offset. The offset
+  // may have grown since kStanding, because even a fenced primary sends pings to its replicas.
   if (plan.stage == Stage::kDemoting && !redis.master)
     plan.target = std::max(plan.target, redis.offset);
   const bool caught_up = defective(Defect::kHandOverWithoutTarget) || needs_nothing ||

@@ -8,7 +8,7 @@
 namespace azimuth {
 namespace {
 
-// After restarts of the leader, a follower ignores late SourceOrders from this many old processes.
+// How many past processes of the leader a follower remembers, to ignore their late SourceOrders.
 constexpr std::size_t kBootsLeftMost = 8;
 
 }  // namespace
@@ -69,9 +69,9 @@ void Consensus::lead_progress(Instant now) {
   const bool done = redis.done == OrderKind::kLead && redis.done_epoch == lead->epoch;
   if (!lead->ready && lead->claimed && done) become_ready(now);
   if (!lead) return;
-  // If Redis is not promoted in time, let another member try. The exception is a Redis with data
-  // that is just joining (not `adopted`) and still takes its application's writes (`spared`). No
-  // other member has that data, so keep waiting: a long snapshot may be delaying the promotion.
+  // If Redis is not promoted in time, let another member try. But keep waiting if Redis is new to
+  // the cluster (not `adopted`), still takes its application's writes (`spared`), and has data. No
+  // other member has that data, and a long snapshot may be all that delays the promotion.
   const bool late = now >= lead->promote_by && (state.adopted || !redis.spared || redis.empty);
   if (!lead->ready && (late || !redis.trouble.empty())) {
     reluctant_until_ = now + times.patience;
@@ -80,8 +80,8 @@ void Consensus::lead_progress(Instant now) {
   if (now < may_re_elect_at()) return;
   if (now >= lead->refused_since + times.fence_wait)
     return re_elect(now, "a voter has voted in a later epoch");
-  // A client node asks for a new era (era.h) by reporting era_end(). A new era's electorate
-  // overrides all others, so begin the era only after a majority has saved the present voters.
+  // Move above the highest epoch that a client node has followed. If that needs a new era (era.h),
+  // first wait until a majority has saved the voter list, as a new era's list overrides all others.
   const bool may_outrun = followed_ != era_end(followed_) || (committed() && !in_split());
   if (followed_ > lead->epoch && may_outrun && lead->ready) outrun_sidecars(now);
 }
@@ -138,8 +138,8 @@ void Consensus::hold_or_lose(Instant now) {
       state.electorate.voters, [&](const std::string& voter) { return !known_of(voter).refuses; });
   if (std::cmp_less(willing, state.electorate.majority()))
     end_lead(now, "a majority has gone on to a later epoch");
-  // Step down after too long without a lease. The voters may still receive the Renews while their
-  // answers are lost. They would then keep granting the lease, and never elect another leader.
+  // Step down after too long without a lease. Otherwise, if the Renews arrive but the answers are
+  // lost, the voters would keep granting the lease and never elect another leader.
   else if (now >= gives_up_at())
     end_lead(now, "no majority of the voters has answered for long");
 }
@@ -217,7 +217,7 @@ void Consensus::send_renew(Instant now, std::string_view node) {
   const bool has_electorate = last && last->electorate_epoch == state.electorate.epoch &&
                               last->electorate_version == state.electorate.version;
   if (!has_electorate && !in_split()) renew.electorate = state.electorate;
-  // Send the fork table if the peer's copy differs, but only once the table includes this epoch.
+  // Send the fork table (where each epoch began) if it has this epoch and the peer's copy differs.
   if (fork_of(lead->epoch) && (!last || last->forks_digest != digest(state.forks))) {
     renew.forks = state.forks;
     renew.restored = restore && !restore->replid.empty();
@@ -226,7 +226,7 @@ void Consensus::send_renew(Instant now, std::string_view node) {
     renew.counted_to = counted_to(node);
     renew.committed = state.members.committed;
   }
-  // Long node names may make a Renew too big for a datagram. Then send these fields in a later one.
+  // If long node names overfill the datagram, leave `forks` and then `committed` to a later Renew.
   if (renew.electorate.version != 0 || !renew.forks.empty()) {
     if (!fits(renew)) renew.forks.clear();
     if (!fits(renew)) renew.committed.clear();
@@ -317,9 +317,9 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
     // A voter that knows of no promise has lost its state.
     const bool was = renew.electorate.has(settings.node) || renew.electorate.removes(settings.node);
     state.forgetful = state.promised == 0 && was && !defective(Defect::kAmnesiacVotes);
-    // Let the cluster overwrite a voter's Redis (`adopted`): the voter was a member before, or
-    // consented in the first ballot. The exception is a Redis that was reported as empty (not
-    // `agreed`) and was left writable (`open`), because it may hold new data by now.
+    // The cluster may overwrite a voter's Redis (`adopted`) if the voter was a member before, or
+    // consented in the first ballot (`agreed`). Reporting an empty Redis there is no consent if
+    // Redis has stayed writable (`open`), because Redis may hold new data by now.
     const bool agreed =
         pending_ && pending_->answer && (!pending_->answer->empty || pending_->prepare.forced);
     const bool open = settings.has_redis && state.promised != 0 && (!redis_seen_ || redis.spared);
@@ -336,7 +336,7 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
     }
     accept(renew.epoch, from);
     news = {};
-    quiet_until_ = earlier_of(quiet_until_, now + times.lease);  // allow the next election sooner
+    quiet_until_ = earlier_of(quiet_until_, now + times.lease);  // the ballot is over, so wait less
     ballots_failed_ = 0;
     absent_since_ = kNever;
     why = {};
@@ -345,8 +345,8 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   adopt(renew.electorate);
   if (!renew.forks.empty() && renew.forks != state.forks) take_forks(renew.forks, renew.restored);
   std::vector<VersionRange>& committed = state.members.committed;
-  // Store the leader's list of committed electorate versions only once this node has the newest of
-  // those electorates. Otherwise contradicts() would reject it as outdated when it arrives.
+  // `committed` lists the electorate versions that a majority has saved. Store it only once this
+  // node has the newest of them, or contradicts() would reject that electorate when it arrives.
   if (!renew.committed.empty() && renew.committed.back().last <= state.electorate.version &&
       (committed.empty() || committed.back().last < renew.committed.back().last))
     store(committed, renew.committed);
@@ -371,10 +371,10 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   return true;
 }
 
-// Applies the SourceOrder in a Renew, unless a newer order has arrived first. A different boot id
-// suggests that the leader has restarted, so orders with the previous boot id are then ignored.
-// They are ignored only for a while: the different id may instead come from a dead process's late
-// datagram, and the live process must not be ignored for ever.
+// Applies the SourceOrder in a Renew, unless a newer order has arrived first. A changed boot id
+// suggests that the leader has restarted, so orders with the previous id are then ignored. That
+// lasts only a while, because the change may instead be due to a late datagram from a dead process,
+// and the previous id then belongs to the live leader.
 void Consensus::take_source(Instant now, const Renew& renew) {
   if (renew.boot == news.source_boot) {
     if (renew.source_version <= news.ordered.version) return;
@@ -422,7 +422,7 @@ void Consensus::on_grant(Instant now, std::string_view from, const Grant& grant)
     known->forgetful_boot = grant.boot;
     known->forgetful_since = now;
   }
-  // A replica needs two Renews after its sync to become intact(), so send the next Renew early.
+  // A synced replica counts as complete (`intact`) only after two Renews, so send the next early.
   if (grant.in_sync && !grant.intact && !in_split() && now >= known->hastened + times.again) {
     known->hastened = now;
     send_renew(now, from);
@@ -434,8 +434,8 @@ void Consensus::on_grant(Instant now, std::string_view from, const Grant& grant)
 void Consensus::on_refuse(Instant now, std::string_view from, const Refuse& refuse) {
   see(refuse.promised);
   if (!lead || refuse.epoch != lead->epoch) return;
-  // Even a non-voter's refusal makes lead_progress() hold a new election. The sender has promised a
-  // later epoch, so it cannot follow this leader until the leader is in a later epoch too.
+  // The sender has promised a later epoch, so it cannot follow this leader without a new election.
+  // Record the refusal, even a non-voter's, so that lead_progress() holds that election.
   Peer* known = peer(from);
   if (!known || (!state.electorate.has(from) && !known->facts.takes_part())) return;
   known->refuses = true;

@@ -25,8 +25,8 @@ void Consensus::memory_progress(Instant now) {
   }
   if (!leading(now) || in_split()) return;
   if (lead->ready) watch_behind(now);
-  // A new leader waits for one round of Renews before it records that the electorate is committed.
-  // Otherwise that disk write would delay the failover.
+  // A new leader waits for one round of Renews (`settled`) before it records on disk that a
+  // majority has saved the electorate. An earlier disk write would delay the failover.
   const bool settled = state.electorate.voters.size() == 1 || now >= lead->since + times.renew;
   if (settled && committed()) note_committed();
 }
@@ -97,8 +97,8 @@ void Consensus::note_committed() {
   dirty_ = true;
 }
 
-// A legitimate leader knows every electorate that a majority has saved. A leader that does not was
-// elected by voters with outdated disks, and following it would erase newer writes (invariant I5).
+// A legitimate leader knows every electorate that a majority has saved. If a leader lacks one, then
+// voters with outdated disks elected it, and following it would erase newer writes (invariant I5).
 bool Consensus::contradicts(const Electorate& electorate,
                             const std::vector<VersionRange>& committed) const {
   if (defective(Defect::kAnyLeaderFollowed)) return false;

@@ -38,8 +38,8 @@ bool Consensus::intact() const {
 }
 
 // Whether Redis has restarted and has not synced since, so that it holds only the data from its
-// disk. Such a Redis has an unknown replication id, or still replicates from the dummy address that
-// azimuth started it with (health/redis/parked.h).
+// disk. Such a Redis has a replication id that the fork table (group_state.h) lacks, or is still a
+// replica of the dummy address that azimuth started it with (health/redis/parked.h).
 bool Consensus::restarted() const {
   return ready_redis() && redis.run_id != state.intact_run_id &&
          (epoch_of(history(), redis.replid) == 0 || redis.primary == kParkedPrimary);
@@ -65,21 +65,21 @@ void Consensus::watch_intactness() {
   }
   if (ready_redis()) copied_nearby_ = false;
   if (!in_sync()) news.since_sync = 0;
-  // Redis becomes intact() at the offset `whole_at`, which covers all writes that it acknowledged
-  // before any restart. `whole_at` is the leader's offset in the second Renew since Redis got in
-  // sync. The first Renew is not enough, because the leader may have sent it before the sync.
+  // Redis is intact() once it reaches `whole_at`, the leader's offset in the second Renew since
+  // Redis got in sync. That offset covers every write that Redis acknowledged before a restart. The
+  // first Renew's offset might not, because the leader may have sent it before the sync.
   if (!in_sync() || news.since_sync < 2 || redis.offset < news.whole_at) return;
   // Never become intact() in a split, because this side's leader may lack acknowledged writes.
   if (!in_split()) store(state.intact_run_id, redis.run_id);
 }
 
-// Whether the cluster may overwrite ("adopt") this Redis's data. state.adopted makes a yes final.
+// Whether the cluster may overwrite ("adopt") this Redis's data. Saves a yes in state.adopted.
 bool Consensus::may_adopt() {
   if (state.adopted) return true;
   if (!ready_redis()) return false;
-  // A client could still write to an empty Redis, so adopt it only once its writes are blocked.
+  // Adopt an empty Redis only once it blocks writes. A sync could otherwise erase a new write.
   if (redis.empty && !own_position() && !redis.fenced && redis.trouble.empty()) return false;
-  // `wrote_since`: Redis has left the cluster's history and taken writes, which must not be erased.
+  // Do not erase data that the cluster lacks, such as writes under a new replid (`wrote_since`).
   const bool wrote_since = epoch_of(history(), redis.replid) == 0 &&
                            std::cmp_greater_equal(redis.offset, redis.second_offset) &&
                            !defective(Defect::kFormerIdAdopted);
@@ -91,9 +91,9 @@ bool Consensus::may_adopt() {
   return true;
 }
 
-// Whether Redis is spared the write block, and so may take writes without a lease (invariant I13).
-// That is safe while no other Redis can replace it as the primary: either its data is not part of
-// the cluster yet (may_adopt()), or this node is both the last leader and the only voter.
+// Whether azimuth lets Redis keep taking writes without a lease (session/invariants.md, I13). That
+// is safe while no other Redis can replace it as the primary: either its data is not part of the
+// cluster yet (see may_adopt()), or this node is both the last leader and the only voter.
 bool Consensus::spares_redis() const {
   if (removed()) return false;
   const bool is_to_follow = redis.empty && !state.leader.empty() && !is_self(state.leader);
@@ -103,7 +103,7 @@ bool Consensus::spares_redis() const {
   return voters.size() == 1 && is_self(voters.front()) && is_self(state.leader) && !makes_way;
 }
 
-// Whether Redis still holds the backup to restore. A restart or full copy would change its replid.
+// Whether Redis still holds the backup being restored. A restart or full copy changes its replid.
 bool ConsensusState::holds_backup() const {
   return is_restoring() && ready_redis() && !restore->replid.empty() &&
          redis.replid == restore->replid;
@@ -159,8 +159,8 @@ ProbeReply Consensus::reply_to(Instant now, std::string_view from, const Probe& 
   reply.accepted = state.accepted;
   reply.promised = state.promised;
   Duration wait = std::max(busy(now, from, probe.released), quiet_until_ - now);
-  // `forgetful`: this node may have lost its saved state. Assume so if it is in no cluster, unless
-  // it has a saved promise. In that case it voted in the first ballot, and only missed the result.
+  // A node that is in no cluster may have lost its saved state, so it reports `forgetful`. But a
+  // saved promise shows that the node voted in the first election, and only missed the result.
   reply.forgetful = state.forgetful || (!in_group() && state.promised == 0);
   if (reply.forgetful) wait = times.lease;
   reply.founding = state.founding;
@@ -191,9 +191,9 @@ std::optional<Reject> Consensus::objection(Instant now, std::string_view from,
     if ((settings.has_redis && !ready_redis()) || !all_ports_tried_)
       return reject(RejectReason::kNotReady, times.again);
   } else if (!in_group()) {
-    // A node that is in no cluster may have lost its state, so it must not vote. The exception
-    // (`first`) is a node with a saved promise, which has only missed the first ballot's result. If
-    // the electorate is newer than that promise, though, the node may have lost later promises.
+    // A node that is in no cluster may have lost its state, so it votes only in a forced ballot.
+    // The exception (`first`) is a node that promised in the first election and missed the result.
+    // That promise must be as new as the electorate, or the node may have forgotten later ones.
     const bool first = state.promised > 0 && prepare.electorate.epoch <= state.promised;
     if (!first && !prepare.forced) return reject(RejectReason::kForgetful);
   } else if (state.forgetful && !prepare.forced) {
@@ -204,8 +204,8 @@ std::optional<Reject> Consensus::objection(Instant now, std::string_view from,
        !defective(Defect::kPromiseToAnyone)))
     return reject(RejectReason::kPromised);
   if (prepare.epoch == state.promised) return std::nullopt;  // asked again
-  // A voter that may have lost its state (`forgot`) can still promise, as in a forced ballot. But
-  // it must first wait until any lease that it granted before its restart has expired.
+  // A voter that may have lost its state (`forgot`) gets this far in a forced ballot, or if `first`
+  // was true. It must wait until any lease that it granted before its restart has expired.
   const bool forgot = !prepare.bootstrap && (!in_group() || state.forgetful);
   if (forgot && now < started_ + times.grant)
     return reject(RejectReason::kWaiting, started_ + times.grant - now);
@@ -222,7 +222,7 @@ void Consensus::on_prepare(Instant now, std::string_view from, const Prepare& pr
   if (is_split_epoch(prepare.epoch)) return;  // an older release has counted up to it
   if (const std::optional<Reject> reject = objection(now, from, prepare)) {
     send(from, *reject);
-    // `rival`: both nodes began a ballot for this epoch. The node with the higher id gives up.
+    // If `from` and this node both began a ballot for this epoch, the one with the higher id quits.
     const bool rival = prepare.epoch == state.promised && is_self(state.promised_to);
     if (rival && from < settings.node && ballot_ && ballot_->winner.empty()) {
       event("ballot_yielded",
@@ -249,7 +249,7 @@ void Consensus::promise(Instant now, std::string_view coordinator, const Prepare
     pending_.reset();
     if (!is_self(coordinator)) quiet_until_ = now + times.ballot;
   }
-  // Before a cluster's first ballot there are no acknowledged writes to lose, so Redis is intact().
+  // A new cluster has acknowledged no writes yet, so in its first ballot Redis counts as intact().
   if (prepare.bootstrap && ready_redis()) store(state.intact_run_id, redis.run_id);
   if (prepare.forced) store(state.forgetful, false);
   if (!pending_) pending_ = Pending{prepare, std::string(coordinator), now};
@@ -264,9 +264,9 @@ void Consensus::answer_pending(Instant now) {
   const bool shown = !settings.has_redis || (ready_redis() && stands);
   const bool may_show = settings.has_redis && (ready_redis() || !redis_seen_);
   if (pending_->answer) {
-    // This node has already answered, but its Redis was too slow to report its final offset. Answer
-    // again once the offset is known (`shown`), in case the ballot is still open. Do not if Redis
-    // has restarted since, because the previous Redis process may already have been elected.
+    // This node has already answered, but without Redis's final offset. Answer again once that
+    // offset is known (`shown`), in case the ballot is still open. Skip this if Redis has restarted
+    // since the first answer, because that answer may already have got the old process elected.
     if (!shown || (pending_->answer->alive && redis.run_id != pending_->run_id)) return;
   } else if (may_show && !shown && now < pending_->since + times.fence_wait) {
     return;
@@ -296,7 +296,7 @@ Promise Consensus::stated(bool shown) const {
     promise.keyless = redis.empty;
     promise.appended = place(mark.replid, mark.offset);
     if (mark.start) {
-      // Derive the AOF's last offset from its size. Ignore the result if a rewrite shrank the AOF.
+      // The AOF's size gives its last offset. Ignore a result below `appended`: the file shrank.
       const std::uint64_t end = mark.start->offset + redis.aof_bytes;
       const Position at_end = end <= INT64_MAX ? place(mark.start->replid, end) : Position{};
       if (at_end >= promise.appended) promise.aof_end = at_end;

@@ -94,8 +94,8 @@ void Consensus::on_split_renew(Instant now, std::string_view from, const Renew& 
   // When two sides of a split meet, the leader with the later epoch wins. Drop the losing leader's
   // Renew silently, because a Refuse would make that leader try again with a higher epoch.
   if (renew.epoch < state.promised && (lead || follows(now))) return;
-  // A node has room for two fork tables, and must keep the one that describes Redis's data. Only a
-  // ready Redis shows which one that is, so until then ignore a Renew that brings a third table.
+  // A node stores only two fork tables (`forks` and `kept`), and must not drop the one for Redis's
+  // data. Only a ready Redis shows which that is, so until then ignore a Renew with a third table.
   const bool brings_table = !renew.forks.empty() && renew.forks != state.forks;
   if (brings_table && !state.split.kept.empty() && !ready_redis()) return;
   on_renew(now, from, renew);
@@ -166,7 +166,7 @@ void Consensus::add_fork(std::vector<Fork> forks, const std::optional<Position>&
 // A Redis that is in sync holds its leader's history and nothing else.
 void Consensus::note_rejoined() {
   if (lead || !in_sync()) return;
-  // Keep the old fork table (`kept`) while it is needed to find the position of the AOF's data.
+  // Keep the old fork table (`kept`) while only that table lists the replid of the AOF's data.
   if (redis.aof_mark && epoch_of(state.forks, redis.aof_mark->replid) == 0 &&
       epoch_of(state.split.kept, redis.aof_mark->replid) != 0)
     return;

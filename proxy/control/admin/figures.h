@@ -64,7 +64,7 @@ struct WorkerFigure {
   std::string_view json;  // the JSON path in /status, below "counters"
   std::string_view info;  // the key in INFO, without the prefix "azimuth_"
   std::string_view metric = {};
-  std::string_view help = {};  // if empty, this row adds a sample to the previous row's metric
+  std::string_view help = {};  // the HELP text; empty if this row continues the previous metric
   MetricLabel label = {};
   bool is_us = false;  // the value is in microseconds, and /metrics shows seconds
 };

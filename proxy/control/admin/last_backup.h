@@ -15,7 +15,7 @@ class LastBackup {
  public:
   // The last backup's time in Unix seconds; 0 if there is none. Only the first call reads the file.
   int64_t unix_s(const Settings& settings);
-  // Returns a function that records the time of a backup. It blocks: call it off the event loop.
+  // Returns a function to call after a backup. That function blocks, so run it off the event loop.
   std::function<void()> recorder(const Settings& settings);
 
  private:

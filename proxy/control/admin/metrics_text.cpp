@@ -37,7 +37,7 @@ class Text {
     for (const MetricLabel& label : labels) {
       out_ += std::exchange(before, ',');
       out_.append(label.name).append("=\"");
-      for (const char c : label.value) {  // only backslash, quote and newline are escaped
+      for (const char c : label.value) {  // Prometheus escapes only backslash, quote and newline
         if (c == '\\' || c == '"' || c == '\n') out_ += '\\';
         out_ += c == '\n' ? 'n' : c;
       }
@@ -94,7 +94,7 @@ void append_node_facts(Text& text, const NodeReport& node) {
     text.single("azimuth_redis_writes_fail", "Whether Redis lacks disk or memory for writes.",
                 node.redis->writes_fail);
   }
-  // 0 means "never backed up". Only members report 0, as other nodes forget backups on a restart.
+  // Only a member with a Redis saves this time across restarts, so only it may report 0 (never).
   if (node.last_backup_unix_s != 0 || (node.cluster && node.redis)) {
     text.single("azimuth_last_backup_timestamp_seconds",
                 "When a backup last succeeded at this node, in seconds since 1970; 0 if none has.",
@@ -343,7 +343,7 @@ void append_command_counts(Text& text, WorkerMetricsView workers) {
   }
 }
 
-// Prints buckets `first` to `last`, and +Inf. A skipped bucket counts towards the next printed one.
+// Prints only buckets `first` to `last`, and +Inf. Counts are cumulative, so no sample is lost.
 void append_histogram(Text& text, MetricLabel label, const HistogramTotal& histogram,
                       size_t first = 0, size_t last = Histogram::kBuckets) {
   const auto& [buckets, sum_us] = histogram;

@@ -24,7 +24,7 @@ std::string text_of(const Json& object, const char* key) {
 
 const Json& member(const Json& object, const char* key) {
   static const Json nothing;
-  const auto it = object.find(key);  // finds nothing in a value that is no object
+  const auto it = object.find(key);  // returns end() if `object` is not a JSON object
   return it == object.end() ? nothing : *it;
 }
 

@@ -1,5 +1,5 @@
-// Formats a node's /status JSON as the output of `azimuth status`. The JSON may come from the
-// previous or the next release. Its control characters never reach the terminal. Pure.
+// Formats a node's /status JSON as the output of `azimuth status`. The node may be one release
+// older or newer. Control characters in the JSON never reach the terminal. The functions are pure.
 #pragma once
 
 #include <string>
@@ -11,13 +11,13 @@
 
 namespace azimuth {
 
-// Formats the diagnosis and all tables (or `only_members`). Fails if `document` is not /status.
+// Formats the diagnosis and all tables, or only the members. Fails unless given /status JSON.
 Result<std::string> status_table(std::string_view document, bool only_members = false);
 
 // Converts /status JSON back to a NodeReport. Fills only the fields that live::diagnose() reads.
 NodeReport report_in(const Json& status);
 
-// Prefixes each finding with its level, but a "members_differ" finding with `of_differences`.
+// Labels each finding with its level; "members_differ" findings get the label `of_differences`.
 std::string diagnosis_text(const live::Diagnosis& diagnosis, std::string_view of_differences);
 
 }  // namespace azimuth

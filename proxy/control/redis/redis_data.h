@@ -51,7 +51,7 @@ std::filesystem::path data_directory(const RedisConf& conf);
 inline constexpr const char* kRedisLockName = "/redis.pid";
 // Locks redis.pid in `directory`. Returns the descriptor that holds the lock, or -errno.
 int lock_redis_files(const std::string& directory);
-// Returns the PID in redis.pid if that process holds the file's lock (PIDs get reused); else 0.
+// Returns the PID in redis.pid, or 0 if that process does not hold the lock (the PID is stale).
 int redis_lock_holder(const std::string& directory);
 
 }  // namespace azimuth

@@ -15,7 +15,7 @@ namespace azimuth {
 namespace {
 
 constexpr size_t kArrayElementsMax = 65536;            // COMMAND of Redis 7.0 has 240 entries
-constexpr size_t kKeySpecsAt = 8, kSubcommandsAt = 9;  // in an entry, since Redis 7.0
+constexpr size_t kKeySpecsAt = 8, kSubcommandsAt = 9;  // indexes in a COMMAND entry (Redis 7.0+)
 // Stands for the run_id of a Redis that does not say who it is: INFO may be forbidden.
 constexpr std::string_view kNameless = "nameless";
 constexpr Duration kLoginAgainAfter = seconds(2);
@@ -146,7 +146,7 @@ void RedisWatch::on_connected() {
 
 void RedisWatch::on_lost(std::string_view reason, int error) {
   if (error == RedisClient::kUnreadable) {
-    // If the unreadable reply was to COMMAND, asking again would fail too, so count it as answered.
+    // Treat a pending COMMAND as answered: if its reply was unreadable, a retry would fail too.
     commands_due_ = false;
     return lost(reason);
   }
@@ -174,9 +174,9 @@ void RedisWatch::lost(std::string_view reason) {
 // connection, a live host with full buffers drops packets silently, and would seem dead.
 uint64_t RedisWatch::machine_silent_ms() {
   const uint64_t now_ms = uv_now(loop_);
-  if (remote_fd_ >= 0) {  // without a connection, keep the last result
-    // The thresholds allow for a live host: a lost packet causes one retransmission, and our kernel
-    // may send a few TCP probes before a distant host's first answer arrives.
+  if (remote_fd_ >= 0) {  // without a connection, silent_since_ms_ keeps its last value
+    // Lower thresholds would mistake a live host for dead: one lost packet causes a retransmission,
+    // and our kernel may send a few TCP probes before a distant host's first answer arrives.
     const Hearing hearing = hearing_of(remote_fd_);
     const bool silent = hearing.probes > 3 || hearing.retransmits > 1;
     silent_since_ms_ = silent ? now_ms - hearing.heard_ms : 0;

@@ -109,8 +109,8 @@ class RedisWatch {
   bool ever_heard_ = false;
   bool answered_ = false;
   bool commands_due_ = false;  // COMMAND has been sent, and not answered
-  std::string commands_of_;    // run_id of the Redis that was last sent COMMAND; empty: ask again
-  std::string modules_;        // INFO's last Modules section; if it changes, COMMAND is resent
+  std::string commands_of_;    // run_id of the Redis last sent COMMAND; cleared to force a resend
+  std::string modules_;        // the Modules section of the last INFO; a change resends COMMAND
   std::vector<ParsedReply> startup_;
   Instant login_again_at_{}, list_clients_at_{};
 };

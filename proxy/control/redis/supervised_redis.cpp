@@ -48,7 +48,7 @@ constexpr Duration kRequestedSaveWithin = seconds(20);
 constexpr std::uint32_t kRefusalWaitMs = 500;
 constexpr std::uint32_t kLastLookWaitMs = 1000;
 
-// Redis logs routine events as warnings, too. Only a warning with one of these words is a fault.
+// Redis logs even routine events as warnings. Only those with these words stay warnings in our log.
 constexpr std::string_view kFaultWords[] = {
     "FATAL",        "CRITICAL",     "crashed by",   "ASSERTION",   "Out Of Memory",
     "No space",     "Can't ",       "Failed open",  "Write error", "Error writing",
@@ -136,7 +136,7 @@ Outcome SupervisedRedis::read_command() {
   return Done{};
 }
 
-// The variant of write_conf() for after `azimuth leave`: keeps the existing redis.conf (`found`).
+// After `azimuth leave`, write_conf() calls this to reuse the existing redis.conf (`found`).
 Outcome SupervisedRedis::keep_conf(const RedisConf& found) {
   // Without redis.conf, Redis could start empty, and as a primary it would wipe its replicas.
   if (found.empty()) {
@@ -144,7 +144,7 @@ Outcome SupervisedRedis::keep_conf(const RedisConf& found) {
                         " no longer holds its Redis: disable azimuth, or delete the file `" +
                         saved::kLeft.name + "` to start anew");
   }
-  // A redis.conf that was written after the leave has the cluster's users already, or later ones.
+  // Load the cluster's saved users only if redis.conf predates the leave, and so may lack them.
   std::error_code ignored;
   const bool outdated =
       std::filesystem::last_write_time(files_->path_of(kRedisConfFile), ignored) <=
@@ -214,7 +214,7 @@ void SupervisedRedis::on_users(std::string_view list) {
                                      parse_conf(list, "").value_or({}));
   std::erase_if(users, [&](const Directive& user) { return changed_.contains(user[1]); });
   awaits_users_ = false;
-  // Ignore a failure: without this file, the next start assumes that clients changed all users.
+  // Ignore a failed write: the next start then treats every user as changed by a client.
   (void)files_->replace(kUnchangedConfFile, conf_text(users));
 }
 

@@ -33,7 +33,7 @@ class AofMarkFile {
   const StateFile& directory_;
   std::thread writer_;
   std::condition_variable wake_;
-  std::mutex mutex_;  // guards the fields below; the owner, mark_'s only writer, reads it unlocked
+  std::mutex mutex_;  // guards the fields below; mark() needs no lock: it runs on set()'s thread
   std::optional<AofMark> mark_;
   bool changed_ = false;
   bool stopping_ = false;

@@ -22,15 +22,15 @@ struct SavedFile {
 
 namespace saved {
 
-// The node's votes. Moving the file away is safe, because a node without it waits before voting.
+// Holds the node's votes. An operator may move it away, as a node without it waits before voting.
 inline constexpr SavedFile kState{
     "group.state", kGroupStateFileBytesMax,
     "This node does not start, since it might vote twice in one election. Put a copy of the file "
     "back that is known to be the latest; or, if there is none, move the file away: the node then "
     "joins as one that knows nothing"};
 inline constexpr SavedFile kMembers{"group.members"};
-// The cluster's users and settings, and which of them the local Redis has (health/config/store.h).
-// Changes are appended to the file, so its limit is far above the size of the data itself.
+// Holds the cluster's users and settings, and records which of them the local Redis has applied
+// (health/config/store.h). Changes are appended, so the size limit is far above the data's size.
 inline constexpr SavedFile kConfig{
     "cluster.config", 16 * config::kRecordBytesMax,
     "Move it away: the node then fetches the cluster's users and settings from the primary"};

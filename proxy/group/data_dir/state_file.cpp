@@ -77,7 +77,7 @@ bool replace_by_spare(int directory, const char* name, std::string_view bytes) {
          ::fsync(directory) == 0;
 }
 
-// Reads one byte past bytes_max, so the caller can detect an oversized file. Returns 0 or an errno.
+// Reads up to bytes_max + 1 bytes, so the caller can detect an oversized file. Returns 0 or errno.
 int read_file(int directory, const SavedFile& saved, std::string& out) {
   const OwnedFd file(::openat(directory, saved.name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW));
   return file.fd >= 0 && read_up_to(file.fd, saved.bytes_max + 1, out) ? 0 : errno;

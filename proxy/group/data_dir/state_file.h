@@ -28,7 +28,7 @@ class StateFile {
   // Returns the saved state, or nothing if the file does not exist.
   Result<std::optional<GroupState>> load(const std::string& cluster, const std::string& node) const;
   // Writes group.state and group.members if they have changed, even on a full disk. If writing
-  // group.members fails, the old file is removed unless it is safe to keep (is_still_true()).
+  // group.members fails, removes the outdated file, unless is_still_true() finds it harmless.
   Outcome save(const GroupState& state);
   // Tests whether save() would succeed now, by rewriting the state file. This call blocks.
   bool can_save() const;
@@ -57,7 +57,7 @@ class StateFile {
   const std::string data_dir_;
   const OwnedFd directory_;
   const OwnedFd lock_;
-  bool in_doubt_ = false;  // the files may not be durable: a save failed, so rewrite them both
+  bool in_doubt_ = false;  // the last save() failed, so the next rewrites even unchanged files
 };
 
 }  // namespace azimuth

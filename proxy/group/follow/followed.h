@@ -52,7 +52,7 @@ class Followed {
     topology_ = std::make_shared<const Topology>(std::move(topology));
     on_topology_(topology_);
   }
-  // Stores a server's memory and key statistics from INFO. If `info` has none, drops the old ones.
+  // Stores a server's memory and key statistics from INFO, or erases them if `info` has none.
   void note_usage(const Endpoint& server, std::string_view info) {
     // Entries of vanished servers pile up, so clear the map at this size. Live servers refill it.
     constexpr size_t kServersMax = 4096;

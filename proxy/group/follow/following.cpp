@@ -31,7 +31,7 @@ void log_follow_change(const Topology& before, const Topology& now) {
   const Member* const old = before.primary_member();
   const Member* const primary = now.primary_member();
   if (primary == nullptr) {
-    // `starts` is empty until the first primary is seen. Until then, having none is normal.
+    // Warn only if a primary was seen before. Until then, the list of epoch starts is empty.
     const LogLevel level = now.starts.empty() ? LogLevel::kInfo : LogLevel::kWarn;
     if (now.why != before.why) log_event(level, "follow_vacant", {{"reason", now.why}});
     return;

@@ -35,9 +35,9 @@ class KeyChange {
   const std::shared_ptr<const KeysInForce>& in_force() const { return in_force_; }
   // `watcher` is called whenever in_force() has changed, also if only in `by_address`.
   void watch(Watcher watcher) { watchers_.push_back(std::move(watcher)); }
-  // Returns the cipher for the passwords in a saved file. When the cluster key changes, `reseal` is
-  // called and must save that file again. If the key changes while the node is stopped, `reseal` is
-  // not called, so a loaded file may still be encrypted with an older key.
+  // Returns a cipher for the passwords that the caller saves in a file. When the cluster key
+  // changes, `reseal` is called and must save that file again. A key change while the node is
+  // stopped does not call `reseal`, so a file read at start-up may be encrypted with an older key.
   config::Cipher cipher(std::function<void()> reseal);
 
   // The key file holds these keys now. `limit`, here and below: cluster.old_key_ms.

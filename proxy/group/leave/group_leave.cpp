@@ -99,7 +99,8 @@ void Group::take_leave(Instant now) {
   follow_leave();
 }
 
-// Applies the current stage of `azimuth leave`: first blocks elections, later releases Redis.
+// Acts on the stage of `azimuth leave`: blocks elections once this node has pledged to elect
+// nobody, and stops controlling the local Redis once the cluster is dissolved.
 void Group::follow_leave() {
   const leave::Machine& machine = leave_.machine();
   const leave::Plan& plan = machine.state().plan;

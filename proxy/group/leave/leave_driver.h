@@ -1,6 +1,6 @@
 // Carries out the decisions of the `azimuth leave` state machine (health/operations/leave.h).
-// LeaveDriver writes files in data_dir, sends questions to other nodes, and runs jobs. A job is a
-// step at the local Redis, and runs on a separate thread (leave_job.h).
+// LeaveDriver writes files in data_dir, sends requests to other nodes, and runs jobs. A job checks
+// or reconfigures the local Redis, on a separate thread (leave_job.h).
 //
 // The file `leave.state` holds the machine's state. The file `left` is written when the cluster is
 // dissolved; if an operator removes it, the node forgets the cluster at its next start. Owned by
@@ -44,7 +44,7 @@ class LeaveDriver {
   // Call at the machine's next_wakeup(). `piloted` means that RedisPilot still controls the local
   // Redis. A job that would change Redis is held back until `piloted` is false.
   void turn(Instant now, const leave::Sight& sight, bool piloted);
-  // Calls `take` with the answer of `node`, or with nullopt if there is none.
+  // Sends `question` to `node`. Calls `take` with the answer, or with nullopt if none comes.
   void ask(const std::string& node, const leave::Question& question, TakeAnswer take);
   void close();
 

@@ -58,8 +58,8 @@ class LeaveJob {
 
   void describe_primary() {
     const merge::Info info = check_is_primary();
-    // A Redis that azimuth runs stops with azimuth. Without persistence, it would restart empty and
-    // wipe its replicas, so refuse to leave.
+    // A supervised Redis (one that azimuth starts) stops when azimuth does. Without persistence, it
+    // would restart empty and wipe its replicas, so refuse `azimuth leave`.
     if (is_supervised() && !plan_.replicas.empty() &&
         !keeps_data(info.number("aof_enabled") != 0, !setting("save").empty())) {
       throw merge::Failure("the Redis of " + with_.node +
@@ -267,7 +267,7 @@ class LeaveJob {
 
   LeaveContext with_;
   leave::Plan& plan_;
-  std::string& lines_;  // for the operator
+  std::string& lines_;  // the job's report for the operator
   const std::stop_token stop_;
   merge::Redis redis_;
   bool found_fenced_ = false;
@@ -299,9 +299,9 @@ FoundSettings::FoundSettings(const StateFile& file, KeyChange& keys)
     values_[kSecretSetting] = std::move(*secret);
     if (keys.in_force()->accepted.size() > 1) reseal();
   } else {
-    // The password cannot be decrypted, because the key was replaced while the node was stopped.
-    // Drop masteruser too, so that both are read from Redis again. Redis has the original values,
-    // because azimuth restores them when it stops cleanly.
+    // The cluster key was replaced while the node was stopped, so masterauth cannot be decrypted.
+    // Drop masteruser too, so that both settings are read from Redis again. Redis has the original
+    // values, because azimuth restores them when it stops cleanly.
     values_.erase("masteruser");
   }
 }

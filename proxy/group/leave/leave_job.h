@@ -1,8 +1,8 @@
 // The jobs that `azimuth leave` (health/operations/leave.h) runs at the local Redis. FoundSettings
 // keeps Redis's original settings in data_dir/redis.found, so that the jobs can restore them.
 //
-// Invariants: a replica is pointed directly at the primary's Redis only if that Redis still has the
-// cluster's data. Until then, the replica refuses writes. Any job is safe to interrupt and repeat.
+// Invariants: a replica refuses writes until a job points it directly at the primary's Redis, which
+// must still have the cluster's data. Any job is safe to interrupt and repeat.
 #pragma once
 
 #include <map>

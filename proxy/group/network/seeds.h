@@ -38,7 +38,7 @@ class Seeds {
   bool gather();
 
   std::vector<Seed> seeds_;
-  std::vector<std::size_t> names_;  // the indices of the seeds that need a look-up
+  std::vector<std::size_t> names_;  // indices in `seeds_` of the seeds given as host names
   const std::string own_;
   std::vector<std::string> addresses_;
   NameLookup lookup_;

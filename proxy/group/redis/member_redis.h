@@ -28,8 +28,8 @@
 namespace azimuth {
 
 // Tracks the clients and Sentinels that bypass azimuth and connect directly to a member's Redis.
-// `azimuth status` shows them, and a switchover warns of them. This node knows the hosts of its own
-// Redis's direct clients. For other members, gossip only says whether such clients exist.
+// `azimuth status` shows them, and a switchover warns of them. This node knows the hosts of such
+// clients only for the local Redis. For other members, gossip only says whether any exist.
 class Bypass {
  public:
   // Records the direct clients of the local Redis. `node` is this node's id. Returns true if the

@@ -38,7 +38,7 @@ class RedisClient {
   using TakeReply = std::function<void(ParsedReply)>;
 
   struct Hooks {
-    // Called when the connection is open. By then AUTH has been sent, if there is a login.
+    // Called when the connection has opened. If a login is set, AUTH has already been sent.
     std::function<void()> on_open;
     // `error`: -errno, or 0 if Redis has closed the connection.
     std::function<void(std::string_view reason, int error)> on_lost;
@@ -74,13 +74,13 @@ class RedisClient {
   // Also ends the timer, which the loop frees in its next turn.
   void stop();
 
-  // Each new connection begins with this login. An empty `secret` means no login.
+  // Sets the login that is sent first on each new connection. An empty `secret` means no login.
   void set_login(const std::string& user, const std::string& secret);
   bool has_login() const { return !login_.empty(); }
   // Sends AUTH again. Requires that all commands passed to send() have been answered.
   void log_in();
   // Sends the commands in one write; does nothing if not connected. Command names are sent in mixed
-  // case, as in "rolE", so that MONITOR shows which are azimuth's (session/own_command.h).
+  // case, as in "rolE", so that azimuth's commands stand out in MONITOR (session/own_command.h).
   void send(const Commands& commands);
   void send_bytes(std::string_view requests) { socket_.send(requests); }
   // Like send(), but calls `take` with each reply. `take` is not called for replies that are lost

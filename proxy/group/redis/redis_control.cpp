@@ -151,8 +151,8 @@ void RedisControl::rewrite_config(std::function<void(const std::string& error)> 
   carry_out();
 }
 
-// ROLE shares the pilot's connection, so on_reply() first passes on the `before_offset_` replies
-// that the pilot awaits. The pilot supplies that count, as some of its commands get no reply.
+// Sends ROLE on the pilot's connection. The next `before_offset_` replies belong to the pilot, and
+// ROLE's reply follows. Only the pilot can count them, since some of its commands get no reply.
 void RedisControl::ask_offset(TakeOffset take) {
   if (!running_ || !client_.connected() || !pilot_.facts().alive) return take(std::nullopt);
   take_offset_ = std::move(take);
@@ -251,7 +251,7 @@ void RedisControl::lost(std::string_view reason) {
 void RedisControl::drop_connection() {
   client_.close();
   if (take_offset_) std::exchange(take_offset_, {})(std::nullopt);
-  process_id_ = 0;  // Redis may have restarted by the next connection
+  process_id_ = 0;  // Redis may restart with a new process id before we reconnect
   look_at_ = kNever;
 }
 

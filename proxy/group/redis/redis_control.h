@@ -46,7 +46,7 @@ class RedisControl {
     std::function<bool()> may_ack;
     // In front of commands to Redis: the last moment to save pilot().found().
     std::function<void()> before_commands;
-    // Gets a text for operators when a client other than azimuth has sent REPLICAOF. May be unset.
+    // Optional. Called with a warning for operators when a client outside azimuth sent REPLICAOF.
     std::function<void(const std::string& warning)> on_repointed = {};
   };
 

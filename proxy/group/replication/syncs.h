@@ -38,7 +38,7 @@ class Syncs {
   // About once a second.
   void on_tick(Instant now, const RedisPilot* pilot);
   bool waits(Instant now) const { return catch_up_.waits(now); }
-  // Adds a finding while the local Redis cannot log in at the one that it is to replicate from.
+  // Adds a warning to `all` if the replication source recently refused the local Redis's login.
   void add_findings(Instant now, Findings& all) const;
   void describe(Instant now, const RedisPilot* pilot, ClusterReport& report) const;
 

@@ -89,15 +89,15 @@ void Group::scale(Instant now) {
   if (const auto due = scaling.wish(now); due && !operations_.has(OperationKind::kScaling)) {
     const auto send = [this, &scaling, due](const Wish& wish) {
       if (scaling.wish(clock_now()) == due) return send_wish(wish);
-      operations_.cancel(wish.id);  // Scaling no longer wants this change of members
+      operations_.cancel(wish.id);  // `scaling` no longer wants the member change `due`
       return std::string();
     };
     operations_.add(
         now, OperationKind::kScaling, {due->kind, random() | 1, due->node}, send,
         [&scaling](const OperationResult& end) { scaling.on_result(clock_now(), end); });
   }
-  // Until the cluster exists, gossip `founders` (the StatefulSet's size) as bootstrap_expect, so
-  // that all pods report the same value. A takeover refuses to start while the values differ.
+  // Until the cluster exists, gossip `founders` (the StatefulSet's size) as bootstrap_expect. All
+  // pods then report the same value, which a takeover from an external Redis requires.
   const std::uint32_t founders = scaling.count(now).founders;
   if (founders == 0 || gossip_.self().has_state || founders == gossip_.self().bootstrap_expect) {
     return;
@@ -120,8 +120,8 @@ bool Group::is_only_pod() const {
   return stateful_set_ && (voters == 0 ? gossip_.self().bootstrap_expect : voters) == 1;
 }
 
-// Returns why a PodDisruptionBudget must not count this member as available; empty if it may. If a
-// member were counted before it can vote, Kubernetes could evict a voter that the majority needs.
+// Returns why a PodDisruptionBudget must not count this pod as available; empty if there is no
+// reason. Counting a pod that cannot vote yet would let Kubernetes evict a voter that is needed.
 std::string Group::why_not_counted() const {
   const GroupState& state = leadership_.state();
   if (state.electorate.version == 0 || published_.leading || has_left()) return {};

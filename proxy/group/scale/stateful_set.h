@@ -23,7 +23,7 @@ class StatefulSet {
               std::function<void()> on_news);
 
   Scaling& machine() { return scaling_; }
-  // Call from Group::run_round(), before Leadership::take_outbox().
+  // Runs the Scaling machine. Call from Group::run_round(), before Leadership::take_outbox().
   void on_round(Instant now, Leadership& leadership);
   // At the first call: returns true, and a later round calls `go_on` when the node may stop. Any
   // further call cancels that and returns false.

@@ -66,8 +66,7 @@ struct NamedCount {
   uint64_t count = 0;
 };
 
-// /status shows an operator's request (a "wish") as "under way", as "done", or as this prefix
-// followed by the reason for the failure.
+// When an operator's request has failed, /status shows this prefix followed by the reason.
 inline constexpr std::string_view kWishRefused = "refused: ";
 
 // A member's progress in migrating from an external Redis (takeover/takeover_driver.h).
@@ -131,7 +130,7 @@ struct ClusterReport {
   uint64_t sidecars = 0;                         // known other nodes that do not vote
   std::string switchover;  // outcome of the last switchover requested at this node
   std::string change;      // outcome of the last membership change requested here
-  std::vector<std::pair<std::string, std::string>> wishes;  // operators' requests: id, progress
+  std::vector<std::pair<std::string, std::string>> wishes;  // (id, progress) per operator request
   std::string aligned;  // what the last align requested here has done, in lines
   // How far this member's clock is ahead of the primary's. Unset if unknown, and on the primary.
   std::optional<int64_t> clock_ahead_ms;
@@ -176,7 +175,7 @@ struct ShardsReport {
   struct Server {
     std::size_t shard = 0;  // the index of this server's shard in `slots`
     bool primary = false;
-    // If the server's endpoint is unknown, `endpoint` holds the server's id.
+    // `endpoint` is "host:port", or the same as `id` if the server's port is unknown.
     std::string id, endpoint, address, zone;
     std::string trouble;  // why the server counts as down; empty if it is up
     ShardCounts::Counts counts;
@@ -188,7 +187,7 @@ struct ShardsReport {
   std::vector<Server> servers;                // sorted by shard, with a shard's primary first
   std::size_t slots_served = 0;               // the number of slots whose primary is up
   std::string why;                            // why some slots are not served; empty if all are
-  // The errors that polling has found, by endpoint. May include endpoints that `servers` lacks.
+  // The errors from polling servers, by endpoint. Some of these servers may not be in `servers`.
   std::map<std::string, std::string> troubles;
 };
 
@@ -245,7 +244,7 @@ struct NodeReport {
   std::string not_ready_reason;  // for /readyz and people
   bool ready_for_reads = false;  // it is ready, or cut off with a replica to read
   bool draining = false;
-  bool admin_password = false;  // whether [admin] has a password; node_status() leaves it false
+  bool admin_password = false;  // whether [admin] has a password; set only for admin pages
   uint32_t workers = 0;
   std::string_view io;  // "epoll" or "io_uring"
   uint64_t uptime_s = 0;
@@ -256,7 +255,7 @@ struct NodeReport {
   std::optional<ClusterReport> cluster;
   std::optional<FollowReport> follow;
   std::optional<ShardsReport> shards;
-  UsageByServer usage;             // empty except in follow mode and Redis Cluster mode
+  UsageByServer usage;             // of each polled server, in follow or Redis Cluster mode
   int64_t last_backup_unix_s = 0;  // when the last backup was taken at this node; 0: never
   ProcessFacts process;
   Findings findings;  // warnings and problems

@@ -55,8 +55,8 @@ void SourceUsers::copy(const UserRules& users) {
 
 std::vector<std::string> SourceUsers::questions() {
   std::vector all{question_of({"INFO", "server"})};
-  // commands_for_users() deletes the users in `copied_` that are no longer wanted. Once the cluster
-  // exists (epoch_ != 0), only its configuration may delete users, so drop them from `copied_`.
+  // commands_for_users() deletes from Redis each user that is in `copied_` but not wanted. Once the
+  // cluster exists (epoch_ != 0), only its configuration may delete users, so forget such users.
   std::erase_if(copied_,
                 [this](auto& user) { return epoch_ != 0 && !wanted_.contains(user.first); });
   sent_ = state_.run_id.empty() ? copied_ : wanted_;
@@ -130,8 +130,8 @@ void SourceUsers::on_round(Instant now, const GroupView& view) {
   owe(left);
   if (!view.leading || !owes()) return;
   if (defective(Defect::kSourceUsersDropped) && epoch_ > 1) return;
-  // The recorded rules are read from the primary's Redis, which may have lost the users in a
-  // restart. So copy the users to Redis again; on_replies() then calls record().
+  // The configuration takes the users' rules from the primary's Redis, which may have lost the
+  // users in a restart. So copy the users to Redis again; on_replies() then calls record().
   recording_ = true;
   copy(owed_);
 }
@@ -139,7 +139,7 @@ void SourceUsers::on_round(Instant now, const GroupView& view) {
 void SourceUsers::record() {
   config::Request request{config::Request::Step::kCommit, {}, node_};
   UserRules left = owed_;
-  // Skip the users that Redis lacks, because they would be recorded as deleted.
+  // Skip the users that the local Redis lacks: the configuration would record them as deleted.
   std::erase_if(left, [this](const auto& user) { return !listed_.contains(user.first); });
   if (left != owed_) warn_of_unsaved_users("the primary's Redis refuses a user: " + refusal_);
   if (!owe(left) || left.empty()) return;

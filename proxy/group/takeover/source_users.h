@@ -36,7 +36,7 @@ class SourceUsers {
   // Saves `users` as the ones still to be added to the cluster's configuration. False on failure.
   bool owe(const UserRules& users);
   bool owes() const { return !owed_.empty(); }
-  // Call in each Group::run_round(). On the primary, adds the owed users to the configuration.
+  // Call in each Group::run_round(). The primary adds the users from owe() to the configuration.
   void on_round(Instant now, const GroupView& view);
 
  private:
@@ -59,7 +59,7 @@ class SourceUsers {
   std::string refusal_;  // the error with which the local Redis refused a user, if any
 
   UserRules owed_;           // the users yet to be recorded, as saved in data_dir/source.users
-  bool recording_ = false;   // call record() when the copy in progress has been answered
+  bool recording_ = false;   // record() is due once the local Redis has answered copy()
   std::uint64_t epoch_ = 0;  // the epoch in which on_round() last saw a primary; 0 if never
   Instant try_at_{};
   Duration pause_{};

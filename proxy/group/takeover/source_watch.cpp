@@ -129,7 +129,7 @@ void SourceWatch::on_source_trouble(Contact contact, const std::string& why) {
              (why.find("Redis") != std::string::npos || why.find("reset") != std::string::npos)) {
     trouble_ += ": if it wants TLS, write rediss:// in source.address";
   }
-  // Report only a changed error. on_news() may poll and fail again, which could loop forever.
+  // Report only a changed error: on_news() may poll and fail again, and so call this endlessly.
   if (trouble_ != before) hooks_.on_news();
 }
 

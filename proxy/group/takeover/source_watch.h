@@ -1,8 +1,8 @@
 // Polls the source (the external Redis that is being migrated) for its state and its users. After a
 // takeover, SourceWatch fences the source, which makes the source refuse writes.
 //
-// Invariant: the fence is the only change made at the source. Owned by the control thread. A hook
-// must not destroy this object.
+// Invariant: fencing is the only change that this class makes to the source. Owned by the control
+// thread. A hook must not destroy this object.
 #pragma once
 
 #include <uv.h>
@@ -22,7 +22,7 @@
 
 namespace azimuth {
 
-inline constexpr std::size_t kSourceReplyBytesMax = 64 * kMiB;  // must fit CLIENT LIST's reply
+inline constexpr std::size_t kSourceReplyBytesMax = 64 * kMiB;  // large enough for CLIENT LIST
 
 // Returns the login, TLS settings and limits for polling a Redis during a takeover.
 PolledServer::Access takeover_access(const RedisSettings& login, const TlsContexts& tls);

@@ -68,7 +68,7 @@ void TakeoverDriver::start(uv_loop_t* loop, const TlsContexts& tls, Instant now,
   if (!settings_.redis) return;
   users_ = std::make_unique<SourceUsers>(loop, settings_, tls, file_, config_, on_news);
   if (users_->owes()) {
-    // If the copying was given up before a takeover, the source's users must not enter a cluster.
+    // Drop the saved users if the migration was abandoned, so that no later cluster gets them.
     const SourceMark mark = load_source_mark(file_);
     const bool goes_on = settings_.source && votes(settings_) &&
                          mark.address == to_string(settings_.source->address);
@@ -178,15 +178,15 @@ void TakeoverDriver::watch_cluster(const GroupState& state) {
           std::ranges::any_of(gossip_.nodes(), &NodeRecord::has_state);
 }
 
-// Keeps the source's users on disk from a takeover's hold on. Outside a takeover they could go
-// stale. The file is left alone if the source has listed no users since this node started.
+// Saves the source's users on disk while a takeover is under way, and otherwise clears the file, as
+// it could go stale. Does nothing until the source has listed its users. False if the write fails.
 bool TakeoverDriver::keep_users() {
   if (watch_->users().empty()) return true;
   return users_->owe(takeover_.holds() || takeover_.committed() ? watch_->users() : UserRules{});
 }
 
-// Saves the SourceMark, and returns true if the file is up to date. The source's users are saved
-// before this member agrees to a takeover, and dropped if a cluster was founded without one.
+// Saves the SourceMark, and returns true if the file is up to date. Saves the source's users before
+// it records `committed`. Drops them if the cluster was created but this member never committed.
 bool TakeoverDriver::keep_mark() {
   SourceMark wanted{report_.address, gossip_.self().bootstrap_expect, std::nullopt, over_};
   if (takeover_.committed()) wanted.committed = takeover_.own().terms;
@@ -330,7 +330,7 @@ Takeover::Sight TakeoverDriver::sight(const std::string& why) const {
   seen.absent = why_no_ballot();
   seen.why = why;
   const LocalRedis& local = local_redis();
-  // Block the takeover if the local Redis is down, or has unrelated data that could get elected.
+  // Block the takeover if the local Redis is down, or has unrelated data and might become primary.
   if (seen.absent.empty() && !(local.alive && (adopted_ || local.empty))) {
     seen.absent =
         "the Redis of " + settings_.node.id +
@@ -441,8 +441,8 @@ void TakeoverDriver::finish(Instant now, const GroupView& view) {
     if (!terms.keep_source) watch_->fence();
   }
   if (took_part) {
-    // `voted_` means that this member voted in the takeover and then restarted. It then waits for
-    // the source's users, because it may have voted under an older release that did not save them.
+    // If this member voted in the takeover and then restarted (`voted_`), wait for the source to
+    // list its users: the member may have voted under an older release, which did not save them.
     const bool lacks_users = voted_ && watch_->users().empty();
     const bool lacks_fence = !terms.keep_source && !watch_->fence_result();
     if ((lacks_users || lacks_fence) && now < fence_by_) return watch_->poll();

@@ -37,15 +37,15 @@ namespace azimuth {
 struct SourceMark {
   std::string address = {};   // the source being copied; empty if none
   std::uint32_t members = 0;  // how many members are needed to create the cluster
-  // The takeover's options, set when this member agrees to take over. It must not vote before that.
+  // The takeover's options. Unset until this member agrees to take over; only then may it vote.
   std::optional<TakeoverTerms> committed = {};
   bool over = false;  // the cluster has been created
 
   friend bool operator==(const SourceMark&, const SourceMark&) = default;
 };
 
-// Returns how many members are needed to create the cluster: cluster.bootstrap_expect. If that is 0
-// and a source is configured, returns the SourceMark::members that was saved when copying began.
+// Returns how many members are needed to create the cluster: cluster.bootstrap_expect or, if that
+// is 0 and [source] is set, the number that was saved in the SourceMark when copying began.
 std::uint32_t founding_members(const Settings& settings, const StateFile& file);
 
 class TakeoverDriver {
