@@ -107,7 +107,7 @@ std::string Successors::unready(Instant now, const std::string& node) const {
   if (!known.grant || now - known.heard > core_.times.lease) return node + " does not answer";
   if (known.grant->leaving) return node + " is about to leave";
   if (known.grant->forgetful) return node + " has lost its state";
-  // Refuse a member that fewer nodes reach than reach this primary, unless the primary is stopping.
+  // Refuse `node` if it is less reachable than this primary, unless the primary is stopping.
   const Names missing = unreached_by(node);
   if (!core_.leaving && missing.size() > unreached_by(core_.settings.node).size()) {
     return listed(missing) + " cannot reach " + node +

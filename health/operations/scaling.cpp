@@ -28,8 +28,8 @@ PodLife life_of(const PodLives& pods, std::uint32_t ordinal) {
   return found == pods.end() ? PodLife{} : found->second;
 }
 
-// Returns the pods beyond `replicas`. Dead ones come first, as they endanger the majority and block
-// a region move. The primary is omitted until no other is left, so its successor will not go too.
+// Returns pods beyond `replicas`, dead ones first: they risk the majority and block a region move.
+// The primary is listed only if it is the last such pod, so that it hands over to one that stays.
 std::vector<std::string> pods_to_remove(std::string_view set, const ScaleAnswer& answer,
                                         PodLives pods, const GroupView& view) {
   bool one_votes = false, one_stays = false;

@@ -255,8 +255,8 @@ bool Consensus::gives_up_absent(Instant now, const Choice& choice) {
          lowest_rival().empty() && all_heard();
 }
 
-// Whether the voter may still send a second Promise, with the final position that its Redis was too
-// busy to report. Also true for a restarted Redis, which is likewise `alive` but not `intact`.
+// Whether to expect a second Promise. A busy Redis reports its final position late, so its voter
+// promises again. A restarted Redis looks the same (`alive`, not `intact`), so it also gives true.
 bool Consensus::may_show_more(const Promise& promise) const {
   return !ballot_->bootstrap && ballot_->forced.empty() && promise.alive && !promise.intact;
 }

@@ -8,7 +8,7 @@
 namespace azimuth {
 namespace {
 
-// How many past processes of the leader a follower remembers, to ignore their late SourceOrders.
+// A follower keeps this many of the leader's earlier boot ids, to ignore their late SourceOrders.
 constexpr std::size_t kBootsLeftMost = 8;
 
 }  // namespace

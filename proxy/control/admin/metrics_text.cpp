@@ -94,7 +94,7 @@ void append_node_facts(Text& text, const NodeReport& node) {
     text.single("azimuth_redis_writes_fail", "Whether Redis lacks disk or memory for writes.",
                 node.redis->writes_fail);
   }
-  // Only a member with a Redis saves this time across restarts, so only it may report 0 (never).
+  // Export 0 (no backup yet) only on a member with a Redis: other nodes forget backups on restart.
   if (node.last_backup_unix_s != 0 || (node.cluster && node.redis)) {
     text.single("azimuth_last_backup_timestamp_seconds",
                 "When a backup last succeeded at this node, in seconds since 1970; 0 if none has.",
