@@ -284,6 +284,10 @@ class Run {
     }
     if (plan_.has_far_regions) expect_move_to_end(stage_);
     if (!plan_.procedures.empty()) world_.procedures.judge(stage_);
+    // With its jitter, a mild run's line may carry less than large writes bring. No `quorum` write
+    // can be acknowledged until the replicas have worked that backlog off.
+    const bool has_large_writes = plan_.write_bytes_most > Plan().write_bytes_most;
+    if (plan_.trouble == Trouble::kMild && has_large_writes && !wait_same()) return;
     const std::uint64_t acked = world_.checker.acked();
     const std::uint64_t quorum_acked = world_.checker.quorum_acked();
     pass(seconds_of(3));
