@@ -47,8 +47,9 @@ LeaveDriver::LeaveDriver(const Settings& settings, const Membership& membership,
 
 Outcome LeaveDriver::save(const leave::State& state) const {
   const StateFile& file = *membership_.file;
-  Outcome saved =
-      state.stage >= leave::Stage::kLeft ? file.replace(saved::kLeft, kLeftText) : Done{};
+  // Write `left` only once: SupervisedRedis takes its modification time as the time of the leave.
+  const bool leaves_now = state.stage >= leave::Stage::kLeft && file.read(saved::kLeft).empty();
+  Outcome saved = leaves_now ? file.replace(saved::kLeft, kLeftText) : Done{};
   if (saved.ok()) saved = file.replace(saved::kLeaveState, encode(state));
   constexpr const char* kStageNames[] = {"given up", "pledged", "left", "done"};
   const char* const stage = kStageNames[static_cast<std::size_t>(state.stage)];
