@@ -31,8 +31,9 @@ struct Change {
   bool requirepass = false;  // the rules stand for CONFIG SET requirepass
   bool all_users = false;    // ACL LOAD
   bool align = false;        // whatever differs between the members
-  // For each user, the client's ACL SETUSER rules in the order given, minus plain-text passwords.
-  // ACL DELUSER is stored as the rule `reset`. messages.cpp encodes this field; fields() does not.
+  // For each user, the rules that the client gave to ACL SETUSER, in order. Plain-text passwords
+  // are left out. ACL DELUSER is stored as the rule `reset`.
+  // This field is encoded in messages.cpp, not in fields().
   std::map<std::string, std::vector<std::string>> given = {};
 };
 

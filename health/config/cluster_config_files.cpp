@@ -12,7 +12,7 @@ namespace {
 constexpr Duration kFilesRequestTimeout = seconds(10);
 constexpr Duration kFilesRetryAfter = milliseconds(500);
 constexpr std::size_t kFilesNotesMax = 20;
-// Why default's files are refused. Do not reword: nodes of other releases match this exact text.
+// An error about the user `default`. Do not reword it: other releases look for this exact text.
 constexpr const char* kPasswordStays =
     "default.password: it is missing, and default needs a password";
 constexpr const char* kFolderIsEmpty = "users_dir is empty, so its users stay as they are";

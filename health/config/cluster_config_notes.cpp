@@ -10,8 +10,8 @@ namespace {
 
 constexpr std::size_t kNamesShownMax = 4;
 constexpr std::size_t kNameShownBytesMax = 40;
-// Ends the warning (Note) that a member reports when its Redis refuses a change. Do not reword it:
-// the leader looks for this text in the Notes of members, which may run another release.
+// A member sends a warning (Note) when its Redis refuses a change. The warning ends with this text.
+// Do not reword it: the leader looks for this text, and may run another release.
 constexpr const char* kIfRefused = ": run the refused command in a form that it accepts";
 
 // "the users a, b, c, d and 7 more", or "maxmemory". Empty if `names` has none of that kind.
@@ -102,8 +102,8 @@ std::vector<Note> ClusterConfig::group_notes(Instant now) const {
                            "reads only if it is cut off"});
     }
   }
-  // Warn about settings where the cluster's value overrides Redis's startup argument or default. An
-  // operator may expect a restart to undo that, but it does so only if the argument was edited.
+  // An operator may expect a restart of Redis to undo CONFIG SET. But azimuth applies the cluster's
+  // value again, unless Redis's startup argument was edited. So warn about such settings.
   if (const std::string names = listed(local_.overridden(), Kind::kSetting); !names.empty()) {
     notes.push_back({Note::Kind::kLimit,
                      "an earlier CONFIG SET overrides Redis's arguments or defaults for " + names});

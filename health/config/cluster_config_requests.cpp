@@ -143,7 +143,7 @@ Verdict ClusterConfig::serve(Instant now, std::uint64_t id, const Request& reque
   return verdict;
 }
 
-// Returns job `id`, or null if the job is unknown or its change is already recorded (has a stamp).
+// Returns job `id` if it is still open, or else null. A job is open until its change is recorded.
 ClusterConfig::Job* ClusterConfig::open_job(std::uint64_t id) {
   const auto found = jobs_.find(id);
   return found != jobs_.end() && found->second.stamp == Stamp{} ? &found->second : nullptr;

@@ -255,8 +255,8 @@ bool LocalConfig::settled(std::string_view run_id) const {
 
 bool LocalConfig::has_users(std::string_view run_id) const {
   if (record_.items().empty()) return true;
-  // `stray`: Redis may allow access that the cluster forbids. Of the users that were edited in
-  // Redis's files (`doubted_`), only `default` counts, because it may need no login.
+  // `stray` means that Redis may allow access that the cluster forbids. `doubted_` holds the users
+  // that were edited in Redis's files. Only `default` counts here, because it may need no login.
   const bool stray = doubted_.contains({Kind::kUser, "default"}) || !left_open_.empty();
   return memory_.run_id() == run_id && !stray &&
          std::ranges::none_of(due_, is_of_users, &std::pair<Stamp, Name>::second) &&

@@ -31,7 +31,7 @@ void Memory::set(const Name& name, const Entry& entry) {
   }
 }
 
-// Encodes or decodes Memory's part of a file frame (store.h). `changes` holds the frame's entries.
+// Encodes or decodes this Memory's part of one frame. store.h describes the file and its frames.
 void Memory::transfer(auto& codec, std::map<Name, Entry>& changes) {
   codec.text(run_id_, kKiB), codec.text(version_, kKiB), codec(saves_.users, saves_.settings);
   codec.list(changes, kAnyCount, [&](auto& each) {

@@ -114,7 +114,7 @@ class Record {
 // The fields() functions below define the encoding in files and in messages.
 void fields(auto& codec, MaybeConst<Stamp> auto& m) { codec(m.epoch, m.number); }
 
-// Accepts a Kind that only a later release knows. Such items are stored and sent, but not applied.
+// A later release may send an unknown Kind. Such an item is stored and passed on, but not applied.
 void fields(auto& codec, MaybeConst<Name> auto& m) {
   codec.number(m.kind, UINT8_MAX), codec.text(m.text, kRecordBytesMax);
 }

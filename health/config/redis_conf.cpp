@@ -134,9 +134,10 @@ bool names_server(std::string_view word) {
   return word.ends_with("-server") && !word.starts_with('-');
 }
 
-// Whether the option `line` takes the next word as its value even if that word begins with `--`, as
-// in Redis 7.0.1 and later. False for options that azimuth drops in favour of its own: a following
-// option, such as `--requirepass`, would be mistaken for the value and be dropped too.
+// Whether the option `line` still awaits its value. If so, the next word is that value, even if it
+// begins with `--` (as in Redis 7.0.1 and later).
+// An option that azimuth always drops never awaits a value. Otherwise it could swallow the next
+// option, such as `--requirepass`, and both would be dropped.
 bool awaits_value(const Directive& line) {
   return line.size() == 1 && line[0] != "save" && line[0] != "sentinel" && !is_replicaof(line) &&
          !is_azimuths(line, false);
@@ -161,8 +162,8 @@ RedisConf default_directives(const RedisConf& users, const RedisPlan& plan) {
   const auto offer = [&](Directive line) {
     if (!given.contains(subject_of(line))) conf.push_back(std::move(line));
   };
-  // Turn the AOF on by default. But not under `azimuth wrap` (as_stock), where it would go stale
-  // whenever Redis runs without azimuth, and not with `save ""`, which usually marks a cache.
+  // Turn the AOF on by default, with two exceptions. Under `azimuth wrap` (as_stock), the AOF would
+  // go stale whenever Redis runs without azimuth. With `save ""`, Redis is usually just a cache.
   if (!plan.as_stock() && saves) offer({"appendonly", "yes"});
   offer({"save", "3600", "1"});
   if (plan.as_stock()) {
@@ -225,7 +226,8 @@ Result<RedisCommand> read_redis_command(const std::vector<std::string>& words,
     if (line[0] != "bind" && line[0] != "user" && is_azimuths(line, false)) {
       return system_fault("--" + line[0] + " takes one value: name the server's file first");
     }
-    // Refuse `--a --b x` if azimuth may drop `--a`: `--b` was read as its value and would be lost.
+    // In `--a --b x`, `--b` was read as the value of `--a`. If azimuth drops `--a`, then `--b` is
+    // lost too. So refuse such a command.
     if (line[1].starts_with("--") && (is_azimuths(line, true) || line[0] == "requirepass"))
       return system_fault("--" + line[0] + " has no value before the next option");
   }

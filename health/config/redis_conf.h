@@ -66,10 +66,10 @@ RedisConf users_as_planned(const RedisConf& planned, const RedisConf& conf, Redi
 RedisConf with_kept_changes(const RedisConf& planned, const RedisConf& before,
                             const RedisConf& left, const RedisConf& unchanged = {});
 
-// Adapts `conf` for a start after `azimuth leave`. Changes nothing unless `conf` still blocks
-// writes, which shows that `leave` did not rewrite the file. In that case, the users of `record`
-// replace the file's users, except those that an operator has edited. `replicaof` is also removed,
-// because `leave` has not checked that the primary has all the data.
+// Adapts `conf` for a start after `azimuth leave`. Normally `leave` has rewritten the file, and
+// `conf` is returned unchanged. If `conf` still blocks writes, that rewrite did not happen. Then:
+// - The users of `record` replace the file's users. A user that an operator has edited stays.
+// - `replicaof` is removed, because `leave` has not checked that the primary has all the data.
 RedisConf conf_after_leave(RedisConf conf, const config::Record& record,
                            const config::Memory& memory);
 
@@ -102,7 +102,7 @@ constexpr bool keeps_data(bool appends, bool saves) { return appends || saves; }
 // One line, without its end.
 std::string directive_text(Directive line);
 std::string conf_text(const RedisConf& conf);
-// Set `by_redis` if Redis or conf_text() wrote `text`, not an operator. Errors mention `file`.
+// `by_redis` means that Redis or conf_text() wrote `text`. `file` is only for error messages.
 Result<RedisConf> parse_conf(std::string_view text, const std::string& file, bool by_redis = true);
 
 }  // namespace azimuth

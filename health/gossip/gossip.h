@@ -229,7 +229,7 @@ class Gossip {
 
   std::vector<GossipProbe> probes_;
   std::string silent_leader_;  // that this member has just lost; its region is yet to be probed
-  // Send times by ping number. They outlive the probe, so a late answer still gives a round trip.
+  // When each ping was sent, by ping number. Entries outlive the probe, to time late answers too.
   std::map<std::uint64_t, Instant> pings_;
   std::vector<GossipRelay> relays_;
   std::optional<GossipPull> pull_;

@@ -57,7 +57,7 @@ std::string taken_out(const Core& core, PodCount pods) {
     return core.settings.node + " is out of the cluster until the replicas of the StatefulSet " +
            core.settings.stateful_set + " include it";
   }
-  // Scripts look for "taken out" in /status and /readyz, so those words stay.
+  // Do not reword "taken out": scripts look for these words in /status and /readyz.
   return core.settings.node + " was taken out of the cluster by an operator; `azimuth member add " +
          core.settings.node + "` at any other node adds it again";
 }

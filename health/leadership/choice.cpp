@@ -124,7 +124,8 @@ bool led_last(const Question& q, const Promise& promise) {
   return promise.has_redis && promise.led == last_epoch(q);
 }
 
-// Whether a power cut has left one voter's AOF (`file`) shorter than another voter's snapshot.
+// Whether a voter's AOF was cut short by a power failure. `file` is that voter's Promise.
+// The evidence is another voter's snapshot that goes past the end of the AOF.
 bool is_cut_short(const Question& q, const Promise& file) {
   const auto has_more = [&](const Promise* other) {
     return answers(other) && other->known && other->restarted && other->position > file.aof_end;
@@ -157,10 +158,10 @@ bool has_all_until_stop(const Question& q, const Promise& promise) {
   return has_rested_aof(q) && holds(promise) >= appending_leader(q)->second.reached;
 }
 
-// Whether `other` is known to hold more than the last leader's AOF, which can lack writes only
-// after a power cut. If `other` has restarted too, stronger proof is needed: data past the end of
-// the leader's AOF if that AOF was cut short, or else an AOF mark (aof_mark.h) past the position at
-// which the leader was last seen.
+// Whether `other` is known to hold more than the last leader's AOF. That AOF can lack writes only
+// after a power cut. If `other` has restarted too, stronger proof is needed:
+// - If the leader's AOF was cut short, `other` must hold data past the end of that AOF.
+// - Otherwise, the AOF mark of `other` (aof_mark.h) must be past the leader's last known position.
 bool outruns(const Holding& other, const Promise& leader) {
   if (leader.rested || defective(Defect::kAnyLeaderAofWins)) return false;
   if (!other.restarted) return holds(other) > holds(leader);
@@ -337,8 +338,9 @@ Names others_with_more(const Question& q, const std::string& best) {
   return holders;
 }
 
-// The member that an operator is advised to elect by force. That is the top-ranked voter, `best`,
-// unless a non-voter is known to hold more. Then the most known data wins, and voters win ties.
+// The member that an operator is advised to elect by force. Normally this is `best`, the top-ranked
+// voter. But a non-voter may be known to hold more than `best`. Then the advice is the member that
+// is known to hold the most. A voter wins a tie.
 std::string advised(const Question& q, const std::string& best) {
   const Names more = others_with_more(q, best);
   if (more.empty()) return best;

@@ -57,7 +57,8 @@ struct Electorate {
   }
   friend bool operator==(const Electorate&, const Electorate&) = default;
 };
-bool fit_as_removed(const std::vector<std::string>& names);  // whether `removed` could hold them
+// Whether `names` is within the size limits of Electorate::removed.
+bool fit_as_removed(const std::vector<std::string>& names);
 
 // What a node remembers of a split (splits.md). Empty again once it has rejoined a majority.
 struct SplitState {

@@ -26,8 +26,8 @@ TreeSight tree_sight(const policy::Core& core, Instant now, bool members_change)
     each.votes = std::ranges::find(count, node) != count.end();
     each.alive = known.facts.alive;
     each.round_trip = known.round_trip.smoothed();
-    // Trust a member's last Grant for the time `valid`, which grows with the round trip. A distant
-    // member's Grant is already old when it arrives, and its next Grants are more easily lost.
+    // A distant member's Grant is already old when it arrives, and its next Grants are more easily
+    // lost. So the longer the round trip is, the longer a Grant stays `valid`.
     const Duration valid =
         std::max(core.times.lease + each.round_trip, Duration{5 * each.round_trip.ms});
     if (!known.grant || now - known.heard >= valid) continue;

@@ -161,7 +161,7 @@ struct Promise {
   bool priority_zero = false;  // as in Grant
   Position aof_end = {};  // if `marked`: where a primary's file ends, by its size; {}: not known
 
-  // Whether the AOF ends before the last offset that azimuth saw Redis reach, as after a power cut.
+  // Whether the AOF has lost its end, as in a power cut. `reached` shows how far Redis had got.
   bool lost_aof_end() const {
     return aof_end != Position{} && reached != kNoLimit && aof_end < reached;
   }
@@ -231,7 +231,8 @@ struct Wish {
   Kind kind = Kind::kSwitchOver;
   std::uint64_t id = 0;  // of a change of members: the same when it is asked again
   std::string node;      // empty: the best one
-  bool by_hand = true;   // true: cluster.prefer must not undo the switchover. Never sent to peers.
+  // Whether an operator asked for the switchover. If so, cluster.prefer must not undo it.
+  bool by_hand = true;  // never sent to peers
 
   bool is_about_region() const { return kind >= Kind::kMove && kind <= Kind::kResetRegion; }
   bool gives_up_voters() const { return kind == Kind::kLose || kind == Kind::kLoseConfirmed; }

@@ -18,7 +18,7 @@ namespace azimuth {
 // The setting cluster.prefer: where the primary should be (moves.cpp).
 struct Preference {
   std::vector<std::string> names;  // of nodes, zones or regions, the best first
-  Duration after = seconds(10);    // how long a preferred member must first be in sync
+  Duration after = seconds(10);    // a preferred member takes over after being in sync this long
 
   // The index of the first name that equals `node`, `zone` or `region`; names.size() if none does.
   std::size_t rank(std::string_view node, std::string_view zone, std::string_view region) const;
@@ -38,7 +38,7 @@ struct LeadershipSettings {
   // If absent voters block an election for this long, a leader is elected without them, and data
   // that only they hold is lost. 0 disables such forced elections.
   Duration force_after{0};
-  bool splits = false;  // true: every side of a split keeps taking writes (splits.md)
+  bool splits = false;  // whether every side of a split keeps taking writes (splits.md)
   Preference prefer = {};
   std::string stateful_set = {};  // this pod's StatefulSet; empty if there is none
 };
@@ -46,7 +46,7 @@ struct LeadershipSettings {
 // What a pod knows of the size of its StatefulSet. 0: not known.
 struct PodCount {
   std::uint32_t replicas = 0;
-  std::uint32_t founders = 0;  // a new cluster is created by this many pods, from ordinal 0 up
+  std::uint32_t founders = 0;  // how many pods create a new cluster, starting with pod 0
 
   friend bool operator==(const PodCount&, const PodCount&) = default;
 };
@@ -74,7 +74,7 @@ struct PeerFacts {
 // The cluster's leadership state, as published to the other components of this node.
 struct GroupView {
   std::uint64_t epoch = 0;    // the current leader's epoch; if there is none, the last leader's
-  std::string leader;         // empty: there is no leader
+  std::string leader;         // the leader's node id; empty if there is no leader
   bool leader_ready = false;  // the leader's Redis is promoted, and takes commands
   std::string replid;         // the primary's replication id in this epoch; empty until known
   bool leading = false;       // this node is the leader

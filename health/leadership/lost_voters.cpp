@@ -26,9 +26,9 @@ std::string place_in_words(Position at) {
   return "offset " + std::to_string(at.offset) + " of epoch " + std::to_string(at.epoch);
 }
 
-// Returns a message on which writes may be lost. `best` is the survivor with the most data, and
-// `its` is that survivor's reply. `last` is the reply with the old primary's latest known position
-// (`leader_at`). `led_last` is true if `best` was itself the last known primary.
+// Returns a message that says which writes may be lost. `best` is the survivor with the most data.
+// `its` is the reply from `best`. `led_last` is true if `best` was the last known primary.
+// `last` is the reply that reports the old primary's most recent position (`leader_at`).
 std::string what_is_missing(const std::string& best, const ProbeReply& its, const ProbeReply& last,
                             bool led_last) {
   std::string text = best;

@@ -17,7 +17,8 @@ void insert_sorted(Names& names, const std::string& name) {
   names.insert(std::upper_bound(names.begin(), names.end(), name), name);
 }
 
-// Objects to removing the voter `without` if too few of the voters in `next` answer or are in sync.
+// `next` is the electorate after removing the voter `without`. Returns an objection if too few of
+// the remaining voters answer, or if too few are in sync.
 Objection objection_to_voters(const Core& core, Instant now, const Electorate& next,
                               const std::string& without) {
   Names silent, behind;
@@ -84,8 +85,9 @@ Objection objection_to_removal(const Core& core, Instant now, const std::string&
   return objection_to_voters(core, now, electorate_by(core, {Wish::Kind::kRemove, 0, node}), node);
 }
 
-// Whether voters outside the primary region must keep their votes for now. They keep them until all
-// members inside it vote and one of those leads, or until kVotersMax forces them to make room.
+// Whether the voters outside the primary region are still needed. They are needed until all members
+// of that region vote, and one of those members leads.
+// Exception: if the cluster already has kVotersMax voters, the outside voters must make room.
 bool needs_votes_outside(const Core& core) {
   if (awaiting_votes(core).empty()) return is_outside(core, core.settings.node);
   return core.state.electorate.voters.size() < kVotersMax;
@@ -117,9 +119,9 @@ Objection objection_to(const Core& core, const Successors& successors, PodCount 
                    "each member the setting that it is to have, and restart it");
   }
   if (wish.is_about_region()) return objection_to_move(core, successors, now, wish);
-  // Refuse a change that contradicts the StatefulSet's `replicas`, because automatic scaling would
-  // undo the change. One exception: an operator may re-add a removed pod that no longer runs, since
-  // that only deletes the pod's name from the list of removed nodes.
+  // Refuse a change that contradicts the StatefulSet's `replicas`. Automatic scaling would undo it.
+  // One exception: an operator may re-add a removed pod if the pod has stopped. Doing so only
+  // deletes the pod's name from the list of removed nodes.
   const std::optional<std::uint32_t> ordinal = pod_ordinal(core.settings.stateful_set, wish.node);
   const bool is_out = core.state.electorate.removes(wish.node);
   if (ordinal && pods.replicas != 0 &&

@@ -29,8 +29,8 @@ std::uint32_t Preference::digest() const {
 namespace policy {
 namespace {
 
-// The primary moves only after some nodes have been unable to reach it for this long. By then all
-// nodes have tried to connect, as each does every two seconds (proxy/group/network/port_watch.h).
+// When a node cannot reach the primary, the move waits this long, so that all nodes have tried.
+// Each node tries to connect every two seconds (proxy/group/network/port_watch.h).
 constexpr Duration kAllHaveTried = seconds(3);
 
 constexpr const char* kUnreachedEvent = "primary_unreached";
@@ -53,7 +53,7 @@ std::optional<Move> Mover::wanted_move(Instant now, bool members_change) {
     return std::nullopt;
   }
   std::optional<Move> move = needed_move(now, missing);
-  // `completes`: the primary steps down after a failed hand-over (`offered_`). Skip the back-off.
+  // Stepping down after a failed hand-over completes the same move, so it skips the back-off.
   const bool completes = move && offered_ && move->cause == Move::Cause::kCutOff;
   const bool urgent = move && move->cause != Move::Cause::kOther;
   if (!move || (placement.is_paused(now, urgent) && !completes)) return preferred_move(now);
@@ -67,9 +67,10 @@ std::optional<Move> Mover::needed_move(Instant now, const Names& missing) const 
   using Cause = Move::Cause;
   const std::string& self = core_.settings.node;
   if (now >= cut_off_since_ + kAllHaveTried) {
-    // The nodes in `missing` cannot reach this primary. Hand over to a successor that more nodes
-    // can reach. If there is none, or a hand-over has already failed (`offered_`), step down, but
-    // only if `missing` can elect a primary. This Redis's unreplicated writes are merged later.
+    // The nodes in `missing` cannot reach this primary. A hand-over helps if the successor is more
+    // reachable than this node. `offered_` means that a hand-over has already been tried.
+    // The last resort is to step down, provided that the nodes in `missing` can elect a primary.
+    // Any unreplicated writes are then merged later.
     const Event event{kUnreachedEvent, listed(missing) + " cannot reach " + self + " by TCP",
                       LogLevel::kWarn};
     const std::string to = successors_.best(now).node;
@@ -77,8 +78,9 @@ std::optional<Move> Mover::needed_move(Instant now, const Names& missing) const 
     if ((offered_ || !helps) && others_can_elect(missing)) return Move{{}, event, Cause::kCutOff};
     if (helps) return Move{to, event, Cause::kUnreached};
   }
-  // A primary outside the primary region hands over to a member inside it. It first waits until it
-  // has been ready for one lease, so that distant voters' reports of being in sync are fresh.
+  // A primary outside the primary region hands over to a member inside it. To choose that member,
+  // it needs fresh reports of who is in sync. Reports from distant voters take time to arrive.
+  // So the primary first waits until it has been ready for the length of one lease.
   if (is_outside(core_, self) && now >= unready_at_ + core_.times.lease && core_.committed() &&
       awaiting_votes(core_).empty()) {
     const std::string to = successors_.best(now, Successors::Need::kInside).node;
@@ -131,9 +133,10 @@ Names Mover::cut_off(Instant now) const {
   return nodes;
 }
 
-// Whether the nodes in `missing`, which cannot reach this primary, could elect a better primary.
-// They must include a majority of the voters, not counting any whose Redis may have lost data. One
-// of these voters must lag by at most kElectionLagBytesMax, and be more reachable than this node.
+// Whether the nodes in `missing` could elect a better primary on their own. They need a majority of
+// the voters. A voter does not count if its Redis may have lost data.
+// They also need a candidate among those voters. The candidate must be more reachable than this
+// node, and may lag by at most kElectionLagBytesMax.
 bool Mover::others_can_elect(const Names& missing) const {
   std::size_t voters = 0;
   bool better = false;
@@ -177,8 +180,8 @@ std::string Placement::on_tick(Instant now, const Preference& preference,
     if (each.obstacle.empty()) fit[each.id] = fit_since_.try_emplace(each.id, now).first->second;
   }
   fit_since_ = std::move(fit);
-  // Choose the best-ranked member that can take over, even if a lower-ranked member has waited
-  // longer. Otherwise the primary would move to that member first, and then move again.
+  // Choose the best-ranked member that can take over, even if another member has waited longer.
+  // Otherwise the primary would move twice: first to the other member, and then to the best one.
   const Candidate& best = *std::ranges::min_element(better, {}, [this](const Candidate& each) {
     const auto since = fit_since_.find(each.id);
     const bool unfit = since == fit_since_.end();

@@ -76,13 +76,13 @@ class Successors {
 // Decides when the primary moves to a preferred member (cluster.prefer). Also holds the back-off
 // for all automatic moves.
 //
-// The primary moves only to a better-ranked node that has the same cluster.prefer, so the moves
-// cannot form a cycle. Each attempted move doubles the wait before the next one. A member that
-// keeps failing therefore interrupts writes less and less often.
+// The primary moves only to a better-ranked node. That node must have the same cluster.prefer, or
+// the primary could move in circles. Each attempted move doubles the wait before the next one.
+// So a member that keeps failing interrupts writes less and less often.
 class Placement {
  public:
-  // The back-off doubles at most this many times. It is reset when the time since the last
-  // attempted move exceeds twice the longest back-off.
+  // The back-off doubles at most this many times. A long period without attempts resets it.
+  // That period is twice the longest back-off.
   static constexpr unsigned kDoublingsMax = 6;
 
   // A member that ranks better than the primary.
@@ -94,13 +94,13 @@ class Placement {
   };
 
   // Call regularly while this node is the primary and free to hand over. Returns the node to hand
-  // over to now, or an empty string. Each returned node counts as an attempt for the back-off.
+  // over to now, or an empty string. Returning a node counts as an attempted move.
   std::string on_tick(Instant now, const Preference& preference, std::vector<Candidate> better);
-  // Call instead of on_tick() while no move is allowed. Resets each candidate's time in sync to 0.
+  // Call instead of on_tick() while no move is allowed. Each candidate's wait then starts over.
   void on_rest();
 
-  // Call after attempting a move that is not due to cluster.prefer. is_paused() is then true for
-  // the duration `first`, doubled once for each recent attempt.
+  // Call after attempting a move, unless on_tick() chose that move. Starts a pause (is_paused()).
+  // The first pause lasts for `first`. Each further attempt doubles the pause.
   void pause_after_attempt(Instant now, Duration first);
   // Whether a move must still wait. An `urgent` move (one that ends an outage) waits 60 s at most.
   bool is_paused(Instant now, bool urgent) const {
@@ -128,10 +128,10 @@ class Placement {
 struct Move {
   enum class Cause : std::uint8_t {
     kUnreached,  // other nodes cannot reach the primary by TCP
-    kCutOff,     // like kUnreached, but a hand-over failed or cannot help: the primary steps down
+    kCutOff,     // like kUnreached, but the primary steps down instead of handing over
     kOther,
   };
-  std::string to;    // the new primary; empty: any successor will do
+  std::string to;    // the new primary; empty if any successor will do
   Event event = {};  // logged when the move begins, unless event.name is empty
   Cause cause = Cause::kOther;
 };
@@ -157,7 +157,7 @@ class Mover {
   const Core& core_;
   const Successors& successors_;
   Instant cut_off_since_ = kNever;
-  bool offered_ = false;  // a hand-over was already tried because nodes cannot reach this primary
+  bool offered_ = false;  // this primary has already offered a hand-over (Cause::kUnreached)
   Instant unready_at_ = kLongAgo;
 };
 
@@ -165,16 +165,16 @@ class Mover {
 
 // Whether a primary region is set (Electorate::region), and `node` is a known member outside it.
 bool is_outside(const Core& core, std::string_view node);
-// Whether `node` should be a voter. For a witness, or if no primary region is set, the node's
-// cluster.voter setting decides. Otherwise the primary region's members vote, as does the leader.
-// If the primary region has no members left, the members of the leader's region vote instead.
+// Whether `node` should be a voter. Normally the node's cluster.voter setting decides.
+// A primary region overrides that setting for all nodes with a Redis. Of these, only the leader and
+// the region's members vote. If the region has no members left, the leader's region replaces it.
 bool is_to_vote(const Core& core, std::string_view node);
 Names members_in(const Core& core, std::string_view region);  // sorted by id; includes dead members
 Names voters_outside(const Core& core);
 // The members of the primary region that are not voters yet.
 Names awaiting_votes(const Core& core);
-// Ranks `node` as a place for the primary; lower is better. Being in the primary region counts
-// most, then the order in cluster.prefer, then being in the same region as the last primary.
+// Ranks `node` as a place for the primary; lower is better. Nodes in the primary region come first.
+// Next, the order in cluster.prefer decides. In a tie, a node in the last primary's region wins.
 std::size_t place_rank(const Core& core, const std::string& node);
 Objection objection_to_move(const Core& core, const Successors& successors, Instant now,
                             const Wish& wish);
@@ -187,16 +187,16 @@ Electorate electorate_by(const Core& core, const Wish& wish);
 Objection objection_to(const Core& core, const Successors& successors, PodCount pods, Instant now,
                        const Wish& wish);
 
-// Adds and removes voters, one at a time, until exactly the nodes that pass is_to_vote() vote.
+// Adds and removes voters, one at a time, until the set of voters matches is_to_vote().
 class VoterChanges {
  public:
   std::optional<Electorate> wanted(const Core& core, Instant now) const;
-  // Whether to abandon the current change of voters: it takes too long, or its node is dead.
+  // Whether to give up the current change of voters, because it is too slow or its node is dead.
   bool gives_up(const Core& core, Instant now);
 
  private:
   Instant paused_until_ = kLongAgo;
-  // The nodes whose addition or removal as a voter was abandoned. wanted() tries them last.
+  // The nodes for which a change of voters was given up. wanted() tries them last.
   std::set<std::string, std::less<>> given_up_;
 };
 
@@ -211,7 +211,8 @@ std::string founding_coordinator(const Core& core);
 // --- lost_voters.cpp ---
 
 using NodeSet = std::set<std::string>;
-// Parses `names`, the space-separated nodes or regions that an operator declares lost, into `lost`.
+// Fills `lost` with the nodes that an operator declares lost. `names` is the operator's input: the
+// names of nodes or regions, separated by spaces.
 Objection find_lost(const Core& core, PodCount pods, std::string_view names, NodeSet& lost);
 
 // Asks the surviving nodes how much data they have, before an operator declares voters lost.
@@ -222,7 +223,7 @@ class Survey {
   void on_asked(Instant now, const ProbeReply& own);
   void on_reply(Instant now, std::string_view from, const ProbeReply& reply);
   Objection objection_to_loss(Instant now, const NodeSet& lost) const;
-  // Fills `next` with the new voters, and `outlook` with a message on which writes may be lost.
+  // Fills `next` with the new voters. `outlook` tells the operator which writes may be lost.
   Objection choose_survivors(Instant now, const NodeSet& lost, Electorate& next,
                              std::string& outlook) const;
 
@@ -241,7 +242,7 @@ class Survey {
 
 // Returns why this replica cannot begin a restore; empty if it can.
 std::string why_no_restore(const Core& core, Instant now);
-// Returns why this primary cannot step down for `node`, which has loaded a backup; empty if it can.
+// `node` has loaded a backup. Returns why this primary cannot make way for it; empty if it can.
 std::string why_not_make_way(const Core& core, Instant now, const std::string& node);
 
 // Tracks one restore (restore.h). Runs at the replica that loads the backup.
@@ -266,7 +267,7 @@ class Restorer {
   Instant next_ask_{}, ask_until_{};
   bool agreed_ = false;  // a primary has begun to step down
   std::string refusal_;  // the primary's last answer; empty if it agreed
-  // The members' replication positions. They show who has the backup if another node leads by now.
+  // The members' replication positions. While another node leads, they show who has the backup.
   std::map<std::string, Position> positions_;
 };
 
@@ -281,7 +282,7 @@ std::string not_the_primary(const Core& core);
 // Why `node` cannot be elected by force; empty if it can. The election may still have to wait for a
 // lease to run out (why_busy()).
 std::string why_no_force(const Core& core, PodCount pods, const std::string& node);
-// The message for a forced election that must wait for a lease to end, which takes up to `wait`.
+// Explains that a forced election must wait for a lease to end. The lease ends within `wait`.
 std::string why_busy(const Core& core, Duration wait);
 
 // Explains the cluster's problems to operators, in GroupView::why and in warnings for the log.
@@ -292,8 +293,8 @@ class Advice {
   // Returns the warnings that are new since the last call.
   std::vector<Event> take_warnings(Instant now);
   std::string explain(Instant now, const GroupView& seen, PodCount pods) const;
-  // Returns `why` as a message. If `why` advises forcing an election, the message advises a safer
-  // step instead where one may help: fix the cluster key, or wait for a Redis to load its data.
+  // Returns `why` as a message. `why` may advise forcing an election. That advice is replaced if a
+  // safer step may help: fixing the cluster key, or waiting for a Redis to load its data.
   std::string worded(const Why& why) const;
 
   bool hears_other_key = false;
@@ -301,7 +302,7 @@ class Advice {
 
  private:
   const Core& core_;
-  bool overruled_ = false, stayed_out_ = false;  // "voter_overruled" / "stays_out" was logged
+  bool overruled_ = false, stayed_out_ = false;  // whether each warning has been logged already
 };
 
 }  // namespace azimuth::policy

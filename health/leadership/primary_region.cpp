@@ -69,7 +69,7 @@ Names voters_outside(const Core& core) {
   return voters;
 }
 
-// Includes dead members. Returns nobody if there are kVotersMax voters and none can make room.
+// Includes dead members. The list is empty if kVotersMax is reached and no voter can make room.
 Names awaiting_votes(const Core& core) {
   Names can_make_room = voters_outside(core);
   std::erase(can_make_room, core.settings.node);

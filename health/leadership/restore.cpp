@@ -29,8 +29,9 @@ std::string why_not_make_way(const Core& core, Instant now, const std::string& n
   const std::optional<Grant>& grant = core.known_of(node).grant;
   if (!grant || !core.state.electorate.has(node)) return node + " does not vote";
   if (grant->in_sync) return node + " follows the primary";
-  // Refuse while a live voter has lost its saved election state. A restore forces an election, and
-  // force would count that voter's unreliable vote, which only an operator may allow.
+  // Refuse while a live voter has lost its saved state. Such a voter may have forgotten a promise.
+  // A restore forces an election, and a forced election would count that voter anyway.
+  // Only an operator may take that risk.
   for (const auto& [voter, each] : core.peers) {
     if (each.facts.alive && core.has_forgotten(voter, each, is_to_vote(core, voter)))
       return voter + " has lost its state, and has not been admitted again";
@@ -56,7 +57,7 @@ void Restorer::on_reply(std::string_view from, const ProbeReply& reply) {
 }
 
 // Returns the requests to send now. Until this node is elected, it asks the primary to step down.
-// If another node leads later, this node asks each member's position, to see who has the backup.
+// Another node may take over later. This node then probes the members, to see who has the backup.
 Sends Restorer::take_questions(Instant now) {
   if (core_.lead || !core_.follows(now) || now < next_ask_) return {};
   Sends sends;
@@ -113,7 +114,7 @@ RestoreProgress Restorer::spreading(Instant now) const {
                             : known.facts.redis_loading;
   }
   std::ranges::sort(spread.holders);
-  // Count the voters with the backup, plus a non-voting leader, which quorum_copies() includes too.
+  // Count copies as quorum_copies() does: the voters, and the leader even if it has no vote.
   const auto copies = std::ranges::count_if(spread.holders, [&](const std::string& node) {
     return core_.state.electorate.has(node) || (core_.lead && core_.is_self(node));
   });

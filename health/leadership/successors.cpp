@@ -14,8 +14,8 @@
 namespace azimuth::policy {
 namespace {
 
-// How long another node's report of the nodes that it cannot reach stays valid. This covers three
-// connection attempts, which are made every two seconds (proxy/group/network/port_watch.h).
+// How long a Successors::Report stays valid. The time is enough for three connection attempts.
+// Each node tries to connect every two seconds (proxy/group/network/port_watch.h).
 constexpr Duration kReportLasts = seconds(6);
 
 }  // namespace
@@ -52,8 +52,8 @@ Sends Successors::on_reach(Names unreached) {
   Sends sends;
   if (unreached_.empty() && before.empty()) return sends;
   for (const auto& [node, known] : core_.peers) {
-    // Send `unreached_` to the voters, and to each node that is in this list or was in the previous
-    // one (`named`). A node has no other way to learn whether others can reach it.
+    // Send the report to the voters. Also send it to each node named in this report or the last.
+    // Such a node has no other way to learn whether this node can reach it.
     const bool named = std::ranges::count(unreached_, node) + std::ranges::count(before, node) != 0;
     const bool listens = known.facts.alive && known.facts.tries_tcp;
     if (listens && (known.facts.wants_vote || named))
@@ -114,8 +114,8 @@ std::string Successors::unready(Instant now, const std::string& node) const {
            " by TCP, and could not write to it as the primary: open its peer port for TCP";
   }
   if (!known.grant->in_sync || !known.grant->intact) return node + " is not in sync yet";
-  // A report from another region is old when it arrives. To avoid counting that delay as lag,
-  // compare the report with the offset that this primary had when it asked (at `known.heard`).
+  // A report from another region is old when it arrives. That delay must not count as lag.
+  // So use the offset that this primary had when it asked for the report (at `known.heard`).
   const std::uint64_t due = core_.region_of(node) == core_.settings.region
                                 ? core_.redis.offset
                                 : offsets_.at(known.heard);

@@ -94,7 +94,7 @@ std::string Leadership::switch_by_hand(Instant now, std::string_view from, const
   return obstacle;
 }
 
-// Hands over to `node`, which has loaded a backup and so does not need to catch up.
+// Hands over to `node`. That node has loaded a backup, so it does not need to catch up.
 std::string Leadership::make_way_for_restore(Instant now, const std::string& node) {
   if (core_.hand_over && core_.hand_over->restores && core_.hand_over->to == node) return {};
   if (std::string obstacle = policy::why_not_make_way(core_, now, node); !obstacle.empty())

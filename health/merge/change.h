@@ -80,8 +80,8 @@ void append_commands(std::vector<Command>& commands, const std::string& key, con
 struct Share {
   UnitId unit = 0;
   bool atomic = false;  // `unit` is a transaction or script, not a run of single writes
-  // True if a later write outside any transaction or script replaced the value that `unit` wrote.
-  // This change is then merged even if the rest of `unit` goes to the conflict log.
+  // True if the value that `unit` wrote was later replaced by a single write. This change then
+  // stands alone: it is merged even if the rest of `unit` goes to the conflict log.
   bool stands_alone = false;
   bool leaves_ttl = false;             // other units changed the key's TTL
   std::vector<UnitId> builds_on = {};  // the units that incremented the same counters just before

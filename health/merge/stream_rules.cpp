@@ -1,8 +1,9 @@
 // Merges a Redis stream that both sides of a split have written.
 //
 // Invariants: no entry of the winning side is removed or skipped. If a consumer group acknowledged
-// an entry on the losing side, the group does not get that entry again. The exception is an entry
-// from before the split, if the merge cannot move the group's last delivered id past it. Pure.
+// an entry on the losing side, the group does not get that entry again.
+// One exception: the merge cannot always advance the group's last delivered id. The group may then
+// get entries from before the split again. Pure.
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>

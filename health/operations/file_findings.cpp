@@ -1,4 +1,4 @@
-// Reports files that the node or its Redis has no permission to use, with commands that fix this.
+// Reports file permissions that the node or its Redis lacks. Suggests commands that grant them.
 #include <algorithm>
 #include <cstring>
 
@@ -16,8 +16,9 @@ bool fits_command(const std::string& path) {
   return path.size() > 1 && std::ranges::all_of(path, is_plain);
 }
 
-// Advises a private copy if other services may use the path; chgrp for the settings file or for a
-// folder that the user may not enter; otherwise chown, as no group may read a key or a password.
+// Other services may use a path outside `own_paths`. For such a path, the advice is a private copy.
+// For the settings file, the advice is chgrp. The same goes for a folder that blocks the way.
+// Any other file may hold a key or a password. No group may read those, so the advice is chown.
 std::string advice_for(const FileDenial& denial) {
   const std::string& path = denial.folder.empty() ? denial.path : denial.folder;
   const auto holds_path = [&](const std::string& own) {

@@ -39,7 +39,8 @@ Finding or_remove(const std::string& id, Finding missing) {
 
 std::string port_in(const std::string& address) { return address.substr(address.rfind(':') + 1); }
 
-// Whether `address` has a host name rather than an IP address. A name remains only if DNS failed.
+// Whether `address` has a host name rather than an IP address. Addresses are resolved before they
+// get here, so a host name means that DNS failed.
 bool is_named(const std::string& address) {
   return !address.starts_with('[') &&
          address.find_first_not_of("0123456789.:") != std::string::npos;

@@ -25,13 +25,13 @@ struct Finding {
   std::string subject;  // an address, a node or a setting; with `name` it identifies the finding
   std::string text;
   std::string advice = {};
-  std::string advice_without_primary = {};  // set if a command in `advice` needs a primary
+  std::string advice_without_primary = {};  // if set, replaces `advice` while no node leads
 };
 using Findings = std::vector<Finding>;
 Finding problem_of(std::string name, std::string subject, std::string text, std::string advice);
 // "ok", "warning" or "problem".
 std::string_view to_string(Finding::Level level);
-// This hint follows advice that tells the operator to start a node.
+// Append this hint when advising the operator to start a node.
 inline constexpr std::string_view kBySystemd = " (with systemd: `sudo systemctl start azimuth`)";
 // Call while there is no primary. Replaces any advice whose command needs a primary.
 void advise_without_primary(Findings& findings);
@@ -57,7 +57,7 @@ struct NodeAnswer {
   std::string id = {}, cluster = {};
   std::uint64_t boot = 0;
   std::optional<ClockSight::Ahead> clock = {};  // how far the node's clock is ahead of ours
-  // The gossip records that the node sent by UDP. The first describes it, the rest its peers.
+  // The gossip records that the node sent by UDP: its own record first, then those of its peers.
   std::vector<NodeRecord> records = {};
 };
 
@@ -92,9 +92,9 @@ Finding own_redis_down(const std::string& program, bool found, bool node_runs);
 Finding login_refused(const std::string& address, const std::string& error, bool member);
 // `fault`: a sentence about the password_file or password_command of the listener at `address`.
 Finding secret_fails(const std::string& address, const std::string& fault);
-// Reports a Redis that refuses writes. `address` may be a node id. `why` is "cause: advice".
+// `address` names the Redis that refuses writes, or its node. `why` has the form "cause: advice".
 Finding writes_fail(const std::string& address, const std::string& why);
-// Warns of a Redis without a password that listens at the default port but is not in the cluster.
+// Warns of a Redis outside the cluster that uses the default port and needs no password.
 Finding stray_redis(const std::string& address, std::uint64_t keys);
 // `why`: a sentence that names the slots and their server.
 Finding shard_down(const std::string& why);
@@ -128,7 +128,7 @@ struct RedisSight {
 };
 // Checks Redis's version, cluster mode, executable, persistence and memory limit.
 Findings redis_findings(const RedisSight& sight);
-// Reports that Redis may not write to `sight.denied_folder`, which must not be empty.
+// Reports that Redis may not write to its folder. Call it only if `sight.denied_folder` is set.
 Finding cannot_save(const RedisSight& sight);
 
 // `here` and `there` are this node's value of `what`, and that of `node`.
@@ -162,7 +162,7 @@ struct FileDenial {
 Finding file_denied(const FileDenial& denial);
 // `fault` is the finding's text: a sentence that says which certificate has expired.
 Finding certificate_expired(const std::string& fault);
-// Reports that this node cannot serve clients. An empty `advice` means: run `azimuth doctor`.
+// Reports that this node cannot serve clients. Suggests `azimuth doctor` if `advice` is empty.
 Finding not_ready(const std::string& reason, const std::string& advice);
 Finding settings_unknown();
 // For an admin listener without a password. Requires `settings.admin`.

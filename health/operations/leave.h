@@ -6,9 +6,9 @@
 //   decide  the primary's node saves the decision to end the cluster; the decision is final
 //   leave   each node saves that decision, and restores the original settings of its Redis
 //
-// Invariants: the primary's Redis may take writes without a lease only after all nodes have pledged
-// and the decision is saved, so no second primary can be elected (I2). A timeout or a restart
-// before the decision abandons the attempt; no Redis setting has changed by then. Every request
+// Invariants: the primary's Redis needs its lease until all nodes have pledged and the decision is
+// saved. From then on, no second primary can be elected (I2). Redis's settings change only after
+// the decision. A timeout or a restart before the decision abandons the attempt. Every request
 // (Question) is safe to repeat. Pure; owned by the control thread.
 #pragma once
 
@@ -171,8 +171,8 @@ class Machine {
   State state_;
   bool unsaved_ = false;
   bool unfenced_ = false;
-  // True if this node made a new pledge while it awaited the answer to a kOutcome question. That
-  // answer may be about the earlier attempt to leave, so it must not cancel the new pledge.
+  // True if this node pledged anew while it awaited the answer to a kOutcome question.
+  // That answer may be about the old pledge, so it must not cancel the new one.
   bool pledged_anew_ = false;
   Instant wakeup_{};
 

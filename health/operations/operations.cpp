@@ -16,7 +16,7 @@ struct OperationTimes {
   Duration ask_every;
   Duration retry_for;    // a refused request is retried for this long
   Duration patience;     // the operation times out after this long
-  bool repeats = false;  // resend without waiting for a reply, as the primary may change
+  bool repeats = false;  // the request repeats even without a reply, as the primary may change
 };
 
 constexpr Duration kNoTimeLimit{kNever.ms};
@@ -25,8 +25,8 @@ constexpr Duration kMovePatience = seconds(60);
 
 OperationTimes times_of(OperationKind kind) {
   switch (kind) {
-    // `retry_for` lasts a few lease renewals, so that a new member has time to report that it is in
-    // sync. `patience` restarts with each request, and allows for a hand-over plus an election.
+    // `retry_for` gives a new member a few lease renewals to report that it is in sync.
+    // `patience` covers a hand-over plus an election. It restarts with each request.
     case OperationKind::kSwitchOver:
     case OperationKind::kForce:
       return {milliseconds(50), milliseconds(1500), seconds(10)};
@@ -38,7 +38,7 @@ OperationTimes times_of(OperationKind kind) {
       return {milliseconds(200), {}, kNoTimeLimit, true};
     case OperationKind::kRestore:
       return {milliseconds(10), seconds(15), kNoTimeLimit};
-    // This node gives up waiting if the primary's node sends no reply for `retry_for`.
+    // Here, `retry_for` is how long the primary's node may stay silent before this node gives up.
     case OperationKind::kLeave:
       return {milliseconds(10), seconds(5), seconds(30)};
     case OperationKind::kTakeover:
@@ -191,8 +191,8 @@ void Operations::Pending::on_member_reply(Instant now, const WishResult& reply) 
     if (unanswered < 2) unanswered = 0;
     return put_off(now, reply.text);
   }
-  // kAlready means that there was nothing to change. That counts as a success for a region move,
-  // and also after an unanswered request, because that request may have made the change.
+  // kAlready means that there was nothing to change. For a region move, that is a success.
+  // It is also a success if an earlier request got no reply: that request may have made the change.
   const bool may_be_own = unanswered > 1 || kind == OperationKind::kRegionMove;
   if (reply.standing != WishStanding::kDone &&
       (reply.standing != WishStanding::kAlready || !may_be_own)) {
@@ -209,7 +209,7 @@ void Operations::Pending::on_member_reply(Instant now, const WishResult& reply) 
   }
 }
 
-// Whether this is a switchover without a target that is done, because another node leads by now.
+// A switchover without a target is done once any other node leads. Returns true in that case.
 bool Operations::Pending::has_other_leader(const GroupView& view) const {
   return kind == OperationKind::kSwitchOver && wish.node.empty() && !first_leader.empty() &&
          !view.leader.empty() && view.leader != first_leader;
@@ -217,8 +217,8 @@ bool Operations::Pending::has_other_leader(const GroupView& view) const {
 
 void Operations::Pending::on_view(Instant now, const GroupView& view) {
   if (!view.leader_ready) return;
-  // The cluster has a primary, so keep extending the deadline of `azimuth takeover`. Its last step,
-  // which blocks writes at the source Redis, has a separate time limit.
+  // `azimuth takeover` does not time out here while the cluster has a primary.
+  // Its last step (blocking writes at the source Redis) has its own time limit.
   if (kind == OperationKind::kTakeover) deadline = now + times_of(kind).patience;
   if (!names_primary(kind)) return;
   const bool elected = is_asked() && view.epoch > epoch;

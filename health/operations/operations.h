@@ -51,15 +51,15 @@ struct UnderWay {
   bool leave = false;  // the node has agreed to `azimuth leave`
   bool dissolved = false;
 };
-// Returns why an operation of this kind must not begin now; empty if it may. It does not check
-// switchovers and changes of members against each other, because the primary does that.
+// Returns why an operation of this kind must not begin now; empty if it may.
+// Conflicts between switchovers and changes of members are left to the primary to detect.
 std::string conflict_of(OperationKind kind, const UnderWay& under_way);
 
 class Operations {
  public:
   using Answer = std::function<void(const OperationResult&)>;
-  // Sends an operation's request once. Returns why it cannot be sent now; empty if it was sent. The
-  // reply must be passed to on_reply(), during this call or later.
+  // Sends an operation's request once. Returns an empty string on success, or else the obstacle.
+  // The reply must be passed to on_reply(), during this call or later.
   using Ask = std::function<std::string(const Wish&)>;
 
   // Starts an operation. If set, `retry_for` overrides how long a refused request is retried.
@@ -68,7 +68,7 @@ class Operations {
   // Sends the requests that are due.
   void ask_due(Instant now, const GroupView& view);
   void on_reply(Instant now, const WishResult& reply);
-  // Calls the Answer of each operation that a reply, the new `view` or a timeout has ended.
+  // Ends the operations that are finished or have timed out, and calls their Answers.
   void on_view(Instant now, const GroupView& view);
   // Drops the operation without calling its Answer. A request that was sent may still take effect.
   void cancel(std::uint64_t id);
@@ -84,12 +84,12 @@ class Operations {
     Wish wish;
     Ask ask;
     Answer answer;
-    // When to send the next request. kNever while awaiting a reply, if this kind does not resend.
+    // When to send the next request. It is kNever if the operation only waits for the outcome.
     Instant ask_at;
     Instant retry_until;  // a refusal after this time ends the operation
     Instant deadline;
-    // How many requests in a row have no reply yet, including the latest. At two or more, a primary
-    // may have carried out an earlier request and died before it could reply.
+    // Counts consecutive requests without a reply. A count of 1 is just the current request.
+    // A higher count means that a primary may have made the change and died before it replied.
     unsigned unanswered = 0;
     std::string obstacle = {};      // why the last request did not succeed
     std::string first_leader = {};  // the first primary seen, to detect a change of primary

@@ -28,8 +28,9 @@ PodLife life_of(const PodLives& pods, std::uint32_t ordinal) {
   return found == pods.end() ? PodLife{} : found->second;
 }
 
-// Returns pods beyond `replicas`, dead ones first: they risk the majority and block a region move.
-// The primary is listed only if it is the last such pod, so that it hands over to one that stays.
+// Returns the pods whose ordinal is `replicas` or higher.
+// Dead pods come first, because they endanger the majority and block a region move.
+// The primary is left out until the others are removed. It then hands over to a pod that stays.
 std::vector<std::string> pods_to_remove(std::string_view set, const ScaleAnswer& answer,
                                         PodLives pods, const GroupView& view) {
   bool one_votes = false, one_stays = false;
@@ -92,8 +93,8 @@ void Scaling::on_view(Instant now, const GroupView& view) {
   // An earlier primary may have acted on a later answer than this pod has.
   if (view.epoch != view_.epoch) epoch_since_ = now;
   view_ = view;
-  // Forget dead pods that were removed. Otherwise, once the cluster drops such a pod from its list
-  // of removed nodes, the pod would look like a member and be removed a second time.
+  // Forget a dead pod once it is removed. The cluster may later drop it from its list of removed
+  // nodes. If the pod were still in `pods_` then, it would be removed a second time.
   std::erase_if(pods_, [this](const auto& pod) {
     return !pod.second.alive && view_.electorate.removes(pod_name(set_, pod.first));
   });

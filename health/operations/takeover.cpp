@@ -24,8 +24,9 @@ bool is_held(TakeoverStage stage) {
   return stage >= TakeoverStage::kHolding && stage < TakeoverStage::kCommitted;
 }
 
-// Returns why `node` is not ready for the takeover; empty if it is. Normally it must be following
-// the source Redis. With --without-source it must not be, as that option declares the source lost.
+// Returns why `node` is unfit for the takeover; empty if it is fit.
+// Normally, a node is fit only if it follows the source Redis.
+// --without-source declares the source lost. With that option, a node that follows it is unfit.
 std::string why_unfit(const std::string& node, TakeoverStage stage, const std::string& why,
                       const TakeoverTerms& terms) {
   if (!terms.without_source) return stage < TakeoverStage::kFollowing ? node + ": " + why : "";

@@ -12,9 +12,10 @@ namespace {
 // After the load. An AOF that is still off then may stay so.
 constexpr Duration kAofSwitchedOnWithin = seconds(3);
 
-// A replica has caught up once its link has been up for kCatchingUpFor and its lag is within either
-// kAbreastBytes or kAbreastSeconds of writes. Until then its write rate is not measured: a replica
-// that is catching up receives writes faster than clients made them.
+// A replica that is catching up receives writes faster than clients made them. So its write rate
+// is measured only when both of these hold:
+// - Its link has been up for kCatchingUpFor.
+// - It is abreast of the primary: it lags by at most kAbreastBytes or kAbreastSeconds of writes.
 constexpr Duration kCatchingUpFor = seconds(5);
 constexpr double kAbreastSeconds = 2;
 constexpr double kAbreastBytes = 1 * kMiB;

@@ -12,7 +12,7 @@ namespace {
 // An error's text goes into logs and /status; the rest of a long one helps nobody.
 constexpr std::size_t kErrorBytesMax = 200;
 
-// Maps a phrase in an error from Redis to the advice that the operator gets for that error.
+// Each entry has a phrase to look for in an error from Redis, and the remedy for that error.
 constexpr std::pair<std::string_view, const char*> kRemedies[] = {
     {"unknown command", "take the rename-command for it out of Redis's configuration"},
     {"protected config", "set enable-protected-configs, or the value itself, in its configuration"},

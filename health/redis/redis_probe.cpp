@@ -73,7 +73,7 @@ void RedisProbe::on_reply(Instant now, const RedisReply& reply, uint64_t random)
 
 // Records the reply to the oldest unanswered command. Returns false if the reply is malformed.
 bool RedisProbe::take_answer(const RedisReply& reply) {
-  if (answers_ == kProbeCommands.size()) return true;  // any reply to PING will do
+  if (answers_ == kProbeCommands.size()) return true;  // this is the reply to PING; accept any
   if (reply.kind == RedisReply::Kind::kError) {
     round_refusal_ = refusal_of(reply.text);
     round_error_ = reply.text.substr(0, kProbeReasonBytesMax);

@@ -112,10 +112,11 @@ std::string trouble_with_disk(const RedisState& state) {
 }
 
 std::string trouble_with_writes(const RedisState& state) {
-  // PING gets MISCONF while a disk failure stops writes. If PING is forbidden, assume the worst.
+  // Redis answers PING with MISCONF while a disk failure blocks writes.
+  // NOPERM hides that answer, so assume that writes are blocked then too.
   if (state.ping == RedisRefusal::kMisconf || state.ping == RedisRefusal::kNoPerm)
     return trouble_with_disk(state);
-  if (state.role == RedisRole::kReplica) return {};  // a replica applies writes beyond maxmemory
+  if (state.role == RedisRole::kReplica) return {};  // a replica ignores maxmemory
   if (state.memory_max == 0 || state.evicts || state.memory_used <= state.memory_max) return {};
   return "it has reached maxmemory and evicts nothing, so writes that need memory fail: raise "
          "maxmemory, or delete something";

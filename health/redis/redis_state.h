@@ -83,7 +83,7 @@ struct RedisState {
   std::vector<RedisReplica> replicas;
   // The last refusal of a probe's command; kNone after a round without one.
   RedisRefusal refusal = RedisRefusal::kNone;
-  RedisRefusal ping = RedisRefusal::kNone;  // of PING, which is sent only after a disk failure
+  RedisRefusal ping = RedisRefusal::kNone;  // PING's refusal; we ping only after a disk failure
 
   ServerRelease release() const { return server_release(version, server_name, valkey_version); }
   // For people: "version 7.0.15", "version 7.2.4 (Valkey 8.1.1)".

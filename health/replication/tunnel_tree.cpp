@@ -158,9 +158,10 @@ std::string TunnelTree::in_vain(Instant now, const TreeNode& node) const {
   return leads_to_itself(node.id) ? link.source + " feeds from it" : std::string();
 }
 
-// Whether `node` is out of sync and has more data than `source`. A former primary may, and `source`
-// would refuse it until `source` has caught up. A voter's restarted Redis reports no offset, so use
-// `held`: its files may hold `quorum` writes, which a copy from a lagging source would wipe (I5).
+// Whether `node` is out of sync and has more data than `source`. This can happen to a former
+// primary. `source` would refuse such a node until `source` has caught up.
+// A restarted Redis reports no offset, but a voter's files may still hold `quorum` writes.
+// A full sync from a lagging source would wipe them (I5). So the voter's `held` offset counts too.
 bool TunnelTree::is_ahead(const TreeNode& node, const std::string& source) const {
   const TreeNode* feeder = find(source);
   return node.heard && !node.in_sync && !node.copying && feeder->heard &&

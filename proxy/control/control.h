@@ -166,7 +166,7 @@ class Control {
   std::unique_ptr<RedisWatch> watch_;
   std::unique_ptr<MovingRedis> moving_;  // null unless a single Redis is known by a host name
   SocketAddress redis_address_;          // as last sent to the workers
-  // If Redis is down: another local address listening on its port, which /status gives as a hint.
+  // A hint for /status while Redis is down: something listens on Redis's port at this address.
   std::string redis_listens_at_;
   std::unique_ptr<GroupWiring> wiring_;       // null without a cluster
   Group* group_ = nullptr;                    // owned by wiring_
@@ -188,7 +188,7 @@ class Control {
   FreeMemory free_memory_;
   Shutdown shutdown_;
   std::unique_ptr<live::Site> site_;  // null if there is neither an admin listener nor a cluster
-  // The results of the latest admin POSTs, by serial number. A request that still runs has nullopt.
+  // The results of the latest admin POSTs, by serial number. A result is nullopt until it is known.
   std::map<std::uint64_t, std::optional<OperationResult>> wishes_;
   std::string aligned_;  // ClusterReport::aligned
   StatusBoard board_;

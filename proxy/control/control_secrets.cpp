@@ -125,8 +125,9 @@ void Control::try_password() {
   apply(wanted);
 }
 
-// If Redis is azimuth's child process, replaces the login in `wanted` with azimuth's own login.
-// Outside a cluster, also gives Redis a changed redis.password, which the clients log in with.
+// If Redis is supervised (azimuth's child process), sets the login that azimuth itself uses there.
+// Clients still log in with redis.password. Outside a cluster, this function also passes a change
+// of that password on to Redis.
 Settings Control::with_supervised_login(Settings wanted) {
   if (supervised_ == nullptr || !wanted.redis) return wanted;
   const std::string& password = wanted.redis->password;

@@ -162,7 +162,7 @@ NodeReport Control::status_without_secrets() {
   return node;
 }
 
-// Lists the problems that /status shows. `azimuth doctor` repeats the Redis checks in its own code.
+// Lists the findings that /status shows. `azimuth doctor` has its own version of the Redis checks.
 Findings Control::findings() const {
   Findings all = group_ ? group_->findings() : Findings{};
   if (wiring_) wiring_->syncs().add_findings(clock_now(), all);

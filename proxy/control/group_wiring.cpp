@@ -134,7 +134,7 @@ void GroupWiring::mail_topology(const SocketAddress& redis) {
   const auto set = [shown = quiet_.shown(topology), redis, step = quiet_.hand_over()](
                        Worker& each) { each.backend().set_topology(shown, redis, step); };
   for (unsigned i = 0; i < process_.workers.size(); ++i) {
-    // post() fails if the worker has ended. Count it as drained, or a switchover would wait for it.
+    // post() fails if the worker has ended. Mark it quiet, so that no switchover waits for it.
     if (!process_.workers[i]->post(set)) quiet_.say(i, quiet_.hand_over());
   }
 }
@@ -205,7 +205,8 @@ void GroupWiring::serve_workers() {
 void GroupWiring::on_worker_quiet(unsigned index, std::uint64_t hand_over) {
   if (!holding_ || !quiet_.say(index, hand_over)) return;
   for (std::size_t i = 0; i < process_.workers.size(); ++i) {
-    // Keep waiting for a busy worker, unless it has ended: then posting an empty task fails.
+    // Keep waiting if a worker is still busy. The empty task tests whether that worker is alive:
+    // post() fails if the worker has ended.
     if (!quiet_.is_quiet(i) && process_.workers[i]->post([](Worker&) {})) return;
   }
   if (!quiet_.announces()) return group_.on_drained();

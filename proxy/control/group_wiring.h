@@ -2,9 +2,9 @@
 // workers new topologies and the Group's requests for other nodes. It also coordinates the workers
 // in switchovers, full syncs and replication (proxy/peer/tunnel.h). The simulator runs it too.
 //
-// Invariant: Group::on_drained() is called only after every worker has reported, during the current
-// switchover, that it has no write in flight. Owned by the control thread; destroy this object
-// after the workers end.
+// Invariant: during a switchover, each worker reports when it has no write in flight.
+// Group::on_drained() is called only after all workers have reported in that same switchover.
+// Owned by the control thread; destroy this object after the workers end.
 #pragma once
 
 #include <cstdint>
@@ -71,7 +71,7 @@ class GroupWiring {
   Group group_;
 
   QuietWorkers quiet_;
-  bool holding_ = false;               // whether the last topology sent pauses writes
+  bool holding_ = false;               // the workers were last told to hold writes
   SocketAddress redis_;                // the local Redis's address, as last sent to the workers
   std::uint64_t tunnel_wanted_ = 0;    // the epoch of the last tunnel requested
   std::uint64_t tunnel_to_retry_ = 0;  // epoch of a tunnel that failed to open; 0 if none

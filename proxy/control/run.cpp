@@ -132,8 +132,8 @@ std::vector<std::thread> start_workers(Process& process, Control& control) {
   return threads;
 }
 
-// Tells systemd (Type=notify) that clients can connect. `systemctl start` waits for this message,
-// so it reports an error if the node exits before sending it.
+// Tells systemd (Type=notify) that clients can connect. `systemctl start` waits for this message.
+// If the node exits first, `systemctl start` reports an error.
 void tell_supervisor_ready() {
   const char* const name = std::getenv("NOTIFY_SOCKET");
   sockaddr_un address{};

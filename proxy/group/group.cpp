@@ -58,7 +58,7 @@ LeadershipSettings leadership_settings(const Settings& settings, const NodeRecor
   return wanted;
 }
 
-// A deliberate bug for the simulator to catch: counts the voters in gossip, not the agreed voters.
+// A deliberate bug for the simulator to catch. It counts voters by gossip, not by the electorate.
 GroupView by_gossip(GroupView view, const Gossip& gossip) {
   const auto others = std::ranges::count_if(
       gossip.nodes(), [](const NodeRecord* each) { return each->member && each->wants_vote; });

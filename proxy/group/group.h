@@ -4,11 +4,12 @@
 //   datagrams, Redis's state, time, operators' requests -> machines
 //   machines -> saved state, messages to other nodes, Redis commands, topologies for the workers
 //
-// Invariants: an election's state is saved to disk before any message, Redis command or lease that
-// depends on it. A node that may not vote (see participation.h) sends no leadership messages, makes
-// its Redis refuse writes, and drops its lease (I1 and I2 in session/invariants.md). The workers
-// get a lease before they get the topology that needs it. Owned by the control thread; destroy this
-// object after close(), once the loop has ended.
+// Invariants:
+// - An election's state is on disk before any message, Redis command or lease depends on it.
+// - A node can lose its right to vote (participation.h). It then sends no leadership messages,
+//   makes its Redis refuse writes, and drops its lease (I1 and I2 in session/invariants.md).
+// - The workers get a lease before they get the topology that needs it.
+// Owned by the control thread. Destroy this object after close(), once the loop has ended.
 //
 // Large because this class owns all the state machines, and the objects that do their I/O.
 #pragma once
@@ -121,24 +122,25 @@ class Group {
   void on_direct_clients(DirectClients found);
   // Applies the settings that can change without a restart.
   void apply(const Settings& settings);
-  // Whether a restart with the settings `wanted` might change how many members are needed to create
-  // the cluster. Always false once the cluster exists. `wanted.cluster` must be set.
+  // Whether a restart with `wanted` might change the number of members needed to found the cluster.
+  // Always false once the cluster exists. `wanted.cluster` must be set.
   bool would_found_otherwise(const Settings& wanted) const;
 
   // The functions below start operations (health/operations/operations.h). Each `answer` is called
   // exactly once, possibly before the function returns.
   //
-  // ask() starts the operator's request `wish`, whose kind must not be kRestore or kAwaitMove. A
-  // switchover's target is a node, a zone or a region; a primary that matches the target is kept. A
-  // refused request is retried for `retry_for`, whose default depends on the kind of request.
+  // ask() starts an operator's request. The kind of `wish` must not be kRestore or kAwaitMove.
+  // A switchover may name a node, a zone or a region. If the primary is already there, it stays.
+  // A refused request is retried for `retry_for`. The default depends on the kind of request.
   void ask(Wish wish, const Operations::Answer& answer, std::optional<Duration> retry_for = {});
   // Starts a switchover to any other member. Unlike ask(), this does not log the request.
   void step_down(Operations::Answer answer, std::optional<Duration> retry_for = {});
   // Starts a takeover: stops copying the external Redis ([source]), and creates the cluster.
   void take_over(const TakeoverTerms& terms, const Operations::Answer& answer);
-  // Reserves the local Redis for loading a backup: retries begin_restore() for a limited time.
+  // Reserves the local Redis for loading a backup. It retries begin_restore() for a limited time.
   void reserve_for_restore(Operations::Answer answer);
-  // Asks the primary to dissolve the cluster, and retries until a verdict, a timeout or cancel().
+  // Asks the primary to dissolve the cluster. The request is repeated until the primary says yes or
+  // no. A timeout or cancel() also ends it.
   void leave_cluster(const leave::Question& wish, Operations::Answer answer);
   void cancel(std::uint64_t id) { operations_.cancel(id); }
 
@@ -165,7 +167,8 @@ class Group {
   void prepare_to_stop();
   // Returns true if another node could become the primary, now or after catching up.
   bool has_successor() const;
-  // Gossips that this node is gone, and starts to undo its changes to Redis. Poll has_stopped().
+  // Tells the other nodes that this node is gone. Also starts to undo this node's changes to Redis.
+  // has_stopped() returns true once they are undone.
   void stop();
   bool has_stopped() const;
   // Idempotent.
@@ -287,8 +290,8 @@ class Group {
   GroupView published_;  // leadership's view, except that a node without a say never leads
   std::shared_ptr<const Topology> topology_;
   bool topology_stale_ = false;
-  bool abstained_ = false;     // the value of takeover_.abstains() last told to leadership_
-  bool peers_changed_ = true;  // gossip has reported a change that config_ has not been told of
+  bool abstained_ = false;     // takeover_.abstains(), as leadership_ last saw it
+  bool peers_changed_ = true;  // gossip has a change that config_ has yet to see
   std::uint32_t write_delay_us_ = 0;
   struct {
     std::set<std::string> elsewhere, too_old;

@@ -1,8 +1,9 @@
-// Decides whether this node may vote and lead, which has_say() reports. It may not while its state
-// cannot be saved, while another node uses the same id, after stop(), or after `azimuth leave`.
+// Decides whether this node may vote and lead. The answer is has_say(). It is false while the
+// node's state is unsaved, while another node has its id, after stop(), and after `azimuth leave`.
 //
-// Invariant: has_say() is false until the last state passed to save() is on disk, so no restart can
-// make the node forget a vote it has sent (I1, session/invariants.md). Owned by the control thread.
+// Invariant: has_say() is false until the last state passed to save() is on disk. So the node
+// remembers every vote that it has sent, even after a restart (I1, session/invariants.md).
+// Owned by the control thread.
 #pragma once
 
 #include <optional>

@@ -12,8 +12,8 @@ Consensus::Consensus(LeadershipSettings given, GroupState saved, std::uint64_t t
   if (settings.bootstrap_expect == 1) next_bootstrap_ = now + times.ballot;
   state.cluster = settings.cluster;
   state.node = settings.node;
-  // Forget committed versions of the voter list (electorate) that are newer than the saved list.
-  // They exist if the node crashed after saving group.members but before saving group.state.
+  // The node may have crashed after saving group.members but before saving group.state. Then
+  // `committed` has versions that are newer than the saved voter list (electorate). Drop them.
   std::erase_if(state.members.committed,
                 [&](const VersionRange& range) { return range.last > state.electorate.version; });
   // Stay out of elections until any lease that this node granted before its restart has expired. A
@@ -66,8 +66,8 @@ bool ConsensusState::hears_majority() const {
   return state.electorate.voters.size() - silent_voters().size() >= state.electorate.majority();
 }
 
-// Two clusters with the same name must ignore each other, because a node that followed the other
-// cluster's leader would lose its data (I5). Also adds `from` to the set `foreign`, or removes it.
+// Two clusters with the same name must ignore each other. A node would lose its data if it followed
+// the other cluster's leader (I5). This function also keeps the set `foreign` up to date.
 bool Consensus::is_foreign(std::string_view from, std::uint32_t founding) {
   if (founding == 0 || state.founding == 0 || founding == state.founding) {
     if (const auto found = foreign.find(from); found != foreign.end()) foreign.erase(found);
@@ -115,7 +115,7 @@ bool Consensus::receive(Instant now, std::string_view from, const GroupMessage& 
 
 void Consensus::on_peer(Instant now, std::string_view node, const PeerFacts& facts) {
   if (is_self(node)) return;
-  // Forget a node that is no longer alive, unless it has a Redis or a vote.
+  // Forget a dead node only if it has neither a Redis nor a vote.
   if (!facts.alive && !facts.member && !state.electorate.has(node)) {
     if (const auto found = peers.find(node); found != peers.end()) peers.erase(found);
   } else {
@@ -124,7 +124,7 @@ void Consensus::on_peer(Instant now, std::string_view node, const PeerFacts& fac
     const bool back = facts.alive && (!known.alive || known.boot != facts.boot);
     if (back && state.electorate.has(node)) {
       search_.next = earlier_of(search_.next, now + times.renew);
-      // Restart the timers for giving up on absent members: the voter's Redis may still be loading.
+      // The voter's Redis may still be loading, so restart the timeouts for absent members.
       absent_since_ = kNever;
       awaits_since_ = now;
     }
@@ -161,8 +161,8 @@ void Consensus::on_leaving(Instant now) {
 void Consensus::on_followed(Instant now, std::uint64_t epoch) {
   const bool asks_for_era = epoch == era_end(epoch);
   if (epoch <= followed_ || (is_beyond_era(epoch) && !asks_for_era)) return;
-  // In a split, `epoch` may belong to the other side. Record it with see(), but do not move above
-  // it: two sides that hear the same client node would otherwise outbid each other for ever.
+  // In a split, `epoch` may belong to the other side. Then only record it with see(). Both sides
+  // may hear the same client node. If each moved above the other's epoch, they would never stop.
   const bool is_other_side = in_split() && is_split_epoch(epoch);
   if (is_other_side || !asks_for_era) see(epoch);
   if (is_other_side) return;
@@ -195,7 +195,7 @@ void Consensus::election_progress(Instant now) {
   ballot_progress(now);
   search_progress(now);
   bootstrap_progress(now);
-  answer_pending(now);  // again, since a ballot that began above needs this node's own Promise
+  answer_pending(now);  // again, so that this node answers a ballot that it has just begun
   ballot_progress(now);
   order = wanted_order(now);
   const bool may_spare = order.kind == OrderKind::kFence || order.kind == OrderKind::kLead;
@@ -278,8 +278,8 @@ GroupView Consensus::present_view(Instant now) const {
     seen.quorum_copies = std::max<std::size_t>(seen.quorum_copies, 2);
     seen.counted.clear();
   }
-  // A follower uses the leader's number of copies for `quorum` writes if that is higher than the
-  // number it has computed itself. This can happen while the leader is changing the voters.
+  // While the voters are changing, the leader may require more copies than a follower computes.
+  // The follower then uses the leader's number.
   if (!lead && news.epoch == state.accepted)
     seen.quorum_copies = std::max(seen.quorum_copies, news.quorum_copies);
   seen.isolated = votes() && !hears_majority();
@@ -297,7 +297,7 @@ std::string Consensus::neighbour() const {
   return {};
 }
 
-// Returns the earliest deadline. Skips those up to `last_now`, which have been handled already.
+// Returns the first deadline after `last_now`. Earlier deadlines have been handled already.
 Instant Consensus::next_wakeup() const {
   Instant due = kNever;
   const auto at = [&](Instant when) {

@@ -1,8 +1,9 @@
 // The safety-critical core of elections: promises, the lease and the set of voters (../README.md).
 //
-// Invariants: every change of `state` sets `dirty_`, so the state is saved before any message that
-// depends on it is sent. A node does at most one of these at a time: lead, run a ballot (an attempt
-// at an election), or grant a lease. Methods in the section "commands" ignore unsafe calls. Pure.
+// Invariants: every change of `state` sets `dirty_`. So a change is saved before any message that
+// depends on it is sent. A node has at most one role at a time: it leads, grants a lease, or runs a
+// ballot. (A ballot is one attempt at an election.) The methods in the section "commands" do
+// nothing if the call would be unsafe. Pure.
 #pragma once
 
 #include <algorithm>
@@ -14,7 +15,7 @@
 
 namespace azimuth {
 
-// The base class of Leadership. Leadership may call the protected methods, but only reads state.
+// Leadership derives from this class. It can read the state, but must call methods to change it.
 class Consensus : private ConsensusState {
  public:
   Consensus(const Consensus&) = delete;
@@ -32,13 +33,14 @@ class Consensus : private ConsensusState {
   // Call when a client node reports that it has followed `epoch`, perhaps in an earlier cluster.
   // A client node never goes back to a lower epoch, so a leader below `epoch` must move above it.
   void on_followed(Instant now, std::uint64_t epoch);
-  // Records that this node has agreed to `azimuth leave` (leave.h) under the leader of `epoch`; 0
-  // cancels the agreement. While it stands, the lease that this node has granted does not expire,
-  // so this node votes in no election unless the leader itself gives up the lease.
+  // Records a pledge: this node has agreed to `azimuth leave` (leave.h) under the leader of
+  // `epoch`. Pass 0 to cancel the pledge. A pledged node treats that leader's lease as endless.
+  // So it votes again only if the leader itself gives up the lease.
   void set_pledge(std::uint64_t epoch) { pledged_epoch = epoch; }
   // Call when this node begins to shut down, so that no leader picks it as a successor.
   void on_leaving(Instant now);
-  // Records a leader's clean shutdown. Call last, when no write can reach Redis; then save `state`.
+  // Records in `state.rested` that the leader has shut down cleanly. Call this last, when no more
+  // writes can reach Redis. Save `state` afterwards.
   void on_rest(Instant now);
   // If this node leads, asks `node` to renew the lease now, ahead of the next regular renewal.
   void ask_again(Instant now, std::string_view node);
@@ -51,7 +53,8 @@ class Consensus : private ConsensusState {
   // Must be the first call. A node that was the leader before its restart resumes leading.
   void start(Instant now);
   const ConsensusState& read() const { return *this; }
-  // Handles `message`. Drops it and returns false if it is from this node or another era (era.h).
+  // Handles `message`, or drops it and returns false. A message is dropped if this node sent it, or
+  // if it belongs to another era (era.h).
   bool receive(Instant now, std::string_view from, const GroupMessage& message,
                std::uint64_t random);
   void set_ports_tried(bool all) { all_ports_tried_ = all; }
@@ -97,8 +100,8 @@ class Consensus : private ConsensusState {
   // Called when this node becomes the leader. `by_hand` is true after an operator's switchover.
   virtual void on_lead_begins(Instant now, bool by_hand) = 0;
   virtual void on_hand_over_failed(const std::string& failure) = 0;
-  // Called only while no cluster exists. Fills in the first election's `voters`, and `forced` if an
-  // operator has named the winner. Returns why that election must wait; empty if it can begin.
+  // Plans the election that creates the cluster. Fills in `voters`. Sets `forced` if an operator
+  // has named the winner. Returns why the election must wait, or an empty Why if it can begin.
   virtual Why plan_first_ballot(std::vector<std::string>& voters, std::string& forced) const = 0;
 
   // The methods below consult the policies (../policies.h). A bad answer can slow an election down,
@@ -126,15 +129,16 @@ class Consensus : private ConsensusState {
   // --- the local Redis ---
 
   bool redis_seen_ = false;
-  // state.intact_run_id is cleared while Redis loads a full copy. This keeps the value to put back.
+  // The run id of Redis while it loads a full copy. state.intact_run_id is cleared during the load,
+  // and may be restored from here afterwards.
   std::string copying_run_id_;
   bool copied_nearby_ = false;  // Redis is loading a full copy from a replica, which may lag
-  Position diverged_at_;  // the position at which Redis failed to apply a write; {}: no failure
+  Position diverged_at_;  // the position at which Redis failed to apply a write, or {}
   Instant in_sync_at_ = started_;  // when Redis was last in sync
 
   // --- a follower ---
 
-  Instant held_until_{};    // when the lease that this node granted to state.leader expires
+  Instant held_until_{};    // the end of the lease that this node granted to state.leader
   Position leader_at_;      // the epoch and offset that a leader last reported to this node
   Instant leader_heard_{};  // when `leader_at_` was received
   struct Carried {          // the node that this node replicates from, as told to on_source()
@@ -149,7 +153,7 @@ class Consensus : private ConsensusState {
     std::string coordinator;
     Instant since{};
     std::optional<Promise> answer = {};
-    bool shown = false;       // `answer` is final: it was made after Redis stopped taking writes
+    bool shown = false;       // `answer` shows Redis's final position: writes have stopped
     std::string run_id = {};  // the run id of the Redis that the answer describes
   };
   std::optional<Pending> pending_;
@@ -174,7 +178,8 @@ class Consensus : private ConsensusState {
     bool by_hand = false;   // an operator has asked for the hand-over to `preferred`
     bool restores = false;  // `forced` wins only if it still holds the backup
     Electorate electorate = {};
-    // The voters whose ProbeReply said that they are free to vote. Empty if no Probe came first.
+    // The voters that are expected to promise, because their ProbeReply said that they are free.
+    // Empty if the ballot began without a Probe.
     std::set<std::string, std::less<>> expected = {};
     unsigned attempt = 0;  // how often this ballot was repeated because a rival ballot blocked it
   };
@@ -184,15 +189,16 @@ class Consensus : private ConsensusState {
     // An operator may name a member that does not vote.
     bool asks(std::string_view node) const { return electorate.has(node) || node == forced; }
     bool forces_non_voter() const { return !forced.empty() && !electorate.has(forced); }
-    // Whether `node` is a voter that can vote in this ballot. It cannot if `refusers` maps it to
-    // "", which means that its saved state is lost or outdated, or that it is in another cluster.
+    // Whether `node` is a voter that can vote in this ballot. `refusers` explains why some cannot.
     bool has_vote(std::string_view node) const {
       const auto refuser = refusers.find(node);
       return electorate.has(node) && (refuser == refusers.end() || !refuser->second.empty());
     }
     Promises promises = {};
     Holdings others = {};  // what each non-voter has reported about its data
-    // For each refusing voter: the rival coordinator that has its promise, or "" if it cannot vote.
+    // The voters that have refused this ballot. Each maps to the rival coordinator that has its
+    // promise. A voter maps to "" if it cannot vote at all: its saved state is lost or outdated, or
+    // it is in another cluster.
     std::map<std::string, std::string, std::less<>> refusers = {};
     std::map<std::string, Instant, std::less<>> ask_at = {};
     std::string winner = {};
@@ -208,7 +214,7 @@ class Consensus : private ConsensusState {
     Instant cut_off_since = kNever, claims_since = kNever;
     Instant next_claim = kLongAgo;
     Instant outbid_until = kLongAgo;  // until then, this node defers to a better candidate
-    // The split epoch whose leader Redis may follow. Caches a true result of may_follow_split().
+    // The last split epoch that this node has joined. may_follow_split() stays true in that epoch.
     std::uint64_t joined = 0;
   } side_;
 
@@ -223,16 +229,16 @@ class Consensus : private ConsensusState {
   // Whether `from` is in another cluster of the same name. `founding` is its cluster's random id.
   bool is_foreign(std::string_view from, std::uint32_t founding);
   Duration jitter(Duration most);
-  // Whether `epoch` is in a later era (a range of epochs: era.h) than this node's. Such an epoch is
-  // ignored, because an operator may have declared this node lost and replaced it. A replaced voter
-  // must never start a ballot in a higher epoch than the new voters use (I1).
+  // Whether `epoch` is in a later era (a range of epochs: era.h) than this node's. An operator
+  // starts a new era to replace lost voters. This node may be one of those, so it ignores such an
+  // epoch. Otherwise it could start a ballot above the epochs of the new voters (I1).
   bool is_beyond_era(std::uint64_t epoch) const { return in_group() && era_of(epoch) > era(); }
   void see(std::uint64_t epoch) {
     if (!is_beyond_era(epoch)) highest_ = std::max(highest_, epoch);
   }
   RedisOrder wanted_order(Instant now);
   GroupView present_view(Instant now) const;
-  std::string neighbour() const;  // a member in this zone; only for the simulator's kOwnSource
+  std::string neighbour() const;  // a member in this zone. Only a simulated defect uses this.
 
   // --- lease.cpp ---
 
@@ -262,18 +268,19 @@ class Consensus : private ConsensusState {
   void forget(const std::function<bool(const std::string&)>& is_gone);
   void memory_progress(Instant now);
   void watch_behind(Instant now);
-  // If the leader has stopped counting `node`'s copy for `quorum` writes because `node` lags,
-  // returns the leader's position at that time. Otherwise returns {}.
+  // The leader stops counting a lagging voter's copy for `quorum` writes. Returns the position up
+  // to which `node` was counted. Returns {} if no such limit is recorded.
   Position counted_to(std::string_view node) const;
   void note_committed();
-  // Whether another node's voter list (`electorate`; version 0 if not sent) or its history of voter
-  // lists (`committed`) conflicts with this node's history. If so, a data_dir is an old copy.
+  // Whether another node's voter lists contradict this node's. If so, a data_dir is an old copy.
+  // `electorate` is the other node's current list, with version 0 if it sent none. `committed` is
+  // its history of lists.
   bool contradicts(const Electorate& electorate, const std::vector<VersionRange>& committed) const;
   void notice_put_back(Instant now, std::string_view from, const Electorate& electorate);
 
   // --- splits.cpp ---
 
-  // The last epoch that this node accepted from a leader with a majority. Split epochs are skipped.
+  // The last epoch that this node accepted from a leader with a majority.
   std::uint64_t majority_epoch() const {
     return in_split() ? state.split.accepted : state.accepted;
   }
@@ -291,15 +298,15 @@ class Consensus : private ConsensusState {
 
   // --- promise.cpp ---
 
-  // Converts a replication id and offset to a Position, or to {} if the id is unknown. For an
-  // offset written on a side without a majority, returns the position at which that split began.
+  // Converts a replication id and offset to a Position. Returns {} if the id is unknown.
+  // If a minority wrote the offset during a split, returns the position where that split began.
   Position place(const std::string& replid, std::uint64_t offset) const;
   bool has_mark() const;
   bool holds_untaken() const { return state.restoring && !own_position(); }
   bool holds_unplaced() const;
   bool intact() const;
   bool restarted() const;
-  // Updates state.intact_run_id, the Redis process that has every write this node has acknowledged.
+  // Updates state.intact_run_id. A Redis process is intact if it has lost no acknowledged write.
   void watch_intactness();
   bool may_adopt();
   bool spares_redis() const;
@@ -343,7 +350,7 @@ class Consensus : private ConsensusState {
 
   bool copies_are_there(Instant now);
   void outrun_sidecars(Instant now);
-  // Enters the sender's era (era.h) if it is later. Returns false if `message` is of another era.
+  // Enters the sender's era (era.h) if it is later. Returns false if `message` must be dropped.
   bool meets_era(Instant now, std::string_view from, const GroupMessage& message);
   void era_progress(Instant now);
 

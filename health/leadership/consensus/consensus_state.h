@@ -25,8 +25,8 @@ namespace azimuth {
 
 inline constexpr Instant kLongAgo{std::numeric_limits<std::int64_t>::min() / 2};
 
-// Timeouts derived from the length of the lease. Disks and Redis are no faster under a short lease,
-// so the timeouts that wait for them derive from `ballot`, which is at least kTimesFloor.
+// Timeouts derived from the length of the lease. A short lease does not make disks or Redis faster.
+// So `ballot` is at least kTimesFloor, and the waits for disks and Redis derive from `ballot`.
 struct LeaseTimes {
   static constexpr Duration kTimesFloor = seconds(1);
   explicit LeaseTimes(Duration length) : lease(length) {}
@@ -40,19 +40,19 @@ struct LeaseTimes {
   Duration ballot = std::max(lease, kTimesFloor);
   // How long a ballot that has a majority still waits for the other voters' data positions.
   Duration grace{lease.ms * 4 / 10};
-  // How long a ballot waits for the non-voters' positions, if the voters may lack a `quorum` write.
+  // How long a ballot waits to hear from non-voters. They may hold a write that the voters lack.
   Duration hearing{ballot.ms * 8 / 10};
   // How long a voter waits for its Redis to stop taking writes and report its final offset.
   Duration fence_wait{ballot.ms * 3 / 10};
   // How long a leader waits for its Redis to be promoted and take writes.
   Duration promotion{ballot.ms * 2};
-  // After a voter loses its state, the promises that it forgot can still count for this long.
+  // A voter that has lost its state waits at least this long to vote again. See readmit().
   Duration readmission{ballot.ms * 13 / 10};
   // A long timeout with many uses, such as how long elections avoid a node whose promotion failed.
   Duration patience{ballot.ms * 5};
   // How long one side of a split waits for a majority before it continues alone.
   Duration split{lease.ms * 2};
-  // In a split, a node waits at least this long for a better candidate before it leads its side.
+  // In a split, how long a node waits for a better candidate's Claim before it leads its side.
   Duration claims{lease.ms * 6 / 10};
 };
 
@@ -86,9 +86,10 @@ struct ConsensusState {
     Instant in_sync_at{};              // when the peer last said that it was in sync
     std::optional<Instant> uncounted;  // when `quorum` writes stopped counting the peer's copy
     RoundTrip round_trip;
-    Instant hastened = kLongAgo;  // when on_grant() last sent an extra Renew; limits their rate
+    Instant hastened = kLongAgo;  // when on_grant() last sent the peer an early Renew
     bool refuses = false;
-    // The boot id of the peer process that reported losing its state, and when it first did so.
+    // A peer is forgetful if it has lost its saved state. The next two fields hold the boot id of
+    // the process that reported this, and the time of its first report.
     std::uint64_t forgetful_boot = 0;
     Instant forgetful_since{};
     std::uint64_t readmitted = 0;  // the boot id of the peer process that may vote again, or 0
@@ -100,7 +101,7 @@ struct ConsensusState {
     Instant since{};
     Instant balloted = kLongAgo;  // when the winning ballot began, if this node coordinated it
     Instant lease_until = kLongAgo;
-    Instant without_since = kNever;  // when the time without a lease began; kNever if one is held
+    Instant without_since = kNever;  // since when the leader has had no lease, or kNever
     bool ready = false;
     std::string run_id;  // of the Redis that won
     bool claimed = false;
@@ -113,7 +114,7 @@ struct ConsensusState {
     Instant round{}, next_round{}, next_again{};
     Instant refused_since = kNever;
     std::optional<Electorate> before;  // the voters before this leader last changed them
-    Why forced_while;  // if elected by force: why the cluster had no primary until then
+    Why forced_while;  // why the cluster had no primary. Only a forced election sets this.
   };
 
   // A proposed change of the electorate (the list of voters) that has not been saved yet.
@@ -121,7 +122,7 @@ struct ConsensusState {
     Electorate next = {};
     std::string node = {};  // the voter to add or remove; empty if the voters stay the same
     Instant since{};
-    // When the proxy learned of the change. Later `quorum` writes get the copies `next` requires.
+    // When the proxy was told of the change. From then on, `quorum` writes also satisfy `next`.
     std::optional<Instant> told_at = {};
     // The leader's offset, read after `told_at`. A voter at this offset has all earlier writes.
     std::optional<std::uint64_t> copied_at = {};
@@ -137,7 +138,7 @@ struct ConsensusState {
 
   // What a follower remembers of the leader's last Renew, and of the Grant that it sent back.
   struct News {
-    // A leader process from before a restart. Its late SourceOrders are ignored until `until`.
+    // A boot id that the leader had before a restart. Its SourceOrders are ignored for a while.
     struct BootLeft {
       std::uint64_t boot = 0;
       Instant until{};
@@ -147,7 +148,8 @@ struct ConsensusState {
     bool ready = false;
     unsigned since_sync = 0;  // the number of Renews received since Redis got in sync
     std::uint64_t whole_at = 0;
-    Position counted_to;  // `quorum` writes count this node's copy only up to here; {}: no limit
+    // `quorum` writes count this node's copy only up to this position. {} means no limit.
+    Position counted_to;
     std::uint64_t leader_boot = 0, asked_ms = 0;
     std::size_t quorum_copies = 0;
     bool told_in_sync = false, told_intact = false, told_leaving = false;
@@ -162,8 +164,8 @@ struct ConsensusState {
     std::uint64_t epoch = 0;  // the epoch in which the backup became the primary's data, or 0
   };
 
-  // A leader that this node refuses to follow, because the two nodes remember different elections.
-  // That happens when either node's data_dir was restored from an old copy.
+  // A leader that this node refuses to follow. The two nodes remember different elections, because
+  // the data_dir of one of them was put back from an old copy.
   struct PutBack {
     std::string node;
     Instant until = kLongAgo;
@@ -185,8 +187,8 @@ struct ConsensusState {
   std::optional<Restore> restore;
   std::uint64_t pledged_epoch = 0;  // the epoch in which this node agreed to `azimuth leave`, or 0
   bool leaving = false;
-  bool stays_out = false;  // Redis must not become a replica: it has data unknown to the cluster
-  Why why;                 // why there is no primary: the last failure, or what is being awaited
+  bool stays_out = false;  // Redis has data that the cluster lacks, so it must not replicate
+  Why why;                 // why there is no primary, such as the last ballot's failure
   RedisOrder order;
   GroupView view;  // the view that publish() computed last
 
@@ -229,7 +231,7 @@ struct ConsensusState {
   std::string_view region_of(std::string_view node) const;  // empty: none, or not known
   std::vector<std::string> silent_voters() const;
   bool hears_majority() const;
-  // Whether `node` has lost its saved state, and either is a voter or should be one (`is_to_vote`).
+  // Whether `node` has lost its saved state. Only voters and future voters (`is_to_vote`) count.
   bool has_forgotten(std::string_view node, const Peer& known, bool is_to_vote) const;
   std::string other_group(const std::vector<std::string>& nodes) const;
   std::string put_back_in_words() const;

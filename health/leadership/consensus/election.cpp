@@ -15,8 +15,8 @@ constexpr unsigned kBackoffSteps = 10;
 constexpr unsigned kVacantAfter = 5;
 // How many times a coordinator may retry at once when a rival coordinator blocks its ballot.
 constexpr unsigned kAttempts = 3;
-// A forced election skips this many epochs and electorate versions. Voters that have lost their
-// disks do not know the highest numbers used so far, and no number may be used twice.
+// A forced election skips this many epochs and electorate versions, so that none is used twice.
+// The voters may have lost their disks, and with them the highest numbers used so far.
 constexpr std::uint64_t kForcedStep = 100;
 // How long an absent member without a vote may hold up an election.
 constexpr Duration kAwaitNonVoters = seconds(60);
@@ -76,7 +76,7 @@ void Consensus::on_probe_reply(Instant now, std::string_view from, const ProbeRe
   std::ranges::sort(free);
   const Instant majority = needed == 0 ? now : free[needed - 1];
   if (majority > now) {
-    // The lease still binds too many voters. Ask again at its expiry: the leader may renew it.
+    // Too many voters still honour the lease. It may be renewed, so ask again at its expiry.
     search_.next = earlier_of(search_.next, majority);
     return;
   }
@@ -202,13 +202,14 @@ void Consensus::ballot_progress(Instant now) {
     return fail_ballot(now, {ballot_->forced + " was removed from the cluster"});
   std::vector<std::string> unheard = others_to_hear(now);
   const bool any_unheard = !unheard.empty();
-  // If the last leader stopped cleanly (`rested`), data loss is unlikely: wait less for non-voters.
+  // `rested` means that the last leader stopped cleanly. Data loss is then unlikely, so the ballot
+  // gives up on the non-voters sooner.
   const bool rested = std::ranges::any_of(ballot_->promises, [&](const auto& entry) {
     return entry.second.rested && entry.second.known && entry.second.led >= state.accepted;
   });
   if (now >= awaits_since_ + (rested ? times.patience : kAwaitNonVoters)) unheard.clear();
   const Choice choice = choose_winner(std::move(unheard));
-  // Unless the winner surely has every `quorum` write (`whole`), wait for the non-voters' reports.
+  // Wait for the non-voters' reports if the winner may lack a `quorum` write (is not `whole`).
   const bool waits = !choice.whole && any_unheard;
   // A hand-over's successor (`preferred`) gets more time to promise if it is in another region.
   const bool far = !ballot_->preferred.empty() &&
@@ -238,8 +239,9 @@ void Consensus::ballot_progress(Instant now) {
       event("elect_force", "given in advance: " + why.text());
       return announce(now, choice.without_absent);
     }
-    // A voter that has promised a rival coordinator may hold data that this ballot has not seen. So
-    // give the operator no new advice to force a winner. If an earlier ballot gave any, repeat it.
+    // If a rival coordinator has a voter's promise, this ballot has not seen that voter's data.
+    // Its advice on which winner to force could then be wrong. So repeat the advice of an earlier
+    // ballot, or give the operator none.
     if (!lowest_rival().empty())
       return fail_ballot(now, why.force_advice.empty() ? Why{choice.why.fact} : why);
     return fail_ballot(now, choice.why);
@@ -255,8 +257,9 @@ bool Consensus::gives_up_absent(Instant now, const Choice& choice) {
          lowest_rival().empty() && all_heard();
 }
 
-// Whether to expect a second Promise. A busy Redis reports its final position late, so its voter
-// promises again. A restarted Redis looks the same (`alive`, not `intact`), so it also gives true.
+// Whether the voter may send a second Promise that shows more data. A voter promises again if its
+// Redis was too busy to report a final position in time. Such a Redis is `alive` but not `intact`.
+// A restarted Redis looks the same, so the result is true for it too.
 bool Consensus::may_show_more(const Promise& promise) const {
   return !ballot_->bootstrap && ballot_->forced.empty() && promise.alive && !promise.intact;
 }
@@ -269,7 +272,7 @@ bool Consensus::all_heard() const {
   });
 }
 
-// Whether this ballot cannot reach a majority any more because voters have refused.
+// Whether refusals have put a majority out of reach for this ballot.
 bool Consensus::hopeless() const {
   if (ballot_->refusers.empty()) return false;
   const auto possible = std::ranges::count_if(ballot_->electorate.voters, [&](const auto& voter) {
@@ -280,7 +283,7 @@ bool Consensus::hopeless() const {
   return static_cast<std::size_t>(possible) < ballot_->electorate.majority();
 }
 
-// Of the rival coordinators that hold a voter's promise, returns the lowest id; empty if none.
+// A refusing voter names the rival coordinator that has its promise. Returns the lowest such id.
 std::string Consensus::lowest_rival() const {
   std::string lowest;
   for (const auto& [voter, rival] : ballot_->refusers)
@@ -288,9 +291,9 @@ std::string Consensus::lowest_rival() const {
   return lowest;
 }
 
-// Whether to repeat the ballot although it has a winner. A live voter that has promised a rival
-// coordinator may hold the most data, and this node can get its promise only in a later epoch. If
-// the winner is known to hold every `quorum` write (`whole`), the ballot is repeated at most once.
+// Whether to repeat the ballot although it has a winner. A live voter may have given its promise to
+// a rival coordinator. That voter may hold the most data. This node can get its promise only in a
+// later epoch. One repeat is the limit if the winner surely holds every `quorum` write (`whole`).
 bool Consensus::rival_may_know(bool whole) const {
   const auto is_asked_again = [&](auto& one) { return !one.second.empty() && alive(one.first); };
   return std::ranges::any_of(ballot_->refusers, is_asked_again) && ballot_->forced.empty() &&
@@ -313,8 +316,8 @@ void Consensus::on_promise(Instant now, std::string_view from, const Promise& pr
   if (!ballot_ || promise.epoch != ballot_->epoch || !ballot_->winner.empty()) return;
   // Ignore a promise after the ballot's timeout: readmit() assumes that promises expire by then.
   if (now >= ballot_->since + times.ballot) return;
-  // Treat the promise as a refusal if the sender and this node remember different voter changes.
-  // The sender's data_dir is then an old copy, so the sender may have forgotten later promises.
+  // The sender's data_dir is an old copy if its history of voters contradicts this node's. The
+  // sender may then have forgotten later promises. So treat this promise as a refusal.
   if (contradicts(promise.electorate, promise.committed)) {
     if (!ballot_->asks(from)) return;
     ballot_->refusers.insert_or_assign(std::string(from), "");
@@ -405,7 +408,7 @@ void Consensus::on_elected(Instant now, std::string_view from, const Elected& el
   }
   adopt(elected.electorate);
   if (!in_group() || !settings.has_redis) return;
-  // Take over only if this process sent the winning Promise (`answer`), so not after a restart.
+  // Take over only if this process sent the winning Promise. A restart clears `pending_`.
   if (pending_ && pending_->answer && !pending_->run_id.empty()) take_over(now, elected);
 }
 
@@ -419,13 +422,15 @@ void Consensus::on_ballot_over(Instant now, std::string_view from, const BallotO
 
 bool Consensus::adopt(const Electorate& electorate) {
   if (electorate.version == 0 || !electorate.newer_than(state.electorate)) return false;
-  // A node in no cluster raises `highest_` to any epoch it hears of, even one of a later era (range
-  // of epochs) than the cluster's. Undo that on joining, or the next ballot would jump to that era.
+  // A node outside a cluster raises `highest_` to any epoch that it hears of. That epoch may be in
+  // a later era (a range of epochs) than the cluster's. The next ballot would then jump to that
+  // era. So reset `highest_` on joining.
   const std::uint64_t own = std::max(state.promised, electorate.epoch);
   if (!in_group() && era_of(highest_) > era_of(own)) highest_ = own, followed_ = 0;
   const bool is_pod = !settings.stateful_set.empty();
-  // `adopted` lets the cluster overwrite Redis. Set it again for a removed pod whose Redis was once
-  // in the cluster: the code below cleared it if the pod was removed before `stateful_set` was set.
+  // `adopted` lets the cluster overwrite Redis. A removed pod should keep this flag (see below).
+  // But a pod lost the flag if it was removed before `stateful_set` was configured. So set the flag
+  // again if the pod's Redis was once in the cluster.
   if (is_pod && removed() && !state.intact_run_id.empty()) state.adopted = true;
   state.electorate = electorate;
   // An operator may reuse a removed node's Redis, so forbid the cluster to overwrite it. A pod

@@ -39,8 +39,8 @@ std::pair<const Electorate&, const Electorate&> ConsensusState::electorates() co
   return {state.electorate, state.electorate};
 }
 
-// How many copies a `quorum` write needs in all. copies_for() counts only the voters' copies, so
-// this adds one for the leader's copy if the leader is not a voter (as after a forced election).
+// How many copies a `quorum` write needs in all. copies_for() counts only voters. After a forced
+// election, the leader may be a non-voter. Its copy is then needed beside those of the voters.
 std::size_t ConsensusState::copies_beside(const Electorate& electorate) const {
   return copies_for(electorate) + (lead && !electorate.has(settings.node));
 }
@@ -50,9 +50,9 @@ std::size_t ConsensusState::quorum_copies() const {
   return std::max(copies_beside(before), copies_beside(next));
 }
 
-// Returns the voters whose copies count for `quorum` writes. While the voters change, only those in
-// both the old and the new electorate count. But if the old electorate needs just one copy, the
-// primary alone provides that copy, so a new voter may count at once.
+// Returns the voters whose copies count for `quorum` writes. During a change, a voter counts only
+// if it is in both electorates. The exception is an old electorate that needs just one copy.
+// The primary provides that copy, so a new voter may then count at once.
 std::vector<std::string> ConsensusState::counted() const {
   const auto& [before, next] = electorates();
   std::vector<std::string> nodes = next.voters;
@@ -101,11 +101,11 @@ bool Consensus::complete_change(Instant now) {
   return true;
 }
 
-// Whether enough voters of the next electorate hold every write that was acknowledged before the
-// change began. (Later writes already wait for the new number of copies.) A voter holds them once
-// it has reached `copied_at`, an offset read from Redis after the change was published. That offset
-// includes all earlier writes, because Redis runs a write before it is acknowledged.
+// Whether enough voters of the next electorate hold all writes acknowledged before the change.
+// Later writes need no check, because they already wait for the new number of copies.
 bool Consensus::copies_are_there(Instant now) {
+  // Redis runs a write before the write is acknowledged. So an offset read after `told_at` covers
+  // all earlier writes. A voter holds them once it has reached that offset (`copied_at`).
   if (!change->copied_at) {
     if (!change->told_at || redis.asked.at <= *change->told_at) return false;
     change->copied_at = redis.offset;
@@ -121,7 +121,7 @@ bool Consensus::copies_are_there(Instant now) {
                         known.grant->offset >= *change->copied_at;
     if (answers && change->next.has(node)) ++live;
     if (copied && change->next.has(node)) ++copies;
-    // A new voter is `fit` only if it holds all earlier writes, or a new majority could lack one.
+    // A new voter must hold all earlier writes to be `fit`. Otherwise a majority could lack one.
     if (node == change->node && known.facts.member && change->next.has(node)) fit = copied;
   }
   return fit && copies >= copies_for(change->next) && live >= change->next.majority();
@@ -166,8 +166,8 @@ void Consensus::readmit(Instant now) {
 
 // --- eras ----------------------------------------------------------------------------------------
 
-// Two nodes must not pick the same era (era.h), so the pick depends on a hash of the known nodes.
-// Two nodes that know the same nodes still differ, as each adds its own index in the sorted list.
+// Two nodes must not pick the same era (era.h). So each hashes the list of the nodes that it knows.
+// Two nodes may have the same list, so each also adds its own place in that list.
 std::uint64_t ConsensusState::draw_era(std::uint64_t after) const {
   std::vector<std::string> everybody{settings.node};
   for (const auto& [node, known] : peers) everybody.push_back(node);
@@ -176,8 +176,9 @@ std::uint64_t ConsensusState::draw_era(std::uint64_t after) const {
   return next_era(after, digest(everybody) + static_cast<std::uint64_t>(place));
 }
 
-// Client nodes refuse epochs below the highest they have followed (`followed_`), so move above it.
-// An election does that, unless `followed_` is the end of an era (era.h): then begin a new era.
+// Moves the cluster above `followed_`, the highest epoch that a client node (sidecar) has followed.
+// Client nodes refuse lower epochs. An election is usually enough. But if `followed_` is the last
+// epoch of an era (era.h), a new era must begin.
 void Consensus::outrun_sidecars(Instant now) {
   const std::string_view reason =
       "client nodes have followed a later epoch, of a cluster before this one";
@@ -188,8 +189,9 @@ void Consensus::outrun_sidecars(Instant now) {
   enter_era(now, same);
 }
 
-// Adopts `electorate`, which begins a new era (a range of epochs, era.h). To avoid two leaders,
-// this node grants the old leader no further lease, and votes only once its last grant has expired.
+// Enters a new era (a range of epochs, era.h) with `electorate` as its voters. Two rules prevent a
+// second leader. This node stops granting the old leader's lease. It also waits for its last grant
+// to expire before it votes.
 void Consensus::enter_era(Instant now, const Electorate& electorate) {
   end_lead(now, "an operator has given up the voters");
   ballot_.reset();
@@ -207,8 +209,8 @@ void Consensus::enter_era(Instant now, const Electorate& electorate) {
   event("voters_replaced", "the voters are " + listed(electorate.voters));
 }
 
-// The sender's era is read from its electorate's version, not from its epoch. A node of an older
-// release may have copied a new era's epoch from some message without entering that era.
+// Reads the sender's era from its electorate's version. The sender's epoch is unreliable: an older
+// release can copy a later era's epoch from a message without entering that era.
 bool Consensus::meets_era(Instant now, std::string_view from, const GroupMessage& message) {
   if (!in_group()) return true;
   const auto check = [&](const auto& got) {
@@ -226,8 +228,8 @@ bool Consensus::meets_era(Instant now, std::string_view from, const GroupMessage
   return std::visit(check, message);
 }
 
-// Sends the electorate to each node that, according to gossip, is still in an earlier era. Such a
-// node has missed the new era's start, or is a voter that is back after being declared lost.
+// Sends the electorate to each node whose gossip shows an earlier era. Such a node may have missed
+// the start of the new era. It may also be a voter that was declared lost and has come back.
 void Consensus::era_progress(Instant now) {
   const std::uint64_t own = era_of(state.electorate.version);
   if (own == 0 || now < next_era_news_) return;

@@ -56,8 +56,8 @@ void Consensus::hand_over_progress(Instant now) {
   const bool standing = redis.done == OrderKind::kStand && redis.done_epoch == lead->epoch;
   if (plan.stage == Stage::kStanding && standing) plan.target = redis.offset;
   const bool needs_nothing = plan.restores && (standing || !redis.master);
-  // `fresh`: the successor's Grant can be trusted. In kStanding it must answer a Renew sent in this
-  // stage, or it may be outdated. In kDemoting, any Grant that has reached the target is enough.
+  // kStanding trusts only a `fresh` Grant, which answers a Renew sent during this stage. An older
+  // Grant may be outdated. kDemoting accepts a Grant of any age.
   const bool fresh = plan.stage == Stage::kDemoting || successor.heard >= plan.stage_since;
   // Once Redis is a replica, its offset is final, so raise the target to that offset. The offset
   // may have grown since kStanding, because even a fenced primary sends pings to its replicas.
@@ -81,7 +81,7 @@ void Consensus::hand_over_progress(Instant now) {
   }
 }
 
-// Cancels the hand-over. This node still has the lease and the primary, so it goes on leading.
+// Cancels the hand-over. This node goes on leading, and its Redis stays the primary.
 void Consensus::abandon_hand_over(Instant now, std::string_view reason) {
   const std::string failure = "to " + hand_over->to + ": " + std::string(reason);
   event("hand_over_failed", failure);

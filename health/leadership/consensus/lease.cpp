@@ -8,15 +8,15 @@
 namespace azimuth {
 namespace {
 
-// A follower keeps this many of the leader's earlier boot ids, to ignore their late SourceOrders.
+// The size limit of News::boots_left, a list of the leader's earlier boot ids. See take_source().
 constexpr std::size_t kBootsLeftMost = 8;
 
 }  // namespace
 
 void Consensus::start_leading(Instant now, std::uint64_t epoch, std::string run_id, bool by_hand) {
   if (state.accepted != epoch || state.leader != settings.node) accept(epoch, settings.node);
-  // Stamp the electorate with this epoch, so that it outranks any electorate from an earlier
-  // leader's unfinished change. Each voter saves the stamped electorate before granting the lease.
+  // An earlier leader may have left a change of voters unfinished. To overrule that change, stamp
+  // the electorate with this epoch. Each voter saves the stamp before it grants the lease.
   if (state.electorate.epoch != epoch && !in_split()) {
     state.electorate.epoch = epoch;
     ++state.electorate.version;
@@ -69,9 +69,9 @@ void Consensus::lead_progress(Instant now) {
   const bool done = redis.done == OrderKind::kLead && redis.done_epoch == lead->epoch;
   if (!lead->ready && lead->claimed && done) become_ready(now);
   if (!lead) return;
-  // If Redis is not promoted in time, let another member try. But keep waiting if Redis is new to
-  // the cluster (not `adopted`), still takes its application's writes (`spared`), and has data. No
-  // other member has that data, and a long snapshot may be all that delays the promotion.
+  // Redis is `late` if it is not promoted in time. Another member then gets to try.
+  // The exception is a Redis that joins with its own data and still takes writes (`spared`).
+  // No other member has that data, so keep waiting. Redis may just be busy with a long snapshot.
   const bool late = now >= lead->promote_by && (state.adopted || !redis.spared || redis.empty);
   if (!lead->ready && (late || !redis.trouble.empty())) {
     reluctant_until_ = now + times.patience;
@@ -80,8 +80,9 @@ void Consensus::lead_progress(Instant now) {
   if (now < may_re_elect_at()) return;
   if (now >= lead->refused_since + times.fence_wait)
     return re_elect(now, "a voter has voted in a later epoch");
-  // Move above the highest epoch that a client node has followed. If that needs a new era (era.h),
-  // first wait until a majority has saved the voter list, as a new era's list overrides all others.
+  // Client nodes refuse epochs below `followed_`, so the leader must move above ("outrun") it.
+  // That may require a new era (era.h). A new era's voter list overrides all others, so a majority
+  // must have saved the list first.
   const bool may_outrun = followed_ != era_end(followed_) || (committed() && !in_split());
   if (followed_ > lead->epoch && may_outrun && lead->ready) outrun_sidecars(now);
 }
@@ -138,8 +139,8 @@ void Consensus::hold_or_lose(Instant now) {
       state.electorate.voters, [&](const std::string& voter) { return !known_of(voter).refuses; });
   if (std::cmp_less(willing, state.electorate.majority()))
     end_lead(now, "a majority has gone on to a later epoch");
-  // Step down after too long without a lease. Otherwise, if the Renews arrive but the answers are
-  // lost, the voters would keep granting the lease and never elect another leader.
+  // Step down after too long without a lease. The voters may still be getting the Renews, with only
+  // their answers lost. They would then keep granting the lease, and never elect another leader.
   else if (now >= gives_up_at())
     end_lead(now, "no majority of the voters has answered for long");
 }
@@ -181,8 +182,8 @@ void Consensus::send_rounds(Instant now) {
     receivers.erase(settings.node);
     for (const std::string& node : receivers) send_renew(now, node);
   } else if (now >= lead->next_again) {
-    // Resend the Renew to the voters that have not answered this round. Stop once the lease is
-    // renewed, unless the voters are being changed: the new majority may need the slower voters.
+    // Resend the Renew to the voters that have not answered this round, until the lease is renewed.
+    // During a change of voters, keep resending: the new majority may need the slower voters.
     lead->next_again = kNever;
     if (lead->lease_until >= lead->round + lead->pace.lease && !change) return;
     lead->next_again = now + lead->pace.again;
@@ -217,7 +218,7 @@ void Consensus::send_renew(Instant now, std::string_view node) {
   const bool has_electorate = last && last->electorate_epoch == state.electorate.epoch &&
                               last->electorate_version == state.electorate.version;
   if (!has_electorate && !in_split()) renew.electorate = state.electorate;
-  // Send the fork table (where each epoch began) if it has this epoch and the peer's copy differs.
+  // Update the peer's fork table (where each epoch began), but only once ours lists this epoch.
   if (fork_of(lead->epoch) && (!last || last->forks_digest != digest(state.forks))) {
     renew.forks = state.forks;
     renew.restored = restore && !restore->replid.empty();
@@ -226,7 +227,7 @@ void Consensus::send_renew(Instant now, std::string_view node) {
     renew.counted_to = counted_to(node);
     renew.committed = state.members.committed;
   }
-  // If long node names overfill the datagram, leave `forks` and then `committed` to a later Renew.
+  // Long node names can overfill the datagram. A later Renew then carries what is dropped here.
   if (renew.electorate.version != 0 || !renew.forks.empty()) {
     if (!fits(renew)) renew.forks.clear();
     if (!fits(renew)) renew.committed.clear();
@@ -317,9 +318,10 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
     // A voter that knows of no promise has lost its state.
     const bool was = renew.electorate.has(settings.node) || renew.electorate.removes(settings.node);
     state.forgetful = state.promised == 0 && was && !defective(Defect::kAmnesiacVotes);
-    // The cluster may overwrite a voter's Redis (`adopted`) if the voter was a member before, or
-    // consented in the first ballot (`agreed`). Reporting an empty Redis there is no consent if
-    // Redis has stayed writable (`open`), because Redis may hold new data by now.
+    // `adopted` lets the cluster overwrite this voter's Redis. An `open` Redis may have taken
+    // writes since the first ballot, so it is adopted only if the voter `agreed` in that ballot.
+    // A voter agrees by reporting that it has data, or by answering a forced ballot. Reporting an
+    // empty Redis is not enough, because Redis may hold new data by now.
     const bool agreed =
         pending_ && pending_->answer && (!pending_->answer->empty || pending_->prepare.forced);
     const bool open = settings.has_redis && state.promised != 0 && (!redis_seen_ || redis.spared);
@@ -336,7 +338,8 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
     }
     accept(renew.epoch, from);
     news = {};
-    quiet_until_ = earlier_of(quiet_until_, now + times.lease);  // the ballot is over, so wait less
+    // This node kept quiet to let the ballot finish. The ballot is over, so shorten that wait.
+    quiet_until_ = earlier_of(quiet_until_, now + times.lease);
     ballots_failed_ = 0;
     absent_since_ = kNever;
     why = {};
@@ -345,8 +348,9 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   adopt(renew.electorate);
   if (!renew.forks.empty() && renew.forks != state.forks) take_forks(renew.forks, renew.restored);
   std::vector<VersionRange>& committed = state.members.committed;
-  // `committed` lists the electorate versions that a majority has saved. Store it only once this
-  // node has the newest of them, or contradicts() would reject that electorate when it arrives.
+  // `committed` lists the electorate versions that a majority has saved. Once a version is listed,
+  // contradicts() rejects an incoming electorate with that version. So store the list only after
+  // this node has received the newest electorate in it.
   if (!renew.committed.empty() && renew.committed.back().last <= state.electorate.version &&
       (committed.empty() || committed.back().last < renew.committed.back().last))
     store(committed, renew.committed);
@@ -371,10 +375,10 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   return true;
 }
 
-// Applies the SourceOrder in a Renew, unless a newer order has arrived first. A changed boot id
-// suggests that the leader has restarted, so orders with the previous id are then ignored. That
-// lasts only a while, because the change may instead be due to a late datagram from a dead process,
-// and the previous id then belongs to the live leader.
+// Applies the SourceOrder in a Renew, unless a newer order has arrived first.
+// A changed boot id usually means that the leader has restarted. The previous id then goes into
+// `boots_left`, and orders with that id are ignored. The entries expire, because a late datagram
+// from a dead process can put the live leader's id on that list.
 void Consensus::take_source(Instant now, const Renew& renew) {
   if (renew.boot == news.source_boot) {
     if (renew.source_version <= news.ordered.version) return;
@@ -422,7 +426,7 @@ void Consensus::on_grant(Instant now, std::string_view from, const Grant& grant)
     known->forgetful_boot = grant.boot;
     known->forgetful_since = now;
   }
-  // A synced replica counts as complete (`intact`) only after two Renews, so send the next early.
+  // A replica needs two Renews after its sync to become `intact`. Send the next one early.
   if (grant.in_sync && !grant.intact && !in_split() && now >= known->hastened + times.again) {
     known->hastened = now;
     send_renew(now, from);

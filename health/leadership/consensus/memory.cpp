@@ -25,8 +25,8 @@ void Consensus::memory_progress(Instant now) {
   }
   if (!leading(now) || in_split()) return;
   if (lead->ready) watch_behind(now);
-  // A new leader waits for one round of Renews (`settled`) before it records on disk that a
-  // majority has saved the electorate. An earlier disk write would delay the failover.
+  // note_committed() causes a disk write, which would delay the failover. So a new leader first
+  // waits until it has `settled`. That takes one round of Renews.
   const bool settled = state.electorate.voters.size() == 1 || now >= lead->since + times.renew;
   if (settled && committed()) note_committed();
 }
@@ -51,9 +51,10 @@ void Consensus::forget(const std::function<bool(const std::string&)>& is_gone) {
 
 // --- voters that are behind ----------------------------------------------------------------------
 
-// Records the voters that have fallen behind. The leader first stops counting such a voter's copy
-// for `quorum` writes. It then saves the primary's offset, which tells an election that no later
-// write relies on that voter. That record is erased before the copy counts again (invariant I3).
+// Records the voters that have fallen behind, in two steps. First, `quorum` writes stop counting
+// the voter's copy. Then the leader saves the primary's offset in `behind`. This record tells an
+// election that no later write relies on the voter. So the record must be erased before the voter's
+// copy counts again (invariant I3).
 void Consensus::watch_behind(Instant now) {
   std::vector<Behind>& behind = state.members.behind;
   dirty_ |= std::erase_if(behind, [&](auto& one) { return !state.electorate.has(one.node); }) > 0;
@@ -97,8 +98,9 @@ void Consensus::note_committed() {
   dirty_ = true;
 }
 
-// A legitimate leader knows every electorate that a majority has saved. If a leader lacks one, then
-// voters with outdated disks elected it, and following it would erase newer writes (invariant I5).
+// Whether a message contradicts this node's record of the electorates that a majority has saved.
+// A legitimate leader knows all of those electorates. A leader that lacks one was elected by voters
+// with outdated disks. Following it would erase newer writes (invariant I5).
 bool Consensus::contradicts(const Electorate& electorate,
                             const std::vector<VersionRange>& committed) const {
   if (defective(Defect::kAnyLeaderFollowed)) return false;
@@ -111,9 +113,9 @@ bool Consensus::contradicts(const Electorate& electorate,
   });
 }
 
-// Detects that data_dir was restored from an old copy. If the saved state lists this node as the
-// only voter, no other node can have added voters. So a message that lists more voters shows that
-// this node added them and forgot. The node then acts like a voter that has lost its state.
+// Detects that data_dir was restored from an old copy ("put back"). In that copy this node is the
+// only voter, but a message lists other voters. Only this node can have added them, so it must have
+// forgotten the change. It then acts like a voter that has lost its state.
 void Consensus::notice_put_back(Instant now, std::string_view from, const Electorate& electorate) {
   std::vector<VersionRange>& own = state.members.committed;
   if (own.size() != 1 || electorate.version < own.front().first || !is_self(state.leader)) return;

@@ -21,9 +21,9 @@ bool Consensus::has_mark() const {
   return redis.aof_mark && in_group() && restarted() && !state.restoring;
 }
 
-// Whether Redis may hold cluster data whose position is unknown. That is so if Redis does not
-// answer, is taking a full copy, or has loaded a file that stores no replication id. A Redis that
-// is `loading` but not `copying` holds nothing: a failed full copy has erased its data.
+// Whether Redis may hold "unplaced" data: cluster data whose position is unknown. This happens when
+// Redis does not answer, is taking a full copy, or has loaded a file without a replication id.
+// `loading` without `copying` means that a full copy has failed and left Redis with no data.
 bool Consensus::holds_unplaced() const {
   if (!settings.has_redis || !state.adopted) return false;
   if (!redis.alive || redis.copying) return true;
@@ -37,9 +37,9 @@ bool Consensus::intact() const {
          own_position();
 }
 
-// Whether Redis has restarted and has not synced since, so that it holds only the data from its
-// disk. Such a Redis has a replication id that the fork table (group_state.h) lacks, or is still a
-// replica of the dummy address that azimuth started it with (health/redis/parked.h).
+// Whether Redis has restarted and not synced since. It then holds only the data from its disk.
+// There are two signs of this. Its replication id may be missing from the fork table. Or it may
+// still be "parked" as the replica of a dummy address (health/redis/parked.h).
 bool Consensus::restarted() const {
   return ready_redis() && redis.run_id != state.intact_run_id &&
          (epoch_of(history(), redis.replid) == 0 || redis.primary == kParkedPrimary);
@@ -65,9 +65,9 @@ void Consensus::watch_intactness() {
   }
   if (ready_redis()) copied_nearby_ = false;
   if (!in_sync()) news.since_sync = 0;
-  // Redis is intact() once it reaches `whole_at`, the leader's offset in the second Renew since
-  // Redis got in sync. That offset covers every write that Redis acknowledged before a restart. The
-  // first Renew's offset might not, because the leader may have sent it before the sync.
+  // Redis becomes intact() at the offset `whole_at`. By then it has regained any write that it lost
+  // in a restart. `whole_at` is the leader's offset in the second Renew after the sync. The first
+  // Renew is not used, because the leader may have sent it before the sync.
   if (!in_sync() || news.since_sync < 2 || redis.offset < news.whole_at) return;
   // Never become intact() in a split, because this side's leader may lack acknowledged writes.
   if (!in_split()) store(state.intact_run_id, redis.run_id);
@@ -91,9 +91,10 @@ bool Consensus::may_adopt() {
   return true;
 }
 
-// Whether azimuth lets Redis keep taking writes without a lease (session/invariants.md, I13). That
-// is safe while no other Redis can replace it as the primary: either its data is not part of the
-// cluster yet (see may_adopt()), or this node is both the last leader and the only voter.
+// Whether azimuth "spares" Redis, that is, lets it take writes without a lease. This is safe while
+// no other Redis can replace it as the primary (session/invariants.md, I13). There are two cases:
+// - Its data is not part of the cluster yet (see may_adopt()).
+// - This node is both the last leader and the only voter.
 bool Consensus::spares_redis() const {
   if (removed()) return false;
   const bool is_to_follow = redis.empty && !state.leader.empty() && !is_self(state.leader);
@@ -192,8 +193,9 @@ std::optional<Reject> Consensus::objection(Instant now, std::string_view from,
       return reject(RejectReason::kNotReady, times.again);
   } else if (!in_group()) {
     // A node that is in no cluster may have lost its state, so it votes only in a forced ballot.
-    // The exception (`first`) is a node that promised in the first election and missed the result.
-    // That promise must be as new as the electorate, or the node may have forgotten later ones.
+    // The exception is a node that promised in the `first` election and just missed the result.
+    // The exception ends once the electorate is newer than that promise. The node may then have
+    // made later promises and forgotten them.
     const bool first = state.promised > 0 && prepare.electorate.epoch <= state.promised;
     if (!first && !prepare.forced) return reject(RejectReason::kForgetful);
   } else if (state.forgetful && !prepare.forced) {
@@ -204,8 +206,8 @@ std::optional<Reject> Consensus::objection(Instant now, std::string_view from,
        !defective(Defect::kPromiseToAnyone)))
     return reject(RejectReason::kPromised);
   if (prepare.epoch == state.promised) return std::nullopt;  // asked again
-  // A voter that may have lost its state (`forgot`) gets this far in a forced ballot, or if `first`
-  // was true. It must wait until any lease that it granted before its restart has expired.
+  // A voter that `forgot` its state may have granted a lease before it restarted. It must wait
+  // until that lease has expired.
   const bool forgot = !prepare.bootstrap && (!in_group() || state.forgetful);
   if (forgot && now < started_ + times.grant)
     return reject(RejectReason::kWaiting, started_ + times.grant - now);
@@ -264,9 +266,9 @@ void Consensus::answer_pending(Instant now) {
   const bool shown = !settings.has_redis || (ready_redis() && stands);
   const bool may_show = settings.has_redis && (ready_redis() || !redis_seen_);
   if (pending_->answer) {
-    // This node has already answered, but without Redis's final offset. Answer again once that
-    // offset is known (`shown`), in case the ballot is still open. Skip this if Redis has restarted
-    // since the first answer, because that answer may already have got the old process elected.
+    // The first answer lacked Redis's final offset. Answer again once Redis has `shown` that
+    // offset, because the ballot may still be open. But stay silent if Redis has restarted since.
+    // The ballot may already have elected the old Redis process.
     if (!shown || (pending_->answer->alive && redis.run_id != pending_->run_id)) return;
   } else if (may_show && !shown && now < pending_->since + times.fence_wait) {
     return;
@@ -296,7 +298,8 @@ Promise Consensus::stated(bool shown) const {
     promise.keyless = redis.empty;
     promise.appended = place(mark.replid, mark.offset);
     if (mark.start) {
-      // The AOF's size gives its last offset. Ignore a result below `appended`: the file shrank.
+      // The AOF's `end` is its start offset plus its size. An end before `appended` means that the
+      // file has shrunk. Such an end is not reported.
       const std::uint64_t end = mark.start->offset + redis.aof_bytes;
       const Position at_end = end <= INT64_MAX ? place(mark.start->replid, end) : Position{};
       if (at_end >= promise.appended) promise.aof_end = at_end;

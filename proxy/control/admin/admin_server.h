@@ -33,7 +33,7 @@ class AdminServer {
   // POST /transfer hands its connection to a backup or a restore (proxy/backup).
   struct Transfers {
     std::function<backup::Surroundings()> surroundings;  // unset: there is no such path
-    LastBackup last_backup;                              // declared before `jobs`, which use it
+    LastBackup last_backup;                              // must outlive `jobs`
     backup::Jobs jobs;
   };
 

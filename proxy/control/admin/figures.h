@@ -1,5 +1,5 @@
-// Sums the worker threads' counters, and lists the name that each total (a figure) has in /status,
-// INFO and /metrics. Pure.
+// A figure is one statistic over all worker threads. This file computes the figures, and lists
+// their names in /status, INFO and /metrics. Pure.
 #pragma once
 
 #include <algorithm>

@@ -9,7 +9,7 @@
 namespace azimuth {
 namespace {
 
-// The path of the file with the last backup's time; "" unless the node is a member with a Redis.
+// The file that stores the last backup's time. Only a member with a Redis has one; others get "".
 std::string last_backup_file(const Settings& settings) {
   return settings.cluster && settings.redis ? settings.node.data_dir + "/backup.time" : "";
 }

@@ -94,7 +94,8 @@ void append_node_facts(Text& text, const NodeReport& node) {
     text.single("azimuth_redis_writes_fail", "Whether Redis lacks disk or memory for writes.",
                 node.redis->writes_fail);
   }
-  // Export 0 (no backup yet) only on a member with a Redis: other nodes forget backups on restart.
+  // The value 0 means "no backup yet". Only a member with a Redis exports 0. Other nodes forget
+  // their backups when they restart, so their 0 could be wrong.
   if (node.last_backup_unix_s != 0 || (node.cluster && node.redis)) {
     text.single("azimuth_last_backup_timestamp_seconds",
                 "When a backup last succeeded at this node, in seconds since 1970; 0 if none has.",
@@ -343,7 +344,8 @@ void append_command_counts(Text& text, WorkerMetricsView workers) {
   }
 }
 
-// Prints only buckets `first` to `last`, and +Inf. Counts are cumulative, so no sample is lost.
+// Prints only the buckets `first` to `last`, and +Inf.
+// Buckets are cumulative, so a skipped bucket's count is included in the next printed one.
 void append_histogram(Text& text, MetricLabel label, const HistogramTotal& histogram,
                       size_t first = 0, size_t last = Histogram::kBuckets) {
   const auto& [buckets, sum_us] = histogram;

@@ -13,7 +13,7 @@ namespace azimuth {
 using Json = nlohmann::ordered_json;
 
 std::string without_controls(std::string text);
-// Returns compact JSON. Invalid UTF-8 (from a file or a peer) becomes U+FFFD instead of throwing.
+// Returns compact JSON. Replaces invalid UTF-8 with U+FFFD, as text may come from a file or a peer.
 std::string one_line(const Json& value);
 // A member of an object as text: strings as they are, the rest as JSON; "-" if there is none.
 std::string text_of(const Json& object, const char* key);

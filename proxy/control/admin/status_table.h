@@ -11,13 +11,15 @@
 
 namespace azimuth {
 
-// Formats the diagnosis and all tables, or only the members. Fails unless given /status JSON.
+// Formats the diagnosis and all tables. With `only_members`, formats just a cluster's members.
+// Fails if `document` is not the JSON of /status.
 Result<std::string> status_table(std::string_view document, bool only_members = false);
 
 // Converts /status JSON back to a NodeReport. Fills only the fields that live::diagnose() reads.
 NodeReport report_in(const Json& status);
 
-// Labels each finding with its level; "members_differ" findings get the label `of_differences`.
+// Formats the diagnosis. Each finding is labelled with its level, such as "warning".
+// A "members_differ" finding is labelled with the text `of_differences` instead.
 std::string diagnosis_text(const live::Diagnosis& diagnosis, std::string_view of_differences);
 
 }  // namespace azimuth

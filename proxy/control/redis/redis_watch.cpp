@@ -146,7 +146,7 @@ void RedisWatch::on_connected() {
 
 void RedisWatch::on_lost(std::string_view reason, int error) {
   if (error == RedisClient::kUnreadable) {
-    // Treat a pending COMMAND as answered: if its reply was unreadable, a retry would fail too.
+    // Do not resend a pending COMMAND after reconnecting. Its reply would be unreadable again.
     commands_due_ = false;
     return lost(reason);
   }
@@ -169,14 +169,14 @@ void RedisWatch::lost(std::string_view reason) {
 }
 
 // Detects a dead host by its silence at the TCP level. A host that loses power or its network sends
-// no reset, so connections to it would hang for many minutes. If Redis is only busy or stopped, the
-// host's kernel still answers. Only this class's nearly idle connection is tested: on a busy
-// connection, a live host with full buffers drops packets silently, and would seem dead.
+// no reset, so connections to it would hang for many minutes. A busy or stopped Redis is not
+// silent, because its kernel still answers. The test needs a nearly idle connection, such as this
+// one. A busy connection can fill a live host's buffers, and the host then drops packets silently.
 uint64_t RedisWatch::machine_silent_ms() {
   const uint64_t now_ms = uv_now(loop_);
   if (remote_fd_ >= 0) {  // without a connection, silent_since_ms_ keeps its last value
-    // Lower thresholds would mistake a live host for dead: one lost packet causes a retransmission,
-    // and our kernel may send a few TCP probes before a distant host's first answer arrives.
+    // The thresholds are high enough for a live host. One lost packet causes one retransmission.
+    // Our kernel may also send a few TCP probes before a distant host's first answer arrives.
     const Hearing hearing = hearing_of(remote_fd_);
     const bool silent = hearing.probes > 3 || hearing.retransmits > 1;
     silent_since_ms_ = silent ? now_ms - hearing.heard_ms : 0;

@@ -102,15 +102,16 @@ class RedisWatch {
   bool running_ = false;
 
   SocketAddress found_;           // where Redis last answered; the workers use this address
-  int remote_fd_ = -1;            // the socket to Redis; -1 unless connected to a remote host
-  uint64_t silent_since_ms_ = 0;  // when Redis's host stopped answering TCP; 0: no silence seen
+  int remote_fd_ = -1;            // the socket to a Redis on another host, or -1
+  uint64_t silent_since_ms_ = 0;  // when Redis's host went silent at the TCP level, or 0
   const TlsTarget tls_;
   RedisClient client_;
   bool ever_heard_ = false;
   bool answered_ = false;
   bool commands_due_ = false;  // COMMAND has been sent, and not answered
-  std::string commands_of_;    // run_id of the Redis last sent COMMAND; cleared to force a resend
-  std::string modules_;        // the Modules section of the last INFO; a change resends COMMAND
+  // The run_id of the Redis that we last asked for its commands. Clear it to ask again.
+  std::string commands_of_;
+  std::string modules_;  // the Modules section of the last INFO
   std::vector<ParsedReply> startup_;
   Instant login_again_at_{}, list_clients_at_{};
 };

@@ -48,7 +48,7 @@ constexpr Duration kRequestedSaveWithin = seconds(20);
 constexpr std::uint32_t kRefusalWaitMs = 500;
 constexpr std::uint32_t kLastLookWaitMs = 1000;
 
-// Redis logs even routine events as warnings. Only those with these words stay warnings in our log.
+// Redis logs even routine events as warnings. These words mark a warning as a real fault.
 constexpr std::string_view kFaultWords[] = {
     "FATAL",        "CRITICAL",     "crashed by",   "ASSERTION",   "Out Of Memory",
     "No space",     "Can't ",       "Failed open",  "Write error", "Error writing",
@@ -144,7 +144,7 @@ Outcome SupervisedRedis::keep_conf(const RedisConf& found) {
                         " no longer holds its Redis: disable azimuth, or delete the file `" +
                         saved::kLeft.name + "` to start anew");
   }
-  // Load the cluster's saved users only if redis.conf predates the leave, and so may lack them.
+  // A redis.conf from before the leave may lack the cluster's users. In that case, load them.
   std::error_code ignored;
   const auto time_of = [&](const SavedFile& file) {
     return std::filesystem::last_write_time(files_->path_of(file), ignored);
@@ -216,7 +216,7 @@ void SupervisedRedis::on_users(std::string_view list) {
                                      parse_conf(list, "").value_or({}));
   std::erase_if(users, [&](const Directive& user) { return changed_.contains(user[1]); });
   awaits_users_ = false;
-  // Ignore a failed write: the next start then treats every user as changed by a client.
+  // A failure is tolerable. Without this file, the next start assumes clients changed all users.
   (void)files_->replace(kUnchangedConfFile, conf_text(users));
 }
 
@@ -349,7 +349,7 @@ void SupervisedRedis::turn() {
 }
 
 void SupervisedRedis::on_end(const Child::End& end) {
-  // as_stock() is `azimuth wrap` without a cluster. There, a clean exit of Redis ends azimuth too.
+  // Under `azimuth wrap` without a cluster, a clean exit of Redis ends azimuth too.
   if (plan_.as_stock() && end.exit_code == 0 && end.signal == 0) {
     start_at_ = kNever;
     log_info("redis_stopped", {{"how", end.text()}});

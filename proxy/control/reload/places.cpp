@@ -111,8 +111,8 @@ std::vector<std::string> users_paths(const std::string& folder) {
   return paths;
 }
 
-// A dangling symlink is reported as an unreadable file, so that its user does not look deleted.
-// The link's target may be on a volume that is only briefly unavailable.
+// A dangling symlink is reported as an unreadable file, because its target may soon be back.
+// Skipping the link would make its ACL user look deleted.
 Result<config::Folder> read_users_folder(const std::string& folder) {
   const Result<std::set<std::string>> names = names_in(folder);
   if (!names.ok()) return names.error();

@@ -26,8 +26,8 @@ inline constexpr const char* kUsersSecret = "cluster.users_dir";
 
 // Whether this node takes its ACL users from cluster.users_dir. Only a node with a Redis does.
 bool follows_users_dir(const Settings& settings);
-// Whether redis.password_file is one of the user files in cluster.users_dir. If so, the file sets
-// redis.password only at start-up; later edits change the ACL user that the file describes.
+// Whether redis.password_file is one of the user files in cluster.users_dir. Such a file sets
+// redis.password only at start-up. After that, it is treated like any other user file.
 bool has_password_among_users(const Settings& settings);
 // The paths to watch for changes: the folder and its files.
 std::vector<std::string> users_paths(const std::string& folder);

@@ -34,9 +34,9 @@ void copy_field(const Field& from, const Field& to) {
       from);
 }
 
-// Whether a reload must ignore the new value of the listener's setting `row`. If the listener's
-// address has changed, all its new settings are ignored. If the reload would turn TLS on or off,
-// the new TLS settings are ignored, because such a switch would break the listener's clients.
+// Whether a listener's setting `row` keeps its running value in a reload. All settings are kept if
+// the listener's address has changed. The TLS settings are kept if the reload would turn TLS on or
+// off, because that would break the listener's clients.
 bool is_kept(const SettingRow& row, const ListenSettings& running, const ListenSettings& wanted) {
   const bool switches_tls = running.tls_cert_file.empty() != wanted.tls_cert_file.empty();
   return running.address != wanted.address || (switches_tls && row.key.starts_with("tls_"));

@@ -40,7 +40,7 @@ bool shared_with_another(const SocketAddress& address) {
   const OwnedFd socket(::socket(address.family(), SOCK_STREAM | SOCK_CLOEXEC, 0));
   if (socket.fd < 0) return false;
   const int on = 1;
-  // Set SO_REUSEADDR, so that only a listener makes bind() fail, not a connection in TIME_WAIT.
+  // SO_REUSEADDR makes bind() ignore connections in TIME_WAIT. A listener still makes it fail.
   ::setsockopt(socket.fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
   if (address.family() == AF_INET6) {
     ::setsockopt(socket.fd, IPPROTO_IPV6, IPV6_V6ONLY, &on, sizeof(on));

@@ -1,9 +1,9 @@
-// Opens the sockets on which a node listens for clients, one socket for each worker. Also helps to
-// diagnose an unreachable Redis, by finding which local address has a listener on its port.
+// Opens the sockets on which a node listens for clients, one socket for each worker.
+// This file also helps to diagnose an unreachable Redis; see listening_elsewhere().
 //
 // Invariants: if one socket fails to open, those opened before it are closed. An address is refused
-// if another process listens on it, because SO_REUSEPORT would let two nodes silently share the
-// clients. Looking up a host name blocks. Owned by the main thread, at start-up.
+// if another process listens on it. Otherwise SO_REUSEPORT would let two nodes share the clients
+// unnoticed. A host name lookup blocks the caller. Owned by the main thread, at start-up.
 #pragma once
 
 #include <string>

@@ -14,8 +14,8 @@
 namespace azimuth {
 
 // A line of /proc/self/cgroup is "0::/path" in cgroup v2, and "4:memory:/path" in v1. The loop
-// reads the limit of that path and of each ancestor. It skips paths that do not exist, because a
-// container may see its own cgroup mounted as the root of /sys/fs/cgroup, with nothing below.
+// reads the limit of that path and of each ancestor. In a container, the path may not exist under
+// /sys/fs/cgroup. The container's own limit is then found at the root.
 std::uint64_t memory_limit_bytes() {
   // cgroup v1 reports "no limit" as a huge number, greater than kUnlimited.
   constexpr std::uint64_t kUnlimited = std::uint64_t{1} << 60U;

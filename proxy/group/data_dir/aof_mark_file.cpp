@@ -53,8 +53,8 @@ void AofMarkFile::write_changes() {
     lock.unlock();
     if (!write(saved::kAofSize, size).ok()) (void)write(saved::kAofSize, {});
     Outcome saved = write(saved::kAofReached, reached);
-    // A failed write leaves an old offset in aof.reached, which would understate how much data this
-    // member's Redis had. So empty the file, which works even on a full disk.
+    // A failed write leaves an old offset in aof.reached. An election would then underestimate how
+    // much data this Redis had. So empty the file, which works even on a full disk.
     if (!saved.ok()) (void)write(saved::kAofReached, {});
     if (saved.ok()) saved = write(saved::kAofMark, text);
     if (!saved.ok() && !failing) {

@@ -33,7 +33,8 @@ class AofMarkFile {
   const StateFile& directory_;
   std::thread writer_;
   std::condition_variable wake_;
-  std::mutex mutex_;  // guards the fields below; mark() needs no lock: it runs on set()'s thread
+  // Guards the fields below. mark() needs no lock, because only its own thread changes mark_.
+  std::mutex mutex_;
   std::optional<AofMark> mark_;
   bool changed_ = false;
   bool stopping_ = false;

@@ -15,22 +15,23 @@ namespace azimuth {
 struct SavedFile {
   const char* name;
   std::size_t bytes_max = kGroupStateFileBytesMax;
-  // If set, damage to the file stops the node from starting, and this advice is printed. If null, a
-  // damaged file counts as missing.
+  // Advice for the operator. If it is set, a damaged file stops the node from starting.
+  // If it is null, a damaged file counts as missing.
   const char* if_damaged = nullptr;
 };
 
 namespace saved {
 
-// Holds the node's votes. An operator may move it away, as a node without it waits before voting.
+// Holds the node's votes. An operator may move a damaged file away. That is safe, because a node
+// that has lost this file waits before it votes again.
 inline constexpr SavedFile kState{
     "group.state", kGroupStateFileBytesMax,
     "This node does not start, since it might vote twice in one election. Put a copy of the file "
     "back that is known to be the latest; or, if there is none, move the file away: the node then "
     "joins as one that knows nothing"};
 inline constexpr SavedFile kMembers{"group.members"};
-// Holds the cluster's users and settings, and records which of them the local Redis has applied
-// (health/config/store.h). Changes are appended, so the size limit is far above the data's size.
+// Holds the cluster's users and settings (health/config/store.h). It also records which of them the
+// local Redis has applied. The size limit is high, because every change is appended to the file.
 inline constexpr SavedFile kConfig{
     "cluster.config", 16 * config::kRecordBytesMax,
     "Move it away: the node then fetches the cluster's users and settings from the primary"};
@@ -49,8 +50,9 @@ inline constexpr SavedFile kLeaveState{
     "leave.state", 2 * kMiB,
     "This node cannot tell whether its cluster was dissolved. If it was not, remove the file"};
 
-// After `azimuth leave`, a node removes these files before it may join a new cluster. kLeaveState
-// is removed last, so that an interrupted removal is resumed at the next start.
+// The files that belong to one cluster. After `azimuth leave`, a node removes them before it joins
+// another cluster. kLeaveState must come last. As long as that file exists, the next start resumes
+// an interrupted removal.
 inline constexpr std::array kOfCluster{kState,      kMembers,     kConfig,     kAofMark,
                                        kAofReached, kAofSize,     kDivergence, kReign,
                                        kPast,       kSourceUsers, kLeaveState};

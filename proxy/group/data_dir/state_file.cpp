@@ -65,9 +65,10 @@ void keep_spares(int directory) {
   }
 }
 
-// Replaces a file on a full disk: overwrites a preallocated spare file in place, and then swaps the
-// names of the two files. The first fsync ensures that any earlier swap is on disk. If a crash
-// undid that swap, the spare that we are overwriting would be the real file again, half-written.
+// Replaces a file on a full disk. It overwrites a preallocated spare file, and then swaps the names
+// of the two files.
+// The first fsync makes the previous swap durable. Without it, a crash could undo that swap.
+// The half-written spare would then become the real file.
 bool replace_by_spare(int directory, const char* name, std::string_view bytes) {
   const std::string spare = std::string(name) + kSpareSuffix;
   const OwnedFd file(::openat(directory, spare.c_str(), O_WRONLY | O_CLOEXEC | O_NOFOLLOW));

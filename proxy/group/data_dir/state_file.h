@@ -27,8 +27,9 @@ class StateFile {
 
   // Returns the saved state, or nothing if the file does not exist.
   Result<std::optional<GroupState>> load(const std::string& cluster, const std::string& node) const;
-  // Writes group.state and group.members if they have changed, even on a full disk. If writing
-  // group.members fails, removes the outdated file, unless is_still_true() finds it harmless.
+  // Writes group.state and group.members if they have changed. This works even on a full disk.
+  // If group.members cannot be written, the old copy is removed, because it could mislead.
+  // The old copy stays only if is_still_true() accepts it.
   Outcome save(const GroupState& state);
   // Tests whether save() would succeed now, by rewriting the state file. This call blocks.
   bool can_save() const;
@@ -57,7 +58,7 @@ class StateFile {
   const std::string data_dir_;
   const OwnedFd directory_;
   const OwnedFd lock_;
-  bool in_doubt_ = false;  // the last save() failed, so the next rewrites even unchanged files
+  bool in_doubt_ = false;  // the last save() failed, so the next one must write both files
 };
 
 }  // namespace azimuth

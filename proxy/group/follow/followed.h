@@ -54,7 +54,7 @@ class Followed {
   }
   // Stores a server's memory and key statistics from INFO, or erases them if `info` has none.
   void note_usage(const Endpoint& server, std::string_view info) {
-    // Entries of vanished servers pile up, so clear the map at this size. Live servers refill it.
+    // The map is cleared at this size, to forget servers that are gone. Live servers refill it.
     constexpr size_t kServersMax = 4096;
     usage_.erase(to_string(server));
     if (usage_.size() >= kServersMax) usage_.clear();

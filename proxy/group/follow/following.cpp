@@ -12,7 +12,7 @@ namespace azimuth {
 namespace {
 
 constexpr Duration kScoutEvery = seconds(2);
-// How long Sentinel takes to fail over after down-after-milliseconds has passed, plus a margin.
+// Sentinel starts a failover after down-after-milliseconds. We allow this long for the failover.
 constexpr std::uint64_t kSentinelFailoverMs = 2000;
 
 std::string trouble_of(const SentinelPanel& panel, const SentinelPanel::Seat& seat) {
@@ -31,7 +31,7 @@ void log_follow_change(const Topology& before, const Topology& now) {
   const Member* const old = before.primary_member();
   const Member* const primary = now.primary_member();
   if (primary == nullptr) {
-    // Warn only if a primary was seen before. Until then, the list of epoch starts is empty.
+    // Warn only if there has been a primary. `now.starts` is empty until the first one is seen.
     const LogLevel level = now.starts.empty() ? LogLevel::kInfo : LogLevel::kWarn;
     if (now.why != before.why) log_event(level, "follow_vacant", {{"reason", now.why}});
     return;

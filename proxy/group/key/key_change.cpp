@@ -22,8 +22,8 @@ SealedDatagrams former_keys_seal(const ClusterKeys& key) {
           random_bytes(SealedDatagrams::kRandomBytes)};
 }
 
-// saved::kConfig.name is an input to the encryption of every saved password, whichever file holds
-// the password. Do not change this input: existing passwords could no longer be decrypted.
+// Every saved password is encrypted with saved::kConfig.name as an input, even in other files.
+// Changing this input would make the existing passwords unreadable.
 SealedDatagrams password_seal(const ClusterKeys& key) {
   return {derive_key(key.root, "azimuth redis password v1"), saved::kConfig.name,
           random_bytes(SealedDatagrams::kRandomBytes)};

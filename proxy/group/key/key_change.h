@@ -36,8 +36,9 @@ class KeyChange {
   // `watcher` is called whenever in_force() has changed, also if only in `by_address`.
   void watch(Watcher watcher) { watchers_.push_back(std::move(watcher)); }
   // Returns a cipher for the passwords that the caller saves in a file. When the cluster key
-  // changes, `reseal` is called and must save that file again. A key change while the node is
-  // stopped does not call `reseal`, so a file read at start-up may be encrypted with an older key.
+  // changes, `reseal` is called and must save that file again. The key can also change while the
+  // node is stopped. `reseal` is not called for such a change, so a file that is read at start-up
+  // may still use an older key.
   config::Cipher cipher(std::function<void()> reseal);
 
   // The key file holds these keys now. `limit`, here and below: cluster.old_key_ms.

@@ -1,6 +1,6 @@
 // What Group does during and after `azimuth leave` (leave_driver.h). Once the cluster is dissolved,
-// a node keeps routing to the last primary under the last epoch, so that clients stay connected.
-// There are no more elections, but gossip continues, so that the primary's node can still be found.
+// there are no more elections. A node keeps routing to the last primary under the last epoch, so
+// that clients stay connected. Gossip continues, so that the primary's node can still be found.
 #include <utility>
 
 #include "conf/defects.h"
@@ -99,8 +99,8 @@ void Group::take_leave(Instant now) {
   follow_leave();
 }
 
-// Acts on the stage of `azimuth leave`: blocks elections once this node has pledged to elect
-// nobody, and stops controlling the local Redis once the cluster is dissolved.
+// Does what the current stage of `azimuth leave` requires. Once this node has agreed to the leave
+// (kPledged), it blocks elections. Once the cluster is dissolved, it releases the local Redis.
 void Group::follow_leave() {
   const leave::Machine& machine = leave_.machine();
   const leave::Plan& plan = machine.state().plan;

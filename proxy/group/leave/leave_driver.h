@@ -2,9 +2,9 @@
 // LeaveDriver writes files in data_dir, sends requests to other nodes, and runs jobs. A job checks
 // or reconfigures the local Redis, on a separate thread (leave_job.h).
 //
-// The file `leave.state` holds the machine's state. The file `left` is written when the cluster is
-// dissolved; if an operator removes it, the node forgets the cluster at its next start. Owned by
-// the control thread, which waits for a job's thread only in close().
+// The file `leave.state` holds the machine's state. The file `left` marks a dissolved cluster.
+// If an operator removes `left`, the node forgets the cluster at its next start.
+// Owned by the control thread. Only close() waits for a job's thread.
 #pragma once
 
 #include <functional>

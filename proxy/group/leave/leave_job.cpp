@@ -300,8 +300,8 @@ FoundSettings::FoundSettings(const StateFile& file, KeyChange& keys)
     if (keys.in_force()->accepted.size() > 1) reseal();
   } else {
     // The cluster key was replaced while the node was stopped, so masterauth cannot be decrypted.
-    // Drop masteruser too, so that both settings are read from Redis again. Redis has the original
-    // values, because azimuth restores them when it stops cleanly.
+    // Forget both masterauth and masteruser. They will be read from Redis again. That gives the
+    // original values, because azimuth restores them when it stops cleanly.
     values_.erase("masteruser");
   }
 }

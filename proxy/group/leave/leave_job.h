@@ -1,8 +1,8 @@
 // The jobs that `azimuth leave` (health/operations/leave.h) runs at the local Redis. FoundSettings
 // keeps Redis's original settings in data_dir/redis.found, so that the jobs can restore them.
 //
-// Invariants: a replica refuses writes until a job points it directly at the primary's Redis, which
-// must still have the cluster's data. Any job is safe to interrupt and repeat.
+// Invariants: any job is safe to interrupt and repeat. A replica refuses writes until a job points
+// it directly at the primary's Redis. That job first checks that the primary still has the data.
 #pragma once
 
 #include <map>

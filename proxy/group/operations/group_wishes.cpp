@@ -113,8 +113,8 @@ void Group::pursue(Wish wish, Operations::Answer answer, std::optional<Duration>
   turns_.run();
 }
 
-// Passes `wish` to leadership_, or returns why it cannot. A sidecar (client node) does not run
-// leadership_, so it forwards `wish` to the primary or, if there is none, to any live voter.
+// Passes `wish` to leadership_, or returns why it cannot. A sidecar does not run leadership_, so it
+// forwards `wish` to the primary. If there is no primary, it forwards `wish` to any live voter.
 std::string Group::send_wish(const Wish& wish) {
   if (!has_say()) return participation_.why_no_say();
   if (!is_sidecar()) {
@@ -130,8 +130,8 @@ std::string Group::send_wish(const Wish& wish) {
   return {};
 }
 
-// Returns the member that a switchover to `place` should pick. For a zone or region, this is the
-// primary if it is there, or else the best candidate there. Any other `place` is returned as is.
+// Picks the target of a switchover. If `place` is a zone or region, returns the best member there.
+// The current primary ranks first. Any other `place`, such as a node id, is returned unchanged.
 std::string Group::member_at(const std::string& place) const {
   std::vector<const NodeRecord*> nodes = gossip_.nodes();
   nodes.push_back(&gossip_.self());
@@ -209,8 +209,8 @@ RestoreProgress Group::restore_progress() const {
   if (defective(Defect::kRestoreNotCounted) && progress.stage > RestoreProgress::Stage::kAsking &&
       progress.stage != RestoreProgress::Stage::kFailed && !leading())
     return {.stage = RestoreProgress::Stage::kDone, .durable = true};
-  // At kFenced the caller loads the backup into Redis. That is safe only if GroupState::restoring
-  // is on disk. If has_say() is false, the flag may be unsaved, so report a failure instead.
+  // At kFenced the caller loads the backup into Redis. GroupState::restoring must be on disk first.
+  // has_say() guarantees that it is. If has_say() is false, report a failure instead of kFenced.
   if (progress.stage != RestoreProgress::Stage::kFenced || has_say()) return progress;
   return {RestoreProgress::Stage::kFailed, participation_.why_no_say()};
 }

@@ -42,13 +42,14 @@ class RedisClient {
     std::function<void()> on_open;
     // `error`: -errno, or 0 if Redis has closed the connection.
     std::function<void(std::string_view reason, int error)> on_lost;
-    // Set exactly one of the next three hooks. on_reply gets each reply parsed, except the replies
-    // to ask() and to AUTH. on_raw_reply gets each whole reply as bytes, including the reply to
-    // AUTH. on_stream gets all bytes as they arrive, not split into replies.
+    // Set exactly one of the next three hooks:
+    // - on_reply gets each reply, parsed. It does not get the replies to ask() or to AUTH.
+    // - on_raw_reply gets each whole reply as bytes, including the reply to AUTH.
+    // - on_stream gets all bytes as they arrive, not split into replies.
     TakeReply on_reply = {};
     std::function<void(std::string)> on_raw_reply = {};
     std::function<void(std::string_view)> on_stream = {};
-    // Called when Redis refuses the login, unless the previous login failed with the same error.
+    // Called when Redis refuses the login. The same error twice in a row is reported only once.
     std::function<void(const std::string& error)> on_login_refused = {};
     std::function<void()> on_wake = {};  // see wake_in()
     // Around each bite that is read. Both may be unset.

@@ -151,8 +151,9 @@ void RedisControl::rewrite_config(std::function<void(const std::string& error)> 
   carry_out();
 }
 
-// Sends ROLE on the pilot's connection. The next `before_offset_` replies belong to the pilot, and
-// ROLE's reply follows. Only the pilot can count them, since some of its commands get no reply.
+// Sends ROLE on the pilot's connection. The pilot may still await replies, which will arrive before
+// ROLE's reply. `before_offset_` counts those replies. The count must come from the pilot, because
+// some of its commands get no reply.
 void RedisControl::ask_offset(TakeOffset take) {
   if (!running_ || !client_.connected() || !pilot_.facts().alive) return take(std::nullopt);
   take_offset_ = std::move(take);

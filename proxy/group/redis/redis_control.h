@@ -46,7 +46,7 @@ class RedisControl {
     std::function<bool()> may_ack;
     // In front of commands to Redis: the last moment to save pilot().found().
     std::function<void()> before_commands;
-    // Optional. Called with a warning for operators when a client outside azimuth sent REPLICAOF.
+    // Optional. Called when a client has bypassed azimuth and sent REPLICAOF to Redis.
     std::function<void(const std::string& warning)> on_repointed = {};
   };
 

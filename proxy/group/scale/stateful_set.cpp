@@ -89,15 +89,15 @@ void Group::scale(Instant now) {
   if (const auto due = scaling.wish(now); due && !operations_.has(OperationKind::kScaling)) {
     const auto send = [this, &scaling, due](const Wish& wish) {
       if (scaling.wish(clock_now()) == due) return send_wish(wish);
-      operations_.cancel(wish.id);  // `scaling` no longer wants the member change `due`
+      operations_.cancel(wish.id);  // `scaling` no longer wants this change
       return std::string();
     };
     operations_.add(
         now, OperationKind::kScaling, {due->kind, random() | 1, due->node}, send,
         [&scaling](const OperationResult& end) { scaling.on_result(clock_now(), end); });
   }
-  // Until the cluster exists, gossip `founders` (the StatefulSet's size) as bootstrap_expect. All
-  // pods then report the same value, which a takeover from an external Redis requires.
+  // Until the cluster exists, each pod gossips the StatefulSet's size (`founders`) as its
+  // bootstrap_expect. A takeover from an external Redis needs the same value at every pod.
   const std::uint32_t founders = scaling.count(now).founders;
   if (founders == 0 || gossip_.self().has_state || founders == gossip_.self().bootstrap_expect) {
     return;
@@ -120,8 +120,9 @@ bool Group::is_only_pod() const {
   return stateful_set_ && (voters == 0 ? gossip_.self().bootstrap_expect : voters) == 1;
 }
 
-// Returns why a PodDisruptionBudget must not count this pod as available; empty if there is no
-// reason. Counting a pod that cannot vote yet would let Kubernetes evict a voter that is needed.
+// Returns why a PodDisruptionBudget must not count this pod as available, or an empty string.
+// For example, a new pod has no vote yet. If that pod were counted, Kubernetes could evict a voter
+// that the majority needs.
 std::string Group::why_not_counted() const {
   const GroupState& state = leadership_.state();
   if (state.electorate.version == 0 || published_.leading || has_left()) return {};

@@ -103,8 +103,8 @@ void add_traffic(std::vector<PeerReport>& peers, const LinkTraffic& traffic);
 // Removes the peers that are not in `living`, so that short-lived client nodes do not pile up.
 void drop_departed(std::vector<PeerReport>& peers, const std::vector<PeerNode>& living);
 
-// How replicas catch up: the syncs that this node's Redis has served and received, and the
-// replication backlog that lets a replica avoid a full copy.
+// The syncs that this node's Redis has served and received. The report also covers the replication
+// backlog, which lets a replica catch up without a full copy.
 struct SyncsReport {
   // As a source: the full copies for other replicas, and their totals.
   std::vector<CopyReport> copies;
@@ -130,7 +130,8 @@ struct ClusterReport {
   uint64_t sidecars = 0;                         // known other nodes that do not vote
   std::string switchover;  // outcome of the last switchover requested at this node
   std::string change;      // outcome of the last membership change requested here
-  std::vector<std::pair<std::string, std::string>> wishes;  // (id, progress) per operator request
+  // A wish is an operator's request. Each pair holds a wish's id and its progress.
+  std::vector<std::pair<std::string, std::string>> wishes;
   std::string aligned;  // what the last align requested here has done, in lines
   // How far this member's clock is ahead of the primary's. Unset if unknown, and on the primary.
   std::optional<int64_t> clock_ahead_ms;
@@ -187,7 +188,7 @@ struct ShardsReport {
   std::vector<Server> servers;                // sorted by shard, with a shard's primary first
   std::size_t slots_served = 0;               // the number of slots whose primary is up
   std::string why;                            // why some slots are not served; empty if all are
-  // The errors from polling servers, by endpoint. Some of these servers may not be in `servers`.
+  // The error of each server whose poll failed, by endpoint. The server need not be in `servers`.
   std::map<std::string, std::string> troubles;
 };
 
@@ -244,7 +245,7 @@ struct NodeReport {
   std::string not_ready_reason;  // for /readyz and people
   bool ready_for_reads = false;  // it is ready, or cut off with a replica to read
   bool draining = false;
-  bool admin_password = false;  // whether [admin] has a password; set only for admin pages
+  bool admin_password = false;  // whether the [admin] settings have a password
   uint32_t workers = 0;
   std::string_view io;  // "epoll" or "io_uring"
   uint64_t uptime_s = 0;
@@ -255,7 +256,7 @@ struct NodeReport {
   std::optional<ClusterReport> cluster;
   std::optional<FollowReport> follow;
   std::optional<ShardsReport> shards;
-  UsageByServer usage;             // of each polled server, in follow or Redis Cluster mode
+  UsageByServer usage;             // filled in follow mode and in Redis Cluster mode
   int64_t last_backup_unix_s = 0;  // when the last backup was taken at this node; 0: never
   ProcessFacts process;
   Findings findings;  // warnings and problems

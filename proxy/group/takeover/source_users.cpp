@@ -55,8 +55,9 @@ void SourceUsers::copy(const UserRules& users) {
 
 std::vector<std::string> SourceUsers::questions() {
   std::vector all{question_of({"INFO", "server"})};
-  // commands_for_users() deletes from Redis each user that is in `copied_` but not wanted. Once the
-  // cluster exists (epoch_ != 0), only its configuration may delete users, so forget such users.
+  // commands_for_users() deletes a user from Redis if it is in `copied_` but not in `wanted_`.
+  // Once the cluster exists (epoch_ != 0), only the cluster's configuration may delete users.
+  // So remove such users from `copied_` first.
   std::erase_if(copied_,
                 [this](auto& user) { return epoch_ != 0 && !wanted_.contains(user.first); });
   sent_ = state_.run_id.empty() ? copied_ : wanted_;
@@ -121,8 +122,8 @@ void SourceUsers::on_round(Instant now, const GroupView& view) {
   }
   try_at_ = now + pause_;
   pause_ = std::min(pause_ + pause_, kRecordPauseMax);
-  // Remove from `owed_` the users that the cluster's configuration already has. The configuration
-  // also remembers deleted users, so a user that an operator has deleted is not copied again.
+  // A user is no longer owed once the cluster's configuration has an entry for it. A deleted user
+  // keeps its entry, so it is not copied again.
   UserRules left = owed_;
   std::erase_if(left, [&](const auto& user) {
     return config_.record().find({config::Kind::kUser, user.first}) != nullptr;
@@ -130,8 +131,8 @@ void SourceUsers::on_round(Instant now, const GroupView& view) {
   owe(left);
   if (!view.leading || !owes()) return;
   if (defective(Defect::kSourceUsersDropped) && epoch_ > 1) return;
-  // The configuration takes the users' rules from the primary's Redis, which may have lost the
-  // users in a restart. So copy the users to Redis again; on_replies() then calls record().
+  // The configuration reads the users' rules from the primary's Redis. That Redis may have
+  // restarted and lost the users, so copy them again first. on_replies() then calls record().
   recording_ = true;
   copy(owed_);
 }

@@ -1,9 +1,9 @@
 // Copies ACL users from the source (the external Redis that is being migrated) to the local Redis.
 // After the takeover, this class also records the users in the cluster's configuration.
 //
-// Invariants: a member that agrees to a takeover saves the users in data_dir/source.users. A user
-// stays in that file, and is called "owed", until it appears in this member's copy of the
-// configuration. So any primary can record the users, even after a restart and without the source.
+// Invariants: a member that agrees to a takeover saves the users in data_dir/source.users. These
+// users are called "owed". A user stays owed until this member sees it in the configuration.
+// So any primary can record the users, even after a restart and without the source.
 // This class never changes the user that azimuth logs in as, or a user that is already recorded.
 // Owned by the control thread; `on_news` must not destroy this object.
 #pragma once
@@ -30,13 +30,13 @@ class SourceUsers {
 
   // Starts copying `users` to the local Redis, unless the previous copy is still in progress.
   void copy(const UserRules& users);
-  // Why the local Redis would refuse logins that the source accepts; empty if all would work.
+  // Returns why some of the source's logins would fail at the local Redis, or an empty string.
   std::string why_logins_fail(const UserRules& users, const RedisSettings& source) const;
 
-  // Saves `users` as the ones still to be added to the cluster's configuration. False on failure.
+  // Makes `users` the owed users, and saves them on disk. Returns false if the write fails.
   bool owe(const UserRules& users);
   bool owes() const { return !owed_.empty(); }
-  // Call in each Group::run_round(). The primary adds the users from owe() to the configuration.
+  // Call in each Group::run_round(). On the primary, it records the owed users.
   void on_round(Instant now, const GroupView& view);
 
  private:
@@ -59,7 +59,7 @@ class SourceUsers {
   std::string refusal_;  // the error with which the local Redis refused a user, if any
 
   UserRules owed_;           // the users yet to be recorded, as saved in data_dir/source.users
-  bool recording_ = false;   // record() is due once the local Redis has answered copy()
+  bool recording_ = false;   // whether on_replies() should call record() after this copy
   std::uint64_t epoch_ = 0;  // the epoch in which on_round() last saw a primary; 0 if never
   Instant try_at_{};
   Duration pause_{};

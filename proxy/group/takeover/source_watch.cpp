@@ -129,7 +129,8 @@ void SourceWatch::on_source_trouble(Contact contact, const std::string& why) {
              (why.find("Redis") != std::string::npos || why.find("reset") != std::string::npos)) {
     trouble_ += ": if it wants TLS, write rediss:// in source.address";
   }
-  // Report only a changed error: on_news() may poll and fail again, and so call this endlessly.
+  // Call on_news() only if the error has changed. on_news() may start a poll that fails and calls
+  // this function again. Without the check, that loop would never end.
   if (trouble_ != before) hooks_.on_news();
 }
 

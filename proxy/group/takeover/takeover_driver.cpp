@@ -178,15 +178,17 @@ void TakeoverDriver::watch_cluster(const GroupState& state) {
           std::ranges::any_of(gossip_.nodes(), &NodeRecord::has_state);
 }
 
-// Saves the source's users on disk while a takeover is under way, and otherwise clears the file, as
-// it could go stale. Does nothing until the source has listed its users. False if the write fails.
+// During a takeover, saves the source's users on disk. At other times, clears the saved users,
+// because they could go stale. Does nothing until the source has listed its users.
+// Returns false if the write fails.
 bool TakeoverDriver::keep_users() {
   if (watch_->users().empty()) return true;
   return users_->owe(takeover_.holds() || takeover_.committed() ? watch_->users() : UserRules{});
 }
 
-// Saves the SourceMark, and returns true if the file is up to date. Saves the source's users before
-// it records `committed`. Drops them if the cluster was created but this member never committed.
+// Saves the SourceMark. Returns true if the file is up to date.
+// The source's users must be on disk before the mark says `committed`, so they are saved first.
+// If the cluster was created without this member's commit, the saved users are dropped.
 bool TakeoverDriver::keep_mark() {
   SourceMark wanted{report_.address, gossip_.self().bootstrap_expect, std::nullopt, over_};
   if (takeover_.committed()) wanted.committed = takeover_.own().terms;
@@ -285,8 +287,9 @@ TakeoverDriver::Hindrance TakeoverDriver::why_not_following(Instant now) const {
   return {lags ? "its Redis is far behind the source" : ""};
 }
 
-// Returns why the cluster's first election cannot be held (see health/leadership/founding.cpp), or
-// an empty string. All members are needed: an absent one might keep sending writes to the source.
+// Returns why the cluster's first election (ballot) cannot be held, or an empty string.
+// Every member must be present, because an absent one might keep sending writes to the source.
+// See also health/leadership/founding.cpp.
 std::string TakeoverDriver::why_no_ballot() const {
   std::vector<std::string> away, left;
   const std::size_t expected = gossip_.self().bootstrap_expect;
@@ -330,7 +333,8 @@ Takeover::Sight TakeoverDriver::sight(const std::string& why) const {
   seen.absent = why_no_ballot();
   seen.why = why;
   const LocalRedis& local = local_redis();
-  // Block the takeover if the local Redis is down, or has unrelated data and might become primary.
+  // Block the takeover if the local Redis is down. Also block it if that Redis has data of unknown
+  // origin, because this member might become the primary.
   if (seen.absent.empty() && !(local.alive && (adopted_ || local.empty))) {
     seen.absent =
         "the Redis of " + settings_.node.id +
@@ -441,8 +445,9 @@ void TakeoverDriver::finish(Instant now, const GroupView& view) {
     if (!terms.keep_source) watch_->fence();
   }
   if (took_part) {
-    // If this member voted in the takeover and then restarted (`voted_`), wait for the source to
-    // list its users: the member may have voted under an older release, which did not save them.
+    // `voted_` means that this member voted in the takeover and then restarted. It may have voted
+    // under an older release, which did not save the source's users. So wait until the source has
+    // listed them.
     const bool lacks_users = voted_ && watch_->users().empty();
     const bool lacks_fence = !terms.keep_source && !watch_->fence_result();
     if ((lacks_users || lacks_fence) && now < fence_by_) return watch_->poll();

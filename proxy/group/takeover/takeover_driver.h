@@ -37,15 +37,15 @@ namespace azimuth {
 struct SourceMark {
   std::string address = {};   // the source being copied; empty if none
   std::uint32_t members = 0;  // how many members are needed to create the cluster
-  // The takeover's options. Unset until this member agrees to take over; only then may it vote.
+  // The options of the takeover that this member has committed to. It may vote only if this is set.
   std::optional<TakeoverTerms> committed = {};
   bool over = false;  // the cluster has been created
 
   friend bool operator==(const SourceMark&, const SourceMark&) = default;
 };
 
-// Returns how many members are needed to create the cluster: cluster.bootstrap_expect or, if that
-// is 0 and [source] is set, the number that was saved in the SourceMark when copying began.
+// Returns how many members are needed to create the cluster, normally cluster.bootstrap_expect.
+// If that is 0 and [source] is set, returns the number saved in the SourceMark.
 std::uint32_t founding_members(const Settings& settings, const StateFile& file);
 
 class TakeoverDriver {
@@ -71,8 +71,8 @@ class TakeoverDriver {
   // Call from the group's timer, outside a round.
   void on_tick();
   Instant next_wakeup() const;
-  // Starts a takeover and returns an empty string, or returns why it cannot start. If it has
-  // started, `reply` is called when the cluster has a primary or the takeover has failed.
+  // Starts a takeover, or returns why it cannot. An empty result means that it has started.
+  // `reply` is then called later, when the cluster has a primary or the takeover has failed.
   std::string take_over(Instant now, const TakeoverTerms& terms, Reply reply);
 
   // This member must have no part in a first ballot yet: not before its commit is on the disk.
