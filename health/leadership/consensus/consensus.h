@@ -214,7 +214,7 @@ class Consensus : private ConsensusState {
     Instant cut_off_since = kNever, claims_since = kNever;
     Instant next_claim = kLongAgo;
     Instant outbid_until = kLongAgo;  // until then, this node defers to a better candidate
-    // The last split epoch that this node has joined. may_follow_split() stays true in that epoch.
+    // The last split epoch in which may_follow_split() returned true. Caches that answer.
     std::uint64_t joined = 0;
   } side_;
 

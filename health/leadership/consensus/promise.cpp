@@ -193,9 +193,9 @@ std::optional<Reject> Consensus::objection(Instant now, std::string_view from,
       return reject(RejectReason::kNotReady, times.again);
   } else if (!in_group()) {
     // A node that is in no cluster may have lost its state, so it votes only in a forced ballot.
-    // The exception is a node that promised in the `first` election and just missed the result.
-    // The exception ends once the electorate is newer than that promise. The node may then have
-    // made later promises and forgotten them.
+    // One exception is a node that voted in the cluster's first election and missed the result.
+    // The sign of that is a saved promise for an epoch no older than the voter list's epoch.
+    // With an older promise, the node may have made later ones and forgotten them.
     const bool first = state.promised > 0 && prepare.electorate.epoch <= state.promised;
     if (!first && !prepare.forced) return reject(RejectReason::kForgetful);
   } else if (state.forgetful && !prepare.forced) {

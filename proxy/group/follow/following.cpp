@@ -12,7 +12,7 @@ namespace azimuth {
 namespace {
 
 constexpr Duration kScoutEvery = seconds(2);
-// Sentinel starts a failover after down-after-milliseconds. We allow this long for the failover.
+// An estimate of how long Sentinel's failover takes once down-after-milliseconds has passed.
 constexpr std::uint64_t kSentinelFailoverMs = 2000;
 
 std::string trouble_of(const SentinelPanel& panel, const SentinelPanel::Seat& seat) {

@@ -186,9 +186,9 @@ bool TakeoverDriver::keep_users() {
   return users_->owe(takeover_.holds() || takeover_.committed() ? watch_->users() : UserRules{});
 }
 
-// Saves the SourceMark. Returns true if the file is up to date.
-// The source's users must be on disk before the mark says `committed`, so they are saved first.
-// If the cluster was created without this member's commit, the saved users are dropped.
+// Saves the SourceMark, and returns true if its file is up to date. The source's users are saved
+// first, as they must be on disk before the mark says `committed`. If the cluster already exists
+// and this member never committed to the takeover, the saved users are deleted instead.
 bool TakeoverDriver::keep_mark() {
   SourceMark wanted{report_.address, gossip_.self().bootstrap_expect, std::nullopt, over_};
   if (takeover_.committed()) wanted.committed = takeover_.own().terms;
