@@ -255,8 +255,8 @@ bool LocalConfig::settled(std::string_view run_id) const {
 
 bool LocalConfig::has_users(std::string_view run_id) const {
   if (record_.items().empty()) return true;
-  // `stray` means that Redis may allow access that the cluster forbids. `doubted_` holds the users
-  // that were edited in Redis's files. Only `default` counts here, because it may need no login.
+  // `stray` means that Redis may allow access that the cluster forbids. Of the users edited in
+  // Redis's files (`doubted_`), only `default` matters here: clients may use it without logging in.
   const bool stray = doubted_.contains({Kind::kUser, "default"}) || !left_open_.empty();
   return memory_.run_id() == run_id && !stray &&
          std::ranges::none_of(due_, is_of_users, &std::pair<Stamp, Name>::second) &&
@@ -382,7 +382,7 @@ Reply LocalConfig::check_applied(const std::string& rules, const Value& descript
 }
 
 void LocalConfig::on_applied(const Name& name, Stamp ordered, const Reply& reply) {
-  if (reply.error && name.kind != Kind::kCommand) {  // a failed kCommand item is never retried
+  if (reply.error && name.kind != Kind::kCommand) {  // a kCommand's error is handled further down
     refuse(name, reply);
     // It stays due until an older form of the user can do no more harm.
     const bool shut = name.kind == Kind::kUser && name != own_user();

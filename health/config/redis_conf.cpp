@@ -226,8 +226,8 @@ Result<RedisCommand> read_redis_command(const std::vector<std::string>& words,
     if (line[0] != "bind" && line[0] != "user" && is_azimuths(line, false)) {
       return system_fault("--" + line[0] + " takes one value: name the server's file first");
     }
-    // In `--a --b x`, `--b` was read as the value of `--a`. If azimuth drops `--a`, then `--b` is
-    // lost too. So refuse such a command.
+    // `--a --b x` is parsed as one line, with `--b` as the value of `--a`. Refuse it if `--a` is an
+    // option that azimuth may override, because `--b x` would be dropped along with `--a`.
     if (line[1].starts_with("--") && (is_azimuths(line, true) || line[0] == "requirepass"))
       return system_fault("--" + line[0] + " has no value before the next option");
   }

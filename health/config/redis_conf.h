@@ -102,7 +102,8 @@ constexpr bool keeps_data(bool appends, bool saves) { return appends || saves; }
 // One line, without its end.
 std::string directive_text(Directive line);
 std::string conf_text(const RedisConf& conf);
-// `by_redis` means that Redis or conf_text() wrote `text`. `file` is only for error messages.
+// Set `by_redis` if Redis or conf_text() wrote `text`: `user` and `requirepass` lines may then hold
+// unquoted values. `file` is only for error messages.
 Result<RedisConf> parse_conf(std::string_view text, const std::string& file, bool by_redis = true);
 
 }  // namespace azimuth

@@ -158,8 +158,8 @@ bool has_all_until_stop(const Question& q, const Promise& promise) {
   return has_rested_aof(q) && holds(promise) >= appending_leader(q)->second.reached;
 }
 
-// Whether `other` is known to hold more than the last leader's AOF. That AOF can lack writes only
-// after a power cut. If `other` has restarted too, stronger proof is needed:
+// The last leader has restarted from its AOF, which may lack writes unless the stop was orderly.
+// Returns whether `other` is known to hold more. If `other` has also restarted, the rules are:
 // - If the leader's AOF was cut short, `other` must hold data past the end of that AOF.
 // - Otherwise, the AOF mark of `other` (aof_mark.h) must be past the leader's last known position.
 bool outruns(const Holding& other, const Promise& leader) {

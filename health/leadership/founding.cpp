@@ -9,8 +9,8 @@
 namespace azimuth::policy {
 namespace {
 
-// Returns why a new cluster must still wait for pods, or an empty Why. A new cluster needs all of
-// the StatefulSet's first `founders` pods. Pods added later thus cannot create a second cluster.
+// Returns why a new cluster must still wait for pods, or an empty Why. It needs every pod with an
+// ordinal below `founders`, so that pods added later cannot create a second cluster on their own.
 Why wait_for_pods(const Core& core, PodCount pods, bool by_force) {
   const std::string& set = core.settings.stateful_set;
   const std::uint32_t founders =
@@ -24,8 +24,8 @@ Why wait_for_pods(const Core& core, PodCount pods, bool by_force) {
   for (std::uint32_t i = 0; i < founders && missing.size() < kVotersMax; ++i) {
     if (!core.alive(pod_name(set, i))) missing.push_back(pod_name(set, i));
   }
-  // A peer with saved state proves that a cluster exists, so do not create a second one. The peer
-  // is dead, because the caller has already checked the live ones. But its cluster may come back.
+  // A peer with saved state proves that a cluster exists, so do not create a second one. This holds
+  // even for a dead peer, which may come back. The caller has already checked the live members.
   for (const auto& [node, known] : core.peers) {
     if (by_force || !known.facts.has_state) continue;
     return {node + " is in a cluster and has gone", ": bring it back. AZIMUTH ELECT FORCE " +
@@ -58,8 +58,8 @@ Why plan_founding(const Core& core, PodCount pods, bool by_force, Names& voters)
     if (core.settings.bootstrap_expect == 0) continue;
     const std::optional<std::uint32_t> ordinal = pod_ordinal(core.settings.stateful_set, node);
     if (ordinal && pods.founders != 0 && *ordinal >= pods.founders) continue;
-    // A member with bootstrap_expect 0 only wants to join. Ignore it if it stands `apart` from the
-    // founders: it wants no vote, or it is outside this node's StatefulSet.
+    // Outside a StatefulSet, a member with bootstrap_expect 0 only wants to join. Skip it if it
+    // wants no vote or if this node is a pod. Otherwise the check below reports the mismatch.
     const bool apart = !facts.wants_vote || !core.settings.stateful_set.empty();
     if (apart && !ordinal && facts.member && facts.bootstrap_expect == 0) continue;
     if (!ordinal && facts.member && facts.bootstrap_expect != core.settings.bootstrap_expect) {

@@ -167,7 +167,7 @@ bool read_members_line(std::string_view line, MembersState& members) {
   return what != "lease_ms" || read_number(words.back(), members.lease_ms);
 }
 
-// Returns the first of the split epochs at the end of `forks`, or forks.end() if there are none.
+// If `forks` ends with a run of split epochs, returns the start of that run; otherwise forks.end().
 std::vector<Fork>::const_iterator start_of_split(const std::vector<Fork>& forks) {
   const auto of_majority = [](const Fork& fork) { return !is_split_epoch(fork.epoch); };
   return std::find_if(forks.rbegin(), forks.rend(), of_majority).base();

@@ -157,7 +157,7 @@ void Leadership::set_preference(Instant now, Preference preference) {
 }
 
 void Leadership::on_copy_wanted(Instant now, std::string_view node, std::uint64_t dataset_bytes) {
-  // Let TunnelTree find `node` a nearer source, unless this Redis is empty and so cheap to copy.
+  // `node` wants a full copy. Look for a nearer source, unless there is no data to copy.
   if (core_.lead && !core_.redis.empty) tree_.on_copy_wanted(now, node, dataset_bytes);
   settle(now);
 }

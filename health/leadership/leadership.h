@@ -120,7 +120,8 @@ class Leadership final : public Consensus {
   void on_hand_over_failed(const std::string& failure) override;
   std::string begin_force(Instant now, const Wish& wish);
   void on_member_wish(Instant now, std::string_view from, const Wish& wish);
-  bool members_progress(Instant now);  // runs `wished_`; returns true to delay other voter changes
+  // Advances the operator's change of members. Returns true if other changes of voters must wait.
+  bool members_progress(Instant now);
   void on_loss_wish(Instant now, const Wish& wish);
   void answer_wished(const policy::Objection& said);
   void answer_wish(std::string_view by, WishResult result);

@@ -46,7 +46,7 @@ struct LeadershipSettings {
 // What a pod knows of the size of its StatefulSet. 0: not known.
 struct PodCount {
   std::uint32_t replicas = 0;
-  std::uint32_t founders = 0;  // how many pods create a new cluster, starting with pod 0
+  std::uint32_t founders = 0;  // a new cluster is created by pods 0 to `founders` - 1
 
   friend bool operator==(const PodCount&, const PodCount&) = default;
 };

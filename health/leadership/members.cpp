@@ -119,9 +119,9 @@ Objection objection_to(const Core& core, const Successors& successors, PodCount 
                    "each member the setting that it is to have, and restart it");
   }
   if (wish.is_about_region()) return objection_to_move(core, successors, now, wish);
-  // Refuse a change that contradicts the StatefulSet's `replicas`. Automatic scaling would undo it.
-  // One exception: an operator may re-add a removed pod if the pod has stopped. Doing so only
-  // deletes the pod's name from the list of removed nodes.
+  // The StatefulSet's `replicas` decides which pods are members. Refuse a change that contradicts
+  // it, because automatic scaling would undo the change. Adding a removed pod that is not running
+  // is allowed: that only deletes its name from the list of removed nodes.
   const std::optional<std::uint32_t> ordinal = pod_ordinal(core.settings.stateful_set, wish.node);
   const bool is_out = core.state.electorate.removes(wish.node);
   if (ordinal && pods.replicas != 0 &&
@@ -146,7 +146,7 @@ std::optional<Electorate> VoterChanges::wanted(const Core& core, Instant now) co
   std::string again;  // a node that this leader failed to add or remove before; it is tried last
   if (is_to_vote(core, core.settings.node) && !core.state.electorate.has(core.settings.node) &&
       !core.removed() && !full)
-    return change_by(core.settings.node);  // a forced election can make a non-voter the leader
+    return change_by(core.settings.node);  // add this leader: a forced election can pick non-voters
   for (const auto& [node, known] : core.peers) {
     const bool voter = core.state.electorate.has(node);
     const PeerFacts& facts = known.facts;

@@ -29,8 +29,8 @@ std::uint32_t Preference::digest() const {
 namespace policy {
 namespace {
 
-// When a node cannot reach the primary, the move waits this long, so that all nodes have tried.
-// Each node tries to connect every two seconds (proxy/group/network/port_watch.h).
+// The delay before moving a primary that some node cannot reach. It gives all nodes time to try
+// connecting, which they do every two seconds (proxy/group/network/port_watch.h).
 constexpr Duration kAllHaveTried = seconds(3);
 
 constexpr const char* kUnreachedEvent = "primary_unreached";
@@ -53,7 +53,7 @@ std::optional<Move> Mover::wanted_move(Instant now, bool members_change) {
     return std::nullopt;
   }
   std::optional<Move> move = needed_move(now, missing);
-  // Stepping down after a failed hand-over completes the same move, so it skips the back-off.
+  // If an unreachable primary has already tried a hand-over, it may step down without a pause.
   const bool completes = move && offered_ && move->cause == Move::Cause::kCutOff;
   const bool urgent = move && move->cause != Move::Cause::kOther;
   if (!move || (placement.is_paused(now, urgent) && !completes)) return preferred_move(now);
@@ -62,15 +62,14 @@ std::optional<Move> Mover::wanted_move(Instant now, bool members_change) {
   return move;
 }
 
-// Returns the most urgent move that is needed, if any. preferred_move() handles cluster.prefer.
+// Returns the most urgent move of the primary, if any. For cluster.prefer, see preferred_move().
 std::optional<Move> Mover::needed_move(Instant now, const Names& missing) const {
   using Cause = Move::Cause;
   const std::string& self = core_.settings.node;
   if (now >= cut_off_since_ + kAllHaveTried) {
-    // The nodes in `missing` cannot reach this primary. A hand-over helps if the successor is more
-    // reachable than this node. `offered_` means that a hand-over has already been tried.
-    // The last resort is to step down, provided that the nodes in `missing` can elect a primary.
-    // Any unreplicated writes are then merged later.
+    // The nodes in `missing` cannot reach this primary. Hand over to a successor that more nodes
+    // can reach. If there is none, or a hand-over was already tried (`offered_`), step down
+    // instead. Step down only if the nodes in `missing` can elect a new primary.
     const Event event{kUnreachedEvent, listed(missing) + " cannot reach " + self + " by TCP",
                       LogLevel::kWarn};
     const std::string to = successors_.best(now).node;

@@ -81,8 +81,8 @@ class Successors {
 // So a member that keeps failing interrupts writes less and less often.
 class Placement {
  public:
-  // The back-off doubles at most this many times. A long period without attempts resets it.
-  // That period is twice the longest back-off.
+  // The wait between attempted moves doubles at most this many times. It returns to its initial
+  // length when no move has been attempted for twice the maximum wait.
   static constexpr unsigned kDoublingsMax = 6;
 
   // A member that ranks better than the primary.
@@ -157,7 +157,7 @@ class Mover {
   const Core& core_;
   const Successors& successors_;
   Instant cut_off_since_ = kNever;
-  bool offered_ = false;  // this primary has already offered a hand-over (Cause::kUnreached)
+  bool offered_ = false;  // a hand-over was already tried because nodes cannot reach this primary
   Instant unready_at_ = kLongAgo;
 };
 
@@ -166,8 +166,8 @@ class Mover {
 // Whether a primary region is set (Electorate::region), and `node` is a known member outside it.
 bool is_outside(const Core& core, std::string_view node);
 // Whether `node` should be a voter. Normally the node's cluster.voter setting decides.
-// A primary region overrides that setting for all nodes with a Redis. Of these, only the leader and
-// the region's members vote. If the region has no members left, the leader's region replaces it.
+// But if a primary region is set, a node with a Redis votes only if it is in that region or is the
+// leader. If that region has no members left, the members in the leader's region vote instead.
 bool is_to_vote(const Core& core, std::string_view node);
 Names members_in(const Core& core, std::string_view region);  // sorted by id; includes dead members
 Names voters_outside(const Core& core);
@@ -267,7 +267,8 @@ class Restorer {
   Instant next_ask_{}, ask_until_{};
   bool agreed_ = false;  // a primary has begun to step down
   std::string refusal_;  // the primary's last answer; empty if it agreed
-  // The members' replication positions. While another node leads, they show who has the backup.
+  // Each member's replication position. If this node is not the leader, holds() uses the position
+  // to tell whether the member has the backup.
   std::map<std::string, Position> positions_;
 };
 
@@ -302,7 +303,8 @@ class Advice {
 
  private:
   const Core& core_;
-  bool overruled_ = false, stayed_out_ = false;  // whether each warning has been logged already
+  // Whether the events "voter_overruled" and "stays_out" have already been logged.
+  bool overruled_ = false, stayed_out_ = false;
 };
 
 }  // namespace azimuth::policy

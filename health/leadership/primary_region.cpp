@@ -69,7 +69,7 @@ Names voters_outside(const Core& core) {
   return voters;
 }
 
-// Includes dead members. The list is empty if kVotersMax is reached and no voter can make room.
+// The primary region's non-voters, dead or alive. Empty if there is no room for another voter.
 Names awaiting_votes(const Core& core) {
   Names can_make_room = voters_outside(core);
   std::erase(can_make_room, core.settings.node);

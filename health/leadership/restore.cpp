@@ -29,9 +29,9 @@ std::string why_not_make_way(const Core& core, Instant now, const std::string& n
   const std::optional<Grant>& grant = core.known_of(node).grant;
   if (!grant || !core.state.electorate.has(node)) return node + " does not vote";
   if (grant->in_sync) return node + " follows the primary";
-  // Refuse while a live voter has lost its saved state. Such a voter may have forgotten a promise.
-  // A restore forces an election, and a forced election would count that voter anyway.
-  // Only an operator may take that risk.
+  // A voter that has lost its saved state may have forgotten a promise, so its vote is unsafe.
+  // A restore uses a forced election, which would count that vote. So refuse the restore while
+  // such a voter is alive.
   for (const auto& [voter, each] : core.peers) {
     if (each.facts.alive && core.has_forgotten(voter, each, is_to_vote(core, voter)))
       return voter + " has lost its state, and has not been admitted again";
@@ -57,7 +57,7 @@ void Restorer::on_reply(std::string_view from, const ProbeReply& reply) {
 }
 
 // Returns the requests to send now. Until this node is elected, it asks the primary to step down.
-// Another node may take over later. This node then probes the members, to see who has the backup.
+// If it is elected but then replaced as primary, it probes the members to see who has the backup.
 Sends Restorer::take_questions(Instant now) {
   if (core_.lead || !core_.follows(now) || now < next_ask_) return {};
   Sends sends;

@@ -14,8 +14,8 @@
 namespace azimuth::policy {
 namespace {
 
-// How long a Successors::Report stays valid. The time is enough for three connection attempts.
-// Each node tries to connect every two seconds (proxy/group/network/port_watch.h).
+// How long a peer's report of the nodes that it cannot reach stays valid. This covers three of the
+// peer's connection attempts, which are two seconds apart (proxy/group/network/port_watch.h).
 constexpr Duration kReportLasts = seconds(6);
 
 }  // namespace

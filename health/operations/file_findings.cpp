@@ -16,9 +16,9 @@ bool fits_command(const std::string& path) {
   return path.size() > 1 && std::ranges::all_of(path, is_plain);
 }
 
-// Other services may use a path outside `own_paths`. For such a path, the advice is a private copy.
-// For the settings file, the advice is chgrp. The same goes for a folder that blocks the way.
-// Any other file may hold a key or a password. No group may read those, so the advice is chown.
+// Advises how to give the node access. If the path is outside `own_paths`, other services may use
+// it, so advise a private copy. For the settings file or a parent folder, advise chgrp.
+// For anything else advise chown, since it may hold a secret that no Unix group should read.
 std::string advice_for(const FileDenial& denial) {
   const std::string& path = denial.folder.empty() ? denial.path : denial.folder;
   const auto holds_path = [&](const std::string& own) {

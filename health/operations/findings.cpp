@@ -30,7 +30,8 @@ Finding fine(std::string name, std::string subject, std::string text) {
   return {Finding::Level::kOk, std::move(name), std::move(subject), std::move(text)};
 }
 
-// Adds the advice to remove the node `id`, unless `id` is empty. Only a primary can remove a node.
+// Adds the advice to remove the node `id`, unless `id` is empty. A removal needs a primary, so
+// `advice_without_primary` keeps the original advice.
 Finding or_remove(const std::string& id, Finding missing) {
   missing.advice_without_primary = missing.advice;
   if (!id.empty()) missing.advice += "; if it is gone for good, run azimuth member remove " + id;

@@ -171,8 +171,8 @@ class Machine {
   State state_;
   bool unsaved_ = false;
   bool unfenced_ = false;
-  // True if this node pledged anew while it awaited the answer to a kOutcome question.
-  // That answer may be about the old pledge, so it must not cancel the new one.
+  // True if this node pledged to leave again while it waited for the primary to answer kOutcome.
+  // A "no" (attempt given up) may then be about the old pledge, so it must not cancel the new one.
   bool pledged_anew_ = false;
   Instant wakeup_{};
 

@@ -16,7 +16,7 @@ struct OperationTimes {
   Duration ask_every;
   Duration retry_for;    // a refused request is retried for this long
   Duration patience;     // the operation times out after this long
-  bool repeats = false;  // the request repeats even without a reply, as the primary may change
+  bool repeats = false;  // resend without waiting for a reply, as the primary may have changed
 };
 
 constexpr Duration kNoTimeLimit{kNever.ms};
@@ -38,7 +38,7 @@ OperationTimes times_of(OperationKind kind) {
       return {milliseconds(200), {}, kNoTimeLimit, true};
     case OperationKind::kRestore:
       return {milliseconds(10), seconds(15), kNoTimeLimit};
-    // Here, `retry_for` is how long the primary's node may stay silent before this node gives up.
+    // A leave gives up when the primary's node has not replied for the duration `retry_for`.
     case OperationKind::kLeave:
       return {milliseconds(10), seconds(5), seconds(30)};
     case OperationKind::kTakeover:
@@ -217,8 +217,8 @@ bool Operations::Pending::has_other_leader(const GroupView& view) const {
 
 void Operations::Pending::on_view(Instant now, const GroupView& view) {
   if (!view.leader_ready) return;
-  // `azimuth takeover` does not time out here while the cluster has a primary.
-  // Its last step (blocking writes at the source Redis) has its own time limit.
+  // Keep postponing the deadline of `azimuth takeover` while the cluster has a primary. The
+  // takeover's last step (blocking writes at the source Redis) has its own time limit.
   if (kind == OperationKind::kTakeover) deadline = now + times_of(kind).patience;
   if (!names_primary(kind)) return;
   const bool elected = is_asked() && view.epoch > epoch;

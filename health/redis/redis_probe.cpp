@@ -111,7 +111,7 @@ void RedisProbe::finish_round(Instant now) {
 void RedisProbe::retry_later(Instant now, uint64_t random) {
   phase_ = Phase::kWaitToConnect;
   has_worked_ = false;
-  outbox_.connect = outbox_.ask = outbox_.ping = false;  // these orders are out of date
+  outbox_.connect = outbox_.ask = outbox_.ping = false;  // cancel any pending requests
   wakeup_ = now + backoff_.next(random);
 }
 

@@ -112,8 +112,8 @@ std::string trouble_with_disk(const RedisState& state) {
 }
 
 std::string trouble_with_writes(const RedisState& state) {
-  // Redis answers PING with MISCONF while a disk failure blocks writes.
-  // NOPERM hides that answer, so assume that writes are blocked then too.
+  // Redis answers PING with MISCONF while a disk failure blocks writes. If the ACL forbids PING
+  // (NOPERM), we cannot see that answer, so rely on the disk failures that INFO reports.
   if (state.ping == RedisRefusal::kMisconf || state.ping == RedisRefusal::kNoPerm)
     return trouble_with_disk(state);
   if (state.role == RedisRole::kReplica) return {};  // a replica ignores maxmemory

@@ -158,10 +158,10 @@ std::string TunnelTree::in_vain(Instant now, const TreeNode& node) const {
   return leads_to_itself(node.id) ? link.source + " feeds from it" : std::string();
 }
 
-// Whether `node` is out of sync and has more data than `source`. This can happen to a former
-// primary. `source` would refuse such a node until `source` has caught up.
-// A restarted Redis reports no offset, but a voter's files may still hold `quorum` writes.
-// A full sync from a lagging source would wipe them (I5). So the voter's `held` offset counts too.
+// Whether `node` is out of sync and has more data than `source`, as a former primary may have.
+// For a voter, also compare the offset that it had when it was last in sync (`held`). The reason:
+// after a restart, its Redis reports no offset, but its files may still hold `quorum` writes.
+// A full sync from a lagging source would erase those writes (I5).
 bool TunnelTree::is_ahead(const TreeNode& node, const std::string& source) const {
   const TreeNode* feeder = find(source);
   return node.heard && !node.in_sync && !node.copying && feeder->heard &&

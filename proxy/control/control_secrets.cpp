@@ -125,9 +125,9 @@ void Control::try_password() {
   apply(wanted);
 }
 
-// If Redis is supervised (azimuth's child process), sets the login that azimuth itself uses there.
-// Clients still log in with redis.password. Outside a cluster, this function also passes a change
-// of that password on to Redis.
+// If Redis is azimuth's child process, returns `wanted` with the login that azimuth itself uses for
+// that Redis. Outside a cluster, it also tells that Redis to require a changed redis.password,
+// which is the password for clients.
 Settings Control::with_supervised_login(Settings wanted) {
   if (supervised_ == nullptr || !wanted.redis) return wanted;
   const std::string& password = wanted.redis->password;

@@ -162,7 +162,7 @@ NodeReport Control::status_without_secrets() {
   return node;
 }
 
-// Lists the findings that /status shows. `azimuth doctor` has its own version of the Redis checks.
+// Lists the findings that /status shows.
 Findings Control::findings() const {
   Findings all = group_ ? group_->findings() : Findings{};
   if (wiring_) wiring_->syncs().add_findings(clock_now(), all);

@@ -134,7 +134,7 @@ void GroupWiring::mail_topology(const SocketAddress& redis) {
   const auto set = [shown = quiet_.shown(topology), redis, step = quiet_.hand_over()](
                        Worker& each) { each.backend().set_topology(shown, redis, step); };
   for (unsigned i = 0; i < process_.workers.size(); ++i) {
-    // post() fails if the worker has ended. Mark it quiet, so that no switchover waits for it.
+    // post() fails if the worker has ended. Answer in its place, or a switchover would wait for it.
     if (!process_.workers[i]->post(set)) quiet_.say(i, quiet_.hand_over());
   }
 }

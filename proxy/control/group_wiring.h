@@ -1,6 +1,6 @@
 // Connects a node's Group to the worker threads, through their mailboxes. GroupWiring gives the
-// workers new topologies and the Group's requests for other nodes. It also coordinates the workers
-// in switchovers, full syncs and replication (proxy/peer/tunnel.h). The simulator runs it too.
+// workers each new topology, and has a worker send the Group's requests to other nodes. It also
+// coordinates the workers in switchovers, full syncs and replication (proxy/peer/tunnel.h).
 //
 // Invariant: during a switchover, each worker reports when it has no write in flight.
 // Group::on_drained() is called only after all workers have reported in that same switchover.

@@ -161,8 +161,8 @@ void Consensus::on_leaving(Instant now) {
 void Consensus::on_followed(Instant now, std::uint64_t epoch) {
   const bool asks_for_era = epoch == era_end(epoch);
   if (epoch <= followed_ || (is_beyond_era(epoch) && !asks_for_era)) return;
-  // In a split, `epoch` may belong to the other side. Then only record it with see(). Both sides
-  // may hear the same client node. If each moved above the other's epoch, they would never stop.
+  // In a split, a client node may report the other side's epoch. Do not store that in `followed_`,
+  // or the two sides would keep raising their epochs to overtake each other.
   const bool is_other_side = in_split() && is_split_epoch(epoch);
   if (is_other_side || !asks_for_era) see(epoch);
   if (is_other_side) return;

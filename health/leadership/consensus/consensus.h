@@ -31,7 +31,7 @@ class Consensus : private ConsensusState {
   void on_source(Instant now, std::uint64_t epoch, std::string_view source);
   void set_tunnel_tree(Instant now, bool wanted);
   // Call when a client node reports that it has followed `epoch`, perhaps in an earlier cluster.
-  // A client node never goes back to a lower epoch, so a leader below `epoch` must move above it.
+  // Client nodes never go back to a lower epoch, so a leader that is behind starts a higher one.
   void on_followed(Instant now, std::uint64_t epoch);
   // Records a pledge: this node has agreed to `azimuth leave` (leave.h) under the leader of
   // `epoch`. Pass 0 to cancel the pledge. A pledged node treats that leader's lease as endless.
@@ -129,8 +129,8 @@ class Consensus : private ConsensusState {
   // --- the local Redis ---
 
   bool redis_seen_ = false;
-  // The run id of Redis while it loads a full copy. state.intact_run_id is cleared during the load,
-  // and may be restored from here afterwards.
+  // While Redis loads a full copy, state.intact_run_id is cleared and its value is kept here.
+  // The value is put back afterwards, unless Redis has restarted or copied from a replica.
   std::string copying_run_id_;
   bool copied_nearby_ = false;  // Redis is loading a full copy from a replica, which may lag
   Position diverged_at_;  // the position at which Redis failed to apply a write, or {}
@@ -189,7 +189,7 @@ class Consensus : private ConsensusState {
     // An operator may name a member that does not vote.
     bool asks(std::string_view node) const { return electorate.has(node) || node == forced; }
     bool forces_non_voter() const { return !forced.empty() && !electorate.has(forced); }
-    // Whether `node` is a voter that can vote in this ballot. `refusers` explains why some cannot.
+    // Whether `node` is a voter that is able to vote. A promise to a rival does not rule it out.
     bool has_vote(std::string_view node) const {
       const auto refuser = refusers.find(node);
       return electorate.has(node) && (refuser == refusers.end() || !refuser->second.empty());
@@ -214,7 +214,7 @@ class Consensus : private ConsensusState {
     Instant cut_off_since = kNever, claims_since = kNever;
     Instant next_claim = kLongAgo;
     Instant outbid_until = kLongAgo;  // until then, this node defers to a better candidate
-    // The last split epoch in which may_follow_split() returned true. Caches that answer.
+    // Once may_follow_split() returns true, it stores the epoch here, to avoid checking again.
     std::uint64_t joined = 0;
   } side_;
 
@@ -229,9 +229,9 @@ class Consensus : private ConsensusState {
   // Whether `from` is in another cluster of the same name. `founding` is its cluster's random id.
   bool is_foreign(std::string_view from, std::uint32_t founding);
   Duration jitter(Duration most);
-  // Whether `epoch` is in a later era (a range of epochs: era.h) than this node's. An operator
-  // starts a new era to replace lost voters. This node may be one of those, so it ignores such an
-  // epoch. Otherwise it could start a ballot above the epochs of the new voters (I1).
+  // Whether `epoch` is in a later era (a range of epochs: era.h) than this node's. see() ignores
+  // such an epoch, because an operator may have replaced this voter in that era. A replaced voter
+  // must never start a ballot with a higher epoch than the new voters use (I1).
   bool is_beyond_era(std::uint64_t epoch) const { return in_group() && era_of(epoch) > era(); }
   void see(std::uint64_t epoch) {
     if (!is_beyond_era(epoch)) highest_ = std::max(highest_, epoch);
@@ -268,13 +268,13 @@ class Consensus : private ConsensusState {
   void forget(const std::function<bool(const std::string&)>& is_gone);
   void memory_progress(Instant now);
   void watch_behind(Instant now);
-  // The leader stops counting a lagging voter's copy for `quorum` writes. Returns the position up
-  // to which `node` was counted. Returns {} if no such limit is recorded.
+  // If `node` is recorded as a lagging voter, returns the position after which no `quorum` write
+  // relies on its copy. Otherwise returns {}.
   Position counted_to(std::string_view node) const;
   void note_committed();
-  // Whether another node's voter lists contradict this node's. If so, a data_dir is an old copy.
-  // `electorate` is the other node's current list, with version 0 if it sent none. `committed` is
-  // its history of lists.
+  // Whether another node disagrees with this node about who the voters were. That happens when some
+  // data_dir was restored from an old copy. The arguments are the other node's current voters
+  // (version 0 if it sent none) and its record of the electorates that a majority has saved.
   bool contradicts(const Electorate& electorate, const std::vector<VersionRange>& committed) const;
   void notice_put_back(Instant now, std::string_view from, const Electorate& electorate);
 

@@ -25,8 +25,8 @@ namespace azimuth {
 
 inline constexpr Instant kLongAgo{std::numeric_limits<std::int64_t>::min() / 2};
 
-// Timeouts derived from the length of the lease. A short lease does not make disks or Redis faster.
-// So `ballot` is at least kTimesFloor, and the waits for disks and Redis derive from `ballot`.
+// Timeouts derived from the length of the lease. The waits for disks and Redis must not get too
+// short, so they derive from `ballot`, which is at least kTimesFloor.
 struct LeaseTimes {
   static constexpr Duration kTimesFloor = seconds(1);
   explicit LeaseTimes(Duration length) : lease(length) {}
@@ -122,7 +122,7 @@ struct ConsensusState {
     Electorate next = {};
     std::string node = {};  // the voter to add or remove; empty if the voters stay the same
     Instant since{};
-    // When the proxy was told of the change. From then on, `quorum` writes also satisfy `next`.
+    // When the proxy was told to make `quorum` writes wait for the copies that `next` needs.
     std::optional<Instant> told_at = {};
     // The leader's offset, read after `told_at`. A voter at this offset has all earlier writes.
     std::optional<std::uint64_t> copied_at = {};

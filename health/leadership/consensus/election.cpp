@@ -76,7 +76,8 @@ void Consensus::on_probe_reply(Instant now, std::string_view from, const ProbeRe
   std::ranges::sort(free);
   const Instant majority = needed == 0 ? now : free[needed - 1];
   if (majority > now) {
-    // Too many voters still honour the lease. It may be renewed, so ask again at its expiry.
+    // Too many voters still honour the leader's lease. Ask them again when it is due to expire,
+    // because the leader may have renewed it by then.
     search_.next = earlier_of(search_.next, majority);
     return;
   }
@@ -239,9 +240,9 @@ void Consensus::ballot_progress(Instant now) {
       event("elect_force", "given in advance: " + why.text());
       return announce(now, choice.without_absent);
     }
-    // If a rival coordinator has a voter's promise, this ballot has not seen that voter's data.
-    // Its advice on which winner to force could then be wrong. So repeat the advice of an earlier
-    // ballot, or give the operator none.
+    // This ballot may advise the operator to force the wrong node if a voter has promised a rival
+    // coordinator, because that voter's data position is then unknown here. In that case, keep the
+    // previous advice (in `why`), or give none.
     if (!lowest_rival().empty())
       return fail_ballot(now, why.force_advice.empty() ? Why{choice.why.fact} : why);
     return fail_ballot(now, choice.why);
@@ -257,9 +258,9 @@ bool Consensus::gives_up_absent(Instant now, const Choice& choice) {
          lowest_rival().empty() && all_heard();
 }
 
-// Whether the voter may send a second Promise that shows more data. A voter promises again if its
-// Redis was too busy to report a final position in time. Such a Redis is `alive` but not `intact`.
-// A restarted Redis looks the same, so the result is true for it too.
+// Whether the voter may send a second Promise that shows more data. It does so if its Redis was too
+// busy to report a final position in time. Its first Promise then says `alive` but not `intact`.
+// A voter whose Redis has restarted says the same, so this also returns true for such a voter.
 bool Consensus::may_show_more(const Promise& promise) const {
   return !ballot_->bootstrap && ballot_->forced.empty() && promise.alive && !promise.intact;
 }
@@ -283,7 +284,7 @@ bool Consensus::hopeless() const {
   return static_cast<std::size_t>(possible) < ballot_->electorate.majority();
 }
 
-// A refusing voter names the rival coordinator that has its promise. Returns the lowest such id.
+// The lowest id among the rival coordinators that voters have promised to; empty if there are none.
 std::string Consensus::lowest_rival() const {
   std::string lowest;
   for (const auto& [voter, rival] : ballot_->refusers)
@@ -291,9 +292,10 @@ std::string Consensus::lowest_rival() const {
   return lowest;
 }
 
-// Whether to repeat the ballot although it has a winner. A live voter may have given its promise to
-// a rival coordinator. That voter may hold the most data. This node can get its promise only in a
-// later epoch. One repeat is the limit if the winner surely holds every `quorum` write (`whole`).
+// Whether to repeat the ballot although it has a winner. The reason to repeat is a live voter that
+// has promised this epoch to a rival coordinator: it may hold more data than the winner, and can
+// promise to this node only in a later epoch.
+// If the winner surely holds every `quorum` write (`whole`), the ballot is repeated at most once.
 bool Consensus::rival_may_know(bool whole) const {
   const auto is_asked_again = [&](auto& one) { return !one.second.empty() && alive(one.first); };
   return std::ranges::any_of(ballot_->refusers, is_asked_again) && ballot_->forced.empty() &&
@@ -408,7 +410,7 @@ void Consensus::on_elected(Instant now, std::string_view from, const Elected& el
   }
   adopt(elected.electorate);
   if (!in_group() || !settings.has_redis) return;
-  // Take over only if this process sent the winning Promise. A restart clears `pending_`.
+  // Do not take over if this node has restarted since its Promise (`pending_` is then empty).
   if (pending_ && pending_->answer && !pending_->run_id.empty()) take_over(now, elected);
 }
 
@@ -422,15 +424,14 @@ void Consensus::on_ballot_over(Instant now, std::string_view from, const BallotO
 
 bool Consensus::adopt(const Electorate& electorate) {
   if (electorate.version == 0 || !electorate.newer_than(state.electorate)) return false;
-  // A node outside a cluster raises `highest_` to any epoch that it hears of. That epoch may be in
-  // a later era (a range of epochs) than the cluster's. The next ballot would then jump to that
-  // era. So reset `highest_` on joining.
+  // Before joining, this node may have heard of an epoch in a later era (a range of epochs) than
+  // the cluster's. Forget that epoch, or this node's next ballot would jump to the later era.
   const std::uint64_t own = std::max(state.promised, electorate.epoch);
   if (!in_group() && era_of(highest_) > era_of(own)) highest_ = own, followed_ = 0;
   const bool is_pod = !settings.stateful_set.empty();
-  // `adopted` lets the cluster overwrite Redis. A removed pod should keep this flag (see below).
-  // But a pod lost the flag if it was removed before `stateful_set` was configured. So set the flag
-  // again if the pod's Redis was once in the cluster.
+  // A removed pod must stay `adopted`, so that the cluster may overwrite its Redis. If the pod was
+  // removed before `stateful_set` was configured, the code below has cleared that flag. Undo that.
+  // `intact_run_id` shows that the pod's Redis was once in the cluster.
   if (is_pod && removed() && !state.intact_run_id.empty()) state.adopted = true;
   state.electorate = electorate;
   // An operator may reuse a removed node's Redis, so forbid the cluster to overwrite it. A pod

@@ -104,8 +104,8 @@ bool Consensus::complete_change(Instant now) {
 // Whether enough voters of the next electorate hold all writes acknowledged before the change.
 // Later writes need no check, because they already wait for the new number of copies.
 bool Consensus::copies_are_there(Instant now) {
-  // Redis runs a write before the write is acknowledged. So an offset read after `told_at` covers
-  // all earlier writes. A voter holds them once it has reached that offset (`copied_at`).
+  // First set `copied_at` to this Redis's offset, read after the proxy was told of the change.
+  // A voter that has reached that offset holds every write acknowledged before the change.
   if (!change->copied_at) {
     if (!change->told_at || redis.asked.at <= *change->told_at) return false;
     change->copied_at = redis.offset;
@@ -115,13 +115,13 @@ bool Consensus::copies_are_there(Instant now) {
   std::size_t live = copies;
   bool fit = true;
   for (const auto& [node, known] : peers) {
-    // A node is live (`answers`) only if it has granted a Renew sent after `copied_at` was read.
+    // Count a node only if it has granted a Renew that was sent after `copied_at` was set above.
     const bool answers = known.grant && known.grant->granted && known.heard > change->counted_from;
     const bool copied = answers && known.grant->has_redis && known.grant->in_sync &&
                         known.grant->offset >= *change->copied_at;
     if (answers && change->next.has(node)) ++live;
     if (copied && change->next.has(node)) ++copies;
-    // A new voter must hold all earlier writes to be `fit`. Otherwise a majority could lack one.
+    // Add a voter only once it holds all earlier writes, or a majority could lack one of them.
     if (node == change->node && known.facts.member && change->next.has(node)) fit = copied;
   }
   return fit && copies >= copies_for(change->next) && live >= change->next.majority();
@@ -152,7 +152,8 @@ void Consensus::readmit(Instant now) {
     due.push_back(&known);
   }
   if (due.empty()) return;
-  // No new election is needed if this leader's ballot began after the forgotten promises expired.
+  // The election that made this node the leader is enough, if it began after the old ballots had
+  // timed out.
   const auto has_expired = [&](const Peer* known) {
     return lead->balloted >= known->forgetful_since + readmission;
   };
@@ -209,8 +210,8 @@ void Consensus::enter_era(Instant now, const Electorate& electorate) {
   event("voters_replaced", "the voters are " + listed(electorate.voters));
 }
 
-// Reads the sender's era from its electorate's version. The sender's epoch is unreliable: an older
-// release can copy a later era's epoch from a message without entering that era.
+// The sender's era is taken from `electorate.version`, not from `epoch`. A node on an older release
+// can pick up an epoch of a later era without entering that era.
 bool Consensus::meets_era(Instant now, std::string_view from, const GroupMessage& message) {
   if (!in_group()) return true;
   const auto check = [&](const auto& got) {

@@ -56,8 +56,8 @@ void Consensus::hand_over_progress(Instant now) {
   const bool standing = redis.done == OrderKind::kStand && redis.done_epoch == lead->epoch;
   if (plan.stage == Stage::kStanding && standing) plan.target = redis.offset;
   const bool needs_nothing = plan.restores && (standing || !redis.master);
-  // In kStanding, the successor's Grant (its reply to a Renew) must answer a Renew sent in this
-  // stage, since an older Grant may be outdated. In kDemoting, any Grant counts as `fresh`.
+  // The successor reports its offset in each Grant, and an old report may no longer be true.
+  // So stage kStanding accepts only a Grant that answers a Renew sent during that stage.
   const bool fresh = plan.stage == Stage::kDemoting || successor.heard >= plan.stage_since;
   // Once Redis is a replica, its offset is final, so raise the target to that offset. The offset
   // may have grown since kStanding, because even a fenced primary sends pings to its replicas.

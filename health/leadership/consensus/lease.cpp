@@ -69,9 +69,9 @@ void Consensus::lead_progress(Instant now) {
   const bool done = redis.done == OrderKind::kLead && redis.done_epoch == lead->epoch;
   if (!lead->ready && lead->claimed && done) become_ready(now);
   if (!lead) return;
-  // Redis is `late` if it is not promoted in time. Another member then gets to try.
-  // The exception is a Redis that joins with its own data and still takes writes (`spared`).
-  // No other member has that data, so keep waiting. Redis may just be busy with a long snapshot.
+  // If Redis is not promoted in time, call a new election so that another member can try.
+  // But keep waiting for a Redis that brings its own data into the cluster and still takes writes
+  // (`spared`), because no other member has that data.
   const bool late = now >= lead->promote_by && (state.adopted || !redis.spared || redis.empty);
   if (!lead->ready && (late || !redis.trouble.empty())) {
     reluctant_until_ = now + times.patience;
@@ -80,9 +80,9 @@ void Consensus::lead_progress(Instant now) {
   if (now < may_re_elect_at()) return;
   if (now >= lead->refused_since + times.fence_wait)
     return re_elect(now, "a voter has voted in a later epoch");
-  // Client nodes refuse epochs below `followed_`, so the leader must move above ("outrun") it.
-  // That may require a new era (era.h). A new era's voter list overrides all others, so a majority
-  // must have saved the list first.
+  // Client nodes refuse epochs below `followed_`, so the leader needs a higher epoch. If
+  // `followed_` is the last epoch of an era (era.h), the leader must begin a new era. That makes
+  // its voter list override all others, so wait until a majority has saved the list (committed()).
   const bool may_outrun = followed_ != era_end(followed_) || (committed() && !in_split());
   if (followed_ > lead->epoch && may_outrun && lead->ready) outrun_sidecars(now);
 }
@@ -218,7 +218,7 @@ void Consensus::send_renew(Instant now, std::string_view node) {
   const bool has_electorate = last && last->electorate_epoch == state.electorate.epoch &&
                               last->electorate_version == state.electorate.version;
   if (!has_electorate && !in_split()) renew.electorate = state.electorate;
-  // Update the peer's fork table (where each epoch began), but only once ours lists this epoch.
+  // Send our fork table (where each epoch began) if it lists this epoch and the peer's differs.
   if (fork_of(lead->epoch) && (!last || last->forks_digest != digest(state.forks))) {
     renew.forks = state.forks;
     renew.restored = restore && !restore->replid.empty();
@@ -318,10 +318,9 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
     // A voter that knows of no promise has lost its state.
     const bool was = renew.electorate.has(settings.node) || renew.electorate.removes(settings.node);
     state.forgetful = state.promised == 0 && was && !defective(Defect::kAmnesiacVotes);
-    // `adopted` lets the cluster overwrite this voter's Redis. An `open` Redis may have taken
-    // writes since the first ballot, so it is adopted only if the voter `agreed` in that ballot.
-    // A voter agrees by reporting that it has data, or by answering a forced ballot. Reporting an
-    // empty Redis is not enough, because Redis may hold new data by now.
+    // `adopted` lets the cluster overwrite this voter's Redis. If that Redis may still take writes
+    // (`open`), allow this only if the first ballot was forced or knew of its data (`agreed`).
+    // If the ballot saw an empty Redis, clients may have written to it since.
     const bool agreed =
         pending_ && pending_->answer && (!pending_->answer->empty || pending_->prepare.forced);
     const bool open = settings.has_redis && state.promised != 0 && (!redis_seen_ || redis.spared);
@@ -338,7 +337,7 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
     }
     accept(renew.epoch, from);
     news = {};
-    // This node kept quiet to let the ballot finish. The ballot is over, so shorten that wait.
+    // The election is over, so shorten the wait before this node may start one of its own.
     quiet_until_ = earlier_of(quiet_until_, now + times.lease);
     ballots_failed_ = 0;
     absent_since_ = kNever;
@@ -348,9 +347,9 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   adopt(renew.electorate);
   if (!renew.forks.empty() && renew.forks != state.forks) take_forks(renew.forks, renew.restored);
   std::vector<VersionRange>& committed = state.members.committed;
-  // `committed` lists the electorate versions that a majority has saved. Once a version is listed,
-  // contradicts() rejects an incoming electorate with that version. So store the list only after
-  // this node has received the newest electorate in it.
+  // The leader sends the list of electorate versions that a majority has saved. Store that list
+  // only if this node already has the newest electorate in it. Otherwise contradicts() would reject
+  // that electorate when it arrives.
   if (!renew.committed.empty() && renew.committed.back().last <= state.electorate.version &&
       (committed.empty() || committed.back().last < renew.committed.back().last))
     store(committed, renew.committed);

@@ -98,9 +98,9 @@ void Consensus::note_committed() {
   dirty_ = true;
 }
 
-// Whether a message contradicts this node's record of the electorates that a majority has saved.
-// A legitimate leader knows all of those electorates. A leader that lacks one was elected by voters
-// with outdated disks. Following it would erase newer writes (invariant I5).
+// An electorate (a list of voters) is committed once a majority has saved it. Returns whether
+// another node's electorates conflict with the committed ones that this node knows. A leader with
+// such a conflict was elected by voters with outdated disks. Following it would erase writes (I5).
 bool Consensus::contradicts(const Electorate& electorate,
                             const std::vector<VersionRange>& committed) const {
   if (defective(Defect::kAnyLeaderFollowed)) return false;
@@ -113,9 +113,9 @@ bool Consensus::contradicts(const Electorate& electorate,
   });
 }
 
-// Detects that data_dir was restored from an old copy ("put back"). In that copy this node is the
-// only voter, but a message lists other voters. Only this node can have added them, so it must have
-// forgotten the change. It then acts like a voter that has lost its state.
+// Detects that data_dir was restored from an old copy ("put back"). The sign is that this node is
+// the only voter in its saved state, but a message lists other voters. Only this node can have
+// added them, so it has forgotten doing so. The node then acts as a voter that has lost its state.
 void Consensus::notice_put_back(Instant now, std::string_view from, const Electorate& electorate) {
   std::vector<VersionRange>& own = state.members.committed;
   if (own.size() != 1 || electorate.version < own.front().first || !is_self(state.leader)) return;

@@ -23,7 +23,7 @@ bool Consensus::has_mark() const {
 
 // Whether Redis may hold "unplaced" data: cluster data whose position is unknown. This happens when
 // Redis does not answer, is taking a full copy, or has loaded a file without a replication id.
-// `loading` without `copying` means that a full copy has failed and left Redis with no data.
+// Returns false after a failed full copy (`loading` without `copying`), as Redis then has no data.
 bool Consensus::holds_unplaced() const {
   if (!settings.has_redis || !state.adopted) return false;
   if (!redis.alive || redis.copying) return true;
@@ -65,9 +65,9 @@ void Consensus::watch_intactness() {
   }
   if (ready_redis()) copied_nearby_ = false;
   if (!in_sync()) news.since_sync = 0;
-  // Redis becomes intact() at the offset `whole_at`. By then it has regained any write that it lost
-  // in a restart. `whole_at` is the leader's offset in the second Renew after the sync. The first
-  // Renew is not used, because the leader may have sent it before the sync.
+  // A restart may lose writes. Redis has them all back, and becomes intact(), once it reaches an
+  // offset that the leader reported after the sync (`whole_at`). That offset comes from the second
+  // Renew since the sync, because the leader may have sent the first one before the sync.
   if (!in_sync() || news.since_sync < 2 || redis.offset < news.whole_at) return;
   // Never become intact() in a split, because this side's leader may lack acknowledged writes.
   if (!in_split()) store(state.intact_run_id, redis.run_id);
@@ -160,8 +160,8 @@ ProbeReply Consensus::reply_to(Instant now, std::string_view from, const Probe& 
   reply.accepted = state.accepted;
   reply.promised = state.promised;
   Duration wait = std::max(busy(now, from, probe.released), quiet_until_ - now);
-  // A node that is in no cluster may have lost its saved state, so it reports `forgetful`. But a
-  // saved promise shows that the node voted in the first election, and only missed the result.
+  // A node that is in no cluster may have lost its saved state, so it reports `forgetful`. The
+  // exception is a node with a saved promise: it only missed the result of the first election.
   reply.forgetful = state.forgetful || (!in_group() && state.promised == 0);
   if (reply.forgetful) wait = times.lease;
   reply.founding = state.founding;
@@ -193,9 +193,8 @@ std::optional<Reject> Consensus::objection(Instant now, std::string_view from,
       return reject(RejectReason::kNotReady, times.again);
   } else if (!in_group()) {
     // A node that is in no cluster may have lost its state, so it votes only in a forced ballot.
-    // One exception is a node that voted in the cluster's first election and missed the result.
-    // The sign of that is a saved promise for an epoch no older than the voter list's epoch.
-    // With an older promise, the node may have made later ones and forgotten them.
+    // But it may vote if it only missed the result of the cluster's first election (`first`).
+    // Such a node has saved a promise for the voter list's epoch, or for a later epoch.
     const bool first = state.promised > 0 && prepare.electorate.epoch <= state.promised;
     if (!first && !prepare.forced) return reject(RejectReason::kForgetful);
   } else if (state.forgetful && !prepare.forced) {
@@ -266,9 +265,9 @@ void Consensus::answer_pending(Instant now) {
   const bool shown = !settings.has_redis || (ready_redis() && stands);
   const bool may_show = settings.has_redis && (ready_redis() || !redis_seen_);
   if (pending_->answer) {
-    // The first answer lacked Redis's final offset. Answer again once Redis has `shown` that
-    // offset, because the ballot may still be open. But stay silent if Redis has restarted since.
-    // The ballot may already have elected the old Redis process.
+    // The first answer lacked Redis's final offset. Answer again once that offset is known, because
+    // the ballot may still be open. Do not answer again if Redis has restarted in between: the
+    // first answer may already have won the election for the old Redis process.
     if (!shown || (pending_->answer->alive && redis.run_id != pending_->run_id)) return;
   } else if (may_show && !shown && now < pending_->since + times.fence_wait) {
     return;
@@ -298,8 +297,8 @@ Promise Consensus::stated(bool shown) const {
     promise.keyless = redis.empty;
     promise.appended = place(mark.replid, mark.offset);
     if (mark.start) {
-      // The AOF's `end` is its start offset plus its size. An end before `appended` means that the
-      // file has shrunk. Such an end is not reported.
+      // Estimate from the AOF's size at which replication offset it ends. The AOF is known to reach
+      // `promise.appended`, so discard a lower estimate: a rewrite may have shrunk the file.
       const std::uint64_t end = mark.start->offset + redis.aof_bytes;
       const Position at_end = end <= INT64_MAX ? place(mark.start->replid, end) : Position{};
       if (at_end >= promise.appended) promise.aof_end = at_end;

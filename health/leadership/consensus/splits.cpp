@@ -94,9 +94,9 @@ void Consensus::on_split_renew(Instant now, std::string_view from, const Renew& 
   // When two sides of a split meet, the leader with the later epoch wins. Drop the losing leader's
   // Renew silently, because a Refuse would make that leader try again with a higher epoch.
   if (renew.epoch < state.promised && (lead || follows(now))) return;
-  // A node stores only two fork tables, `forks` and `kept`. A third table would push one out.
-  // The table that describes Redis's data must stay, and only a ready Redis shows which one it is.
-  // So ignore a Renew with a third table until Redis is ready.
+  // A node stores at most two fork tables (histories of epochs): `forks` and `kept`. To store a
+  // third, it must drop the one that does not describe its Redis's data. It cannot tell which that
+  // is until Redis is ready, so until then it ignores a Renew that brings a new table.
   const bool brings_table = !renew.forks.empty() && renew.forks != state.forks;
   if (brings_table && !state.split.kept.empty() && !ready_redis()) return;
   on_renew(now, from, renew);
@@ -167,7 +167,7 @@ void Consensus::add_fork(std::vector<Fork> forks, const std::optional<Position>&
 // A Redis that is in sync holds its leader's history and nothing else.
 void Consensus::note_rejoined() {
   if (lead || !in_sync()) return;
-  // `kept` is still needed if it is the only fork table that lists the AOF's replication id.
+  // Do not drop the old fork table (split.kept) while it alone lists the AOF's replication id.
   if (redis.aof_mark && epoch_of(state.forks, redis.aof_mark->replid) == 0 &&
       epoch_of(state.split.kept, redis.aof_mark->replid) != 0)
     return;

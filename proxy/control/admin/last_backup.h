@@ -15,7 +15,8 @@ class LastBackup {
  public:
   // The last backup's time in Unix seconds; 0 if there is none. Only the first call reads the file.
   int64_t unix_s(const Settings& settings);
-  // Returns a function to call after a backup. That function blocks, so run it off the event loop.
+  // Returns a function that saves the current time as the last backup's time. That function blocks,
+  // so run it off the event loop.
   std::function<void()> recorder(const Settings& settings);
 
  private:

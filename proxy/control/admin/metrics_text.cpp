@@ -94,8 +94,8 @@ void append_node_facts(Text& text, const NodeReport& node) {
     text.single("azimuth_redis_writes_fail", "Whether Redis lacks disk or memory for writes.",
                 node.redis->writes_fail);
   }
-  // The value 0 means "no backup yet". Only a member with a Redis exports 0. Other nodes forget
-  // their backups when they restart, so their 0 could be wrong.
+  // Before the first backup, only a member with a Redis exports this metric (as 0). Other nodes
+  // forget the time of their last backup when they restart, so a 0 from them could be wrong.
   if (node.last_backup_unix_s != 0 || (node.cluster && node.redis)) {
     text.single("azimuth_last_backup_timestamp_seconds",
                 "When a backup last succeeded at this node, in seconds since 1970; 0 if none has.",

@@ -175,8 +175,8 @@ void RedisWatch::lost(std::string_view reason) {
 uint64_t RedisWatch::machine_silent_ms() {
   const uint64_t now_ms = uv_now(loop_);
   if (remote_fd_ >= 0) {  // without a connection, silent_since_ms_ keeps its last value
-    // The thresholds are high enough for a live host. One lost packet causes one retransmission.
-    // Our kernel may also send a few TCP probes before a distant host's first answer arrives.
+    // Even a live host can cause one retransmission (if a packet is lost) or a few unanswered TCP
+    // probes (if it is far away). So only higher counts mean that the host is silent.
     const Hearing hearing = hearing_of(remote_fd_);
     const bool silent = hearing.probes > 3 || hearing.retransmits > 1;
     silent_since_ms_ = silent ? now_ms - hearing.heard_ms : 0;

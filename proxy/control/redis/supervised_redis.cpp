@@ -144,7 +144,8 @@ Outcome SupervisedRedis::keep_conf(const RedisConf& found) {
                         " no longer holds its Redis: disable azimuth, or delete the file `" +
                         saved::kLeft.name + "` to start anew");
   }
-  // A redis.conf from before the leave may lack the cluster's users. In that case, load them.
+  // If `azimuth leave` did not rewrite redis.conf, the file may lack the cluster's ACL users.
+  // In that case, take the users from the cluster's configuration, which is saved in data_dir.
   std::error_code ignored;
   const auto time_of = [&](const SavedFile& file) {
     return std::filesystem::last_write_time(files_->path_of(file), ignored);
@@ -216,7 +217,8 @@ void SupervisedRedis::on_users(std::string_view list) {
                                      parse_conf(list, "").value_or({}));
   std::erase_if(users, [&](const Directive& user) { return changed_.contains(user[1]); });
   awaits_users_ = false;
-  // A failure is tolerable. Without this file, the next start assumes clients changed all users.
+  // This file lists the ACL users that no client has changed. A failed write is ignored: the next
+  // start then treats every user as changed.
   (void)files_->replace(kUnchangedConfFile, conf_text(users));
 }
 

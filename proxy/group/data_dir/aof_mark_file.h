@@ -33,7 +33,7 @@ class AofMarkFile {
   const StateFile& directory_;
   std::thread writer_;
   std::condition_variable wake_;
-  // Guards the fields below. mark() needs no lock, because only its own thread changes mark_.
+  // Guards the fields below. mark() needs no lock, because the writer thread never changes mark_.
   std::mutex mutex_;
   std::optional<AofMark> mark_;
   bool changed_ = false;

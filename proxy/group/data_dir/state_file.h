@@ -27,9 +27,9 @@ class StateFile {
 
   // Returns the saved state, or nothing if the file does not exist.
   Result<std::optional<GroupState>> load(const std::string& cluster, const std::string& node) const;
-  // Writes group.state and group.members if they have changed. This works even on a full disk.
-  // If group.members cannot be written, the old copy is removed, because it could mislead.
-  // The old copy stays only if is_still_true() accepts it.
+  // Writes group.state and group.members if they have changed. Spare files make this possible on a
+  // full disk. If writing group.members still fails, save() continues without it, and removes the
+  // old group.members if its content is now wrong (see is_still_true()).
   Outcome save(const GroupState& state);
   // Tests whether save() would succeed now, by rewriting the state file. This call blocks.
   bool can_save() const;

@@ -23,8 +23,8 @@ Result<leave::State> load_leave_state(const StateFile& file) {
   if (!left.ok()) return left.error();
   if (!state) return file.damaged(saved::kLeaveState, "it is damaged");
   if (state->stage < leave::Stage::kLeft || !left->empty()) return std::move(*state);
-  // The operator removed the file `left`, so delete the former cluster's files. Delete redis.found
-  // only at kDone. Before that stage, it may be the only record of Redis's original settings.
+  // The operator removed the file `left`, so delete the former cluster's files. If the leave is
+  // unfinished, keep redis.found: it may be the only record of Redis's original settings.
   Outcome removed =
       state->stage == leave::Stage::kDone ? file.remove(saved::kFoundSettings) : Done{};
   for (const SavedFile& each : saved::kOfCluster) {

@@ -96,8 +96,8 @@ void Group::scale(Instant now) {
         now, OperationKind::kScaling, {due->kind, random() | 1, due->node}, send,
         [&scaling](const OperationResult& end) { scaling.on_result(clock_now(), end); });
   }
-  // Until the cluster exists, each pod gossips the StatefulSet's size (`founders`) as its
-  // bootstrap_expect. A takeover from an external Redis needs the same value at every pod.
+  // A takeover from an external Redis requires all pods to gossip the same bootstrap_expect.
+  // So until the cluster exists, each pod sets it to the StatefulSet's size (`founders`).
   const std::uint32_t founders = scaling.count(now).founders;
   if (founders == 0 || gossip_.self().has_state || founders == gossip_.self().bootstrap_expect) {
     return;

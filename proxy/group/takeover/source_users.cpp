@@ -131,8 +131,8 @@ void SourceUsers::on_round(Instant now, const GroupView& view) {
   owe(left);
   if (!view.leading || !owes()) return;
   if (defective(Defect::kSourceUsersDropped) && epoch_ > 1) return;
-  // The configuration reads the users' rules from the primary's Redis. That Redis may have
-  // restarted and lost the users, so copy them again first. on_replies() then calls record().
+  // record() makes the cluster's configuration read the users from this node's Redis. Copy them
+  // there again first, in case a restart has lost them. on_replies() then calls record().
   recording_ = true;
   copy(owed_);
 }

@@ -33,10 +33,11 @@ class SourceUsers {
   // Returns why some of the source's logins would fail at the local Redis, or an empty string.
   std::string why_logins_fail(const UserRules& users, const RedisSettings& source) const;
 
-  // Makes `users` the owed users, and saves them on disk. Returns false if the write fails.
+  // Saves `users` on disk as the users that must still be added to the cluster's configuration.
+  // Returns false if the write fails.
   bool owe(const UserRules& users);
   bool owes() const { return !owed_.empty(); }
-  // Call in each Group::run_round(). On the primary, it records the owed users.
+  // Call in each Group::run_round(). The primary adds owed users to the cluster's configuration.
   void on_round(Instant now, const GroupView& view);
 
  private:
@@ -59,7 +60,7 @@ class SourceUsers {
   std::string refusal_;  // the error with which the local Redis refused a user, if any
 
   UserRules owed_;           // the users yet to be recorded, as saved in data_dir/source.users
-  bool recording_ = false;   // whether on_replies() should call record() after this copy
+  bool recording_ = false;   // after this copy(), add `owed_` to the cluster's configuration
   std::uint64_t epoch_ = 0;  // the epoch in which on_round() last saw a primary; 0 if never
   Instant try_at_{};
   Duration pause_{};

@@ -178,8 +178,8 @@ void TakeoverDriver::watch_cluster(const GroupState& state) {
           std::ranges::any_of(gossip_.nodes(), &NodeRecord::has_state);
 }
 
-// During a takeover, saves the source's users on disk. At other times, clears the saved users,
-// because they could go stale. Does nothing until the source has listed its users.
+// Updates the copy of the source's ACL users on disk, once the source has listed them.
+// If no takeover is under way, empties that copy instead, because it could go stale.
 // Returns false if the write fails.
 bool TakeoverDriver::keep_users() {
   if (watch_->users().empty()) return true;
@@ -445,9 +445,9 @@ void TakeoverDriver::finish(Instant now, const GroupView& view) {
     if (!terms.keep_source) watch_->fence();
   }
   if (took_part) {
-    // `voted_` means that this member voted in the takeover and then restarted. It may have voted
-    // under an older release, which did not save the source's users. So wait until the source has
-    // listed them.
+    // A member that has restarted since its vote in the takeover (`voted_`) may lack the source's
+    // ACL users, because older releases did not save them. So wait, until `fence_by_` at most, for
+    // the source to list its users again.
     const bool lacks_users = voted_ && watch_->users().empty();
     const bool lacks_fence = !terms.keep_source && !watch_->fence_result();
     if ((lacks_users || lacks_fence) && now < fence_by_) return watch_->poll();

@@ -37,7 +37,7 @@ namespace azimuth {
 struct SourceMark {
   std::string address = {};   // the source being copied; empty if none
   std::uint32_t members = 0;  // how many members are needed to create the cluster
-  // The options of the takeover that this member has committed to. It may vote only if this is set.
+  // The takeover's options. Set when this member commits to the takeover, which allows it to vote.
   std::optional<TakeoverTerms> committed = {};
   bool over = false;  // the cluster has been created
 
