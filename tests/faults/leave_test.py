@@ -2,8 +2,7 @@
 # load: 20 s, 35 % of a core
 # full: tsan --only no_write_fails
 # full: release --rounds 10 --only no_write_fails
-# full: release --server redis-6.0 --only no_write_fails
-# full: release --server redis-6.0 --only before_the_hand_back
+# full: release --server redis-6.0 --only no_write_fails before_the_hand_back
 # full: release --server valkey-9 --only no_write_fails
 import argparse
 import contextlib
