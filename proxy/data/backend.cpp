@@ -88,7 +88,7 @@ void Backend::set_topology(std::shared_ptr<const Topology> topology,
   redis_address_ = dials_source() ? target_of(*topology_).address : redis_address;
   hand_over_ = hand_over;
   if (ShardPath* const shards = worker_.shards()) shards->set_topology(*topology_);
-  floors_.carry_scopes();
+  floors_.on_topology();
   set_holding(topology_->holding || hold_.for_name);
   succession_.on_topology(hand_over);
   const Target before = std::exchange(target_, target_of(*topology_));

@@ -232,6 +232,19 @@ bool Floors::take_notice(Client& client) {
   return true;
 }
 
+// A takeover's source gives no positions. The cluster's first epoch begins with all of the source's
+// data, so that start becomes the floor of each client that is connected then.
+void Floors::on_topology() {
+  const Topology& topology = backend_.topology();
+  used_source_ |= topology.source;
+  if (!topology.starts.empty() && std::exchange(used_source_, false)) {
+    worker_.clients().for_each([&](Client& client) {
+      client.session.floor = std::max(client.session.floor, topology.starts.front());
+    });
+  }
+  carry_scopes();
+}
+
 void Floors::carry_scopes() {
   const Topology& topology = backend_.topology();
   worker_.process().scopes.carry(topology.starts, [&](Scope& scope) {

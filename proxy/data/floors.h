@@ -57,7 +57,8 @@ class Floors {
   bool owes_notice(Client& client);
   // The same, and claims the notice. The caller must give it, since it is owed only once.
   bool take_notice(Client& client);
-  void carry_scopes();
+  // Call with each new topology.
+  void on_topology();
 
   // --- merges (session/merged_tail.h)
   // After owes_notice(): the session is owed a notice if it names a key that a merge has
@@ -82,6 +83,7 @@ class Floors {
 
  private:
   static bool was_merged(const Client& client);
+  void carry_scopes();
   bool recover(Client& client, Position lost);
   void join_batch(BatchTag& tag, Client& client);
   void reach_node_floor(SessionView& view) const;
@@ -90,6 +92,7 @@ class Floors {
   Backend& backend_;
   uint32_t batches_ = 0;
   uint32_t joint_clients_ = 0;  // see Client::joint
+  bool used_source_ = false;    // clients may have seen a source's data, and have no floor for it
   bool any_stateless_ = false;
   bool any_superseded_ = false;
 };
