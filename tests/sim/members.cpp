@@ -69,8 +69,10 @@ void Members::on_answer(const Asked& asked) {
   const bool settled = std::all_of(adds.begin(), adds.end(), [&](std::uint64_t add) {
     return add < wish.id && answers_.contains(add) && answers_[add].kind != OperationResult::Kind::kUnknown;
   });
+  // A sidecar keeps no electorate, so only the epoch that it follows shows its era.
+  const std::uint64_t version = state->electorate.version;
   if (wish.kind == Wish::Kind::kRemove && settled)
-    out_[wish.node] = era_of(state->electorate.version);
+    out_[wish.node] = era_of(version != 0 ? version : world_.node(asked.machine).view().epoch);
 }
 
 void Members::on_done(std::size_t leader) {
