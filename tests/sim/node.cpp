@@ -1,6 +1,7 @@
 #include "tests/sim/node.h"
 
 #include "proxy/data/worker.h"
+#include "proxy/group/data_dir/saved_files.h"
 #include "proxy/redis/handshake.h"
 #include "tests/sim/azimuth_process.h"
 #include "tests/sim/os/thread.h"
@@ -92,6 +93,7 @@ void Node::start() {
   led_epoch_ = 0;
   departs_ = false;
   world_.trace(index_, saved_ ? "starts" : "starts, without state");
+  lacks_old_key_ = key_.id != keys_of({}).id && disk_.files()[saved::kFormerKeys.name].empty();
   settings_ = std::make_unique<Settings>(node_settings(world_, index_, setup_));
   opener_ = std::make_unique<SealedDatagrams>(key_.datagram, kClusterName, "twelve bytes", key_.id);
   process_ = std::make_unique<AzimuthProcess>(world_, index_, clock_, standstill_, *settings_);

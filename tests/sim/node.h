@@ -70,6 +70,8 @@ class Node {
   // These two are read at once if it runs.
   void set_prefer(std::vector<std::string> places);
   void set_key(const ClusterKeys& key);
+  // It has started with a changed key file, and its data_dir did not hold the old key.
+  bool lacks_old_key() const { return lacks_old_key_; }
   Disk& disk() { return disk_; }
   const Disk& disk() const { return disk_; }
   void set_files(const Disk::Files& files);
@@ -125,6 +127,7 @@ class Node {
   Standstill standstill_;
   Disk disk_;
   ClusterKeys key_;
+  bool lacks_old_key_ = false;
   std::optional<GroupState> saved_;
   std::optional<AofMark> aof_mark_;
 
