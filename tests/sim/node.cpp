@@ -1,5 +1,6 @@
 #include "tests/sim/node.h"
 
+#include "proxy/data/token.h"
 #include "proxy/data/worker.h"
 #include "proxy/group/data_dir/saved_files.h"
 #include "proxy/redis/handshake.h"
@@ -182,6 +183,10 @@ void Node::set_key(const ClusterKeys& key) {
     opener_->add_key(key_.datagram, "further ones", key_.id);
     group.keys().set_file(now(), {key_}, {});
   });
+}
+
+bool Node::lacks_key_of(std::string_view token) const {
+  return lacks_old_key_ && Tokens(keys_of({}).token, kClusterName).read(token).ok();
 }
 
 void Node::set_files(const Disk::Files& files) {

@@ -70,8 +70,8 @@ class Node {
   // These two are read at once if it runs.
   void set_prefer(std::vector<std::string> places);
   void set_key(const ClusterKeys& key);
-  // It has started with a changed key file, and its data_dir did not hold the old key.
-  bool lacks_old_key() const { return lacks_old_key_; }
+  // The old key has signed `token`, and this node has started without that key.
+  bool lacks_key_of(std::string_view token) const;
   Disk& disk() { return disk_; }
   const Disk& disk() const { return disk_; }
   void set_files(const Disk::Files& files);

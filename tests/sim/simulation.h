@@ -96,8 +96,8 @@ class Simulation {
   virtual std::optional<std::size_t> open_primary() const = 0;
   // The servers' users may differ, and azimuth changes them.
   virtual bool shares_users() const { return false; }
-  // Azimuth on this machine cannot check a token that was made before a change of the key.
-  virtual bool lacks_old_key(std::size_t /*machine*/) const { return false; }
+  // Azimuth on this machine has restarted without the key that has signed this sync token.
+  virtual bool lacks_key_of(std::size_t /*machine*/, std::string_view) const { return false; }
   // Several primaries may take writes at once, each for its side of a split.
   virtual bool has_sides() const { return false; }
   // How old a write must be for a `causal` read at this machine, sent at `asked`, to show it

@@ -93,7 +93,9 @@ class World final : public Simulation {
   std::uint64_t writable_epoch(std::size_t machine) const override;
   std::optional<std::size_t> open_primary() const override;
   bool shares_users() const override { return true; }
-  bool lacks_old_key(std::size_t machine) const override { return node(machine).lacks_old_key(); }
+  bool lacks_key_of(std::size_t machine, std::string_view token) const override {
+    return node(machine).lacks_key_of(token);
+  }
   bool has_sides() const override { return plan.has_sides(); }
   std::optional<Time> follows_within(std::size_t machine, Time asked) const override;
   void fail(std::size_t machine, std::string_view kind, std::string_view what) override;

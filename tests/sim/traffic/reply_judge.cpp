@@ -82,7 +82,7 @@ bool ReplyJudge::take_error(const Request& request, std::string_view error) {
   if (error.starts_with("UNCERTAIN azimuth:")) return true;
   if (request.kind == Request::Kind::kGiveToken && error.starts_with("ERR azimuth:")) return true;
   if (request.kind == Request::Kind::kTakeToken && error.starts_with("ERR azimuth: no token"))
-    return simulation_.lacks_old_key(machine_);
+    return simulation_.lacks_key_of(machine_, request.words[2]);
   if (!says_not_run(error)) return false;
   if (error.find("lost in a failover") != std::string_view::npos) take_notice();
   for (const Step& step : request.steps) {
