@@ -69,6 +69,7 @@ step tls 115 tls.py
 step shards 100 shards.py --rounds 5 --seconds 0.4 "$@"
 step zones 65 zones.py
 step failover 160 failover.py --only elsewhere sentinel --rounds 15 --sentinel-rounds 3
+step short_lease 40 failover.py --only machine --lease-ms 300 --rounds 15
 step reads 30 reads.py --seconds 3
 step pools 110 pools.py
 step compression 50 compression.py --rates 1,8 --seconds 6
@@ -79,6 +80,7 @@ step regions 280 oceans.py
 step backpressure 60 backpressure.py --seconds 30
 step rest 30 rest_cost.py --rounds 3
 step join 150 join.py
+step restart 120 restart.py
 step sidecars 160 sidecars.py
 step many_sidecars 180 sidecars.py --sidecars 8 --workers 63 --clients 252
 step page 60 page.py --seconds 10 --rounds 6
