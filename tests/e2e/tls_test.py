@@ -13,6 +13,7 @@ import re
 import socket
 import ssl
 import subprocess
+import time
 import unittest.mock
 
 import harness
@@ -24,6 +25,7 @@ from resp import TLS_PORTS, Client, Closed, encode
 from tls_socket import TlsSocket
 
 VERSIONS = (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3)
+HOLD_SECONDS = 5  # the default of cluster.hold_timeout_ms
 
 
 def authority(name="ca", parent=None):
@@ -229,9 +231,14 @@ def a_crowd_gets_its_own_connections_whether_redis_resumes_sessions_or_not(stage
         redis = stage.redis("--tls-protocols", protocol, "--tls-session-caching", caching, identity=own)
         front = stage.azimuth(redis)
         crowd = [front.connect() for _ in range(40)]
+        began = time.monotonic()
         for client in crowd:
             client.send("SUBSCRIBE", "news")
-        assert all(client.read() == [b"subscribe", b"news", 1] for client in crowd)
+        try:
+            assert all(client.read() == [b"subscribe", b"news", 1] for client in crowd)
+        except Closed:
+            harness.in_time(time.monotonic() - began < HOLD_SECONDS, "all handshakes end within the hold time")
+            raise
         stage.close(failed=False)
 
 
