@@ -10,6 +10,7 @@ import random
 import socket
 import struct
 import sys
+import time
 from collections.abc import Sequence
 from typing import Any
 
@@ -183,7 +184,8 @@ class Subscriber(Visitor):
     def play(self, token: bytes) -> bool:
         with self.elsewhere() as publisher:
             held(isinstance(excused(reply := publisher.cmd("PUBLISH", self.key, token)), int), f"PUBLISH gave {reply}")
-        while not self.client.silent(5):
+        until = time.monotonic() + 5  # a pattern also brings the messages of others, so there may be no silence
+        while (left := until - time.monotonic()) > 0 and not self.client.silent(left):
             *_, channel, text = excused(self.client.read())
             held(channel.startswith(self.user.encode()) and text.startswith(channel), f"{text!r} on {channel!r}")
             if channel == self.key.encode():
