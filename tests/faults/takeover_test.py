@@ -105,6 +105,19 @@ def at(node: PlacedNode, *command: Any, login: tuple[str, ...] = ()) -> Any:
         return client.cmd(*command)
 
 
+def at_redis(node: PlacedNode, *command: Any) -> Any:
+    with node.redis.connect() as client:
+        return client.cmd(*command)
+
+
+def has_user(node: PlacedNode, name: str) -> bool:
+    return name.encode() in at_redis(node, "ACL", "USERS")
+
+
+def owes_users(node: PlacedNode) -> bool:
+    return bool(pathlib.Path(node.data_dir, "source.users").read_text())
+
+
 def restart(machine: Machine, lose_data: bool = False) -> None:
     machine.power_off()
     if lose_data:
@@ -350,17 +363,59 @@ def a_later_primary_records_the_users_of_a_lost_source(stage: Stage) -> None:
             node.end()
         for node, record in zip(cluster.nodes, records):
             record.rmdir()
-            with node.redis.connect() as client:
-                assert client.cmd("ACL", "DELUSER", "app") == 1  # as a restart of Redis does
+            assert at_redis(node, "ACL", "DELUSER", "app") == 1  # as a restart of Redis does
             node.more_text = ""
         cluster.begin()
+        wait_until(lambda: all(at_redis(node, "AUTH", "app", "app-secret") == "OK" for node in cluster.nodes), 30,
+                   "every Redis has the user")
+        wait_until(lambda: not any(map(owes_users, cluster.nodes)), 30, "no member owes a user")
 
-        def has_user(node: PlacedNode) -> bool:
-            with node.redis.connect() as client:
-                return bool(client.cmd("AUTH", "app", "app-secret") == "OK")
-        wait_until(lambda: all(map(has_user, cluster.nodes)), 30, "every Redis has the user")
-        owed = [pathlib.Path(node.data_dir, "source.users") for node in cluster.nodes]
-        wait_until(lambda: not any(path.read_text() for path in owed), 30, "no member owes a user")
+
+@only_azimuth
+def a_member_that_restarts_after_its_source_is_lost_keeps_the_users(stage: Stage) -> None:
+    with Moving(stage, members=1) as cluster:
+        node = cluster.nodes[0]
+        cluster.at_source("ACL", "SETUSER", "app", "on", ">app-secret", "~app:*", "+@all")
+        cluster.at_source("SET", "app:k", "v")
+        cluster.begin()
+        cluster.wait_following()
+        cluster.source.kill()
+        node.end()
+        assert at_redis(node, "ACL", "DELUSER", "app") == 1  # as a restart of Redis does
+        node.start()
+        cluster.take_over("--without-source")
+        wait_until(lambda: has_user(node, "app") and not owes_users(node), 20, "the user is recorded")
+        assert at(node, "GET", "app:k", login=("app", "app-secret")) == b"v"
+
+
+@only_azimuth
+def a_user_that_is_deleted_while_a_member_is_down_stays_deleted(stage: Stage) -> None:
+    with Moving(stage) as cluster:
+        *others, absent = cluster.nodes
+
+        def delete_while_absent(name: str) -> None:
+            absent.end()
+            cluster.at_source("ACL", "DELUSER", name)
+            cluster.at_source("SET", name, "deleted")
+            wait_until(lambda: all(at_redis(node, "EXISTS", name) and not has_user(node, name) for node in others),
+                       20, "the others have followed")
+
+        for name in ("first", "second"):
+            cluster.at_source("ACL", "SETUSER", name, "on", ">secret", "~*", "+@all")
+        cluster.begin()
+        cluster.wait_following()
+        delete_while_absent("first")
+        absent.start()
+        wait_until(lambda: not has_user(absent, "first"), 20, "the member has deleted the user")
+        cluster.wait_following()
+
+        delete_while_absent("second")
+        cluster.source.kill()
+        assert at_redis(absent, "ACL", "DELUSER", "second") == 1  # as a restart of Redis does
+        absent.start()
+        cluster.take_over("--without-source")
+        wait_until(lambda: not owes_users(absent), 20, "the member has dropped its stale list")
+        assert not any(has_user(node, "second") for node in cluster.nodes)
 
 
 @only_azimuth

@@ -33,7 +33,7 @@ SourceUsers::SourceUsers(uv_loop_t* loop, const Settings& settings, const TlsCon
           {[this](const Endpoint&, bool) { return questions(); },
            [this](const PolledServer&, const PolledServer::Round& round) { on_replies(round); }}) {
   const std::string text = file.read(saved::kSourceUsers);  // in the format of ACL LIST
-  owed_ = read_users(config::split(text, '\n'));
+  copied_ = owed_ = without_own(read_users(config::split(text, '\n')));
 }
 
 void SourceUsers::set_login(const RedisSettings& redis) {
@@ -78,7 +78,10 @@ void SourceUsers::on_replies(const PolledServer::Round& round) {
     refusal_ = parsed_reply(round.replies[i]).text.substr(0, kUsersRefusalBytesMax);
   }
   if (refusal_.empty()) copied_ = sent_;
-  if (run_id != state_.run_id) copied_.clear();
+  if (run_id != state_.run_id) {
+    // This Redis may or may not have the users. The next copy sets or deletes each of them.
+    for (auto& user : copied_) user.second.clear();
+  }
   if (std::exchange(recording_, false) && (copied_ == owed_ || !refusal_.empty())) record();
   on_news_();
 }
@@ -86,7 +89,8 @@ void SourceUsers::on_replies(const PolledServer::Round& round) {
 std::string SourceUsers::why_logins_fail(const UserRules& users,
                                          const RedisSettings& source) const {
   if (!refusal_.empty()) return "its Redis refuses a user of the source: " + refusal_;
-  if (copied_ != without_own(users)) return "the source's users are still being copied";
+  if (!users.empty() && copied_ != without_own(users))
+    return "the source's users are still being copied";
   const auto is_default = [](const std::string& user) { return user.empty() || user == "default"; };
   if (!is_default(access_.username)) return {};
   const auto theirs = users.find("default"), own = listed_.find("default");
@@ -102,13 +106,14 @@ std::string SourceUsers::why_logins_fail(const UserRules& users,
 
 bool SourceUsers::owe(const UserRules& users) {
   UserRules owed = without_own(users);
+  if (owed == owed_) return true;
   std::string text;
   for (const auto& [name, rules] : owed) {
     text += "user " + name;
     for (const std::string& rule : rules) text += " " + rule;
     text += '\n';
   }
-  if (owed != owed_ && !file_.replace(saved::kSourceUsers, text).ok()) return false;
+  if (!file_.replace(saved::kSourceUsers, text).ok()) return false;
   owed_ = std::move(owed);
   return true;
 }

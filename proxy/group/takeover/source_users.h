@@ -1,7 +1,7 @@
 // Copies ACL users from the source (the external Redis that is being migrated) to the local Redis.
 // After the takeover, this class also records the users in the cluster's configuration.
 //
-// Invariants: a member that agrees to a takeover saves the users in data_dir/source.users. These
+// Invariants: a member that copies the source saves the users in data_dir/source.users. These
 // users are called "owed". A user stays owed until this member sees it in the configuration.
 // So any primary can record the users, even after a restart and without the source.
 // This class never changes the user that azimuth logs in as, or a user that is already recorded.

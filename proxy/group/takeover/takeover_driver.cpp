@@ -132,10 +132,7 @@ bool TakeoverDriver::on_round(Instant now, const GroupState& state, const GroupV
   const Takeover::Sight seen = sight(hindrance.text);
   if (seen.stage == TakeoverStage::kFollowing) synced_run_id_ = local_redis().run_id;
   takeover_.on_sight(now, seen);
-  if (takeover_.committed())
-    keep_mark();
-  else if (takeover_.holds() != users_->owes())
-    keep_users();
+  if (takeover_.committed()) keep_mark();
   if (takeover_.holds() && ports_.empty()) ports_ = watch_->own_ports();
   if (!takeover_.holds()) ports_.clear();
   steer_redis(abstains() && adopted_);
@@ -160,7 +157,8 @@ bool TakeoverDriver::on_round(Instant now, const GroupState& state, const GroupV
   if (now >= poll_at_ || takeover_.wants_end() != 0) {
     poll_at_ = now + kSourcePollEvery;
     watch_->poll();
-    if (copies_ && !takeover_.holds()) users_->copy(watch_->users());
+    if (copies_) keep_users();
+    if (copies_ && !takeover_.holds() && has_users()) users_->copy(watch_->users());
   }
   return before != shown();
 }
@@ -178,13 +176,8 @@ void TakeoverDriver::watch_cluster(const GroupState& state) {
           std::ranges::any_of(gossip_.nodes(), &NodeRecord::has_state);
 }
 
-// Updates the copy of the source's ACL users on disk, once the source has listed them.
-// If no takeover is under way, empties that copy instead, because it could go stale.
-// Returns false if the write fails.
-bool TakeoverDriver::keep_users() {
-  if (watch_->users().empty()) return true;
-  return users_->owe(takeover_.holds() || takeover_.committed() ? watch_->users() : UserRules{});
-}
+// Saves the source's ACL users, if the source has listed them. Returns false if the write fails.
+bool TakeoverDriver::keep_users() { return !has_users() || users_->owe(watch_->users()); }
 
 // Saves the SourceMark, and returns true if its file is up to date. The source's users are saved
 // first, as they must be on disk before the mark says `committed`. If the cluster already exists
@@ -443,12 +436,15 @@ void TakeoverDriver::finish(Instant now, const GroupView& view) {
     if (!view.leader_ready) return;
     fence_by_ = now + kSourceFencedWithin;
     if (!terms.keep_source) watch_->fence();
+    // The source may have deleted a user while this member was down. So users that are known only
+    // from the disk count only at the first primary, which has the newest copy of the source.
+    if (!voted_ && !has_users() && !view.leading) users_->owe({});
   }
   if (took_part) {
     // A member that has restarted since its vote in the takeover (`voted_`) may lack the source's
     // ACL users, because older releases did not save them. So wait, until `fence_by_` at most, for
     // the source to list its users again.
-    const bool lacks_users = voted_ && watch_->users().empty();
+    const bool lacks_users = voted_ && !has_users();
     const bool lacks_fence = !terms.keep_source && !watch_->fence_result();
     if ((lacks_users || lacks_fence) && now < fence_by_) return watch_->poll();
     if (voted_ && !lacks_users && !users_->owes()) users_->owe(watch_->users());

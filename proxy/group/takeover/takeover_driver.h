@@ -95,6 +95,8 @@ class TakeoverDriver {
   };
 
   void watch_cluster(const GroupState& state);
+  // Whether the source has listed its ACL users since this process began.
+  bool has_users() const { return !watch_->users().empty(); }
   bool keep_users();
   bool keep_mark();
   const LocalRedis& local_redis() const { return redis_.control().pilot().facts(); }
