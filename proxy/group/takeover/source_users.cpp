@@ -33,7 +33,7 @@ SourceUsers::SourceUsers(uv_loop_t* loop, const Settings& settings, const TlsCon
           {[this](const Endpoint&, bool) { return questions(); },
            [this](const PolledServer&, const PolledServer::Round& round) { on_replies(round); }}) {
   const std::string text = file.read(saved::kSourceUsers);  // in the format of ACL LIST
-  copied_ = owed_ = without_own(read_users(config::split(text, '\n')));
+  copied_ = owed_ = read_users(config::split(text, '\n'));
 }
 
 void SourceUsers::set_login(const RedisSettings& redis) {
@@ -60,6 +60,7 @@ std::vector<std::string> SourceUsers::questions() {
   // So remove such users from `copied_` first.
   std::erase_if(copied_,
                 [this](auto& user) { return epoch_ != 0 && !wanted_.contains(user.first); });
+  copied_ = without_own(copied_);  // a reload may have changed azimuth's user
   sent_ = state_.run_id.empty() ? copied_ : wanted_;
   for (const auto& command : commands_for_users(copied_, sent_, state_.release())) {
     all.push_back(question_of(command));
@@ -106,6 +107,7 @@ std::string SourceUsers::why_logins_fail(const UserRules& users,
 
 bool SourceUsers::owe(const UserRules& users) {
   UserRules owed = without_own(users);
+  from_disk_ = false;
   if (owed == owed_) return true;
   std::string text;
   for (const auto& [name, rules] : owed) {
@@ -133,6 +135,9 @@ void SourceUsers::on_round(Instant now, const GroupView& view) {
   std::erase_if(left, [&](const auto& user) {
     return config_.record().find({config::Kind::kUser, user.first}) != nullptr;
   });
+  // A follower's list may hold a user that the source deleted while the follower was away. So a
+  // follower drops its list after a restart, and when the primary has recorded users from it.
+  if (!view.leading && (from_disk_ || left != owed_)) left.clear();
   owe(left);
   if (!view.leading || !owes()) return;
   if (defective(Defect::kSourceUsersDropped) && epoch_ > 1) return;

@@ -2,8 +2,8 @@
 // After the takeover, this class also records the users in the cluster's configuration.
 //
 // Invariants: a member that copies the source saves the users in data_dir/source.users. These
-// users are called "owed". A user stays owed until this member sees it in the configuration.
-// So any primary can record the users, even after a restart and without the source.
+// users are called "owed". A primary records the users that it owes in the configuration, even
+// after a restart and without the source. A follower drops a list that may be stale.
 // This class never changes the user that azimuth logs in as, or a user that is already recorded.
 // Owned by the control thread; `on_news` must not destroy this object.
 #pragma once
@@ -60,6 +60,7 @@ class SourceUsers {
   std::string refusal_;  // the error with which the local Redis refused a user, if any
 
   UserRules owed_;           // the users yet to be recorded, as saved in data_dir/source.users
+  bool from_disk_ = true;    // `owed_` was read at the start, and the source has not confirmed it
   bool recording_ = false;   // after this copy(), add `owed_` to the cluster's configuration
   std::uint64_t epoch_ = 0;  // the epoch in which on_round() last saw a primary; 0 if never
   Instant try_at_{};

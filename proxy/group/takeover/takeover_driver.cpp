@@ -436,9 +436,6 @@ void TakeoverDriver::finish(Instant now, const GroupView& view) {
     if (!view.leader_ready) return;
     fence_by_ = now + kSourceFencedWithin;
     if (!terms.keep_source) watch_->fence();
-    // The source may have deleted a user while this member was down. So users that are known only
-    // from the disk count only at the first primary, which has the newest copy of the source.
-    if (!voted_ && !has_users() && !view.leading) users_->owe({});
   }
   if (took_part) {
     // A member that has restarted since its vote in the takeover (`voted_`) may lack the source's
