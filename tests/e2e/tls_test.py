@@ -20,12 +20,12 @@ import harness
 import pki
 from cluster import Cluster
 from harness import only_azimuth, wait_until
+from holding import HOLD_MS
 from node import get_page, hang_up
 from resp import TLS_PORTS, Client, Closed, encode
 from tls_socket import TlsSocket
 
 VERSIONS = (ssl.TLSVersion.TLSv1_2, ssl.TLSVersion.TLSv1_3)
-HOLD_SECONDS = 5  # the default of cluster.hold_timeout_ms
 
 
 def authority(name="ca", parent=None):
@@ -237,7 +237,7 @@ def a_crowd_gets_its_own_connections_whether_redis_resumes_sessions_or_not(stage
         try:
             assert all(client.read() == [b"subscribe", b"news", 1] for client in crowd)
         except Closed:
-            harness.in_time(time.monotonic() - began < HOLD_SECONDS, "all handshakes end within the hold time")
+            harness.in_time(time.monotonic() - began < HOLD_MS / 1000, "all handshakes end within the hold time")
             raise
         stage.close(failed=False)
 
