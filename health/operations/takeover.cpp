@@ -57,7 +57,14 @@ Takeover::Takeover(std::string node, std::uint64_t boot) : node_(std::move(node)
 bool Takeover::holds() const { return is_held(own_.stage); }
 
 void Takeover::on_sight(Instant now, Sight sight) {
+  const bool shrunk = sight.members < sight_.members;
   sight_ = std::move(sight);
+  const bool first =
+      std::ranges::all_of(sight_.others, [this](auto& each) { return node_ < each; });
+  if (shrunk && first && !sight_.voted) {
+    if (committed()) own_.stage = TakeoverStage::kCaughtUp;
+    give_up("the number of members has changed");
+  }
   std::erase_if(notices_, [this](const auto& each) { return !is_in(each.first, sight_.others); });
   if (committed()) return;
   if (!holds()) own_.stage = sight_.stage;

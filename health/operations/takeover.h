@@ -8,6 +8,9 @@
 // takes part in the first ballot, which needs every voter: so a cluster exists only when nobody
 // forwards to the source any more, and its primary has all that the source acknowledged through
 // azimuth. Members that find one committed finish the takeover as soon as they can. Pure.
+//
+// If the number of members shrinks, the ballot no longer needs every member that may have gone back
+// to the source. So the member that holds the ballot then goes back too, even from the last stage.
 #pragma once
 
 #include <cstdint>
@@ -68,10 +71,12 @@ class Takeover {
     TakeoverStage stage = TakeoverStage::kWaiting;  // up to kFollowing
     std::string why;                                // it does not follow
     std::string unlike;  // why clients would fail here afterwards: at a login, or for a lack
-    std::string replid;                             // of the local Redis, while it has a whole copy
+    std::string replid;  // of the local Redis, while it has a whole copy
     std::uint64_t offset = 0;
     std::vector<std::string> others;  // the other voting members
     std::string absent;               // why the first ballot could not be held; empty: it could
+    std::uint32_t members = 0;        // how many members the first ballot needs
+    bool voted = false;               // this member has made a promise in a ballot
   };
 
   Takeover(std::string node, std::uint64_t boot);

@@ -141,6 +141,7 @@ GroupSight Group::sight() const {
 
 void Group::run_round(Instant now) {
   operations_.ask_due(now, published_);
+  count_pods(now);  // the takeover must see a new size before leadership does
   topology_stale_ |= takeover_.on_round(now, leadership_.state(), published_);
   share_facts(now);
   take_gossip(now);

@@ -223,6 +223,7 @@ class Group {
   std::string send_wish(const Wish& wish);
 
   // Defined in scale/stateful_set.cpp.
+  void count_pods(Instant now);
   void scale(Instant now);
   bool is_only_pod() const;
   std::string why_not_counted() const;

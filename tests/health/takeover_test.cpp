@@ -104,6 +104,22 @@ TEST_CASE("takeover: members that went back finish what another has committed", 
   CHECK(trio.furthest() == trio.written);
 }
 
+TEST_CASE("takeover: with fewer members, the first goes back unless it has voted", "[takeover]") {
+  const auto stays_committed = [](const std::string& node, std::uint32_t members, bool voted) {
+    Takeover takeover(node, 1);
+    Takeover::Sight sight{TakeoverStage::kFollowing, {}, {}, "id", 0, {"b"}, {}, 3, voted};
+    takeover.on_sight({}, sight);
+    takeover.resume({});
+    sight.members = members;
+    takeover.on_sight({}, sight);
+    return takeover.committed();
+  };
+  CHECK_FALSE(stays_committed("a", 2, false));
+  CHECK(stays_committed("a", 2, true));
+  CHECK(stays_committed("a", 3, false));
+  CHECK(stays_committed("c", 2, false));
+}
+
 TEST_CASE("takeover: without the source, one whole copy is enough, and needed", "[takeover]") {
   Takeover takeover("a", 1);
   takeover.on_sight({}, {TakeoverStage::kCopying, "it is lost", {}, {}, 0, {"b"}, {}});

@@ -29,7 +29,7 @@ StatefulSet::StatefulSet(uv_loop_t* loop, const ClusterSettings& cluster, std::u
     : scaling_(cluster.stateful_set, ordinal, cluster.bootstrap_expect, now),
       question_(loop, cluster, std::move(on_news)) {}
 
-void StatefulSet::on_round(Instant now, Leadership& leadership) {
+void StatefulSet::poll(Instant now) {
   if (closed_) return;
   if (scaling_.take_question(now)) question_.ask(now);
   if (std::optional<ScaleAnswer> answer = question_.poll(now)) {
@@ -39,6 +39,10 @@ void StatefulSet::on_round(Instant now, Leadership& leadership) {
     }
     scaling_.on_answer(std::move(*answer));
   }
+}
+
+void StatefulSet::on_round(Instant now, Leadership& leadership) {
+  if (closed_) return;
   leadership.on_pods(now, scaling_.count(now));
   scaling_.on_view(now, leadership.view());
   Findings findings = scaling_.findings(now);
@@ -81,6 +85,20 @@ void StatefulSet::close() {
 
 // --- Group as a StatefulSet's pod, and whether a PodDisruptionBudget may count the pod -----------
 
+// A takeover from an external Redis requires all pods to gossip the same bootstrap_expect.
+// So until the cluster exists, each pod sets it to the StatefulSet's size (`founders`).
+void Group::count_pods(Instant now) {
+  if (!stateful_set_) return;
+  stateful_set_->poll(now);
+  const std::uint32_t founders = stateful_set_->machine().count(now).founders;
+  if (founders == 0 || gossip_.self().has_state || founders == gossip_.self().bootstrap_expect) {
+    return;
+  }
+  NodeRecord record = gossip_.self();
+  record.bootstrap_expect = founders;
+  gossip_.update_self(record);
+}
+
 void Group::scale(Instant now) {
   if (!stateful_set_) return;
   if (has_left() || participation_.stopping()) return stateful_set_->resign();
@@ -96,15 +114,6 @@ void Group::scale(Instant now) {
         now, OperationKind::kScaling, {due->kind, random() | 1, due->node}, send,
         [&scaling](const OperationResult& end) { scaling.on_result(clock_now(), end); });
   }
-  // A takeover from an external Redis requires all pods to gossip the same bootstrap_expect.
-  // So until the cluster exists, each pod sets it to the StatefulSet's size (`founders`).
-  const std::uint32_t founders = scaling.count(now).founders;
-  if (founders == 0 || gossip_.self().has_state || founders == gossip_.self().bootstrap_expect) {
-    return;
-  }
-  NodeRecord record = gossip_.self();
-  record.bootstrap_expect = founders;
-  gossip_.update_self(record);
 }
 
 bool Group::delay_stop(std::function<void()> go_on) {

@@ -23,6 +23,8 @@ class StatefulSet {
               std::function<void()> on_news);
 
   Scaling& machine() { return scaling_; }
+  // Asks Kubernetes for the number of replicas when that is due, and takes its answer.
+  void poll(Instant now);
   // Runs the Scaling machine. Call from Group::run_round(), before Leadership::take_outbox().
   void on_round(Instant now, Leadership& leadership);
   // At the first call: returns true, and a later round calls `go_on` when the node may stop. Any

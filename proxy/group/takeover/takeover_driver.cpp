@@ -129,7 +129,8 @@ bool TakeoverDriver::on_round(Instant now, const GroupState& state, const GroupV
   if (now >= poll_at_) watch_->compare(config_.startup());
   if (!adopted_ && why_not_adopted(now).text.empty()) adopted_ = keep_mark();
   const Hindrance hindrance = why_not_following(now);
-  const Takeover::Sight seen = sight(hindrance.text);
+  Takeover::Sight seen = sight(hindrance.text);
+  seen.voted = state.promised > 0;
   if (seen.stage == TakeoverStage::kFollowing) synced_run_id_ = local_redis().run_id;
   takeover_.on_sight(now, seen);
   if (takeover_.committed()) keep_mark();
@@ -323,6 +324,7 @@ Takeover::Sight TakeoverDriver::sight(const std::string& why) const {
   for (const NodeRecord* each : gossip_.nodes()) {
     if (each->member && each->wants_vote && each->lives()) seen.others.push_back(each->id);
   }
+  seen.members = gossip_.self().bootstrap_expect;
   seen.absent = why_no_ballot();
   seen.why = why;
   const LocalRedis& local = local_redis();
