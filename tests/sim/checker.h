@@ -68,6 +68,8 @@ class Checker {
   // From here on every leader must have all that a machine other than this has: the single failure
   // under way. None: no claim is made of `async` writes.
   void expect_no_loss(std::optional<std::size_t> failed);
+  // A leader that a cut parts from most voters is the machine that has failed.
+  void on_cut_off_from_majority(std::size_t leader) { failed_ = leader; }
   // All are about to end, and no file loses its tail. If the leader appends to an AOF, every later
   // one must have each write that it has acknowledged.
   void expect_files_to_count();

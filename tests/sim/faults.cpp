@@ -97,6 +97,13 @@ void Faults::cut_off_region(const std::string& region, Time how_long) {
   std::vector<bool> side(world_.size());
   for (std::size_t i = 0; i < side.size(); ++i) side[i] = world_.node(i).setup().region == region;
   part_sides(side, how_long);
+  const auto leader = world_.leader();
+  if (!leader) return;
+  const Electorate& electorate = world_.node(*leader).view().electorate;
+  std::size_t beyond = 0;
+  for (std::size_t i = 0; i < side.size(); ++i)
+    beyond += side[i] != side[*leader] && electorate.has(world_.node(i).setup().id);
+  if (beyond >= electorate.majority()) world_.checker.on_cut_off_from_majority(*leader);
 }
 
 void Faults::part_sides(const std::vector<bool>& side, Time how_long) {
