@@ -56,12 +56,16 @@ Takeover::Takeover(std::string node, std::uint64_t boot) : node_(std::move(node)
 
 bool Takeover::holds() const { return is_held(own_.stage); }
 
+bool Takeover::awaits_commits() const {
+  const auto is_later = [this](const std::string& other) { return other > node_; };
+  return !sight_.voted && std::ranges::all_of(sight_.others, is_later) &&
+         !short_of(TakeoverStage::kCommitted).empty();
+}
+
 void Takeover::on_sight(Instant now, Sight sight) {
   const bool shrunk = sight.members < sight_.members;
   sight_ = std::move(sight);
-  const bool first =
-      std::ranges::all_of(sight_.others, [this](auto& each) { return node_ < each; });
-  if (shrunk && first && !sight_.voted) {
+  if (shrunk && !sight_.voted && !sight_.leaves && !own_.terms.without_source) {
     if (committed()) own_.stage = TakeoverStage::kCaughtUp;
     give_up("the number of members has changed");
   }

@@ -9,8 +9,8 @@
 // forwards to the source any more, and its primary has all that the source acknowledged through
 // azimuth. Members that find one committed finish the takeover as soon as they can. Pure.
 //
-// If the number of members shrinks, the ballot no longer needs every member that may have gone back
-// to the source. So the member that holds the ballot then goes back too, even from the last stage.
+// After a scale-down, the ballot no longer needs a pod that may have gone back to the source. So
+// the ballot waits until all have committed, and until then a scale-down undoes a commit too.
 #pragma once
 
 #include <cstdint>
@@ -69,14 +69,15 @@ class Takeover {
 
   struct Sight {
     TakeoverStage stage = TakeoverStage::kWaiting;  // up to kFollowing
-    std::string why;                                // it does not follow
-    std::string unlike;  // why clients would fail here afterwards: at a login, or for a lack
-    std::string replid;  // of the local Redis, while it has a whole copy
+    std::string why = {};                           // it does not follow
+    std::string unlike = {};  // why clients would fail here afterwards: at a login, or for a lack
+    std::string replid = {};  // of the local Redis, while it has a whole copy
     std::uint64_t offset = 0;
-    std::vector<std::string> others;  // the other voting members
-    std::string absent;               // why the first ballot could not be held; empty: it could
-    std::uint32_t members = 0;        // how many members the first ballot needs
-    bool voted = false;               // this member has made a promise in a ballot
+    std::vector<std::string> others = {};  // the other voting members
+    std::string absent = {};    // why the first ballot could not be held; empty: it could
+    std::uint32_t members = 0;  // how many members the first ballot needs
+    bool voted = false;         // this member has made a promise in a ballot
+    bool leaves = false;        // this member is a pod that is being scaled away
   };
 
   Takeover(std::string node, std::uint64_t boot);
@@ -101,6 +102,8 @@ class Takeover {
 
   bool holds() const;
   bool committed() const { return own_.stage == TakeoverStage::kCommitted; }
+  // True if this member would call the first ballot, and another has not committed yet.
+  bool awaits_commits() const;
   const TakeoverNotice& own() const { return own_; }
   // Why the last attempt was given up; empty if it was not.
   const std::string& failure() const { return failure_; }

@@ -171,7 +171,7 @@ void Group::share_facts(Instant now) {
     if (changed.release) hooks_.on_release(facts.release);
     if (changed.followed_epoch) topology_stale_ = true;
     // Until a takeover the copy of a source is not whole, and no ballot may count on it.
-    const bool abstains = takeover_.abstains();
+    const bool abstains = takeover_.delays_ballot();
     if (std::exchange(abstained_, abstains) != abstains || changed.any) {
       LocalRedis told = facts;
       told.loading = told.loading || abstains;

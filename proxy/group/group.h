@@ -291,7 +291,7 @@ class Group {
   GroupView published_;  // leadership's view, except that a node without a say never leads
   std::shared_ptr<const Topology> topology_;
   bool topology_stale_ = false;
-  bool abstained_ = false;     // takeover_.abstains(), as leadership_ last saw it
+  bool abstained_ = false;     // takeover_.delays_ballot(), as leadership_ last saw it
   bool peers_changed_ = true;  // gossip has a change that config_ has yet to see
   std::uint32_t write_delay_us_ = 0;
   struct {

@@ -104,20 +104,31 @@ TEST_CASE("takeover: members that went back finish what another has committed", 
   CHECK(trio.furthest() == trio.written);
 }
 
-TEST_CASE("takeover: with fewer members, the first goes back unless it has voted", "[takeover]") {
-  const auto stays_committed = [](const std::string& node, std::uint32_t members, bool voted) {
-    Takeover takeover(node, 1);
-    Takeover::Sight sight{TakeoverStage::kFollowing, {}, {}, "id", 0, {"b"}, {}, 3, voted};
-    takeover.on_sight({}, sight);
-    takeover.resume({});
-    sight.members = members;
+TEST_CASE("takeover: the first member calls the ballot only when all have committed",
+          "[takeover]") {
+  Trio trio;
+  trio.run(seconds(1));
+  trio.nodes[1].machine.begin(trio.now, {});
+  for (int step = 0; step < 100; ++step) {
+    trio.step();
+    CHECK((trio.committed() == 3 || trio.nodes[0].machine.awaits_commits()));
+  }
+  CHECK_FALSE(trio.nodes[0].machine.awaits_commits());
+}
+
+TEST_CASE("takeover: a scale-down undoes the commit of a member that stays", "[takeover]") {
+  const auto stays_committed = [](const Takeover::Sight& sight, const TakeoverTerms& terms) {
+    Takeover takeover("a", 1);
+    takeover.on_sight({}, {.members = 3});
+    takeover.resume(terms);
     takeover.on_sight({}, sight);
     return takeover.committed();
   };
-  CHECK_FALSE(stays_committed("a", 2, false));
-  CHECK(stays_committed("a", 2, true));
-  CHECK(stays_committed("a", 3, false));
-  CHECK(stays_committed("c", 2, false));
+  CHECK_FALSE(stays_committed({.members = 2}, {}));
+  CHECK(stays_committed({.members = 3}, {}));
+  CHECK(stays_committed({.members = 2, .voted = true}, {}));
+  CHECK(stays_committed({.members = 2, .leaves = true}, {}));
+  CHECK(stays_committed({.members = 2}, {.without_source = true}));
 }
 
 TEST_CASE("takeover: without the source, one whole copy is enough, and needed", "[takeover]") {

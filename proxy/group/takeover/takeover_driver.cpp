@@ -6,6 +6,7 @@
 #include <tuple>
 #include <utility>
 
+#include "conf/pod_name.h"
 #include "health/leadership/choice.h"
 #include "proxy/base/log.h"
 
@@ -133,7 +134,7 @@ bool TakeoverDriver::on_round(Instant now, const GroupState& state, const GroupV
   seen.voted = state.promised > 0;
   if (seen.stage == TakeoverStage::kFollowing) synced_run_id_ = local_redis().run_id;
   takeover_.on_sight(now, seen);
-  if (takeover_.committed()) keep_mark();
+  if (takeover_.committed() || (adopted_ && mark_.committed)) keep_mark();
   if (takeover_.holds() && ports_.empty()) ports_ = watch_->own_ports();
   if (!takeover_.holds()) ports_.clear();
   steer_redis(abstains() && adopted_);
@@ -325,6 +326,7 @@ Takeover::Sight TakeoverDriver::sight(const std::string& why) const {
     if (each->member && each->wants_vote && each->lives()) seen.others.push_back(each->id);
   }
   seen.members = gossip_.self().bootstrap_expect;
+  seen.leaves = pod_ordinal(settings_.cluster->stateful_set, settings_.node.id) >= seen.members;
   seen.absent = why_no_ballot();
   seen.why = why;
   const LocalRedis& local = local_redis();

@@ -77,6 +77,10 @@ class TakeoverDriver {
 
   // This member must have no part in a first ballot yet: not before its commit is on the disk.
   bool abstains() const { return watch_ && !over_ && !(takeover_.committed() && mark_.committed); }
+  // Leadership must not call or join the first ballot yet.
+  bool delays_ballot() const {
+    return abstains() || (watch_ && !over_ && takeover_.awaits_commits());
+  }
   // This member sends requests to the source, its own clients' and other nodes'.
   bool forwards() const {
     return abstains() && adopted_ && !takeover_.committed() && watch_->address().size != 0;
