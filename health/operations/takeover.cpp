@@ -58,8 +58,9 @@ bool Takeover::holds() const { return is_held(own_.stage); }
 
 bool Takeover::awaits_commits() const {
   const auto is_later = [this](const std::string& other) { return other > node_; };
-  return !sight_.voted && std::ranges::all_of(sight_.others, is_later) &&
-         !short_of(TakeoverStage::kCommitted).empty();
+  if (sight_.voted || own_.terms.without_source) return false;
+  return std::ranges::all_of(sight_.others, is_later) &&
+         !(sight_.absent.empty() && short_of(TakeoverStage::kCommitted).empty());
 }
 
 void Takeover::on_sight(Instant now, Sight sight) {

@@ -102,7 +102,7 @@ class Takeover {
 
   bool holds() const;
   bool committed() const { return own_.stage == TakeoverStage::kCommitted; }
-  // True if this member would call the first ballot, and another has not committed yet.
+  // True if this member would call the first ballot, and another is absent or has not committed.
   bool awaits_commits() const;
   const TakeoverNotice& own() const { return own_; }
   // Why the last attempt was given up; empty if it was not.

@@ -111,7 +111,9 @@ TEST_CASE("takeover: the first member calls the ballot only when all have commit
   trio.nodes[1].machine.begin(trio.now, {});
   for (int step = 0; step < 100; ++step) {
     trio.step();
-    CHECK((trio.committed() == 3 || trio.nodes[0].machine.awaits_commits()));
+    const bool others = trio.nodes[1].machine.committed() && trio.nodes[2].machine.committed();
+    CHECK((others || trio.nodes[0].machine.awaits_commits()));
+    CHECK_FALSE(trio.nodes[1].machine.awaits_commits());
   }
   CHECK_FALSE(trio.nodes[0].machine.awaits_commits());
 }

@@ -41,6 +41,20 @@ void first_primary_dies(Stage& stage) {
   });
 }
 
+// The last pod does not hear that the others commit. It goes back to the source, and is scaled
+// away.
+void pod_leaves_during_takeover(Stage& stage) {
+  World& world = stage.world;
+  world.procedures.play(stage, [&] {
+    const auto has_caught_up = [&] { return world.procedures.caught_up().has_value(); };
+    stage.wait_for(seconds_of(5), has_caught_up, us(20));
+    const std::size_t last = world.procedures.replicas() - 1;
+    for (std::size_t i = 0; i < last; ++i) stage.faults.cut_one_way(i, last, ms(2200));
+    stage.pass(world.random.between(ms(2200), seconds_of(4)));
+    world.procedures.begin(Procedure::kScaling, stage);
+  });
+}
+
 // The primary moves to the first member that has a copy, while three others have none.
 void primary_moves_during_restore(Stage& stage) {
   stage.world.procedures.play(stage, [&] {
@@ -93,6 +107,7 @@ std::vector<Scenario> procedure_scenarios() {
       {"restore_and_another", 6, with_any_other<kRestore>, run_procedures},
       {"leave_and_another", 6, with_any_other<kLeave>, run_procedures},
       {"first_primary_dies", 6, with_both<kTakeover, kSwitchover>, first_primary_dies},
+      {"pod_leaves_during_takeover", 6, with_both<kTakeover, kScaling>, pod_leaves_during_takeover},
       {"primary_moves_during_restore", 6, with_slow_copies, primary_moves_during_restore},
       {"backup_is_read_at_once", 6, with_slow_copies, backup_is_read_at_once},
       {"leave_follows_key_change", 6, with_both<kKeyChange, kLeave>, leave_follows_key_change},

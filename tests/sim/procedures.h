@@ -38,10 +38,13 @@ class Procedures {
   void judge(Stage& stage);
 
   // Counts a step. Each event that a node logs is one step.
-  void on_step(std::size_t machine) {
+  void on_step(std::size_t machine, std::string_view line) {
     ++steps_;
     stepped_ = machine;
+    if (!caught_up_ && line.find("stage=\"caught up\"") != line.npos) caught_up_ = machine;
   }
+  // The first member that has caught up with the source in a takeover.
+  std::optional<std::size_t> caught_up() const { return caught_up_; }
   Leaver& leaver() { return leaver_; }
   // The StatefulSet's `replicas`, as the Kubernetes API reports it.
   std::uint32_t replicas() const;
@@ -64,7 +67,7 @@ class Procedures {
   Leaver leaver_;
   std::uint64_t steps_ = 0;
   std::size_t stepped_ = 0;  // the machine of the last step
-  std::optional<std::size_t> away_, preferred_;
+  std::optional<std::size_t> away_, preferred_, caught_up_;
   bool without_source_ = false, keys_changed_ = false;
 };
 

@@ -152,7 +152,7 @@ void World::on_log(std::size_t machine, std::string_view line) {
   say(machine, line.substr(line.find("event=")));
   if (line.find(" level=debug ") != line.npos) return;
   line.remove_prefix(line.find("event="));
-  procedures.on_step(machine);
+  procedures.on_step(machine, line);
   if (line.starts_with("event=member_removed ") || line.starts_with("event=member_added "))
     members.on_done(machine);
 }

@@ -354,6 +354,8 @@ Takeover::Sight TakeoverDriver::sight(const std::string& why) const {
 
 std::string TakeoverDriver::text(const Takeover::Sight& seen) const {
   if (takeover_.committed() && abstains()) return "node.data_dir cannot be written";
+  if (takeover_.committed() && takeover_.awaits_commits())
+    return about_source(" is left; the election needs every member, with the same [source]");
   if (takeover_.committed()) return about_source(" is left, and the first primary is elected");
   if (!forwards()) return seen.why;
   const std::string serves = about_source(" serves the clients; ");
