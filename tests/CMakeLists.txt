@@ -169,6 +169,8 @@ if(build STREQUAL "release")
   azimuth_entry(sim.lost_read LABELS checks ${simulate} --seed 100043 --mode shards --sessions plain)
   # In this one a transaction is carried over to the next primary, with a WATCH behind it.
   azimuth_entry(sim.later_watch LABELS checks ${simulate} --seed 950673 --mode cluster --sessions stateful)
+  # In this one the source is not lost, and a pod goes back to it after the others have committed.
+  azimuth_entry(sim.scaled_away LABELS checks ${simulate} --scenario pod_leaves_during_takeover 3 1)
   azimuth_entry(sim.scenarios LABELS checks ${simulate} --scenario all 1 1)
   azimuth_entry(sim.conversations LABELS checks NEEDS sim
                 COMMAND ${python} -B ${CMAKE_CURRENT_SOURCE_DIR}/sim/conversations_test.py --sim $<TARGET_FILE:sim>)
