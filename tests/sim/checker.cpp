@@ -287,6 +287,10 @@ void Checker::on_ready(std::size_t index, std::uint64_t epoch) {
 void Checker::on_fence_lifted(std::size_t machine) {
   const Time now = world_.scheduler.now();
   const Node& node = world_.node(machine);
+  if (const FakeRedis* redis = world_.server(machine).redis();
+      redis != nullptr && !strays_.contains(machine) && node.lease_holds(node.view().epoch)) {
+    opened_.insert(redis->replid());
+  }
   // A command is on its way for a moment, or for as long as Redis does not read.
   const bool was_paused = now - world_.server(machine).resumes() < ms(100) && now > ms(100);
   const auto last = last_lease_.find(machine);
@@ -408,7 +412,7 @@ void Checker::make_safe(std::size_t node, WriteId id, const std::string& how) {
 
 void Checker::on_full_sync(std::size_t node, const DataSet& old, const Snapshot& incoming) {
   if (old.empty()) return;
-  if (!holdings_.is_lineage(incoming.replid)) {
+  if (!holdings_.is_lineage(incoming.replid) && !opened_.contains(incoming.replid)) {
     world_.fail(node, "I5", "takes a full sync of a lineage that no leader had");
   }
   // No write rests on a member without a vote, and its neighbour may lag: the rest is on its way.

@@ -139,6 +139,9 @@ class Checker {
   DataSet first_;  // what the first epoch began with
   bool expects_source_ = false;
   std::size_t last_leader_ = 0, last_with_lease_ = 0;
+  // The replication ids that were opened for writes under a lease. Their leader may have crashed
+  // before it was seen to be ready.
+  std::set<std::string> opened_;
   bool expecting_ = false, files_count_ = false, majority_forgot_ = false;
   std::optional<std::size_t> failed_;
   std::uint64_t elections_ = 0, acked_ = 0, quorum_acked_ = 0, quorum_forgiven_ = 0;
