@@ -141,12 +141,12 @@ void Consensus::accept(std::uint64_t epoch, std::string_view leader) {
   dirty_ = true;
 }
 
-// A restore, and a winner with an AOF, begin a new table. The old data keeps its position until it
-// is replaced, so that an election still finds the most current copy if the new data is lost first.
+// A new table may lack the last epoch of the old one, as after a restore or a winner with an AOF.
+// The old data keeps its position until it is replaced, so that an election still finds the most
+// current copy if the new data is lost first.
 void Consensus::take_forks(const std::vector<Fork>& forks, bool restored) {
-  const bool anew = !state.forks.empty() && forks.size() == 1 &&
-                    forks.front().replid != state.forks.back().replid;
-  const bool parts = restored || anew || state.split != SplitState{} ||
+  const bool lacks_last = !state.forks.empty() && epoch_of(forks, state.forks.back().replid) == 0;
+  const bool parts = restored || lacks_last || state.split != SplitState{} ||
                      ends_in_split(state.forks) || ends_in_split(forks);
   if (parts && settings.has_redis) state.split.kept = history();
   state.forks = forks;
