@@ -67,7 +67,7 @@ struct SplitState {
   std::uint64_t accepted = 0;
   bool led = false;
   // The table of its Redis's data, from learning another table until that Redis is in sync.
-  // Also after a restore, which parts the histories as a split does.
+  // Also after a restore or an election that parts the histories as a split does.
   std::vector<Fork> kept;
   bool wrote = false;  // its Redis has been a primary, and may hold writes to merge
 

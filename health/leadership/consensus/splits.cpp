@@ -141,13 +141,16 @@ void Consensus::accept(std::uint64_t epoch, std::string_view leader) {
   dirty_ = true;
 }
 
-// A new table may lack the last epoch of the old one, as after a restore or a winner with an AOF.
-// The old data keeps its position until it is replaced, so that an election still finds the most
-// current copy if the new data is lost first.
+// A restore, and a winner with an AOF, begin a new table. Another winner may branch off before the
+// old table's end. The old data keeps its position until it is replaced, so that an election still
+// finds the most current copy if the new data is lost first. A failed restore keeps no position.
 void Consensus::take_forks(const std::vector<Fork>& forks, bool restored) {
   const bool lacks_last = !state.forks.empty() && epoch_of(forks, state.forks.back().replid) == 0;
-  const bool parts = restored || lacks_last || state.split != SplitState{} ||
-                     ends_in_split(state.forks) || ends_in_split(forks);
+  const auto is_shared = [&](const Fork& old) { return epoch_of(forks, old.replid) != 0; };
+  const bool branches = !state.forgetful && std::ranges::any_of(state.forks, is_shared);
+  const bool parts = restored || (lacks_last && (forks.size() == 1 || branches)) ||
+                     state.split != SplitState{} || ends_in_split(state.forks) ||
+                     ends_in_split(forks);
   if (parts && settings.has_redis) state.split.kept = history();
   state.forks = forks;
   dirty_ = true;
