@@ -52,6 +52,17 @@ void Leaver::on_redis_gone() {
   if (has_left()) world_.history.give_up();
 }
 
+bool Leaver::awaits(std::size_t machine) const {
+  if (world_.leader() || world_.node(machine).running()) return false;
+  for (std::size_t i = 0; i < world_.size(); ++i) {
+    const auto state = leave::decode_state(world_.node(i).disk().read("leave.state"));
+    if (state && state->stage == leave::Stage::kPledged &&
+        state->plan.primary == world_.name_of(machine))
+      return true;
+  }
+  return false;
+}
+
 bool Leaver::judge(Stage& stage) {
   if (!begun_) return false;
   stage.pass(seconds_of(2));

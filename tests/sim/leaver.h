@@ -29,6 +29,8 @@ class Leaver {
   void excuse_login(std::size_t machine) { keyless_.insert(machine); }
   // The decision is on a disk: the cluster has ended.
   bool has_left() const { return !primary_.empty(); }
+  // Nobody leads, and a node has pledged to wait for the decision of this machine, which is down.
+  bool awaits(std::size_t machine) const;
 
   // Checks the outcome, once the faults have ended. Returns true if the cluster is dissolved.
   bool judge(Stage& stage);

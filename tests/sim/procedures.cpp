@@ -236,7 +236,9 @@ void Procedures::scale_up_again(Stage& stage) {
                         !world_.node(*leader).view().electorate.has(world_.name_of(pod))
                   : may_need_force(world_);
   };
-  must_end(stage, is_removed, "a pod beyond `replicas` keeps its vote");
+  // Pledged members may elect nobody. The operator then scales up again, as the log advises.
+  if (!stage.wait_for(kProcedureEndsWithin, is_removed) && stage.going() && !leaver_.awaits(pod))
+    world_.fail(0, "liveness", "a pod beyond `replicas` keeps its vote: " + world_.why_not_whole());
   away_.reset();
   world_.start(pod);
 }
