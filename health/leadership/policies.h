@@ -51,8 +51,8 @@ class Successors {
   void note_offset(Instant now);
 
   Names unreached_by(std::string_view node) const;
-  // Both return why `node` cannot take over; empty if it can. unready() checks only that the node
-  // is healthy and in sync. unfit() also checks for a Redis, a vote and a usable replica-priority.
+  // unready() returns why `node` is not healthy and in sync; empty if it is. unfit() does the same,
+  // but also requires that `node` has a Redis, is a voter, and has a usable replica-priority.
   std::string unfit(Instant now, const std::string& node, Need need = Need::kOrdinary) const;
   std::string unready(Instant now, const std::string& node) const;
   Pick best(Instant now, Need need = Need::kOrdinary) const;

@@ -166,7 +166,7 @@ class Control {
   std::unique_ptr<RedisWatch> watch_;
   std::unique_ptr<MovingRedis> moving_;  // null unless a single Redis is known by a host name
   SocketAddress redis_address_;          // as last sent to the workers
-  // While Redis is down: another local address with a listener on Redis's port. A hint for /status.
+  // For /status: if Redis is down but its port is open on another local address, that address.
   std::string redis_listens_at_;
   std::unique_ptr<GroupWiring> wiring_;       // null without a cluster
   Group* group_ = nullptr;                    // owned by wiring_

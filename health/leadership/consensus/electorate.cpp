@@ -210,8 +210,8 @@ void Consensus::enter_era(Instant now, const Electorate& electorate) {
   event("voters_replaced", "the voters are " + listed(electorate.voters));
 }
 
-// The sender's era is taken from `electorate.version`, not from `epoch`. A node on an older release
-// can pick up an epoch of a later era without entering that era.
+// An era (era.h) is a range of epochs. Read the sender's era from `electorate.version`, because a
+// node on an older release can send an `epoch` from a later era while it still has the old voters.
 bool Consensus::meets_era(Instant now, std::string_view from, const GroupMessage& message) {
   if (!in_group()) return true;
   const auto check = [&](const auto& got) {

@@ -375,9 +375,9 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
 }
 
 // Applies the SourceOrder in a Renew, unless a newer order has arrived first.
-// A changed boot id usually means that the leader has restarted. The previous id then goes into
-// `boots_left`, and orders with that id are ignored. The entries expire, because a late datagram
-// from a dead process can put the live leader's id on that list.
+// When the leader's boot id changes, orders with the previous id are ignored (`boots_left`).
+// A late datagram from the leader's old process also looks like such a change, and gets the
+// current id ignored by mistake. Entries in `boots_left` therefore expire.
 void Consensus::take_source(Instant now, const Renew& renew) {
   if (renew.boot == news.source_boot) {
     if (renew.source_version <= news.ordered.version) return;

@@ -52,7 +52,7 @@ class RedisClient {
     // Called when Redis refuses the login. The same error twice in a row is reported only once.
     std::function<void(const std::string& error)> on_login_refused = {};
     std::function<void()> on_wake = {};  // see wake_in()
-    // Around each bite that is read. Both may be unset.
+    // Around each chunk that is read. Both may be unset.
     std::function<void()> before_bytes = {}, after_bytes = {};
   };
 
