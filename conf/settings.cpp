@@ -52,11 +52,6 @@ std::vector<std::string_view> keys_of(std::string_view section) {
   return keys;
 }
 
-std::string in_brackets(const SectionRow& section) {
-  const bool repeated = section.kind == SectionRow::Kind::kRepeated;
-  return (repeated ? "[[" : "[") + std::string(section.name) + (repeated ? "]]" : "]");
-}
-
 std::string unknown_section(std::string_view name) {
   std::vector<std::string_view> names;
   for (const SectionRow& row : section_rows()) names.push_back(row.name);
@@ -238,7 +233,7 @@ class Parser {
       return;
     }
     origins_.record(found.name, found.index, {}, origin);
-    const bool repeats = section->kind == SectionRow::Kind::kRepeated;
+    const bool repeats = section->repeated;
     if (repeats != found.repeated && found.index == 0) {
       say(origin, (repeats ? "[" + found.name + "]" : "[[" + found.name + "]]") + " is written " +
                       in_brackets(*section) +
@@ -305,7 +300,7 @@ class Parser {
   // Makes the section that an override writes to; false and an error if it cannot be.
   bool make_room(const SectionRow& section, const SettingRow& row, const Override& parts,
                  const Origin& origin) {
-    const bool repeats = section.kind == SectionRow::Kind::kRepeated;
+    const bool repeats = section.repeated;
     if (repeats != parts.indexed) {
       const std::string name(section.name);
       say(origin,
@@ -341,8 +336,7 @@ class Parser {
 
   // Replaces "env:NAME" with the variable's value, in the keys that may hold a password.
   std::optional<DocumentError> look_up(const SettingRow& row, TomlValue& value) const {
-    const bool is_address =
-        (row.section == "redis" || row.section == "source") && row.key == "address";
+    const bool is_address = row.name == "redis.address" || row.name == "source.address";
     if (!is_secret(row) && !is_address) return std::nullopt;
     // Only redis.password is older than "env:", and may be in use with such a text.
     const bool may_be_literal = row.section == "redis" && is_secret(row);

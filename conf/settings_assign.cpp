@@ -118,13 +118,13 @@ TomlValue without_unit(const SettingRow& row, TomlValue value) {
 std::string check_number(const SettingRow& row, const TomlValue& value) {
   if (value.kind != TomlValue::Kind::kInteger) return wrong_type(row, "a whole number", value);
   const bool in_range = value.integer >= 0 &&
-                        static_cast<std::uint64_t>(value.integer) >= row.least &&
-                        static_cast<std::uint64_t>(value.integer) <= row.most;
+                        static_cast<std::uint64_t>(value.integer) >= row.range.least &&
+                        static_cast<std::uint64_t>(value.integer) <= row.range.most;
   if (in_range) return {};
   if (row.octal && value.integer > 0) {
     const std::string digits = std::to_string(value.integer);
     const auto meant = read_value(octal_of(digits));
-    if (meant && static_cast<std::uint64_t>(meant->integer) <= row.most) {
+    if (meant && static_cast<std::uint64_t>(meant->integer) <= row.range.most) {
       return std::string(row.key) + " = " + digits + " is a decimal number: write " +
              std::string(row.key) + " = " + octal_of(digits);
     }
@@ -133,7 +133,7 @@ std::string check_number(const SettingRow& row, const TomlValue& value) {
                                 ? number_text(static_cast<std::uint64_t>(value.integer), row.octal)
                                 : std::to_string(value.integer);
   return std::string(row.key) + " = " + given + " is out of range: write a number from " +
-         number_text(row.least, row.octal) + " to " + number_text(row.most, row.octal);
+         number_text(row.range.least, row.octal) + " to " + number_text(row.range.most, row.octal);
 }
 
 std::string check_endpoint(const SettingRow& row, std::string_view name, const Endpoint& endpoint) {

@@ -55,26 +55,28 @@ enum class EndpointRule : std::uint8_t {
   kReached,  // TCP, that others can connect to
 };
 
+struct NumberRange {
+  std::uint64_t least = 0, most = 0;
+};
+
 struct SettingRow {
-  std::string_view section;
-  std::string_view key;
+  std::string_view name;  // "section.key", as in the manual
   Field (*field)(Settings&, std::size_t index);
   std::string_view doc;          // sentences, for the sample file
   std::string_view sample = {};  // TOML; where the default is no good example, or there is none
-  std::uint64_t least = 0;       // of a number
-  std::uint64_t most = 0;
+  NumberRange range = {};
   bool octal = false;
   TextRule text = TextRule::kPrintable;
   EndpointRule endpoint = EndpointRule::kListen;
   bool required = false;  // where its section is there
   bool needs_restart = false;
+  std::string_view section = name.substr(0, name.rfind('.'));
+  std::string_view key = name.substr(name.rfind('.') + 1);
 };
 
 struct SectionRow {
-  enum class Kind : std::uint8_t { kAlways, kOptional, kRepeated };
-
   std::string_view name;
-  Kind kind;
+  bool repeated;
   bool active_in_sample;
   std::string_view doc;
   void (*add)(Settings&);  // makes an optional section, or one more of a repeated one
@@ -87,6 +89,8 @@ std::span<const SectionRow> section_rows();
 const SectionRow* find_section(std::string_view name);
 const SettingRow* find_setting(std::string_view section, std::string_view key);
 
+// "[limits]", or "[[listen]]".
+std::string in_brackets(const SectionRow& section);
 // "limits.clients_max", or with the index of a repeated section "listen.1.address".
 std::string full_key(const SettingRow& row, std::size_t index);
 

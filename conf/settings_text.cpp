@@ -91,8 +91,8 @@ std::string facts_of(const SettingRow& row) {
   std::string facts;
   if (std::holds_alternative<std::uint32_t*>(field) ||
       std::holds_alternative<std::uint64_t*>(field)) {
-    facts += " From " + number_text(row.least, row.octal) + " to " +
-             number_text(row.most, row.octal) + ".";
+    facts += " From " + number_text(row.range.least, row.octal) + " to " +
+             number_text(row.range.most, row.octal) + ".";
   }
   if (const auto* choice = std::get_if<ChoiceField>(&field)) {
     facts += " One of " + joined(choice->names, ", ", [](auto name) { return quoted(name); }) + ".";
@@ -133,10 +133,14 @@ const SettingRow* find_setting(std::string_view section, std::string_view key) {
   return nullptr;
 }
 
+std::string in_brackets(const SectionRow& section) {
+  const std::string name(section.name);
+  return section.repeated ? "[[" + name + "]]" : "[" + name + "]";
+}
+
 std::string full_key(const SettingRow& row, std::size_t index) {
-  const bool repeated = find_section(row.section)->kind == SectionRow::Kind::kRepeated;
-  return std::string(row.section) + (repeated ? "." + std::to_string(index) : "") + "." +
-         std::string(row.key);
+  if (!find_section(row.section)->repeated) return std::string(row.name);
+  return std::string(row.section) + "." + std::to_string(index) + "." + std::string(row.key);
 }
 
 bool makes_section(const SettingRow& row) {
@@ -200,13 +204,10 @@ std::string annotated_defaults() {
   std::ranges::stable_sort(rows, {},
                            [](const SettingRow& row) { return main_rank(row.section, row.key); });
   for (const SectionRow& section : sections) {
-    const bool repeated = section.kind == SectionRow::Kind::kRepeated;
     out += '\n';
     add_comment(out, section.doc);
     if (!section.active_in_sample) out += '#';
-    out += repeated ? "[[" : "[";
-    out += section.name;
-    out += repeated ? "]]\n" : "]\n";
+    out += in_brackets(section) + '\n';
     for (const SettingRow& row : rows) {
       if (row.section != section.name) continue;
       out += '\n';

@@ -31,7 +31,7 @@ void add_implied(const SettingRow& row, const Url& url, std::vector<ImpliedSetti
     if (!value.empty()) out.push_back({find_setting(section, key), std::move(value)});
   };
   const std::string tls = url.tls ? "true" : "";
-  if (row.section == "listen" && row.key == "address") {
+  if (row.name == "listen.address") {
     if (url.kind == Url::Kind::kHttp) imply("listen", "protocol", "rest");
     if (url.tls) out.push_back({find_setting("listen", "tls_cert_file"), ""});
   } else if (row.key == "sentinels") {
@@ -64,9 +64,8 @@ void add_implied(const SettingRow& row, const TomlValue& value, std::vector<Impl
 }  // namespace
 
 bool takes_url(const SettingRow& row) {
-  if (row.endpoint == EndpointRule::kConnect) return true;
-  return (row.section == "listen" || row.section == "admin") &&
-         (row.key == "address" || row.key == "advertise");
+  return row.endpoint == EndpointRule::kConnect || row.name == "listen.address" ||
+         row.name == "listen.advertise" || row.name == "admin.address";
 }
 
 Result<Endpoint> address_in_url(const SettingRow& row, std::string_view text) {

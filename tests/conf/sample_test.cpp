@@ -134,15 +134,15 @@ TEST_CASE("the rows hold together") {
     const Field field = row.field(settings, 0);
     REQUIRE_FALSE(std::holds_alternative<std::monostate>(field));
     if (const auto* number = std::get_if<std::uint32_t*>(&field)) {
-      CHECK(row.most <= std::numeric_limits<std::uint32_t>::max());
-      CHECK(**number >= row.least);
-      CHECK(**number <= row.most);
+      CHECK(row.range.most <= std::numeric_limits<std::uint32_t>::max());
+      CHECK(**number >= row.range.least);
+      CHECK(**number <= row.range.most);
     } else if (const auto* large = std::get_if<std::uint64_t*>(&field)) {
-      CHECK(row.most <= std::uint64_t{std::numeric_limits<std::int64_t>::max()});
-      CHECK(**large >= row.least);
-      CHECK(**large <= row.most);
+      CHECK(row.range.most <= std::uint64_t{std::numeric_limits<std::int64_t>::max()});
+      CHECK(**large >= row.range.least);
+      CHECK(**large <= row.range.most);
     } else {
-      CHECK(row.most == 0);
+      CHECK(row.range.most == 0);
     }
     if (std::get_if<ChoiceField>(&field) == nullptr) continue;
     CHECK(example_text(row) == default_text(row));

@@ -313,8 +313,8 @@ def in_source(pattern, *names):
 
 
 def setting_rows():
-    rows = in_source(r'\.section = "(\w+)",\s*\.key = "(\w+)"(.*?)(?=\{\.section|\n\};)', "conf/settings_table.cpp")
-    return {f"{section}.{key}": rest for section, key, rest in rows}
+    rows = in_source(r'\{\.name = "([\w.]+)"(.*?)(?=\{\.name|\n\};)', "conf/settings_table.cpp")
+    return dict(rows)
 
 
 def check_reference_of_settings():

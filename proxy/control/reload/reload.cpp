@@ -50,10 +50,8 @@ Settings without_restart(const Settings& running, const Settings& wanted) {
   for (const SettingRow& row : setting_rows()) {
     if (row.needs_restart) continue;
     const SectionRow* section = find_section(row.section);
-    size_t count = 1;
-    if (section->kind == SectionRow::Kind::kRepeated) {
-      count = std::min(section->count(running), section->count(wanted));
-    }
+    const size_t count =
+        section->repeated ? std::min(section->count(running), section->count(wanted)) : 1;
     for (size_t i = 0; i < count; ++i) {
       if (row.section == "listen" && is_kept(row, running.listen[i], wanted.listen[i])) continue;
       copy_field(row.field(source, i), row.field(applied, i));
