@@ -1,6 +1,7 @@
 #include "conf/settings_assign.h"
 
 #include <algorithm>
+#include <array>
 #include <charconv>
 #include <type_traits>
 
@@ -13,6 +14,7 @@
 #include "conf/quoted.h"
 #include "conf/settings_meant.h"
 #include "conf/settings_url.h"
+#include "conf/text.h"
 #include "conf/units.h"
 #include "conf/url.h"
 
@@ -24,6 +26,11 @@ bool is_control(char c) noexcept {
   return byte < 0x20 || byte == 0x7F;
 }
 
+// By TomlValue::Kind.
+constexpr std::array<std::string_view, 7> kTypeNames = {
+    "a text",  "a whole number",           "a switch",      "a list",
+    "a table", "a number with a fraction", "a date or time"};
+
 std::string wrong_type(const SettingRow& row, std::string_view wanted, const TomlValue& value) {
   const bool shown =
       value.kind == TomlValue::Kind::kText && !value.text.empty() && !may_hold_password(value.text);
@@ -31,8 +38,9 @@ std::string wrong_type(const SettingRow& row, std::string_view wanted, const Tom
                             : shown                                 ? value.text
                                                                     : std::string();
   return std::string(row.key) + " takes " + std::string(wanted) + ", not " +
-         (shown ? "the text " + quoted_in_error(typed) : std::string(value.type_name)) + ": " +
-         write_instead(row, typed);
+         (shown ? "the text " + quoted_in_error(typed)
+                : std::string(name_of(kTypeNames, value.kind))) +
+         ": " + write_instead(row, typed);
 }
 
 // Whether a browser could send the text as its Origin header, which is compared byte by byte.
@@ -154,25 +162,6 @@ std::string check_endpoint(const SettingRow& row, std::string_view name, const E
   return {};
 }
 
-// The endpoint, or what is wrong with the text.
-Result<Endpoint> read_endpoint(const SettingRow& row, std::string_view name,
-                               const TomlValue& value) {
-  if (value.kind != TomlValue::Kind::kText) {
-    return Error{.message = wrong_type(row, "an address in quotes", value)};
-  }
-  std::string text(trimmed(value.text));
-  const bool listens = row.endpoint == EndpointRule::kListen || row.endpoint == EndpointRule::kPeer;
-  if (listens && text.rfind(':') == 0) text.insert(0, "0.0.0.0");
-  Result<Endpoint> endpoint = is_url(text) && takes_url(row)
-                                  ? address_in_url(row, text)
-                                  : parse_endpoint(text, usual_port(row));
-  if (!endpoint) return Error{.message = std::string(name) + " " + endpoint.error().message};
-  if (*endpoint == Endpoint{}) return endpoint;  // sentinel://
-  std::string message = check_endpoint(row, name, *endpoint);
-  if (!message.empty()) return Error{.message = std::move(message)};
-  return endpoint;
-}
-
 std::optional<DocumentError> at(const TomlValue& value, std::string message) {
   if (message.empty()) return std::nullopt;
   return DocumentError{value.at, std::move(message)};
@@ -181,10 +170,20 @@ std::optional<DocumentError> at(const TomlValue& value, std::string message) {
 // The read_into functions take one value, alone or of a list. Errors call it `name`.
 std::optional<DocumentError> read_into(Endpoint& out, const SettingRow& row, std::string_view name,
                                        const TomlValue& value) {
-  const Result<Endpoint> endpoint = read_endpoint(row, name, value);
-  if (!endpoint) return at(value, endpoint.error().message);
-  out = *endpoint;
-  return std::nullopt;
+  if (value.kind != TomlValue::Kind::kText) {
+    return at(value, wrong_type(row, "an address in quotes", value));
+  }
+  std::string text(trimmed(value.text));
+  const bool listens = row.endpoint == EndpointRule::kListen || row.endpoint == EndpointRule::kPeer;
+  if (listens && text.rfind(':') == 0) text.insert(0, "0.0.0.0");
+  const Result<Endpoint> endpoint = is_url(text) && takes_url(row)
+                                        ? address_in_url(row, text)
+                                        : parse_endpoint(text, usual_port(row));
+  if (!endpoint) return at(value, std::string(name) + " " + endpoint.error().message);
+  const bool names_group = *endpoint == Endpoint{};  // sentinel://
+  std::string message = names_group ? "" : check_endpoint(row, name, *endpoint);
+  if (message.empty()) out = *endpoint;
+  return at(value, std::move(message));
 }
 
 std::optional<DocumentError> read_into(std::string& out, const SettingRow& row, std::string_view,
@@ -229,7 +228,8 @@ std::optional<DocumentError> assign_list(const SettingRow& row, const TomlValue&
   const std::string elements = kTexts ? "texts" : "addresses";
   if (value.kind != TomlValue::Kind::kList) {
     return at(value, key + " takes a list of " + elements + ", not " +
-                         std::string(value.type_name) + ": " + write_instead(row, value.text));
+                         std::string(name_of(kTypeNames, value.kind)) + ": " +
+                         write_instead(row, value.text));
   }
   const bool arguments = row.text == TextRule::kArgument;
   if (value.list.size() > kSeedsMax && !arguments) {
@@ -260,23 +260,18 @@ std::string assign_choice(const SettingRow& row, const TomlValue& value,
     *choice.index = static_cast<unsigned char>(found - choice.names.begin());
     return {};
   }
-  std::string message =
+  const std::string message =
       std::string(row.key) + " = " + quoted_in_error(value.text) + " is not known: write ";
   const std::string_view meant = nearest(value.text, choice.names);
   if (!meant.empty()) return message + quoted(meant);
-  for (const std::string_view& name : choice.names) {
-    if (&name != &choice.names.front()) {
-      message += &name == &choice.names.back() ? " or " : ", ";
-    }
-    message += quoted(name);
-  }
-  return message;
+  const auto others = choice.names.first(choice.names.size() - 1);
+  return message + joined(others, ", ", [](auto name) { return quoted(name); }) + " or " +
+         quoted(choice.names.back());
 }
 
 TomlValue list_value(std::string_view text) {
   TomlValue value;
   value.kind = TomlValue::Kind::kList;
-  value.type_name = "a list";
   while (!text.empty()) value.list.push_back(text_value(trimmed(take_until(text, ','))));
   return value;
 }
@@ -342,8 +337,6 @@ std::uint16_t usual_port(const SettingRow& row) {
 
 TomlValue text_value(std::string_view text) {
   TomlValue value;
-  value.kind = TomlValue::Kind::kText;
-  value.type_name = "a text";
   value.text = text;
   return value;
 }

@@ -40,40 +40,11 @@ TextPosition position_of(const toml::source_region& region) {
           std::max<std::uint32_t>(region.begin.column, 1)};
 }
 
-std::string_view type_name_of(toml::node_type type) {
-  switch (type) {
-    case toml::node_type::string:
-      return "a text";
-    case toml::node_type::integer:
-      return "a whole number";
-    case toml::node_type::floating_point:
-      return "a number with a fraction";
-    case toml::node_type::boolean:
-      return "a switch";
-    case toml::node_type::array:
-      return "a list";
-    case toml::node_type::table:
-      return "a table";
-    case toml::node_type::date:
-    case toml::node_type::time:
-    case toml::node_type::date_time:
-      return "a date or time";
-    case toml::node_type::none:
-      break;
-  }
-  return "nothing";
-}
-
-// The type and position of a value, without its content.
-TomlValue outline_of(const toml::node& node) {
+// Lists and tables `in_table` stay empty: no setting has a table in a table, and dotted keys nest
+// them deeper than the stack goes.
+TomlValue value_of(const toml::node& node, bool in_table = false) {
   TomlValue value;
-  value.type_name = type_name_of(node.type());
   value.at = position_of(node.source());
-  return value;
-}
-
-TomlValue value_of(const toml::node& node) {
-  TomlValue value = outline_of(node);
   if (const auto* text = node.as_string()) {
     value.kind = TomlValue::Kind::kText;
     value.text = without_stand_ins(text->get());
@@ -85,40 +56,27 @@ TomlValue value_of(const toml::node& node) {
     value.boolean = boolean->get();
   } else if (const auto* array = node.as_array()) {
     value.kind = TomlValue::Kind::kList;
+    if (in_table) return value;
     for (const toml::node& element : *array) value.list.push_back(value_of(element));
   } else if (const auto* table = node.as_table()) {
     value.kind = TomlValue::Kind::kTable;
+    if (in_table) return value;
     for (const auto& [key, member] : *table) {
-      // No setting has a table in a table, and dotted keys nest them deeper than the stack goes.
-      const bool nested = member.is_table() || member.is_array();
-      value.list.push_back(nested ? outline_of(member) : value_of(member));
+      value.list.push_back(value_of(member, true));
       value.list.back().key = key_text(key);
     }
+  } else {
+    value.kind = node.is_floating_point() ? TomlValue::Kind::kFraction : TomlValue::Kind::kDate;
   }
   return value;
 }
 
-void add_entries(const toml::table& table, std::string_view section, std::size_t index,
+void add_section(const DocumentSection& section, const toml::table& table,
                  SettingsDocument& document) {
+  document.sections.push_back(section);
   for (const auto& [key, node] : table) {
     document.entries.push_back(
-        {std::string(section), index, key_text(key), position_of(key.source()), value_of(node)});
-  }
-}
-
-void add_table(const toml::table& table, const toml::key& key, SettingsDocument& document) {
-  const std::string name = key_text(key);
-  document.sections.push_back({name, false, 0, position_of(key.source())});
-  add_entries(table, name, 0, document);
-}
-
-void add_tables(const toml::array& tables, std::string_view name, SettingsDocument& document) {
-  std::size_t index = 0;
-  for (const toml::node& element : tables) {
-    const toml::table& table = *element.as_table();
-    document.sections.push_back({std::string(name), true, index, position_of(table.source())});
-    add_entries(table, name, index, document);
-    ++index;
+        {section.name, section.index, key_text(key), position_of(key.source()), value_of(node)});
   }
 }
 
@@ -262,12 +220,16 @@ std::size_t dots_in(std::string_view line) {
 void add_nodes(const toml::table& root, SettingsDocument& document) {
   for (const auto& [key, node] : root) {
     if (key.str().starts_with(kBrokenTable)) continue;
+    const std::string name = key_text(key);
     if (const auto* table = node.as_table()) {
-      add_table(*table, key, document);
+      add_section({name, false, 0, position_of(key.source())}, *table, document);
     } else if (node.is_array_of_tables()) {
-      add_tables(*node.as_array(), key_text(key), document);
+      std::size_t index = 0;
+      for (const toml::node& each : *node.as_array()) {
+        add_section({name, true, index++, position_of(each.source())}, *each.as_table(), document);
+      }
     } else {
-      document.entries.push_back({{}, 0, key_text(key), position_of(key.source()), value_of(node)});
+      document.entries.push_back({{}, 0, name, position_of(key.source()), value_of(node)});
     }
   }
 }

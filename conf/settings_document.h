@@ -18,15 +18,14 @@ struct TextPosition {
 };
 
 struct TomlValue {
-  enum class Kind : std::uint8_t { kText, kInteger, kBoolean, kList, kTable, kOther };
+  enum class Kind : std::uint8_t { kText, kInteger, kBoolean, kList, kTable, kFraction, kDate };
 
-  Kind kind = Kind::kOther;
+  Kind kind = Kind::kText;
   std::string text;
   std::int64_t integer = 0;
   bool boolean = false;
   std::vector<TomlValue> list;  // the elements of a list, or the values of a table
   std::string key;              // of a value in a table
-  std::string_view type_name;  // as a message says it: "a whole number", "a date"
   TextPosition at;
 };
 
