@@ -99,17 +99,12 @@ std::string format_ipv6(const Ipv6Groups& groups) {
     }
     if (!out.empty() && out.back() != ':') out += ':';
     std::array<char, 4> digits{};
-    const auto [end, fault] =
-        std::to_chars(digits.data(), digits.data() + digits.size(), groups[i], 16);
-    static_cast<void>(fault);  // four digits hold every group
-    out.append(digits.data(), end);
+    out.append(digits.data(), std::to_chars(digits.data(), digits.data() + 4, groups[i], 16).ptr);
   }
   return out;
 }
 
-Error bad(std::string message) {
-  return make_error(ErrorCode::kInvalid, Fault::kSelf, std::move(message));
-}
+Error bad(std::string message) { return Error{.message = std::move(message)}; }
 
 Result<Endpoint> parse_unix(std::string_view path) {
   if (path.empty() || (path[0] != '/' && path[0] != '.')) {

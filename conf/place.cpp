@@ -8,20 +8,11 @@
 #include "conf/quoted.h"
 
 namespace azimuth {
-namespace {
-
-constexpr std::string_view kEnvironment = "env:";
-constexpr std::string_view kFile = "file:";
-
-}  // namespace
 
 std::optional<PlaceSource> place_source(std::string_view text) {
-  if (text.starts_with(kEnvironment)) {
-    return PlaceSource{PlaceSource::Kind::kEnvironment, text.substr(kEnvironment.size())};
-  }
-  if (text.starts_with(kFile)) {
-    return PlaceSource{PlaceSource::Kind::kFile, text.substr(kFile.size())};
-  }
+  const std::string_view name = text.substr(text.find(':') + 1);
+  if (text.starts_with("env:")) return PlaceSource{PlaceSource::Kind::kEnvironment, name};
+  if (text.starts_with("file:")) return PlaceSource{PlaceSource::Kind::kFile, name};
   return std::nullopt;
 }
 

@@ -9,29 +9,15 @@ namespace azimuth {
 namespace {
 
 constexpr std::string_view kUtf8Mark = "\xEF\xBB\xBF";
-constexpr std::string_view kBlanks = " \t\r\n";
 constexpr std::array<std::string_view, 11> kTypographicQuotes = {
     "\u201C", "\u201D", "\u201E", "\u201F", "\u2018", "\u2019",
     "\u201A", "\u201B", "\u00AB", "\u00BB", "`"};
 
-enum class Utf16 : std::uint8_t { kNone, kLittleEndian, kBigEndian };
-
-Utf16 utf16_of(std::string_view bytes) noexcept {
-  if (bytes.size() < 2) return Utf16::kNone;
-  if (bytes.starts_with("\xFF\xFE") || (bytes[0] != '\0' && bytes[1] == '\0')) {
-    return Utf16::kLittleEndian;
-  }
-  if (bytes.starts_with("\xFE\xFF") || (bytes[0] == '\0' && bytes[1] != '\0')) {
-    return Utf16::kBigEndian;
-  }
-  return Utf16::kNone;
-}
-
-std::string from_utf16(std::string_view bytes, Utf16 order) {
+std::string from_utf16(std::string_view bytes, bool little_endian) {
   const auto unit = [&](std::size_t at) -> std::uint32_t {
     const auto first = static_cast<unsigned char>(bytes[at]);
     const auto second = static_cast<unsigned char>(bytes[at + 1]);
-    return order == Utf16::kLittleEndian ? first | second << 8U : first << 8U | second;
+    return little_endian ? first | second << 8U : first << 8U | second;
   };
   const auto is_low = [](std::uint32_t value) { return value >= 0xDC00 && value < 0xE000; };
   std::string out;
@@ -52,24 +38,11 @@ std::string from_utf16(std::string_view bytes, Utf16 order) {
 }  // namespace
 
 void append_utf8(std::string& out, std::uint32_t letter) {
-  const auto tail = [&](unsigned shift) {
-    out += static_cast<char>(0x80U | (letter >> shift & 0x3FU));
-  };
-  if (letter < 0x80) {
-    out += static_cast<char>(letter);
-  } else if (letter < 0x800) {
-    out += static_cast<char>(0xC0U | letter >> 6U);
-    tail(0);
-  } else if (letter < 0x10000) {
-    out += static_cast<char>(0xE0U | letter >> 12U);
-    tail(6);
-    tail(0);
-  } else {
-    out += static_cast<char>(0xF0U | letter >> 18U);
-    tail(12);
-    tail(6);
-    tail(0);
-  }
+  // The first byte tells how many follow. Each of those holds six bits.
+  constexpr std::array<std::uint32_t, 4> kFirstByte = {0, 0xC0, 0xE0, 0xF0};
+  unsigned tail = letter < 0x80 ? 0 : letter < 0x800 ? 1 : letter < 0x10000 ? 2 : 3;
+  out += static_cast<char>(kFirstByte[tail] | letter >> (6 * tail));
+  while (tail-- > 0) out += static_cast<char>(0x80U | (letter >> (6 * tail) & 0x3FU));
 }
 
 std::uint32_t next_letter(std::string_view& text) {
@@ -89,14 +62,18 @@ std::uint32_t next_letter(std::string_view& text) {
 }
 
 std::string utf8_text(std::string_view bytes) {
-  if (const Utf16 order = utf16_of(bytes); order != Utf16::kNone) return from_utf16(bytes, order);
+  if (bytes.size() >= 2) {
+    const bool little = bytes.starts_with("\xFF\xFE") || (bytes[0] != '\0' && bytes[1] == '\0');
+    const bool big = bytes.starts_with("\xFE\xFF") || (bytes[0] == '\0' && bytes[1] != '\0');
+    if (little || big) return from_utf16(bytes, little);
+  }
   if (bytes.starts_with(kUtf8Mark)) bytes.remove_prefix(kUtf8Mark.size());
   return std::string(bytes);
 }
 
-std::string_view trimmed(std::string_view text) noexcept {
-  text.remove_prefix(std::min(text.find_first_not_of(kBlanks), text.size()));
-  return text.substr(0, text.find_last_not_of(kBlanks) + 1);
+std::string_view trimmed(std::string_view text, std::string_view blanks) noexcept {
+  text.remove_prefix(std::min(text.find_first_not_of(blanks), text.size()));
+  return text.substr(0, text.find_last_not_of(blanks) + 1);
 }
 
 bool has_typographic_quotes(std::string_view text) noexcept {

@@ -19,7 +19,7 @@ std::uint32_t next_letter(std::string_view& text);
 std::string utf8_text(std::string_view bytes);
 
 // Without blanks and line ends around it.
-std::string_view trimmed(std::string_view text) noexcept;
+std::string_view trimmed(std::string_view text, std::string_view blanks = " \t\r\n") noexcept;
 
 // Whether the text begins with a quote that word processors and chats put in the place of " or '.
 bool has_typographic_quotes(std::string_view text) noexcept;

@@ -103,8 +103,8 @@ struct ListenSettings {
   Durability durability = Durability::kAsync;
   OnLoss on_loss = OnLoss::kDisconnect;
   SessionScope session_scope = SessionScope::kNodeReads;  // see session_scope()
-  std::optional<bool> allow_sync;                      // see allows_sync()
-  bool cluster_mode = false;                           // it poses as a Redis Cluster of one node
+  std::optional<bool> allow_sync;                         // see allows_sync()
+  bool cluster_mode = false;                              // it poses as a Redis Cluster of one node
   std::uint32_t unix_mode = 0660;
   std::optional<Endpoint> advertise;
   Protocol protocol = Protocol::kResp;
@@ -317,9 +317,6 @@ struct Settings {
   friend bool operator==(const Settings&, const Settings&) = default;
 };
 
-constexpr std::string_view to_string(Partition value) noexcept {
-  return name_of(kPartitionNames, value);
-}
 constexpr std::string_view to_string(LogLevel value) noexcept {
   return name_of(kLogLevelNames, value);
 }

@@ -97,8 +97,7 @@ class Checker {
 
   // With SO_REUSEPORT two listeners on one address do not fail: clients would reach either.
   static bool clash(const Endpoint& a, const Endpoint& b) {
-    if (a.kind != b.kind) return false;
-    if (a.kind == Endpoint::Kind::kUnix) return a == b;
+    if (a.kind == Endpoint::Kind::kUnix || b.kind == Endpoint::Kind::kUnix) return a == b;
     if (a.port != b.port || a.port == 0) return false;
     return a.host == b.host || ((is_wildcard(a) || is_wildcard(b)) && is_ipv6(a) == is_ipv6(b));
   }
@@ -130,13 +129,14 @@ class Checker {
 
   // Reports `key` if it was written without `other`, a key of the same table.
   void check_needs(std::string_view section, std::size_t index, std::string_view key,
-                   std::string_view other) {
+                   std::string_view other, std::string_view or_else = "") {
     if (unread_ || !origins_.given(section, index, key) || origins_.given(section, index, other)) {
       return;
     }
-    say(origins_.of(section, index, key),
-        std::string(key) + " goes with " + std::string(other) + ", which is not there: write " +
-            std::string(other) + " = " + example_text(*find_setting(section, other)) + " too");
+    say(origins_.of(section, index, key), std::string(key) + " goes with " + std::string(other) +
+                                              ", which is not there: write " + std::string(other) +
+                                              " = " + example_text(*find_setting(section, other)) +
+                                              " too" + std::string(or_else));
   }
 
   void check_listener(std::size_t index) {
@@ -335,11 +335,7 @@ class Checker {
     }
     if (given.empty()) return;
     for (const std::string_view key : kCertificateKeys) {
-      if (unread_ || origins_.given("peer", 0, key)) continue;
-      say("peer", given,
-          std::string(given) + " goes with " + std::string(key) + ", which is not there: write " +
-              std::string(key) + " = " + example_text(*find_setting("peer", key)) +
-              " too, or none of the tls_ keys");
+      check_needs("peer", 0, given, key, ", or none of the tls_ keys");
     }
     if (!settings_.peer->plaintext) return;
     say(later(origins_.of("peer", 0, "plaintext"), origins_.of("peer", 0, given)),
