@@ -11,7 +11,6 @@
 #include "conf/settings_assign.h"
 #include "conf/settings_check.h"
 #include "conf/settings_document.h"
-#include "conf/settings_meant.h"
 #include "conf/settings_table.h"
 #include "conf/settings_url.h"
 #include "conf/text.h"

@@ -1,7 +1,6 @@
 // One value into one field: its type, its range, and what to write instead. Pure.
 #pragma once
 
-#include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -20,8 +19,9 @@ std::optional<DocumentError> assign(const SettingRow& row, const Field& field,
 // would not.
 std::string odd_path(const SettingRow& row, std::string_view text);
 
-// The port in the row's example, for advice.
-std::uint16_t usual_port(const SettingRow& row);
+// What is wrong with a value that is no TOML, and what to write. Empty where the key is not known,
+// or the value may be a secret.
+std::string explain_value(std::string_view section, std::string_view key, std::string_view typed);
 
 // The text as a value, whatever it looks like.
 TomlValue text_value(std::string_view text);
