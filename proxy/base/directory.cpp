@@ -8,6 +8,7 @@
 #include <tuple>
 
 #include "conf/fnv.h"
+#include "health/base/lookup.h"
 #include "health/base/wire.h"
 
 namespace azimuth {
@@ -74,10 +75,7 @@ Endpoint ServiceAddress::endpoint() const {
 }
 
 const ServiceAddress* DirectoryEntry::find(Service service) const {
-  for (const ServiceAddress& address : addresses) {
-    if (address.service == service) return &address;
-  }
-  return nullptr;
+  return find_by(addresses, &ServiceAddress::service, service);
 }
 
 const ServiceAddress* DirectoryEntry::find_any(std::initializer_list<Service> services) const {

@@ -13,6 +13,7 @@
 #include <utility>
 #include <vector>
 
+#include "conf/text.h"
 #include "proxy/base/clock.h"
 
 namespace azimuth {
@@ -24,13 +25,7 @@ namespace {
 constexpr std::string_view kFoldedName = "replica_given_up";
 constexpr std::chrono::seconds kWindow{1}, kFoldedWindow{60};
 
-bool needs_no_quotes(std::string_view text) {
-  if (text.empty()) return false;
-  for (const char c : text) {
-    if (c <= ' ' || c >= 0x7f || c == '"' || c == '\\' || c == '=') return false;
-  }
-  return true;
-}
+bool forces_quotes(char c) { return c <= ' ' || c >= 0x7f || c == '"' || c == '\\' || c == '='; }
 
 // Writes `line` with one write(2), and only if poll(2) says that it will not block. A line is
 // shorter than PIPE_BUF, so a writable pipe takes all of it.
@@ -61,11 +56,10 @@ std::string timestamp_field() {
 void append_log_value(std::string& line, std::string_view text) {
   const bool clipped = text.size() > kLogValueBytesMax;
   if (clipped) text = text.substr(0, kLogValueBytesMax);
-  if (!clipped && needs_no_quotes(text)) {
+  if (!clipped && !text.empty() && std::ranges::none_of(text, forces_quotes)) {
     line += text;
     return;
   }
-  constexpr std::string_view kHex = "0123456789abcdef";
   line += '"';
   for (const char c : text) {
     const auto byte = static_cast<unsigned char>(c);
@@ -79,9 +73,7 @@ void append_log_value(std::string& line, std::string_view text) {
     } else if (c == '\t') {
       line += "\\t";
     } else if (byte < 0x20 || byte >= 0x7f) {
-      line += "\\x";
-      line += kHex[byte >> 4];
-      line += kHex[byte & 15];
+      line += "\\x" + to_hex({&c, 1});
     } else {
       line += c;
     }
@@ -90,23 +82,14 @@ void append_log_value(std::string& line, std::string_view text) {
 }
 
 void LogValue::append_to(std::string& line) const {
-  switch (kind_) {
-    case Kind::kText:
-      append_log_value(line, text_);
-      return;
-    case Kind::kSigned:
-      line += std::to_string(static_cast<int64_t>(number_));
-      return;
-    case Kind::kUnsigned:
-      line += std::to_string(number_);
-      return;
-  }
+  if (kind_ == Kind::kText) return append_log_value(line, text_);
+  line += plain();
 }
 
 std::string LogValue::plain() const {
-  std::string text(text_.substr(0, kLogValueBytesMax));
-  if (kind_ != Kind::kText) append_to(text);
-  return text;
+  if (kind_ == Kind::kText) return std::string(text_.substr(0, kLogValueBytesMax));
+  if (kind_ == Kind::kSigned) return std::to_string(static_cast<int64_t>(number_));
+  return std::to_string(number_);
 }
 
 std::string_view LoggedEvent::field(std::string_view key) const {
@@ -148,12 +131,8 @@ class EventLog::Sink {
 
   void keep(LogLevel level, std::string_view event, LogFields fields) {
     const std::lock_guard lock(mutex_);
-    const auto alike =
-        std::count_if(recent_.begin(), recent_.end(),
-                      [event](const LoggedEvent& each) { return each.name == event; });
-    if (recent_.size() >= kLogRecentMax ||
-        static_cast<size_t>(alike) >= kLogLinesPerEventAndSecondMax)
-      return;
+    const auto alike = static_cast<size_t>(std::ranges::count(recent_, event, &LoggedEvent::name));
+    if (recent_.size() >= kLogRecentMax || alike >= kLogLinesPerEventAndSecondMax) return;
     recent_.push_back({clock_now(), level, std::string(event), {}});
     for (const LogField& field : fields) {
       recent_.back().fields.emplace_back(field.key, field.value.plain());

@@ -1,6 +1,7 @@
 #include "proxy/base/slowlog.h"
 
 #include <algorithm>
+#include <functional>
 #include <iterator>
 #include <utility>
 
@@ -8,13 +9,10 @@ namespace azimuth {
 
 namespace {
 
-bool newer(const SlowlogEntry& a, const SlowlogEntry& b) { return a.id > b.id; }
-
 std::string clipped(std::string_view arg) {
   if (arg.size() <= kSlowlogArgBytesMax) return std::string(arg);
-  std::string text(arg.substr(0, kSlowlogArgBytesMax));
-  text += "... (" + std::to_string(arg.size() - kSlowlogArgBytesMax) + " more bytes)";
-  return text;
+  return std::string(arg.substr(0, kSlowlogArgBytesMax)) + "... (" +
+         std::to_string(arg.size() - kSlowlogArgBytesMax) + " more bytes)";
 }
 
 }  // namespace
@@ -43,44 +41,25 @@ void Slowlog::record(int64_t unix_time_s, uint64_t duration_us,
     entry.args.push_back("... (" + std::to_string(argc - shown) + " more arguments)");
   }
 
-  if (entries_.size() < entries_max_) {
-    entries_.push_back(std::move(entry));
-    return;
-  }
-  entries_[next_] = std::move(entry);
-  next_ = (next_ + 1) % entries_max_;
+  if (entries_.size() == entries_max_) entries_.pop_front();
+  entries_.push_back(std::move(entry));
 }
 
 void Slowlog::configure(uint64_t threshold_us, size_t entries_max) {
   threshold_us_ = threshold_us;
-  if (entries_max == entries_max_) return;
   entries_max_ = entries_max;
-  // Unwrap the ring, so that the oldest entry comes first.
-  std::sort(entries_.begin(), entries_.end(),
-            [](const auto& a, const auto& b) { return newer(b, a); });
-  if (entries_.size() > entries_max) {
-    const auto surplus = static_cast<std::ptrdiff_t>(entries_.size() - entries_max);
-    entries_.erase(entries_.begin(), entries_.begin() + surplus);
-  }
-  entries_.shrink_to_fit();
-  next_ = 0;
+  while (entries_.size() > entries_max_) entries_.pop_front();
 }
 
-void Slowlog::reset() {
-  entries_.clear();
-  next_ = 0;
-}
+void Slowlog::reset() { entries_.clear(); }
 
-std::vector<SlowlogEntry> Slowlog::copy() const { return entries_; }
+std::vector<SlowlogEntry> Slowlog::copy() const { return {entries_.begin(), entries_.end()}; }
 
 std::vector<SlowlogEntry> merge_slowlogs(std::vector<std::vector<SlowlogEntry>> logs,
                                          size_t count) {
   std::vector<SlowlogEntry> merged;
-  for (auto& log : logs) {
-    merged.insert(merged.end(), std::make_move_iterator(log.begin()),
-                  std::make_move_iterator(log.end()));
-  }
-  std::sort(merged.begin(), merged.end(), newer);
+  for (auto& log : logs) std::ranges::move(log, std::back_inserter(merged));
+  std::ranges::sort(merged, std::greater<>(), &SlowlogEntry::id);
   if (merged.size() > count) merged.resize(count);
   return merged;
 }

@@ -10,6 +10,7 @@
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <span>
 #include <string>
 #include <string_view>
@@ -43,14 +44,13 @@ class Slowlog {
   void configure(uint64_t threshold_us, size_t entries_max);
   void reset();
   size_t size() const { return entries_.size(); }
-  std::vector<SlowlogEntry> copy() const;  // in no particular order
+  std::vector<SlowlogEntry> copy() const;
 
  private:
   std::atomic<uint64_t>& ids_;
   uint64_t threshold_us_;
   size_t entries_max_;
-  size_t next_ = 0;  // where the ring is written next, once it is full
-  std::vector<SlowlogEntry> entries_;
+  std::deque<SlowlogEntry> entries_;  // the oldest first
 };
 
 // The newest `count` of all workers' entries, newest first.
