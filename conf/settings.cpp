@@ -178,8 +178,7 @@ class Parser {
     }
     std::stable_sort(errors_.begin(), errors_.end(),
                      [](const auto& a, const auto& b) { return a.at.order < b.at.order; });
-    SettingsResult result;
-    result.settings = std::move(settings_);
+    SettingsResult result{std::move(settings_)};
     for (const SettingRow& row : setting_rows()) {
       const bool names_file = row.text == TextRule::kPath || row.text == TextRule::kFolder ||
                               row.text == TextRule::kPlace || is_secret(row);

@@ -342,10 +342,10 @@ std::string to_string(const SettingsError& error);
 
 struct [[nodiscard]] SettingsResult {
   Settings settings;  // to be used only if ok()
-  std::vector<SettingsError> errors;
+  std::vector<SettingsError> errors = {};
   // Where each key that may name a file or a variable was written, by "section.key" or
   // "listen.0.key". Whoever reads the file reports its faults at that position.
-  std::map<std::string, std::string> file_positions;
+  std::map<std::string, std::string> file_positions = {};
 
   bool ok() const noexcept { return errors.empty(); }
 };

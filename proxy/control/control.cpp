@@ -50,7 +50,7 @@ Control::Control(Process& process, const RunOptions& options,
                      settings_->redis->address));
   }
   refresh_board();
-  process_.post_to_control = [this](std::function<void()> task) { post(std::move(task)); };
+  process_.post_to_control = [this](std::function<void()> task) { mailbox_.post(std::move(task)); };
   process_.on_secret_judged = process_.posted(std::bind_front(&Control::on_secret_judged, this));
   process_.status_json = [this](bool with_info) {
     NodeReport node = board_.read();
@@ -113,7 +113,7 @@ void Control::run(const SocketAddress& redis) {
 }
 
 void Control::worker_ended(size_t index) {
-  post([this, index] {
+  mailbox_.post([this, index] {
     pulses_.on_ended(index);
     if (pulses_.running() == 0) depart();
   });
@@ -345,7 +345,7 @@ void Control::drain(int number) {
     const auto go_on = [this, number] {
       if (!shutdown_.begun()) drain(number);
     };
-    if (group_ && group_->delay_stop([this, go_on] { post(go_on); })) return;
+    if (group_ && group_->delay_stop([this, go_on] { mailbox_.post(go_on); })) return;
     shutdown_.begin(now_ms, settings_->limits.drain_timeout_ms);
     log_info("draining", {{"signal", name_of_signal(number)},
                           {"clients", process_.clients.load(std::memory_order_relaxed)},

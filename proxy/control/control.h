@@ -73,7 +73,6 @@ class Control {
   void worker_ended(size_t index);
 
  private:
-  void post(std::function<void()> task) { mailbox_.post(std::move(task)); }
   void on_tick();
   void on_signal(int number);
   void post_to_workers(const std::function<void(Worker&)>& task);

@@ -49,8 +49,7 @@ void Control::watch_secrets() {
 
 std::string Control::read_tls_files(const WatchedSecret& secret) {
   const bool listener = secret.kind == WatchedSecret::Kind::kListener;
-  SettingsResult only;
-  only.settings = *settings_;
+  SettingsResult only{*settings_};
   if (listener) only.settings.redis.reset();
   for (size_t i = 0; i < only.settings.listen.size(); ++i) {
     if (!listener || i != secret.listener) only.settings.listen[i].tls_cert_file.clear();
@@ -62,8 +61,7 @@ std::string Control::read_tls_files(const WatchedSecret& secret) {
 }
 
 std::string Control::read_peer_files() {
-  SettingsResult running;
-  running.settings = *settings_;
+  SettingsResult running{*settings_};
   CertificatesResult read = read_certificates(running);
   if (read.errors.empty()) set_certificates(std::move(read.certificates));
   return first_fault(read.errors);
@@ -89,8 +87,7 @@ void Control::read_users() {
 }
 
 void Control::read_password() {
-  SettingsResult read;
-  read.settings = *settings_;
+  SettingsResult read{*settings_};
   read.settings.listen.clear();
   read_password_file(read);
   const std::string& password = read.settings.redis->password;

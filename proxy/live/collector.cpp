@@ -54,9 +54,8 @@ Collector::Source& Collector::source_for(const NodeRecord& node) {
 void Collector::poll(Instant now, Roster roster, bool watched) {
   watched_ = watched;
   while (sources_.size() > kSourcesMax) {
-    sources_.erase(std::min_element(
-        sources_.begin(), sources_.end(),
-        [](const auto& a, const auto& b) { return a.second.asked < b.second.asked; }));
+    sources_.erase(
+        std::ranges::min_element(sources_, {}, [](const auto& each) { return each.second.asked; }));
   }
   std::vector<Source*> members, sidecars;
   size_t sidecars_seen = 0;

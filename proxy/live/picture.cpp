@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "conf/text.h"
+#include "health/base/lookup.h"
 #include "proxy/live/diagnosis.h"
 
 namespace azimuth::live {
@@ -107,9 +108,9 @@ class Painter {
     return node_.primary ? current_vitals_of(*node_.primary) : nullptr;
   }
   bool primary_lives() const {
-    return std::any_of(
-        node_.members.begin(), node_.members.end(),
-        [this](const MemberStatus& each) { return each.alive && each.id == node_.primary; });
+    return std::ranges::any_of(node_.members, [this](const MemberStatus& each) {
+      return each.alive && each.id == node_.primary;
+    });
   }
 
   Card& add_self(const std::string& role) {
@@ -175,10 +176,8 @@ class Painter {
   ReplicaLag best_lag(const MemberStatus& member) const {
     const Vitals* const primary = primary_vitals();
     if (primary == nullptr) return lag_of(member);
-    for (const ReplicaLag& each : primary->lags) {
-      if (each.id == member.id) return each;
-    }
-    return {};
+    const ReplicaLag* const measured = find_by(primary->lags, &ReplicaLag::id, member.id);
+    return measured != nullptr ? *measured : ReplicaLag{};
   }
 
   Card& add_member(const MemberStatus& member) {

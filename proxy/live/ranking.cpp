@@ -1,6 +1,7 @@
 #include "proxy/live/ranking.h"
 
 #include <algorithm>
+#include <functional>
 #include <map>
 #include <tuple>
 #include <utility>
@@ -31,8 +32,7 @@ class Tally {
       all[static_cast<size_t>(std::get<Ranked>(key))].push_back(std::move(sum.rank));
     }
     for (std::vector<Rank>& list : all) {
-      std::stable_sort(list.begin(), list.end(),
-                       [](const Rank& a, const Rank& b) { return a.rate > b.rate; });
+      std::ranges::stable_sort(list, std::greater<>(), &Rank::rate);
       list.resize(std::min(list.size(), kRanksMax));
     }
     return all;

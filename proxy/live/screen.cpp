@@ -61,6 +61,12 @@ std::string time_of_day(double unix_ms) {
   return {text.data(), std::strftime(text.data(), text.size(), "%b %d %H:%M:%S", &local)};
 }
 
+// `text` in exactly `width` columns. A longer one loses its middle: keys differ at their ends.
+std::string cell_of(std::string text, size_t width, bool numeric = false) {
+  if (text.size() > width && width > 2) text.replace(width / 2 - 1, text.size() - width + 2, "..");
+  return text.insert(numeric ? 0 : text.size(), width - std::min(width, text.size()), ' ');
+}
+
 // --- nodes ---------------------------------------------------------------------------------------
 
 struct Column {
@@ -135,10 +141,7 @@ void add_nodes(std::vector<Line>& lines, const json& cards, size_t columns) {
     const bool shown = i == 0 || (widths[i] > 0 && taken + widths[i] <= columns);
     for (Line& row : rows) {
       std::string& cell = row[i].text;
-      const size_t padding = widths[i] - std::min(widths[i], cell.size());
-      cell.insert(kColumns[i].numeric ? 0 : cell.size(), padding, ' ')
-          .insert(0, i == 0 ? "" : "  ");
-      if (!shown) cell.clear();
+      cell = shown ? (i == 0 ? "" : "  ") + cell_of(cell, widths[i], kColumns[i].numeric) : "";
     }
   }
   lines.insert(lines.end(), rows.begin(), rows.end());
@@ -146,12 +149,6 @@ void add_nodes(std::vector<Line>& lines, const json& cards, size_t columns) {
     const std::string note = text_at(card, "note");
     if (!note.empty()) lines.push_back({{text_at(card, "id") + ": " + note, kFaint}});
   }
-}
-
-// `text` in exactly `width` columns. A longer one loses its middle: keys differ at their ends.
-std::string cell_of(std::string text, size_t width, bool numeric = false) {
-  if (text.size() > width && width > 2) text.replace(width / 2 - 1, text.size() - width + 2, "..");
-  return text.insert(numeric ? 0 : text.size(), width - std::min(width, text.size()), ' ');
 }
 
 void add_regions(std::vector<Line>& lines, const json& regions) {

@@ -82,11 +82,6 @@ void Site::take_events() {
   }
 }
 
-void Site::note_viewer() {
-  const bool is_first = std::exchange(watched_until_, now() + kWatchedFor) <= now();
-  if (is_first) collector_.poll(now(), roster(), true);
-}
-
 const std::string& Site::Cached::at(const std::string& wanted,
                                     const std::function<std::string()>& make) {
   if (revision != wanted) {
@@ -108,7 +103,8 @@ std::string Site::events_revision() const {
 const std::string& Site::present(Viewer viewer) {
   Cached& cached = present_[viewer.has_password ? 2 : viewer.is_local ? 1 : 0];
   return cached.at(std::to_string(now().ms / kPresentLasts.ms), [&] {
-    note_viewer();
+    const bool is_first_viewer = std::exchange(watched_until_, now() + kWatchedFor) <= now();
+    if (is_first_viewer) collector_.poll(now(), roster(), true);
     take_events();
     const NodeReport node = report_();
     collector_.observe(node);

@@ -51,7 +51,6 @@ class Site {
   Instant now() const;
   std::vector<const NodeRecord*> roster() const;
   void take_events();
-  void note_viewer();
   std::string history_revision() const;
   std::string events_revision() const;
   const std::string& present(Viewer viewer);

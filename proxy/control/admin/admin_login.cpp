@@ -2,7 +2,6 @@
 
 #include <openssl/crypto.h>
 #include <openssl/sha.h>
-#include <strings.h>
 
 #include <algorithm>
 #include <array>
@@ -20,10 +19,10 @@ const unsigned char* octets_of(std::string_view text) {
 }
 
 std::optional<std::string> offered_password(std::string_view authorization) {
-  const std::string scheme(authorization.substr(0, authorization.find(' ')));
-  const std::string_view token = trimmed(authorization.substr(scheme.size()));
-  if (::strcasecmp(scheme.c_str(), "Bearer") == 0) return std::string(token);
-  if (::strcasecmp(scheme.c_str(), "Basic") != 0 || token.empty()) return std::nullopt;
+  const std::string_view scheme = take_until(authorization, ' ');
+  const std::string_view token = trimmed(authorization);
+  if (equal_ignoring_case(scheme, "Bearer")) return std::string(token);
+  if (!equal_ignoring_case(scheme, "Basic") || token.empty()) return std::nullopt;
   const std::string login = from_base64(token).value_or("");
   const size_t colon = login.find(':');
   if (colon == std::string::npos) return std::nullopt;

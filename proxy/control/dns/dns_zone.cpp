@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "conf/letters.h"
+#include "health/base/lookup.h"
 
 namespace azimuth {
 namespace {
@@ -27,7 +28,7 @@ std::optional<std::string_view> labels_below(std::string_view name, const std::s
   return name.substr(0, name.size() - parent.size() - 1);
 }
 
-// Builds the answer to one query.
+// Builds the answer to one query. Nodes on one machine would repeat a record, hence add_once().
 class DnsLookup {
  public:
   DnsLookup(const DnsSettings& settings, const Directory& directory, const DnsQuery& query)
@@ -82,11 +83,11 @@ class DnsLookup {
     if (query_.type == DnsType::kSoa) return answer_.answers.push_back(soa(query_.name));
     if (query_.type != DnsType::kNs) return answer_nodes(serving());
     for (const std::string& server : settings_.nameservers)
-      add(answer_.answers, ns_record(query_.name, server));
+      add_once(answer_.answers, ns_record(query_.name, server));
     if (!settings_.nameservers.empty()) return;
     for (const DirectoryEntry* node : nodes_) {
       if (node->find(Service::kDns) == nullptr) continue;
-      add(answer_.answers, ns_record(query_.name, name_of(*node, "ns")));
+      add_once(answer_.answers, ns_record(query_.name, name_of(*node, "ns")));
       add_glue(name_of(*node, "ns"), *node, Service::kDns);
     }
   }
@@ -127,30 +128,25 @@ class DnsLookup {
       const ServiceAddress* const address = node->find_any(services);
       if (address == nullptr) continue;
       const std::uint16_t priority = node->zone == near_zone_ ? 0 : 1;
-      add(answer_.answers,
-          srv_record(query_.name, priority, address->port, name_of(*node, "node")));
+      add_once(answer_.answers,
+               srv_record(query_.name, priority, address->port, name_of(*node, "node")));
       add_glue(name_of(*node, "node"), *node, data_service(*node));
     }
   }
 
   void answer_addresses(const DirectoryEntry& node, Service service) {
     for (const ServiceAddress& address : node.addresses) {
-      DnsRecord record = address_record(query_.name, address.ip);
+      const DnsRecord record = address_record(query_.name, address.ip);
       const bool wanted = query_.type == record.type || query_.type == DnsType::kAny;
-      if (wanted && address.service == service) add(answer_.answers, std::move(record));
+      if (wanted && address.service == service) add_once(answer_.answers, record);
     }
   }
 
   void add_glue(const std::string& name, const DirectoryEntry& node, Service service) {
     for (const ServiceAddress& address : node.addresses) {
-      if (address.service == service) add(answer_.additionals, address_record(name, address.ip));
+      if (address.service == service)
+        add_once(answer_.additionals, address_record(name, address.ip));
     }
-  }
-
-  // Nodes on one machine would repeat a record.
-  static void add(std::vector<DnsRecord>& records, DnsRecord record) {
-    if (std::find(records.begin(), records.end(), record) != records.end()) return;
-    records.push_back(std::move(record));
   }
 
   // The service whose addresses stand for the node.

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <ctime>
+#include <optional>
 
 #include "conf/quoted.h"
 #include "proxy/base/log.h"
@@ -39,11 +40,6 @@ bool CertificateWatch::replace(std::shared_ptr<const LinkCertificates> certifica
     log_warning("certificates_gone", {{"reason", "links are made by the cluster key alone"}});
   }
   return true;
-}
-
-std::optional<std::int64_t> CertificateWatch::ends_unix_s() const {
-  if (!certificates_) return std::nullopt;
-  return certificates_->ends_unix_s();
 }
 
 void CertificateWatch::renew(const TlsContexts& fresh, const Settings& running,

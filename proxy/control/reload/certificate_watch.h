@@ -7,7 +7,6 @@
 #include <cstdint>
 #include <map>
 #include <memory>
-#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -28,7 +27,6 @@ class CertificateWatch {
   // Takes and logs the certificates of a reload. Returns false if there are none, before or after.
   bool replace(std::shared_ptr<const LinkCertificates> certificates);
   const std::shared_ptr<const LinkCertificates>& current() const { return certificates_; }
-  std::optional<std::int64_t> ends_unix_s() const;
 
   // --- towards clients and Redis
   // Renews the contexts from `fresh`, which was read for `wanted`. It turns TLS neither on nor off,
