@@ -7,9 +7,9 @@
 #include <utility>
 
 #include "proxy/base/log.h"
-#include "proxy/control/reload/places.h"
-#include "proxy/control/reload/reload.h"
 #include "proxy/data/worker.h"
+#include "proxy/group/follow/following.h"
+#include "proxy/group/follow/shard_watch.h"
 
 namespace azimuth {
 namespace {
@@ -237,104 +237,87 @@ void Control::watch_machine() {
   post_to_workers([silent_ms](Worker& each) { each.backend().on_machine_gone(silent_ms); });
 }
 
-// --- reload ------------------------------------------------------------------------------------
+// --- a cluster, a followed group, a Redis Cluster or a moving name -----------------------------
 
-void Control::reload() {
-  const bool has_password_file = settings_->redis && !settings_->redis->password_file.empty();
-  if (options_.config_file.empty() && !certificates_.any() && !has_password_file && !group_) {
-    return log_warning("reload_skipped", {{"reason", "the node runs without --config"}});
-  }
-  const Result<std::string> text = options_.config_file.empty()
-                                       ? Result<std::string>(std::string())
-                                       : read_settings_file(options_.config_file);
-  if (!text.ok()) {
-    return log_error("reload_refused", {{"reason", text.error().message}});
-  }
-  SettingsResult parsed =
-      parse_settings(*text, options_.config_file, options_.overrides, host_name(), std::getenv);
-  read_places(parsed);
-  const FileStamps stamps = stamp_files(parsed.settings);
-  read_password_file(parsed);
-  CertificatesResult certificates = read_certificates(parsed);
-  std::vector<SettingsError> errors = parsed.errors;
-  errors.insert(errors.end(), certificates.errors.begin(), certificates.errors.end());
-  const TlsContexts tls = read_tls_contexts(parsed, errors);
-  // A listener's login lasts until a restart, so who may use it must, too.
-  const Settings in_force = without_restart(*settings_, parsed.settings);
-  for (size_t i = 0; parsed.ok() && i < settings_->listen.size(); ++i) {
-    const ListenSettings &was = settings_->listen[i], &now = in_force.listen[i];
-    if (!was.logs_in()) continue;
-    if (was.tls_ca_file == now.tls_ca_file && was.tls_client_auth == now.tls_client_auth) continue;
-    errors.push_back(
-        {options_.config_file, to_string(was.address) +
-                                   " logs in for its clients, so another tls_ca_file or "
-                                   "tls_client_auth takes a restart"});
-  }
-  for (const SettingsError& error : errors) {
-    log_error("reload_error", {{"position", error.position}, {"reason", error.message}});
-  }
-  if (!errors.empty()) {
-    return log_error("reload_refused",
-                     {{"errors", errors.size()}, {"reason", "the old settings stay in force"}});
-  }
-  certificates_.renew(tls, *settings_, parsed.settings);
-  if (settings_->peer && parsed.settings.peer) {
-    set_certificates(std::move(certificates.certificates));
-  }
-  files_.on_read(stamps);
-  read_key_file();
-  read_users();
-  const auto [changed, left] = apply(parsed.settings);
-  listener_secrets_.reload(*settings_);
-  log_info("reloaded",
-           {{"file", options_.config_file}, {"changed", changed}, {"need_restart", left}});
+void Control::make_group(Membership membership) {
+  GroupWiring::Hooks hooks;
+  hooks.on_topology = [this](const auto& topology) { set_topology(topology); };
+  hooks.on_news = [this] {
+    refresh_board();
+    if (shutdown_.stepping_down()) check_drain();  // perhaps nobody is left to hand over to
+  };
+  hooks.on_password = [this](const std::string& password) { use_password(password); };
+  wiring_ = std::make_unique<GroupWiring>(&loop_, process_, *settings_, std::move(membership),
+                                          std::move(hooks));
+  group_ = &wiring_->group();
+  process_.ask_group =
+      process_.posted([this](Wish::Kind kind, const auto& node, const auto& answer) {
+        ask({kind, 0, node}, [answer](const OperationResult& result) { answer(result.text); });
+      });
 }
 
-std::pair<size_t, size_t> Control::apply(const Settings& wanted) {
-  if (wanted.redis) file_password_ = wanted.redis->password;
-  password_trial_.reset();
-  Settings with_login = with_supervised_login(with_lent_login(wanted));
-  if (group_ && settings_->redis && wanted.redis) {
-    with_login.redis->password = group_->config().set_login(*with_login.redis);
-  }
-  return put_in_force(with_login);
-}
-
-std::pair<size_t, size_t> Control::put_in_force(const Settings& wanted) {
-  const auto applied = std::make_shared<const Settings>(without_restart(*settings_, wanted));
-  const std::vector<SettingChange> changed = diff(*settings_, *applied);
-  std::vector<SettingChange> left = diff(*applied, wanted);
-  // `azimuth init` lowers bootstrap_expect in the file of a running node.
-  if (group_ && wanted.cluster && !group_->would_found_otherwise(wanted)) {
-    std::erase_if(left, [](const auto& each) { return each.key == "cluster.bootstrap_expect"; });
-  }
-  settings_ = applied;
-  set_log_level(settings_->log.level);
-  set_silence_rule(SilenceRule::of(*settings_));
-  front_door_.set_settings(*settings_);
-  post_to_workers([applied](Worker& each) { each.apply_settings(applied); });
-  if (watch_) watch_->set_settings(*watched_redis());
-  if (supervision_) supervision_->set_login(*settings_->redis);
-  if (following_) following_->set_settings(*settings_);
-  if (group_) group_->apply(*settings_);
-  if (admin_) admin_->set_settings(*settings_->admin);
-  for (const SettingChange& change : changed) {
-    log_info("setting_changed",
-             {{"key", change.key}, {"before", change.before}, {"after", change.after}});
-  }
-  for (const SettingChange& change : left) {
-    log_warning("setting_needs_restart",
-                {{"key", change.key}, {"in_force", change.before}, {"in_file", change.after}});
-  }
-  refresh_board();
-  return {changed.size(), left.size()};
-}
-
-void Control::set_certificates(std::shared_ptr<const LinkCertificates> certificates) {
-  if (!certificates_.replace(std::move(certificates))) return;
-  post_to_workers([fresh = certificates_.current()](Worker& each) {
-    if (each.peers().links() != nullptr) each.peers().links()->set_certificates(fresh);
+void Control::set_topology(const std::shared_ptr<const Topology>& topology) {
+  topology_ = topology;
+  if (wiring_) return wiring_->mail_topology(redis_address_);
+  post_to_workers([topology = topology_, address = redis_address_](Worker& each) {
+    each.backend().set_topology(topology, address, 0);
   });
+}
+
+void Control::make_following() {
+  const auto publish = [this](const auto& topology) { on_followed(topology); };
+  if (settings_->follow) {
+    auto group = std::make_unique<Following>(&loop_, *settings_->follow, process_.lease, publish);
+    process_.await_copies = process_.posted([to = group.get()] { to->await_copies(); });
+    process_.lease.safe.set_workers(settings_->node.workers,
+                                    [this](unsigned index) { process_.workers[index]->wake(); });
+    process_.worker_quiet = [](unsigned, std::uint64_t) {};  // Sentinel waits for nobody
+    following_ = std::move(group);
+  } else {
+    auto watch =
+        std::make_unique<ShardWatch>(&loop_, *settings_->shards, process_.shard_counts, publish);
+    process_.doubt_shards = [to = watch.get()] { to->doubt(); };
+    process_.await_copies = [] {};  // no replica is polled for its progress
+    following_ = std::move(watch);
+  }
+  following_->set_settings(*settings_);
+  topology_ = following_->topology();
+}
+
+// The primary is watched as a single Redis is: for its modules' commands, its disk and its machine.
+void Control::on_followed(const std::shared_ptr<const Topology>& topology) {
+  const Target target = target_of(*topology);
+  const bool moved = !target.same_place(target_of(*topology_));
+  redis_address_ = target.address;
+  set_topology(topology);
+  if (moved) start_watch(redis_address_);
+  refresh_board();
+}
+
+// A cluster's member stays with the Redis that it controls.
+void Control::follow_name() {
+  if (group_ || following_) return;
+  const Endpoint& name = settings_->redis->address;
+  if (name.kind == Endpoint::Kind::kUnix || numeric_address(name)) return;
+  MovingRedis::Hooks hooks;
+  hooks.watch = [this]() -> const RedisWatch& { return *watch_; };
+  hooks.watched = [this] { return redis_address_; };
+  hooks.move_watch = process_.posted([this] {
+    if (moving_) start_watch({});
+  });
+  hooks.move_clients = [this] {
+    post_to_workers([](Worker& each) { each.backend().follow_name(); });
+  };
+  moving_ = std::make_unique<MovingRedis>(&loop_, name, std::move(hooks));
+}
+
+std::optional<RedisSettings> Control::watched_redis() const {
+  std::optional<RedisSettings> redis = settings_->redis;
+  if (!following_ || !redis) return redis;
+  const Member* const primary = topology_->primary_member();
+  if (primary == nullptr) return std::nullopt;
+  redis->address = primary->redis;
+  return redis;
 }
 
 // --- the end -----------------------------------------------------------------------------------
@@ -367,6 +350,24 @@ void Control::drain(int number) {
     each.clients().for_each(
         [&each](Client& client) { each.clients().cut(client, CutReason::kDrain); });
   });
+}
+
+// Hands over, and drains the workers once the group has another primary or turns out to have no
+// candidate. Most of the time allowed is for replicas to catch up, the rest for the hand-over.
+void Control::step_down() {
+  const uint64_t within_ms =
+      shutdown_.begin_step_down(uv_now(&loop_), settings_->limits.drain_timeout_ms);
+  group_->step_down(
+      [this](const OperationResult& result) {
+        if (!shutdown_.stepping_down()) return;
+        if (result.done()) {
+          log_info("stepped_down", {{"epoch", topology_->epoch}});
+        } else {
+          log_warning("not_stepped_down", {{"reason", result.text}});
+        }
+        drain_workers();
+      },
+      milliseconds(static_cast<std::int64_t>(within_ms * 4 / 5)));
 }
 
 void Control::drain_workers() {

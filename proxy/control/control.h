@@ -83,6 +83,30 @@ class Control {
   void on_redis_address(const SocketAddress& address);
   void watch_machine();
 
+  void make_group(Membership membership);
+  void set_topology(const std::shared_ptr<const Topology>& topology);
+  void make_following();
+  void on_followed(const std::shared_ptr<const Topology>& topology);
+  void follow_name();
+  // What the watch is for: the local Redis, or a followed primary. Nothing if there is neither.
+  std::optional<RedisSettings> watched_redis() const;
+
+  void drain(int number);
+  void step_down();
+  void drain_workers();
+  void check_drain();
+  void depart();
+  void finish();
+
+  // control_requests.cpp
+  void ask(const Wish& wish, const Operations::Answer& answer);
+  void take_over(std::string_view query, const Operations::Answer& answer);
+  void align(const Operations::Answer& answer);
+  std::optional<AdminResponse> admin_action(std::string_view path, std::string_view query);
+  std::optional<backup::Way> way_to(const Member* member);
+  backup::Surroundings surroundings();
+
+  // control_reload.cpp
   void reload();
   // Puts in force what needs no restart, after SIGHUP or a new password file. Returns how many
   // settings have changed, and how many need a restart.
@@ -90,30 +114,6 @@ class Control {
   // The same for settings that have the password to use, which the cluster may have changed.
   std::pair<size_t, size_t> put_in_force(const Settings& wanted);
   void set_certificates(std::shared_ptr<const LinkCertificates> certificates);
-
-  void drain(int number);
-  void drain_workers();
-  void check_drain();
-  void depart();
-  void finish();
-
-  // control_group.cpp
-  void make_group(Membership membership);
-  void set_topology(const std::shared_ptr<const Topology>& topology);
-  void step_down();
-  void ask(const Wish& wish, const Operations::Answer& answer);
-  void take_over(std::string_view query, const Operations::Answer& answer);
-  void align(const Operations::Answer& answer);
-  std::optional<AdminResponse> admin_action(std::string_view path, std::string_view query);
-
-  // control_follow.cpp
-  void make_following();
-  void on_followed(const std::shared_ptr<const Topology>& topology);
-  void follow_name();
-  // What the watch is for: the local Redis, or a followed primary. Nothing if there is neither.
-  std::optional<RedisSettings> watched_redis() const;
-
-  // control_secrets.cpp
   void watch_secrets();
   // These two return why the files are refused; empty: they are in use.
   std::string read_tls_files(const WatchedSecret& secret);
@@ -131,10 +131,6 @@ class Control {
   Settings with_lent_login(Settings wanted);
   void try_lent_secret();
   void use_lent_secret();
-
-  // control_backup.cpp
-  std::optional<backup::Way> way_to(const Member* member);
-  backup::Surroundings surroundings();
 
   // control_status.cpp
   AdminResponse admin_response(std::string_view path);

@@ -1,6 +1,6 @@
-// The control thread takes up secrets whose files have changed. Each secret is read by itself and
-// by the settings in force: a faulty one holds up no other, and the settings file is not read.
+// The control thread takes up new settings after SIGHUP, and secrets whose files have changed.
 #include <algorithm>
+#include <cstdlib>
 #include <utility>
 
 #include "conf/quoted.h"
@@ -8,6 +8,7 @@
 #include "proxy/base/log.h"
 #include "proxy/control/control.h"
 #include "proxy/control/reload/places.h"
+#include "proxy/control/reload/reload.h"
 #include "proxy/data/worker.h"
 
 namespace azimuth {
@@ -20,6 +21,110 @@ std::string first_fault(const std::vector<SettingsError>& errors) {
 }
 
 }  // namespace
+
+// --- reload ------------------------------------------------------------------------------------
+
+void Control::reload() {
+  const bool has_password_file = settings_->redis && !settings_->redis->password_file.empty();
+  if (options_.config_file.empty() && !certificates_.any() && !has_password_file && !group_) {
+    return log_warning("reload_skipped", {{"reason", "the node runs without --config"}});
+  }
+  const Result<std::string> text = options_.config_file.empty()
+                                       ? Result<std::string>(std::string())
+                                       : read_settings_file(options_.config_file);
+  if (!text.ok()) {
+    return log_error("reload_refused", {{"reason", text.error().message}});
+  }
+  SettingsResult parsed =
+      parse_settings(*text, options_.config_file, options_.overrides, host_name(), std::getenv);
+  read_places(parsed);
+  const FileStamps stamps = stamp_files(parsed.settings);
+  read_password_file(parsed);
+  CertificatesResult certificates = read_certificates(parsed);
+  std::vector<SettingsError> errors = parsed.errors;
+  errors.insert(errors.end(), certificates.errors.begin(), certificates.errors.end());
+  const TlsContexts tls = read_tls_contexts(parsed, errors);
+  // A listener's login lasts until a restart, so who may use it must, too.
+  const Settings in_force = without_restart(*settings_, parsed.settings);
+  for (size_t i = 0; parsed.ok() && i < settings_->listen.size(); ++i) {
+    const ListenSettings &was = settings_->listen[i], &now = in_force.listen[i];
+    if (!was.logs_in()) continue;
+    if (was.tls_ca_file == now.tls_ca_file && was.tls_client_auth == now.tls_client_auth) continue;
+    errors.push_back(
+        {options_.config_file, to_string(was.address) +
+                                   " logs in for its clients, so another tls_ca_file or "
+                                   "tls_client_auth takes a restart"});
+  }
+  for (const SettingsError& error : errors) {
+    log_error("reload_error", {{"position", error.position}, {"reason", error.message}});
+  }
+  if (!errors.empty()) {
+    return log_error("reload_refused",
+                     {{"errors", errors.size()}, {"reason", "the old settings stay in force"}});
+  }
+  certificates_.renew(tls, *settings_, parsed.settings);
+  if (settings_->peer && parsed.settings.peer) {
+    set_certificates(std::move(certificates.certificates));
+  }
+  files_.on_read(stamps);
+  read_key_file();
+  read_users();
+  const auto [changed, left] = apply(parsed.settings);
+  listener_secrets_.reload(*settings_);
+  log_info("reloaded",
+           {{"file", options_.config_file}, {"changed", changed}, {"need_restart", left}});
+}
+
+std::pair<size_t, size_t> Control::apply(const Settings& wanted) {
+  if (wanted.redis) file_password_ = wanted.redis->password;
+  password_trial_.reset();
+  Settings with_login = with_supervised_login(with_lent_login(wanted));
+  if (group_ && settings_->redis && wanted.redis) {
+    with_login.redis->password = group_->config().set_login(*with_login.redis);
+  }
+  return put_in_force(with_login);
+}
+
+std::pair<size_t, size_t> Control::put_in_force(const Settings& wanted) {
+  const auto applied = std::make_shared<const Settings>(without_restart(*settings_, wanted));
+  const std::vector<SettingChange> changed = diff(*settings_, *applied);
+  std::vector<SettingChange> left = diff(*applied, wanted);
+  // `azimuth init` lowers bootstrap_expect in the file of a running node.
+  if (group_ && wanted.cluster && !group_->would_found_otherwise(wanted)) {
+    std::erase_if(left, [](const auto& each) { return each.key == "cluster.bootstrap_expect"; });
+  }
+  settings_ = applied;
+  set_log_level(settings_->log.level);
+  set_silence_rule(SilenceRule::of(*settings_));
+  front_door_.set_settings(*settings_);
+  post_to_workers([applied](Worker& each) { each.apply_settings(applied); });
+  if (watch_) watch_->set_settings(*watched_redis());
+  if (supervision_) supervision_->set_login(*settings_->redis);
+  if (following_) following_->set_settings(*settings_);
+  if (group_) group_->apply(*settings_);
+  if (admin_) admin_->set_settings(*settings_->admin);
+  for (const SettingChange& change : changed) {
+    log_info("setting_changed",
+             {{"key", change.key}, {"before", change.before}, {"after", change.after}});
+  }
+  for (const SettingChange& change : left) {
+    log_warning("setting_needs_restart",
+                {{"key", change.key}, {"in_force", change.before}, {"in_file", change.after}});
+  }
+  refresh_board();
+  return {changed.size(), left.size()};
+}
+
+void Control::set_certificates(std::shared_ptr<const LinkCertificates> certificates) {
+  if (!certificates_.replace(std::move(certificates))) return;
+  post_to_workers([fresh = certificates_.current()](Worker& each) {
+    if (each.peers().links() != nullptr) each.peers().links()->set_certificates(fresh);
+  });
+}
+
+// --- watched secrets ---------------------------------------------------------------------------
+// Each secret is read by itself and by the settings in force: a faulty one holds up no other, and
+// the settings file is not read.
 
 void Control::watch_secrets() {
   for (const WatchedSecret& secret : files_.look(*settings_)) {
