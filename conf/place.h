@@ -5,7 +5,7 @@
 //   "env:AZ"                   an environment variable
 //   "file:/etc/podinfo/zone"   a file that is mounted in
 //
-// What is found there is read elsewhere (proxy/control/reload/places.h) and brought back. Pure.
+// What is found there is read elsewhere (proxy/control/reload/reload.h) and brought back. Pure.
 #pragma once
 
 #include <cstdint>

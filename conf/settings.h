@@ -378,5 +378,8 @@ struct SettingChange {
 
 // What a reload from `before` to `after` changes, in the order of the sample file.
 std::vector<SettingChange> diff(const Settings& before, const Settings& after);
+// `running` with every value of `wanted` that needs no restart. An endpoint that has moved in the
+// file keeps all of its values: what stands in its place there is another one.
+Settings without_restart(const Settings& running, const Settings& wanted);
 
 }  // namespace azimuth

@@ -1,6 +1,7 @@
-// The settings as text for people: the sample file, and what a reload changed.
+// What follows from the table of settings: the sample file, and what a reload changes.
 #include <algorithm>
 #include <charconv>
+#include <type_traits>
 
 #include "conf/quoted.h"
 #include "conf/settings.h"
@@ -115,6 +116,29 @@ void add_setting(std::string& out, const SectionRow& section, const SettingRow& 
 std::string shown(const SettingRow& row, const Field& field) {
   const std::string text = value_text(row, field);
   return is_secret(row) && text.size() > 2 ? "***" : text;
+}
+
+void copy_field(const Field& from, const Field& to) {
+  std::visit(
+      [&to](const auto& source) {
+        using Pointer = std::decay_t<decltype(source)>;
+        const auto* target = std::get_if<Pointer>(&to);
+        if (target == nullptr) return;  // a section that is there in one of them only
+        if constexpr (std::is_same_v<Pointer, ChoiceField>) {
+          *target->index = *source.index;
+        } else if constexpr (!std::is_same_v<Pointer, std::monostate>) {
+          **target = *source;
+        }
+      },
+      from);
+}
+
+// Whether a listener's setting `row` keeps its running value in a reload. All settings are kept if
+// the listener's address has changed. The TLS settings are kept if the reload would turn TLS on or
+// off, because that would break the listener's clients.
+bool is_kept(const SettingRow& row, const ListenSettings& running, const ListenSettings& wanted) {
+  const bool switches_tls = running.tls_cert_file.empty() != wanted.tls_cert_file.empty();
+  return running.address != wanted.address || (switches_tls && row.key.starts_with("tls_"));
 }
 
 }  // namespace
@@ -239,6 +263,22 @@ std::vector<SettingChange> diff(const Settings& before, const Settings& after) {
     }
   }
   return changes;
+}
+
+Settings without_restart(const Settings& running, const Settings& wanted) {
+  Settings applied = running;
+  Settings source = wanted;  // the table hands out pointers that may be written through
+  for (const SettingRow& row : setting_rows()) {
+    if (row.needs_restart) continue;
+    const SectionRow* section = find_section(row.section);
+    const std::size_t count =
+        section->repeated ? std::min(section->count(running), section->count(wanted)) : 1;
+    for (std::size_t i = 0; i < count; ++i) {
+      if (row.section == "listen" && is_kept(row, running.listen[i], wanted.listen[i])) continue;
+      copy_field(row.field(source, i), row.field(applied, i));
+    }
+  }
+  return applied;
 }
 
 }  // namespace azimuth

@@ -4,7 +4,7 @@
 #include "conf/secret.h"
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
-#include "proxy/control/reload/places.h"
+#include "proxy/control/reload/reload.h"
 #include "proxy/tools/backup_client.h"
 
 namespace azimuth::cli {

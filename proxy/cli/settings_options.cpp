@@ -16,7 +16,6 @@
 #include "conf/url.h"
 #include "health/config/change.h"
 #include "proxy/control/admin/admin_login.h"
-#include "proxy/control/reload/places.h"
 #include "proxy/control/reload/reload.h"
 #include "proxy/peer/cluster_key.h"
 #include "proxy/tools/node_secret.h"

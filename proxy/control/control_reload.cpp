@@ -7,7 +7,6 @@
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/control/control.h"
-#include "proxy/control/reload/places.h"
 #include "proxy/control/reload/reload.h"
 #include "proxy/data/worker.h"
 

@@ -16,7 +16,6 @@
 #include "proxy/base/clock.h"
 #include "proxy/base/random.h"
 #include "proxy/control/admin/status_fields.h"
-#include "proxy/control/reload/places.h"
 #include "proxy/control/reload/reload.h"
 #include "proxy/control/run.h"
 #include "proxy/net/tls_context.h"

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "proxy/base/log.h"
-#include "proxy/control/reload/places.h"
+#include "proxy/control/reload/reload.h"
 
 namespace azimuth {
 namespace {

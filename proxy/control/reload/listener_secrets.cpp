@@ -10,7 +10,7 @@
 #include "conf/plain_text.h"
 #include "conf/quoted.h"
 #include "proxy/base/log.h"
-#include "proxy/control/reload/places.h"
+#include "proxy/control/reload/reload.h"
 #include "proxy/net/files.h"
 
 namespace azimuth {

@@ -3,62 +3,50 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <cerrno>
+#include <cstdlib>
 #include <cstring>
+#include <filesystem>
 #include <map>
-#include <type_traits>
-#include <variant>
+#include <set>
+#include <string_view>
 
 #include "conf/limits.h"
+#include "conf/place.h"
 #include "conf/quoted.h"
-#include "conf/settings_table.h"
+#include "conf/secret.h"
+#include "proxy/control/reload/listener_secrets.h"
 #include "proxy/net/files.h"
 #include "proxy/net/owned_fd.h"
 
 namespace azimuth {
 namespace {
 
-void copy_field(const Field& from, const Field& to) {
-  std::visit(
-      [&to](const auto& source) {
-        using Pointer = std::decay_t<decltype(source)>;
-        const auto* target = std::get_if<Pointer>(&to);
-        if (target == nullptr) return;  // a section that is there in one of them only
-        if constexpr (std::is_same_v<Pointer, ChoiceField>) {
-          *target->index = *source.index;
-        } else if constexpr (!std::is_same_v<Pointer, std::monostate>) {
-          **target = *source;
-        }
-      },
-      from);
+Result<std::string> look_up(const PlaceSource& source) {
+  const std::string name(source.name);
+  if (source.kind == PlaceSource::Kind::kFile) return read_regular_file(name);
+  const char* const value = std::getenv(name.c_str());
+  if (value != nullptr) return std::string(value);
+  return system_fault("there is no such variable in the environment");
 }
 
-// Whether a listener's setting `row` keeps its running value in a reload. All settings are kept if
-// the listener's address has changed. The TLS settings are kept if the reload would turn TLS on or
-// off, because that would break the listener's clients.
-bool is_kept(const SettingRow& row, const ListenSettings& running, const ListenSettings& wanted) {
-  const bool switches_tls = running.tls_cert_file.empty() != wanted.tls_cert_file.empty();
-  return running.address != wanted.address || (switches_tls && row.key.starts_with("tls_"));
+constexpr std::size_t kUserFilesMax = 3000;
+
+Result<std::set<std::string>> names_in(const std::string& folder) {
+  std::set<std::string> names;
+  std::error_code error;
+  for (std::filesystem::directory_iterator each(folder, error), end; !error && each != end;
+       each.increment(error)) {
+    const std::string name = each->path().filename();
+    if (!name.starts_with('.')) names.insert(name);
+    if (names.size() <= kUserFilesMax) continue;
+    return system_fault(printable(folder) + " has more than 3000 files");
+  }
+  if (!error) return names;
+  return system_fault("cannot read " + printable(folder) + ": " + error.message());
 }
 
 }  // namespace
-
-Settings without_restart(const Settings& running, const Settings& wanted) {
-  Settings applied = running;
-  Settings source = wanted;  // the table hands out pointers that may be written through
-  for (const SettingRow& row : setting_rows()) {
-    if (row.needs_restart) continue;
-    const SectionRow* section = find_section(row.section);
-    const size_t count =
-        section->repeated ? std::min(section->count(running), section->count(wanted)) : 1;
-    for (size_t i = 0; i < count; ++i) {
-      if (row.section == "listen" && is_kept(row, running.listen[i], wanted.listen[i])) continue;
-      copy_field(row.field(source, i), row.field(applied, i));
-    }
-  }
-  return applied;
-}
 
 Result<std::string> read_settings_file(const std::string& path) {
   static std::map<std::string, std::string> streams;
@@ -77,6 +65,93 @@ Result<std::string> read_settings_file(const std::string& path) {
 std::string host_name() {
   char name[256] = {};
   return ::gethostname(name, sizeof(name) - 1) == 0 ? name : "localhost";
+}
+
+Result<std::string> read_regular_file(const std::string& path) {
+  std::error_code error;
+  const std::filesystem::file_status found = std::filesystem::status(path, error);
+  // (A pipe would be waited for, and a device has no end.)
+  if (!std::filesystem::exists(found) || std::filesystem::is_regular_file(found)) {
+    return read_settings_file(path);
+  }
+  return system_fault("it is not a regular file");
+}
+
+void read_places(SettingsResult& result) {
+  if (!result.ok()) return;
+  NodeSettings& node = result.settings.node;
+  for (const auto& [key, field] :
+       {std::pair<std::string_view, std::string*>{"region", &node.region}, {"zone", &node.zone}}) {
+    const std::string text = *field;
+    const auto source = place_source(text);
+    if (!source) continue;
+    Result<std::string> name = look_up(*source);
+    if (name.ok()) name = place_name(*name);
+    if (name.ok()) {
+      *field = *name;
+    } else {
+      result.errors.push_back(
+          {result.file_positions["node." + std::string(key)],
+           std::string(key) + " = " + quoted_in_error(text) + ": " + name.error().message});
+    }
+  }
+}
+
+void read_password_file(SettingsResult& result) {
+  const auto refuse = [&result](const std::string& key, std::string_view path, const Error& error) {
+    result.errors.push_back({result.file_positions[key + ".password_file"],
+                             "password_file = " + quoted_in_error(path) + ": " + error.message});
+  };
+  for (const auto& [server, key] :
+       {std::pair(&result.settings.redis, "redis"), std::pair(&result.settings.source, "source")}) {
+    if (!result.ok() || !*server || (*server)->password_file.empty()) continue;
+    const std::string& path = (*server)->password_file;
+    Result<std::string> password = read_regular_file(path);
+    if (password.ok()) password = password_in_file(*password);
+    if (!password.ok()) return refuse(key, path, password.error());
+    (*server)->password = *password;
+  }
+  for (size_t i = 0; result.ok() && i < result.settings.listen.size(); ++i) {
+    const std::string& path = result.settings.listen[i].password_file;
+    if (path.empty()) continue;
+    const Result<std::string> secret = read_listener_secret(path);
+    if (!secret.ok()) refuse("listen." + std::to_string(i), path, secret.error());
+  }
+}
+
+bool follows_users_dir(const Settings& settings) {
+  return settings.redis && settings.cluster && !settings.cluster->users_dir.empty();
+}
+
+bool has_password_among_users(const Settings& settings) {
+  if (!follows_users_dir(settings)) return false;
+  const std::filesystem::path file(settings.redis->password_file);
+  const std::filesystem::path folder(settings.cluster->users_dir);
+  return (folder / file.filename()).lexically_normal() == file.lexically_normal();
+}
+
+std::vector<std::string> users_paths(const std::string& folder) {
+  std::vector<std::string> paths = {folder};
+  if (const Result<std::set<std::string>> names = names_in(folder); names.ok()) {
+    for (const std::string& name : *names) paths.push_back(std::filesystem::path(folder) / name);
+  }
+  return paths;
+}
+
+// A dangling symlink is reported as an unreadable file, because its target may soon be back.
+// Skipping the link would make its ACL user look deleted.
+Result<config::Folder> read_users_folder(const std::string& folder) {
+  const Result<std::set<std::string>> names = names_in(folder);
+  if (!names.ok()) return names.error();
+  config::Folder files;
+  for (const std::string& name : *names) {
+    Result<std::string> bytes = read_regular_file(std::filesystem::path(folder) / name);
+    if (bytes.ok() && bytes->size() > config::kUserFileBytesMax) {
+      bytes = system_fault("it is longer than 16 KiB");
+    }
+    files.emplace(name, bytes);  // copy, as a move would keep the read buffer's spare capacity
+  }
+  return files;
 }
 
 }  // namespace azimuth
