@@ -7,6 +7,8 @@
 // with the password, or on this machine. Owned by the thread of its loop.
 #pragma once
 
+#include <atomic>
+#include <cstdint>
 #include <functional>
 #include <optional>
 #include <string>
@@ -15,12 +17,27 @@
 #include "conf/settings.h"
 #include "proxy/backup/jobs.h"
 #include "proxy/control/admin/http_server.h"
-#include "proxy/control/admin/last_backup.h"
 #include "proxy/control/admin/status.h"
 
 namespace azimuth {
 
 using AdminResponse = HttpResponse;
+
+// Remembers when `azimuth backup` last succeeded at this node. A member also saves the time in its
+// data_dir, so that it survives a restart. Any thread may call the function that recorder()
+// returns.
+class LastBackup {
+ public:
+  // The last backup's time in Unix seconds; 0 if there is none. Only the first call reads the file.
+  int64_t unix_s(const Settings& settings);
+  // Returns a function that saves the current time as the last backup's time. That function blocks,
+  // so run it off the event loop.
+  std::function<void()> recorder(const Settings& settings);
+
+ private:
+  static constexpr int64_t kUnread = -1;
+  std::atomic<int64_t> unix_s_{kUnread};
+};
 
 class AdminServer {
  public:
