@@ -18,7 +18,7 @@
 #include "conf/consistency.h"
 #include "conf/endpoint.h"
 #include "conf/limits.h"
-#include "conf/secret.h"
+#include "conf/outside_values.h"
 
 namespace azimuth {
 

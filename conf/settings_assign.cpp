@@ -9,7 +9,7 @@
 #include "conf/letters.h"
 #include "conf/limits.h"
 #include "conf/nearest.h"
-#include "conf/place.h"
+#include "conf/outside_values.h"
 #include "conf/plain_text.h"
 #include "conf/quoted.h"
 #include "conf/settings_url.h"

@@ -36,7 +36,7 @@ using Field =
 enum class TextRule : std::uint8_t {
   kPrintable,  // no control bytes; may be empty
   kName,       // letters, digits, '.', '_', '-'; what ids, zones and clusters are called
-  kPlace,      // a name, or where it is found: conf/place.h
+  kPlace,      // a name, or where it is found: conf/outside_values.h
   kPath,       // of a file: not empty, no control bytes
   kFolder,     // that azimuth makes: one of an odd name may be there, so odd_path() is asked later
   kSecret,     // any bytes; never shown

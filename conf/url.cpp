@@ -5,7 +5,7 @@
 
 #include "conf/letters.h"
 #include "conf/limits.h"
-#include "conf/place.h"
+#include "conf/outside_values.h"
 #include "conf/plain_text.h"
 #include "conf/text.h"
 

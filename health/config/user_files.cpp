@@ -5,7 +5,7 @@
 #include "conf/letters.h"
 #include "conf/plain_text.h"
 #include "conf/quoted.h"
-#include "conf/secret.h"
+#include "conf/outside_values.h"
 #include "conf/text.h"
 
 namespace azimuth::config {

@@ -1,7 +1,7 @@
 // The commands that run as jobs at a node, with a login at Redis: `backup`, `restore` and `leave`.
 #include <cstdlib>
 
-#include "conf/secret.h"
+#include "conf/outside_values.h"
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
 #include "proxy/control/reload/reload.h"

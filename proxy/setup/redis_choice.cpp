@@ -12,7 +12,7 @@
 #include <optional>
 
 #include "conf/quoted.h"
-#include "conf/secret.h"
+#include "conf/outside_values.h"
 #include "conf/url.h"
 #include "health/redis/server_release.h"
 #include "proxy/base/base64.h"

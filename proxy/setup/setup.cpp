@@ -9,7 +9,7 @@
 
 #include "conf/limits.h"
 #include "conf/quoted.h"
-#include "conf/secret.h"
+#include "conf/outside_values.h"
 #include "conf/text.h"
 #include "health/leadership/group_state.h"
 #include "health/replication/catch_up.h"

@@ -1,4 +1,4 @@
-#include "conf/place.h"
+#include "conf/outside_values.h"
 
 #include <string>
 

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "conf/secret.h"
+#include "conf/outside_values.h"
 #include "tests/catch.h"
 #include "tests/conf/settings_texts.h"
 

@@ -12,9 +12,8 @@
 #include <string_view>
 
 #include "conf/limits.h"
-#include "conf/place.h"
+#include "conf/outside_values.h"
 #include "conf/quoted.h"
-#include "conf/secret.h"
 #include "proxy/control/reload/listener_secrets.h"
 #include "proxy/net/files.h"
 #include "proxy/net/owned_fd.h"

@@ -1,5 +1,5 @@
 // Reads the settings file, at the start and at each reload, and the values that it refers to but
-// does not contain: the zone and the region (conf/place.h), the password, and the users.
+// does not contain: the zone and the region (conf/outside_values.h), the password, and the users.
 //
 // Used by the thread that parses settings: the main thread at start-up, then the control thread.
 #pragma once

@@ -1,18 +1,21 @@
-// Where a node stands, taken from its surroundings: instead of a name, node.zone and node.region
-// may say where the name is found.
+// Values that are kept out of the settings file: a node's place, and passwords. Instead of a name,
+// node.zone and node.region may say where the name is found.
 //
 //   "use1-az1"                 the name itself
 //   "env:AZ"                   an environment variable
 //   "file:/etc/podinfo/zone"   a file that is mounted in
 //
+// A password may be in the environment too, or in a file of its own. No error shows a password.
 // What is found there is read elsewhere (proxy/control/reload/reload.h) and brought back. Pure.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <optional>
 #include <string>
 #include <string_view>
 
+#include "conf/limits.h"
 #include "conf/result.h"
 
 namespace azimuth {
@@ -34,5 +37,18 @@ bool is_name(std::string_view text) noexcept;
 // The name in what was found: without white space around it, and of a path as clouds write it
 // ("projects/1234/zones/europe-west1-b") the last part.
 Result<std::string> place_name(std::string_view bytes);
+
+// Looks a variable up and returns null if it is not set, like getenv.
+using Environment = char* (*)(const char* name);
+
+// The value of the variable if `text` is "env:NAME", otherwise `text` itself. An empty or unset
+// variable is an error. With `may_be_literal`, an unset one whose name has lower-case letters is
+// not: the text is then a password that happens to begin with "env:".
+Result<std::string> from_environment(std::string_view text, Environment environment,
+                                     bool may_be_literal);
+
+// The password in a file: its only line, in any of the encodings that utf8_text() knows.
+Result<std::string> password_in_file(std::string_view bytes,
+                                     std::size_t bytes_max = kSettingTextBytesMax);
 
 }  // namespace azimuth
