@@ -1,7 +1,6 @@
 #include "conf/url.h"
 
 #include <algorithm>
-#include <utility>
 
 #include "conf/letters.h"
 #include "conf/limits.h"

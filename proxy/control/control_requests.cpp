@@ -6,7 +6,7 @@
 #include "health/leadership/choice.h"
 #include "proxy/base/log.h"
 #include "proxy/control/control.h"
-#include "proxy/data/worker.h"
+#include "proxy/data/process.h"
 #include "proxy/group/redis/blocking_socket.h"
 
 namespace azimuth {

@@ -1,7 +1,6 @@
 #include "proxy/live/diagnosis.h"
 
 #include <algorithm>
-#include <utility>
 
 #include "conf/plain_text.h"
 #include "health/leadership/choice.h"

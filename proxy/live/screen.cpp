@@ -8,7 +8,6 @@
 #include <initializer_list>
 #include <nlohmann/json.hpp>
 #include <string_view>
-#include <utility>
 
 namespace azimuth::live {
 namespace {
