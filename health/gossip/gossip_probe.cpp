@@ -69,8 +69,7 @@ void Gossip::probe_region_of(Instant now, const std::string& leader) {
   if (lost == nullptr || !remote(lost->record)) return;
   for (const auto& [id, node] : nodes_.all()) {
     const NodeRecord& record = node.record;
-    const bool matters =
-        record.region == lost->record.region && (record.member || record.wants_vote);
+    const bool matters = record.region == lost->record.region && record.takes_part();
     if (matters && node.record.lives() && !probed(node) && probes_.size() < kGossipProbesMax)
       start_probe(now, node);
   }

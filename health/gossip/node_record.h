@@ -59,6 +59,7 @@ struct NodeRecord {
   CopyNeeds needs = {};        // of its Redis, if that leads or has diverged
 
   bool lives() const { return status == NodeStatus::kAlive || status == NodeStatus::kSuspect; }
+  bool takes_part() const { return member || wants_vote; }  // false for a client node
   friend bool operator==(const NodeRecord&, const NodeRecord&) = default;
 };
 

@@ -91,12 +91,8 @@ std::string why_no_force(const Core& core, PodCount pods, const std::string& nod
          listed(core.silent_voters()) + " cannot be reached";
 }
 
-// Tells the operator that a forced election must wait for a lease to expire. If this node has
-// agreed to `azimuth leave` (is_pledged), the lease never expires, so the advice is different.
-std::string why_busy(const Core& core, Duration wait) {
-  if (!core.is_pledged())
-    return "a lease may still live for " + std::to_string(wait.ms) + " ms: try again then";
-  return "`azimuth leave` has begun: nobody is elected until " + core.state.leader +
+std::string why_pledged(const std::string& primary) {
+  return "`azimuth leave` has begun: nobody is elected until " + primary +
          " says how it ended. If that node is lost for good and its Redis is down, remove "
          "leave.state from each node's data_dir, and restart them";
 }

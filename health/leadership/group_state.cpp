@@ -361,19 +361,21 @@ Position base_of(const std::vector<Fork>& forks, Position position) {
   return {std::prev(split)->epoch, split->begin};
 }
 
+std::optional<Position> position_of(const std::vector<Fork>& forks, const LocalRedis& redis) {
+  return position_of(forks, redis.replid, redis.offset, redis.replid2, redis.second_offset);
+}
+
 const std::vector<Fork>& history_of(const GroupState& state, const LocalRedis& redis) {
   const std::vector<Fork>& kept = state.split.kept;
   if (kept.empty()) return state.forks;
-  const auto in_memory = [&](const std::vector<Fork>& forks) {
-    return position_of(forks, redis.replid, redis.offset, redis.replid2, redis.second_offset);
-  };
   // After a restart from its AOF, Redis has a replication id that neither fork table lists. In that
   // case, use the replication id and offset that azimuth recorded for the AOF (AofMark).
-  const bool by_mark = redis.aof_mark && !in_memory(kept) && !in_memory(state.forks);
+  const bool by_mark =
+      redis.aof_mark && !position_of(kept, redis) && !position_of(state.forks, redis);
   const auto base_in = [&](const std::vector<Fork>& forks) -> std::optional<Position> {
     const std::optional<Position> at =
         by_mark ? position_of(forks, redis.aof_mark->replid, redis.aof_mark->offset, {}, -1)
-                : in_memory(forks);
+                : position_of(forks, redis);
     return at ? std::optional(base_of(forks, *at)) : std::nullopt;
   };
   // Choose the table that gives Redis the later position. The tables can disagree, because one

@@ -281,10 +281,10 @@ std::string taken_out(const Core& core, PodCount pods);
 // The error text for a request that needs the primary, when this node is not the primary.
 std::string not_the_primary(const Core& core);
 // Why `node` cannot be elected by force; empty if it can. The election may still have to wait for a
-// lease to run out (why_busy()).
+// lease to run out.
 std::string why_no_force(const Core& core, PodCount pods, const std::string& node);
-// Explains that a forced election must wait for a lease to end. The lease ends within `wait`.
-std::string why_busy(const Core& core, Duration wait);
+// Explains why a node that has agreed to `azimuth leave` under `primary` elects nobody.
+std::string why_pledged(const std::string& primary);
 
 // Explains the cluster's problems to operators, in GroupView::why and in warnings for the log.
 class Advice {

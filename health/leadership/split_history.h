@@ -19,6 +19,9 @@ bool ends_in_split(const std::vector<Fork>& forks);
 // majority has since continued is part of the majority's history.
 Position base_of(const std::vector<Fork>& forks, Position position);
 
+// Where the history in the memory of `redis` ends, in terms of `forks`.
+std::optional<Position> position_of(const std::vector<Fork>& forks, const LocalRedis& redis);
+
 // The table that describes the data of `redis`: the leader's, or the one that the node has kept.
 const std::vector<Fork>& history_of(const GroupState& state, const LocalRedis& redis);
 

@@ -127,7 +127,10 @@ std::string Leadership::begin_force(Instant now, const Wish& wish) {
     }
   }
   const Duration wait = force(now, wish.node);
-  return wait.ms > 0 ? policy::why_busy(core_, wait) : "";
+  if (wait.ms <= 0) return {};
+  // The lease of a node that has agreed to `azimuth leave` never expires, so waiting does not help.
+  if (core_.is_pledged()) return policy::why_pledged(core_.state.leader);
+  return "a lease may still live for " + std::to_string(wait.ms) + " ms: try again then";
 }
 
 // --- the members ---------------------------------------------------------------------------------

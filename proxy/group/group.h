@@ -193,7 +193,7 @@ class Group {
  private:
   GroupSight sight() const;
   // A sidecar has neither a Redis nor a vote.
-  bool is_sidecar() const { return !gossip_.self().member && !gossip_.self().wants_vote; }
+  bool is_sidecar() const { return !gossip_.self().takes_part(); }
   bool has_say() const { return participation_.has_say(); }
 
   // One round of a turn (turn_runner.h), followed by its steps in order.

@@ -204,7 +204,7 @@ void Group::on_gossip_event(Instant now, const GossipOutbox::Event& event) {
     stateful_set_->machine().on_node(now, record->id, record->boot, record->lives());
   }
   watch_ports(now);  // first, since the news may start an election
-  if (record != nullptr && (record->member || record->wants_vote || leadership_.knows(event.id))) {
+  if (record != nullptr && (record->takes_part() || leadership_.knows(event.id))) {
     leadership_.on_peer(now, event.id, peer_facts(*record));
   } else if (record != nullptr && !is_sidecar()) {
     // Before the first election there is no group yet, so any sidecar's epoch counts.

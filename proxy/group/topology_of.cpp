@@ -49,7 +49,7 @@ bool is_detached(const GroupSight& sight, const NodeRecord& record) {
 // Members miss the primary after a lease. Gossip takes several times as long to give up a node of
 // another region.
 bool is_region_cut_off(const GroupSight& sight) {
-  if (sight.self.member || sight.self.wants_vote) return false;
+  if (sight.self.takes_part()) return false;
   bool any = false;
   for (const NodeRecord* each : sight.others) {
     if (!each->member || each->region != sight.self.region || !each->lives()) continue;
@@ -192,7 +192,7 @@ GroupView view_by_gossip(const std::vector<const NodeRecord*>& others, std::uint
            !is_split_epoch(each->epoch) && !is_foreign(founding, *each);
   });
   for (const NodeRecord* each : others) {
-    if (!each->lives() || !(each->member || each->wants_vote)) continue;
+    if (!each->lives() || !each->takes_part()) continue;
     if (is_foreign(founding, *each)) {
       foreign = each;
       continue;
@@ -275,7 +275,7 @@ config::Sight config_sight(const NodeRecord& self, const std::vector<const NodeR
     sight.has_outsiders = sight.has_outsiders || ((!each->member || out) && each->lives());
     sight.longest_lease = std::max(sight.longest_lease, milliseconds(each->lease_ms));
     if (each->id == view.leader) sight.members_differ = each->members_differ;
-    const bool sidecar = !each->member && !each->wants_vote;
+    const bool sidecar = !each->takes_part();
     if (sidecar && each->lives() && !each->shares_config) sight.older_sidecar = each->id;
     if (out || sidecar) continue;
     sight.peers.push_back(

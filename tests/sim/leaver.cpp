@@ -52,10 +52,18 @@ void Leaver::on_redis_gone() {
   if (has_left()) world_.history.give_up();
 }
 
+namespace {
+
+std::optional<leave::State> saved_state(Node& node) {
+  return leave::decode_state(node.disk().read("leave.state"));
+}
+
+}  // namespace
+
 bool Leaver::awaits(std::size_t machine) const {
   if (world_.leader() || world_.node(machine).running()) return false;
   for (std::size_t i = 0; i < world_.size(); ++i) {
-    const auto state = leave::decode_state(world_.node(i).disk().read("leave.state"));
+    const auto state = saved_state(world_.node(i));
     if (state && state->stage == leave::Stage::kPledged &&
         state->plan.primary == world_.name_of(machine))
       return true;
@@ -71,8 +79,7 @@ bool Leaver::judge(Stage& stage) {
   if (all_refused_)
     world_.fail(primary, "I13", "each `leave` was refused, and the cluster is gone");
   const auto is_done = [&] {
-    const auto state = leave::decode_state(world_.node(primary).disk().read("leave.state"));
-    return state->stage == leave::Stage::kDone;
+    return saved_state(world_.node(primary))->stage == leave::Stage::kDone;
   };
   const bool done = stage.wait_for(seconds_of(20), is_done);
   if (redis_died_ || world_.plan.has_pods || !stage.going()) return true;

@@ -217,7 +217,7 @@ struct ConsensusState {
   bool is_restoring() const { return restore && restore->epoch == 0; }
   bool holds_backup() const;
   const std::vector<Fork>& history() const { return history_of(state, redis); }
-  std::optional<Position> own_position() const;
+  std::optional<Position> own_position() const { return position_of(history(), redis); }
   const Fork* fork_of(std::uint64_t epoch) const;
   std::uint64_t era() const { return era_of(state.promised); }
   // Picks an era (a range of epochs, era.h) later than the epoch `after`. Returns its first epoch.

@@ -8,10 +8,6 @@
 
 namespace azimuth {
 
-std::optional<Position> ConsensusState::own_position() const {
-  return position_of(history(), redis.replid, redis.offset, redis.replid2, redis.second_offset);
-}
-
 Position Consensus::place(const std::string& replid, std::uint64_t offset) const {
   return base_of(history(), position_of(history(), replid, offset, {}, -1).value_or(Position{}));
 }

@@ -81,7 +81,7 @@ leave::Sight Group::leave_sight() const {
   std::vector<std::string> unseen = electorate.voters;
   std::erase(unseen, gossip_.self().id);
   for (const NodeRecord* each : gossip_.nodes()) {
-    const bool asked = each->member || each->wants_vote;
+    const bool asked = each->takes_part();
     // The Redis of a node that has never joined is not the cluster's to hand back.
     if (asked && each->founding != gossip_.self().founding) continue;
     std::erase(unseen, each->id);
@@ -154,12 +154,7 @@ void Group::share_leaving(NodeRecord& record) const {
 }
 
 void Group::describe_leaving(NodeReport& report) const {
-  const leave::State& state = leave_.machine().state();
-  if (is_pledged()) {
-    report.why = "`azimuth leave` has begun: nobody is elected until " + state.plan.primary +
-                 " says how it ended. If that node is lost for good and its Redis is down, remove "
-                 "leave.state from each node's data_dir, and restart them";
-  }
+  if (is_pledged()) report.why = policy::why_pledged(leave_.machine().state().plan.primary);
   if (!has_left()) return;
   report.cluster->sources.clear();
   report.cluster->config.clear();
