@@ -222,7 +222,9 @@ void Gossip::send(std::string_view to, const GossipHead& head, const GossipNode*
   if (since_1970_.ms > 0) dated.day_ms = ms_until(last_ + since_1970_, {});
   GossipPacketWriter writer(dated, self_);
   if (about != nullptr) writer.add(about->record, about->accusers());
-  nodes_.fill(writer, sends_max(), about != nullptr ? std::string_view(about->record.id) : to_id);
+  const unsigned sends_max =
+      3 * static_cast<unsigned>(std::ceil(std::log10(static_cast<double>(nodes_.live() + 2))));
+  nodes_.fill(writer, sends_max, about != nullptr ? std::string_view(about->record.id) : to_id);
   outbox_.packets.push_back({std::string(to), writer.take()});
 }
 
@@ -269,10 +271,6 @@ void Gossip::judge_clock(NodeRecord& own) {
 
 void Gossip::emit(News news, const std::string& id, std::string text) {
   outbox_.events.push_back({news, id, std::move(text)});
-}
-
-unsigned Gossip::sends_max() const {
-  return 3 * static_cast<unsigned>(std::ceil(std::log10(static_cast<double>(nodes_.live() + 2))));
 }
 
 Duration Gossip::scaled(Duration duration, const NodeRecord& record) const {

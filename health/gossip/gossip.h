@@ -146,7 +146,6 @@ class Gossip {
   void tell_due_news(Instant now);
   void send_news(std::size_t to_count);
   void emit(News news, const std::string& id, std::string text = {});
-  unsigned sends_max() const;
   bool remote(const NodeRecord& record) const { return record.region != self_.region; }
   // Times for this node, and for our own health.
   Duration scaled(Duration duration, const NodeRecord& record) const;
@@ -195,7 +194,6 @@ class Gossip {
   // gossip_pull.cpp
   void meet(Instant now);
   void pull_some(Instant now);
-  void start_pull(Instant now, GossipPull next);
   void ask_page(Instant now);
   void check_pull(Instant now);
   void on_pull(Instant now, std::string_view from, const GossipPacket& packet, bool stranger);

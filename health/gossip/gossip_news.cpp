@@ -120,16 +120,15 @@ void Gossip::suspect(Instant now, GossipNode& node, const std::vector<std::strin
   if (fresh) {
     nodes_.set_status(node, NodeStatus::kSuspect, now);
     const double crowd = std::log10(static_cast<double>(nodes_.live() + 1));
-    auto suspicion = std::make_unique<Suspicion>();
-    suspicion->begun = now;
+    Suspicion& suspicion = node.suspicion.emplace();
+    suspicion.begun = now;
     const Duration least = trip.deadline(milliseconds(times_.suspicion.ms * far), kSuspicionTrips);
-    suspicion->least = milliseconds(
+    suspicion.least = milliseconds(
         static_cast<std::int64_t>(static_cast<double>(least.ms) * std::max(1.0, crowd)));
-    suspicion->most = milliseconds(suspicion->least.ms * times_.suspicion_most_factor);
+    suspicion.most = milliseconds(suspicion.least.ms * times_.suspicion_most_factor);
     // Of a group of three, one is left to confirm.
-    suspicion->wanted = static_cast<unsigned>(
+    suspicion.wanted = static_cast<unsigned>(
         std::min<std::size_t>(kGossipAccusersMax - 1, nodes_.live() > 1 ? nodes_.live() - 1 : 0));
-    node.suspicion = std::move(suspicion);
   }
   bool confirmed = false;
   for (const std::string& accuser : accusers) {

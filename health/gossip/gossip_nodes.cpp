@@ -13,14 +13,16 @@ constexpr unsigned kMissesMax = 3;
 
 constexpr unsigned kQuestionsMax = 3;
 
-}  // namespace
-
+// Lifeguard (section IV.B): the time that a suspect has to refute shrinks, from `most` to `least`,
+// with the logarithm of the others that found it silent too. `wanted` of them give `least`.
 Duration suspicion_time(Duration least, Duration most, unsigned wanted, unsigned confirmations) {
   if (wanted == 0 || confirmations >= wanted || most <= least) return least;
   const double share = std::log(confirmations + 1.0) / std::log(wanted + 1.0);
   const double ms = static_cast<double>(most.ms) - static_cast<double>((most - least).ms) * share;
   return milliseconds(std::max(least.ms, static_cast<std::int64_t>(ms)));
 }
+
+}  // namespace
 
 Instant Suspicion::deadline() const {
   const auto confirmations = static_cast<unsigned>(accusers.empty() ? 0 : accusers.size() - 1);

@@ -8,7 +8,7 @@
 
 #include <cstdint>
 #include <map>
-#include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -22,10 +22,6 @@
 #include "health/gossip/gossip_packet.h"
 
 namespace azimuth {
-
-// Lifeguard (section IV.B): the time that a suspect has to refute shrinks, from `most` to `least`,
-// with the logarithm of the others that found it silent too. `wanted` of them give `least`.
-Duration suspicion_time(Duration least, Duration most, unsigned wanted, unsigned confirmations);
 
 struct Suspicion {
   Instant begun;
@@ -51,8 +47,8 @@ struct GossipNode {
   Instant pinged{-1};  // out of turn
   PingRecord pings;
   ClockSight clock;
-  unsigned excused = 0;                  // probes in a row that only `heard` spoke against
-  std::unique_ptr<Suspicion> suspicion;  // while kSuspect
+  unsigned excused = 0;                // probes in a row that only `heard` spoke against
+  std::optional<Suspicion> suspicion;  // while kSuspect
 
   std::vector<std::string> accusers() const {
     return suspicion ? suspicion->accusers : std::vector<std::string>();

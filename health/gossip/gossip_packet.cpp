@@ -51,6 +51,14 @@ void item_fields(auto& codec, auto& record, auto& accusers) {
              [&](auto& id) { printable_text(codec, id, kNameBytesMax); });
 }
 
+void packet_start(auto& codec, auto& head, auto& sender) {
+  std::uint8_t version = kFormatVersion;
+  codec.byte(version, UINT8_MAX), codec.byte(head.kind, GossipKind::kNews);
+  codec.check(version == kFormatVersion && head.kind >= GossipKind::kPing);
+  codec.check(codec.block(head, kGossipPacketBytesMax));
+  codec.check(codec.block(sender, kGossipPacketBytesMax));
+}
+
 }  // namespace
 
 void fields(auto& codec, MaybeConst<NodeRecord> auto& m) {
@@ -85,40 +93,20 @@ void fields(auto& codec, MaybeConst<GossipHead> auto& m) {
 
 void fields(Decoder& codec, GossipItem& m) { item_fields(codec, m.record, m.accusers); }
 
-namespace {
+GossipPacketWriter::GossipPacketWriter(const GossipHead& head, const NodeRecord& sender) {
+  Encoder encoder{out_};
+  packet_start(encoder, head, sender);
+}
 
 // Encodes a GossipItem from its two fields, since building a GossipItem would copy the record.
-std::string item_block(const NodeRecord& record, const std::vector<std::string>& accusers) {
+bool GossipPacketWriter::add(const NodeRecord& record, const std::vector<std::string>& accusers) {
   WireWriter item, block;
   Encoder encoder{item};
   item_fields(encoder, record, accusers);
   block.text(item.bytes());
-  return block.take();
-}
-
-void packet_start(auto& codec, auto& head, auto& sender) {
-  std::uint8_t version = kFormatVersion;
-  codec.byte(version, UINT8_MAX), codec.byte(head.kind, GossipKind::kNews);
-  codec.check(version == kFormatVersion && head.kind >= GossipKind::kPing);
-  codec.check(codec.block(head, kGossipPacketBytesMax));
-  codec.check(codec.block(sender, kGossipPacketBytesMax));
-}
-
-}  // namespace
-
-GossipPacketWriter::GossipPacketWriter(const GossipHead& head, const NodeRecord& sender) {
-  WireWriter out;
-  Encoder encoder{out};
-  packet_start(encoder, head, sender);
-  bytes_ = out.take();
-}
-
-bool GossipPacketWriter::add(const NodeRecord& record, const std::vector<std::string>& accusers) {
-  std::string block = item_block(record, accusers);
-  if (bytes_.size() + block.size() > kGossipPacketBytesMax && !accusers.empty())
-    block = item_block(record, {});
-  if (bytes_.size() + block.size() > kGossipPacketBytesMax) return false;
-  bytes_ += block;
+  if (out_.size() + block.size() > kGossipPacketBytesMax)
+    return !accusers.empty() && add(record, {});
+  out_.raw(block.bytes());
   return true;
 }
 

@@ -17,6 +17,7 @@
 #include <string_view>
 #include <vector>
 
+#include "health/base/wire.h"
 #include "health/gossip/node_record.h"
 
 namespace azimuth {
@@ -60,10 +61,10 @@ class GossipPacketWriter {
   GossipPacketWriter(const GossipHead& head, const NodeRecord& sender);
   // False, and nothing is added, where it does not fit. Accusers are left out before the record is.
   bool add(const NodeRecord& record, const std::vector<std::string>& accusers);
-  std::string take() { return std::move(bytes_); }
+  std::string take() { return out_.take(); }
 
  private:
-  std::string bytes_;
+  WireWriter out_;
 };
 
 std::optional<GossipPacket> decode_gossip_packet(std::string_view bytes);

@@ -43,7 +43,8 @@ void Gossip::meet(Instant now) {
   } else {
     return;
   }
-  start_pull(now, std::move(next));
+  pull_ = std::move(next);
+  ask_page(now);
 }
 
 // The next seed that is not known to be a live node, or ourselves.
@@ -65,11 +66,7 @@ void Gossip::pull_some(Instant now) {
       random_, 1, [](const GossipNode& node) { return node.record.status == NodeStatus::kAlive; });
   if (from.empty()) return;
   const std::string& to = from.front()->record.address;
-  start_pull(now, {.to = to, .after = page_after_, .asked_max = 2, .tell_on = true});
-}
-
-void Gossip::start_pull(Instant now, GossipPull next) {
-  pull_ = std::move(next);
+  pull_ = GossipPull{.to = to, .after = page_after_, .asked_max = 2, .tell_on = true};
   ask_page(now);
 }
 
@@ -97,7 +94,8 @@ void Gossip::on_pull(Instant now, std::string_view from, const GossipPacket& pac
   outbox_.packets.push_back({std::string(from), page.take()});
   // Whom we did not know may know others whom we do not.
   if (!stranger || pull_) return;
-  start_pull(now, {.to = std::string(from), .asked_max = 2, .whole = true, .tell_on = true});
+  pull_ = GossipPull{.to = std::string(from), .asked_max = 2, .whole = true, .tell_on = true};
+  ask_page(now);
 }
 
 void Gossip::on_page(Instant now, std::string_view from, const GossipPacket& packet) {
