@@ -2,10 +2,8 @@
 
 #include <algorithm>
 #include <utility>
-#include <vector>
 
 #include "conf/limits.h"
-#include "health/base/lookup.h"
 
 namespace azimuth {
 namespace {
@@ -55,26 +53,14 @@ bool names_primary(OperationKind kind) {
 
 std::string conflict_of(OperationKind kind, const UnderWay& under_way) {
   using enum OperationKind;
-  struct Row {
-    bool holds;
-    std::vector<OperationKind> refuses;
-    std::string why;
-  };
-  const std::string& node = under_way.node;
-  const Row rows[] = {
-      {under_way.dissolved,
-       {kSwitchOver, kForce, kMemberChange, kRegionMove},
-       "the cluster was dissolved"},
-      {under_way.takeover,
-       {kSwitchOver, kForce},
-       "the source is the primary until azimuth takeover"},
-      {under_way.leave, {kRestore}, "`azimuth leave` is under way"},
-      {under_way.switchover, {kLeave}, "an election or a switchover is under way at " + node},
-      {under_way.restore, {kLeave}, node + " is restoring a backup"},
-  };
-  for (const Row& row : rows) {
-    if (row.holds && is_in(kind, row.refuses)) return row.why;
-  }
+  const bool changes_group = names_primary(kind) || kind == kMemberChange || kind == kRegionMove;
+  if (under_way.dissolved && changes_group) return "the cluster was dissolved";
+  if (under_way.takeover && names_primary(kind))
+    return "the source is the primary until azimuth takeover";
+  if (under_way.leave && kind == kRestore) return "`azimuth leave` is under way";
+  if (under_way.switchover && kind == kLeave)
+    return "an election or a switchover is under way at " + under_way.node;
+  if (under_way.restore && kind == kLeave) return under_way.node + " is restoring a backup";
   return {};
 }
 
