@@ -7,7 +7,6 @@
 #include "conf/pod_name.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
-#include "proxy/group/scale/stateful_set.h"
 
 namespace azimuth {
 namespace {
@@ -31,11 +30,9 @@ NodeRecord first_record(const Settings& settings, const Membership& membership) 
 }
 
 GossipTimes gossip_times(const ClusterSettings& cluster) {
-  GossipTimes times;
-  times.probe_interval = milliseconds(cluster.probe_interval_ms);
-  times.probe_timeout = milliseconds(std::max<std::uint32_t>(cluster.probe_interval_ms / 2, 1));
-  times.suspicion = milliseconds(cluster.suspicion_ms);
-  return times;
+  return {.probe_interval = milliseconds(cluster.probe_interval_ms),
+          .probe_timeout = milliseconds(std::max<std::uint32_t>(cluster.probe_interval_ms / 2, 1)),
+          .suspicion = milliseconds(cluster.suspicion_ms)};
 }
 
 LeadershipSettings leadership_settings(const Settings& settings, const NodeRecord& self) {
@@ -107,8 +104,6 @@ Group::Group(uv_loop_t* loop, const Settings& settings, Membership membership, L
   topology_ = std::make_shared<const Topology>(topology_of(sight()));
 }
 
-Group::~Group() = default;
-
 Outcome Group::open() {
   if (Outcome read = config_.open(); !read.ok()) return read;
   return messenger_.open(turns_.loop());
@@ -131,10 +126,8 @@ void Group::start(const TlsContexts& tls) {
 }
 
 GroupSight Group::sight() const {
-  static const LocalRedis nothing;
-  return {gossip_.self(),   gossip_.nodes(),
-          published_,       redis_.started() ? redis_.control().pilot().facts() : nothing,
-          redis_.address(), is_sidecar() ? sidecar_.history() : leadership_.state().forks};
+  return {gossip_.self(), gossip_.nodes(), published_, redis_.address(),
+          is_sidecar() ? sidecar_.history() : leadership_.state().forks};
 }
 
 // --- the turn ------------------------------------------------------------------------------------
@@ -195,7 +188,7 @@ void Group::share_facts(Instant now) {
     // Only a Redis whose data is complete enough for it to be elected may be read.
     const bool intact = leadership_.state().intact_run_id == facts.run_id;
     record.readable = intact && is_readable(facts, published_);
-    if (participation_.will_stop() && !published_.leading) {
+    if (will_stop_ && !published_.leading) {
       record.readable = record.redis_ready = false;
     } else if (intact && !published_.leading) {
       record.replica_port = record.readable ? redis_.tunnel_port(published_.epoch) : held_port();
@@ -442,7 +435,7 @@ bool Group::would_found_otherwise(const Settings& wanted) const {
 }
 
 void Group::prepare_to_stop() {
-  participation_.prepare_to_stop();
+  will_stop_ = true;
   leadership_.on_leaving(clock_now());
   turns_.run();
 }

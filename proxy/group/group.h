@@ -48,6 +48,7 @@
 #include "proxy/group/replication/announcer.h"
 #include "proxy/group/replication/copies.h"
 #include "proxy/group/replication/proofs.h"
+#include "proxy/group/scale/stateful_set.h"
 #include "proxy/group/sidecar.h"
 #include "proxy/group/status/report.h"
 #include "proxy/group/takeover/takeover_driver.h"
@@ -56,8 +57,6 @@
 #include "router/topology.h"
 
 namespace azimuth {
-
-class StatefulSet;
 
 // Logs an operator's request, and wraps `answer` so that a failure is logged too.
 Operations::Answer logged_wish(const Wish& wish, Operations::Answer answer);
@@ -94,7 +93,6 @@ class Group {
 
   Group(uv_loop_t* loop, const Settings& settings, Membership membership, Lease& lease,
         Applied& applied, Hooks hooks, Instant now);
-  ~Group();
 
   // Binds the UDP address, and reads the cluster's users and settings. An error means that the node
   // cannot start.
@@ -286,6 +284,8 @@ class Group {
   LeaveDriver leave_;
   TakeoverDriver takeover_;
   std::unique_ptr<StatefulSet> stateful_set_;  // null unless this node is a StatefulSet's pod
+  // Shutdown has begun. has_say() is unaffected, so a primary can still switch over.
+  bool will_stop_ = false;
 
   // What was last published through the hooks, which are called only for changes.
   GroupView published_;  // leadership's view, except that a node without a say never leads

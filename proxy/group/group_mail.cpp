@@ -4,7 +4,6 @@
 
 #include "proxy/base/clock.h"
 #include "proxy/group/group.h"
-#include "proxy/group/scale/stateful_set.h"
 
 namespace azimuth {
 

@@ -36,9 +36,6 @@ class Participation {
   // Records gossip's description of that other node.
   void set_id_taken_by(std::string text) { id_taken_by_ = std::move(text); }
 
-  // Records that shutdown has begun. has_say() is unaffected, so a primary can still switch over.
-  void prepare_to_stop() { will_stop_ = true; }
-  bool will_stop() const { return will_stop_; }
   // Makes has_say() false permanently.
   void stop() { stopping_ = true; }
   bool stopping() const { return stopping_; }
@@ -54,7 +51,6 @@ class Participation {
   bool id_taken_ = false;
   Instant id_taken_until_{};
   std::string id_taken_by_;
-  bool will_stop_ = false;
   bool stopping_ = false;
   bool after_leave_ = false;
 };

@@ -25,8 +25,7 @@ struct GroupSight {
   const NodeRecord& self;
   std::vector<const NodeRecord*> others;  // by id
   const GroupView& view;
-  const LocalRedis& local;  // of a member
-  Endpoint redis;           // of a member
+  Endpoint redis;  // of a member
   const std::vector<Fork>& forks;
 };
 

@@ -11,8 +11,8 @@
 #include <vector>
 
 #include "conf/limits.h"
-#include "proxy/group/network/seeds.h"
 #include "proxy/group/data_dir/state_file.h"
+#include "proxy/group/network/seeds.h"
 #include "proxy/group/topology_of.h"
 #include "router/read_sample.h"
 #include "tests/catch.h"
@@ -242,7 +242,6 @@ struct Scene {
   NodeRecord a1 = record("a1"), b1 = record("b1"), c1 = record("c1"), w1 = record("w1", false),
              s1 = record("s1", false);
   GroupView view = led_by("b1", 4);
-  LocalRedis local;
   std::vector<Fork> forks;
 
   Scene() {
@@ -254,7 +253,7 @@ struct Scene {
     c1.offset = 60;
   }
   GroupSight sight() const {
-    return {a1, {&b1, &c1, &s1, &w1}, view, local, tcp_endpoint("127.0.0.1", 6379), forks};
+    return {a1, {&b1, &c1, &s1, &w1}, view, tcp_endpoint("127.0.0.1", 6379), forks};
   }
   NodeReport report() const {
     NodeReport out;
@@ -450,8 +449,7 @@ TEST_CASE("I4: the port that a replica follows through is told of this epoch, an
 
 TEST_CASE("a sidecar is no member, and has none of its own") {
   Scene scene;
-  const GroupSight sight{scene.s1,   {&scene.a1, &scene.b1}, scene.view, scene.local, {},
-                         scene.forks};
+  const GroupSight sight{scene.s1, {&scene.a1, &scene.b1}, scene.view, {}, scene.forks};
   const Topology topology = topology_of(sight);
   CHECK(topology.local == -1);
   CHECK(topology.primary == 1);

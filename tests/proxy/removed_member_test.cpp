@@ -18,9 +18,8 @@ TEST_CASE("who was taken out is no member for the others, and says so of itself"
   view.electorate.removed = {"d4"};
   view.leader = "a1";
   view.leading = view.leader_ready = true;
-  const LocalRedis local;
   const std::vector<Fork> forks;
-  const GroupSight at_a1{self, {&other}, view, local, {}, forks};
+  const GroupSight at_a1{self, {&other}, view, {}, forks};
   Topology topology = topology_of(at_a1);
   CHECK(topology.members.size() == 1);
   CHECK(topology.removed == std::vector<std::string>{"d4"});
@@ -32,7 +31,7 @@ TEST_CASE("who was taken out is no member for the others, and says so of itself"
   view.leading = false;
   view.removed = true;
   other.readable = false;
-  const GroupSight at_d4{other, {&self}, view, local, {}, forks};
+  const GroupSight at_d4{other, {&self}, view, {}, forks};
   topology = topology_of(at_d4);
   REQUIRE(topology.local >= 0);
   CHECK(topology.members[static_cast<std::size_t>(topology.local)].readiness ==

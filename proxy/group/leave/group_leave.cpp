@@ -64,7 +64,7 @@ std::string Group::why_not_leave() const {
   const std::string& id = gossip_.self().id;
   const GroupView& view = leadership_.view();
   if (!has_say()) return id + ": " + participation_.why_no_say();
-  if (participation_.will_stop()) return id + " is stopping";
+  if (will_stop_) return id + " is stopping";
   if (is_split_epoch(view.epoch)) return "the cluster is split";
   if (std::string why = conflict(OperationKind::kLeave); !why.empty()) return why;
   if (!redis_.started()) return {};
