@@ -151,7 +151,7 @@ class Gossip {
   Duration scaled(Duration duration, const NodeRecord& record) const;
   void worsen(unsigned by) { health_ = std::min(health_ + by, kHealthMost); }
 
-  // gossip_probe.cpp
+  // gossip.cpp: probes
   std::uint64_t ping(Instant now, const GossipNode& target);
   void measure(Instant now, const GossipHead& ack, GossipNode& target);
   void probe_next(Instant now);
@@ -168,7 +168,7 @@ class Gossip {
   void on_nack(const GossipPacket& packet);
   void judge_clock(NodeRecord& own);
 
-  // gossip_news.cpp
+  // gossip_news.cpp: other nodes
   // `direct`: it came from the node itself. `tell_on`: to others, where it is news to us.
   void learn(Instant now, const GossipItem& item, bool direct, bool tell_on);
   void learn_unknown(Instant now, const NodeRecord& record, bool tell_on);
@@ -181,7 +181,7 @@ class Gossip {
   // What `sender` should hear about itself; null: nothing.
   const GossipNode* misbelief(const NodeRecord& sender) const;
 
-  // gossip_self.cpp
+  // gossip_news.cpp: this node
   void on_own_record(Instant now, const NodeRecord& record);
   void on_namesake(Instant now, std::string_view from, const GossipPacket& packet);
   void exceed(std::uint32_t incarnation);
@@ -191,7 +191,7 @@ class Gossip {
   bool established(Instant now) const;
   void report_namesake(Instant now, const NodeRecord& other, std::string_view from);
 
-  // gossip_pull.cpp
+  // gossip_news.cpp: pages
   void meet(Instant now);
   void pull_some(Instant now);
   void ask_page(Instant now);
