@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "conf/limits.h"
-#include "health/base/codec.h"
+#include "health/base/wire.h"
 #include "health/base/lookup.h"
 
 namespace azimuth::config {

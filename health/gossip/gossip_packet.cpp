@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "conf/limits.h"
-#include "health/base/codec.h"
 
 namespace azimuth {
 namespace {

@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "conf/limits.h"
-#include "health/base/codec.h"
+#include "health/base/wire.h"
 
 namespace azimuth {
 namespace {

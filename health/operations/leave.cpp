@@ -4,7 +4,7 @@
 
 #include "conf/endpoint.h"
 #include "conf/limits.h"
-#include "health/base/codec.h"
+#include "health/base/wire.h"
 #include "health/leadership/choice.h"
 
 namespace azimuth::leave {

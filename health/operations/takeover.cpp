@@ -6,8 +6,8 @@
 
 #include "conf/limits.h"
 #include "conf/names.h"
-#include "health/base/codec.h"
 #include "health/base/lookup.h"
+#include "health/base/wire.h"
 #include "health/leadership/choice.h"
 
 namespace azimuth {

@@ -4,7 +4,7 @@
 
 #include "conf/letters.h"
 #include "conf/limits.h"
-#include "health/base/codec.h"
+#include "health/base/wire.h"
 #include "session/info_fields.h"
 
 namespace azimuth {

@@ -4,7 +4,7 @@
 #include <cmath>
 #include <utility>
 
-#include "health/base/codec.h"
+#include "health/base/wire.h"
 
 namespace azimuth::live {
 namespace {

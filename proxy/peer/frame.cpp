@@ -4,7 +4,7 @@
 #include <cstring>
 
 #include "conf/result.h"
-#include "health/base/codec.h"
+#include "health/base/wire.h"
 #include "proxy/peer/stream_window.h"
 
 namespace azimuth {

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "health/base/codec.h"
+#include "health/base/wire.h"
 
 namespace azimuth {
 namespace {
