@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "conf/limits.h"
+
 namespace azimuth {
 namespace {
 
@@ -45,6 +47,18 @@ TreeSight tree_sight(const policy::Core& core, Instant now, bool members_change)
     each.source = grant.source;
   }
   return sight;
+}
+
+bool has_bad_name(const Wish& wish) {
+  const bool may_be_empty =
+      wish.kind == Wish::Kind::kSwitchOver || wish.kind == Wish::Kind::kResetRegion;
+  return wish.node.size() > kNameBytesMax || (wish.node.empty() && !may_be_empty);
+}
+
+using policy::not_yet, policy::Objection, policy::refusal;
+
+WishResult result_of(const Wish& wish, const Objection& said) {
+  return {wish.id, said.standing == WishStanding::kDone, said.why, said.standing};
 }
 
 }  // namespace
@@ -222,6 +236,226 @@ std::vector<std::pair<std::string, std::string>> Leadership::sources() const {
     told.emplace_back(node, source.empty() ? core_.settings.node : source);
   }
   return told;
+}
+
+// --- operators' commands -------------------------------------------------------------------------
+// Handles operators' commands (Wish): policies.h checks them, and Consensus carries them out. A
+// request to change members may arrive twice; the leader then repeats its stored answer.
+
+void Leadership::ask(Instant now, const Wish& wish) {
+  const bool is_answered_here = core_.lead || core_.view.leader.empty() || has_bad_name(wish) ||
+                                wish.kind == Wish::Kind::kForce ||
+                                (wish.kind == Wish::Kind::kSwitchOver && core_.in_split());
+  if (wish.gives_up_voters())
+    on_loss_wish(now, wish);
+  else if (is_answered_here)
+    on_wish(now, core_.settings.node, wish);
+  else
+    send(core_.view.leader, wish);
+  settle(now);
+}
+
+void Leadership::on_wish(Instant now, std::string_view from, const Wish& wish) {
+  if (wish.kind == Wish::Kind::kRemove || wish.kind == Wish::Kind::kAdd || wish.is_about_region())
+    return on_member_wish(now, from, wish);
+  std::string obstacle;
+  if (wish.kind == Wish::Kind::kForce)
+    obstacle = begin_force(now, wish);
+  else if (!core_.lead && !core_.is_self(from))
+    obstacle = policy::not_the_primary(core_);  // a forwarded request is not forwarded again
+  else if (wish.kind == Wish::Kind::kRestore)
+    obstacle = make_way_for_restore(now, std::string(from));
+  else
+    obstacle = switch_by_hand(now, from, wish);
+  answer_wish(from, {wish.id, obstacle.empty(), obstacle});
+}
+
+void Leadership::on_result(const WishResult& result) {
+  if (result.standing == WishStanding::kTaken) {
+    if (restorer_ && restorer_->on_answer(result)) return;
+    event(result.accepted ? "wish_accepted" : "wish_refused", result.text);
+  }
+  add_result(result);
+}
+
+void Leadership::answer_wish(std::string_view by, WishResult result) {
+  if (core_.is_self(by)) return add_result(std::move(result));
+  send(by, std::move(result));
+}
+
+// --- commands that move the primary --------------------------------------------------------------
+
+// Returns why the hand-over cannot begin, or "". An empty `plan.to` means the best successor.
+std::string Leadership::begin_hand_over(Instant now, Transfer plan, Need need) {
+  const auto [to, obstacle] = successors_.choose(now, plan.to, need);
+  if (to.empty()) return obstacle;
+  plan.named = !plan.to.empty();
+  plan.to = to;
+  transfer(now, plan);
+  hands_over_for_.reset();
+  const std::string older = policy::why_too_old(policy::too_old_for(core_, to), to);
+  event("hand_over",
+        "from " + core_.settings.node + " to " + to + (older.empty() ? "" : "; " + older));
+  return {};
+}
+
+std::string Leadership::switch_by_hand(Instant now, std::string_view from, const Wish& wish) {
+  if (core_.hand_over && hands_over_for_ && hands_over_for_->by == from &&
+      hands_over_for_->wish == wish)
+    return {};
+  if (core_.is_self(wish.node) && core_.leading(now) && core_.lead->ready && !core_.hand_over) {
+    mover_.placement.pin();
+    return {};
+  }
+  // `by_hand` marks an operator's switchover, after which the new primary ignores cluster.prefer.
+  std::string obstacle = begin_hand_over(now, {.to = wish.node, .by_hand = wish.by_hand});
+  if (obstacle.empty()) hands_over_for_ = Wished{wish, std::string(from)};
+  return obstacle;
+}
+
+// Hands over to `node`. That node has loaded a backup, so it does not need to catch up.
+std::string Leadership::make_way_for_restore(Instant now, const std::string& node) {
+  if (core_.hand_over && core_.hand_over->restores && core_.hand_over->to == node) return {};
+  if (std::string obstacle = policy::why_not_make_way(core_, now, node); !obstacle.empty())
+    return obstacle;
+  transfer(now, {.to = node, .named = true, .restores = true});
+  hands_over_for_.reset();
+  event("hand_over", "from " + core_.settings.node + " to " + node + ", which has loaded a backup");
+  return {};
+}
+
+void Leadership::on_hand_over_failed(const std::string& failure) {
+  wished_ = std::exchange(hands_over_for_, std::nullopt);
+  if (!wished_) return;
+  if (wished_->wish.kind == Wish::Kind::kRemove)
+    return answer_wished(refusal("the switchover failed, " + failure));
+  answer_wish(wished_->by, result_of(wished_->wish, refusal(failure.substr(0, kReasonBytesMax))));
+  wished_.reset();
+}
+
+std::string Leadership::begin_force(Instant now, const Wish& wish) {
+  if (std::string obstacle = policy::why_no_force(core_, pods_, wish.node); !obstacle.empty())
+    return obstacle;
+  if (!core_.in_group()) {
+    const std::string coordinator = policy::founding_coordinator(core_);
+    if (core_.is_self(coordinator)) {
+      forced_founder_ = wish.node;
+      forced_until_ = now + core_.times.patience;
+    } else {
+      send(coordinator, wish);
+    }
+  }
+  const Duration wait = force(now, wish.node);
+  if (wait.ms <= 0) return {};
+  // The lease of a node that has agreed to `azimuth leave` never expires, so waiting does not help.
+  if (core_.is_pledged()) return policy::why_pledged(core_.state.leader);
+  return "a lease may still live for " + std::to_string(wait.ms) + " ms: try again then";
+}
+
+// --- commands that change the members ------------------------------------------------------------
+
+void Leadership::on_member_wish(Instant now, std::string_view from, const Wish& wish) {
+  const auto answer = [&](const Objection& said) { answer_wish(from, result_of(wish, said)); };
+  if (core_.is_self(from) && has_bad_name(wish))
+    return answer(
+        refusal(wish.is_about_region() ? "no region has such a name" : "no node has such a name"));
+  for (const auto& [by, past] : answered_)
+    if (by == from && past.id == wish.id) return answer_wish(from, past);
+  if (wished_ && wished_->by == from && wished_->wish.id == wish.id) return;
+  if (!core_.lead) return answer(not_yet(policy::not_the_primary(core_)));
+  if (core_.in_split()) return answer(refusal(std::string(policy::kNotInSplit)));
+  if (wish.kind == Wish::Kind::kAwaitMove && core_.leading(now) && core_.lead->ready) {
+    const Objection left = policy::move_standing(core_, successors_, now, wish.node);
+    return answer({left.standing, left.why.substr(0, kReasonBytesMax)});
+  }
+  if (std::string busy = policy::why_no_hand_over(core_, now); !busy.empty())
+    return answer(not_yet(std::move(busy)));
+  if (wished_) return answer(not_yet("the members are being changed: " + wished_->wish.node));
+  if (!core_.committed())
+    return answer(not_yet("a majority does not know of the last change of voters yet"));
+  const Objection flaw = policy::objection_to(core_, successors_, pods_, now, wish);
+  if (flaw.standing == WishStanding::kNotYet) return answer(flaw);
+  wished_ = Wished{wish, std::string(from)};
+  if (!flaw.why.empty()) return answer_wished(flaw);
+  withdraw_change();
+  if (wish.kind != Wish::Kind::kRemove || !core_.is_self(wish.node)) return;
+  // A primary cannot remove itself. It hands over, and the request is resent to the new primary.
+  if (const std::string obstacle = begin_hand_over(now, {}, Need::kMustGo); !obstacle.empty()) {
+    return answer_wished(refusal(
+        core_.settings.node + " is the primary, and no other can take over from it: " + obstacle));
+  }
+  hands_over_for_ = std::exchange(wished_, std::nullopt);
+}
+
+bool Leadership::members_progress(Instant now) {
+  if (!wished_) return false;
+  if (!wished_->written) {
+    if (!core_.may_propose()) return true;
+    Objection flaw = policy::objection_to(core_, successors_, pods_, now, wished_->wish);
+    if (flaw.why.empty() && core_.change && now >= core_.change->since + core_.times.patience) {
+      flaw = refusal("without " + wished_->wish.node +
+                     " too few Redises have what was written up to now: try again when all "
+                     "members are in sync");
+    }
+    if (!flaw.why.empty()) {
+      withdraw_change();
+      if (flaw.standing != WishStanding::kNotYet) answer_wished(flaw);
+      wished_.reset();
+      return false;
+    }
+    if (!core_.change) propose(now, policy::electorate_by(core_, wished_->wish));
+    wished_->written = complete_change(now);
+    if (!wished_->written) return true;
+  }
+  const bool early =
+      defective(Defect::kRemovalAnsweredEarly) || defective(Defect::kTwoVotersAtOnce);
+  if (core_.committed() || early) answer_wished({WishStanding::kDone});
+  return true;
+}
+
+void Leadership::answer_wished(const Objection& said) {
+  const Wished done = *std::exchange(wished_, std::nullopt);
+  const std::string& text = said.why;
+  WishResult result = result_of(done.wish, {said.standing, text.substr(0, kReasonBytesMax)});
+  if (done.wish.is_about_region()) {
+    if (result.accepted) event("primary_region", done.wish.node.empty() ? "none" : done.wish.node);
+  } else if (result.accepted) {
+    event(done.wish.kind == Wish::Kind::kAdd ? "member_added" : "member_removed", done.wish.node);
+  } else if (std::ranges::none_of(answered_,
+                                  [&](auto& past) { return past.second.text == text; })) {
+    event("member_change_refused", done.wish.node + ": " + text);
+  }
+  if (answered_.size() >= kWishesMax) answered_.pop_front();
+  answered_.emplace_back(done.by, result);
+  answer_wish(done.by, std::move(result));
+}
+
+// Handles an operator's command to declare voters lost. The caller resubmits the command until it
+// gets a final answer. Nothing changes unless the operator has confirmed it and all checks pass.
+void Leadership::on_loss_wish(Instant now, const Wish& wish) {
+  const auto answer = [&](const Objection& said) { add_result(result_of(wish, said)); };
+  if (loss_wish_ == wish.id) {
+    if (core_.view.leader_ready && era_of(core_.view.epoch) == core_.era())
+      return answer({WishStanding::kDone});
+    if (now < loss_granted_at_ + core_.times.patience) return;
+    return answer(refusal("the voters are now " + listed(core_.state.electorate.voters) +
+                          ", and have no primary yet: " + core_.view.why));
+  }
+  policy::NodeSet lost;
+  Objection flaw = policy::find_lost(core_, pods_, wish.node, lost);
+  if (!flaw.why.empty()) return answer(flaw);
+  survey_.on_asked(now, probe_all(now));
+  Electorate next;
+  std::string outlook;
+  flaw = survey_.objection_to_loss(now, lost);
+  if (flaw.why.empty()) flaw = survey_.choose_survivors(now, lost, next, outlook);
+  if (!flaw.why.empty()) return answer(flaw);
+  if (wish.kind != Wish::Kind::kLoseConfirmed)
+    return answer(refusal(std::string(kNotConfirmed) + outlook));
+  event("voters_lost", listed({lost.begin(), lost.end()}) + ". " + outlook);
+  loss_wish_ = wish.id;
+  loss_granted_at_ = now;
+  enter_era(now, next);
 }
 
 }  // namespace azimuth

@@ -85,7 +85,7 @@ class Leadership final : public Consensus {
  private:
   using Need = policy::Successors::Need;
 
-  // --- leadership.cpp ---
+  // --- what Consensus asks, and the steps of settle() ---
 
   void settle(Instant now) override;
   void on_lead_begins(Instant now, bool by_hand) override;
@@ -110,7 +110,7 @@ class Leadership final : public Consensus {
   void move_progress(Instant now);
   void membership_progress(Instant now);
 
-  // --- wishes.cpp. A string result says why nothing was begun; it is empty on success. ---
+  // --- operators' commands. A string result says why nothing was begun; empty on success. ---
 
   void on_wish(Instant now, std::string_view from, const Wish& wish);
   void on_result(const WishResult& result);

@@ -1,5 +1,4 @@
-// Decides when and where the primary moves automatically. All reasons for a move share the same
-// preconditions, the same back-off and the same ranking of successors.
+// Decides where the primary should be: which members can take over, and when it moves by itself.
 #include <algorithm>
 #include <tuple>
 #include <utility>
@@ -29,6 +28,9 @@ std::uint32_t Preference::digest() const {
 namespace policy {
 namespace {
 
+// How long a peer's report of the nodes that it cannot reach stays valid. This covers three of the
+// peer's connection attempts, which are two seconds apart (proxy/group/network/port_watch.h).
+constexpr Duration kReportLasts = seconds(6);
 // The delay before moving a primary that some node cannot reach. It gives all nodes time to try
 // connecting, which they do every two seconds (proxy/group/network/port_watch.h).
 constexpr Duration kAllHaveTried = seconds(3);
@@ -38,6 +40,158 @@ constexpr const char* kDiskEvent = "disk_trouble";
 constexpr const char* kPreferredEvent = "preferred";
 
 }  // namespace
+
+// --- successors ----------------------------------------------------------------------------------
+// Decides which members can take over from this primary, and which of them is best.
+//
+// A member may be reachable by UDP but not by TCP. If that member became the primary, other nodes
+// could neither write to it nor replicate from it. So members are ranked by the number of nodes
+// that cannot reach them. A switchover to improve reachability always lowers that number, so the
+// primary cannot move in circles.
+
+Names too_old_for(const Core& core, const std::string& node) {
+  std::map<std::string, unsigned> formats{{core.settings.node, copy_format(core.redis.release)}};
+  for (const auto& [name, known] : core.peers) {
+    const bool counts = known.facts.alive && known.grant && !core.state.electorate.removes(name);
+    if (counts && known.grant->has_redis) formats[name] = known.grant->copy_format;
+  }
+  const unsigned own = formats[node];
+  Names older;
+  for (const auto& [name, format] : formats)
+    if (!can_copy(own, format)) older.push_back(name);
+  return older;
+}
+
+std::string why_too_old(const Names& older, const std::string& node) {
+  return older.empty() ? std::string()
+                       : "the Redis of " + listed(older) + " is older than that of " + node +
+                             ", and cannot load a full copy of it: upgrade " + listed(older);
+}
+
+std::string why_no_hand_over(const Core& core, Instant now) {
+  if (core.in_split()) return std::string(kNotInSplit);
+  if (!core.lead) return not_the_primary(core);
+  if (!core.leading(now) || !core.lead->ready) return "the primary is not ready yet";
+  return core.hand_over ? "a switchover to " + core.hand_over->to + " is under way" : "";
+}
+
+Sends Successors::on_reach(Names unreached) {
+  unreached.resize(std::min(unreached.size(), kVotersMax));
+  const Names before = std::exchange(unreached_, std::move(unreached));
+  Sends sends;
+  if (unreached_.empty() && before.empty()) return sends;
+  for (const auto& [node, known] : core_.peers) {
+    // Send the report to the voters. Also send it to each node named in this report or the last.
+    // Such a node has no other way to learn whether this node can reach it.
+    const bool named = std::ranges::count(unreached_, node) + std::ranges::count(before, node) != 0;
+    const bool listens = known.facts.alive && known.facts.tries_tcp;
+    if (listens && (known.facts.wants_vote || named))
+      sends.push_back({node, Unreached{unreached_}});
+  }
+  return sends;
+}
+
+void Successors::on_unreached(Instant now, std::string_view from, const Unreached& told) {
+  std::erase_if(reports_, [&](const auto& entry) { return now >= entry.second.until; });
+  if (core_.peers.contains(from) || core_.state.electorate.has(from))
+    reports_[std::string(from)] = {told.nodes, now + kReportLasts};
+}
+
+void Successors::note_offset(Instant now) {
+  if (!core_.lead) return offsets_.clear();
+  if (const auto* last = offsets_.last(); !last || now >= last->at + core_.times.again)
+    offsets_.add(now, core_.redis.offset, core_.times.lease + core_.times.renew);
+}
+
+Names Successors::unreached_by(std::string_view node) const {
+  Names nodes;
+  if (!core_.leaving && std::ranges::count(unreached_, node) != 0)
+    nodes.push_back(core_.settings.node);
+  for (const auto& [other, report] : reports_) {
+    if (std::ranges::count(report.unreached, node) == 0 || core_.last_now >= report.until) continue;
+    if (core_.alive(other) && !core_.state.electorate.removes(other)) nodes.push_back(other);
+  }
+  std::ranges::sort(nodes);
+  return nodes;
+}
+
+std::string Successors::unfit(Instant now, const std::string& node, Need need) const {
+  if (!core_.peers.contains(node)) return node + " is not known";
+  const Peer& known = core_.known_of(node);
+  if (!known.facts.member) return node + " has no Redis";
+  if (core_.state.electorate.removes(node)) return node + " was removed from the cluster";
+  const bool must_go = need == Need::kMustGo || core_.leaving ||
+                       is_outside(core_, core_.settings.node) || !core_.redis.disk_trouble.empty();
+  if (known.grant && known.grant->priority_zero && !core_.redis.priority_zero && !must_go)
+    return "the Redis of " + node + " has replica-priority 0";
+  if (core_.state.electorate.has(node)) return unready(now, node);
+  if (!is_outside(core_, node)) return node + " does not vote";
+  return node + " does not vote, as the primary region is " + core_.state.electorate.region +
+         "; azimuth region move changes that";
+}
+
+std::string Successors::unready(Instant now, const std::string& node) const {
+  const Peer& known = core_.peers.at(node);
+  if (!known.facts.alive) return node + " has left, or does not answer";
+  if (!known.grant || now - known.heard > core_.times.lease) return node + " does not answer";
+  if (known.grant->leaving) return node + " is about to leave";
+  if (known.grant->forgetful) return node + " has lost its state";
+  // Refuse `node` if it is less reachable than this primary, unless the primary is stopping.
+  const Names missing = unreached_by(node);
+  if (!core_.leaving && missing.size() > unreached_by(core_.settings.node).size()) {
+    return listed(missing) + " cannot reach " + node +
+           " by TCP, and could not write to it as the primary: open its peer port for TCP";
+  }
+  if (!known.grant->in_sync || !known.grant->intact) return node + " is not in sync yet";
+  // A report from another region is old when it arrives. That delay must not count as lag.
+  // So use the offset that this primary had when it asked for the report (at `known.heard`).
+  const std::uint64_t due = core_.region_of(node) == core_.settings.region
+                                ? core_.redis.offset
+                                : offsets_.at(known.heard);
+  const std::uint64_t behind = due > known.grant->offset ? due - known.grant->offset : 0;
+  if (behind > kHandOverLagBytesMax)
+    return node + " is " + std::to_string(behind) + " bytes behind";
+  return {};
+}
+
+Successors::Pick Successors::best(Instant now, Need need) const {
+  const auto rank = [&](const std::string& node) {
+    const Grant& its = *core_.peers.at(node).grant;
+    return std::tuple(!its.priority_zero, -std::ssize(unreached_by(node)),
+                      -std::ssize(too_old_for(core_, node)), SIZE_MAX - place_rank(core_, node),
+                      its.offset);
+  };
+  const std::string& region = core_.state.electorate.region;
+  const bool inside = need == Need::kInside;
+  Pick pick{{}, inside ? "no member is in the region " + region : "no other member votes"};
+  for (const std::string& node : inside ? members_in(core_, region) : core_.other_voters()) {
+    std::string flaw = unfit(now, node, need);
+    if (inside && flaw.empty() && core_.peers.at(node).grant->reluctant)
+      flaw = node + " has failed as primary, lacks users, or its disk fails";
+    if (flaw.empty() && (pick.node.empty() || rank(node) > rank(pick.node))) pick.node = node;
+    if (!flaw.empty() && !core_.is_self(node) && core_.has_redis(node))
+      pick.obstacle = std::move(flaw);
+  }
+  return pick;
+}
+
+Successors::Pick Successors::choose(Instant now, const std::string& to, Need need) const {
+  if (to.size() > kNameBytesMax) return {{}, "no node has such a name"};
+  if (std::string busy = why_no_hand_over(core_, now); !busy.empty()) return {{}, std::move(busy)};
+  if (to.empty()) return best(now, need);
+  if (core_.is_self(to)) return {{}, to + " is the primary already"};
+  if (std::string flaw = unfit(now, to, need); !flaw.empty()) return {{}, std::move(flaw)};
+  // Refuse `to` if another member's Redis is too old to load a full copy from `to`. This primary's
+  // Redis is exempt, since an operator can upgrade it after the switchover.
+  Names older = too_old_for(core_, to);
+  std::erase(older, core_.settings.node);
+  if (!older.empty()) return {{}, why_too_old(older, to) + " first, or switch over to it"};
+  return {to};
+}
+
+// --- automatic moves -----------------------------------------------------------------------------
+// Decides when and where the primary moves automatically. All reasons for a move share the same
+// preconditions, the same back-off and the same ranking of successors.
 
 std::optional<Move> Mover::wanted_move(Instant now, bool members_change) {
   if (core_.follows(now) && !core_.lead) placement.release();

@@ -23,7 +23,7 @@ struct Objection {
 inline Objection refusal(std::string text) { return {WishStanding::kRefused, std::move(text)}; }
 inline Objection not_yet(std::string text) { return {WishStanding::kNotYet, std::move(text)}; }
 
-// --- successors.cpp ---
+// --- moves.cpp ---
 
 // Members whose Redis is too old to load a full copy from `node`.
 Names too_old_for(const Core& core, const std::string& node);
@@ -70,8 +70,6 @@ class Successors {
   std::map<std::string, Report> reports_;  // for each other node, the nodes that it cannot reach
   OffsetTrail offsets_;                    // this primary's recent offsets, to measure replica lag
 };
-
-// --- moves.cpp ---
 
 // Decides when the primary moves to a preferred member (cluster.prefer). Also holds the back-off
 // for all automatic moves.
@@ -161,7 +159,7 @@ class Mover {
   Instant unready_at_ = kLongAgo;
 };
 
-// --- primary_region.cpp ---
+// --- members.cpp ---
 
 // Whether a primary region is set (Electorate::region), and `node` is a known member outside it.
 bool is_outside(const Core& core, std::string_view node);
@@ -176,12 +174,8 @@ Names awaiting_votes(const Core& core);
 // Ranks `node` as a place for the primary; lower is better. Nodes in the primary region come first.
 // Next, the order in cluster.prefer decides. In a tie, a node in the last primary's region wins.
 std::size_t place_rank(const Core& core, const std::string& node);
-Objection objection_to_move(const Core& core, const Successors& successors, Instant now,
-                            const Wish& wish);
 Objection move_standing(const Core& core, const Successors& successors, Instant now,
                         const std::string& region);
-
-// --- members.cpp ---
 
 Electorate electorate_by(const Core& core, const Wish& wish);
 Objection objection_to(const Core& core, const Successors& successors, PodCount pods, Instant now,
