@@ -4,7 +4,7 @@
 //   - Nobody wins while a member that answers is known to hold more of the same history, or while
 //     an absent one may alone hold a `quorum` write (I3, I5). README.md says what is known.
 //   - Offsets of two lineages are never compared: all positions come from one fork table.
-//   - Of a split's history only the base counts as its position (split_history.h).
+//   - Of a split's history only the base counts as its position (splits.md).
 //   - There are two exceptions, and both say so: the first election and an operator's command.
 //
 // Pure.

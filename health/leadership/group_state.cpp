@@ -11,7 +11,6 @@
 #include "conf/split_epoch.h"
 #include "conf/text.h"
 #include "health/base/numbers.h"
-#include "health/leadership/split_history.h"
 
 namespace azimuth {
 namespace {
@@ -324,6 +323,10 @@ std::optional<Position> position_of(const std::vector<Fork>& forks, std::string_
   return at;
 }
 
+std::optional<Position> position_of(const std::vector<Fork>& forks, const LocalRedis& redis) {
+  return position_of(forks, redis.replid, redis.offset, redis.replid2, redis.second_offset);
+}
+
 std::vector<Fork> forked(std::vector<Fork> forks, const std::optional<Position>& from, Fork fork) {
   if (!from) forks.clear();
   std::erase_if(forks, [&](const Fork& old) {
@@ -347,7 +350,7 @@ std::uint64_t digest(const std::vector<std::string>& names) {
   return fnv1a(text);
 }
 
-// --- fork tables that end in a split (split_history.h) -------------------------------------------
+// --- fork tables that end in a split -------------------------------------------------------------
 
 bool ends_in_split(const std::vector<Fork>& forks) {
   return !forks.empty() && is_split_epoch(forks.back().epoch);
@@ -359,10 +362,6 @@ Position base_of(const std::vector<Fork>& forks, Position position) {
   if (defective(Defect::kSplitOutranks)) return position;
   if (split == forks.begin()) return {};
   return {std::prev(split)->epoch, split->begin};
-}
-
-std::optional<Position> position_of(const std::vector<Fork>& forks, const LocalRedis& redis) {
-  return position_of(forks, redis.replid, redis.offset, redis.replid2, redis.second_offset);
 }
 
 const std::vector<Fork>& history_of(const GroupState& state, const LocalRedis& redis) {

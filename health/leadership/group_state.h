@@ -13,6 +13,7 @@
 
 #include "conf/position.h"
 #include "conf/result.h"
+#include "health/redis/local_redis.h"
 
 namespace azimuth {
 
@@ -157,6 +158,7 @@ std::uint64_t epoch_of(const std::vector<Fork>& forks, std::string_view replid);
 std::optional<Position> position_of(const std::vector<Fork>& forks, std::string_view replid,
                                     std::uint64_t offset, std::string_view replid2,
                                     std::int64_t second_offset);
+std::optional<Position> position_of(const std::vector<Fork>& forks, const LocalRedis& redis);
 
 // The table of a history that goes on from `from` (nothing: from the empty one) as `fork`.
 std::vector<Fork> forked(std::vector<Fork> forks, const std::optional<Position>& from, Fork fork);
@@ -164,5 +166,22 @@ std::vector<Fork> forked(std::vector<Fork> forks, const std::optional<Position>&
 // Equal tables have equal digests.
 std::uint64_t digest(const std::vector<Fork>& forks);
 std::uint64_t digest(const std::vector<std::string>& names);
+
+// --- fork tables that end in the epochs of a split (conf/split_epoch.h) --------------------------
+// Invariant: what a split wrote never counts as progress in the majority's history. Elections and
+// followers compare bases, so that no `quorum` write gives way to a split (I3, I5).
+
+bool ends_in_split(const std::vector<Fork>& forks);
+
+// The base of `position`: where its history left the last epoch that a majority led. A split that a
+// majority has since continued is part of the majority's history.
+Position base_of(const std::vector<Fork>& forks, Position position);
+
+// The table that describes the data of `redis`: the leader's, or the one that the node has kept.
+const std::vector<Fork>& history_of(const GroupState& state, const LocalRedis& redis);
+
+// `forks` up to `from`, such that forked() can add a split's epoch without dropping the base.
+// Nothing if that is impossible.
+std::optional<std::vector<Fork>> with_room_for_split(std::vector<Fork> forks, Position from);
 
 }  // namespace azimuth

@@ -280,7 +280,7 @@ struct HasApplied {
 // A voter on a side without a majority offers to lead it.
 struct Claim {
   std::uint64_t promised = 0;
-  Position base;             // of its Redis's history (split_history.h)
+  Position base;             // of its Redis's history (splits.md)
   std::uint64_t offset = 0;  // where that history ends
   bool primary = false;      // its Redis needs no promotion
   std::uint32_t founding = 0;

@@ -1,4 +1,4 @@
-#include "health/leadership/split_history.h"
+#include "health/leadership/group_state.h"
 
 #include <cstdint>
 #include <set>

@@ -18,8 +18,8 @@
 #include "health/base/round_trip.h"
 #include "health/leadership/choice.h"
 #include "health/leadership/era.h"
+#include "health/leadership/group_state.h"
 #include "health/leadership/leadership_types.h"
-#include "health/leadership/split_history.h"
 
 namespace azimuth {
 

@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "conf/split_epoch.h"
-#include "health/leadership/split_history.h"
+#include "health/leadership/group_state.h"
 #include "proxy/base/log.h"
 #include "proxy/data/target.h"
 #include "proxy/group/redis/blocking_socket.h"
