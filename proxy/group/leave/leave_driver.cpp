@@ -1,18 +1,344 @@
 #include "proxy/group/leave/leave_driver.h"
 
 #include <chrono>
+#include <thread>
 #include <utility>
 
+#include "conf/defects.h"
+#include "health/base/numbers.h"
+#include "health/base/wire.h"
+#include "health/config/redis_conf.h"
+#include "proxy/base/clock.h"
 #include "proxy/base/log.h"
+#include "proxy/group/redis/blocking_socket.h"
 
 namespace azimuth {
 namespace {
 
+constexpr const char* kSecretSetting = "masterauth";
+constexpr std::size_t kFoundTextBytesMax = 16 * kKiB;
+constexpr Duration kLeaveJobPatience = seconds(4);
 constexpr const char* kLeftText =
     "This node's cluster was dissolved by `azimuth leave`. To make a new one, stop all its\n"
     "azimuths, remove this file at each, and start them again.\n";
 
+struct LeaveContext {
+  std::string node;
+  RedisSettings redis;
+  TlsTarget tls;
+  Endpoint announced;  // replica-announce-ip and -port, as azimuth sets them
+  RedisValues found;
+};
+
+// Runs one step of `azimuth leave` against the local Redis. Throws on any failure.
+class LeaveJob {
+ public:
+  LeaveJob(LeaveContext with, leave::Job& job, const std::stop_token& stop)
+      : with_(std::move(with)),
+        plan_(job.plan),
+        lines_(job.text),
+        stop_(stop),
+        redis_(server_at("the Redis of " + with_.node, with_.redis.address, with_.tls)) {
+    RedisValues& found = with_.found;
+    // A release without redis.found has left its own values, if it was killed.
+    const bool taken_over = found["replica-announce-ip"] == with_.announced.host &&
+                            found["replica-announce-port"] == std::to_string(with_.announced.port);
+    if (taken_over) {
+      found["replica-announce-ip"] = "";
+      found["min-replicas-max-lag"] = "10";
+    }
+    if (taken_over || found["replica-announce-port"].empty()) found["replica-announce-port"] = "0";
+    found_fenced_ = leading_number(found[kFenceDirective]) >= leading_number(kFenceReplicas);
+    if (taken_over || found_fenced_ || found[kFenceDirective].empty()) found[kFenceDirective] = "0";
+  }
+
+  void run(leave::Job::Kind kind) {
+    switch (kind) {
+      case leave::Job::Kind::kCheck:
+        return is_primary() ? describe_primary() : check_way_to_primary();
+      case leave::Job::Kind::kUnfence:
+        return unfence_primary();
+      case leave::Job::Kind::kFinish:
+        return is_primary() ? finish_primary() : finish_replica();
+    }
+  }
+
+ private:
+  bool is_primary() const { return plan_.primary == with_.node; }
+  bool is_supervised() const { return !with_.redis.command.empty(); }
+
+  void describe_primary() {
+    const merge::Info info = check_is_primary();
+    // A supervised Redis (one that azimuth starts) stops when azimuth does. Without persistence, it
+    // would restart empty and wipe its replicas, so refuse `azimuth leave`.
+    if (is_supervised() && !plan_.replicas.empty() &&
+        !keeps_data(info.number("aof_enabled") != 0, !setting("save").empty())) {
+      throw merge::Failure("the Redis of " + with_.node +
+                           " stops with azimuth, and keeps nothing on disk. First send `CONFIG SET "
+                           "appendonly yes` to any node");
+    }
+    const Endpoint& address = with_.redis.address;
+    const bool tcp = address.kind == Endpoint::Kind::kTcp;
+    plan_.run_id = info.text("run_id");
+    plan_.tls = tcp && with_.redis.tls;
+    plan_.host = with_.found["replica-announce-ip"];
+    if (plan_.host.empty()) plan_.host = is_loopback(address) ? with_.announced.host : address.host;
+    std::uint64_t port = leading_number(with_.found["replica-announce-port"]);
+    if (port == 0) port = tcp ? address.port : info.number("tcp_port");
+    plan_.port = static_cast<std::uint16_t>(port);
+    if (port != 0 || plan_.replicas.empty()) return;
+    throw merge::Failure("the Redis of " + with_.node +
+                         " listens on no TCP port, so it can have no plain replicas. There, as "
+                         "root and with its password in REDISCLI_AUTH, run `redis-cli -s " +
+                         address.path + " CONFIG SET bind " + plan_.host +
+                         " port 6379`, or name another port if that one is taken");
+  }
+
+  void check_way_to_primary() {
+    std::string why;
+    try {
+      if (merge::Redis(primary()).info().text("run_id") == plan_.run_id) return;
+      why = "another Redis answers there";
+    } catch (const merge::Failure& failure) {
+      why = failure.what();
+    }
+    const bool is_protected = why.find("DENIED") != std::string::npos;
+    const std::string way_out =
+        is_protected ? "Give that Redis a password, or run `CONFIG SET protected-mode no` at it"
+                     : "Let that Redis listen there (`CONFIG SET bind '127.0.0.1 " + plan_.host +
+                           "'` at it; before Redis 7, in redis.conf), and open the port";
+    throw merge::Failure(with_.node + " cannot reach the Redis of " + plan_.primary + " at " +
+                         plan_.address() + " (" + (is_protected ? "protected mode" : why) + "). " +
+                         way_out + ". Or do without this replica: `azimuth member remove " +
+                         with_.node + "`");
+  }
+
+  // An operator's own min-replicas-to-write would refuse writes while the replicas reconnect.
+  void unfence_primary() {
+    const merge::Info info = check_is_primary();
+    // Redis reports that field only while min-replicas-to-write is in force.
+    if (info.text("run_id") != plan_.run_id && !info.text("min_slaves_good_slaves").empty()) {
+      throw merge::Failure("the Redis of " + with_.node +
+                           " has restarted, and may lack data that its replicas have. If it does "
+                           "not, run `CONFIG SET min-replicas-to-write 0` at it");
+    }
+    redis_.ask({"CONFIG", "SET", kFenceDirective, "0"});
+    restore(false);
+    rewrite();
+  }
+
+  void finish_primary() {
+    const std::string& wanted = with_.found[kFenceDirective];
+    if (leading_number(wanted) > plan_.replicas.size()) {
+      tell(std::string(kFenceDirective) + " stays 0 instead of " + wanted + ": too few replicas");
+      with_.found[kFenceDirective] = "0";
+    }
+    hand_back("primary at " + (plan_.port == 0 ? to_string(with_.redis.address) : plan_.address()));
+  }
+
+  void finish_replica() {
+    const merge::Info own = redis_.info();
+    const bool follows =
+        own.text("master_host") == plan_.host && own.number("master_port") == plan_.port;
+    if (!follows) check_history(own);
+    choose_login();
+    if (with_.found.contains("tls-replication") || plan_.tls) {
+      with_.found["tls-replication"] = plan_.tls ? "yes" : "no";
+    }
+    restore(false);
+    if (!follows) redis_.ask({"REPLICAOF", plan_.host, std::to_string(plan_.port)});
+    const Instant deadline = clock_now() + kLeaveJobPatience;
+    while (redis_.info().text("master_link_status") != "up") {
+      if (clock_now() > deadline) {
+        throw merge::Failure("the Redis of " + with_.node + " has no link to " + plan_.address());
+      }
+      std::this_thread::sleep_for(std::chrono::milliseconds(10));
+    }
+    hand_back("replica of " + plan_.address());
+  }
+
+  void hand_back(const std::string& role) {
+    restore(true);
+    redis_.ask({"CONFIG", "SET", kFenceDirective, with_.found[kFenceDirective]});
+    rewrite();
+    lines_ = with_.node + ": " + role + "\n" + lines_;
+  }
+
+  merge::Server server_at(const std::string& name, const Endpoint& at, const TlsTarget& tls) const {
+    const auto open = [at, tls](RedisSocket& socket) {
+      std::string error;
+      const std::optional<SocketAddress> address = resolve_address(at, error);
+      if (!address) throw merge::Failure(to_string(at) + ": " + error);
+      return socket.open(*address, tls);
+    };
+    const RedisSettings& login = with_.redis;
+    return blocking_server(name, stop_, open, kLeaveJobPatience, login.username, login.password);
+  }
+
+  merge::Server primary() const {
+    return server_at(plan_.address(), tcp_endpoint(plan_.host, plan_.port),
+                     plan_.tls ? with_.tls : TlsTarget{});
+  }
+
+  merge::Info check_is_primary() {
+    merge::Info info = redis_.info();
+    if (info.text("role") == "master") return info;
+    throw merge::Failure("the Redis of " + with_.node + " is a replica, of " +
+                         info.text("master_host") + ":" + info.text("master_port"));
+  }
+
+  // A primary that has restarted empty, or from an older snapshot, would wipe the replica.
+  void check_history(const merge::Info& own) {
+    const merge::Info other = merge::Redis(primary()).info();
+    const bool has_all = other.text("master_replid2") == own.text("master_replid") &&
+                         own.number("master_repl_offset") < other.number("second_repl_offset");
+    if (other.text("run_id") == plan_.run_id || has_all) return;
+    throw merge::Failure("the Redis of " + plan_.primary +
+                         " has restarted, and may lack data that " + with_.node +
+                         " has. If it does not, run `REPLICAOF " + plan_.host + " " +
+                         std::to_string(plan_.port) + "` at the Redis of " + with_.node);
+  }
+
+  // A Redis that was no replica before has no login of its own for the primary.
+  void choose_login() {
+    merge::Server server = primary();
+    server.username = with_.found["masteruser"];
+    server.password = with_.found[kSecretSetting];
+    try {
+      merge::Redis(server).ask({"REPLCONF", "capa", "eof"});
+      return;
+    } catch (const merge::Failure&) {
+      merge::Redis(primary()).ask({"REPLCONF", "capa", "eof"});  // throws if it is not the login
+    }
+    with_.found["masteruser"] = with_.redis.username;
+    with_.found[kSecretSetting] = with_.redis.password;
+    if (with_.redis.password.empty()) return;
+    tell("masteruser and masterauth keep azimuth's login, since it has no other for the primary");
+  }
+
+  std::string setting(const char* name) {
+    const merge::Reply reply = redis_.ask({"CONFIG", "GET", name});
+    return reply.elements.size() == 2 ? reply.elements[1].text.value_or("") : "";
+  }
+
+  std::optional<std::string> error_of(const merge::Command& command) {
+    redis_.send(command);
+    const merge::Reply reply = redis_.read();
+    return reply.error ? std::optional(reply.text.value_or("")) : std::nullopt;
+  }
+
+  // The backlog comes last, since partial syncs need it and Redis 6 empties it when it is resized.
+  void restore(bool backlog) {
+    for (const auto& [name, value] : with_.found) {
+      if (name == kFenceDirective || name.starts_with("repl-backlog-") != backlog) continue;
+      if (const auto error = error_of({"CONFIG", "SET", name, value}))
+        tell(name + " could not be restored: " + *error);
+    }
+  }
+
+  // CONFIG REWRITE saves no users if Redis has an ACL file. Without ACL SAVE, a restart would bring
+  // back a password that was revoked in the cluster.
+  void save_acl_file() {
+    const std::string file = setting("aclfile");
+    if (file.empty()) return;
+    const auto error = error_of({"ACL", "SAVE"});
+    tell(error ? "before Redis restarts, put what ACL LIST shows into " + file + ": " + *error
+               : file + " is rewritten");
+  }
+
+  // Without this, a restart would bring the fence back, or make a primary of a replica.
+  void rewrite() {
+    const merge::Info info = redis_.info();
+    const std::string file = info.text("config_file");
+    save_acl_file();
+    const auto error = error_of({"CONFIG", "REWRITE"});
+    const std::string fence = "`" + std::string(kFenceDirective) + " " + kFenceReplicas + "`";
+    if (!error) {
+      tell(file + " is rewritten");
+      if (is_supervised()) {
+        tell("this Redis stops with azimuth: then start it by `redis-server " + file + "`");
+        tell("from now on, changes of users and settings last only after CONFIG REWRITE");
+      } else if (found_fenced_) {
+        tell("remove " + fence + " if the command line or an include has it");
+      }
+      if (info.number("tcp_port") == 0) tell("it has no TCP port: set `port` and `bind` there");
+      return;
+    }
+    const std::string role =
+        is_primary() ? "leave out `replicaof`"
+                     : "set `replicaof " + plan_.host + " " + std::to_string(plan_.port) + "`" +
+                           (with_.found[kSecretSetting].empty() ? "" : " and `masterauth`");
+    const std::string where = file.empty() ? "on its command line" : "in " + file;
+    if (!file.empty()) tell("CONFIG REWRITE failed, so it saved no users or settings: " + *error);
+    tell("before Redis restarts, " + (found_fenced_ ? "remove " + fence + " and " : "") + role +
+         " " + where);
+  }
+
+  void tell(const std::string& line) { lines_ += "  " + line + "\n"; }
+
+  LeaveContext with_;
+  leave::Plan& plan_;
+  std::string& lines_;  // the job's report for the operator
+  const std::stop_token stop_;
+  merge::Redis redis_;
+  bool found_fenced_ = false;
+};
+
+// Carries `job` out, and returns it with its result. It blocks: for a thread of its own.
+leave::Job run_leave_job(leave::Job job, LeaveContext with, const std::stop_token& stop) {
+  try {
+    LeaveJob(std::move(with), job, stop).run(job.kind);
+  } catch (const std::exception& failure) {
+    job.failed = true;
+    job.text = failure.what();
+  }
+  return job;
+}
+
 }  // namespace
+
+FoundSettings::FoundSettings(const StateFile& file, KeyChange& keys)
+    : file_(file), cipher_(keys.cipher([this] { reseal(); })) {
+  const std::string bytes = file_.read(saved::kFoundSettings);
+  for (WireReader in(bytes); !in.at_end();) {
+    const std::string_view name = in.text(kFoundTextBytesMax);
+    const std::string_view value = in.text(kFoundTextBytesMax);
+    if (in.ok()) values_.emplace(name, value);
+  }
+  const auto sealed = values_.extract(kSecretSetting);
+  if (!sealed) return;
+  if (std::optional<std::string> secret = cipher_.open(sealed.mapped())) {
+    values_[kSecretSetting] = std::move(*secret);
+    if (keys.in_force()->accepted.size() > 1) reseal();
+  } else {
+    // The cluster key was replaced while the node was stopped, so masterauth cannot be decrypted.
+    // Forget both masterauth and masteruser. They will be read from Redis again. That gives the
+    // original values, because azimuth restores them when it stops cleanly.
+    values_.erase("masteruser");
+  }
+}
+
+void FoundSettings::reseal() {
+  if (values_.contains(kSecretSetting) && !defective(Defect::kFoundNotResealed)) save();
+}
+
+void FoundSettings::add(const RedisValues& seen) {
+  const std::size_t before = values_.size();
+  values_.insert(seen.begin(), seen.end());
+  if (values_.size() != before || unsaved_) save();
+}
+
+void FoundSettings::save() {
+  WireWriter out;
+  for (const auto& [name, value] : values_) {
+    out.text(name);
+    out.text(name == kSecretSetting ? cipher_.seal(value) : value);
+  }
+  const Outcome saved = file_.replace(saved::kFoundSettings, out.bytes());
+  if (!std::exchange(unsaved_, !saved.ok()) && unsaved_) {
+    log_warning("redis_settings_not_saved", {{"reason", saved.error().message}});
+  }
+}
 
 Result<leave::State> load_leave_state(const StateFile& file) {
   const Result<std::string> bytes = file.load_bytes(saved::kLeaveState);

@@ -1,14 +1,18 @@
 // Carries out the decisions of the `azimuth leave` state machine (health/operations/leave.h).
 // LeaveDriver writes files in data_dir, sends requests to other nodes, and runs jobs. A job checks
-// or reconfigures the local Redis, on a separate thread (leave_job.h).
+// or reconfigures the local Redis, on a separate thread.
 //
 // The file `leave.state` holds the machine's state. The file `left` marks a dissolved cluster.
 // If an operator removes `left`, the node forgets the cluster at its next start.
+//
+// Invariants: any job is safe to interrupt and repeat. A replica refuses writes until a job points
+// it directly at the primary's Redis. That job first checks that the primary still has the data.
 // Owned by the control thread. Only close() waits for a job's thread.
 #pragma once
 
 #include <functional>
 #include <future>
+#include <map>
 #include <optional>
 #include <stop_token>
 #include <string>
@@ -16,11 +20,38 @@
 #include "conf/settings.h"
 #include "health/operations/leave.h"
 #include "proxy/group/config/config_keeper.h"
-#include "proxy/group/leave/leave_job.h"
+#include "proxy/group/data_dir/state_file.h"
+#include "proxy/group/key/key_change.h"
 #include "proxy/group/membership.h"
 #include "proxy/group/network/messenger.h"
+#include "proxy/net/tls_context.h"
 
 namespace azimuth {
+
+using RedisValues = std::map<std::string, std::string>;
+
+// Keeps Redis's original settings in data_dir/redis.found, so that the jobs can restore them.
+class FoundSettings {
+ public:
+  // `file` and `keys` must outlive this object. `keys` encrypts the saved value of masterauth.
+  FoundSettings(const StateFile& file, KeyChange& keys);
+  FoundSettings(const FoundSettings&) = delete;
+  FoundSettings& operator=(const FoundSettings&) = delete;
+
+  // Saves those of `seen` that the file lacks, and waits for the disk. Call before Redis is
+  // changed.
+  void add(const RedisValues& seen);
+  const RedisValues& values() const { return values_; }
+
+ private:
+  void reseal();
+  void save();
+
+  const StateFile& file_;
+  const config::Cipher cipher_;
+  RedisValues values_;
+  bool unsaved_ = false;
+};
 
 // Returns the saved state of `azimuth leave`. If an operator has removed the file `left`, deletes
 // the former cluster's files and returns a fresh state. On an error, the node cannot start.
