@@ -25,7 +25,7 @@ NodeRecord first_record(const Settings& settings, const Membership& membership) 
   self.can_leave = self.tries_tcp = self.knows_regions = self.marks_cursors = true;
   self.has_state = membership.saved && membership.saved->electorate.version > 0;
   self.founding = membership.saved ? membership.saved->founding : 0;
-  self.bootstrap_expect = founding_members(settings, *membership.file);
+  self.bootstrap_expect = TakeoverDriver::founding_members(settings, *membership.file);
   return self;
 }
 
@@ -431,7 +431,8 @@ bool Group::would_found_otherwise(const Settings& wanted) const {
   const NodeRecord& self = gossip_.self();
   if (self.has_state) return false;
   // A pod's record holds the StatefulSet's size, not the setting.
-  return stateful_set_ || founding_members(wanted, *membership_.file) != self.bootstrap_expect;
+  return stateful_set_ ||
+         TakeoverDriver::founding_members(wanted, *membership_.file) != self.bootstrap_expect;
 }
 
 void Group::prepare_to_stop() {

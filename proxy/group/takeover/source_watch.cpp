@@ -4,16 +4,23 @@
 #include <set>
 #include <utility>
 
-#include "proxy/group/config/config_keeper.h"
+#include "conf/defects.h"
+#include "conf/limits.h"
+#include "proxy/base/log.h"
 #include "session/info_fields.h"
 #include "session/own_command.h"
 
 namespace azimuth {
 namespace {
 
+constexpr std::size_t kSourceReplyBytesMax = 64 * kMiB;  // large enough for CLIENT LIST
 constexpr std::size_t kSourceUsersMax = std::size_t{16} * 1024;
 constexpr const char* kSourceFenceName = "min-replicas-to-write";
 constexpr const char* kSourceFence = "999999";
+constexpr std::size_t kUsersRefusalBytesMax = 160;
+constexpr Duration kRecordPauseMin = milliseconds(100);
+constexpr Duration kRecordPauseMax = seconds(30);
+constexpr Duration kUsersRecordedWithin = seconds(2);
 
 // The replies about the source's start are large, so they are asked for only when this changes.
 std::string sign_of_startup(std::string_view info) {
@@ -26,8 +33,7 @@ std::string sign_of_startup(std::string_view info) {
   return sign + std::to_string(used.empty() ? 0 : used.rbegin()->first);
 }
 
-}  // namespace
-
+// Returns the login, TLS settings and limits for polling a Redis during a takeover.
 PolledServer::Access takeover_access(const RedisSettings& login, const TlsContexts& tls) {
   return {login.username, login.password, [tls](const Endpoint& each) { return tls.target(each); },
           seconds(2), kSourceReplyBytesMax};
@@ -46,6 +52,12 @@ ParsedReply parsed_reply(std::string_view bytes) {
 UserRules users_in(std::string_view acl_list) {
   return read_users(flattened(parsed_reply(acl_list), kSourceUsersMax));
 }
+
+void warn_of_unsaved_users(const std::string& why) {
+  log_warning("source_users_not_saved", {{"reason", why}});
+}
+
+}  // namespace
 
 SourceWatch::SourceWatch(uv_loop_t* loop, const RedisSettings& source, const TlsContexts& tls,
                          Hooks hooks)
@@ -140,6 +152,145 @@ std::vector<std::uint16_t> SourceWatch::own_ports() const {
     if (const Result<Endpoint> own = parse_endpoint(each)) ports.push_back(own->port);
   }
   return ports;
+}
+
+// --- the source's users at the local Redis -------------------------------------------------------
+
+SourceUsers::SourceUsers(uv_loop_t* loop, const Settings& settings, const TlsContexts& tls,
+                         const StateFile& file, ConfigKeeper& config, std::function<void()> on_news)
+    : node_(settings.node.id),
+      file_(file),
+      config_(config),
+      on_news_(std::move(on_news)),
+      access_(takeover_access(*settings.redis, tls)),
+      redis_(
+          loop, settings.redis->address, access_,
+          {[this](const Endpoint&, bool) { return questions(); },
+           [this](const PolledServer&, const PolledServer::Round& round) { on_replies(round); }}) {
+  const std::string text = file.read(saved::kSourceUsers);  // in the format of ACL LIST
+  copied_ = owed_ = read_users(config::split(text, '\n'));
+}
+
+void SourceUsers::set_login(const RedisSettings& redis) {
+  access_.username = redis.username;
+  access_.password = redis.password;
+}
+
+UserRules SourceUsers::without_own(UserRules users) const {
+  users.erase(access_.username.empty() ? "default" : access_.username);
+  return users;
+}
+
+void SourceUsers::copy(const UserRules& users) {
+  wanted_ = without_own(users);
+  redis_.poll();
+}
+
+std::vector<std::string> SourceUsers::questions() {
+  std::vector all{question_of({"INFO", "server"})};
+  // commands_for_users() deletes a user from Redis if it is in `copied_` but not in `wanted_`.
+  // Once the cluster exists (epoch_ != 0), only the cluster's configuration may delete users.
+  // So remove such users from `copied_` first.
+  std::erase_if(copied_,
+                [this](auto& user) { return epoch_ != 0 && !wanted_.contains(user.first); });
+  copied_ = without_own(copied_);  // a reload may have changed azimuth's user
+  sent_ = state_.run_id.empty() ? copied_ : wanted_;
+  for (const auto& command : commands_for_users(copied_, sent_, state_.release())) {
+    all.push_back(question_of(command));
+  }
+  all.push_back(question_of({"ACL", "LIST"}));
+  return all;
+}
+
+void SourceUsers::on_replies(const PolledServer::Round& round) {
+  const std::string run_id = state_.run_id;
+  apply_info(state_, round.replies.front());
+  listed_ = users_in(round.replies.back());
+  refusal_.clear();
+  for (std::size_t i = 1; i + 1 < round.replies.size(); ++i) {
+    if (!round.replies[i].starts_with('-')) continue;
+    refusal_ = parsed_reply(round.replies[i]).text.substr(0, kUsersRefusalBytesMax);
+  }
+  if (refusal_.empty()) copied_ = sent_;
+  if (run_id != state_.run_id) {
+    // This Redis may or may not have the users. The next copy sets or deletes each of them.
+    for (auto& user : copied_) user.second.clear();
+  }
+  if (std::exchange(recording_, false) && (copied_ == owed_ || !refusal_.empty())) record();
+  on_news_();
+}
+
+std::string SourceUsers::why_logins_fail(const UserRules& users,
+                                         const RedisSettings& source) const {
+  if (!refusal_.empty()) return "its Redis refuses a user of the source: " + refusal_;
+  if (!users.empty() && copied_ != without_own(users))
+    return "the source's users are still being copied";
+  const auto is_default = [](const std::string& user) { return user.empty() || user == "default"; };
+  if (!is_default(access_.username)) return {};
+  const auto theirs = users.find("default"), own = listed_.find("default");
+  const bool alike = theirs != users.end() && own != listed_.end()
+                         ? accepts_logins(own->second, theirs->second)
+                         : !is_default(source.username) || source.password == access_.password;
+  if (alike) return {};
+  return "the default user has another password here than at the source, so its clients would be "
+         "refused: give the members' Redis the source's requirepass";
+}
+
+// --- the cluster's record ------------------------------------------------------------------------
+
+bool SourceUsers::owe(const UserRules& users) {
+  UserRules owed = without_own(users);
+  from_disk_ = false;
+  if (owed == owed_) return true;
+  std::string text;
+  for (const auto& [name, rules] : owed) {
+    text += "user " + name;
+    for (const std::string& rule : rules) text += " " + rule;
+    text += '\n';
+  }
+  if (!file_.replace(saved::kSourceUsers, text).ok()) return false;
+  owed_ = std::move(owed);
+  return true;
+}
+
+void SourceUsers::on_round(Instant now, const GroupView& view) {
+  if (!owes() || !view.leader_ready || !config_.is_record_saved()) return;
+  if (std::exchange(epoch_, view.epoch) != view.epoch) {
+    pause_ = kRecordPauseMin;
+  } else if (now < try_at_) {
+    return;
+  }
+  try_at_ = now + pause_;
+  pause_ = std::min(pause_ + pause_, kRecordPauseMax);
+  // A user is no longer owed once the cluster's configuration has an entry for it. A deleted user
+  // keeps its entry, so it is not copied again.
+  UserRules left = owed_;
+  std::erase_if(left, [&](const auto& user) {
+    return config_.record().find({config::Kind::kUser, user.first}) != nullptr;
+  });
+  // A follower's list may hold a user that the source deleted while the follower was away. So a
+  // follower drops its list after a restart, and when the primary has recorded users from it.
+  if (!view.leading && (from_disk_ || left != owed_)) left.clear();
+  owe(left);
+  if (!view.leading || !owes()) return;
+  if (defective(Defect::kSourceUsersDropped) && epoch_ > 1) return;
+  // record() makes the cluster's configuration read the users from this node's Redis. Copy them
+  // there again first, in case a restart has lost them. on_replies() then calls record().
+  recording_ = true;
+  copy(owed_);
+}
+
+void SourceUsers::record() {
+  config::Request request{config::Request::Step::kCommit, {}, node_};
+  UserRules left = owed_;
+  // Skip the users that the local Redis lacks: the configuration would record them as deleted.
+  std::erase_if(left, [this](const auto& user) { return !listed_.contains(user.first); });
+  if (left != owed_) warn_of_unsaved_users("the primary's Redis refuses a user: " + refusal_);
+  if (!owe(left) || left.empty()) return;
+  for (const auto& user : left) request.change.names.push_back({config::Kind::kUser, user.first});
+  config_.request(std::move(request), kUsersRecordedWithin, [](const config::Verdict& verdict) {
+    if (verdict.kind != config::Verdict::Kind::kDone) warn_of_unsaved_users(verdict.why);
+  });
 }
 
 }  // namespace azimuth

@@ -23,7 +23,6 @@
 #include "proxy/group/redis/member_redis.h"
 #include "proxy/group/status/report.h"
 #include "proxy/group/takeover/source_tunnel.h"
-#include "proxy/group/takeover/source_users.h"
 #include "proxy/group/takeover/source_watch.h"
 #include "router/topology.h"
 
@@ -44,14 +43,14 @@ struct SourceMark {
   friend bool operator==(const SourceMark&, const SourceMark&) = default;
 };
 
-// Returns how many members are needed to create the cluster, normally cluster.bootstrap_expect.
-// If that is 0 and [source] is set, returns the number saved in the SourceMark.
-std::uint32_t founding_members(const Settings& settings, const StateFile& file);
-
 class TakeoverDriver {
  public:
   // Called with the reason why a takeover has failed, or with an empty string on success.
   using Reply = std::function<void(const std::string& why_not)>;
+
+  // Returns how many members are needed to create the cluster, normally cluster.bootstrap_expect.
+  // If that is 0 and [source] is set, returns the number saved in the SourceMark.
+  static std::uint32_t founding_members(const Settings& settings, const StateFile& file);
 
   // All references must outlive this object.
   TakeoverDriver(uv_loop_t* loop, const Settings& settings, const StateFile& file,
