@@ -11,7 +11,7 @@
 
 #include "conf/pod_name.h"
 #include "proxy/control/admin/status_table.h"
-#include "proxy/group/data_dir/saved_files.h"
+#include "proxy/group/data_dir/state_file.h"
 #include "proxy/group/membership.h"
 #include "proxy/group/network/reach_watch.h"
 #include "proxy/group/topology_of.h"

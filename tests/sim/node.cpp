@@ -2,7 +2,7 @@
 
 #include "proxy/data/token.h"
 #include "proxy/data/worker.h"
-#include "proxy/group/data_dir/saved_files.h"
+#include "proxy/group/data_dir/state_file.h"
 #include "proxy/redis/handshake.h"
 #include "tests/sim/azimuth_process.h"
 #include "tests/sim/os/thread.h"
