@@ -134,7 +134,7 @@ struct GroupState {
   // name are told apart by it. 0: not known (yet).
   std::uint32_t founding = 0;
   SplitState split = {};
-  // Its Redis, or that Redis's disk, may hold a backup that the group has not taken (restore.h).
+  // Its Redis, or that Redis's disk, may hold a backup that the group has not taken.
   bool restoring = false;
   MembersState members = {};
 

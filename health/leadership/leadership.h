@@ -63,7 +63,7 @@ class Leadership final : public Consensus {
   // What this node tells the others: its setting, unless an operator has named the primary region.
   bool wants_vote() const;
 
-  // A restore (restore.h). Only a replica that votes and is in sync can begin one.
+  // A restore (RestoreProgress). Only a replica that votes and is in sync can begin one.
   Outcome begin_restore(Instant now);
   // The local Redis has loaded the backup under the replication id `replid`, and is to be elected.
   void commit_restore(Instant now, std::string_view replid);

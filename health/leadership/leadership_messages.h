@@ -209,7 +209,7 @@ struct BallotOver {
 // An operator's wish, passed on to whom it concerns.
 struct Wish {
   // kRemove, kAdd: take a node out of the group for good; let it in again.
-  // kRestore: the sender has loaded a backup, and is to be elected with it (restore.h).
+  // kRestore: the sender has loaded a backup, and is to be elected with it (RestoreProgress).
   // kMove: `node` is to be the primary region; kMoveToFewer: even if fewer members vote then. Both
   // are done when a majority knows; kAwaitMove when the votes and the primary are there.
   // kResetRegion: cluster.voter is to decide again.

@@ -4,7 +4,6 @@
 #pragma once
 
 #include "health/leadership/consensus/consensus_state.h"
-#include "health/leadership/restore.h"
 #include "health/replication/offset_trail.h"
 #include "health/replication/tunnel_tree.h"
 
@@ -239,7 +238,7 @@ std::string why_no_restore(const Core& core, Instant now);
 // `node` has loaded a backup. Returns why this primary cannot make way for it; empty if it can.
 std::string why_not_make_way(const Core& core, Instant now, const std::string& node);
 
-// Tracks one restore (restore.h). Runs at the replica that loads the backup.
+// Tracks one restore (RestoreProgress). Runs at the replica that loads the backup.
 class Restorer {
  public:
   Restorer(const Core& core, std::uint64_t wish)

@@ -1,4 +1,4 @@
-// A replica that is given a backup, and the primary that makes way for it (restore.h).
+// A replica that is given a backup, and the primary that makes way for it (RestoreProgress).
 #include <algorithm>
 #include <utility>
 
