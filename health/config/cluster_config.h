@@ -219,7 +219,6 @@ class ClusterConfig {
   std::optional<Verdict> verdict_here(const Request& request) const;
   void on_verdict(Instant now, std::uint64_t id, const std::optional<Verdict>& verdict);
   Verdict serve(Instant now, std::uint64_t id, const Request& request);
-  std::string why_not_ready() const;
   Job* open_job(std::uint64_t id);
   void begin_job(Instant now, std::uint64_t id, Request request);
   Verdict judge(const Change& change, const LocalConfig::Values& values);
@@ -233,7 +232,6 @@ class ClusterConfig {
 
   // cluster_config_files.cpp
   void refuse_files(const std::string& user, const std::string& fault);
-  void remember_files(const std::string& user, std::uint64_t digest);
   void follow_files(Instant now);
   void send_files(Instant now, const std::string& user, FilesChange change);
   void on_files_verdict(Instant now, Verdict verdict);

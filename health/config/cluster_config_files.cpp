@@ -79,12 +79,6 @@ void ClusterConfig::refuse_files(const std::string& user, const std::string& fau
   out_.events.push_back({"user_files_refused", fault, LogLevel::kWarn});
 }
 
-void ClusterConfig::remember_files(const std::string& user, std::uint64_t digest) {
-  Memory::Entry entry = store_.memory.get(files_of(user));
-  entry.filed = digest;
-  store_.memory.set(files_of(user), entry);
-}
-
 void ClusterConfig::follow_files(Instant now) {
   if (files_ && files_->contains("default") && files_->at("default").fault == kPasswordStays) {
     const Item* const recorded = record().find({Kind::kUser, "default"});
@@ -108,7 +102,7 @@ void ClusterConfig::follow_files(Instant now) {
         applied && !files.passwords.empty() && recorded != nullptr && is_nopass(recorded->value);
     if (reopened) change.from = change.to;
     if (!reopened && (change.from == change.to || applied)) {
-      remember_files(user, change.to);
+      store_.memory.set(files_of(user), &Memory::Entry::filed, change.to);
       unsent_.erase(user);
       continue;
     }
@@ -165,7 +159,7 @@ void ClusterConfig::on_files_verdict(Instant now, Verdict verdict) {
   sending_.reset();
   files_wait_.clear();
   if (done) {
-    remember_files(user, digest);
+    store_.memory.set(files_of(user), &Memory::Entry::filed, digest);
   } else if (verdict.kind != Verdict::Kind::kRefused) {
     files_wait_ = verdict.why;
     files_at_ = now + kFilesRetryAfter;

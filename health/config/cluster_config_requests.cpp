@@ -104,15 +104,6 @@ void ClusterConfig::on_verdict(Instant now, std::uint64_t id,
 
 // --- at the leader
 
-std::string ClusterConfig::why_not_ready() const {
-  const GroupView& view = sight_.view;
-  if (!leads() || !view.leading || !view.leader_ready || !may_lead() || !gathered_) {
-    return "there is no primary";
-  }
-  if (!disk_trouble_.empty()) return settings_.node + ": " + disk_trouble_;
-  return {};
-}
-
 Verdict ClusterConfig::serve(Instant now, std::uint64_t id, const Request& request) {
   auto found = jobs_.find(id);
   // The connection to Redis was lost before the values were read.
@@ -121,8 +112,12 @@ Verdict ClusterConfig::serve(Instant now, std::uint64_t id, const Request& reque
     jobs_.erase(std::exchange(found, jobs_.end()));
   }
   if (found == jobs_.end()) {
-    std::string why = why_not_ready();
-    if (request.step == Step::kPrepare && sight_.view.handing_over) why = "the primary is moving";
+    const GroupView& view = sight_.view;
+    const bool ready = leads() && view.leading && view.leader_ready && may_lead() && gathered_;
+    std::string why;  // the last reason counts
+    if (!disk_trouble_.empty()) why = settings_.node + ": " + disk_trouble_;
+    if (!ready) why = "there is no primary";
+    if (request.step == Step::kPrepare && view.handing_over) why = "the primary is moving";
     if (jobs_.size() >= kJobsMax) why = "too many changes are under way";
     if (!why.empty()) return {Verdict::Kind::kWait, why};
     begin_job(now, id, request);

@@ -67,10 +67,8 @@ Command command_for(const Name& name, const Value& value, std::string_view versi
 // dropped, unless the user's entry holds more than the file's value.
 void remember(const std::set<Name>& users, Memory& memory) {
   for (const Name& name : users) {
-    Memory::Entry entry = memory.get(name);
-    if (entry.applied != Stamp{}) continue;
-    entry.seen = Memory::kUnknown;
-    memory.set(name, entry);
+    if (memory.get(name).applied != Stamp{}) continue;
+    memory.set(name, &Memory::Entry::seen, Memory::kUnknown);
   }
 }
 
@@ -295,9 +293,7 @@ void LocalConfig::take_missed() {
 }
 
 void LocalConfig::apply_again(const Name& name) {
-  Memory::Entry entry = memory_.get(name);
-  entry.applied = {};
-  memory_.set(name, entry);
+  memory_.set(name, &Memory::Entry::applied, Stamp{});
   on_item(name);
 }
 
@@ -395,9 +391,7 @@ void LocalConfig::on_applied(const Name& name, Stamp ordered, const Reply& reply
   }
   due_.erase({ordered, name});
   if (const Item* const item = record_.find(name); item != nullptr && item->ordered == ordered) {
-    Memory::Entry entry = memory_.get(name);
-    entry.kept = false;
-    memory_.set(name, entry);
+    memory_.set(name, &Memory::Entry::kept, false);
     adopt(name);
   }
   if (name.kind != Kind::kCommand) return;

@@ -75,7 +75,7 @@ void LocalConfig::note(const Name& name, const Value& value) {
   }
   if (hash != before && name == own_user()) on_own_user();
   const Item* const item = record_.find(name);
-  Memory::Entry entry = memory_.get(name);
+  const Memory::Entry entry = memory_.get(name);
   if (item == nullptr || item->ordered != entry.applied) return;
   if (hash == entry.seen) {
     drift_.erase(name);
@@ -86,8 +86,7 @@ void LocalConfig::note(const Name& name, const Value& value) {
   const bool agrees =
       (as_ordered || hash == compared_hash(name, item->value)) && run_id_ == memory_.run_id();
   if (!entry.doubted || !(agrees || (surveyed_ && hash != before))) return;
-  entry.doubted = false;
-  memory_.set(name, entry);
+  memory_.set(name, &Memory::Entry::doubted, false);
   doubted_.erase(name);
 }
 

@@ -43,6 +43,12 @@ class Memory {
   // A name without an entry has the default one.
   Entry get(const Name& name) const;
   void set(const Name& name, const Entry& entry);
+  template <class T>
+  void set(const Name& name, T Entry::*field, const T& value) {
+    Entry entry = get(name);
+    entry.*field = value;
+    set(name, entry);
+  }
   const std::map<Name, Entry>& entries() const { return entries_; }
 
   bool changed() const { return changed_; }

@@ -10,7 +10,6 @@
 #include "conf/text.h"
 #include "health/config/change.h"
 #include "health/config/forgotten.h"
-#include "health/config/stand_in.h"
 #include "health/config/user_rules.h"
 #include "session/inline_words.h"
 #include "session/words.h"
@@ -48,6 +47,12 @@ bool is_ignored(const Directive& line, const RedisPlan& plan) {
          (line[0] == "requirepass" && !plan.redis.password.empty());
 }
 
+// Whether `azimuth wrap` (stand_in.h) acts on a directive that Redis itself does not get.
+bool becomes_listener(std::string_view directive) {
+  return directive == "port" || directive == "tls-port" || directive == "bind" ||
+         directive.starts_with("unixsocket");
+}
+
 // Lines with one subject replace each other.
 std::string subject_of(const Directive& line) {
   return sets_user(line) ? "user " + line[1] : line[0];
@@ -60,8 +65,6 @@ std::map<std::string, RedisConf> by_subject(const RedisConf& conf) {
 }
 
 bool is_replicaof(const Directive& line) { return line[0] == "replicaof" || line[0] == "slaveof"; }
-
-bool has_fence(const RedisConf& conf) { return value_in(conf, kFenceDirective) == kFenceReplicas; }
 
 bool is_default_user(const Directive& line) { return subject_of(line) == "user default"; }
 
@@ -417,6 +420,8 @@ bool has_default_password(const RedisConf& conf) {
   const auto opens = [](const std::string& rule) { return equal_ignoring_case(rule, "nopass"); };
   return std::ranges::none_of(user.rules, opens) && std::ranges::none_of(user.password, opens);
 }
+
+bool has_fence(const RedisConf& conf) { return value_in(conf, kFenceDirective) == kFenceReplicas; }
 
 bool has_aof(const RedisConf& conf) { return lower_case(value_in(conf, "appendonly")) == "yes"; }
 

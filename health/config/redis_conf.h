@@ -93,6 +93,8 @@ std::string why_supervised(std::span<const std::string_view> args);
 std::string value_in(const RedisConf& conf, std::string_view name, std::string_view otherwise = {});
 // Whether a new client has to log in.
 bool has_default_password(const RedisConf& conf);
+// Whether it blocks writes, as a member's does.
+bool has_fence(const RedisConf& conf);
 bool has_aof(const RedisConf& conf);
 // Whether Redis takes periodic snapshots. It does unless the last `save` directive is `save ""`.
 bool has_save_points(const RedisConf& conf);

@@ -135,9 +135,4 @@ Result<StandIn> stand_in_for(const RedisConf& conf, const Settings& given) {
   return stand_in;
 }
 
-bool becomes_listener(std::string_view directive) {
-  return directive == "port" || directive == "tls-port" || directive == "bind" ||
-         directive.starts_with("unixsocket");
-}
-
 }  // namespace azimuth

@@ -30,7 +30,4 @@ struct StandIn {
 // azimuth.
 Result<StandIn> stand_in_for(const RedisConf& conf, const Settings& given);
 
-// Whether stand_in_for() acts on a directive that Redis itself does not get.
-bool becomes_listener(std::string_view directive);
-
 }  // namespace azimuth

@@ -150,8 +150,7 @@ Outcome SupervisedRedis::keep_conf(const RedisConf& found) {
   const auto time_of = [&](const SavedFile& file) {
     return std::filesystem::last_write_time(files_->path_of(file), ignored);
   };
-  const bool outdated = value_in(found, kFenceDirective) == kFenceReplicas &&
-                        time_of(kRedisConfFile) <= time_of(kLeftInDataDir);
+  const bool outdated = has_fence(found) && time_of(kRedisConfFile) <= time_of(kLeftInDataDir);
   const Result<std::string> bytes = outdated ? files_->load_bytes(kConfigInDataDir) : std::string();
   if (!bytes.ok()) return bytes.error();
   const config::Cipher no_key{{}, [](std::string_view) { return std::nullopt; }};
