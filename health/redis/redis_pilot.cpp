@@ -104,7 +104,7 @@ void RedisPilot::on_disconnected(Instant now, std::string_view reason, std::uint
   next.fenced = false;
   next.done = OrderKind::kFence;
   next.done_epoch = 0;
-  publish(next);
+  set_fact(facts_, next);
 }
 
 void RedisPilot::hang_up(Instant now, std::string_view reason, std::uint64_t random) {
@@ -176,9 +176,7 @@ void RedisPilot::ask_round(Instant now, bool with_settings) {
     for (const std::string& name : settings_.names()) ask(name);
     for (const char* const name : {kSaveName, kStopName, kDatabasesName}) ask(name);
   }
-  ask(kPriorityName);
-  ask(kLagName);
-  send(now, {"CONFIG", "GET", kFenceName}, {Question::kRoundOver, kFenceName});
+  for (const char* const name : {kPriorityName, kLagName, kFenceName}) ask(name);
 }
 
 // A Redis that was busy counts its replicas before it reads what they sent meanwhile, finds none
@@ -238,9 +236,8 @@ void RedisPilot::answer(Instant now, const Asked& question, const RedisReply& re
       role_read_ = succeeded("ROLE") && apply_role(known_, reply);
       return;
     case Question::kSetting:
-    case Question::kRoundOver:
       if (succeeded("CONFIG GET")) answer_setting(question.name, reply);
-      if (question.question == Question::kRoundOver) finish_round(now);
+      if (question.name == kFenceName) finish_round(now);
       return;
     case Question::kTry:
       if (!error) emit("redis_ordered", question.text);
@@ -248,7 +245,6 @@ void RedisPilot::answer(Instant now, const Asked& question, const RedisReply& re
     case Question::kRewrite:
       out_.rewritten = error ? reply.text : std::string();
       return;
-    case Question::kFence:
     case Question::kChange:
     case Question::kCommand:
       if (!succeeded(question.name)) return;
@@ -401,12 +397,7 @@ void RedisPilot::update_facts(Instant now) {
   if (std::exchange(told_down_, false) || !facts_.alive) {
     emit("redis_up", "it answers, " + known_.version_text());
   }
-  publish(next);
-}
-
-void RedisPilot::publish(const LocalRedis& next) {
-  if (next != facts_) out_.facts_changed = true;
-  facts_ = next;
+  set_fact(facts_, next);
 }
 
 void RedisPilot::emit(std::string name, std::string text, LogLevel level) {

@@ -148,13 +148,11 @@ class RedisPilot {
   enum class Question : std::uint8_t {
     kInfo,
     kRole,
-    kSetting,    // CONFIG GET `name`
-    kRoundOver,  // the last CONFIG GET of a round, of `name`
-    kFence,      // CONFIG SET min-replicas-to-write
-    kChange,     // CONFIG SET `name`, which the settings wanted
-    kCommand,    // REPLICAOF, or a setting given back: `name` for people
-    kTry,        // what may be refused
-    kRewrite,    // CONFIG REWRITE
+    kSetting,  // CONFIG GET `name`; that of the fence ends a round
+    kChange,   // CONFIG SET `name`: the fence, or what the settings wanted
+    kCommand,  // REPLICAOF, or a setting given back: `name` for people
+    kTry,      // what may be refused
+    kRewrite,  // CONFIG REWRITE
   };
   struct Asked {
     Question question;
@@ -197,7 +195,6 @@ class RedisPilot {
   bool awaits_aof() const;
   bool prepares_aof() const;
   void emit(std::string name, std::string text, LogLevel level = LogLevel::kInfo);
-  void publish(const LocalRedis& next);
   template <class T>
   void set_fact(T& fact, const T& value) {
     out_.facts_changed |= std::exchange(fact, value) != value;
@@ -229,7 +226,6 @@ class RedisPilot {
   bool counts_tap() const;
   bool may_attach_tap() const;
   bool fenced() const;
-  bool lifted() const;
   bool dials_tunnel() const;
   bool leads() const;
   void judge_done(LocalRedis& now_known) const;

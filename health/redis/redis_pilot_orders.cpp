@@ -68,10 +68,6 @@ bool RedisPilot::fenced() const {
   return min_replicas_.value_or(0) >= kFencedCount && max_lag_.value_or(0) > 0;
 }
 
-bool RedisPilot::lifted() const {
-  return min_replicas_ == kLeadingCount && max_lag_.value_or(0) > 0;
-}
-
 // Without a backlog the offset stands still, and the first replica changes the replid. ROLE lists
 // a replica once Redis counts it; the tap is the one without a port.
 bool RedisPilot::counts_tap() const {
@@ -86,9 +82,8 @@ bool RedisPilot::dials_tunnel() const {
 
 // Once it leads, a tap that comes and goes does not end that: Redis refuses writes meanwhile.
 bool RedisPilot::leads() const {
-  if (effective() != OrderKind::kLead || known_.role != RedisRole::kMaster || !lifted()) {
-    return false;
-  }
+  const bool lifted = min_replicas_ == kLeadingCount && max_lag_.value_or(0) > 0;
+  if (effective() != OrderKind::kLead || known_.role != RedisRole::kMaster || !lifted) return false;
   return lead_done_ ||
          (tap_attached_ && known_.backlog_active && extras_.number("min_slaves_good_slaves") > 0);
 }
@@ -142,7 +137,7 @@ void RedisPilot::on_news(Instant now) {
   eager_until_ = now + kEagerFor;
   LocalRedis next = facts_;
   judge_done(next);
-  publish(next);
+  set_fact(facts_, next);
   if (phase_ != Phase::kOpen || leaving_) return;
   // The fence does not wait for its turn.
   const bool urgent = wanted_fence() == kFencedCount && fence_sent_ == kLeadingCount;
@@ -166,7 +161,7 @@ void RedisPilot::set_fence(Instant now, std::int64_t count) {
   fence_sent_ = count;
   fence_moved_ |= count != found_fence_;
   const std::string text = from == to ? "" : std::string(kFenceName) + " " + from + " " + to;
-  send_setting(now, Question::kFence, kFenceName, to, text);
+  send_setting(now, Question::kChange, kFenceName, to, text);
 }
 
 bool RedisPilot::hold_fence(Instant now) {
@@ -252,13 +247,10 @@ void RedisPilot::rewrite_config(Instant now) {
     out_.rewritten = "LOADING Redis is starting";
     return;
   }
-  const auto send_fence = [&](std::int64_t count) {
-    send_setting(now, Question::kFence, kFenceName, std::to_string(count));
-  };
   const bool is_lifted = fence_sent_ == kLeadingCount;
-  if (is_lifted) send_fence(kFencedCount);
+  if (is_lifted) send_setting(now, Question::kChange, kFenceName, std::to_string(kFencedCount));
   send(now, {"CONFIG", "REWRITE"}, {Question::kRewrite});
-  if (is_lifted) send_fence(kLeadingCount);
+  if (is_lifted) send_setting(now, Question::kChange, kFenceName, std::to_string(kLeadingCount));
 }
 
 // An azimuth that was killed has left its own values in Redis, which are not the operator's.
