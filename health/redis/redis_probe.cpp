@@ -15,6 +15,9 @@ constexpr std::array<std::string_view, 12> kEventNames = {
     "redis_loading", "redis_loaded",   "redis_role_changed", "redis_lineage_changed",
     "redis_refused", "redis_accepted", "redis_writes_fail",  "redis_writes_pass"};
 
+constexpr Duration kProbeInterval = seconds(1);  // from one round of answers to the next questions
+constexpr Duration kProbeStuckAfter = seconds(2);
+constexpr Duration kProbeGiveUpAfter = seconds(15);  // then the connection is tried anew
 // An error's text goes into logs and /status; the rest of a long one helps nobody.
 constexpr size_t kProbeReasonBytesMax = 200;
 
@@ -30,16 +33,16 @@ void RedisProbe::on_tick(Instant now, uint64_t random) {
     case Phase::kWaitToConnect:
       phase_ = Phase::kConnecting;
       outbox_.connect = true;
-      wakeup_ = now + times_.connect_timeout;
+      wakeup_ = now + connect_timeout_;
       return;
     case Phase::kConnecting:
       return hang_up(now, "connect timed out", random);
     case Phase::kWaitToAsk:
       return ask(now);
     case Phase::kAsking:
-      if (now - asked_ >= times_.give_up) return hang_up(now, silence, random);
+      if (now - asked_ >= kProbeGiveUpAfter) return hang_up(now, silence, random);
       set_status(RedisStatus::kStuck, silence);
-      wakeup_ = asked_ + times_.give_up;
+      wakeup_ = asked_ + kProbeGiveUpAfter;
   }
 }
 
@@ -93,12 +96,12 @@ void RedisProbe::ask(Instant now) {
   round_refusal_ = RedisRefusal::kNone;
   round_error_.clear();
   asked_ = now;
-  wakeup_ = now + times_.reply_timeout;
+  wakeup_ = now + kProbeStuckAfter;
 }
 
 void RedisProbe::finish_round(Instant now) {
   phase_ = Phase::kWaitToAsk;
-  wakeup_ = now + times_.interval;
+  wakeup_ = now + kProbeInterval;
   backoff_.reset();
   has_worked_ = true;
   state_.refusal = round_refusal_;

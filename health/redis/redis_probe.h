@@ -5,8 +5,8 @@
 //              connect ok              all replies in
 //   kDown ----------------> kAsking ------------------> kUp
 //     ^ \__ retry, backed off  |  ^________interval_______|
-//     |                        | no reply for reply_timeout
-//     |     give_up            v
+//     |                        | no reply for kProbeStuckAfter
+//     |   kProbeGiveUpAfter    v
 //     +--------------------- kStuck ---- all replies in ---> kUp
 //   a lost or refused connection leads to kDown from everywhere.
 //
@@ -26,13 +26,6 @@
 #include "health/redis/redis_state.h"
 
 namespace azimuth {
-
-struct ProbeTimes {
-  Duration interval = milliseconds(1000);       // from one round of answers to the next questions
-  Duration reply_timeout = milliseconds(2000);  // then it is stuck
-  Duration give_up = milliseconds(15000);       // then the connection is tried anew
-  Duration connect_timeout = milliseconds(2000);
-};
 
 enum class RedisStatus : uint8_t { kDown, kStuck, kUp };
 std::string_view to_string(RedisStatus status);
@@ -75,7 +68,7 @@ struct ProbeOutbox {
 
 class RedisProbe {
  public:
-  explicit RedisProbe(ProbeTimes times = {}) : times_(times) {}
+  explicit RedisProbe(Duration connect_timeout = seconds(2)) : connect_timeout_(connect_timeout) {}
 
   // `random`: any 64 random bits, for the jitter of the next try.
   void on_tick(Instant now, uint64_t random);
@@ -115,7 +108,7 @@ class RedisProbe {
   void compare_with_last_round();
   void emit(RedisEventKind kind, std::string reason);
 
-  ProbeTimes times_;
+  Duration connect_timeout_;
   Phase phase_ = Phase::kWaitToConnect;
   RedisStatus status_ = RedisStatus::kDown;
   bool told_ = false;  // whether any status was an event yet: the first kDown is news, too

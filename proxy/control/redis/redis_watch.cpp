@@ -58,7 +58,7 @@ RedisWatch::RedisWatch(uv_loop_t* loop, const RedisSettings& settings, const Soc
     : loop_(loop),
       settings_(settings),
       hooks_(std::move(hooks)),
-      probe_(ProbeTimes{.connect_timeout = milliseconds(settings.connect_timeout_ms)}),
+      probe_(milliseconds(settings.connect_timeout_ms)),
       random_(std::random_device{}()),
       found_(address),
       tls_(std::move(tls)),
