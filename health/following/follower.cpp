@@ -16,10 +16,6 @@ constexpr std::size_t kFollowedTextBytesMax = 200;
 // Followers do not know of each other, so each takes this part of what reads may cost the primary.
 constexpr std::uint32_t kFollowersAssumed = 16;
 
-std::uint64_t offset_or_zero(std::int64_t offset) {
-  return static_cast<std::uint64_t>(std::max<std::int64_t>(offset, 0));
-}
-
 }  // namespace
 
 Follower::Follower(const FollowSettings& settings) : panel_(settings.sentinels) {
@@ -146,12 +142,11 @@ void Follower::adopt(const FollowedServer& server) {
   const RedisState& state = server.state;
   if (!continues(server)) {
     // second_repl_offset is the first byte that differs.
-    const std::uint64_t fork =
-        state.second_offset > 0 ? offset_or_zero(state.second_offset) - 1 : 0;
-    lineage_.begin(state.replid, state.replid2, fork);
+    const std::int64_t fork = std::max<std::int64_t>(state.second_offset, 1) - 1;
+    lineage_.begin(state.replid, state.replid2, static_cast<std::uint64_t>(fork));
     if (const auto& verdict = panel_.verdict()) last_.named = verdict->primary.address;
   } else if (state.replid != lineage_.replid()) {
-    lineage_.rename(state.replid, offset_or_zero(state.offset));
+    lineage_.rename(state.replid, state.offset_or_zero());
   }
   last_.address = server.address;
   last_.run_id = state.run_id;
@@ -251,9 +246,8 @@ Position Follower::safe() const {
       std::ranges::count_if(replicas, [](auto* each) { return each->divergence.found(); });
   if (diverged >= std::ssize(leader->acknowledged)) return {};
   if (replicas.size() >= leader->acknowledged.size()) {
-    std::int64_t least = INT64_MAX;
-    for (const FollowedServer* each : replicas) least = std::min(least, each->state.offset);
-    offset = std::max(offset, offset_or_zero(least));
+    const auto applied = [](const FollowedServer* each) { return each->state.offset_or_zero(); };
+    offset = std::max(offset, applied(std::ranges::min(replicas, {}, applied)));
   }
   return {lineage_.starts().back().epoch, offset};
 }

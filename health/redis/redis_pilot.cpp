@@ -379,7 +379,7 @@ void RedisPilot::update_facts(Instant now) {
   next.replid = known_.replid;
   next.replid2 = known_.replid2;
   next.second_offset = known_.second_offset;
-  next.offset = static_cast<std::uint64_t>(std::max<std::int64_t>(known_.offset, 0));
+  next.offset = known_.offset_or_zero();
   // A replica's own count of its stream goes on where slave_repl_offset has no master to read.
   if (replica && !link_up)
     next.offset = std::max(next.offset, extras_.number("master_repl_offset"));

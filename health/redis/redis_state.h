@@ -85,6 +85,7 @@ struct RedisState {
   RedisRefusal refusal = RedisRefusal::kNone;
   RedisRefusal ping = RedisRefusal::kNone;  // PING's refusal; we ping only after a disk failure
 
+  uint64_t offset_or_zero() const { return offset > 0 ? static_cast<uint64_t>(offset) : 0; }
   ServerRelease release() const { return server_release(version, server_name, valkey_version); }
   // For people: "version 7.0.15", "version 7.2.4 (Valkey 8.1.1)".
   std::string version_text() const;

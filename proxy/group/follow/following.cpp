@@ -236,8 +236,7 @@ void Following::describe(NodeReport& node) const {
   node.why = topology.why;
   if (const Member* const primary = topology.primary_member()) node.primary = primary->id;
   const auto offset_of = [](const FollowedServer* server) {
-    return server != nullptr ? static_cast<uint64_t>(std::max<int64_t>(server->state.offset, 0))
-                             : 0;
+    return server != nullptr ? server->state.offset_or_zero() : 0;
   };
   const uint64_t written = offset_of(follower_.primary());
   for (const Member& member : topology.members) {
