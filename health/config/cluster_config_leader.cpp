@@ -4,7 +4,7 @@
 
 #include "conf/defects.h"
 #include "health/config/cluster_config.h"
-#include "health/config/forgotten.h"
+#include "health/config/record.h"
 
 namespace azimuth::config {
 namespace {

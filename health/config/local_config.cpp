@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "conf/quoted.h"
-#include "health/config/forgotten.h"
 #include "health/redis/redis_state.h"
 #include "session/info_fields.h"
 #include "session/own_login.h"

@@ -19,9 +19,9 @@
 #include "conf/instant.h"
 #include "health/base/event.h"
 #include "health/config/change.h"
-#include "health/config/memory.h"
 #include "health/config/record.h"
 #include "health/config/redis_replies.h"
+#include "health/config/store.h"
 #include "health/config/user_rules.h"
 
 namespace azimuth::config {

@@ -1,6 +1,7 @@
 #include "health/config/record.h"
 
 #include <algorithm>
+#include <unordered_map>
 
 #include "conf/fnv.h"
 
@@ -14,6 +15,19 @@ std::uint64_t digest_of(const Name& name, const Item& item) {
   WireWriter out;
   Encoder{out}(name, item.ordered, item.revised);
   return hash_of(out.take());
+}
+
+// Stored, so it must stay the same function.
+std::string forgotten_hash(const std::string& text) {
+  std::string bytes(kForgottenHashBytes, '\0');
+  const std::uint64_t hash = hash_of(text);
+  for (std::size_t i = 0; i < bytes.size(); ++i) bytes[i] = static_cast<char>(hash >> (8 * i));
+  return bytes;
+}
+
+// No user has a blank in its name.
+std::string forgotten_hash(Stamp stamp) {
+  return forgotten_hash(std::to_string(stamp.epoch) + ' ' + std::to_string(stamp.number));
 }
 
 }  // namespace
@@ -85,6 +99,26 @@ bool Record::take(const Delta& delta) {
   for (const auto& [name, item] : delta.items) put(name, item);
   version_ = delta.version;
   return true;
+}
+
+std::string with_forgotten(std::string list, const std::set<Name>& names, Stamp stamp) {
+  for (const Name& name : names) list += forgotten_hash(name.text);
+  list += forgotten_hash(stamp);
+  return list.substr(list.size() - std::min(list.size(), kForgottenBytesMax));
+}
+
+std::vector<std::string> forgotten_among(std::string_view list,
+                                         const std::vector<std::string>& users, Stamp since) {
+  std::unordered_map<std::string, std::string> by_hash;
+  for (const std::string& user : users) by_hash[forgotten_hash(user)] = user;
+  const std::string end = forgotten_hash(since);
+  std::vector<std::string> found;
+  for (; !by_hash.empty() && list.size() >= end.size() && !list.ends_with(end);
+       list.remove_suffix(end.size())) {
+    const auto each = by_hash.extract(std::string(list.substr(list.size() - end.size())));
+    if (!each.empty()) found.push_back(each.mapped());
+  }
+  return found;
 }
 
 }  // namespace azimuth::config

@@ -10,7 +10,9 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -110,6 +112,15 @@ class Record {
   std::uint64_t digest_ = 0;
   std::size_t bytes_ = 0, deleted_bytes_ = 0, script_bytes_ = 0;
 };
+
+// The value of Kind::kForgotten is a list: a hash of each deleted user that the record has dropped,
+// oldest first, and a hash of the stamp after each round.
+inline constexpr std::size_t kForgottenHashBytes = 8, kForgottenBytesMax = 2 * kMiB;
+// `list` after `names` were dropped at `stamp`. The oldest go if it is full.
+std::string with_forgotten(std::string list, const std::set<Name>& names, Stamp stamp);
+// Those of `users` that were dropped after `since`, or at any time if `list` lacks that stamp.
+std::vector<std::string> forgotten_among(std::string_view list,
+                                         const std::vector<std::string>& users, Stamp since);
 
 // The fields() functions below define the encoding in files and in messages.
 void fields(auto& codec, MaybeConst<Stamp> auto& m) { codec(m.epoch, m.number); }

@@ -9,7 +9,6 @@
 #include "conf/quoted.h"
 #include "conf/text.h"
 #include "health/config/change.h"
-#include "health/config/forgotten.h"
 #include "health/config/user_rules.h"
 #include "session/inline_words.h"
 #include "session/words.h"

@@ -18,7 +18,7 @@
 
 #include "conf/result.h"
 #include "conf/settings.h"
-#include "health/config/memory.h"
+#include "health/config/store.h"
 
 namespace azimuth {
 

@@ -5,8 +5,8 @@
 #include <string_view>
 #include <vector>
 
-#include "health/config/memory.h"
 #include "health/config/record.h"
+#include "health/config/store.h"
 
 namespace azimuth::config {
 

@@ -1,7 +1,7 @@
 // What the leader reads at its Redis after an ACL LOAD, and what Redis has after a restart.
 #include <memory>
 
-#include "health/config/forgotten.h"
+#include "health/config/record.h"
 #include "health/config/local_config.h"
 #include "tests/catch.h"
 

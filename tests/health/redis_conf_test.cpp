@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <map>
 
-#include "health/config/forgotten.h"
+#include "health/config/record.h"
 #include "tests/catch.h"
 
 namespace azimuth::redis_conf_test {
