@@ -196,6 +196,10 @@ class ClusterConfig {
   void save(Instant now, const Disk& disk);
   void note_applied();
   void renew_login();
+  std::string why_alone() const;
+  std::vector<Note> own_notes() const;
+  std::vector<Note> group_notes(Instant now) const;
+  std::string describe_align(const LocalConfig::Values& values) const;
   Duration read_lease() const { return settings_.lease + settings_.lease; }
 
   // cluster_config_leader.cpp
@@ -239,12 +243,6 @@ class ClusterConfig {
   bool holds_passwords() const;
   void add_files_notes(std::vector<Note>& notes) const;
   void commit_files(std::uint64_t id, Job& job);
-
-  // cluster_config_notes.cpp
-  std::string why_alone() const;
-  std::vector<Note> own_notes() const;
-  std::vector<Note> group_notes(Instant now) const;
-  std::string describe_align(const LocalConfig::Values& values) const;
 
   const Settings settings_;
   Store store_;

@@ -158,12 +158,6 @@ class LocalConfig {
   void read_some();
   void end_reading();
 
-  // local_config_rules.cpp
-  void find_rules(const Name& name, const std::string& description, Reading& reading,
-                  const std::function<void(const Value&)>& take);
-  void try_rules(const std::string& description, Rules candidates,
-                 const std::function<void(const std::string&)>& take);
-
   // local_config_survey.cpp
   void ask_value(const Name& name, std::function<void(const Value&)> take = {});
   void note(const Name& name, const Value& value);
@@ -178,6 +172,10 @@ class LocalConfig {
   bool shows_edit(const Name& name, const Item& item) const;
   void judge_restart(const Name& name, const Item& item);
   void refile(Kind kind, bool restarted);
+  void find_rules(const Name& name, const std::string& description, Reading& reading,
+                  const std::function<void(const Value&)>& take);
+  void try_rules(const std::string& description, Rules candidates,
+                 const std::function<void(const std::string&)>& take);
   std::set<Name> known_names(Kind kind) const;
   std::uint64_t present_hash(const Name& name) const;
   static std::uint64_t compared_hash(const Name& name, const Value& value);

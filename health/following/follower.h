@@ -111,7 +111,6 @@ class Follower {
     Endpoint named;  // by the Sentinels when it began
   };
 
-  // follower.cpp
   std::string why_unusable(std::string_view roleless_info) const;
   void renew_servers();
   void time_refusals(Instant now);
@@ -121,7 +120,6 @@ class Follower {
   bool any(const Test& test) const;
   Member member_of(const FollowedServer& server) const;
 
-  // follower_choice.cpp
   const FollowedServer* choose_with_sentinels(Instant now);
   const FollowedServer* choose_among_nodes(Instant now) const;
   const FollowedServer* incumbent() const;

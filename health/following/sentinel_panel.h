@@ -3,6 +3,7 @@
 //
 // The first verdict goes by votes. After that one Sentinel with a higher configuration epoch is
 // enough, as among Sentinels themselves, provided that it speaks of the same servers. Pure.
+// Source: addReplySentinelRedisInstance and sentinelGetCurrentMasterAddress in Redis's sentinel.c.
 #pragma once
 
 #include <cstddef>
