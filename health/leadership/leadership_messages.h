@@ -15,7 +15,7 @@
 #include "conf/position.h"
 #include "conf/result.h"
 #include "health/leadership/group_state.h"
-#include "health/redis/provenance.h"
+#include "health/redis/local_redis.h"
 
 namespace azimuth {
 

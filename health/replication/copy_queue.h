@@ -22,7 +22,7 @@
 
 #include "conf/instant.h"
 #include "health/base/lookup.h"
-#include "health/replication/copy_progress.h"
+#include "health/replication/catch_up.h"
 #include "health/replication/sync_choice.h"
 
 namespace azimuth {

@@ -1,4 +1,4 @@
-#include "health/redis/provenance.h"
+#include "health/redis/local_redis.h"
 
 #include "health/leadership/choice.h"
 #include "health/operations/direct_clients.h"

@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "health/replication/copy_progress.h"
+#include "health/replication/catch_up.h"
 #include "health/replication/sync_choice.h"
 #include "health/replication/sync_meter.h"
 #include "tests/catch.h"

@@ -23,7 +23,7 @@
 
 #include "conf/instant.h"
 #include "health/base/backoff.h"
-#include "health/replication/copy_mark.h"
+#include "health/replication/sync_meter.h"
 #include "proxy/group/redis/redis_client.h"
 
 namespace azimuth {
