@@ -45,7 +45,6 @@
 #include "proxy/group/network/seeds.h"
 #include "proxy/group/participation.h"
 #include "proxy/group/redis/member_redis.h"
-#include "proxy/group/replication/announcer.h"
 #include "proxy/group/replication/copies.h"
 #include "proxy/group/replication/proofs.h"
 #include "proxy/group/scale/stateful_set.h"

@@ -1,4 +1,4 @@
-#include "proxy/group/replication/announcer.h"
+#include "proxy/group/replication/proofs.h"
 
 #include <string>
 #include <utility>

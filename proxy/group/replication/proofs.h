@@ -1,20 +1,14 @@
-// Keeps a member's proof of freshness (session/freshness.h) standing while nobody reads, so that a
-// first read need not go to the primary for one.
-//
-//   member --AskOffset--> leader --ROLE--> its Redis
-//   member <--HasOffset-- leader           and on to the member's workers
-//
-// Invariants: an offset is given only if Redis was asked for it after the question had come, and
-// the lease still holds when Redis has answered. One ROLE serves all who have asked since the last.
-// Sidecars do not ask here, but at the member that they read (proxy/data/replicas.md). Owned by the
-// control thread.
+// How members learn how far the primary has written: Proofs asks, and Announcer tells unasked.
+// Owned by the control thread.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <map>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <utility>
 
 #include "conf/instant.h"
@@ -25,10 +19,20 @@
 #include "proxy/base/lease.h"
 #include "proxy/group/network/messenger.h"
 #include "proxy/group/redis/member_redis.h"
+#include "router/topology.h"
 #include "session/freshness.h"
 
 namespace azimuth {
 
+// Keeps a member's proof of freshness (session/freshness.h) standing while nobody reads, so that a
+// first read need not go to the primary for one.
+//
+//   member --AskOffset--> leader --ROLE--> its Redis
+//   member <--HasOffset-- leader           and on to the member's workers
+//
+// Invariants: an offset is given only if Redis was asked for it after the question had come, and
+// the lease still holds when Redis has answered. One ROLE serves all who have asked since the last.
+// Sidecars do not ask here, but at the member that they read (proxy/data/replicas.md).
 class Proofs {
  public:
   // The primary, asked at `asked` by this node's clock, had got as far as `position`.
@@ -73,6 +77,46 @@ class Proofs {
 
   // As the primary's: each node's last `asked_ms`, for the next ROLE and for the open one.
   std::map<std::string, std::uint64_t> waiting_, asked_;
+};
+
+// Tells the members of the primary's region how far the primary has written, without waiting for
+// the replication stream. They make their `causal` reads reach that offset (proxy/data/proofs.md).
+//
+//   leader --HasOffset, unasked--> member --> its floor, and those who read its replica
+//
+// Invariants: an offset is sent one tick after it was seen, so the stream has had a head start, and
+// only under a lease of its epoch. A primary that nobody writes to sends nothing. Pure.
+class Announcer {
+ public:
+  // A write is announced within two ticks. A tick outlasts the time for which the stream may be
+  // held back (peer.compression_delay_ms).
+  static constexpr std::uint64_t tick_ms(std::uint64_t delay_ms) {
+    return std::max<std::uint64_t>(delay_ms + 2, 7);
+  }
+
+  struct Hooks {
+    std::function<void(const std::string& node, const GroupMessage&)> send;
+    std::function<void()> start_timer;  // on_tick() is to be called once, in a tick
+    std::function<void(Position)> on_announced;
+  };
+
+  // `view` is the one that the node publishes, and must outlive this object.
+  Announcer(const GroupView& view, Hooks hooks) : view_(view), hooks_(std::move(hooks)) {}
+
+  // While this node leads: the tap has received the stream of `replid` up to `offset`.
+  void on_written(std::string_view replid, std::uint64_t offset);
+  // `leased`: this node holds the lease of the view's epoch.
+  void on_tick(const Topology& topology, bool leased);
+  // True: the message was for this, and nothing else follows from it.
+  bool on_message(const std::string& from, const GroupMessage& message) const;
+
+ private:
+  void start_tick();
+
+  const GroupView& view_;
+  const Hooks hooks_;
+  Position written_;
+  std::optional<Position> due_;  // at the next tick; nothing: no timer runs
 };
 
 }  // namespace azimuth
