@@ -29,7 +29,6 @@
 #include "proxy/control/admin/status_board.h"
 #include "proxy/control/front_door.h"
 #include "proxy/control/group_wiring.h"
-#include "proxy/control/redis/moving_redis.h"
 #include "proxy/control/redis/redis_watch.h"
 #include "proxy/control/redis/supervision.h"
 #include "proxy/control/reload/certificate_watch.h"

@@ -1,5 +1,5 @@
 // The control thread's connection to the local Redis: it carries out what health's RedisProbe
-// decides, and asks each new Redis once which commands it has.
+// decides, and asks each new Redis once which commands it has. MovingRedis has it follow a name.
 //
 // Invariants: it never blocks; a reply is bounded (kReplyBytesMax); what it sends changes nothing
 // in Redis. A Redis that wants a password that we do not have is alive all the same. A host name is
@@ -21,8 +21,10 @@
 #include "conf/settings.h"
 #include "health/operations/direct_clients.h"
 #include "health/redis/redis_probe.h"
+#include "proxy/base/event_loop.h"
 #include "proxy/group/redis/redis_client.h"
 #include "proxy/group/status/report.h"
+#include "proxy/net/watched_name.h"
 #include "router/extra_commands.h"
 
 namespace azimuth {
@@ -114,6 +116,41 @@ class RedisWatch {
   std::string modules_;  // the Modules section of the last INFO
   std::vector<ParsedReply> startup_;
   Instant login_again_at_{}, list_clients_at_{};
+};
+
+// Follows a single Redis whose host name moves, as a service's does at a failover.
+//
+// The watch over Redis goes first. The workers' connections follow only when it has been answered
+// at the new address, and by another process: nobody is moved to an address that is dead, or that
+// leads to the same Redis.
+class MovingRedis {
+ public:
+  struct Hooks {
+    std::function<const RedisWatch&()> watch;
+    // Returns the address to which the RedisWatch last connected.
+    std::function<SocketAddress()> watched;
+    // The watch is to look the name up and connect anew.
+    std::function<void()> move_watch;
+    // The workers are to leave every address but the watch's.
+    std::function<void()> move_clients;
+  };
+
+  MovingRedis(uv_loop_t* loop, const Endpoint& name, Hooks hooks);
+
+ private:
+  void on_timer();
+
+  const Hooks hooks_;
+  WatchedName name_;
+  uv_loop_t* loop_;
+  Timer timer_;
+  struct Server {
+    SocketAddress address;
+    std::string run_id;  // empty: it does not say
+    bool was_primary = false;
+    bool deposed = false;  // it has become a replica since
+  } served_;               // where the workers' connections lead
+  Instant watch_stays_until_{};
 };
 
 }  // namespace azimuth
