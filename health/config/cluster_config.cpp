@@ -2,7 +2,6 @@
 // the notes for operators.
 #include "health/config/cluster_config.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "conf/defects.h"

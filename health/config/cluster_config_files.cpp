@@ -1,6 +1,5 @@
 // Users that follow cluster.users_dir: a member takes each change of its files to the leader, in
 // the two steps of a client's change. The rules are in user_files.md.
-#include <algorithm>
 #include <utility>
 
 #include "conf/quoted.h"

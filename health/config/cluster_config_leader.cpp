@@ -1,5 +1,4 @@
 // The leader: it gathers the record, spreads it, permits reads, and compares the members.
-#include <algorithm>
 #include <utility>
 
 #include "conf/defects.h"

@@ -1,5 +1,4 @@
 // A client's change: its node asks the leader until that has a verdict, and the leader works on it.
-#include <algorithm>
 #include <utility>
 
 #include "conf/letters.h"

@@ -1,6 +1,7 @@
 #include "health/config/stand_in.h"
 
 #include <algorithm>
+#include <string_view>
 #include <utility>
 
 #include "conf/letters.h"

@@ -1,7 +1,6 @@
 #include "health/following/sentinel_panel.h"
 
 #include <algorithm>
-#include <optional>
 #include <utility>
 
 #include "health/base/announced_address.h"

@@ -1,8 +1,6 @@
 // What RedisPilot derives from Redis's answers: the AOF's state, failed writes, the backlog's size,
 // and trouble.
 #include <algorithm>
-#include <string>
-#include <utility>
 
 #include "conf/limits.h"
 #include "health/base/numbers.h"

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <map>
-#include <optional>
 #include <utility>
 
 #include "conf/letters.h"
@@ -10,8 +9,8 @@
 #include "health/base/announced_address.h"
 #include "health/base/numbers.h"
 #include "router/slots.h"
+#include "session/info_fields.h"
 #include "session/own_command.h"
-#include "session/replication_info.h"
 #include "session/reply_framer.h"
 
 namespace azimuth {

@@ -13,7 +13,7 @@
 
 #include "conf/quoted.h"
 #include "proxy/control/reload/reload.h"
-#include "session/replication_info.h"
+#include "session/info_fields.h"
 
 namespace azimuth {
 namespace {

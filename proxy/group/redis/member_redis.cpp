@@ -1,7 +1,5 @@
 #include "proxy/group/redis/member_redis.h"
 
-#include <utility>
-
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/data/target.h"
