@@ -5,11 +5,10 @@
 
 #include <cerrno>
 #include <cstdio>
-#include <system_error>
 #include <utility>
 
-#include "proxy/backup/conversation.h"
 #include "proxy/base/random.h"
+#include "proxy/merge/redis.h"
 #include "proxy/net/files.h"
 
 namespace azimuth::backup {
@@ -44,7 +43,7 @@ void DraftFile::append(std::string_view bytes) { check(write_all(file_.fd, bytes
 std::string DraftFile::read(std::uint64_t offset, std::size_t most) const {
   std::string bytes(most, '\0');
   const ssize_t count = ::pread(file_.fd, bytes.data(), most, static_cast<off_t>(offset));
-  if (count <= 0) throw Failure("cannot read " + path_.string());
+  if (count <= 0) throw merge::Failure("cannot read " + path_.string());
   bytes.resize(static_cast<std::size_t>(count));
   return bytes;
 }
@@ -64,9 +63,7 @@ void DraftFile::publish() {
 }
 
 void DraftFile::check(bool succeeded) const {
-  if (succeeded) return;
-  const std::string why = std::generic_category().message(errno);
-  throw Failure("cannot write " + path_.string() + ": " + why);
+  if (!succeeded) merge::cannot("write", path_);
 }
 
 }  // namespace azimuth::backup

@@ -19,8 +19,6 @@ class DraftFile {
   // The draft lies in the folder of `path`, which must be absolute.
   explicit DraftFile(std::filesystem::path path);
   ~DraftFile();
-  DraftFile(const DraftFile&) = delete;
-  DraftFile& operator=(const DraftFile&) = delete;
 
   void append(std::string_view bytes);
   // At most `most` bytes, and at least one. Any thread may call it.

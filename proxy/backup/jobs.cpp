@@ -66,8 +66,7 @@ void serve_client(int fd, const std::string& peer, const Surroundings& around,
 merge::Redis Job::connect_as_operator(const Way& way, Duration patience) const {
   merge::Redis redis(blocking_server("the Redis of " + way.name, stop, way.open, patience));
   if (username.empty() && password.empty()) return redis;
-  redis.send(auth_words(username, password));
-  if (const merge::Reply reply = redis.read(); reply.error) {
+  if (const merge::Reply reply = redis.reply_to(auth_words(username, password)); reply.error) {
     throw Failure("Redis refuses the login in --user and REDISCLI_AUTH, or in the settings: " +
                   reply.text.value_or(""));
   }
@@ -82,8 +81,7 @@ merge::Redis Job::connect_as_azimuth(const Way& way, Duration patience) const {
 // Redis checks the right before the port, which is none.
 void Job::check_operator(const Way& way, const char* what) const {
   merge::Redis redis = connect_as_operator(way, seconds(15));
-  redis.send({"REPLICAOF", "127.0.0.1", "no-port"});
-  const std::string error = redis.read().text.value_or("");
+  const std::string error = redis.reply_to({"REPLICAOF", "127.0.0.1", "no-port"}).text.value_or("");
   check_permission(error, what, "+replicaof");
   if (error.starts_with("ERR Invalid master port") || error.starts_with("ERR value is not")) return;
   throw Failure("the Redis of " + way.name + " says: " + error);

@@ -45,7 +45,7 @@ class OneCopyPrimary {
     thread_ = std::jthread([this](const std::stop_token& stop) { run(stop); });
   }
 
-  std::uint16_t port() const { return parse_endpoint(local_text(listener_.fd))->port; }
+  std::uint16_t port() const { return local_address(listener_.fd).port(); }
   const std::string& replid() const { return replid_; }
   std::uint64_t sent() const { return sent_; }
   // The connection that took the copy has ended.
@@ -121,8 +121,7 @@ class DisklessLoadSetting {
       merge::Redis redis = job_.connect_as_azimuth(*job_.around.local, kPutsBackWithin);
       // Redis refuses until it has noticed that a load was broken off.
       for (const Instant deadline = clock_now() + kPutsBackWithin; clock_now() < deadline;) {
-        redis.send({"CONFIG", "SET", kDisklessLoad, before_});
-        if (!redis.read().error) return;
+        if (!redis.reply_to({"CONFIG", "SET", kDisklessLoad, before_}).error) return;
         job_.pause();
       }
     } catch (const std::exception& failure) {  // a Redis that has ended forgets the setting

@@ -26,8 +26,7 @@ class Observer {
                          ? job_.connect_as_azimuth(way_, kInfoPatience)
                          : job_.connect_as_operator(way_, kInfoPatience));
     }
-    redis_->send({"INFO"});
-    const merge::Reply reply = redis_->read();
+    const merge::Reply reply = redis_->reply_to({"INFO"});
     const std::string text = reply.text.value_or("");
     if (text.starts_with("NOPERM") || text.starts_with("NOAUTH")) return {};
     return merge::Info(merge::expect(reply, "INFO").text.value_or(""));
@@ -89,11 +88,9 @@ merge::FullCopy begin_copy(const Job& job, const Way& source) {
   merge::Redis redis = job.connect_as_operator(source, kSourcePatience);
   // Each may be refused. They ask for a copy that needs no disk there, for no stream behind it,
   // and for Valkey's own format instead of that of its oldest replicas.
-  for (const auto& [option, value] :
-       {std::pair("capa", "eof"), std::pair("rdb-only", "1"), std::pair("version", "99.0.0")}) {
-    redis.send({"REPLCONF", option, value});
-    redis.read();
-  }
+  redis.reply_to({"REPLCONF", "capa", "eof"});
+  redis.reply_to({"REPLCONF", "rdb-only", "1"});
+  redis.reply_to({"REPLCONF", "version", "99.0.0"});
   merge::FullCopy copy(std::move(redis));
   std::string error = copy.ask({"PSYNC", "?", "-1"});
   if (error.starts_with("-NOPERM") || error.starts_with("-ERR")) error = copy.ask({"SYNC"});

@@ -25,8 +25,6 @@ class OutputFile {
   std::uint64_t size() const { return size_; }
 
  private:
-  [[noreturn]] void fail() const;
-
   std::filesystem::path path_;
   std::unique_ptr<std::FILE, int (*)(std::FILE*)> file_;
   std::uint64_t size_ = 0;

@@ -1,7 +1,9 @@
 #include "proxy/merge/redis.h"
 
 #include <algorithm>
+#include <cerrno>
 #include <optional>
+#include <system_error>
 #include <utility>
 
 #include "conf/letters.h"
@@ -68,8 +70,7 @@ class KeyFinder {
 
   Reply ask(const Command& command) {
     if (!redis_) redis_.emplace(server_);
-    redis_->send(command);
-    return redis_->read();
+    return redis_->reply_to(command);
   }
 
   const Server& server_;
@@ -78,6 +79,11 @@ class KeyFinder {
 };
 
 }  // namespace
+
+void cannot(const char* verb, const std::filesystem::path& file) {
+  const std::string why = std::generic_category().message(errno);
+  throw Failure(std::string("cannot ") + verb + " " + file.string() + ": " + why);
+}
 
 void check_size(std::size_t bytes) {
   if (bytes <= kMessageBytesMax) return;
@@ -143,17 +149,15 @@ Reply Redis::read() {
   }
 }
 
-Reply Redis::ask(const Command& command) {
+Reply Redis::reply_to(const Command& command) {
   send(command);
-  return expect(read(), command[0]);
+  return read();
 }
 
 bool Redis::has_command(const std::string& name) {
   const auto [known, is_new] = commands_.try_emplace(name);
-  if (is_new) {
-    send({name});
-    known->second = !read().text.value_or("").starts_with("ERR unknown command");
-  }
+  if (is_new)
+    known->second = !reply_to({name}).text.value_or("").starts_with("ERR unknown command");
   return known->second;
 }
 

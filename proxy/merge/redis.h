@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <filesystem>
 #include <functional>
 #include <map>
 #include <memory>
@@ -41,6 +42,9 @@ struct LastingFailure : Failure {
 struct Forbidden : LastingFailure {
   using LastingFailure::LastingFailure;
 };
+
+// Throws a Failure that says "cannot VERB FILE", and the reason in errno.
+[[noreturn]] void cannot(const char* verb, const std::filesystem::path& file);
 
 // A connection as bytes.
 class Channel {
@@ -83,8 +87,9 @@ class Redis {
   Reply read();
   // Bytes so far.
   std::size_t received() const { return received_; }
-  // One command with nothing outstanding. An error is thrown.
-  Reply ask(const Command& command);
+  // One command with nothing outstanding. reply_to() returns an error, and ask() throws it.
+  Reply reply_to(const Command& command);
+  Reply ask(const Command& command) { return expect(reply_to(command), command[0]); }
   Info info() { return Info(ask({"INFO"}).text.value_or("")); }
   // Whether the server has a command of this name, which must take arguments.
   bool has_command(const std::string& name);

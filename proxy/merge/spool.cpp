@@ -4,8 +4,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <cerrno>
-#include <system_error>
 #include <utility>
 
 #include "health/merge/record.h"
@@ -29,7 +27,7 @@ Spool::Spool(std::filesystem::path path, const std::vector<Fork>& forks, std::ui
       file_(::open(path_.c_str(), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600)),
       begin_(fork),
       end_(fork) {
-  if (file_.fd < 0) fail();
+  if (file_.fd < 0) cannot("use", path_);
   const std::uint64_t reach = read_header() ? reach_of(forks, replid_).value_or(0) : 0;
   if (reach <= begin_) notes_ = {};
   if (reach < notes_.met) notes_.met = 0;
@@ -66,7 +64,8 @@ void Spool::cut_at(std::uint64_t offset) {
   end_ = offset;
   const std::uint64_t size = kSpoolHeaderBytes + end_ - begin_;
   if (std::filesystem::file_size(path_) <= size) return;
-  if (::ftruncate(file_.fd, static_cast<off_t>(size)) != 0 || ::fdatasync(file_.fd) != 0) fail();
+  if (::ftruncate(file_.fd, static_cast<off_t>(size)) != 0 || ::fdatasync(file_.fd) != 0)
+    cannot("use", path_);
 }
 
 void Spool::append(std::string_view command) {
@@ -105,7 +104,7 @@ std::uint64_t Spool::replay(const TakeCommand& take) const {
 std::string Spool::read_at(std::uint64_t place, std::size_t count) const {
   std::string bytes(count, '\0');
   const ssize_t size = ::pread(file_.fd, bytes.data(), count, static_cast<off_t>(place));
-  if (size < 0) fail();
+  if (size < 0) cannot("use", path_);
   bytes.resize(static_cast<std::size_t>(size));
   return bytes;
 }
@@ -113,15 +112,10 @@ std::string Spool::read_at(std::uint64_t place, std::size_t count) const {
 void Spool::write_at(std::uint64_t place, std::string_view bytes) const {
   while (!bytes.empty()) {
     const ssize_t size = ::pwrite(file_.fd, bytes.data(), bytes.size(), static_cast<off_t>(place));
-    if (size <= 0) fail();
+    if (size <= 0) cannot("use", path_);
     bytes.remove_prefix(static_cast<std::size_t>(size));
     place += static_cast<std::uint64_t>(size);
   }
-}
-
-void Spool::fail() const {
-  const std::string why = std::generic_category().message(errno);
-  throw Failure("cannot use " + path_.string() + ": " + why);
 }
 
 }  // namespace azimuth::merge

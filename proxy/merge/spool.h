@@ -48,7 +48,6 @@ class Spool {
   std::string read_at(std::uint64_t place, std::size_t count) const;
   void write_at(std::uint64_t place, std::string_view bytes) const;
   void cut_at(std::uint64_t offset);
-  [[noreturn]] void fail() const;
 
   const std::filesystem::path path_;
   const OwnedFd file_;

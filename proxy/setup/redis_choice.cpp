@@ -88,8 +88,7 @@ Found wanted_by(const RedisOptions& options) {
 
 // Redis's error; empty if there is none.
 std::string error_of(merge::Redis& redis, const merge::Command& command) {
-  redis.send(command);
-  const merge::Reply reply = redis.read();
+  const merge::Reply reply = redis.reply_to(command);
   return reply.error ? azimuth::printable(reply.text.value_or("ERR"), kQuotedInErrorBytesMax) : "";
 }
 

@@ -115,11 +115,6 @@ class NodeJob {
   Conversation conversation_;
 };
 
-[[noreturn]] void cannot(const char* verb, const std::string& file) {
-  throw Failure(std::string("cannot ") + verb + " " + file + ": " +
-                std::generic_category().message(errno));
-}
-
 // Where a backup goes: a file, which appears only when it is whole, or a pipe or a device.
 class BackupOutput {
  public:
@@ -132,13 +127,13 @@ class BackupOutput {
     } else {
       draft_.emplace(std::filesystem::weakly_canonical(std::filesystem::absolute(file)));
     }
-    if (stream_ && stream_->fd < 0) cannot("write", name_);
+    if (stream_ && stream_->fd < 0) merge::cannot("write", name_);
   }
 
   bool is_file() const { return draft_.has_value(); }
   void append(std::string_view bytes) {
     if (draft_) draft_->append(bytes);
-    if (stream_ && !write_all(stream_->fd, bytes)) cannot("write", name_);
+    if (stream_ && !write_all(stream_->fd, bytes)) merge::cannot("write", name_);
   }
   void finish() {
     if (draft_) draft_->publish();
@@ -171,7 +166,7 @@ std::string read_piece(int fd, const std::string& file, std::size_t most = backu
   std::string bytes(most, '\0');
   ssize_t count = 0;
   while ((count = ::read(fd, bytes.data(), bytes.size())) < 0) {
-    if (errno != EINTR) cannot("read", file);
+    if (errno != EINTR) merge::cannot("read", file);
   }
   bytes.resize(static_cast<std::size_t>(count));
   return bytes;
@@ -252,7 +247,7 @@ int run_restore(const std::string& address, const BackupOptions& options) {
     const std::string& file = options.file;
     const OwnedFd input(file == "-" ? ::dup(STDIN_FILENO)
                                     : ::open(file.c_str(), O_RDONLY | O_CLOEXEC));
-    if (input.fd < 0) cannot("read", file);
+    if (input.fd < 0) merge::cannot("read", file);
     // Redis 7 keeps an AOF as a folder, whose base is a whole RDB file without the later writes.
     if (std::filesystem::is_directory(file)) {
       throw Failure(file + " is a folder. If it holds an append-only file (AOF), " +

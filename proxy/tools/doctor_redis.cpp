@@ -28,17 +28,12 @@ namespace {
 
 constexpr std::array kComparedSettings = {"maxmemory", "maxmemory-policy"};
 
-merge::Reply reply_to(merge::Redis& redis, const merge::Command& command) {
-  redis.send(command);
-  return redis.read();
-}
-
 merge::Reply try_login(merge::Redis& redis, const std::string& user, const std::string& password) {
-  return password.empty() ? merge::Reply{} : reply_to(redis, auth_words(user, password));
+  return password.empty() ? merge::Reply{} : redis.reply_to(auth_words(user, password));
 }
 
 std::optional<std::string> setting_at(merge::Redis& redis, const char* name) {
-  const merge::Reply reply = reply_to(redis, {"CONFIG", "GET", name});
+  const merge::Reply reply = redis.reply_to({"CONFIG", "GET", name});
   return reply.elements.size() == 2 ? reply.elements[1].text : std::nullopt;
 }
 
@@ -48,14 +43,14 @@ std::optional<std::string> refusal_for(merge::Redis& redis, const std::string& u
                                        const merge::Command& command) {
   merge::Command dry_run = {"ACL", "DRYRUN", user};
   dry_run.insert(dry_run.end(), command.begin(), command.end());
-  const merge::Reply said = reply_to(redis, dry_run);
+  const merge::Reply said = redis.reply_to(dry_run);
   const std::string text = said.text.value_or("");
   if (!said.error) return text == "OK" ? "" : "NOPERM " + text;
   if (text.starts_with("ERR Command '")) return "ERR unknown command";
   // Before Redis 7, or without +acl: a command that is queued has passed the same checks.
-  if (reply_to(redis, {"MULTI"}).error) return std::nullopt;
-  const std::string queued = reply_to(redis, command).text.value_or("");
-  if (reply_to(redis, {"DISCARD"}).error) throw merge::Failure("it refuses DISCARD");
+  if (redis.reply_to({"MULTI"}).error) return std::nullopt;
+  const std::string queued = redis.reply_to(command).text.value_or("");
+  if (redis.reply_to({"DISCARD"}).error) throw merge::Failure("it refuses DISCARD");
   return queued.starts_with("NOPERM") || queued.starts_with("ERR unknown command") ? queued : "";
 }
 
@@ -63,9 +58,9 @@ void ask_server(merge::Redis& redis, const Settings& settings, const std::string
                 RedisExam& exam) {
   const RedisSettings& login = *settings.redis;
   const bool member = settings.cluster.has_value();
-  const bool is_open = !reply_to(redis, {"DBSIZE"}).error;
+  const bool is_open = !redis.reply_to({"DBSIZE"}).error;
   const merge::Reply greeted = try_login(redis, login.username, login.password);
-  const merge::Reply info = greeted.error ? greeted : reply_to(redis, {"INFO"});
+  const merge::Reply info = greeted.error ? greeted : redis.reply_to({"INFO"});
   const std::string text = info.text.value_or("");
   if (greeted.error || (info.error && refusal_of(text) == RedisRefusal::kNoAuth)) {
     if (borrows_login(settings)) return;  // only the running node has that secret
@@ -79,7 +74,7 @@ void ask_server(merge::Redis& redis, const Settings& settings, const std::string
   RedisSight sight{address};
   apply_info(sight.state, text);
   if (!trouble_with_disk(sight.state).empty())
-    sight.state.ping = refusal_of(reply_to(redis, {"PING"}).text.value_or(""));
+    sight.state.ping = refusal_of(redis.reply_to({"PING"}).text.value_or(""));
   sight.appends = info_value(text, "aof_enabled") == "1";
   read_number(info_value(text, "total_system_memory"), sight.machine_bytes);
   sight.sharded = settings.shards.has_value();
@@ -193,7 +188,7 @@ RedisExam examine_redis(const RunOptions& options) {
   const auto ask_sentinel = [&](merge::Redis& sentinel, const std::string& address) {
     merge::Reply reply = try_login(sentinel, follow.sentinel_username, follow.sentinel_password);
     if (!reply.error)
-      reply = reply_to(sentinel, {"SENTINEL", "GET-MASTER-ADDR-BY-NAME", follow.name});
+      reply = sentinel.reply_to({"SENTINEL", "GET-MASTER-ADDR-BY-NAME", follow.name});
     std::uint16_t port = 0;
     if (reply.elements.size() == 2 && read_number(reply.elements[1].text.value_or(""), port)) {
       primary = tcp_endpoint(reply.elements[0].text.value_or(""), port);
