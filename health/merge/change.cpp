@@ -290,11 +290,10 @@ void add_values(Change& change, const Touch& touch, const std::vector<Reply>& re
 }
 
 Command to_record(const Change& change) {
-  Command record;
-  RecordWriter writer(record);
+  RecordWriter writer;
   change_fields(writer, change, kRecordVersion);
   for (const Write& write : change.writes) write_fields(writer, write, kRecordVersion);
-  return record;
+  return std::move(writer.record);
 }
 
 std::optional<Change> change_from(const Words& record, int version) {

@@ -11,11 +11,10 @@ namespace azimuth::merge {
 namespace {
 
 std::string text_of(const std::vector<Fork>& forks, const auto&... fields) {
-  Command record;
-  RecordWriter write(record);
+  RecordWriter write;
   write(fields...);
   for (const Fork& fork : forks) write(fork.epoch, fork.replid, fork.begin);
-  return encode(record);
+  return encode(write.record);
 }
 
 bool read_text(std::string_view text, std::vector<Fork>& forks, auto&... fields) {

@@ -40,10 +40,9 @@ std::string News::on_tick(Instant now) {
   if (sends_left_ == 0 || now < send_at_) return {};
   --sends_left_;
   send_at_ = now + kNewsInterval;
-  Command record;
-  RecordWriter write(record);
+  RecordWriter write;
   write(own_.at, own_.superseded.bits, own_.history);
-  return encode(record);
+  return encode(write.record);
 }
 
 void News::add(Instant now, const MergedTail& tail) {

@@ -17,12 +17,13 @@ namespace azimuth::merge {
 
 class RecordWriter {
  public:
-  explicit RecordWriter(Command& record) : record_(record) {}
   void operator()(const auto&... fields) { (put(fields), ...); }
 
+  Command record;
+
  private:
-  void put(const std::string& text) { record_.push_back(text); }
-  void put(const std::optional<std::string>& text) { record_.push_back(text ? "+" + *text : ""); }
+  void put(const std::string& text) { record.push_back(text); }
+  void put(const std::optional<std::string>& text) { record.push_back(text ? "+" + *text : ""); }
   void put(const Position& position) { (*this)(position.epoch, position.offset); }
   template <class Item>
   void put(const std::vector<Item>& items) {
@@ -30,8 +31,6 @@ class RecordWriter {
     for (const Item& item : items) put(item);
   }
   void put(const auto& number) { put(std::to_string(static_cast<std::int64_t>(number))); }
-
-  Command& record_;
 };
 
 class RecordReader {

@@ -232,8 +232,7 @@ class Applier {
     }
     if (open == 0 || open == oversized_) return batch_.size();
     const auto is_open = [&](const Item& item) { return item.change.share.unit == open; };
-    return static_cast<std::size_t>(std::find_if(batch_.begin(), batch_.end(), is_open) -
-                                    batch_.begin());
+    return static_cast<std::size_t>(std::ranges::find_if(batch_, is_open) - batch_.begin());
   }
 
   // Counts and drops the items from `first` on that are done.

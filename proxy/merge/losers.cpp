@@ -49,8 +49,7 @@ std::string time_text() {
   return {text.data(), std::strftime(text.data(), text.size(), "%FT%TZ", ::gmtime_r(&now, &utc))};
 }
 
-}  // namespace
-
+// Without a line end.
 std::string to_line(const Loser& loser) {
   const Write& write = loser.loss.write;
   Json object;
@@ -69,6 +68,8 @@ std::string to_line(const Loser& loser) {
   object["reason"] = loser.loss.reason;
   return object.dump(-1, ' ', false, Json::error_handler_t::replace);
 }
+
+}  // namespace
 
 std::optional<Loser> loser_from(std::string_view line) {
   try {
@@ -122,21 +123,12 @@ void LosersFile::sync() {
 void LosersFile::open() {
   time_ = time_text();
   file_ = std::make_unique<OutputFile>(data_dir_ / kLosersName);
-  in_older_ = recall(kOlderLosersName);
-  in_newer_ = recall(kLosersName);
+  const auto recall = [&](const std::string& line) { known_.insert(line_hash(line)); };
+  in_older_ = each_line(kOlderLosersName, recall) != 0;
+  in_newer_ = each_line(kLosersName, recall) != 0;
   std::ifstream earlier(data_dir_ / kLosersName);
   const bool is_torn = earlier.seekg(-1, std::ios::end) && earlier.get() != '\n';
   if (is_torn) file_->append("\n");  // a crash has cut the last line short
-}
-
-// Notes the lines that this merge has in a file. Returns whether there are any.
-bool LosersFile::recall(const char* name) {
-  bool found = false;
-  each_line(name, [&](const std::string& line) {
-    known_.insert(line_hash(line));
-    found = true;
-  });
-  return found;
 }
 
 std::map<UnitId, std::string> LosersFile::units() const {
@@ -151,19 +143,21 @@ std::map<UnitId, std::string> LosersFile::units() const {
 }
 
 std::uint64_t LosersFile::lines() const {
-  std::uint64_t count = 0;
-  for (const char* name : {kOlderLosersName, kLosersName}) {
-    each_line(name, [&](const std::string&) { ++count; });
-  }
-  return count;
+  const auto ignore = [](const std::string&) {};
+  return each_line(kOlderLosersName, ignore) + each_line(kLosersName, ignore);
 }
 
-void LosersFile::each_line(const char* name, const TakeLine& take) const {
+// Calls `take` with each line that this merge has in a file, and returns their number.
+std::uint64_t LosersFile::each_line(const char* name, const TakeLine& take) const {
   const std::string mark = "\"merge\":" + Json(merge_id_).dump();
   std::ifstream file(data_dir_ / name);
+  std::uint64_t count = 0;
   for (std::string line; std::getline(file, line);) {
-    if (line.find(mark) != std::string::npos) take(line);
+    if (line.find(mark) == std::string::npos) continue;
+    take(line);
+    ++count;
   }
+  return count;
 }
 
 void LosersFile::make_room() {

@@ -38,8 +38,6 @@ struct Loser {
   UnitId unit = 0;  // the lines of one merge with the same number belong together; 0: none
 };
 
-// Without a line end.
-std::string to_line(const Loser& loser);
 // Nothing if the line is damaged.
 std::optional<Loser> loser_from(std::string_view line);
 
@@ -64,8 +62,7 @@ class LosersFile {
   using TakeLine = std::function<void(const std::string&)>;
 
   void open();
-  void each_line(const char* name, const TakeLine& take) const;
-  bool recall(const char* name);
+  std::uint64_t each_line(const char* name, const TakeLine& take) const;
   void make_room();
 
   const std::filesystem::path data_dir_;

@@ -16,6 +16,7 @@
 #include "conf/key_patterns.h"
 #include "conf/letters.h"
 #include "conf/text.h"
+#include "health/base/lookup.h"
 #include "proxy/base/log.h"
 #include "proxy/merge/losers.h"
 #include "proxy/merge/snapshot.h"
@@ -45,12 +46,8 @@ std::string mistake_in(const LosersOptions& wanted) {
       !std::equal(wanted.since.begin(), wanted.since.end(), kTime.begin(), fits)) {
     return "--since takes a time in UTC such as 2026-01-31T23:59:59, or its beginning";
   }
-  if (wanted.reason.empty() ||
-      std::count(reason::kAll.begin(), reason::kAll.end(), wanted.reason) != 0)
-    return {};
-  std::string text = "--reason takes one of:";
-  for (const std::string_view each : reason::kAll) text.append(" ").append(each);
-  return text;
+  if (wanted.reason.empty() || is_in(wanted.reason, reason::kAll)) return {};
+  return "--reason takes one of: " + joined(reason::kAll, " ");
 }
 
 bool matches(const Loser& loser, const LosersOptions& wanted) {
@@ -203,9 +200,7 @@ class LosersPrinter {
 
   void restore(const Group& group) {
     if (!group.has_commands) return;
-    const auto unknown = std::find_if(group.places.begin(), group.places.end(),
-                                      [](const Place& place) { return !place.has_db; });
-    if (unknown != group.places.end()) {
+    if (const Place* const unknown = find_by(group.places, &Place::has_db, false)) {
       return skip(*unknown, std::string("its database is not known") +
                                 (group.is_unit ? ", so its whole unit is skipped" : "") +
                                 "; name it with --db");

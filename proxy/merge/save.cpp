@@ -13,10 +13,10 @@
 #include <vector>
 
 #include "conf/letters.h"
+#include "health/base/numbers.h"
 #include "health/merge/rules.h"
 #include "health/merge/units.h"
 #include "proxy/base/log.h"
-#include "proxy/merge/command_filer.h"
 #include "proxy/merge/losers.h"
 #include "proxy/merge/survey.h"
 #include "proxy/merge/tail_file.h"
@@ -45,10 +45,27 @@ struct Source {
 };
 using Sources = std::span<const Source>;
 
+// What the command that writes a key is filed as. An empty reason leaves it out.
+struct Label {
+  std::string_view reason;
+  UnitId unit = 0;  // 0: that of its transaction, if any
+};
+using LabelOf = std::function<Label(int db, const std::string& key)>;
+
+LabelOf all_as(std::string_view why) {
+  return [why](int, const std::string&) { return Label{why}; };
+}
+
+// A transaction is numbered by its offset, which is the same in each attempt, and above all numbers
+// that the units of a tail can have.
+UnitId transaction_at(std::uint64_t offset) {
+  constexpr UnitId kFirst = 1'000'000'000;
+  return kFirst + static_cast<UnitId>(offset % kFirst);
+}
+
 // Calls `take` with the sources of each database.
 void by_database(std::span<Source> sources, const auto& take) {
-  std::stable_sort(sources.begin(), sources.end(),
-                   [](const Source& a, const Source& b) { return a.db < b.db; });
+  std::ranges::stable_sort(sources, {}, &Source::db);
   while (!sources.empty()) {
     std::size_t size = 1;
     while (size < sources.size() && sources[size].db == sources[0].db) ++size;
@@ -65,7 +82,7 @@ class Saver {
         data_dir_(data_dir),
         progress_(progress),
         redis_(loser.server),
-        info_(verified_info()),
+        info_(loser.verified_info(redis_)),
         has_tail_(split_.evidence == Evidence::kProcess && info_.backlog_reaches(split_.begin)),
         losers_(data_dir, split_.id()) {
     if (has_tail_) split_.end = info_.number("master_repl_offset");
@@ -85,8 +102,6 @@ class Saver {
   }
 
  private:
-  Info verified_info() { return loser_.verified_info(redis_); }
-
   // Otherwise a power cut may have taken more from the file than its mark allows for.
   bool syncs_its_log() {
     const Reply setting = redis_.ask({"CONFIG", "GET", "appendfsync"});
@@ -103,7 +118,10 @@ class Saver {
     if (!db) db = survey.guess_database(loser_.server);
     if (!db) throw LastingFailure("the database of the unreplicated writes is unknown");
     first_db_ = *db;
-    if (split_.inherits() && info_.backlog_reaches(split_.inherited_from())) keep_inherited();
+    // An earlier primary of this side has to merge these, but it may never return.
+    if (split_.inherits() && info_.backlog_reaches(split_.inherited_from())) {
+      file_all(split_.inherited_from(), split_.begin, reason::kInherited);
+    }
 
     Touches touches = Touches::of_loser(first_db_, keys_by(loser_.server));
     const Stamp untimed = std::min(split_.epoch, kBeforeMarks - 1);
@@ -127,12 +145,10 @@ class Saver {
 
   // Without a tail, any key may have been replaced, but must not beat any write that is known.
   Touches list_all_keys() {
-    std::uint64_t total = 0;
-    for (const auto& [db, keys] : info_.keyspace()) total += keys;
     // Redis subtracts an estimate of its overhead, which wraps around for a small data set.
     const std::uint64_t bytes =
         std::min(info_.number("used_memory_dataset"), info_.number("used_memory"));
-    if (total > kComparedKeysMax || bytes > kComparedBytesMax) {
+    if (info_.keys() > kComparedKeysMax || bytes > kComparedBytesMax) {
       throw LastingFailure(
           "the local Redis no longer has its unreplicated writes in the backlog, and too much data "
           "to compare");
@@ -173,11 +189,11 @@ class Saver {
     if (has_tail_ && !unread_.empty()) {
       file_commands(split_.begin, split_.end, first_db_, [&](int db, const std::string& key) {
         const auto found = unread_.find({db, key});
-        return found == unread_.end() ? CommandFiler::Label{} : found->second;
+        return found == unread_.end() ? Label{} : found->second;
       });
     }
     losers_.sync();
-    verified_info();
+    loser_.verified_info(redis_);
     file.commit();
     progress_.update([](MergeReport& report) { report.last.stage = Stage::kWaiting; });
   }
@@ -202,8 +218,7 @@ class Saver {
     }
     const Units units(touches, queue_lengths(sources));
     for (Source& source : sources) source.first_unit = units.first_of(*source.touch);
-    std::stable_sort(sources.begin(), sources.end(),
-                     [](const Source& a, const Source& b) { return a.first_unit < b.first_unit; });
+    std::ranges::stable_sort(sources, {}, &Source::first_unit);
 
     std::map<UnitId, std::string> waiting;
     std::size_t waiting_bytes = 0;
@@ -296,7 +311,7 @@ class Saver {
   void note_expiries(const Touches& touches) {
     if (!behind_tail_)
       behind_tail_ = std::make_unique<Feed>(loser_.server, split_.replid, split_.end);
-    const std::uint64_t end = verified_info().number("master_repl_offset");
+    const std::uint64_t end = loser_.verified_info(redis_).number("master_repl_offset");
     behind_tail_->read_commands(end, [&](const Words& words, std::uint64_t) {
       if (!equal_ignoring_case(words[0], "del") && !equal_ignoring_case(words[0], "unlink")) return;
       for (const auto& [db, keys] : touches.databases()) {
@@ -370,20 +385,38 @@ class Saver {
 
   // --- if there are no values to be had ----------------------------------------------------------
 
-  static CommandFiler::LabelOf all_as(std::string_view why) {
-    return [why](int, const std::string&) { return CommandFiler::Label{why}; };
-  }
-
-  void file_commands(std::uint64_t begin, std::uint64_t end, int db, CommandFiler::LabelOf label) {
-    each_command(begin, end, CommandFiler(losers_, db, std::move(label)));
+  // Puts the commands of the stream, which begins in database `db`, into the file of losers. A
+  // transaction's commands are filed as one unit.
+  void file_commands(std::uint64_t begin, std::uint64_t end, int db, const LabelOf& label_of) {
+    UnitId unit = 0;      // of the open transaction
+    bool merged = false;  // that transaction is a merge's, whose owner merges it again
+    each_command(begin, end, [&](const Words& words, std::uint64_t offset) {
+      const std::string name = lower_case(words[0]);
+      const std::string_view first = words.size() > 1 ? words[1] : "";
+      if (name == "select") read_number(first, db);
+      if (name == "multi" || name == "exec") {
+        unit = name == "multi" ? transaction_at(offset) : 0;
+        merged = false;
+      }
+      merged = merged || (unit != 0 && first.starts_with(kMarkerPrefix));
+      if (merged) return;
+      // A command that the table lacks is listed under its first argument.
+      const Effect unknown{.op = Op::kUnknown, .db = db, .key = std::string(first)};
+      for (const Effect& effect : effects_of(words, db).value_or(std::vector{unknown})) {
+        const Label label = label_of(effect.db, effect.key);
+        if (label.reason.empty()) continue;
+        const Loss loss{{Kind::kCommand, "", encode({words.begin(), words.end()})},
+                        std::string(effect.has_key() ? label.reason : reason::kNotCarried)};
+        return losers_.add(db, effect.key, offset, loss, label.unit != 0 ? label.unit : unit);
+      }
+    });
     losers_.sync();
   }
 
-  // An earlier primary of this side has to merge these, but it may never return.
-  void keep_inherited() {
-    const std::uint64_t from = split_.inherited_from();
-    const auto db = survey_of(from, split_.begin).find_database(loser_.server, from);
-    file_commands(from, split_.begin, db.value_or(kUnknownDb), all_as(reason::kInherited));
+  // For a part of the stream whose first database has yet to be found.
+  void file_all(std::uint64_t begin, std::uint64_t end, std::string_view why) {
+    const std::optional<int> db = survey_of(begin, end).find_database(loser_.server, begin);
+    file_commands(begin, end, db.value_or(kUnknownDb), all_as(why));
   }
 
   // Expiries move the offset, too, in a Redis that has only started or was only promoted here.
@@ -393,9 +426,8 @@ class Saver {
       return;
     if (!info_.backlog_reaches(split_.fork))
       throw LastingFailure("the local Redis holds writes that the primary lacks, but no backlog");
-    const auto db = survey_of(split_.fork, split_.end).find_database(loser_.server, split_.fork);
     const std::string why(ahead ? reason::kInherited : reason::kUnmerged);
-    file_commands(split_.fork, split_.end, db.value_or(kUnknownDb), all_as(why));
+    file_all(split_.fork, split_.end, why);
     if (losers_.lines() == 0) return;
     const std::string text = "this Redis had writes that the primary lacks; " +
                              std::string(ahead ? "unless a former primary merges them, " : "") +
@@ -422,7 +454,7 @@ class Saver {
   bool timed_ = false;
   std::unique_ptr<Feed> behind_tail_;
   std::set<std::string, std::less<>> expired_;  // keys of the tail, since its end
-  std::map<std::pair<int, std::string>, CommandFiler::Label> unread_;
+  std::map<std::pair<int, std::string>, Label> unread_;
 };
 
 }  // namespace

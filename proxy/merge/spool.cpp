@@ -50,11 +50,10 @@ bool Spool::read_header() {
 
 void Spool::set_notes(const SpoolNotes& notes) {
   notes_ = notes;
-  Command record;
-  RecordWriter writer(record);
+  RecordWriter writer;
   writer(replid_, begin_);
   note_fields(writer, notes_);
-  std::string header = encode(record);
+  std::string header = encode(writer.record);
   header.resize(kSpoolHeaderBytes);
   write_at(0, header);
 }

@@ -44,8 +44,7 @@ std::optional<int> Survey::guess_database(const Server& server) const {
     const std::vector<std::string> keys(keys_.begin(), keys_.end());
     std::erase_if(candidates, [&](const auto& candidate) {
       const auto found = redis.look_up(keys, {{"SELECT", std::to_string(candidate.first)}});
-      return std::all_of(found.begin(), found.end(),
-                         [](const Redis::KeyFacts& key) { return key.type == "none"; });
+      return std::ranges::all_of(found, [](const auto& key) { return key.type == "none"; });
     });
   }
   return candidates.size() == 1 ? std::optional(candidates.begin()->first) : std::nullopt;

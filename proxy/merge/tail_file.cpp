@@ -62,10 +62,10 @@ TailWriter::TailWriter(const std::filesystem::path& data_dir, const TailHeader& 
       chunk_(kChunkBytes, '\0') {
   ZSTD_CCtx_setParameter(zstd_.get(), ZSTD_c_compressionLevel, 1);
   ZSTD_CCtx_setParameter(zstd_.get(), ZSTD_c_checksumFlag, 1);
-  Command record = {format_of(kRecordVersion)};
-  RecordWriter writer(record);
+  RecordWriter writer;
+  writer(format_of(kRecordVersion));
   header_fields(writer, header);
-  compress(encode(record), ZSTD_e_continue);
+  compress(encode(writer.record), ZSTD_e_continue);
 }
 
 TailWriter::~TailWriter() { removed(draft_); }

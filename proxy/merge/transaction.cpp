@@ -123,8 +123,11 @@ bool Transaction::run(Redis& redis) {
   if (replies->size() < commands_.size()) throw Failure("EVAL gave too few replies");
   const std::size_t first = replies->size() - commands_.size();
   for (std::size_t i = 0; i < commands_.size(); ++i) {
-    const bool refused = (*replies)[first + i].error && owners_[i] != nullptr;
-    if (refused) refusals_.push_back({owners_[i], std::move(commands_[i])});
+    if (!(*replies)[first + i].error || owners_[i] == nullptr) continue;
+    Plan& plan = owners_[i]->plan;
+    plan.lose({Kind::kCommand, "", encode(commands_[i])}, reason::kRefused);
+    plan.verdict = Verdict::kSetAside;
+    plan.gives_nothing_up = false;
   }
   return true;
 }

@@ -15,15 +15,8 @@ class Transaction {
   Transaction(Items items, const BatchPlanner& planner, std::string marker);
 
   // Returns false, and has written nothing, if a watched key or a guard has changed, or if a
-  // command is too long to be guarded.
+  // command is too long to be guarded. A command that Redis refuses joins the losses of its item.
   bool run(Redis& redis);
-
-  struct Refusal {
-    Item* item;
-    Command command;
-  };
-  // After run(): the commands that Redis has answered with an error.
-  const std::vector<Refusal>& refusals() const { return refusals_; }
 
  private:
   void add(Item& item);
@@ -35,7 +28,6 @@ class Transaction {
   const Items items_;
   std::vector<Command> commands_;
   std::vector<Item*> owners_;  // of each command; null for SELECT and the marker's
-  std::vector<Refusal> refusals_;
   bool has_guards_ = false;
   int db_ = kUnknownDb;
   Stamp stamp_ = 0;

@@ -274,13 +274,7 @@ bool Winner::commit(Items items) {
   }
   if (has_commands) {
     if (has_losses) losers_.sync();
-    Transaction transaction(items, planner_, marker_);
-    if (!transaction.run(*redis_)) return false;
-    for (const auto& [item, command] : transaction.refusals()) {
-      item->plan.lose({Kind::kCommand, "", encode(command)}, reason::kRefused);
-      item->plan.verdict = Verdict::kSetAside;
-      item->plan.gives_nothing_up = false;
-    }
+    if (!Transaction(items, planner_, marker_).run(*redis_)) return false;
   }
   has_losses = false;
   for (Item& item : items) {

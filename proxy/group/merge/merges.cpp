@@ -389,14 +389,14 @@ void Merges::start(Job job, const Sight& sight, std::function<void()> work) {
   job_ = job;
   job_epoch_ = sight.forks.back().epoch;
   try {
-    thread_ = std::async(std::launch::async, [work = std::move(work)]() -> JobEnd {
+    thread_ = std::async(std::launch::async, [work = std::move(work)]() -> Outcome {
       try {
         work();
-        return {Done{}};
+        return Done{};
       } catch (const merge::LastingFailure& failure) {
-        return {system_fault(failure.what()), true};
+        return make_error(ErrorCode::kRefused, Fault::kSelf, failure.what());
       } catch (const std::exception& failure) {
-        return {system_fault(failure.what())};
+        return system_fault(failure.what());
       }
     });
   } catch (const std::system_error& no_thread) {
@@ -409,8 +409,7 @@ void Merges::collect(Instant now) {
   const bool ended = has_ended(thread_);
   news_.on_merged(now, progress_.get().merged);
   if (!ended) return;
-  const JobEnd end = thread_.get();
-  const Outcome& outcome = end.outcome;
+  const Outcome outcome = thread_.get();
   const bool saves = job_ == Job::kSave || job_ == Job::kSnapshot;
   const bool is_for_rejoin = saves && job_epoch_ == rejoin_.epoch && rejoin_.found != kNever;
   pending_ = !merge::pending_tails(data_dir_).empty();
@@ -420,7 +419,8 @@ void Merges::collect(Instant now) {
     if (is_for_rejoin) rejoin_.saved = now;
     return;
   }
-  if (end.lasting && is_for_rejoin && job_ == Job::kSave && !rejoin_.allowed) {
+  const bool lasting = outcome.error().code == ErrorCode::kRefused;
+  if (lasting && is_for_rejoin && job_ == Job::kSave && !rejoin_.allowed) {
     return give_up_saving(now, outcome.error().message);
   }
   if (!stop_.stop_requested()) on_failure(now, outcome.error().message);

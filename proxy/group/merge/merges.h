@@ -96,10 +96,6 @@ class Merges {
     std::future<Outcome> writer;
   };
   enum class Job : std::uint8_t { kPromote, kSave, kSnapshot, kApply };
-  struct JobEnd {
-    Outcome outcome;
-    bool lasting = false;  // another attempt would fail in the same way
-  };
 
   void keep_custody(const RedisOrder& wanted, const Sight& sight);
   void store_reign();
@@ -143,7 +139,7 @@ class Merges {
   std::string last_error_;
   Instant retry_at_{};
   std::stop_source stop_;
-  std::future<JobEnd> thread_;
+  std::future<Outcome> thread_;  // kRefused: another attempt would fail in the same way
 };
 
 }  // namespace azimuth
