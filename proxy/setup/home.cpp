@@ -1,7 +1,6 @@
 #include "proxy/setup/home.h"
 
 #include <fcntl.h>
-#include <pwd.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -10,7 +9,6 @@
 #include <cstdlib>
 #include <cstring>
 #include <filesystem>
-#include <memory>
 
 #include "conf/quoted.h"
 #include "conf/text.h"
@@ -26,15 +24,6 @@ namespace fs = std::filesystem;
 
 constexpr std::string_view kSampleHead = "# The settings of azimuth.service.";
 constexpr const char* kSampleSuffix = ".sample";
-
-// Read from the file, since the static binary has no name service switch.
-std::optional<Owner> service_user() {
-  const std::unique_ptr<FILE, int (*)(FILE*)> users(std::fopen("/etc/passwd", "re"), std::fclose);
-  while (const passwd* const user = users ? ::fgetpwent(users.get()) : nullptr) {
-    if (std::string_view(user->pw_name) == "azimuth") return Owner{user->pw_uid, user->pw_gid};
-  }
-  return std::nullopt;
-}
 
 bool is_there(const std::string& path) {
   struct stat facts {};
@@ -69,7 +58,8 @@ bool is_sample(const std::string& text, const SettingsResult& parsed) {
 
 Home find_home(const std::string& folder) {
   if (folder.empty() && ::geteuid() == 0) {
-    return {{"/etc/azimuth", NodeSettings().data_dir}, true, service_user()};
+    const auto is_service = [](const Account& each) { return each.name == "azimuth"; };
+    return {{"/etc/azimuth", NodeSettings().data_dir}, true, find_account(is_service)};
   }
   const char* const users = std::getenv("HOME");
   if (folder.empty() && (users == nullptr || *users == '\0')) {
@@ -116,7 +106,7 @@ void Files::make_folder(const std::string& path, mode_t mode, bool is_nodes) {
   made_.push_back(path);
   if (::chmod(path.c_str(), mode) != 0) cannot_make(path);  // whatever the umask is
   if (!is_nodes || !home_.owner) return;
-  if (::chown(path.c_str(), home_.owner->user, home_.owner->group) != 0) cannot_make(path);
+  if (::chown(path.c_str(), home_.owner->user, home_.owner->groups[0]) != 0) cannot_make(path);
 }
 
 // The node owns its secrets. It may read its settings, and not change them.
@@ -125,7 +115,7 @@ void Files::make_file(const std::string& path, const std::string& text, bool is_
   if (file.fd < 0) cannot_make(path);
   made_.push_back(path);
   const auto& owner = home_.owner;
-  if ((owner && ::fchown(file.fd, is_secret ? owner->user : 0, owner->group) != 0) ||
+  if ((owner && ::fchown(file.fd, is_secret ? owner->user : 0, owner->groups[0]) != 0) ||
       ::fchmod(file.fd, is_secret || !owner ? 0600 : 0640) != 0) {
     cannot_make(path);
   }

@@ -11,18 +11,14 @@
 #include <vector>
 
 #include "proxy/setup/plan.h"
+#include "proxy/tools/doctor_machine.h"
 
 namespace azimuth::setup {
 
-struct Owner {
-  uid_t user;
-  gid_t group;
-};
-
 struct Home {
   Paths paths;
-  bool is_system = false;      // the places of the package and its unit
-  std::optional<Owner> owner;  // who runs the node; none: this user
+  bool is_system = false;        // the places of the package and its unit
+  std::optional<Account> owner;  // who runs the node; none: this user
 };
 
 // `folder` if it is not empty; otherwise the system's places for root, and ~/.azimuth for others.

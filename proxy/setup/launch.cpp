@@ -41,13 +41,13 @@ Launch::Launch(const Home& home) {
     throw Refusal("azimuth.service does not start: `journalctl -u azimuth` says why");
   }
   signals_.emplace();
-  const Owner owner = home.owner.value_or(Owner{0, 0});
+  const Account owner = home.owner.value_or(Account());
   const std::string program = std::filesystem::read_symlink(kOwnProgram);
-  must(
-      child_.start({program, "run", "--config", home.paths.settings()}, {.at_parent_death = SIGTERM,
-                                                                         .errors = STDERR_FILENO,
-                                                                         .user = owner.user,
-                                                                         .group = owner.group}));
+  const Child::Options options{.at_parent_death = SIGTERM,
+                               .errors = STDERR_FILENO,
+                               .user = owner.user,
+                               .group = owner.groups[0]};
+  must(child_.start({program, "run", "--config", home.paths.settings()}, options));
 }
 
 std::optional<int> Launch::wait() {

@@ -38,24 +38,17 @@ struct Model {
   config::Startup startup;
 };
 
-struct Plan {
+struct Plan : ClusterTerms {
   Paths paths;
   std::string id, zone, region;
   RedisChoice redis;
   Model model;
   Endpoint clients, peer, advertise, admin;
-  std::string cluster;
-  SecretKey key;
   std::vector<Endpoint> seeds;              // none at the first node
   std::map<std::string, Endpoint> seed_of;  // by node id
   bool founds = false;                      // the cluster does not exist yet
   bool reader = false;                      // it wants no vote
   std::optional<Url> source;                // that the new cluster copies from
-  // As in Token. `listeners` replace `clients`.
-  std::string shared, admin_password;
-  SentinelPort sentinel;
-  std::vector<Listener> listeners;
-  PeerSettings links;
 };
 
 // Holds no secret but the admin password. For the others it names the files of `plan.paths`.

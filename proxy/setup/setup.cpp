@@ -11,6 +11,7 @@
 #include "conf/quoted.h"
 #include "conf/outside_values.h"
 #include "conf/text.h"
+#include "health/base/lookup.h"
 #include "health/leadership/group_state.h"
 #include "health/replication/catch_up.h"
 #include "proxy/base/clock.h"
@@ -40,8 +41,6 @@ void say(const std::string& text) {
   std::puts(text.c_str());
   std::fflush(stdout);
 }
-
-std::string shown(const std::string& path) { return azimuth::printable(std::string_view(path)); }
 
 // --- the plan ------------------------------------------------------------------------------------
 
@@ -92,10 +91,9 @@ void keep_clients_local(Plan& plan) {
   if (!is_loopback(plan.clients)) plan.clients.host = "127.0.0.1";
 }
 
-// The inviting member's listeners, at this machine's addresses. --base-port moves them along.
-void take_listeners(Plan& plan, const Token& token, std::uint16_t base_port) {
+// Gives the inviting member's listeners this machine's addresses. --base-port moves them along.
+void move_listeners(Plan& plan, const Token& token, std::uint16_t base_port) {
   const int shift = base_port == kUsualBasePort ? 0 : plan.peer.port - token.nodes.front().port;
-  plan.listeners = token.listeners;
   for (Listener& each : plan.listeners) {
     Endpoint& address = each.address;
     // A plaintext listener on another network of the inviter must not move to the advertised one.
@@ -216,16 +214,16 @@ std::string how_to_connect(const Plan& plan, const Home& home) {
   if (!plan.redis.closed) {
     return "Redis has no password, so only this machine's clients may connect, at port " + port +
            ".\nTo serve others, send CONFIG SET requirepass PASSWORD there. Then on each member, " +
-           "add that password\nto [redis] and open [[listen]] in " + shown(plan.paths.settings()) +
-           ", and restart azimuth.";
+           "add that password\nto [redis] and open [[listen]] in " +
+           printable(plan.paths.settings()) + ", and restart azimuth.";
   }
   const std::string& user = plan.redis.login.username;
   const bool is_usual_host = is_wildcard(plan.clients) || plan.clients.host == "127.0.0.1";
   return "Clients connect to port " + port + " of any member, with Redis's password:\n\n" +
          "    REDISCLI_AUTH=$(" + (home.is_system ? "sudo " : "") + "cat " +
-         shown(plan.paths.password()) + ") redis-cli -p " + port +
+         printable(plan.paths.password()) + ") redis-cli -p " + port +
          (is_usual_host ? "" : " -h " + plan.clients.host) +
-         (user.empty() ? "" : " --user " + shown(user));
+         (user.empty() ? "" : " --user " + printable(user));
 }
 
 // Gossip still knows a member for a while after its removal, and only the node learns of that.
@@ -246,12 +244,12 @@ int carry_out(const Options& options, const Home& home, Plan& plan,
   ::unsetenv("AZIMUTH_TOKEN");
   Files files(home);
   files.write(plan);
-  const std::string file = shown(plan.paths.settings());
+  const std::string file = printable(plan.paths.settings());
   const std::string by_hand =
       std::string(home.owner ? "runuser -u azimuth -- " : "") + "azimuth run --config " + file;
   say(plan.redis.address ? "Using the Redis at " + to_string(*plan.redis.address) + "."
                          : "Azimuth runs its own " + plan.redis.program + ", with the data in " +
-                               shown(plan.paths.data_dir) + ".");
+                               printable(plan.paths.data_dir) + ".");
   if (!plan.redis.lines.empty())
     say("To be like " + plan.model.name + ", it gets the lines in redis.command of " + file + ".");
   if (options.no_start) {
@@ -365,13 +363,8 @@ int join(const Options& options) {
   check_vacant(home);
   const Survey survey = survey_cluster(token);
   Plan plan = plan_for(options, home, address_towards(survey.answered));
-  plan.cluster = token.cluster;
-  plan.key = token.key;
-  plan.shared = token.shared;
-  plan.sentinel = token.sentinel;
-  plan.admin_password = token.admin_password;
-  plan.links = token.links;
-  take_listeners(plan, token, options.base_port);
+  static_cast<ClusterTerms&>(plan) = token;
+  move_listeners(plan, token, options.base_port);
   plan.seeds = {survey.answered};
   std::vector<std::string> replids;
   for (const NodeRecord& node : survey.nodes) {
@@ -380,9 +373,7 @@ int join(const Options& options) {
     replids.push_back(node.replid);
     const Endpoint seed = parse_endpoint(node.address).value_or(survey.answered);
     plan.seed_of[node.id] = seed;
-    if (plan.seeds.size() < kSeedsMax && std::ranges::count(plan.seeds, seed) == 0) {
-      plan.seeds.push_back(seed);
-    }
+    if (plan.seeds.size() < kSeedsMax) add_once(plan.seeds, seed);
   }
   plan.redis = choose_next_redis(options.redis, token, replids);
   if (!token.open) keep_clients_local(plan);

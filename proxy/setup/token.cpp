@@ -7,6 +7,7 @@
 
 #include "conf/limits.h"
 #include "conf/settings_table.h"
+#include "health/base/lookup.h"
 #include "health/base/wire.h"
 #include "proxy/base/base64.h"
 
@@ -75,8 +76,7 @@ Result<Token> token_of(const Settings& settings, const SecretKey& key,
   token.nodes = {settings.peer->advertise};
   others.insert(others.end(), settings.cluster->seeds.begin(), settings.cluster->seeds.end());
   for (const Endpoint& node : others) {
-    const bool is_new = std::ranges::count(token.nodes, node) == 0;
-    if (is_new && token.nodes.size() < kTokenNodesMax) token.nodes.push_back(node);
+    if (token.nodes.size() < kTokenNodesMax) add_once(token.nodes, node);
   }
   token.login = {settings.redis->username, settings.redis->password};
   token.configured = settings.redis->command.size() != 1;

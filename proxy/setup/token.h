@@ -34,19 +34,24 @@ struct Listener {
   std::string lines;  // its other settings, as TOML
 };
 
-struct Token {
+// What a new member takes over from the inviting one.
+struct ClusterTerms {
   std::string cluster;
   SecretKey key;
+  std::string shared;  // settings that all members need alike: TOML, within [cluster]
+  SentinelPort sentinel;
+  std::string admin_password;  // empty: none
+  // Only if one of the inviting member's has TLS. They then replace the port for clients, and
+  // `sentinel.port`.
+  std::vector<Listener> listeners;
+  PeerSettings links;  // only `plaintext` and the certificates' paths
+};
+
+struct Token : ClusterTerms {
   std::vector<Endpoint> nodes;  // peer addresses, the inviting member's first
   Login login;                  // azimuth's own, at every member's Redis
   bool open = false;            // clients may come from the network without TLS
   bool configured = false;  // the inviting member's Redis has settings and users from its operator
-  std::string shared;       // settings that all members need alike: TOML, within [cluster]
-  SentinelPort sentinel;
-  std::string admin_password;  // empty: none
-  // Only if one of the inviting member's has TLS. They then replace `open` and `sentinel.port`.
-  std::vector<Listener> listeners;
-  PeerSettings links;  // only `plaintext` and the certificates' paths
 };
 
 // The token that the member with these settings hands out. It names `others` before its seeds.

@@ -64,22 +64,17 @@ std::string output_of(const std::string& command) {
   return {text.data(), pipe ? std::fread(text.data(), 1, text.size(), pipe.get()) : 0};
 }
 
-// `user` is a name or a number. `groups` names further groups, with spaces between them. The files
-// in /etc are read directly, since the static binary has no name service switch.
+// `user` is a name or a number. `groups` names further groups, with spaces between them.
 std::optional<Account> account_of(const std::string& user, const std::string& groups) {
-  const StdioFile users(std::fopen("/etc/passwd", "re"), std::fclose);
-  const passwd* entry = nullptr;
-  do {
-    entry = users ? ::fgetpwent(users.get()) : nullptr;
-  } while (entry != nullptr && user != entry->pw_name && user != std::to_string(entry->pw_uid));
-  if (entry == nullptr || entry->pw_uid == 0) return std::nullopt;
-  Account account{entry->pw_name, entry->pw_uid, {entry->pw_gid}};
+  std::optional<Account> account = find_account(
+      [&](const Account& each) { return user == each.name || user == std::to_string(each.user); });
+  if (!account || account->user == 0) return std::nullopt;
   const std::string named = " " + groups + " ";
   const StdioFile all_groups(std::fopen("/etc/group", "re"), std::fclose);
   while (const group* const each = all_groups ? ::fgetgrent(all_groups.get()) : nullptr) {
     bool belongs = named.find(" " + std::string(each->gr_name) + " ") != std::string::npos;
-    for (char** name = each->gr_mem; *name != nullptr; ++name) belongs |= account.name == *name;
-    if (belongs) account.groups.push_back(each->gr_gid);
+    for (char** name = each->gr_mem; *name != nullptr; ++name) belongs |= account->name == *name;
+    if (belongs) account->groups.push_back(each->gr_gid);
   }
   return account;
 }
@@ -122,6 +117,15 @@ bool holds_only_redis_files(const fs::path& folder, const fs::path& log) {
 }
 
 }  // namespace
+
+// Users and groups are read from the files, since the static binary has no name service switch.
+std::optional<Account> find_account(const std::function<bool(const Account&)>& wanted) {
+  const StdioFile users(std::fopen("/etc/passwd", "re"), std::fclose);
+  while (const passwd* const entry = users ? ::fgetpwent(users.get()) : nullptr) {
+    if (Account each{entry->pw_name, entry->pw_uid, {entry->pw_gid}}; wanted(each)) return each;
+  }
+  return std::nullopt;
+}
 
 Installation find_installation(const std::string& file, const Settings& settings) {
   const std::string unit = output_of(
@@ -183,7 +187,7 @@ void look_at_process(const std::string& pid, const std::string& folder,
   const std::string status(std::istreambuf_iterator<char>(file), {});
   const auto field = [&](const char* name) { return std::string(info_value(status, name)); };
   std::istringstream users(field("Uid")), groups(field("Gid")), more(field("Groups"));
-  Account account{"", 0, {0}};
+  Account account;
   if (!(users >> account.user && groups >> account.groups.front())) return;
   account.groups.insert(account.groups.end(), std::istream_iterator<gid_t>(more), {});
   // In a container, only a process's own user may follow these links.

@@ -1,5 +1,5 @@
-// What `azimuth doctor` and `azimuth check` learn from this machine: the state of azimuth.service,
-// and what its user and Redis's may do with their files.
+// What `azimuth doctor` and other commands learn from this machine: its users, the state of
+// azimuth.service, and what that unit's user and Redis's may do with their files.
 //
 // Invariant: a fact that cannot be seen gives no finding. To look at files as another user does,
 // the process takes that user's ids for a moment, so no other thread may run. Blocks.
@@ -7,6 +7,7 @@
 
 #include <sys/types.h>
 
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -19,8 +20,11 @@ namespace azimuth {
 struct Account {
   std::string name;
   uid_t user = 0;
-  std::vector<gid_t> groups = {};  // the primary one first
+  std::vector<gid_t> groups = {0};  // the primary one first
 };
+
+// The first user in /etc/passwd that is `wanted`, with only its primary group.
+std::optional<Account> find_account(const std::function<bool(const Account&)>& wanted);
 
 struct Installation {
   RunSight sight;                       // `sight.runs` is what systemd says

@@ -1,6 +1,5 @@
 #include "proxy/tools/node_secret.h"
 
-#include <pwd.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -9,13 +8,13 @@
 #include <cstdlib>
 #include <filesystem>
 #include <map>
-#include <memory>
 #include <optional>
 #include <utility>
 
 #include "conf/quoted.h"
 #include "proxy/net/socket.h"
 #include "proxy/net/tcp_listeners.h"
+#include "proxy/tools/doctor_machine.h"
 #include "proxy/tools/status_client.h"
 
 namespace azimuth {
@@ -39,23 +38,16 @@ bool takes_connections(const Endpoint& listener, const SocketAddress& address) {
   return bound && address_text(unmapped(*bound), false) == address_text(target, false);
 }
 
-// The file is read directly, since the static binary has no name service switch.
-bool is_main_group(uid_t user, gid_t group) {
-  const std::unique_ptr<FILE, int (*)(FILE*)> users(std::fopen("/etc/passwd", "re"), std::fclose);
-  while (const passwd* const each = users ? ::fgetpwent(users.get()) : nullptr) {
-    if (each->pw_uid == user) return each->pw_gid == group;
-  }
-  return false;
-}
-
 // Judged by the modes of the file and of the folders above it.
 bool is_readable_by(uid_t user, const std::string& file) {
+  const auto account = find_account([&](const Account& each) { return each.user == user; });
   std::error_code error;
   mode_t right = S_IROTH;
   for (auto path = std::filesystem::canonical(file, error); path != "/"; right = S_IXOTH) {
     struct stat facts {};
     if (::stat(path.c_str(), &facts) != 0) return false;
-    const unsigned shift = facts.st_uid == user ? 6 : is_main_group(user, facts.st_gid) ? 3 : 0;
+    const bool in_group = account && account->groups.front() == facts.st_gid;
+    const unsigned shift = facts.st_uid == user ? 6 : in_group ? 3 : 0;
     if ((facts.st_mode & (right << shift)) == 0) return false;
     path = path.parent_path();
   }
