@@ -1,6 +1,19 @@
 // The commands that change a running cluster: `switchover`, `elect`, `member`, `region`, `align`
-// and `takeover`.
+// and `takeover`. Each exits with 0 when the change is done; with 1 and the reason if it cannot be
+// had; with 2 for an address that is none.
+#include <unistd.h>
+
+#include <cctype>
+#include <cstdio>
+#include <string>
+#include <string_view>
+#include <vector>
+
 #include "conf/text.h"
+#include "health/base/lookup.h"
+#include "health/config/messages.h"
+#include "health/leadership/leadership_messages.h"
+#include "health/operations/takeover.h"
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
 #include "proxy/tools/status_client.h"
@@ -8,12 +21,102 @@
 namespace azimuth::cli {
 namespace {
 
+constexpr uint32_t kMoveTimeoutMs = 75'000;  // longer than the node itself waits
+
+std::string percent_encoded(std::string_view text) {
+  std::string out;
+  for (const char c : text) {
+    const bool plain = std::isalnum(static_cast<unsigned char>(c)) != 0 || c == '-' || c == '_';
+    char code[4];
+    std::snprintf(code, sizeof code, "%%%02X", static_cast<unsigned char>(c));
+    out += plain ? std::string(1, c) : std::string(code);
+  }
+  return out;
+}
+
+void print_primary(const Json& status) {
+  std::printf("%s is the primary, epoch %s\n", text_of(status, "primary").c_str(),
+              text_of(status, "epoch").c_str());
+}
+
+// A sidecar does not know who votes.
+AskedNode::TakeStatus print_with_voters(const std::string& text) {
+  return [text](const Json& status) {
+    const std::string voters = names_of(member(status, "cluster"), "voters");
+    std::puts((without_controls(text) + (voters == "-" ? "" : "; voters: " + voters)).c_str());
+  };
+}
+
+// What has changed since `seen`, in the order of a move: new votes, the primary, votes that went.
+void print_move_steps(Json& seen, const Json& status) {
+  const auto print_only_in = [](const Json& one, const Json& other, const char* what) {
+    const std::vector<std::string> others = texts_of(member(other, "cluster"), "voters");
+    for (const std::string& each : texts_of(member(one, "cluster"), "voters")) {
+      if (!is_in(each, others)) std::printf("%s %s\n", each.c_str(), what);
+    }
+  };
+  if (!member(status, "primary").is_string()) return;
+  print_only_in(status, seen, "votes");
+  if (member(status, "primary") != member(seen, "primary")) print_primary(status);
+  print_only_in(seen, status, "votes no more");
+  std::fflush(stdout);
+  seen = status;
+}
+
+// What clients would meet at another primary.
+void warn_of_differences(const AskedNode& node, const Json& status) {
+  node.warn(member(member(status, "cluster"), "config"), "differences");
+  node.warn(member(status, "cluster"), "bypass");
+}
+
+// Prints what may be missing and, unless `confirmed`, asks on the terminal.
+int go_on_without(const AskedNode& node, const std::vector<std::string>& names, bool confirmed) {
+  const std::string target = "/region?lost=" + percent_encoded(joined(names, " "));
+  std::string outlook;
+  const int code = node.run_wish(target, print_primary, {}, AskedNode::kWishTimeoutMs, &outlook);
+  if (outlook.empty()) return code;
+  if (!outlook.starts_with(kNotConfirmed)) node.give_up(outlook);
+  std::puts(without_controls(outlook.substr(kNotConfirmed.size())).c_str());
+  std::fflush(stdout);
+  if (!confirmed) {
+    if (::isatty(STDIN_FILENO) != 1) node.give_up("nothing was changed; --yes goes on");
+    std::fputs("Go on without them? Type yes: ", stderr);
+    char typed[8] = {};
+    if (std::fgets(typed, sizeof typed, stdin) == nullptr || std::string_view(typed) != "yes\n")
+      node.give_up("nothing was changed");
+  }
+  return node.run_wish(target + "&confirmed=yes", print_primary);
+}
+
+void print_aligned(const Json& status) {
+  std::vector<std::string> lines = texts_of(member(status, "cluster"), "aligned");
+  if (lines.empty()) lines.emplace_back(config::kAligned);  // by an older release
+  for (const std::string& line : lines) std::puts(line.c_str());
+}
+
+int take_over(const AskedNode& node, const TakeoverTerms& terms) {
+  std::string target = "/takeover?";
+  if (terms.force) target += "force=yes&";
+  if (terms.without_source) target += "without_source=yes&";
+  if (terms.keep_source) target += "keep_source=yes&";
+  target.pop_back();
+  const Json config = member(member(node.status_before(), "cluster"), "config");
+  node.warn(config, "differences");
+  node.warn(config, "limits");
+  return node.run_wish(target, [](const Json& status) {
+    print_primary(status);
+    std::puts(text_of(member(member(status, "cluster"), "source"), "text").c_str());
+  });
+}
+
 void add_member_change(Command& command, bool add) {
   command.examples = {command.name + " c1"};
-  auto& node = command.keep<std::string>();
-  command.text("", "NODE", "The node's id, as azimuth status shows it", node).required();
-  ask_node(command, [&node, add](const std::string& address) {
-    return run_member_change(address, add, node);
+  auto& id = command.keep<std::string>();
+  command.text("", "NODE", "The node's id, as azimuth status shows it", id).required();
+  ask_node(command, [&id, add](const std::string& address) {
+    return AskedNode("member", address)
+        .run_wish((add ? "/member?add=" : "/member?remove=") + percent_encoded(id),
+                  print_with_voters(id + (add ? " may join again" : " is out of the cluster")));
   });
 }
 
@@ -26,10 +129,10 @@ void add_member_lost(Commands& commands) {
       "The former name, azimuth region lost, still works.";
   auto& names = command.keep<std::vector<std::string>>();
   auto& confirmed = command.keep<bool>();
-  command.list("", "NAME", "A lost node or region", names).required().not_empty();
+  command.list("", "NAME", "A lost node or region", names).required();
   command.flag("--yes", "Do not ask", confirmed);
   ask_node(command, [&](const std::string& address) {
-    return run_region_lost(address, joined(names, " "), confirmed);
+    return go_on_without({"member lost", address}, names, confirmed);
   });
 }
 
@@ -43,7 +146,9 @@ void add_member_commands(Commands& commands) {
   Command& list = commands.add("member list", "Show the members and their addresses");
   list.examples = {"member list"};
   auto& as_json = list.keep<bool>();
-  ask_node(list, [&](const std::string& address) { return run_status(address, as_json, true); });
+  ask_node(list, [&](const std::string& address) {
+    return AskedNode("status", address).print_status(as_json, true);
+  });
   list.flag("--json", "Print the JSON of GET /status", as_json);
 
   add_member_change(commands.add("member remove",
@@ -68,13 +173,23 @@ void add_region_commands(Commands& commands) {
   command.text("", "REGION", "The node.region of the members that are to vote", region).required();
   command.flag("--fewer-voters", "Even if it has fewer members than vote now", fewer_voters);
   ask_node(command, [&](const std::string& address) {
-    return run_region_move(address, region, fewer_voters);
+    const AskedNode node("region", address);
+    Json seen = node.status_before();
+    warn_of_differences(node, seen);
+    return node.run_wish(
+        "/region?move=" + percent_encoded(region) + (fewer_voters ? "&fewer_voters=yes" : ""),
+        print_with_voters(region + " is the primary region"),
+        [&](const Json& status) { print_move_steps(seen, status); }, kMoveTimeoutMs);
   });
 
   Command& reset =
       commands.add("region reset", "Let cluster.voter decide again which members vote");
   reset.examples = {"region reset"};
-  ask_node(reset, run_region_reset);
+  ask_node(reset, [](const std::string& address) {
+    return AskedNode("region", address).run_wish("/region?reset=yes", [](const Json&) {
+      std::puts("each member's cluster.voter says whether it votes");
+    });
+  });
 }
 
 void add_takeover(Commands& commands) {
@@ -88,7 +203,9 @@ void add_takeover(Commands& commands) {
   command.flag("--keep-source", "Leave the source writable", terms.keep_source);
   command.flag("--without-source", "The source is lost; so are writes that were not copied",
                terms.without_source);
-  ask_node(command, [&terms](const std::string& address) { return run_takeover(address, terms); });
+  ask_node(command, [&](const std::string& address) {
+    return take_over({"takeover", address}, terms);
+  });
 }
 
 }  // namespace
@@ -101,8 +218,12 @@ void add_cluster_commands(Commands& commands) {
   switchover
       .text("--to", "NAME", "A member, zone or region; without it, azimuth chooses", successor)
       .bare();
-  ask_node(switchover,
-           [&](const std::string& address) { return run_switchover(address, successor); });
+  ask_node(switchover, [&](const std::string& address) {
+    const AskedNode node("switchover", address);
+    warn_of_differences(node, node.status_before());
+    const std::string query = successor.empty() ? "" : "?to=" + percent_encoded(successor);
+    return node.run_wish("/switchover" + query, print_primary);
+  });
 
   Command& elect =
       commands.add("elect", "Force a member to be the primary, though writes may be lost");
@@ -111,14 +232,19 @@ void add_cluster_commands(Commands& commands) {
   auto& forced = elect.keep<std::string>();
   elect.text("--force", "NODE", "The member; acknowledged writes that it lacks are lost", forced)
       .required();
-  ask_node(elect, [&](const std::string& address) { return run_elect_force(address, forced); });
+  ask_node(elect, [&](const std::string& address) {
+    return AskedNode("elect", address)
+        .run_wish("/elect?force=" + percent_encoded(forced), print_primary);
+  });
 
   add_member_commands(commands);
   add_region_commands(commands);
 
   Command& align = commands.add("align", "Give all members the primary's users and Redis settings");
   align.examples = {"align"};
-  ask_node(align, run_align);
+  ask_node(align, [](const std::string& address) {
+    return AskedNode("align", address).run_wish("/align", print_aligned);
+  });
 
   add_takeover(commands);
 }

@@ -3,6 +3,7 @@
 
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
+#include "proxy/control/reload/reload.h"
 #include "proxy/merge/losers_command.h"
 
 namespace azimuth::cli {
@@ -27,7 +28,8 @@ int list_conflicts(const Command& command, const SettingsArguments& settings,
     if (const int wrong = load_settings(settings, true, options); wrong != 0) return wrong;
     wanted.data_dir = options.settings.node.data_dir;
   } else if (wanted.data_dir.empty()) {
-    wanted.data_dir = usual_data_dir();
+    const std::string text = read_settings_file(usual_settings_file()).value_or("");
+    wanted.data_dir = parse_settings(text, {}).settings.node.data_dir;
   }
   return merge::run_losers(wanted);
 }
@@ -45,7 +47,6 @@ void add_conflicts_command(Commands& commands) {
       "--restore leaves out the reason inherited, unless --reason asks for it.";
   auto& settings = command.keep<SettingsArguments>();
   auto& wanted = command.keep<merge::LosersOptions>();
-  wanted.data_dir.clear();
   add_settings_options(command, settings);
   command
       .text("--data-dir", "DIR", "The node's data_dir; without it, the one in the settings",

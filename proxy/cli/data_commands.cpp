@@ -43,13 +43,11 @@ BackupOptions& add_job(Command& command, RunJob run) {
                      "The password at Redis is read from the environment variable REDISCLI_AUTH."}};
   auto& options = command.keep<BackupOptions>();
   auto& node = command.keep<NodeArguments>();
-  add_node_options(command, node);
-  command.text("--user", "NAME", "The user at Redis; without it, default", options.user);
-  command.action = [&command, &options, &node, run] {
-    const std::string address = node_address(command, node);
+  ask_node(command, node, [&options, &node, run](const std::string& address) {
     find_redis_login(node, options);
-    return address.empty() ? kExitMistake : run(address, options);
-  };
+    return run(address, options);
+  });
+  command.text("--user", "NAME", "The user at Redis; without it, default", options.user);
   return options;
 }
 

@@ -120,11 +120,6 @@ std::string usual_settings_file() {
   return ::access(kUsualSettingsFile, R_OK) == 0 ? kUsualSettingsFile : "";
 }
 
-std::string usual_data_dir() {
-  const auto text = read_settings_file(usual_settings_file());
-  return parse_settings(text.ok() ? *text : "", {}).settings.node.data_dir;
-}
-
 Option& add_settings_options(Command& command, SettingsArguments& arguments) {
   Option& config = add_config_option(command, "The settings file (TOML)", arguments.config_file);
   command.list("--set", "SECTION.KEY=VALUE",
@@ -162,13 +157,11 @@ int load_settings(const SettingsArguments& arguments, bool key_may_lack, RunOpti
       parse_settings(text, options.config_file, options.overrides, host_name(), std::getenv);
   name_as_typed(typed, result.errors);
   if (const int wrong = complain(result.errors, kExitMistake); wrong != 0) return wrong;
-  for (const SettingRow& row : setting_rows()) {
-    if (row.text != TextRule::kFolder) continue;
-    // Releases that took any name have made folders called `~`: one that is there goes on.
-    const std::string& folder = result.settings.node.data_dir;
-    const std::string odd = std::filesystem::exists(folder) ? "" : odd_path(row, folder);
-    const std::vector<SettingsError> error = {{result.file_positions["node.data_dir"], odd}};
-    if (!odd.empty()) return complain(error, kExitMistake);
+  // Releases that took any name have made folders called `~`: one that is there goes on.
+  if (const std::string& folder = result.settings.node.data_dir; !std::filesystem::exists(folder)) {
+    const std::string odd = odd_path(*find_setting("node", "data_dir"), folder);
+    if (!odd.empty())
+      return complain({{result.file_positions["node.data_dir"], odd}}, kExitMistake);
   }
   read_places(result);
   options.stamps = stamp_files(result.settings);
@@ -196,25 +189,6 @@ std::optional<Installation> installation_of(const RunOptions& options) {
   return find_installation(usual, options.settings);
 }
 
-Option& add_node_options(Command& command, NodeArguments& arguments) {
-  Option& address = command.text(
-      "--addr,--admin", "ADDRESS",
-      "The node's admin address: HOST:PORT, unix:PATH or a URL. Without it, the one in the "
-      "settings, or 127.0.0.1:" +
-          std::to_string(kUsualAdminPort),
-      arguments.address);
-  add_config_option(command, "Take the admin address and password from this settings file",
-                    arguments.config_file)
-      .not_empty();
-  command.advice.push_back({{"--host", "--port", "-p", "-H", "--url", "--node"},
-                            "Name the node by its admin address: --addr HOST:PORT"});
-  command.advice.push_back({{"--password", "--pass", "--auth", "-a"},
-                            std::string("The admin password is read from the settings file, or "
-                                        "from the environment variable ") +
-                                kAdminPasswordVariable + "."});
-  return address.not_empty();
-}
-
 std::string node_address(const Command& command, const NodeArguments& arguments) {
   find_operations_password(arguments.config_file);
   const bool is_named = !arguments.config_file.empty();
@@ -240,13 +214,35 @@ std::string node_address(const Command& command, const NodeArguments& arguments)
   return "";
 }
 
-Option& ask_node(Command& command, std::function<int(const std::string& address)> ask) {
-  auto& arguments = command.keep<NodeArguments>();
+Option& ask_node(Command& command, NodeArguments& arguments, AskNode ask) {
   command.action = [&command, &arguments, ask = std::move(ask)] {
-    const std::string address = node_address(command, arguments);
-    return address.empty() ? kExitMistake : ask(address);
+    try {
+      const std::string address = node_address(command, arguments);
+      return address.empty() ? kExitMistake : ask(address);
+    } catch (const Reported& reported) {
+      return reported.exit_code;
+    }
   };
-  return add_node_options(command, arguments);
+  Option& address = command.text(
+      "--addr,--admin", "ADDRESS",
+      "The node's admin address: HOST:PORT, unix:PATH or a URL. Without it, the one in the "
+      "settings, or 127.0.0.1:" +
+          std::to_string(kUsualAdminPort),
+      arguments.address);
+  add_config_option(command, "Take the admin address and password from this settings file",
+                    arguments.config_file)
+      .not_empty();
+  command.advice.push_back({{"--host", "--port", "-p", "-H", "--url", "--node"},
+                            "Name the node by its admin address: --addr HOST:PORT"});
+  command.advice.push_back({{"--password", "--pass", "--auth", "-a"},
+                            std::string("The admin password is read from the settings file, or "
+                                        "from the environment variable ") +
+                                kAdminPasswordVariable + "."});
+  return address.not_empty();
+}
+
+Option& ask_node(Command& command, AskNode ask) {
+  return ask_node(command, command.keep<NodeArguments>(), std::move(ask));
 }
 
 }  // namespace azimuth::cli

@@ -22,9 +22,6 @@ std::vector<std::string> overrides_in_environment();
 // can be read. Otherwise "".
 std::string usual_settings_file();
 
-// node.data_dir of that file, or its default.
-std::string usual_data_dir();
-
 // An option that stands for one setting, such as --redis for redis.address. A key such as
 // "listen.+.address" is of one more listener.
 struct Shorthand {
@@ -58,17 +55,16 @@ struct NodeArguments {
   std::string address, config_file;  // each may be empty
 };
 
-// Adds --addr and --config. Returns --addr, for `.bare()`.
-Option& add_node_options(Command& command, NodeArguments& arguments);
-
 // The admin address to ask: --addr; else admin.address of --config or of the usual file; else
 // 127.0.0.1 with the usual port. That file's admin.password becomes the one that requests carry,
 // unless the environment has one (tools/node_secret.h). Returns "" after it has printed why there
 // is no address.
 std::string node_address(const Command& command, const NodeArguments& arguments);
 
-// For a command that asks a running node: add_node_options, and an action that calls `ask` with
-// node_address.
-Option& ask_node(Command& command, std::function<int(const std::string& address)> ask);
+// For a command that asks a running node: adds --addr and --config, and an action that calls `ask`
+// with node_address(). `ask` may throw Reported. Returns --addr, for `.bare()`.
+using AskNode = std::function<int(const std::string& address)>;
+Option& ask_node(Command& command, NodeArguments& arguments, AskNode ask);
+Option& ask_node(Command& command, AskNode ask);
 
 }  // namespace azimuth::cli

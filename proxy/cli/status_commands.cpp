@@ -13,12 +13,10 @@ namespace {
 constexpr std::uint32_t kReadyWaitMs = 2000;
 
 // /readyz, for a health check where there is no curl.
-int check_ready(const Command& command, const std::string& address) {
-  const Result<Endpoint> endpoint = admin_endpoint(address);
-  if (!endpoint.ok()) return mistake(command, "--addr " + endpoint.error().message);
-  const Result<HttpReply> reply = http_request(*endpoint, "GET", "/readyz", kReadyWaitMs);
+int check_ready(const Endpoint& endpoint) {
+  const Result<HttpReply> reply = http_request(endpoint, "GET", "/readyz", kReadyWaitMs);
   const std::string text = reply.ok() ? reply->body.substr(0, reply->body.find('\n'))
-                                      : to_string(*endpoint) + ": " + reply.error().message;
+                                      : to_string(endpoint) + ": " + reply.error().message;
   std::puts(printable(text).c_str());
   return reply.ok() && reply->status == 200 ? 0 : 1;
 }
@@ -32,7 +30,8 @@ void add_status_commands(Commands& commands) {
   auto& ready = status.keep<bool>();
   ask_node(status, [&](const std::string& address) {
     if (ready && as_json) return mistake(status, "--ready and --json: choose one.");
-    return ready ? check_ready(status, address) : run_status(address, as_json);
+    const AskedNode node("status", address);
+    return ready ? check_ready(node.endpoint()) : node.print_status(as_json, false);
   }).bare();
   status.flag("--ready", "Print only whether it can serve clients, and exit with 1 if not", ready);
   status.flag("--json", "Print the document itself, as GET /status gives it", as_json);

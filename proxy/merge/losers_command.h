@@ -8,7 +8,7 @@
 namespace azimuth::merge {
 
 struct LosersOptions {
-  std::string data_dir = "/var/lib/azimuth";
+  std::string data_dir;
   // Filters; each default lets everything pass. A unit passes if one of its lines passes them all.
   std::string key;  // a pattern, as for KEYS
   std::string merge, reason;

@@ -68,11 +68,6 @@ class ProgressBar {
   Instant drawn_{};
 };
 
-// Ends a command that has printed its error already.
-struct Reported {
-  int exit_code;
-};
-
 // A connection that a node's admin listener has handed over to a job.
 class NodeJob {
  public:
@@ -100,11 +95,10 @@ class NodeJob {
   // The listener is judged before and after connecting: a stranger may accept the connection, and
   // then give the port back to the node.
   static Opener open(const char* what, const std::string& address, const BackupOptions& options) {
-    const Result<Endpoint> admin = admin_endpoint(address);
-    std::string why = admin.ok() ? why_withheld(options.origin, *admin) : "";
-    const int fd = open_transfer(what, address);
-    if (fd < 0) throw Reported{-fd};
-    if (why.empty()) why = why_withheld(options.origin, *admin);
+    const AskedNode node(what, address);
+    std::string why = why_withheld(options.origin, node.endpoint());
+    const int fd = node.open_transfer();
+    if (why.empty()) why = why_withheld(options.origin, node.endpoint());
     if (why.empty()) return adopter_of(fd);
     ::close(fd);
     throw Failure("the node's login is not sent to " + address + ": " + why +
@@ -214,8 +208,6 @@ int run_transfer(const char* command, const std::function<void()>& work) {
   try {
     work();
     return 0;
-  } catch (const Reported& reported) {
-    return reported.exit_code;
   } catch (const std::exception& failure) {
     std::fprintf(stderr, "azimuth %s: %s\n", command, printable(failure.what()).c_str());
     return 1;

@@ -16,8 +16,8 @@ struct BackupOptions {
   bool yes = false;                    // restore, leave: without a question
 };
 
-// `address` is a node's admin address. Exit code 0; 1 with the reason on standard error; 2 for an
-// address that is none.
+// `address` is a node's admin address. Exit code 0, or 1 with the reason on standard error. They
+// throw Reported if the node cannot be asked.
 int run_backup(const std::string& address, const BackupOptions& options);
 int run_restore(const std::string& address, const BackupOptions& options);
 int run_leave(const std::string& address, const BackupOptions& options);

@@ -1,14 +1,13 @@
-// `azimuth status` and `azimuth switchover`: a running node asked over its admin listener.
-// Blocking, with a deadline.
+// Asks a running node over its admin listener. Blocking, with a deadline.
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <string_view>
 
 #include "conf/endpoint.h"
 #include "conf/result.h"
-#include "health/operations/takeover.h"
 #include "proxy/control/admin/status_fields.h"
 #include "proxy/rest/http_reply.h"
 
@@ -35,30 +34,45 @@ Result<Json> fetch_status(const Endpoint& endpoint, uint32_t timeout_ms);
 // What to tell the user when the status is 401.
 std::string why_unauthorized();
 
-// Opens a connection for a backup or a restore (proxy/backup/conversation.h), and returns its
-// socket. Otherwise it tells the user why not, and returns the exit code, negated.
-int open_transfer(const char* command, const std::string& address);
+// Ends a command that has printed its error already.
+struct Reported {
+  int exit_code;
+};
 
-// The command. Exit code 0; 1 if the node cannot be asked; 2 for an address that is none.
-int run_status(const std::string& address, bool as_json, bool only_members = false);
+// One of the commands, and the node that it asks. A fault is printed and thrown as Reported, with
+// the exit code 2 for an address that is none, and otherwise 1.
+class AskedNode {
+ public:
+  using TakeStatus = std::function<void(const Json& status)>;
+  static constexpr uint32_t kWishTimeoutMs = 15'000;  // longer than the node itself waits
 
-// `azimuth switchover` (to `node`, or to the fittest) and `azimuth elect --force`: exit code 0 when
-// the new primary is ready; 1 with the reason if it cannot be had; 2 for an address that is none.
-int run_switchover(const std::string& address, const std::string& node);
-int run_elect_force(const std::string& address, const std::string& node);
-// `azimuth member remove` and `member add`, alike: 0 when a majority knows.
-int run_member_change(const std::string& address, bool add, const std::string& node);
-// `azimuth region move`, alike: it prints each step, and 0 when the votes and the primary are
-// there.
-int run_region_move(const std::string& address, const std::string& region, bool fewer_voters);
-// `azimuth region reset`, alike: 0 when a majority knows.
-int run_region_reset(const std::string& address);
-// `azimuth member lost`, alike: `names` have spaces between them. It prints what may be missing
-// and, unless `confirmed`, asks on the terminal. 0 when the survivors have a primary.
-int run_region_lost(const std::string& address, const std::string& names, bool confirmed);
-// `azimuth align`, alike: prints what it has changed and kept at each member.
-int run_align(const std::string& address);
-// `azimuth takeover`, alike: 0 when the cluster has its first primary.
-int run_takeover(const std::string& address, const TakeoverTerms& terms);
+  // `command` is the name that its messages begin with.
+  AskedNode(const char* command, std::string address);
+
+  const Endpoint& endpoint() const { return endpoint_; }
+  // Null if there is none to be had. The request that follows reports any fault.
+  Json status_before() const;
+  // Prints /status as a table, or as it is. Returns the exit code.
+  int print_status(bool as_json, bool only_members) const;
+  // Asks for something, and looks at /status until that is done or refused. `print_steps` sees each
+  // look. `refusal` takes the reason of a refusal, which is then no fault. Returns the exit code.
+  int run_wish(const std::string& target, const TakeStatus& print_done,
+               const TakeStatus& print_steps = {}, uint32_t timeout_ms = kWishTimeoutMs,
+               std::string* refusal = nullptr) const;
+  // Returns the socket of a connection for a backup or a restore (proxy/backup/conversation.h).
+  int open_transfer() const;
+
+  // Prints each string of the list `key` as a warning.
+  void warn(const Json& object, const char* key) const;
+  [[noreturn]] void give_up(const std::string& why) const;
+
+ private:
+  HttpReply authorized(Result<HttpReply> reply) const;
+  [[noreturn]] void no_answer(const std::string& why) const;
+
+  const char* const command_;
+  const std::string address_;
+  Endpoint endpoint_;
+};
 
 }  // namespace azimuth

@@ -161,23 +161,19 @@ void keep_drawing(const Endpoint& node, live::Snapshot snapshot) {
 }  // namespace
 
 int run_top(const std::string& address, bool once) {
-  const Result<Endpoint> node = admin_endpoint(address);
-  if (!node.ok()) {
-    std::fprintf(stderr, "azimuth top: --addr %s\n", node.error().message.c_str());
-    return 2;
-  }
+  const Endpoint node = AskedNode("top", address).endpoint();
   live::Snapshot snapshot;
-  const std::string why_not = refresh_snapshot(*node, kFirstFrameTimeoutMs, snapshot);
+  const std::string why_not = refresh_snapshot(node, kFirstFrameTimeoutMs, snapshot);
   if (!why_not.empty()) {
     std::fprintf(stderr, "azimuth top: cannot ask the admin listener at %s (--addr): %s\n",
-                 to_string(*node).c_str(), why_not.c_str());
+                 to_string(node).c_str(), why_not.c_str());
     return 1;
   }
   // The first request has made the node ask the others for their figures.
   ::usleep(kCollectingUs);
-  refresh_snapshot(*node, kFirstFrameTimeoutMs, snapshot);
+  refresh_snapshot(node, kFirstFrameTimeoutMs, snapshot);
   if (!once && has_terminal()) {
-    keep_drawing(*node, std::move(snapshot));
+    keep_drawing(node, std::move(snapshot));
     return 0;
   }
   live::Screen screen = present_screen();
