@@ -10,24 +10,20 @@
 #include <vector>
 
 #include "conf/url.h"
+#include "health/base/lookup.h"
 #include "proxy/cli/families.h"
 #include "proxy/cli/help.h"
-#include "proxy/tools/dev.h"
 
 namespace azimuth::cli {
 namespace {
 
 using Words = std::vector<std::string>;
 
-bool is_one_of(std::string_view word, std::initializer_list<std::string_view> words) {
-  return std::find(words.begin(), words.end(), word) != words.end();
-}
-
 bool is_option(std::string_view word) { return word.size() > 1 && word.front() == '-'; }
 
 const Option* find_option(const Command& command, std::string_view name) {
   for (const Option& option : command.options) {
-    if (std::count(option.names.begin(), option.names.end(), name) != 0) return &option;
+    if (is_in(name, option.names)) return &option;
   }
   return nullptr;
 }
@@ -192,7 +188,7 @@ int parse_and_run(std::span<char*> arguments) {
   for (const auto add : kFamilies) add(commands);
   Words words(arguments.begin(), arguments.end());
   const auto begins_with = [&](std::initializer_list<std::string_view> any) {
-    return !words.empty() && is_one_of(words.front(), any);
+    return !words.empty() && is_in(words.front(), any);
   };
   if (begins_with({"version", "--version", "-version", "-v", "-V"})) {
     return print(std::string("azimuth ") + AZIMUTH_VERSION + "\n");

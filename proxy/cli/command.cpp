@@ -1,9 +1,10 @@
 #include "proxy/cli/command.h"
 
-#include <algorithm>
-#include <charconv>
 #include <cstdio>
 
+#include "conf/letters.h"
+#include "health/base/lookup.h"
+#include "health/base/numbers.h"
 #include "proxy/control/run.h"
 
 namespace azimuth::cli {
@@ -43,11 +44,7 @@ std::string Option::usage() const {
 Option& Command::option(std::string_view names, std::string value, std::string help, Take take) {
   Option& added = options.emplace_back();
   added.is_bare = names.empty();
-  while (!names.empty()) {
-    const size_t end = std::min(names.find(','), names.size());
-    added.names.emplace_back(names.substr(0, end));
-    names.remove_prefix(std::min(end + 1, names.size()));
-  }
+  while (!names.empty()) added.names.emplace_back(take_until(names, ','));
   added.value = std::move(value);
   added.help = std::move(help);
   added.take = std::move(take);
@@ -84,9 +81,7 @@ Take Command::take_number(std::int64_t least, std::int64_t most,
                           std::function<void(std::int64_t)> store) {
   return [least, most, store = std::move(store)](const std::string& given) -> std::string {
     std::int64_t n = 0;
-    const char* const end = given.data() + given.size();
-    const auto [stop, fault] = std::from_chars(given.data(), end, n);
-    if (fault != std::errc{} || stop != end || n < least || n > most) {
+    if (!read_number(given, n) || n < least || n > most) {
       return "takes a number from " + std::to_string(least) + " to " + std::to_string(most);
     }
     store(n);
@@ -101,10 +96,7 @@ Command& Commands::add(std::string name, std::string summary) {
 const Command* Commands::find(std::string_view name) const {
   if (name == "losers") name = "conflicts";
   if (name == "region lost") name = "member lost";
-  for (const Command& command : commands_) {
-    if (command.name == name) return &command;
-  }
-  return nullptr;
+  return find_by(commands_, &Command::name, name);
 }
 
 std::vector<const Command*> Commands::below(const Command& parent) const {

@@ -33,9 +33,8 @@ constexpr unsigned kRestPortDistance = 2000;   // 6380 -> 8380
 constexpr uint32_t kAskMsMax = 300;
 constexpr uint32_t kAddUserMsMax = 5000;
 const std::string kRestUser = "rest";
-const std::string kHost = "127.0.0.1:";
 
-std::string at(uint16_t port) { return kHost + std::to_string(port); }
+std::string at(uint16_t port) { return "127.0.0.1:" + std::to_string(port); }
 
 std::string zone_name(unsigned number) { return "zone-" + std::to_string(number); }
 
