@@ -188,7 +188,7 @@ void await_append_only_file(const Job& job, merge::Redis& redis) {
 
 }  // namespace
 
-Loaded load_into_local_redis(const Job& job, const DraftFile& file, std::uint64_t size) {
+merge::Info load_into_local_redis(const Job& job, const DraftFile& file, std::uint64_t size) {
   merge::Redis redis = job.connect_as_azimuth(*job.around.local, kLongPatience);
   const DisklessLoadSetting setting(job, redis);
   // The empty copy goes through the disk, where it replaces a snapshot of the old data.
@@ -198,9 +198,9 @@ Loaded load_into_local_redis(const Job& job, const DraftFile& file, std::uint64_
   // The file does not: a Redis that exits on it would find it again at each start.
   redis.ask({"CONFIG", "SET", kDisklessLoad, "on-empty-db"});
   const auto read = [&](std::uint64_t offset, std::size_t most) { return file.read(offset, most); };
-  const merge::Info info = give_copy(job, redis, {size, read}, true);
+  merge::Info info = give_copy(job, redis, {size, read}, true);
   await_append_only_file(job, redis);
-  return {info.text("master_replid"), info.keys()};
+  return info;
 }
 
 }  // namespace azimuth::backup

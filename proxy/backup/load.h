@@ -15,13 +15,9 @@
 
 namespace azimuth::backup {
 
-struct Loaded {
-  std::string replid;  // new, and known to nobody else
-  std::uint64_t keys = 0;
-};
-
 // Loads the first `size` bytes of `file`. Throws if Redis does not load them, or if they exceed its
-// maxmemory. Redis's former data is gone either way.
-Loaded load_into_local_redis(const Job& job, const DraftFile& file, std::uint64_t size);
+// maxmemory. Redis's former data is gone either way. Returns INFO, whose replication id is new
+// and known to nobody else.
+merge::Info load_into_local_redis(const Job& job, const DraftFile& file, std::uint64_t size);
 
 }  // namespace azimuth::backup

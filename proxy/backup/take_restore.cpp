@@ -171,11 +171,11 @@ std::uint64_t replace_data(const Job& job, const merge::Info& info, bool had_spa
   if (had_spare_copy) await_spare_copy(job);
   await_fence(job);
   log_info("restore_loading", {{"bytes", size}});
-  const Loaded loaded = load_into_local_redis(job, file, size);
-  log_info("restore_loaded", {{"keys", loaded.keys}});
+  const merge::Info loaded = load_into_local_redis(job, file, size);
+  log_info("restore_loaded", {{"keys", loaded.keys()}});
   check_restorer(job);
-  await_election(job, loaded.replid);
-  return loaded.keys;
+  await_election(job, loaded.text("master_replid"));
+  return loaded.keys();
 }
 
 }  // namespace

@@ -1,6 +1,6 @@
 // The commands that change a running cluster: `switchover`, `elect`, `member`, `region`, `align`
-// and `takeover`. Each exits with 0 when the change is done; with 1 and the reason if it cannot be
-// had; with 2 for an address that is none.
+// and `takeover`. Each exits with 0 once the new primary is ready, or a majority knows the change;
+// with 1 and the reason if that cannot be had; with 2 for an address that is none.
 #include <unistd.h>
 
 #include <cctype>

@@ -50,8 +50,7 @@ bool is_sample(const std::string& text, const SettingsResult& parsed) {
 
 [[noreturn]] void cannot_make(const std::string& path) {
   const std::string why = std::strerror(errno);
-  throw Refusal("cannot make " + azimuth::printable(path) + ": " + why +
-                "; --dir DIR names another place");
+  throw Refusal("cannot make " + printable(path) + ": " + why + "; --dir DIR names another place");
 }
 
 }  // namespace
@@ -74,7 +73,7 @@ Home find_home(const std::string& folder) {
 
 void check_vacant(const Home& home) {
   const Paths& paths = home.paths;
-  const std::string file = azimuth::printable(paths.settings());
+  const std::string file = printable(paths.settings());
   if (is_there(paths.settings())) {
     const std::string text = must(read_settings_file(paths.settings()));
     const SettingsResult parsed = parse_settings(text, file, {}, {}, std::getenv);
@@ -91,10 +90,10 @@ void check_vacant(const Home& home) {
     }
   }
   for (const std::string& path : {paths.key(), paths.password()}) {
-    if (is_there(path)) throw Refusal(azimuth::printable(path) + " is there already: move it away");
+    if (is_there(path)) throw Refusal(printable(path) + " is there already: move it away");
   }
   if (!data_in(paths.data_dir).empty()) {
-    throw Refusal(azimuth::printable(paths.data_dir) +
+    throw Refusal(printable(paths.data_dir) +
                   " is not empty, and may hold an earlier node's data: move its content away");
   }
 }

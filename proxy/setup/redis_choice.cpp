@@ -81,7 +81,7 @@ Found wanted_by(const RedisOptions& options) {
   if (!options.user.empty()) wanted.login.username = options.user;
   if (!options.password_file.empty()) {
     wanted.login.password = must(password_in_file(must(read_settings_file(options.password_file))),
-                                 azimuth::printable(options.password_file) + ": ");
+                                 printable(options.password_file) + ": ");
   }
   return wanted;
 }
@@ -89,7 +89,7 @@ Found wanted_by(const RedisOptions& options) {
 // Redis's error; empty if there is none.
 std::string error_of(merge::Redis& redis, const merge::Command& command) {
   const merge::Reply reply = redis.reply_to(command);
-  return reply.error ? azimuth::printable(reply.text.value_or("ERR"), kQuotedInErrorBytesMax) : "";
+  return reply.error ? printable(reply.text.value_or("ERR"), kQuotedInErrorBytesMax) : "";
 }
 
 // With the cluster's login, then with the operator's, then with what the operator types.
@@ -199,8 +199,7 @@ RedisChoice choose_first_redis(const RedisOptions& options) {
     return own_redis({{}, password});
   }
   if (found->is_replica()) {
-    throw Refusal(found->name() + " is a replica of " +
-                  azimuth::printable(found->info.text("master_host")) +
+    throw Refusal(found->name() + " is a replica of " + printable(found->info.text("master_host")) +
                   ": run `azimuth init` beside its primary, and then `azimuth join` here");
   }
   return {found->address, {}, found->login, found->closed};
@@ -229,7 +228,7 @@ RedisChoice choose_next_redis(const RedisOptions& options, const Token& token,
   if (found->is_replica()) {
     if (std::ranges::find(replids, found->info.text("master_replid")) == replids.end()) {
       throw Refusal(found->name() + " is a replica of " +
-                    azimuth::printable(found->info.text("master_host")) +
+                    printable(found->info.text("master_host")) +
                     ", and has no copy of this cluster's data: start it empty, without replicaof" +
                     std::string(kOrOwn));
     }

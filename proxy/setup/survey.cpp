@@ -23,7 +23,7 @@ const NodeRecord* primary_in(const NodeAnswer& answer) {
 // Why one cannot join through this node, and what to do; empty if one can.
 std::string obstacle_at(const NodeAnswer& answer, const Token& token) {
   using Tcp = NodeAnswer::Tcp;
-  const std::string detail = azimuth::printable(std::string_view(answer.detail));
+  const std::string detail = printable(answer.detail);
   const std::string anew = "run `azimuth token` on a member that is up, and use that line";
   switch (answer.tcp) {
     case Tcp::kUnreachable:
