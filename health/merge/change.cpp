@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "conf/names.h"
-#include "health/merge/record.h"
+#include "health/merge/command.h"
 
 namespace azimuth::merge {
 namespace {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "health/merge/record.h"
+#include "health/merge/command.h"
 
 namespace azimuth::merge {
 namespace {

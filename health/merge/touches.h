@@ -18,7 +18,6 @@
 
 #include "health/merge/command.h"
 #include "health/merge/effects.h"
-#include "health/merge/marker.h"
 #include "health/merge/stream_entry.h"
 #include "health/merge/timeline.h"
 

@@ -5,7 +5,7 @@
 
 #include "proxy/backup/job.h"
 #include "proxy/base/clock.h"
-#include "proxy/merge/full_copy.h"
+#include "proxy/merge/redis.h"
 
 namespace azimuth::backup {
 namespace {

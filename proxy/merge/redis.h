@@ -1,5 +1,5 @@
-// Blocking access to one Redis, for the thread that merges: commands, and the replication stream.
-// Whatever goes wrong is thrown as a Failure.
+// Blocking access to one Redis, for the thread that merges: commands, the replication stream, and
+// full copies. Whatever goes wrong is thrown as a Failure.
 #pragma once
 
 #include <cstddef>
@@ -11,6 +11,7 @@
 #include <stdexcept>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "conf/limits.h"
@@ -45,6 +46,8 @@ struct Forbidden : LastingFailure {
 
 // Throws a Failure that says "cannot VERB FILE", and the reason in errno.
 [[noreturn]] void cannot(const char* verb, const std::filesystem::path& file);
+
+std::int64_t unix_ms();
 
 // A connection as bytes.
 class Channel {
@@ -144,6 +147,30 @@ class Feed {
   std::uint64_t offset_;  // of the last byte used
 };
 
-std::int64_t unix_ms();
+// Reads the RDB file that Redis sends in answer to SYNC or PSYNC, which needs no access to Redis's
+// own folder. It holds one read's bytes at a time.
+class FullCopy {
+ public:
+  explicit FullCopy(Redis redis) : channel_(std::move(redis).release()) {}
+
+  // A copy with all that Redis held when it gave the INFO `before`, or at this call if that is
+  // empty. `begin` connects anew, and returns a copy that has begun. It is called once or twice.
+  static FullCopy fresh(const Info& before, const std::function<FullCopy()>& begin);
+
+  // Sends SYNC, or PSYNC for a full copy, and waits until the copy begins. Returns Redis's error,
+  // or an empty string.
+  std::string ask(const Command& command);
+  // In bytes; 0 if Redis does not say, as with a diskless copy.
+  std::uint64_t size() const { return size_; }
+  void read(const std::function<void(std::string_view bytes)>& take);
+
+ private:
+  std::string next_line();
+
+  std::unique_ptr<Channel> channel_;
+  std::string buffer_;
+  std::string mark_;  // ends a copy of unknown size
+  std::uint64_t size_ = 0;
+};
 
 }  // namespace azimuth::merge

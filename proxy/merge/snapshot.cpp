@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "proxy/base/log.h"
-#include "proxy/merge/full_copy.h"
 #include "proxy/merge/output_file.h"
+#include "proxy/merge/redis.h"
 #include "proxy/merge/tail_file.h"
 
 namespace azimuth::merge {

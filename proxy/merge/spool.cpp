@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "health/merge/record.h"
+#include "health/merge/command.h"
 #include "health/merge/split.h"
 
 namespace azimuth::merge {

@@ -4,7 +4,7 @@
 #include <system_error>
 #include <utility>
 
-#include "health/merge/record.h"
+#include "health/merge/command.h"
 
 namespace azimuth::merge {
 namespace {

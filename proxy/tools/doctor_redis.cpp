@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "health/base/numbers.h"
-#include "health/merge/marker.h"
+#include "health/merge/timeline.h"
 #include "health/redis/redis_pilot_settings.h"
 #include "proxy/control/reload/listener_secrets.h"
 #include "proxy/control/system/brief_question.h"
