@@ -2,7 +2,7 @@
 // protocol. The primary's node does the work (health/operations/leave.h), even if this thread ends.
 #include <random>
 
-#include "proxy/backup/job.h"
+#include "proxy/backup/jobs.h"
 #include "proxy/group/group.h"
 
 namespace azimuth::backup {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "proxy/backup/job.h"
+#include "proxy/backup/jobs.h"
 #include "proxy/base/clock.h"
 #include "proxy/merge/redis.h"
 

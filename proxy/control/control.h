@@ -22,7 +22,7 @@
 
 #include "conf/result.h"
 #include "conf/settings.h"
-#include "proxy/backup/job.h"
+#include "proxy/backup/jobs.h"
 #include "proxy/base/mailbox.h"
 #include "proxy/control/admin/admin_server.h"
 #include "proxy/control/admin/status.h"
