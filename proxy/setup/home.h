@@ -1,7 +1,9 @@
-// A node's files on this machine: where they go, whose they are, and writing them.
+// Installs a node on this machine: where its files go, whose they are, writing them, and starting
+// the node.
 //
 // Invariants: no file is overwritten; the package's sample is renamed. A secret is never readable
-// by others, not for a moment. Faults are thrown as Refusal. Owned by the main thread.
+// by others, not for a moment. A child does not outlive this process. Faults are thrown as Refusal.
+// Owned by the main thread.
 #pragma once
 
 #include <sys/types.h>
@@ -10,6 +12,7 @@
 #include <string>
 #include <vector>
 
+#include "proxy/control/system/child.h"
 #include "proxy/setup/plan.h"
 #include "proxy/tools/doctor_machine.h"
 
@@ -47,6 +50,28 @@ class Files {
   const Home home_;
   std::vector<std::string> made_;  // in the order of making
   bool sample_moved_ = false, written_ = false, kept_ = false;
+};
+
+// Whether the node of `home` would run as azimuth.service.
+bool has_service(const Home& home);
+
+// Runs the node that has just been set up: as azimuth.service where systemd has that unit, and
+// otherwise as a child of this process, which passes signals on.
+class Launch {
+ public:
+  // Throws a Refusal if the service does not start.
+  explicit Launch(const Home& home);
+
+  bool is_service() const { return !signals_; }
+  // Lets a moment pass. The exit code, once the child has ended.
+  std::optional<int> wait();
+  // Returns when the node has ended. A service is disabled, too.
+  void stop();
+
+ private:
+  std::optional<HeldSignals> signals_;  // of a child's parent
+  Child child_;
+  std::optional<int> exit_code_;
 };
 
 }  // namespace azimuth::setup
