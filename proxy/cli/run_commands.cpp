@@ -9,7 +9,7 @@
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
 #include "proxy/control/run.h"
-#include "proxy/tools/dev_process.h"
+#include "proxy/tools/dev_zone.h"
 #include "proxy/tools/doctor_redis.h"
 #include "proxy/tools/status_client.h"
 

@@ -18,7 +18,6 @@
 #include "proxy/control/admin/admin_login.h"
 #include "proxy/control/reload/reload.h"
 #include "proxy/peer/cluster_key.h"
-#include "proxy/tools/node_secret.h"
 #include "proxy/tools/status_client.h"
 
 namespace azimuth::cli {

@@ -57,7 +57,7 @@ struct NodeArguments {
 
 // The admin address to ask: --addr; else admin.address of --config or of the usual file; else
 // 127.0.0.1 with the usual port. That file's admin.password becomes the one that requests carry,
-// unless the environment has one (tools/node_secret.h). Returns "" after it has printed why there
+// unless the environment has one (tools/status_client.h). Returns "" after it has printed why there
 // is no address.
 std::string node_address(const Command& command, const NodeArguments& arguments);
 

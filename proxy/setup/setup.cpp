@@ -24,7 +24,6 @@
 #include "proxy/setup/redis_choice.h"
 #include "proxy/setup/refusal.h"
 #include "proxy/setup/survey.h"
-#include "proxy/tools/node_secret.h"
 #include "proxy/tools/status_client.h"
 
 namespace azimuth::setup {

@@ -4,7 +4,7 @@
 #include <optional>
 #include <string>
 
-#include "proxy/tools/node_secret.h"
+#include "proxy/tools/status_client.h"
 
 namespace azimuth {
 

@@ -1,12 +1,15 @@
 #include "proxy/tools/dev.h"
 
 #include <fcntl.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
 #include <csignal>
 #include <cstdio>
+#include <cstdlib>
 #include <cstring>
 #include <filesystem>
 #include <fstream>
@@ -17,12 +20,9 @@
 
 #include "proxy/base/clock.h"
 #include "proxy/net/owned_fd.h"
-#include "proxy/tools/dev_primary.h"
-#include "proxy/tools/dev_process.h"
 #include "proxy/tools/dev_zone.h"
 
 namespace azimuth {
-
 namespace {
 
 constexpr uint32_t kTurnMs = 20;
@@ -32,6 +32,131 @@ constexpr Duration kDevStopsWithin = seconds(15);  // more than azimuth's own dr
 constexpr Duration kAzimuthAgainAfter = milliseconds(1500);
 constexpr int kFirstStartsMax = 3;  // a port that was free may be taken before Redis has it
 constexpr int kStartsMax = 1000;    // of one zone's azimuth: something is wrong by then
+
+// A successor may lead before the kernel has reported the death. Only after this long is a change
+// without a death taken for a switchover.
+constexpr Duration kDeathIsKnownWithin = seconds(1);
+
+Error errno_error(const std::string& what, int code) {
+  return system_fault(what + ": " + std::strerror(code));
+}
+
+void remove_directory(const std::string& path) {
+  // A process that is just dying may still add a file to it.
+  for (int tries = 0; tries < 50; ++tries) {
+    std::error_code failed;
+    std::filesystem::remove_all(path, failed);
+    if (!std::filesystem::exists(path, failed)) return;
+    ::usleep(20'000);
+  }
+}
+
+// Waits in a session of its own, deaf to the terminal, holding nothing of its parent's open but the
+// pipe; then cleans up.
+[[noreturn]] void be_janitor(int life, const std::string& path) {
+  ::setsid();
+  for (const int number : {SIGINT, SIGTERM, SIGHUP, SIGQUIT}) std::signal(number, SIG_IGN);
+  ::prctl(PR_SET_NAME, "dev-janitor");
+  const int null = ::open("/dev/null", O_RDWR | O_CLOEXEC);
+  for (const int standard : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO}) ::dup2(null, standard);
+  ::dup2(life, STDERR_FILENO + 1);
+  ::close_range(STDERR_FILENO + 2, ~0u, 0);
+  char byte = 0;
+  while (::read(STDERR_FILENO + 1, &byte, 1) < 0 && errno == EINTR) {
+  }
+  remove_directory(path);
+  ::_exit(0);
+}
+
+// A new directory of our own, removed with all it holds when this ends; also when this process dies
+// by SIGKILL. Make it before there are threads: it forks.
+class TemporaryDirectory {
+ public:
+  TemporaryDirectory() = default;
+  ~TemporaryDirectory() {
+    if (!path_.empty()) remove_directory(path_);
+    if (life_ >= 0) ::close(life_);
+    if (janitor_ > 0) ::waitpid(janitor_, nullptr, 0);
+  }
+  TemporaryDirectory(const TemporaryDirectory&) = delete;
+  TemporaryDirectory& operator=(const TemporaryDirectory&) = delete;
+
+  Outcome make() {
+    const char* base = std::getenv("TMPDIR");
+    std::string name = std::string(base != nullptr && *base != '\0' ? base : "/tmp");
+    name += "/azimuth-dev-XXXXXX";
+    if (::mkdtemp(name.data()) == nullptr) return errno_error("cannot make " + name, errno);
+    path_ = name;
+    int ends[2];
+    if (::pipe2(ends, O_CLOEXEC) != 0) return errno_error("cannot make a pipe", errno);
+    janitor_ = ::fork();
+    if (janitor_ == 0) {
+      ::close(ends[1]);
+      be_janitor(ends[0], path_);
+    }
+    ::close(ends[0]);
+    life_ = ends[1];
+    if (janitor_ < 0) return errno_error("cannot fork", errno);
+    return Done{};
+  }
+  const std::string& path() const { return path_; }
+
+ private:
+  std::string path_;
+  int life_ = -1;  // the janitor reads the other end: it closes when we are gone
+  int janitor_ = 0;
+};
+
+// Follows the primary of the cluster, to tell who took over and how long that took.
+class DevPrimary {
+ public:
+  // Asks the zones. Returns a sentence if the primary has changed, or else an empty string.
+  std::string look(const DevZones& zones) {
+    const Instant now = clock_now();
+    if (zone_ != nullptr && !died_ && epoch_led_by(*zone_) == epoch_) {
+      confirmed_ = now;
+      return "";
+    }
+    for (const auto& zone : zones) {
+      const uint64_t epoch = epoch_led_by(*zone);
+      if (epoch <= epoch_) continue;
+      if (!replaced_) replaced_ = clock_now();
+      if (zone_ != nullptr && !died_ && now < *replaced_ + kDeathIsKnownWithin) return "";
+      std::string news = tell_of(*zone);
+      zone_ = zone.get();
+      epoch_ = epoch;
+      confirmed_ = now;
+      died_ = replaced_ = std::nullopt;
+      return news;
+    }
+    return "";
+  }
+
+  // A process of that zone has just ended.
+  void on_death(const DevZone& zone) {
+    if (&zone == zone_ && !died_) died_ = clock_now();
+  }
+
+  // The last one known; null before the first.
+  const DevZone* zone() const { return zone_; }
+  bool awaits_successor() const { return died_.has_value(); }
+
+ private:
+  std::string tell_of(const DevZone& successor) const {
+    const bool same = &successor == zone_;
+    if (zone_ == nullptr || !died_) return same ? "" : successor.name + " is the primary now";
+    const std::string took = *died_ < *replaced_
+                                 ? " after " + std::to_string((*replaced_ - *died_).ms)
+                                 : " within " + std::to_string((*replaced_ - confirmed_).ms);
+    return successor.name + (same ? " is the primary again" : " took over from " + zone_->name) +
+           took + " ms";
+  }
+
+  const DevZone* zone_ = nullptr;
+  uint64_t epoch_ = 0;
+  Instant confirmed_;  // when it was last seen to lead
+  std::optional<Instant> died_, replaced_;
+};
 
 class Dev {
  public:

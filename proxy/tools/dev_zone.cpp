@@ -10,6 +10,7 @@
 #include <filesystem>
 #include <fstream>
 #include <iterator>
+#include <list>
 #include <optional>
 #include <utility>
 
@@ -19,8 +20,8 @@
 #include "proxy/control/system/brief_question.h"
 #include "proxy/net/files.h"
 #include "proxy/net/owned_fd.h"
+#include "proxy/net/socket.h"
 #include "proxy/tools/dev.h"
-#include "proxy/tools/dev_process.h"
 #include "proxy/tools/status_client.h"
 #include "session/request_framer.h"
 
@@ -41,6 +42,12 @@ std::string zone_name(unsigned number) { return "zone-" + std::to_string(number)
 // Where a zone's azimuth keeps its state.
 std::string state_directory(const std::string& zone_directory) {
   return zone_directory + "/azimuth";
+}
+
+// Negative if `port` is taken.
+int listen_on_loopback(uint16_t port) {
+  const auto address = numeric_address(tcp_endpoint("127.0.0.1", port));
+  return listen_on(address.value_or(SocketAddress()), 0, false);
 }
 
 // The port that far above the clients' one; 0 if that cannot be had.
@@ -107,6 +114,17 @@ Json status_of_zone(const DevZone& zone) {
 }
 
 }  // namespace
+
+bool port_is_free(uint16_t port) { return OwnedFd(listen_on_loopback(port)).fd >= 0; }
+
+std::optional<uint16_t> any_free_port(const std::vector<uint16_t>& planned) {
+  std::list<OwnedFd> tried;  // they stay open, so that the kernel offers another one
+  while (tried.emplace_back(listen_on_loopback(0)).fd >= 0) {
+    const uint16_t port = local_address(tried.back().fd).port();
+    if (std::ranges::find(planned, port) == planned.end()) return port;
+  }
+  return std::nullopt;
+}
 
 unsigned zones_kept_in(const std::string& directory) {
   unsigned kept = 0;

@@ -6,6 +6,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -30,6 +31,12 @@ struct DevZone {
 };
 
 using DevZones = std::vector<std::unique_ptr<DevZone>>;
+
+// Whether nobody listens on that port of 127.0.0.1. (Binding with SO_REUSEPORT, as the listeners of
+// azimuth do, would not tell.)
+bool port_is_free(uint16_t port);
+// One that nobody listens on, and that is not among `planned`.
+std::optional<uint16_t> any_free_port(const std::vector<uint16_t>& planned);
 
 // The zones of the cluster whose data are in that directory; 0: there is none. With fewer of them
 // it would wait for the others, or go on without what only they have.

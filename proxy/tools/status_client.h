@@ -1,8 +1,15 @@
-// Asks a running node over its admin listener. Blocking, with a deadline.
+// Asks a running node over its admin listener, with the passwords that a command has read from the
+// node's settings. Blocking, with a deadline.
+//
+// While a node is down, any user of its machine may listen on its admin port. So such a password
+// goes to a port of this machine only if the listener's user is root, runs the command, owns the
+// node's data_dir, or can read the password's file anyway. A UNIX socket is guarded by its folder.
+// The listener on another machine cannot be checked. Owned by the main thread.
 #pragma once
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -23,6 +30,19 @@ Result<Endpoint> admin_endpoint(const std::string& address);
 
 // Where a program on this machine reaches a socket that is bound to `bind`.
 Endpoint reached_locally(Endpoint bind);
+
+struct SecretOrigin {
+  std::string file = {};      // that holds the secret; empty if the environment has supplied it
+  std::string data_dir = {};  // of the node
+};
+
+// Why a secret from `origin` must not be sent to `admin` now; empty if it may be. A secret
+// without an origin was given by the operator for this command, and is always sent.
+std::string why_withheld(const std::optional<SecretOrigin>& origin, const Endpoint& admin);
+
+// Makes a password from the node's settings stand in for the environment variable `variable`. The
+// variable itself wins, and so does an earlier call.
+void offer_password(const char* variable, const std::string& password, SecretOrigin origin);
 
 // One request over a connection of its own. Bounded in time (for the whole exchange) and size.
 // It carries the password in the environment variable AZIMUTH_ADMIN_PASSWORD, if that is set.
