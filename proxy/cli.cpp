@@ -11,8 +11,8 @@
 
 #include "conf/url.h"
 #include "health/base/lookup.h"
+#include "proxy/cli/command.h"
 #include "proxy/cli/families.h"
-#include "proxy/cli/help.h"
 
 namespace azimuth::cli {
 namespace {

@@ -1,5 +1,6 @@
-// A command of the program as data: its words, its options and its action. The parser, --help, the
-// manual page and the shell's completion all work from this description. Pure.
+// A command of the program as data: its words, its options and its action. The parser, --help and
+// the advice for unknown words all work from this description. examples/packaging makes the manual
+// page and the shell's completion from the layout of --help. Pure.
 #pragma once
 
 #include <cstdint>
@@ -100,5 +101,17 @@ std::string_view last_word(const Command& command);
 
 // Prints "azimuth COMMAND: why" on standard error, and returns the exit code for a mistake.
 int mistake(const Command& command, const std::string& why);
+
+std::string help_text(const Commands& commands, const Command& command);
+
+// The lines that follow the description of a mistake: the usage, and where to read more.
+std::string short_help(const Command& command);
+
+// Why `word` is no command below `parent`, or no option of `command`, and what to write instead.
+std::string unknown_command(const Commands& commands, const Command& parent, std::string_view word);
+std::string unknown_option(const Command& command, std::string_view word);
+
+// A word that the user typed, for a message: short, printable and without passwords.
+std::string shown(std::string_view word);
 
 }  // namespace azimuth::cli

@@ -1,14 +1,21 @@
-// `azimuth run` and `azimuth check`.
+// The commands that start a node, or check its settings first: `run`, `check`, `wrap` and `dev`.
 #include <algorithm>
 #include <cstdio>
+#include <cstdlib>
 #include <string>
+#include <vector>
 
 #include "conf/quoted.h"
 #include "conf/settings.h"
 #include "conf/settings_table.h"
+#include "health/base/numbers.h"
+#include "health/config/stand_in.h"
+#include "proxy/base/log.h"
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
+#include "proxy/control/redis/supervised_redis.h"
 #include "proxy/control/run.h"
+#include "proxy/tools/dev.h"
 #include "proxy/tools/dev_zone.h"
 #include "proxy/tools/doctor_redis.h"
 #include "proxy/tools/status_client.h"
@@ -174,6 +181,83 @@ void add_run(Commands& commands) {
   run.action = [&] { return run_node(run, given); };
 }
 
+int wrap_server(const Command& command, SettingsArguments arguments,
+                const std::vector<std::string>& words) {
+  const Result<RedisCommand> server = load_redis_command(words);
+  if (!server.ok()) return mistake(command, server.error().message);
+  if (arguments.config_file.empty()) arguments.config_file = usual_settings_file();
+  const Settings given = unchecked_settings(arguments);
+  const Result<StandIn> stand_in = stand_in_for(server->conf, given);
+  if (!stand_in.ok()) return mistake(command, stand_in.error().message);
+
+  std::string list;
+  for (const std::string& word : words) list += (list.empty() ? "[" : ", ") + azimuth::quoted(word);
+  arguments.shorthands.push_back({"SERVER", "redis.command", list + "]"});
+  for (const StandIn::Setting& each : stand_in->settings) {
+    arguments.shorthands.push_back({each.directive, each.key, each.value});
+  }
+  // Redis cannot apply these limits to azimuth's clients. Azimuth's own settings win.
+  const auto take = [&](const char* name, const char* key, std::uint64_t most) {
+    const std::uint64_t value = std::min(leading_number(value_in(server->conf, name)), most);
+    if (value != 0) arguments.shorthands.push_back({name, key, std::to_string(value)});
+  };
+  if (given.limits.client_idle_timeout_s == 0)
+    take("timeout", "limits.client_idle_timeout_s", kConfiguredSecondsMax);
+  if (given.limits.clients_max == LimitSettings{}.clients_max)
+    take("maxclients", "limits.clients_max", kClientsMax);
+  RunOptions options;
+  options.stands_in = true;
+  if (const int wrong = load_settings(arguments, false, options); wrong != 0) return wrong;
+  // Containers that share a network cannot all have the usual admin port. Only the image's entry
+  // point names a spare socket, because only its tools look there.
+  const char* const spare = std::getenv("AZIMUTH_SPARE_ADMIN");
+  const auto& admin = options.settings.admin;
+  if (spare != nullptr && admin && admin->address == tcp_endpoint("127.0.0.1", kUsualAdminPort))
+    options.spare_admin = unix_endpoint(spare);
+  if (stand_in->is_protected) {
+    log_warning("protected_mode", {{"reason", "there is no password, so only loopback is served"},
+                                   {"advice", "give --requirepass, or --protected-mode no"}});
+  }
+  return run_proxy(options);
+}
+
+void add_wrap(Commands& commands) {
+  Command& wrap = commands.add("wrap", "Run a redis-server, and serve its ports in its place");
+  wrap.examples = {"wrap -- redis-server redis.conf --port 6390  # clients connect to 6390"};
+  wrap.notes =
+      "The server's port, bind, tls-port and unixsocket become azimuth's listeners, and its data\n"
+      "stays where it would be without azimuth. Azimuth's own files go into node.data_dir.";
+  auto& settings = wrap.keep<SettingsArguments>();
+  auto& words = wrap.keep<std::vector<std::string>>();
+  add_settings_options(wrap, settings);
+  // Not required(), which would refuse the empty word of `--save ""`.
+  wrap.list("", "SERVER", "After --, the server with its file and options", words)
+      .secret()
+      .is_required = true;
+  wrap.action = [&] { return wrap_server(wrap, settings, words); };
+}
+
+void add_dev(Commands& commands) {
+  Command& dev = commands.add("dev", "Try azimuth on this machine, with redis-servers of its own");
+  dev.examples = {"dev  # one Redis and one azimuth", "dev --zones 3  # a cluster of three"};
+  auto& options = dev.keep<DevOptions>();
+  dev.number("--zones", "N", "How many zones; more than one are a cluster (default 1)",
+             options.zones, 1, kDevZonesMax)
+      .bare();
+  dev.number("--base-port,--port", "PORT",
+             "Where clients connect: this port, and up (default " +
+                 std::to_string(options.base_port) + ")",
+             options.base_port, 1, UINT16_MAX);
+  dev.flag("--verbose,-v", "Show the logs instead of writing them to files", options.verbose);
+  dev.text("--dir", "DIR", "Keep the data there; without it, in memory only", options.directory)
+      .check([](const std::string& directory) {  // (a shell leaves the ~ of --dir=~/x as it is)
+        return directory.starts_with('~') ? "takes the whole path, without ~" : "";
+      });
+  dev.advice = {{{"--nodes", "--replicas", "--members", "--cluster", "-n"},
+                 "For a cluster of three: azimuth dev --zones 3"}};
+  dev.action = [&] { return run_dev(options); };
+}
+
 }  // namespace
 
 void add_run_commands(Commands& commands) {
@@ -187,6 +271,9 @@ void add_run_commands(Commands& commands) {
   check.flag("--print", "Print every setting, after overrides and defaults; secrets are hidden",
              print);
   check.action = [&] { return check_file(check, settings, print); };
+
+  add_wrap(commands);
+  add_dev(commands);
 }
 
 }  // namespace azimuth::cli
