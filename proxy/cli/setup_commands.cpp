@@ -5,6 +5,7 @@
 #include "proxy/base/random.h"
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
+#include "proxy/setup/refusal.h"
 #include "proxy/setup/setup.h"
 
 namespace azimuth::cli {
@@ -34,12 +35,18 @@ void add_new_node_options(Command& command, setup::Options& options) {
       "foreground.";
 }
 
-std::function<int()> new_node_action(const Command& command, const setup::Options& options,
-                                     int (*run)(const setup::Options&)) {
-  return [&command, &options, run] {
-    const bool both = options.redis.own && !options.redis.address.empty();
-    return both ? mistake(command, "--redis and --own-redis exclude each other.") : run(options);
-  };
+int run_setup(const Command& command, const setup::Options& options,
+              int (*run)(const setup::Options&)) {
+  if (options.redis.own && !options.redis.address.empty()) {
+    return mistake(command, "--redis and --own-redis exclude each other.");
+  }
+  try {
+    return run(options);
+  } catch (const setup::Refusal& refusal) {
+    std::fflush(stdout);
+    std::fprintf(stderr, "%s: %s\n", full_name(command).c_str(), refusal.what());
+    return dynamic_cast<const setup::Mistake*>(&refusal) != nullptr ? kExitMistake : kExitFault;
+  }
 }
 
 }  // namespace
@@ -57,7 +64,7 @@ void add_setup_commands(Commands& commands) {
       .not_empty()
       .secret();
   add_new_node_options(init, first);
-  init.action = new_node_action(init, first, setup::run_init);
+  init.action = [&] { return run_setup(init, first, setup::run_init); };
 
   Command& join = commands.add("join", "Make this machine a member of a cluster");
   join.examples = {"join TOKEN", "join < FILE  # keeps the token out of the shell's history"};
@@ -65,20 +72,20 @@ void add_setup_commands(Commands& commands) {
   join.text("", "TOKEN", "Without it: AZIMUTH_TOKEN, or standard input", next.token).secret();
   join.flag("--reader", "Join as a non-voting replica", next.reader);
   add_new_node_options(join, next);
-  join.action = new_node_action(join, next, setup::run_join);
+  join.action = [&] { return run_setup(join, next, setup::run_join); };
 
   Command& token = commands.add("token", "Print the line that other machines join with");
   token.examples = {"token"};
   auto& member = token.keep<setup::Options>();
   token.text("--config,-c", "FILE", "This member's settings", member.config_file).bare();
   token.text("--dir", "DIR", "As it was given to init or join", member.folder);
-  token.action = [&member] {
+  token.action = [&] {
     const char* const usual = std::getenv(kSettingsVariable);
     if (usual != nullptr && member.config_file.empty() && member.folder.empty()) {
       member.config_file = usual;
     }
     member.overrides = overrides_in_environment();
-    return setup::run_token(member);
+    return run_setup(token, member, setup::run_token);
   };
 }
 

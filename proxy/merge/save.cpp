@@ -230,9 +230,9 @@ class Saver {
         shares.push_back(std::move(change));
       for (Change& share : shares) {
         if (!pops_are_sure_) share.forget_pops();
-        const std::string record = TailWriter::encoded(share);
+        const std::string record = encode(to_record(share));
         const bool waits = !touch.acts.empty() && share.share.unit != 0;
-        if (!waits) file.add_encoded(record);
+        if (!waits) file.add(record);
         if (waits) waiting[share.share.unit] += record;
         waiting_bytes += waits ? record.size() : 0;
       }
@@ -245,7 +245,7 @@ class Saver {
       by_database(some,
                   [&](Sources keys) { read_values(begin_changes(touches, keys), keys, write); });
       while (!waiting.empty() && (rest.empty() || waiting.begin()->first < rest[0].first_unit)) {
-        file.add_encoded(waiting.begin()->second);
+        file.add(waiting.begin()->second);
         waiting_bytes -= waiting.extract(waiting.begin()).mapped().size();
       }
     }

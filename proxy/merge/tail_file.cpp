@@ -70,7 +70,7 @@ TailWriter::TailWriter(const std::filesystem::path& data_dir, const TailHeader& 
 
 TailWriter::~TailWriter() { removed(draft_); }
 
-void TailWriter::add_encoded(std::string_view records) {
+void TailWriter::add(std::string_view records) {
   compress(records, ZSTD_e_continue);
   if (file_.size() <= kTailFileBytesMax) return;
   throw LastingFailure("the values of the unreplicated writes take more than " +

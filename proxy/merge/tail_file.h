@@ -47,9 +47,8 @@ class TailWriter {
   // Leaves nothing behind unless commit() has succeeded.
   ~TailWriter();
 
-  static std::string encoded(const Change& change) { return encode(to_record(change)); }
-  void add(const Change& change) { add_encoded(encoded(change)); }
-  void add_encoded(std::string_view records);
+  // One or more changes, each as encode(to_record()) gives it.
+  void add(std::string_view records);
   void commit();
 
  private:

@@ -294,9 +294,35 @@ std::string join_line(const Token& token, bool as_root) {
   return std::string(as_root ? "sudo " : "") + "azimuth join " + to_text(token);
 }
 
+Token given_token(const std::string& argument) {
+  const char* const variable = std::getenv("AZIMUTH_TOKEN");
+  std::string text = argument.empty() && variable != nullptr ? variable : argument;
+  if (text.empty() || text == "-") text = read_secret("Token: ");
+  if (text.empty()) {
+    throw Mistake("no token: run the line that `azimuth init` or `azimuth token` has printed");
+  }
+  return must<Mistake>(parse_token(text));
+}
+
+// A dead node's name may be taken over, which replaces that node; but only on purpose.
+void check_unique(const Plan& plan, const NodeRecord& other, bool named) {
+  const bool lives = other.lives();
+  if (other.id == plan.id && (lives || !named)) {
+    throw Refusal("the cluster has a node called " + plan.id + " already, at " + other.address +
+                  ": choose another name with --name NAME" +
+                  (lives ? "" : ". That node is down; to replace it, say --name " + plan.id));
+  }
+  if (lives && other.address == to_string(plan.advertise)) {
+    throw Refusal(other.id + " has the address " + other.address +
+                  " already: name this machine's with --advertise HOST");
+  }
+}
+
+}  // namespace
+
 // --- the commands --------------------------------------------------------------------------------
 
-int init(const Options& options) {
+int run_init(const Options& options) {
   const Home home = find_home(options.folder);
   check_vacant(home);
   Plan plan = plan_for(options, home, likely_address());
@@ -330,31 +356,7 @@ int init(const Options& options) {
   });
 }
 
-Token given_token(const std::string& argument) {
-  const char* const variable = std::getenv("AZIMUTH_TOKEN");
-  std::string text = argument.empty() && variable != nullptr ? variable : argument;
-  if (text.empty() || text == "-") text = read_secret("Token: ");
-  if (text.empty()) {
-    throw Mistake("no token: run the line that `azimuth init` or `azimuth token` has printed");
-  }
-  return must<Mistake>(parse_token(text));
-}
-
-// A dead node's name may be taken over, which replaces that node; but only on purpose.
-void check_unique(const Plan& plan, const NodeRecord& other, bool named) {
-  const bool lives = other.lives();
-  if (other.id == plan.id && (lives || !named)) {
-    throw Refusal("the cluster has a node called " + plan.id + " already, at " + other.address +
-                  ": choose another name with --name NAME" +
-                  (lives ? "" : ". That node is down; to replace it, say --name " + plan.id));
-  }
-  if (lives && other.address == to_string(plan.advertise)) {
-    throw Refusal(other.id + " has the address " + other.address +
-                  " already: name this machine's with --advertise HOST");
-  }
-}
-
-int join(const Options& options) {
+int run_join(const Options& options) {
   const Token token = given_token(options.token);
   const Home home = find_home(options.folder);
   check_vacant(home);
@@ -388,7 +390,7 @@ int join(const Options& options) {
   });
 }
 
-int print_token(const Options& options) {
+int run_token(const Options& options) {
   const bool is_found = options.config_file.empty();
   const std::string file =
       is_found ? find_home(options.folder).paths.settings() : options.config_file;
@@ -407,21 +409,5 @@ int print_token(const Options& options) {
   say(join_line(*token_of(result.settings, key, others), file == "/etc/azimuth/azimuth.toml"));
   return 0;
 }
-
-int guarded(const char* command, int (*run)(const Options&), const Options& options) {
-  try {
-    return run(options);
-  } catch (const Refusal& refusal) {
-    std::fflush(stdout);
-    std::fprintf(stderr, "azimuth %s: %s\n", command, refusal.what());
-    return dynamic_cast<const Mistake*>(&refusal) != nullptr ? kExitMistake : kExitFault;
-  }
-}
-
-}  // namespace
-
-int run_init(const Options& options) { return guarded("init", init, options); }
-int run_join(const Options& options) { return guarded("join", join, options); }
-int run_token(const Options& options) { return guarded("token", print_token, options); }
 
 }  // namespace azimuth::setup

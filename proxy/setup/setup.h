@@ -33,8 +33,8 @@ struct Options {
   std::vector<std::string> overrides;  // token: as of --set
 };
 
-// Each returns the exit code: 0, kExitFault or kExitMistake. Without systemd, `init` and `join`
-// return when the node ends.
+// Each returns the exit code, or throws a Refusal. Without systemd, `init` and `join` return when
+// the node ends.
 int run_init(const Options& options);
 int run_join(const Options& options);
 int run_token(const Options& options);

@@ -110,7 +110,7 @@ TEST_CASE("merge: a tail file is read back whole or is refused") {
   change.key = "k";
   change.writes = {{Kind::kHash, "f", std::string(300'000, 'x')}, {Kind::kHash, "removed"}};
   TailWriter writer(folder.path, {split});
-  writer.add(change);
+  writer.add(encode(to_record(change)));
   CHECK(pending_tails(folder.path).empty());
   writer.commit();
 
@@ -187,7 +187,7 @@ TEST_CASE("merge: a tail's file stays until a quorum has its writes") {
   const Split split{1, "a", 100, 130, "a", 100};
   const std::filesystem::path file = tail_path(folder.path, split);
   TailWriter writer(folder.path, {split});
-  writer.add({});
+  writer.add(encode(to_record({})));
   writer.commit();
 
   std::string copies = ":0\r\n";
