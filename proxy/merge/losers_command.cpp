@@ -19,7 +19,7 @@
 #include "health/base/lookup.h"
 #include "proxy/base/log.h"
 #include "proxy/merge/losers.h"
-#include "proxy/merge/snapshot.h"
+#include "proxy/merge/save.h"
 
 namespace azimuth::merge {
 namespace {

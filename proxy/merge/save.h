@@ -2,6 +2,7 @@
 // which that Redis may be overwritten. It needs no other node, and writes nothing to Redis.
 #pragma once
 
+#include <cstddef>
 #include <filesystem>
 #include <string>
 #include <vector>
@@ -35,5 +36,15 @@ void save_tail(const FormerPrimary& loser, const std::filesystem::path& data_dir
 // Logs that a tail will not be merged, and counts it. `kept`: where it is instead.
 void report_failure(Progress& progress, const std::string& id, const std::string& why,
                     const std::string& kept);
+
+inline constexpr std::size_t kSnapshotsKept = 3;
+
+// Holds the id of a merge whose data an operator gives up.
+inline constexpr const char* kDiscardName = "merge.discard";
+
+// The last resort: writes all data to a snapshot (snapshot.cpp). Makes one attempt, or throws
+// Failure. Then it reports that the merge has failed because of `why`.
+void keep_snapshot(const FormerPrimary& loser, const std::filesystem::path& data_dir,
+                   const std::string& why, Progress& progress);
 
 }  // namespace azimuth::merge

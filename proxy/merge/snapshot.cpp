@@ -1,5 +1,8 @@
-#include "proxy/merge/snapshot.h"
-
+// `data_dir/merge-ID.rdb`: all data of a Redis whose own writes can be neither merged nor filed.
+// It is the last resort before that Redis is overwritten, and only an operator reads it.
+//
+// Invariants: a file has its name only once it is whole and durable. It takes half of the free
+// space at most. An older one is removed only after a newer one is whole.
 #include <string_view>
 #include <system_error>
 #include <utility>
@@ -8,6 +11,7 @@
 #include "proxy/base/log.h"
 #include "proxy/merge/output_file.h"
 #include "proxy/merge/redis.h"
+#include "proxy/merge/save.h"
 #include "proxy/merge/tail_file.h"
 
 namespace azimuth::merge {

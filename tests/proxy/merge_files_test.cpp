@@ -14,7 +14,7 @@
 
 #include "proxy/merge/apply.h"
 #include "proxy/merge/losers.h"
-#include "proxy/merge/snapshot.h"
+#include "proxy/merge/save.h"
 #include "proxy/merge/spool.h"
 #include "proxy/merge/tail_file.h"
 #include "tests/catch.h"

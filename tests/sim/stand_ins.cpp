@@ -2,7 +2,7 @@
 // definitions. A merge needs real data types, and a StatefulSet's size needs a Kubernetes API.
 #include "proxy/group/scale/scale_question.h"
 #include "proxy/merge/apply.h"
-#include "proxy/merge/snapshot.h"
+#include "proxy/merge/save.h"
 #include "proxy/merge/tail_file.h"
 #include "proxy/peer/questions.h"
 #include "tests/sim/os/program.h"

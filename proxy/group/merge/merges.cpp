@@ -12,7 +12,6 @@
 #include "proxy/base/log.h"
 #include "proxy/data/target.h"
 #include "proxy/group/redis/blocking_socket.h"
-#include "proxy/merge/snapshot.h"
 #include "proxy/merge/tail_file.h"
 
 namespace azimuth {
