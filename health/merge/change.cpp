@@ -8,7 +8,6 @@
 #include <utility>
 
 #include "conf/names.h"
-#include "health/merge/command.h"
 
 namespace azimuth::merge {
 namespace {

@@ -1,7 +1,6 @@
 #include "health/merge/command.h"
 
 #include "conf/letters.h"
-#include "health/base/numbers.h"
 #include "session/reply_writer.h"
 
 namespace azimuth::merge {

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <set>
-#include <utility>
 
 #include "conf/letters.h"
 #include "health/merge/job_queues.h"

@@ -1,7 +1,5 @@
 #include "health/merge/split.h"
 
-#include <algorithm>
-
 #include "conf/limits.h"
 #include "conf/split_epoch.h"
 #include "health/merge/command.h"

@@ -1,11 +1,9 @@
 #include "health/merge/timeline.h"
 
-#include <algorithm>
 #include <cstddef>
 #include <iterator>
 
 #include "conf/letters.h"
-#include "health/base/numbers.h"
 
 // A mark's value is "OFFSET MS", and then the same pair for each further span, as differences.
 namespace azimuth::merge {

@@ -12,8 +12,8 @@
 
 #include <algorithm>
 #include <atomic>
-#include <cerrno>
 #include <cstdint>
+#include <functional>
 #include <future>
 #include <memory>
 #include <string>

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cstdio>
-#include <vector>
 
 #include "conf/letters.h"
 #include "conf/nearest.h"

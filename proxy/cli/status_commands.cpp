@@ -1,6 +1,5 @@
 // The commands that show how a node is: `status`, `top` and `doctor`.
 #include <cstdio>
-#include <cstdlib>
 #include <string>
 
 #include "conf/quoted.h"

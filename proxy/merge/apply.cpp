@@ -1,12 +1,9 @@
 #include "proxy/merge/apply.h"
 
 #include <algorithm>
-#include <cstddef>
 #include <cstdlib>
 #include <optional>
-#include <string>
 #include <utility>
-#include <vector>
 
 #include "conf/key_patterns.h"
 #include "conf/letters.h"

@@ -4,9 +4,7 @@
 #include <array>
 #include <ctime>
 #include <fstream>
-#include <functional>
 #include <nlohmann/json.hpp>
-#include <optional>
 #include <stdexcept>
 #include <utility>
 

@@ -4,7 +4,6 @@
 #include <cerrno>
 #include <optional>
 #include <system_error>
-#include <utility>
 
 #include "conf/letters.h"
 #include "health/base/numbers.h"

@@ -1,7 +1,6 @@
 #include "proxy/merge/save.h"
 
 #include <algorithm>
-#include <cstddef>
 #include <functional>
 #include <iterator>
 #include <map>
@@ -10,7 +9,6 @@
 #include <set>
 #include <span>
 #include <utility>
-#include <vector>
 
 #include "conf/letters.h"
 #include "health/base/numbers.h"

@@ -3,14 +3,9 @@
 #include <algorithm>
 #include <cstddef>
 #include <map>
-#include <optional>
-#include <string>
 #include <utility>
-#include <vector>
 
-#include "health/merge/batch.h"
 #include "proxy/base/clock.h"
-#include "proxy/merge/redis.h"
 #include "proxy/merge/survey.h"
 
 namespace azimuth::merge {

@@ -9,7 +9,6 @@
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
-#include <memory>
 #include <optional>
 
 #include "conf/quoted.h"
@@ -20,11 +19,9 @@
 #include "proxy/base/random.h"
 #include "proxy/control/reload/reload.h"
 #include "proxy/group/config/config_keeper.h"
-#include "proxy/group/membership.h"
 #include "proxy/group/redis/blocking_socket.h"
 #include "proxy/merge/redis.h"
 #include "proxy/setup/refusal.h"
-#include "proxy/setup/survey.h"
 #include "proxy/tools/doctor_redis.h"
 #include "session/own_login.h"
 

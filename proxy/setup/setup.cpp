@@ -21,7 +21,6 @@
 #include "proxy/control/run.h"
 #include "proxy/net/tls_context.h"
 #include "proxy/setup/home.h"
-#include "proxy/setup/redis_choice.h"
 #include "proxy/setup/refusal.h"
 #include "proxy/setup/survey.h"
 #include "proxy/tools/status_client.h"

@@ -10,7 +10,6 @@
 #include <fstream>
 #include <limits>
 #include <optional>
-#include <string>
 
 #include "conf/quoted.h"
 #include "proxy/net/owned_fd.h"

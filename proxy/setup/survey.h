@@ -29,7 +29,7 @@ std::vector<Endpoint> living_members(const Token& token, const Endpoint& local);
 // Throws a Refusal if a certificate that the token names is missing or faulty on this machine.
 void check_certificates(const std::vector<SettingsError>& errors);
 
-// The next four send no packet.
+// --- this machine's addresses; nothing here sends a packet ---------------------------------------
 
 // The address that other machines most likely reach: that of the default route's interface, or of
 // any other; IPv4 before IPv6; 127.0.0.1 if there is none.

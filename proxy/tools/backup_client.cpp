@@ -10,7 +10,6 @@
 #include <cstdio>
 #include <filesystem>
 #include <functional>
-#include <optional>
 #include <sstream>
 #include <system_error>
 
@@ -24,8 +23,6 @@
 #include "proxy/base/clock.h"
 #include "proxy/net/files.h"
 #include "proxy/net/owned_fd.h"
-#include "proxy/net/socket.h"
-#include "proxy/tools/status_client.h"
 
 namespace azimuth {
 namespace {

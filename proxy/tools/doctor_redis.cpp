@@ -6,10 +6,8 @@
 #include <array>
 #include <cstdlib>
 #include <functional>
-#include <memory>
 #include <optional>
 #include <sstream>
-#include <utility>
 #include <vector>
 
 #include "health/base/numbers.h"

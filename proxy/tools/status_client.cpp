@@ -9,16 +9,15 @@
 #include <cstdlib>
 #include <filesystem>
 #include <map>
-#include <optional>
 #include <utility>
 
 #include "conf/quoted.h"
 #include "conf/settings_url.h"
 #include "conf/url.h"
-#include "health/leadership/leadership_messages.h"
 #include "proxy/control/admin/admin_login.h"
 #include "proxy/control/admin/status_table.h"
 #include "proxy/control/system/brief_question.h"
+#include "proxy/group/status/report.h"
 #include "proxy/net/socket.h"
 #include "proxy/net/tcp_listeners.h"
 #include "proxy/tools/doctor_machine.h"
@@ -35,7 +34,7 @@ constexpr std::string_view kNoListener = "this machine shows no listener on that
 
 struct PasswordOffer {
   std::optional<SecretOrigin> origin = {};
-  std::string why_withheld = {};  // from the last request; empty if it was not
+  std::string why_withheld = {};  // at the last request; empty if the password was not withheld
 };
 
 std::map<std::string, PasswordOffer> password_offers;  // by environment variable

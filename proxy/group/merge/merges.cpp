@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <chrono>
 #include <system_error>
-#include <utility>
 
 #include "conf/split_epoch.h"
 #include "health/leadership/group_state.h"
