@@ -149,7 +149,7 @@ void PositionTracker::on_stamp(Stamp stamp) {
 
 bool PositionTracker::release(bool anyway) {
   while (const BlockRef block = stamps_.release(anyway)) {
-    receive_(block, {block->data(), block->capacity});
+    upstream_.receive(block, {block->data(), block->capacity});
     if (!stamps_.wanted()) return false;
   }
   io_.await_stamp(stamps_.full());

@@ -4,7 +4,6 @@
 // Owned by one Upstream.
 #pragma once
 
-#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -21,15 +20,8 @@ class Upstream;
 class PositionTracker final : private StampListener {
  public:
   using Verdict = PositionStamps::Verdict;
-  // Takes bytes from Redis that have waited for their stamp. It may end the connection.
-  using Receive = std::function<void(const BlockRef& block, std::string_view bytes)>;
-  PositionTracker(Backend& backend, const Upstream& upstream, RequestQueue& queue, ServerIo& io,
-                  Receive receive)
-      : backend_(backend),
-        upstream_(upstream),
-        queue_(queue),
-        io_(io),
-        receive_(std::move(receive)) {}
+  PositionTracker(Backend& backend, Upstream& upstream, RequestQueue& queue, ServerIo& io)
+      : backend_(backend), upstream_(upstream), queue_(queue), io_(io) {}
 
   // --- tags
   PositionTags& tags() { return tags_; }
@@ -83,10 +75,9 @@ class PositionTracker final : private StampListener {
   void note_denied(std::string_view why);
 
   Backend& backend_;
-  const Upstream& upstream_;
+  Upstream& upstream_;
   RequestQueue& queue_;
   ServerIo& io_;
-  const Receive receive_;
   PositionTags tags_{queue_};
   PositionStamps stamps_;
   std::shared_ptr<PositionAsker> asker_;

@@ -36,9 +36,7 @@ Upstream::Upstream(Backend& backend, Identity* identity, Role role, uint8_t seat
       role_(role),
       traits_(traits_of(role)),
       seat_(seat),
-      queue_(backend.topology().followed),
-      positions_(backend, *this, queue_, io_,
-                 [this](const BlockRef& block, std::string_view bytes) { receive(block, bytes); }) {
+      queue_(backend.topology().followed) {
   positions_.choose_question();
   choose_copies();
 }

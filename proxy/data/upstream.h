@@ -101,6 +101,8 @@ class Upstream : public ServerConnection, protected StreamUser {
   void flush() override;
 
   // --- replies
+  // Takes bytes from Redis that need no stamp, or have waited for it. It may end the connection.
+  void receive(const BlockRef& block, std::string_view bytes);
   // Delivers azimuth's own answers that have come to the front of the queue.
   void deliver_canned() {
     while (!queue_.empty() && queue_.front().answered()) deliver_canned_front();
@@ -294,7 +296,7 @@ class Upstream : public ServerConnection, protected StreamUser {
   ReplyIntake intake_;
   QuorumWaiter quorum_{backend_, queue_, io_};
   HandOverHold hand_over_{queue_};
-  PositionTracker positions_;
+  PositionTracker positions_{backend_, *this, queue_, io_};
 
  private:
   // A copy is kept of requests that may have to be sent again, after a loss or a refusal.
@@ -307,7 +309,6 @@ class Upstream : public ServerConnection, protected StreamUser {
   void queue_answer(const Entry& entry);
 
   void on_readable() final;
-  void receive(const BlockRef& block, std::string_view bytes);
   const char* consume_run(const BlockRef& block, const char* p, const char* end);
   bool take_piece(const BlockRef& block, std::string_view bytes);
   bool pass_on_long_reply();
