@@ -111,8 +111,7 @@ void Audit::on_error(const Client& client, uint16_t command, std::string_view re
   if (begins("-WRONGPASS ")) {
     // A login reports itself, with the name that was tried. Otherwise Redis has refused a client
     // that had logged in before.
-    const bool logs_in = client.last_command == static_cast<uint16_t>(CommandId::kAuth) ||
-                         client.last_command == static_cast<uint16_t>(CommandId::kHello);
+    const bool logs_in = client.last_was(CommandId::kAuth) || client.last_was(CommandId::kHello);
     if (!logs_in) on_failed_login(client, client.identity->user);
     return;
   }

@@ -95,12 +95,12 @@ struct RequestStream {
 
 // Requests that Redis has refused for now, and the replies behind them (refusals.h).
 struct Refused {
-  uint32_t since_us = 0;       // when the first of them came, by the worker's clock
-  uint64_t due_ms = 0;         // when they are sent again; 0: replies are still to come
-  Role role = Role::kWrites;   // of the connection that refused
+  uint32_t since_us = 0;      // when the first of them came, by the worker's clock
+  uint64_t due_ms = 0;        // when they are sent again; 0: replies are still to come
+  Role role = Role::kWrites;  // of the connection that refused
   std::shared_ptr<const Identity> identity;  // likewise; null: it was the one that judges logins
-  size_t bytes = 0;            // of memory
-  std::vector<Reply> replies;  // empty: they have been sent again
+  size_t bytes = 0;                          // of memory
+  std::vector<Reply> replies;                // empty: they have been sent again
 };
 
 // What a change of primary has cost the client's transaction.
@@ -186,9 +186,9 @@ struct Client {
   bool eof : 1 = false;         // nothing more will be read, but replies are owed
   bool close_after_flush : 1 = false;
   bool closing : 1 = false;
-  bool corked : 1 = false;      // its replies stay queued until Clients::uncork()
-  bool translated : 1 = false;  // its front rewrites the replies
-  bool wrote : 1 = false;       // it has sent a command that may write
+  bool corked : 1 = false;       // its replies stay queued until Clients::uncork()
+  bool translated : 1 = false;   // its front rewrites the replies
+  bool wrote : 1 = false;        // it has sent a command that may write
   bool behind_loss : 1 = false;  // a write is uncertain, so those behind it must not run (loss.h)
   // Membership in the lists of Clients.
   bool dirty : 1 = false;
@@ -223,6 +223,7 @@ struct Client {
   }
   // It must keep its own connection: that has state, or may until a reply says otherwise.
   bool pinned() const { return holds_state() || ending != 0; }
+  bool last_was(CommandId command) const { return last_command == static_cast<uint16_t>(command); }
   // Its present command goes on when an answer has come.
   bool awaits_answer() const { return wait == Wait::kAnswer || wait == Wait::kBlocked; }
   size_t output_size() const { return span_size + (output ? output->size() : 0); }

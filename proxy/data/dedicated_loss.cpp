@@ -144,7 +144,7 @@ void DedicatedUpstream::end_replies() {
 void DedicatedUpstream::recover(bool was_ready) {
   // Nothing has been sent.
   if (!was_ready && (!queue_.empty() || restoring_)) return Upstream::recover(false);
-  if (!was_ready && !awaiting_id_.empty()) return on_given_up();       // only a REDIRECT wanted it
+  if (!was_ready && !awaiting_id_.empty()) return on_given_up();  // only a REDIRECT wanted it
   Client* const client = owner();
   if (client == nullptr) return close();
   if (client->opaque || client->session.monitoring)
@@ -218,8 +218,7 @@ void DedicatedUpstream::on_given_up() {
 
 void DedicatedUpstream::carry_over(Client& client) {
   // An EVALSHA may be waiting for a SCRIPT LOAD on another connection, whose reply comes first.
-  const bool loads = client.last_command == static_cast<uint16_t>(CommandId::kEvalsha) ||
-                     client.last_command == static_cast<uint16_t>(CommandId::kEvalshaRo);
+  const bool loads = client.last_was(CommandId::kEvalsha) || client.last_was(CommandId::kEvalshaRo);
   if (loads && transaction_.complete() && !client.owed.allows(this) && !move_.standby &&
       !client.redirected_to) {
     TransactionLog log = std::exchange(transaction_, {});
@@ -266,7 +265,7 @@ void DedicatedUpstream::carry_over(Client& client) {
   if (session.tracking && client.session.extra().tracking.optin)
     send(own_entry(), {}, kCachingRequest);
   requeue_transactions(client, std::move(rest), open, watches);
-  if (closed()) return;                         // the client has lost a write, and was disconnected
+  if (closed()) return;  // the client has lost a write, and was disconnected
   // It connects when there is something to send.
   if (queue_.empty() && !restoring_) return resume_waiting();
   schedule_connect();

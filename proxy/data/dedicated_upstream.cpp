@@ -187,8 +187,7 @@ void DedicatedUpstream::renew_login() {
       ((client->keep_dedicated || client->redirected_to) && client->owed.any());
   const bool other_user = client->identity->listener_login != listener_login() || client->nameless;
   const bool midway = client->session.in_multi || client->ending != 0 || client->refused ||
-                      client->stream ||
-                      client->last_command == static_cast<uint16_t>(CommandId::kClientCaching);
+                      client->stream || client->last_was(CommandId::kClientCaching);
   if (may_change_user || other_user || midway || opaque_ || distrusted() || parked()) return;
   if (!subscribed_ || protocol_ == 3) return Upstream::renew_login();
   // A RESP2 subscriber may not send AUTH. Redis runs what comes in one packet in one go, so no
@@ -327,14 +326,12 @@ const char* DedicatedUpstream::consume_opaque(const BlockRef& block, const char*
 
 void DedicatedUpstream::begin_reply(char type) {
   // SUBSCRIBE has no reply but its confirmations. Any other frame ends it, unless it is its error.
-  while (!queue_.empty() && queue_.front().topic == Topic::kSubscribe &&
-         (type != '-' || queue_.front().confirmed)) {
+  while (queue_.front_is(Topic::kSubscribe) && (type != '-' || queue_.front().confirmed)) {
     finish_subscribe();
   }
-  const bool blocking = !queue_.empty() && queue_.front().topic == Topic::kBlocking;
-  const bool execs = !queue_.empty() && queue_.front().topic == Topic::kExec;
+  const bool execs = queue_.front_is(Topic::kExec);
   if (execs && std::exchange(confirmations_due_, false)) intake_.count_pushes();
-  plan_front(type, blocking && !wait_.trusted());
+  plan_front(type, queue_.front_is(Topic::kBlocking) && !wait_.trusted());
 }
 
 void DedicatedUpstream::finish_reply() {
@@ -437,7 +434,7 @@ void DedicatedUpstream::on_push(const BlockRef& block, std::string_view bytes, b
   if (!confirms) return;
   if (restored) --own_confirmations_;
   if (client != nullptr) client->extra().subscriptions.apply(classify_pubsub(frame, protocol_));
-  if (!queue_.empty() && queue_.front().topic == Topic::kSubscribe) {
+  if (queue_.front_is(Topic::kSubscribe)) {
     queue_.front().confirmed = true;
     if (--queue_.front().replies == 0) finish_subscribe();
   }

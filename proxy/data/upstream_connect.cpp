@@ -421,7 +421,7 @@ void Upstream::on_tick(uint64_t now_ms) {
 }
 
 bool Upstream::blocks() {
-  return ready() && !queue_.empty() && queue_.front().topic == Topic::kBlocking &&
+  return ready() && queue_.front_is(Topic::kBlocking) &&
          queue_.place_of(1) <= std::min(queue_.sent(), stopped_at_) && !io_.backlogged();
 }
 

@@ -127,8 +127,7 @@ const char* Upstream::consume_frame(const BlockRef& block, const char* p, const 
   using Frame = ReplyIntake::Frame;
   if (intake_.frame() == Frame::kNone) {
     const Frame frame = ReplyIntake::classify(p, end, subscribed, protocol_);
-    const bool scans =
-        frame == Frame::kReply && !queue_.empty() && queue_.front().topic == Topic::kScan;
+    const bool scans = frame == Frame::kReply && queue_.front_is(Topic::kScan);
     const ScanHead head = scans ? read_scan_head({p, end}) : ScanHead();
     if (frame == Frame::kNone || head.unfinished) {
       intake_.put_back(p, end);

@@ -46,9 +46,8 @@ class RequestQueue {
     uint64_t place = 0;
   };
 
-  RequestQueue() = default;
   // `followed`: it is for a followed group, where INFO replication stands in for every ROLE.
-  explicit RequestQueue(bool followed) : followed_(followed) {}
+  explicit RequestQueue(bool followed = false) : followed_(followed) {}
   bool followed() const { return followed_; }
   std::string_view position_question() const {
     return has_stand_in() ? stand_in_ : followed_ ? kAskReplication : kAskRole;
@@ -61,6 +60,7 @@ class RequestQueue {
   bool empty() const { return entries_.empty(); }
   size_t size() const { return entries_.size(); }
   Entry& front() { return entries_.front(); }
+  bool front_is(Topic topic) { return !empty() && front().topic == topic; }
   Entry& back() { return entries_.back(); }
   Entry& operator[](size_t i) { return entries_[i]; }
   // The first entry for which is_it(entry, place) holds.
