@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <utility>
+#include <vector>
 
 #include "proxy/base/log.h"
 #include "proxy/data/replica_login_upstream.h"
@@ -275,9 +276,7 @@ void Backend::end_pause() {
 }
 
 void Backend::log_planned_loss(std::string_view why) {
-  if (std::find(logged_losses_.begin(), logged_losses_.end(), why) != logged_losses_.end()) return;
-  logged_losses_.emplace_back(why);
-  log_info("upstream_lost", {{"reason", why}});
+  if (logged_losses_.emplace(why).second) log_info("upstream_lost", {{"reason", why}});
 }
 
 }  // namespace azimuth

@@ -10,9 +10,9 @@
 #include <array>
 #include <cstdint>
 #include <memory>
+#include <set>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "proxy/base/event_loop.h"
 #include "proxy/base/lease.h"
@@ -145,11 +145,11 @@ class Backend {
   } hold_;
   uint64_t hand_over_ = 0;
 
-  uint64_t away_since_ms_ = 0;              // 0: Redis is not known to be away
-  uint64_t lapsed_ms_ = 0;                  // since when target() is lapsed(); 0: it is not
+  uint64_t away_since_ms_ = 0;  // 0: Redis is not known to be away
+  uint64_t lapsed_ms_ = 0;      // since when target() is lapsed(); 0: it is not
   uint64_t lapse_ms_max_ = 0;
-  uint64_t reached_ms_ = 0;                 // when a connection to the primary was last ready
-  std::vector<std::string> logged_losses_;  // since the primary last changed
+  uint64_t reached_ms_ = 0;              // when a connection to the primary was last ready
+  std::set<std::string> logged_losses_;  // since the primary last changed
   Timer retry_;
   WritePause pause_;
 

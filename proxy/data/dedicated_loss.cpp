@@ -45,8 +45,7 @@ bool transaction_is_open(const Session& session, std::span<const Salvaged> reque
 // ends, the worker never takes another job. The channel's name identifies it at any node, whereas
 // the acknowledgement may have gone through another.
 bool is_celery_worker(const Subscriptions& subscriptions) {
-  const Subscriptions::Names& patterns = subscriptions.names(PubsubFamily::kPattern);
-  return std::any_of(patterns.begin(), patterns.end(), is_celery_pattern);
+  return std::ranges::any_of(subscriptions.names(PubsubFamily::kPattern), is_celery_pattern);
 }
 
 // Libraries start a transaction again if they are disconnected after WATCH, but not during it: RQ
@@ -230,8 +229,7 @@ void DedicatedUpstream::carry_over(Client& client) {
   uint64_t watches = std::exchange(watches_, 0);
   std::vector<Reply> begun = transaction_.take();
   std::vector<Salvaged> rest = salvage_outstanding(true);
-  const auto unanswered = std::find_if(rest.begin(), rest.end(),
-                                       [](const Salvaged& each) { return !each.entry.answered(); });
+  const auto unanswered = std::ranges::find_if_not(rest, &Entry::answered, &Salvaged::entry);
   if (std::any_of(rest.begin(), unanswered, is_gap) || !client.owed.allows(this)) begun.clear();
   // An EXEC ends its WATCH, even if it is lost.
   for (auto each = rest.begin(); each != unanswered; ++each)
@@ -309,8 +307,7 @@ void DedicatedUpstream::requeue_transactions(Client& client, std::vector<Salvage
   if (defective(Defect::kWatchForgotten)) watches = 0;
   // If every WATCH is among the requests, none concerns a transaction in front of the first.
   bool watch_to_come =
-      watches != 0 &&
-      std::cmp_equal(watches, std::count_if(requests.begin(), requests.end(), is_watch));
+      watches != 0 && std::cmp_equal(watches, std::ranges::count_if(requests, is_watch));
   if (watches != 0 && !watch_to_come) lost = std::max(lost, LostState::kWatched);
   if (open) lost = std::max(lost, LostState::kTransaction);
   for (Salvaged& each : requests) {

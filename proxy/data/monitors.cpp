@@ -47,8 +47,7 @@ Monitors::Shown show_on_own_connection(Worker& worker, Client& client, std::stri
 
 bool Monitors::add_or_wait(Client& client) {
   if (!worker_.backend().clustered()) return true;
-  const auto is_it = [&client](const Monitor& each) { return each.client == client.self; };
-  if (std::any_of(monitors_.begin(), monitors_.end(), is_it)) return true;
+  if (std::ranges::count(monitors_, client.self, &Monitor::client) != 0) return true;
   add(client, show_on_own_connection);
   if (worker_.peers().links() == nullptr || listed_) return true;
   waiting_.push_back(park(client, Wait::kMonitors));

@@ -35,11 +35,6 @@ Replica::Replica(Backend& backend)
   started_ms_ = monotonic_next_ms();
 }
 
-bool Replica::there() const {
-  return std::any_of(places_.begin(), places_.end(),
-                     [](const Place& each) { return each.member >= 0; });
-}
-
 std::vector<Replica::Place> Replica::places_of(const Topology& topology) const {
   const NodeSettings& self = worker_.settings().node;
   // All workers choose alike, so a session that spans them need not wait for one replica to catch

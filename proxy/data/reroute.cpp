@@ -37,9 +37,7 @@ Upstream& destination(Backend& backend, Cause cause, Upstream& from, Client& cli
     case Cause::kReplicaFailed: {
       if (!from.traits().shared) return pool.login_judge();
       // On the connection for reads, other clients and SCRIPT KILL would wait behind a script.
-      const bool script = std::any_of(requests.begin(), requests.end(), [](const Salvaged& each) {
-        return each.entry.runs_script();
-      });
+      const bool script = std::ranges::any_of(requests, &Entry::runs_script, &Salvaged::entry);
       return pool.shared(*identity, script ? Role::kScripts : Role::kReads);
     }
     case Cause::kSlowReader: {
@@ -100,9 +98,7 @@ bool may_return_to_replica(const Client& client, const Entry& entry) {
 void reroute(Backend& backend, Cause cause, Upstream& from, std::vector<Salvaged> requests) {
   // After a loss nobody moves, so the order among clients is kept, too.
   if (cause != Cause::kLost) {
-    std::stable_sort(requests.begin(), requests.end(), [](const Salvaged& a, const Salvaged& b) {
-      return a.entry.client < b.entry.client;
-    });
+    std::ranges::stable_sort(requests, {}, [](const Salvaged& each) { return each.entry.client; });
   }
   for (auto begin = requests.begin(), end = begin; begin != requests.end(); begin = end) {
     const ClientRef ref = begin->entry.client;

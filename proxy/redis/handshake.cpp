@@ -104,7 +104,7 @@ void RedisProof::take(std::string_view reply) {
   const unsigned place = replies_++ + (logs_in_ ? 0U : 1U);  // AUTH, INFO, RESET
   if (reply.starts_with('-')) {
     state_ = State::kRefused;
-    why_ = reply.substr(1, reply.find('\r') - 1);
+    why_ = error_text(reply);
   } else if (place == 1) {
     const std::string key = subject_ == Subject::kRunId ? "run_id" : "master_replid";
     const std::string_view id = info_value(reply, key);

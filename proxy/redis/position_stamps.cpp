@@ -26,17 +26,12 @@ std::optional<uint64_t> take_number(std::string_view& text) {
 
 // How often `word` ends in `bytes`. `matched`: how much of it the bytes in front end with.
 uint64_t count_word(std::string_view word, std::string_view bytes, size_t& matched) {
-  uint64_t count = 0;
-  while (matched != 0 && !bytes.empty()) {
-    if (bytes.front() != word[matched]) {
-      matched = 0;
-      break;
-    }
-    bytes.remove_prefix(1);
-    matched = (matched + 1) % word.size();
-    count += matched == 0;
+  const std::string_view rest = word.substr(matched);
+  if (bytes.size() < rest.size() && rest.starts_with(bytes)) {
+    matched += bytes.size();
+    return 0;
   }
-  if (bytes.empty()) return count;
+  uint64_t count = std::exchange(matched, 0) != 0 && bytes.starts_with(rest) ? 1 : 0;
   while (const void* found = ::memmem(bytes.data(), bytes.size(), word.data(), word.size())) {
     ++count;
     bytes.remove_prefix(static_cast<size_t>(static_cast<const char*>(found) - bytes.data()) +

@@ -56,8 +56,7 @@ class PositionTags {
   // batch.
   void add_scope(const std::shared_ptr<Scope>& scope, bool at_primary) {
     std::vector<ScopePart>& parts = open().parts;
-    const auto same = [&](const ScopePart& each) { return each.scope == scope; };
-    if (std::any_of(parts.begin(), parts.end(), same)) return;
+    if (std::ranges::find(parts, scope, &ScopePart::scope) != parts.end()) return;
     parts.push_back({scope, at_primary ? scope->last() : 0});
   }
   bool due() const { return due_; }

@@ -61,11 +61,8 @@ void RequestQueue::insert(size_t index, const Entry& entry, std::string_view byt
     push(entry, {}, bytes, false);
     return;
   }
-  std::vector<Entry> behind;
-  for (size_t i = index; i < entries_.size(); ++i) behind.push_back(entries_[i]);
-  entries_.drop_back(behind.size());
   entries_.push(entry).size = bytes.size();
-  for (const Entry& each : behind) entries_.push(each);
+  for (size_t i = entries_.size() - 1; i > index; --i) std::swap(entries_[i], entries_[i - 1]);
   OutQueue queued = std::exchange(unsent_, OutQueue(OutQueue::kLongTailBytes));
   unsent_.append(queued.take_front(place - taken_));
   unsent_.append(bytes);
