@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <functional>
+#include <span>
+#include <string>
 #include <vector>
 
 #include "proxy/base/log.h"
@@ -50,8 +52,8 @@ const CommandRow* renamed_row(const Identity& identity, std::span<const std::str
                                                                    : row;
 }
 
-}  // namespace
-
+// The users, settings or node that an operator's command names, separated by spaces; empty if it
+// names none. `args` are all of the request's.
 std::string admin_subject(const CommandRow& row, std::span<const std::string_view> args) {
   std::string subject;
   const auto add = [&subject](std::string_view word) {
@@ -75,6 +77,8 @@ std::string admin_subject(const CommandRow& row, std::span<const std::string_vie
   }
   return subject;
 }
+
+}  // namespace
 
 Audit::Audit(Worker& worker) : worker_(worker) {
   for (const CommandRow& row : all_commands()) {

@@ -8,18 +8,12 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
-#include <span>
-#include <string>
 #include <string_view>
 #include <unordered_set>
 
 #include "proxy/data/client.h"
 
 namespace azimuth {
-
-// The users, settings or node that an operator's command names, separated by spaces; empty if it
-// names none. `args` are all of the request's. Pure.
-std::string admin_subject(const CommandRow& row, std::span<const std::string_view> args);
 
 class Audit {
  public:

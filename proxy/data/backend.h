@@ -38,8 +38,6 @@ class Backend {
  public:
   Backend(Worker& worker, std::shared_ptr<const Topology> topology,
           const SocketAddress& redis_address);
-  Backend(const Backend&) = delete;
-  Backend& operator=(const Backend&) = delete;
 
   // Makes the first connections, so that the first client need not wait for them.
   void start();

@@ -26,8 +26,6 @@ namespace azimuth {
 class Clients final : private MemoryBudget::Holders {
  public:
   explicit Clients(Worker& worker);
-  Clients(const Clients&) = delete;
-  Clients& operator=(const Clients&) = delete;
 
   // --- who is there
   // Takes over the accepted socket `fd`, or turns it away. `listener` indexes Settings::listen.

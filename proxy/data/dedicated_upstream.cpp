@@ -226,13 +226,6 @@ void DedicatedUpstream::ask_last_entries(std::string_view xread) {
   }
 }
 
-void DedicatedUpstream::on_last_entry(std::string_view reply) {
-  if (!defective(Defect::kDollarAnew)) blocked_.on_answer(reply);
-  // The XREAD needs the same right to the key.
-  if (reply.starts_with("-NOPERM") && reply.find("xrevrange'") != reply.npos)
-    identity_->denies_xrevrange = true;
-}
-
 void DedicatedUpstream::requeue(Salvaged request) {
   const Entry& entry = request.entry;
   if (defective(Defect::kTimeoutAnew) && entry.write) begin_blocking();
@@ -378,7 +371,11 @@ void DedicatedUpstream::take_answer(const Entry& question, const std::string& te
       if (text.starts_with('-') && text.find(secret_word_) != std::string::npos) return;
       return worker_.clients().cut(owner_, CutReason::kUpstream);
     case Topic::kLastEntry:
-      return on_last_entry(text);
+      if (!defective(Defect::kDollarAnew)) blocked_.on_answer(text);
+      // The XREAD needs the same right to the key.
+      if (text.starts_with("-NOPERM") && text.find("xrevrange'") != text.npos)
+        identity_->denies_xrevrange = true;
+      return;
     case Topic::kTracking:
       return on_tracking(text);
     case Topic::kVersion:

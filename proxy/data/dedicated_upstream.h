@@ -164,7 +164,6 @@ class DedicatedUpstream final : public Upstream {
   void end_loan();
   void unblock();
   void ask_last_entries(std::string_view xread);
-  void on_last_entry(std::string_view reply);
   void tell_ids();
 
   // dedicated_loss.cpp
@@ -231,10 +230,10 @@ class DedicatedUpstream final : public Upstream {
   BlockedCommand blocked_;
   std::vector<std::pair<uint64_t, TellId>> awaiting_id_;
   struct Move {
-    std::string successor;     // empty: no switchover is known of
-    uint64_t epoch = 0;        // that it ends
-    bool reported = false;     // to the far node, as standing by
-    bool heard_all = false;    // the former primary has sent its last message
+    std::string successor;   // empty: no switchover is known of
+    uint64_t epoch = 0;      // that it ends
+    bool reported = false;   // to the far node, as standing by
+    bool heard_all = false;  // the former primary has sent its last message
     std::unique_ptr<Standby> standby;
   } move_;
 };

@@ -242,11 +242,7 @@ void Floors::on_topology() {
       client.session.floor = std::max(client.session.floor, topology.starts.front());
     });
   }
-  carry_scopes();
-}
-
-void Floors::carry_scopes() {
-  const Topology& topology = backend_.topology();
+  // The floors that connections share are brought into the new epoch at once.
   worker_.process().scopes.carry(topology.starts, [&](Scope& scope) {
     worker_.metrics().floors_lost.add();
     log_warning("floor_lost", {{"scope", scope.name()}, {"now", topology.epoch}});

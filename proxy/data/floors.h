@@ -83,7 +83,6 @@ class Floors {
 
  private:
   static bool was_merged(const Client& client);
-  void carry_scopes();
   bool recover(Client& client, Position lost);
   void join_batch(BatchTag& tag, Client& client);
   void reach_node_floor(SessionView& view) const;

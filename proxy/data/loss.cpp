@@ -26,10 +26,6 @@ bool means_loss(Canned canned) {
          canned == Canned::kAbandoned;
 }
 
-bool asks_azimuth(uint16_t command) {
-  return command == static_cast<uint16_t>(CommandId::kAzimuth);
-}
-
 // Inside a transaction only EXEC does, or the transaction would go on without one of its commands.
 bool bears_notice(const Entry& entry) {
   if (entry.silent || entry.injected || entry.answered()) return false;
@@ -64,7 +60,8 @@ bool Losses::hears_errors(const Client& client) const {
 }
 
 bool Losses::gets_error(const Client& client, uint16_t command, bool blocks) const {
-  return !blocks && (asks_azimuth(command) || hears_errors(client));
+  const bool asks_azimuth = command == static_cast<uint16_t>(CommandId::kAzimuth);
+  return !blocks && (asks_azimuth || hears_errors(client));
 }
 
 bool Losses::ends(const Upstream& upstream, const Entry& entry, Canned canned) {

@@ -30,8 +30,6 @@ struct ConnectQueue {
 
 class ServerConnection {
  public:
-  ServerConnection(const ServerConnection&) = delete;
-  ServerConnection& operator=(const ServerConnection&) = delete;
   virtual ~ServerConnection() = default;
 
   bool ready() const { return connector_.state() == Connector::State::kReady; }

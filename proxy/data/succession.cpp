@@ -41,16 +41,12 @@ void Succession::on_topology(uint64_t step) {
     const Settings& settings = worker.settings();
     ready_by_ms_ = worker.now_ms() + std::min<uint64_t>({kReadyMsMax, settings.hold.timeout_ms / 4,
                                                          settings.limits.drain_timeout_ms / 4});
-    name_successor(topology.successor);
+    successor_ = topology.successor;
+    relays->name_successor(successor_);
+    for_each_dedicated(backend_.pool(),
+                       [&](DedicatedUpstream& each) { each.on_own_successor(successor_); });
   }
   if (successor_.empty() || topology.holding) announced_step_ = 0;
-}
-
-void Succession::name_successor(const std::string& node) {
-  successor_ = node;
-  backend_.worker().peers().relays()->name_successor(node);
-  for_each_dedicated(backend_.pool(),
-                     [&](DedicatedUpstream& each) { each.on_own_successor(node); });
 }
 
 // A QUIT that comes after the successor's data may have let a message through twice.

@@ -27,7 +27,6 @@ class Succession {
   bool elected() const { return elected_; }
 
  private:
-  void name_successor(const std::string& node);
   void step_down();
 
   Backend& backend_;

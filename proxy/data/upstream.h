@@ -320,7 +320,6 @@ class Upstream : public ServerConnection, protected StreamUser {
 
   // --- upstream_cursors.cpp
   void send_scan(Entry entry, const BlockRef& block, std::string_view bytes);
-  void take_process(const std::string& info);
   // The head of the reply to the scan at the front, as its client is to get it.
   std::string mark_cursor(const ScanHead& head);
 
@@ -340,7 +339,6 @@ class Upstream : public ServerConnection, protected StreamUser {
   void start_handshake() final;
   void check_proof(const RedisProof& proof) final;
   void await_secret(const std::string& why) final;
-  bool needs_end();
   // A client's request has left, is unanswered, and could not be sent again.
   bool has_uncertain();
 

@@ -335,13 +335,6 @@ void Upstream::on_primary_leaves() {
   if (!traits_.at_replica) positions_.on_primary_leaves(may_stay(), hand_over_.stopped_sending());
 }
 
-// Gossip may bring the news of a hand-over before the stream brings its END, which alone says what
-// has not run. The wait is bounded by the link's timeouts, and by that of the hold in on_tick().
-bool Upstream::needs_end() {
-  if (!traits_.shared || io_.stream() == nullptr || !ready() || !hand_over_.held()) return false;
-  return quorum_.empty() && has_uncertain();
-}
-
 bool Upstream::has_uncertain() {
   const auto uncertain = [this](const Entry& entry, uint64_t place) {
     return place < queue_.sent() && !entry.injected && !(entry.repeatable && entry.retained) &&
@@ -357,7 +350,10 @@ void Upstream::retarget() {
 }
 
 void Upstream::follow_primary(bool has_state, bool eager) {
-  awaits_end_ = needs_end();
+  // Gossip may bring the news of a hand-over before the stream brings its END, which alone says
+  // what has not run. The link's timeouts bound the wait, as does that of the hold in on_tick().
+  const bool held_far = traits_.shared && io_.stream() != nullptr && ready() && hand_over_.held();
+  awaits_end_ = held_far && quorum_.empty() && has_uncertain();
   if (awaits_end_) return;
   hand_over_.release();
   const bool was_ready = ready();

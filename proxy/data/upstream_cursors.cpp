@@ -3,7 +3,6 @@
 #include "conf/defects.h"
 #include "proxy/data/upstream.h"
 #include "proxy/data/worker.h"
-#include "session/info_fields.h"
 #include "session/own_command.h"
 
 namespace azimuth {
@@ -38,11 +37,6 @@ void Upstream::send_scan(Entry entry, const BlockRef& block, std::string_view by
   const ScanRequest request = read_scan_request(bytes, !entry.is(CommandId::kScan));
   entry.set_scan_state(request.state);
   request.bytes.empty() ? send(entry, block, bytes) : send(entry, {}, request.bytes);
-}
-
-void Upstream::take_process(const std::string& info) {
-  server_mark_ = mark_of_server(info_value(info, "run_id"));
-  if (info.starts_with("-BUSY")) server_mark_.reset();
 }
 
 std::string Upstream::mark_cursor(const ScanHead& head) {

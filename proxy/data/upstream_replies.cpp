@@ -341,7 +341,10 @@ void Upstream::take_answer(const Entry& question, const std::string& text) {
   }
   if (question.topic == Topic::kTouch && text.starts_with("-NOPERM"))
     note_touch_denied(*identity_, worker_.now_ms());
-  if (question.topic == Topic::kProcess) take_process(text);
+  if (question.topic == Topic::kProcess) {
+    server_mark_ = mark_of_server(info_value(text, "run_id"));
+    if (text.starts_with("-BUSY")) server_mark_.reset();
+  }
   if (question.topic == Topic::kLoaded) {
     loading_ = transient_of(text, false) == Transient::kLoading;
     if (text.starts_with("-NOPERM")) identity_->denies_ping = true;

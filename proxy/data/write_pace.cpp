@@ -38,7 +38,11 @@ void WritePace::renew() {
 }
 
 bool WritePace::wait(Client& client, uint64_t bytes) {
-  if (closed_ || !open()) return false;
+  if (closed_) return false;
+  if (const int error = timer_.open(worker_.loop(), [this] { release_due(now_us()); })) {
+    log_warning("writes_not_slowed", {{"reason", std::strerror(-error)}});
+    return false;
+  }
   const uint64_t now = now_us();
   waiting_.push_back({park(client, Wait::kPace), now, now,
                       std::clamp<uint64_t>(bytes / kPacedBytesMax, 1, kPacedPiecesMax)});
@@ -70,12 +74,6 @@ void WritePace::release_due(uint64_t now) {
 void WritePace::arm(uint64_t now) {
   const uint64_t due = waiting_.front().since_us + delay_us_;
   timer_.start_at(std::max(due, now + 1));
-}
-
-bool WritePace::open() {
-  const int error = timer_.open(worker_.loop(), [this] { release_due(now_us()); });
-  if (error != 0) log_warning("writes_not_slowed", {{"reason", std::strerror(-error)}});
-  return error == 0;
 }
 
 void WritePace::close() {

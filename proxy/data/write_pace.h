@@ -54,7 +54,6 @@ class WritePace {
 
   void release_due(uint64_t now_us);
   void arm(uint64_t now_us);
-  bool open();
 
   Worker& worker_;
   Backend& backend_;
