@@ -15,10 +15,10 @@
 #include <utility>
 #include <vector>
 
+#include "conf/result.h"
 #include "proxy/base/buffer.h"
 #include "proxy/base/scopes.h"
 #include "proxy/data/load.h"
-#include "proxy/data/owed_replies.h"
 #include "proxy/data/role.h"
 #include "proxy/net/wire.h"
 #include "proxy/redis/entry.h"
@@ -31,6 +31,7 @@ namespace azimuth {
 
 class DedicatedUpstream;
 class Front;
+class Upstream;
 class Worker;
 struct Client;
 struct Identity;
@@ -71,6 +72,42 @@ class WaitState {
   friend Ticket park(Client& client, Wait reason);
   Wait reason_ : 8 = Wait::kNone;
   uint32_t number_ : 24 = 0;  // tells one wait from the next; it wraps
+};
+
+// The replies that one client is owed: how many, and by which connection.
+//
+// Invariant (I7): one connection owes them all, and it answers in order. So a request that must go
+// elsewhere, or that azimuth answers itself, waits until nothing is owed.
+class OwedReplies {
+ public:
+  uint32_t count() const { return count_; }
+  bool any() const { return count_ != 0; }
+  // Null if nothing is owed, or if Refusals or the client's shards::Pipeline keep the order.
+  Upstream* upstream() const { return any() ? upstream_ : nullptr; }
+  // The same, and afterwards the connection that answered last. That may close with this turn.
+  Upstream* latest() const { return upstream_; }
+  // Whether a request on `upstream` would keep the order.
+  bool allows(const Upstream* upstream) const { return !any() || upstream_ == upstream; }
+
+  // Aborts unless allows(upstream).
+  void add(Upstream* upstream, uint32_t requests = 1) {
+    AZIMUTH_CHECK(allows(upstream));
+    upstream_ = upstream;
+    count_ += requests;
+  }
+  void on_answered(uint32_t replies = 1) { count_ -= replies; }
+  // Every request must follow, in order, so only reroute() calls this.
+  void move_to(Upstream* upstream) { upstream_ = upstream; }
+  // `upstream` has given all of its replies, and may close.
+  void forget(const Upstream* upstream) {
+    if (upstream_ == upstream) upstream_ = nullptr;
+  }
+  // The replies will never come, and the client is to be disconnected.
+  void write_off() { *this = {}; }
+
+ private:
+  Upstream* upstream_ = nullptr;
+  uint32_t count_ = 0;
 };
 
 inline constexpr uint8_t kNoSeat = UINT8_MAX;
