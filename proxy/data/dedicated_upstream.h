@@ -19,7 +19,7 @@
 #include <utility>
 #include <vector>
 
-#include "proxy/data/standby.h"
+#include "proxy/data/switchover.h"
 #include "proxy/data/upstream.h"
 #include "proxy/redis/blocked_command.h"
 #include "proxy/redis/client_wait.h"
@@ -186,19 +186,17 @@ class DedicatedUpstream final : public Upstream {
   void repeat_subscriptions(bool subscribes);
   void requeue_transactions(Client& client, std::vector<Salvaged> requests, bool open,
                             uint64_t watches);
+  void track_again();
+  void send_tracking(std::string_view target_id);
+  void on_tracking(std::string_view reply);
 
-  // dedicated_switchover.cpp
+  // switchover.cpp
   void on_stream_note(std::string_view payload) override;
   void on_successor(std::string_view node);
   void stay();
   bool moves();
   bool is_subscribing();
   void take_standby();
-
-  // dedicated_tracking.cpp
-  void track_again();
-  void send_tracking(std::string_view target_id);
-  void on_tracking(std::string_view reply);
 
   ClientRef owner_;
   bool tainted_ = false;
