@@ -8,7 +8,7 @@
 #include <string>
 #include <string_view>
 
-#include "proxy/data/server_io.h"
+#include "proxy/data/server_connection.h"
 #include "proxy/peer/position_asker.h"
 #include "proxy/redis/position_tags.h"
 

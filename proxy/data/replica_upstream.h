@@ -13,7 +13,7 @@
 
 #include "proxy/data/replica.h"
 #include "proxy/data/upstream.h"
-#include "proxy/redis/read_gates.h"
+#include "proxy/redis/position_tags.h"
 
 namespace azimuth {
 

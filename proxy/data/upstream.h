@@ -29,9 +29,9 @@
 
 #include "proxy/data/parking.h"
 #include "proxy/data/position_tracker.h"
-#include "proxy/data/quorum_waiter.h"
 #include "proxy/data/reroute.h"
 #include "proxy/data/server_connection.h"
+#include "proxy/data/voters.h"
 #include "proxy/redis/hand_over_hold.h"
 #include "proxy/redis/reply_intake.h"
 #include "proxy/redis/request_queue.h"
@@ -317,8 +317,6 @@ class Upstream : public ServerConnection, protected StreamUser {
   void offer(Reply reply);
   void deliver_canned_front();
   void after_replies();
-
-  // --- upstream_cursors.cpp
   void send_scan(Entry entry, const BlockRef& block, std::string_view bytes);
   // The head of the reply to the scan at the front, as its client is to get it.
   std::string mark_cursor(const ScanHead& head);

@@ -3,8 +3,11 @@
 #include <algorithm>
 #include <utility>
 
+#include "conf/defects.h"
+#include "conf/split_epoch.h"
 #include "proxy/base/log.h"
 #include "proxy/data/worker.h"
+#include "session/role_reply.h"
 
 namespace azimuth {
 namespace {
@@ -74,6 +77,100 @@ void Voters::warn_uncounted() {
                {"reason", "the primary has not said how many copies a `quorum` write takes"},
                {"effect", "`quorum` writes and `strong` reads at this node are refused"},
                {"advice", "that node's azimuth is older than this one's: upgrade it"}});
+}
+
+// --- one connection ----------------------------------------------------------------------------
+
+// The highest position that a quorum has reached. Nothing: the primary's release does not report
+// it.
+std::optional<Position> QuorumWaiter::safe_position() {
+  if (backend_.topology().source) return std::nullopt;
+  return io_.stream() != nullptr ? io_.stream()->safe() : backend_.voters().safe();
+}
+
+// How many replicas a quorum takes. Nothing: the primary has not said.
+std::optional<unsigned> QuorumWaiter::quorum_count() {
+  if (backend_.topology().source) return backend_.topology().quorum_replicas;
+  if (io_.stream() != nullptr) return io_.stream()->quorum();
+  return backend_.voters().count();
+}
+
+void QuorumWaiter::prompt_voters() {
+  io_.stream() != nullptr ? io_.stream()->await_safe() : backend_.voters().prompt();
+}
+
+// From Redis 7.2 on, WAIT covers only what its own connection has written, so it is the last
+// resort.
+const char* QuorumWaiter::ask(Line line, bool may_ask_role, bool handing_over) {
+  Worker& worker = backend_.worker();
+  const bool split =
+      is_split_epoch(backend_.target().epoch) && can_refuse() && !defective(Defect::kQuorumInSplit);
+  if (!split && safe_position() && may_ask_role) {
+    prompt_voters();
+    ask_offset(line, worker.now_us());
+    return nullptr;
+  }
+  if (const std::optional<unsigned> replicas = quorum_count(); replicas && !split) {
+    ask_wait(line, *replicas, worker.now_us());
+    return nullptr;
+  }
+  const uint64_t stalled_ms = stall(worker.now_ms());
+  if (handing_over) return nullptr;
+  if (split) return "this side of a split has no majority";
+  if (stalled_ms < worker.settings().hold.timeout_ms) return nullptr;
+  backend_.voters().warn_uncounted();
+  return "the primary has not said how many copies a quorum takes";
+}
+
+bool QuorumWaiter::in_time(const Entry& question) const {
+  const uint64_t timeout_ms =
+      std::max(backend_.worker().settings().hold.timeout_ms, kQuorumMsLeast);
+  return backend_.worker().now_us() - question.start_us < timeout_ms * 1000;
+}
+
+std::optional<QuorumHold::Verdict> QuorumWaiter::take_answer(const Entry& question,
+                                                             std::string_view answer) {
+  if (!asks_offset(question)) {
+    const Verdict verdict =
+        on_wait(question, answer, in_time(question) ? quorum_count() : std::nullopt);
+    // At offset 0 WAIT counts even the tap, so the voters' first copy is awaited as well.
+    const Position begin{backend_.target().epoch, 0};
+    const bool held = backend_.topology().followed || safe_position().value_or(begin) >= begin;
+    if (verdict != Verdict::kEnough || held) return verdict;
+    on_offset(question, begin);
+    return std::nullopt;
+  }
+  const std::optional<uint64_t> offset = primary_offset(answer);
+  if (!offset) return on_no_offset(question, quorum_count());
+  on_offset(question, {backend_.target().epoch, *offset});
+  return std::nullopt;
+}
+
+// WAIT is no proof on every server, so it is only asked where nothing else can be.
+QuorumHold::Verdict QuorumWaiter::take_unstamped(const Entry& question,
+                                                 PositionStamps::Verdict verdict) {
+  if (verdict == PositionStamps::Verdict::kAskAgain && in_time(question))
+    return ask_offset_again(question);
+  const bool denied = verdict == PositionStamps::Verdict::kDenied;
+  return on_no_offset(question, denied ? quorum_count() : std::nullopt);
+}
+
+void QuorumWaiter::await(Upstream& upstream) {
+  prompt_voters();
+  backend_.voters().await(upstream, awaited()->offset);
+}
+
+// Withheld replies have the same bound as unread ones (I8). Only the client that holds the most is
+// cut, so that the others still learn what became of their writes.
+void QuorumWaiter::bound(ReplyIntake& intake, ClientRef arriving_for) {
+  const uint64_t bytes_max = backend_.worker().settings().limits.client_output_bytes_max;
+  const bool left = backend_.worker().client(arriving_for) == nullptr;
+  if (left && intake.kept_bytes() > kStreamThresholdBytes) intake.stop_keeping(Fate::kDrop);
+  while (intake.kept_bytes() + bytes() > bytes_max) {
+    const ClientRef largest = drop_largest(arriving_for, intake.kept_bytes());
+    if (largest == arriving_for) intake.stop_keeping(Fate::kDrop);
+    backend_.worker().clients().cut(largest, CutReason::kOutputLimit);
+  }
 }
 
 }  // namespace azimuth

@@ -59,7 +59,7 @@ enum class Topic : uint8_t {
   kNameNow,      // which name does it have?
   // The connection's own questions.
   kTag,          // ROLE behind a batch (position_tags.h)
-  kGate,         // ROLE in front of reads at a replica (read_gates.h)
+  kGate,         // ROLE in front of reads at a replica (position_tags.h)
   kQuorum,       // ROLE or WAIT behind `quorum` writes (quorum_hold.h)
   kVersion,      // HELLO in front of a client's WAIT (client_wait.h)
   kMark,         // SPUBLISH in front of a client's WAIT

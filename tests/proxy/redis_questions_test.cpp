@@ -6,7 +6,6 @@
 #include "proxy/redis/client_wait.h"
 #include "proxy/redis/hand_over_hold.h"
 #include "proxy/redis/position_tags.h"
-#include "proxy/redis/read_gates.h"
 #include "tests/catch.h"
 #include "tests/proxy/queue_stage.h"
 
