@@ -4,7 +4,7 @@
 
 #include "proxy/command/handlers.h"
 #include "proxy/data/front.h"
-#include "proxy/data/replica_login_upstream.h"
+#include "proxy/data/judge.h"
 #include "router/emulated_mode.h"
 #include "session/reply_writer.h"
 #include "session/words.h"

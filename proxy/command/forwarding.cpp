@@ -2,8 +2,8 @@
 
 #include "proxy/command/dispatch.h"
 #include "proxy/command/handlers.h"
-#include "proxy/data/canned.h"
-#include "proxy/data/replica_login_upstream.h"
+#include "proxy/data/loss.h"
+#include "proxy/data/judge.h"
 #include "session/own_command.h"
 
 namespace azimuth {

@@ -11,7 +11,6 @@
 #include <utility>
 #include <vector>
 
-#include "proxy/data/gather.h"
 #include "proxy/data/worker.h"
 
 namespace azimuth {

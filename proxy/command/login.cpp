@@ -1,6 +1,6 @@
 // AUTH, HELLO and RESET: the commands that change a client's user or protocol.
 #include "proxy/command/handlers.h"
-#include "proxy/data/replica_login_upstream.h"
+#include "proxy/data/judge.h"
 #include "router/emulated_mode.h"
 #include "session/hello.h"
 #include "session/reply_writer.h"

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "proxy/base/log.h"
-#include "proxy/data/replica_login_upstream.h"
+#include "proxy/data/judge.h"
 #include "proxy/data/worker.h"
 
 namespace azimuth {

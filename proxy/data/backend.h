@@ -10,9 +10,11 @@
 #include <array>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
+#include <utility>
 
 #include "proxy/base/event_loop.h"
 #include "proxy/base/lease.h"
@@ -29,10 +31,30 @@
 #include "proxy/data/target.h"
 #include "proxy/data/voters.h"
 #include "proxy/data/write_pace.h"
-#include "proxy/data/write_pause.h"
 #include "router/topology.h"
 
 namespace azimuth {
+
+// How long a change of primary kept the worker's writes waiting, by the worker's clock.
+class WritePause {
+ public:
+  // The worker gives up its primary, which has served nothing since `stalled_since_ms`.
+  void begin(uint64_t stalled_since_ms) {
+    if (!since_ms_) since_ms_ = stalled_since_ms;
+  }
+  // The primary of `epoch` can be used. Returns the pause, unless that primary is the first or the
+  // same as before.
+  std::optional<uint64_t> end(uint64_t now_ms, uint64_t epoch) {
+    const std::optional<uint64_t> since_ms = std::exchange(since_ms_, std::nullopt);
+    const uint64_t before = std::exchange(epoch_, epoch);
+    if (!since_ms || before == 0 || before == epoch) return std::nullopt;
+    return now_ms - *since_ms;
+  }
+
+ private:
+  std::optional<uint64_t> since_ms_;
+  uint64_t epoch_ = 0;
+};
 
 class Backend {
  public:

@@ -8,7 +8,6 @@
 #include "conf/defects.h"
 #include "proxy/base/clock.h"
 #include "proxy/data/dedicated_upstream.h"
-#include "proxy/data/gather.h"
 #include "proxy/data/worker.h"
 #include "session/own_command.h"
 

@@ -1,7 +1,7 @@
 #include "proxy/data/login_rule.h"
 
-#include "proxy/data/canned.h"
-#include "proxy/data/replica_login_upstream.h"
+#include "proxy/data/judge.h"
+#include "proxy/data/loss.h"
 #include "proxy/data/worker.h"
 
 namespace azimuth {

@@ -5,7 +5,7 @@
 
 #include "proxy/base/log.h"
 #include "proxy/data/change_upstream.h"
-#include "proxy/data/replica_login_upstream.h"
+#include "proxy/data/judge.h"
 #include "proxy/data/worker.h"
 #include "session/reply_writer.h"
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "proxy/data/canned.h"
+#include "proxy/data/loss.h"
 #include "proxy/data/worker.h"
 #include "router/emulated_mode.h"
 #include "session/replica_list.h"

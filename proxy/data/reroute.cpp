@@ -4,7 +4,7 @@
 #include <span>
 #include <utility>
 
-#include "proxy/data/replica_login_upstream.h"
+#include "proxy/data/judge.h"
 #include "proxy/data/worker.h"
 
 namespace azimuth {

@@ -24,7 +24,7 @@ enum class Role : uint8_t {
   kQuorum,
   kDedicated,
   kAuth,
-  kReplicaSession,  // HELLO, SELECT, PING and their like (replica_login_upstream.h)
+  kReplicaSession,  // HELLO, SELECT, PING and their like (judge.h)
   kReplicaAuth,
   kChanges,  // of users and settings, at a followed replica (change_upstream.h)
   kReplica,

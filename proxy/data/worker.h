@@ -8,8 +8,11 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <random>
+#include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -150,5 +153,12 @@ class Worker {
   Peers peers_{*this};
   std::unique_ptr<ShardPath> shards_;
 };
+
+// Asks all workers of the process, for example about a client that any of them may have.
+// Runs `ask` on each worker's thread, where it must call `tell` exactly once, now or later. `done`
+// runs later, on the thread of `worker`, with what all have told.
+using Tell = std::function<void(std::string_view found)>;
+using Ask = std::function<void(Worker& worker, const Tell& tell)>;
+void gather_from_workers(Worker& worker, const Ask& ask, std::function<void(std::string all)> done);
 
 }  // namespace azimuth

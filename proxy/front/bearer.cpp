@@ -1,7 +1,7 @@
 #include "proxy/front/bearer.h"
 
 #include "proxy/command/handlers.h"
-#include "proxy/data/replica_login_upstream.h"
+#include "proxy/data/judge.h"
 #include "session/own_login.h"
 #include "session/reply_writer.h"
 

@@ -9,7 +9,7 @@
 #include <string>
 #include <string_view>
 
-#include "proxy/data/canned.h"
+#include "proxy/data/loss.h"
 #include "proxy/shards/connection_pool.h"
 #include "proxy/shards/slot_fences.h"
 

@@ -9,7 +9,7 @@
 
 #include "proxy/base/read_log.h"
 #include "proxy/control/admin/admin_login.h"
-#include "proxy/data/write_pause.h"
+#include "proxy/data/backend.h"
 #include "proxy/group/status/report.h"
 #include "proxy/live/documents.h"
 #include "proxy/live/messages.h"

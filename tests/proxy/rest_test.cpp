@@ -3,7 +3,7 @@
 #include <vector>
 
 #include "proxy/base/script_name.h"
-#include "proxy/data/canned.h"
+#include "proxy/data/loss.h"
 #include "proxy/rest/events.h"
 #include "proxy/rest/logins.h"
 #include "proxy/rest/results.h"
