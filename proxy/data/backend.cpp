@@ -1,11 +1,9 @@
 #include "proxy/data/backend.h"
 
 #include <algorithm>
-#include <utility>
 #include <vector>
 
 #include "proxy/base/log.h"
-#include "proxy/data/judge.h"
 #include "proxy/data/worker.h"
 
 namespace azimuth {

@@ -5,7 +5,6 @@
 // even if it is cut. From then on its ClientRef resolves to null. Owned by one worker.
 #pragma once
 
-#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>

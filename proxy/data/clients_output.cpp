@@ -1,7 +1,7 @@
 // Writing to clients. Most replies are sent straight from the receive block (Client::span); only
 // what the socket does not take at once is queued, within the bounds of OutputBufferLimit.
+#include <algorithm>
 #include <utility>
-#include <vector>
 
 #include "conf/defects.h"
 #include "proxy/base/log.h"

@@ -2,14 +2,11 @@
 // cluster, subscriptions, transactions and tracking are carried over to the next primary where that
 // is safe. Otherwise the client is disconnected, as by a Redis that restarts.
 #include <algorithm>
-#include <string>
-#include <utility>
 
 #include "conf/defects.h"
 #include "proxy/base/clock.h"
 #include "proxy/data/dedicated_upstream.h"
 #include "proxy/data/worker.h"
-#include "session/own_command.h"
 
 namespace azimuth {
 namespace {

@@ -2,8 +2,6 @@
 
 #include <sys/random.h>
 
-#include <utility>
-
 #include "conf/defects.h"
 #include "proxy/data/worker.h"
 #include "session/pubsub.h"

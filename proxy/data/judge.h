@@ -1,4 +1,5 @@
-// Decides which Redis may judge a login or a right now (I9, I12). nearby.md has the reasons.
+// Decides which Redis may judge a login or a right now (I9, I12), and asks a replica that may.
+// nearby.md has the reasons.
 //
 //   - The primary always may.
 //   - A replica may while its users are known to be the primary's.

@@ -4,7 +4,6 @@
 
 #include "conf/defects.h"
 #include "conf/split_epoch.h"
-#include "proxy/data/refusals.h"
 #include "proxy/data/upstream.h"
 #include "proxy/data/worker.h"
 #include "proxy/redis/disposition.h"

@@ -1,8 +1,6 @@
 #include "proxy/data/server_connection.h"
 
-#include <algorithm>
 #include <cstring>
-#include <utility>
 
 #include "proxy/data/worker.h"
 #include "session/own_command.h"

@@ -87,8 +87,8 @@ void Succession::check_ready() {
 
 // --- a subscriber's connection before the pause ------------------------------------------------
 
-// It stands by at the successor, hears the former primary to its last message, and goes on with the
-// standby's connection.
+// The subscriber stands by at the successor, hears the former primary to its last message, and goes
+// on with the standby's connection.
 
 void DedicatedUpstream::on_stream_note(std::string_view payload) {
   if (!payload.starts_with(kSuccessorNote)) return Upstream::on_stream_note(payload);
@@ -151,7 +151,7 @@ void DedicatedUpstream::tend_standby() {
     io_.stream()->note(kStandsByNote);
 }
 
-// --- the same after the pause ------------------------------------------------------------------
+// --- a subscriber's connection after the pause -------------------------------------------------
 
 void DedicatedUpstream::quit(const std::function<bool()>& in_time) {
   if (!ready() || io_.wire() == nullptr || !moves()) return;

@@ -17,7 +17,6 @@ namespace azimuth {
 
 class Backend;
 class Upstream;
-class Worker;
 
 // What a worker knows about the voters of this node's own primary, and which of its connections are
 // waiting for voters, near or far.

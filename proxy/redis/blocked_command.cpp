@@ -1,6 +1,5 @@
 #include "proxy/redis/blocked_command.h"
 
-#include <algorithm>
 #include <charconv>
 #include <span>
 

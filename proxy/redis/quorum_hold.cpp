@@ -1,7 +1,6 @@
 #include "proxy/redis/quorum_hold.h"
 
 #include <algorithm>
-#include <map>
 #include <string>
 #include <utility>
 
