@@ -10,7 +10,7 @@
 #include <string>
 #include <string_view>
 
-#include "proxy/net/owned_fd.h"
+#include "proxy/net/files.h"
 
 namespace azimuth::backup {
 

@@ -24,7 +24,7 @@
 #include "proxy/data/worker.h"
 #include "proxy/front/fronts.h"
 #include "proxy/front/resp.h"
-#include "proxy/net/owned_fd.h"
+#include "proxy/net/files.h"
 #include "proxy/net/socket.h"
 #include "proxy/shards/shards.h"
 

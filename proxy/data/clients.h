@@ -20,7 +20,7 @@
 #include "proxy/base/metrics.h"
 #include "proxy/data/client.h"
 #include "proxy/data/parking.h"
-#include "proxy/net/handshake_thread.h"
+#include "proxy/net/tls_session.h"
 
 namespace azimuth {
 

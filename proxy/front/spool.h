@@ -7,7 +7,7 @@
 #include <optional>
 #include <string_view>
 
-#include "proxy/net/owned_fd.h"
+#include "proxy/net/files.h"
 #include "proxy/rest/commands.h"
 #include "proxy/rest/http_reader.h"
 

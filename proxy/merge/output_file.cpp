@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "proxy/merge/redis.h"
-#include "proxy/net/owned_fd.h"
+#include "proxy/net/files.h"
 
 namespace azimuth::merge {
 

@@ -15,7 +15,7 @@
 #include "health/merge/touches.h"
 #include "proxy/merge/progress.h"
 #include "proxy/merge/redis.h"
-#include "proxy/net/owned_fd.h"
+#include "proxy/net/files.h"
 
 namespace azimuth::merge {
 

@@ -1,4 +1,5 @@
-// Whole reads and writes of a descriptor. They block, and return false with errno set.
+// Plain descriptors: their owner, and whole reads and writes. Those block, and return false with
+// errno set.
 #pragma once
 
 #include <poll.h>
@@ -10,6 +11,16 @@
 #include <string_view>
 
 namespace azimuth {
+
+// A file descriptor that is closed at the end of its scope. Owned by whoever opened it.
+struct OwnedFd {
+  explicit OwnedFd(int opened) : fd(opened) {}
+  OwnedFd(const OwnedFd&) = delete;
+  OwnedFd& operator=(const OwnedFd&) = delete;
+  ~OwnedFd() { ::close(fd); }
+
+  const int fd;
+};
 
 // Appends to `text` until the file ends or `text` has `most` bytes. With that much reserved, no
 // copy of a secret is left behind.

@@ -1,4 +1,4 @@
-// Resolves a host name without blocking the caller.
+// Resolves a host name without blocking the caller, once or again and again.
 //
 // getaddrinfo() cannot be interrupted, and blocks for many seconds if no name server answers. So
 // each lookup runs on a detached thread, and the caller polls for the answer. A NameLookup may be
@@ -8,10 +8,13 @@
 #include <atomic>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "conf/endpoint.h"
+#include "health/base/name_trail.h"
 #include "proxy/net/socket.h"
 
 namespace azimuth {
@@ -40,5 +43,43 @@ class NameLookup {
 
 // Resolves `endpoint`, blocking. A numeric address or UNIX path yields one address immediately.
 NameLookup::Answer look_up(const Endpoint& endpoint);
+
+// A server's host name, looked up once a second, and more often while it seems to be moving.
+// health/base/name_trail.h says when it has moved. It never blocks. Owned by one thread.
+class WatchedName {
+ public:
+  explicit WatchedName(Endpoint endpoint) : endpoint_(std::move(endpoint)) {}
+
+  // Returns a lookup's answer if one has arrived. Call it about ten times a second. `used`: the
+  // address that is connected to.
+  std::optional<NameLookup::Answer> poll(Instant now, const SocketAddress& used) {
+    std::optional<NameLookup::Answer> answer = lookup_.fetch();
+    if (answer) {
+      std::set<std::string> addresses;
+      for (const SocketAddress& each : answer->addresses) addresses.insert(text(each));
+      trail_.on_answer(addresses, now);
+    }
+    const bool failed = answer && answer->addresses.empty();
+    if (now >= due_ || (answer && !failed && trail_.in_doubt(text(used)))) look_up_now(now);
+    return answer;
+  }
+  void look_up_now(Instant now) {
+    due_ = now + seconds(1);
+    lookup_.start(endpoint_);
+  }
+
+  // `deposed`: the server there is known to serve no longer, so one answer without it is enough.
+  bool has_left(const SocketAddress& address, bool deposed) const {
+    return deposed ? trail_.lacks(text(address)) : trail_.has_left(text(address));
+  }
+
+ private:
+  static std::string text(const SocketAddress& address) { return address_text(address, false); }
+
+  const Endpoint endpoint_;
+  NameLookup lookup_;
+  NameTrail trail_;
+  Instant due_{};
+};
 
 }  // namespace azimuth

@@ -18,6 +18,7 @@ struct Free {
 };
 using Ssl = std::unique_ptr<SSL, Free<SSL_free>>;
 using SslContext = std::unique_ptr<SSL_CTX, Free<SSL_CTX_free>>;
+using SslSession = std::unique_ptr<SSL_SESSION, Free<SSL_SESSION_free>>;
 using X509Certificate = std::unique_ptr<X509, Free<X509_free>>;
 
 // Returns this thread's last error that names a cause, and clears its error queue.

@@ -19,7 +19,6 @@
 #include "conf/plain_text.h"
 #include "conf/result.h"
 #include "proxy/net/files.h"
-#include "proxy/net/owned_fd.h"
 
 namespace azimuth {
 namespace {

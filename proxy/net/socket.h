@@ -4,6 +4,7 @@
 
 #include <netinet/in.h>
 #include <sys/socket.h>
+#include <sys/types.h>
 
 #include <cstdint>
 #include <cstring>
@@ -11,6 +12,7 @@
 #include <set>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "conf/endpoint.h"
 
@@ -57,6 +59,14 @@ std::string peer_text(int fd);
 std::string local_text(int fd);
 // The local addresses of this process's connections to `peer`, likewise. Nothing without /proc.
 std::optional<std::set<std::string>> own_connections_to(const SocketAddress& peer);
+
+struct TcpListener {
+  Endpoint address;  // numeric
+  uid_t user = 0;
+};
+
+// This machine's listeners on `port`, those with IPv4 sockets first. Nothing without /proc/net.
+std::optional<std::vector<TcpListener>> tcp_listeners(std::uint16_t port);
 
 // A listening socket or -errno. A `shared` TCP port takes one for each worker (SO_REUSEPORT).
 // A stale UNIX socket file with no listener behind it is removed first.

@@ -2,12 +2,15 @@
 
 #include <openssl/x509v3.h>
 
+#include <array>
+#include <set>
+
+#include "conf/fingerprint.h"
 #include "conf/limits.h"
 #include "conf/result.h"
-#include "proxy/net/fingerprints.h"
+#include "proxy/net/openssl.h"
 #include "proxy/net/pem_files.h"
 #include "proxy/net/static_binary.h"
-#include "proxy/net/tls_tickets.h"
 
 namespace azimuth {
 namespace {
@@ -17,6 +20,7 @@ constexpr const char* kTls12Ciphers = "ECDHE+AESGCM+AES128:ECDHE+AESGCM:ECDHE+CH
 constexpr const char* kTls13Ciphers =
     "TLS_AES_128_GCM_SHA256:TLS_AES_256_GCM_SHA384:TLS_CHACHA20_POLY1305_SHA256";
 constexpr unsigned char kSessionIdContext[] = "azimuth";
+constexpr size_t kTicketServersMax = 256;
 
 TlsContext::Contents new_contents(const SSL_METHOD* method) {
   SSL_CTX* const context = SSL_CTX_new(method);
@@ -61,6 +65,30 @@ TlsContext::Contents new_server_contents() {
 void verify_peer(SSL_CTX* context, bool required) {
   SSL_CTX_set_verify(context, SSL_VERIFY_PEER | (required ? SSL_VERIFY_FAIL_IF_NO_PEER_CERT : 0),
                      nullptr);
+}
+
+using Fingerprints = std::set<std::string>;
+
+int verify_by_fingerprint(X509_STORE_CTX* store, void* trusted) {
+  const std::string seen = fingerprint_of(X509_STORE_CTX_get0_cert(store));
+  if (static_cast<Fingerprints*>(trusted)->contains(seen) || X509_verify_cert(store) == 1) return 1;
+  X509_STORE_CTX_set_error(store, X509_V_ERR_APPLICATION_VERIFICATION);
+  return 0;
+}
+
+void free_fingerprints(void*, void* trusted, CRYPTO_EX_DATA*, int, long, void*) {
+  delete static_cast<Fingerprints*>(trusted);
+}
+
+// Makes `context` accept these certificates whatever their names, dates and issuers, besides those
+// that its CAs vouch for. Any other fails with X509_V_ERR_APPLICATION_VERIFICATION.
+// The context owns the list, because a handshake may outlast the reload that replaces both.
+void trust_fingerprints(SSL_CTX* context, const std::vector<std::string>& written) {
+  static const int slot = SSL_CTX_get_ex_new_index(0, nullptr, nullptr, nullptr, free_fingerprints);
+  auto* const trusted = new Fingerprints;
+  AZIMUTH_CHECK(SSL_CTX_set_ex_data(context, slot, trusted) == 1);
+  for (const std::string& each : written) trusted->insert(plain_fingerprint(each));
+  SSL_CTX_set_cert_verify_callback(context, verify_by_fingerprint, trusted);
 }
 
 // Only the other side knows which CAs it trusts, so the dates are all that can be checked here.
@@ -135,6 +163,29 @@ TlsTarget target_at(const Endpoint& endpoint, const std::shared_ptr<TlsContext>&
 
 }  // namespace
 
+// Sessions are copied in and out, because a connection changes the one that it uses.
+bool TlsTickets::offer(const std::string& server, SSL* ssl) {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  const auto found = sessions_.find(server);
+  if (found == sessions_.end() || !found->second) return false;
+  const SslSession copy(SSL_SESSION_dup(found->second.get()));
+  return copy && SSL_set_session(ssl, copy.get()) == 1;
+}
+
+void TlsTickets::keep(const std::string& server, const SSL* ssl) {
+  const SSL_SESSION* const session = SSL_get_session(ssl);
+  if (SSL_session_reused(ssl) == 1 || SSL_SESSION_is_resumable(session) != 1) return;
+  const std::lock_guard<std::mutex> lock(mutex_);
+  if (sessions_.size() >= kTicketServersMax) sessions_.clear();
+  const auto [at, is_new] = sessions_.try_emplace(server);
+  if (is_new || at->second) at->second.reset(SSL_SESSION_dup(session), SSL_SESSION_free);
+}
+
+void TlsTickets::give_up(const std::string& server) {
+  const std::lock_guard<std::mutex> lock(mutex_);
+  sessions_[server].reset();
+}
+
 TlsContext::Contents TlsContext::contents() const {
   const std::lock_guard<std::mutex> lock(mutex_);
   return contents_;
@@ -152,6 +203,16 @@ TlsTarget TlsContexts::target(const Endpoint& endpoint) const {
 
 TlsTarget TlsContexts::sentinel_target(const Endpoint& endpoint) const {
   return target_at(endpoint, sentinels);
+}
+
+std::string fingerprint_of(const X509* certificate) {
+  std::array<unsigned char, EVP_MAX_MD_SIZE> digest{};
+  std::array<char, std::size_t{3} * EVP_MAX_MD_SIZE> text{};
+  unsigned size = 0;
+  if (X509_digest(certificate, EVP_sha256(), digest.data(), &size) == 1) {
+    OPENSSL_buf2hexstr_ex(text.data(), text.size(), nullptr, digest.data(), size, ':');
+  }
+  return text.data();
 }
 
 Result<std::shared_ptr<const TlsContext>> read_client_context(const std::string& ca_file) {

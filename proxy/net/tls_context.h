@@ -8,6 +8,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -18,9 +19,30 @@
 #include "conf/result.h"
 #include "conf/settings.h"
 
+struct ssl_session_st;
+
 namespace azimuth {
 
-class TlsTickets;
+// The session that each server has last offered for resumption.
+//
+// Redis runs handshakes on its only thread, and clients that block or subscribe need a connection
+// each. A resumed handshake spares both sides the signatures and certificates. Thread-safe.
+//
+// `server` must include the verified host name, because a resumed handshake checks none.
+class TlsTickets {
+ public:
+  // Before the handshake: lets `ssl` offer the server's session. False if there is none.
+  bool offer(const std::string& server, SSL* ssl);
+  // Keeps the session of a full handshake. Resumed ones are ignored, so that certificates are
+  // verified again when the first ticket expires.
+  void keep(const std::string& server, const SSL* ssl);
+  // The server fails a handshake instead of ignoring its own ticket, and is offered none again.
+  void give_up(const std::string& server);
+
+ private:
+  std::mutex mutex_;
+  std::map<std::string, std::shared_ptr<ssl_session_st>> sessions_;  // null: given up
+};
 
 // Thread-safe.
 class TlsContext {
@@ -65,6 +87,9 @@ struct TlsContexts {
   TlsTarget target(const Endpoint& endpoint) const;
   TlsTarget sentinel_target(const Endpoint& endpoint) const;
 };
+
+// The SHA-256 fingerprint, in the form of plain_fingerprint() in conf/fingerprint.h.
+std::string fingerprint_of(const X509* certificate);
 
 // For a server that `ca_file` vouches for. An error names the file. Blocks on the disk.
 Result<std::shared_ptr<const TlsContext>> read_client_context(const std::string& ca_file);

@@ -1,9 +1,9 @@
 #include "proxy/net/tls_faults.h"
 
 #include "proxy/base/log.h"
-#include "proxy/net/fingerprints.h"
 #include "proxy/net/openssl.h"
 #include "proxy/net/socket.h"
+#include "proxy/net/tls_context.h"
 
 namespace azimuth {
 namespace {

@@ -23,7 +23,6 @@
 #include "conf/letters.h"
 #include "conf/plain_text.h"
 #include "proxy/net/files.h"
-#include "proxy/net/owned_fd.h"
 
 namespace azimuth {
 namespace {

@@ -27,8 +27,6 @@ constexpr std::string_view kPskIdentity = "azimuth link 1";
 constexpr std::size_t kPskBytes = 32;
 constexpr unsigned char kCipherId[2] = {0x13, 0x01};  // TLS_AES_128_GCM_SHA256
 
-using SslSession = std::unique_ptr<SSL_SESSION, Free<SSL_SESSION_free>>;
-
 SslSession psk_session(SSL* ssl) {
   const std::string_view psk = static_cast<const SecureChannel*>(SSL_get_app_data(ssl))->key();
   SslSession session(SSL_SESSION_new());

@@ -14,7 +14,6 @@
 #include "conf/text.h"
 #include "proxy/control/reload/reload.h"
 #include "proxy/net/files.h"
-#include "proxy/net/owned_fd.h"
 #include "proxy/setup/refusal.h"
 
 namespace azimuth::setup {

@@ -12,7 +12,7 @@
 #include <optional>
 
 #include "conf/quoted.h"
-#include "proxy/net/owned_fd.h"
+#include "proxy/net/files.h"
 #include "proxy/net/socket.h"
 #include "proxy/peer/certificates.h"
 #include "proxy/peer/datagram_socket.h"

@@ -22,7 +22,6 @@
 #include "proxy/backup/rdb_check.h"
 #include "proxy/base/clock.h"
 #include "proxy/net/files.h"
-#include "proxy/net/owned_fd.h"
 
 namespace azimuth {
 namespace {

@@ -18,7 +18,7 @@
 #include <vector>
 
 #include "proxy/base/clock.h"
-#include "proxy/net/owned_fd.h"
+#include "proxy/net/files.h"
 #include "proxy/tools/dev_zone.h"
 
 namespace azimuth {

@@ -19,7 +19,6 @@
 #include "proxy/base/random.h"
 #include "proxy/control/system/brief_question.h"
 #include "proxy/net/files.h"
-#include "proxy/net/owned_fd.h"
 #include "proxy/net/socket.h"
 #include "proxy/tools/dev.h"
 #include "proxy/tools/status_client.h"

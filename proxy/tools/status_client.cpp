@@ -19,7 +19,6 @@
 #include "proxy/control/system/brief_question.h"
 #include "proxy/group/status/report.h"
 #include "proxy/net/socket.h"
-#include "proxy/net/tcp_listeners.h"
 #include "proxy/tools/doctor_machine.h"
 
 namespace azimuth {

@@ -13,7 +13,7 @@
 #include <string>
 #include <vector>
 
-#include "proxy/net/owned_fd.h"
+#include "proxy/net/files.h"
 #include "proxy/net/polled_socket.h"
 #include "tests/catch.h"
 

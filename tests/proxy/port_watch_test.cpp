@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "conf/endpoint.h"
-#include "proxy/net/owned_fd.h"
+#include "proxy/net/files.h"
 #include "tests/catch.h"
 
 namespace azimuth::port_watch_test {

@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "proxy/net/handshake_thread.h"
-#include "proxy/net/owned_fd.h"
+#include "proxy/net/tls_session.h"
+#include "proxy/net/files.h"
 #include "proxy/net/polled_socket.h"
 #include "tests/catch.h"
 #include "tests/proxy/certificate_stage.h"

@@ -24,7 +24,7 @@
 #include "proxy/base/event_loop.h"
 #include "proxy/group/redis/redis_client.h"
 #include "proxy/group/status/report.h"
-#include "proxy/net/watched_name.h"
+#include "proxy/net/name_lookup.h"
 #include "router/extra_commands.h"
 
 namespace azimuth {

@@ -21,7 +21,7 @@
 #include "proxy/control/redis/redis_data.h"
 #include "proxy/control/system/child.h"
 #include "proxy/group/data_dir/state_file.h"
-#include "proxy/net/owned_fd.h"
+#include "proxy/net/files.h"
 
 namespace azimuth {
 

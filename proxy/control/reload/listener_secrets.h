@@ -20,7 +20,7 @@
 #include "health/operations/findings.h"
 #include "proxy/base/event_loop.h"
 #include "proxy/control/system/child.h"
-#include "proxy/net/owned_fd.h"
+#include "proxy/net/files.h"
 #include "proxy/redis/listener_login.h"
 
 namespace azimuth {

@@ -16,7 +16,6 @@
 #include "conf/quoted.h"
 #include "proxy/control/reload/listener_secrets.h"
 #include "proxy/net/files.h"
-#include "proxy/net/owned_fd.h"
 
 namespace azimuth {
 namespace {

@@ -9,7 +9,7 @@
 
 #include "conf/limits.h"
 #include "proxy/base/clock.h"
-#include "proxy/net/owned_fd.h"
+#include "proxy/net/files.h"
 #include "proxy/net/socket.h"
 
 namespace azimuth {

@@ -11,7 +11,7 @@
 #include <cstring>
 
 #include "conf/quoted.h"
-#include "proxy/net/owned_fd.h"
+#include "proxy/net/files.h"
 
 namespace azimuth {
 namespace {

@@ -9,9 +9,8 @@
 #include <cstring>
 #include <optional>
 
-#include "proxy/net/owned_fd.h"
+#include "proxy/net/files.h"
 #include "proxy/net/socket.h"
-#include "proxy/net/tcp_listeners.h"
 
 namespace azimuth {
 namespace {

@@ -19,7 +19,7 @@
 #include "conf/result.h"
 #include "health/config/record.h"
 #include "health/leadership/group_state.h"
-#include "proxy/net/owned_fd.h"
+#include "proxy/net/files.h"
 
 namespace azimuth {
 

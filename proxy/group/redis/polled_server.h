@@ -21,7 +21,7 @@
 #include "health/base/backoff.h"
 #include "health/following/sentinel_panel.h"
 #include "proxy/group/redis/redis_client.h"
-#include "proxy/net/watched_name.h"
+#include "proxy/net/name_lookup.h"
 
 namespace azimuth {
 
