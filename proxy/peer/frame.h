@@ -6,6 +6,9 @@
 // that no frame may have. Fields that a newer release appends are skipped. Pure.
 #pragma once
 
+#include <sys/uio.h>
+
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <optional>
@@ -39,7 +42,7 @@ enum class FrameType : std::uint8_t {
   kQuorum = 13,  // how many replicas must hold a `quorum` write; of the link
   kAwait = 14,  // `quorum` writes are under way: SAFE is to come as soon as it changes; of the link
   kSafe = 15,   // how far enough voters hold the primary's history; of the link
-  kKeys = 16,   // proofs of the cluster keys that the sender accepts (link_keys.cpp); of the link
+  kKeys = 16,   // proofs of the cluster keys that the sender accepts (link.cpp); of the link
   kUnused = 17,  // so much credit is given back (stream_window.h)
 };
 
@@ -130,6 +133,56 @@ class FrameReader {
   std::size_t left_ = 0;  // of the payload
   std::string gathered_;  // of a control frame that came in pieces
   bool bad_ = false;
+};
+
+// The frames that a link gathers during one turn of the loop.
+//
+// Invariants: bytes() is always a run of whole frames. Consecutive data of one stream shares a DATA
+// frame, up to kLinkFrameBytesMax.
+class FrameWriter {
+ public:
+  void put(FrameType type, std::uint32_t stream, std::string_view payload) {
+    char header[kFrameHeaderBytes];
+    write_frame_header(header, type, stream, payload.size());
+    bytes_.append(header, kFrameHeaderBytes);
+    bytes_ += payload;
+    last_data_at_ = kNoData;
+  }
+
+  // Appends the first `n` bytes of `pieces` as DATA. Requires n <= kLinkFrameBytesMax.
+  void put_data(std::uint32_t stream, const iovec* pieces, int count, std::size_t n) {
+    if (last_data_at_ == kNoData || last_data_stream_ != stream ||
+        last_data_size() + n > kLinkFrameBytesMax) {
+      last_data_at_ = bytes_.size();
+      last_data_stream_ = stream;
+      bytes_.append(kFrameHeaderBytes, '\0');
+    }
+    write_frame_header(&bytes_[last_data_at_], FrameType::kData, stream, last_data_size() + n);
+    for (int i = 0; i < count && n != 0; ++i) {
+      const std::size_t part = std::min(n, pieces[i].iov_len);
+      bytes_.append(static_cast<const char*>(pieces[i].iov_base), part);
+      n -= part;
+    }
+  }
+
+  void clear() {
+    bytes_.clear();
+    last_data_at_ = kNoData;
+  }
+  // Frees the memory that is not in use.
+  void shrink() { std::string(bytes_).swap(bytes_); }
+
+  std::string_view bytes() const { return bytes_; }
+  std::size_t size() const { return bytes_.size(); }
+  bool empty() const { return bytes_.empty(); }
+
+ private:
+  static constexpr std::size_t kNoData = SIZE_MAX;
+  std::size_t last_data_size() const { return bytes_.size() - last_data_at_ - kFrameHeaderBytes; }
+
+  std::string bytes_;
+  std::size_t last_data_at_ = kNoData;  // where the last frame starts, if it is DATA
+  std::uint32_t last_data_stream_ = 0;
 };
 
 }  // namespace azimuth

@@ -1,8 +1,10 @@
-// A link's own life: its socket, its handshake, its turn. Streams and frames: link_streams.cpp.
+// A link as a carrier of bytes: its socket, handshake, turn, keys and packing. Streams and frames:
+// link_streams.cpp.
 #include "proxy/peer/link.h"
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <openssl/crypto.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -10,6 +12,7 @@
 #include <cstring>
 #include <utility>
 
+#include "proxy/base/log.h"
 #include "proxy/net/silence_watch.h"
 #include "proxy/net/socket.h"
 #include "proxy/peer/links.h"
@@ -25,6 +28,10 @@ void set_unsent_mark(int fd, const TurnShare& share) {
   // streams take turns.
   const int bytes = static_cast<int>(kLinkUnsentBytesMax / kStreamTurnBytes * share.bytes());
   ::setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &bytes, sizeof(bytes));
+}
+
+std::string key_proof(std::string_view psk, bool of_opener, const SecureChannel& channel) {
+  return link_mac(psk, (of_opener ? "keys of opener" : "keys of acceptor") + channel.binding());
 }
 
 }  // namespace
@@ -286,6 +293,160 @@ void Link::die(LinkFault fault, std::string_view why) {
   streams_.clear();
   if (was_up) links_.metrics().links.add(-1);
   links_.on_link_dead(*this, was_up, fault, why);
+}
+
+// --- while the cluster key changes -------------------------------------------------------------
+
+// A link that stands is not made anew, which would lose the requests on it: each side proves its
+// new keys over it instead, by a MAC of a number that belongs to this link alone. A link ends once
+// this node accepts no key that the peer has proved.
+void Link::prove_keys() {
+  std::string proofs;
+  for (const std::string& psk : links_.settings().psks()) {
+    proofs += key_proof(psk, opener_, *channel_);
+  }
+  put_frame(FrameType::kKeys, 0, proofs);
+}
+
+// The peer's proofs are kept, because this node may get their keys later.
+void Link::check_keys() {
+  const std::string& proofs = channel_->later_proofs();
+  for (const std::string& psk : links_.settings().psks()) {
+    if (psk == channel_->key()) return;
+    const std::string wanted = key_proof(psk, !opener_, *channel_);
+    for (std::size_t at = 0; at + wanted.size() <= proofs.size(); at += wanted.size()) {
+      if (CRYPTO_memcmp(wanted.data(), proofs.data() + at, wanted.size()) == 0) return;
+    }
+  }
+  die(LinkFault::kUnsafe, "the peer has only a cluster key that is no longer accepted");
+}
+
+// --- between zones: whether the link packs, and its way through link_packing.h -----------------
+
+bool Link::offers_packing() {
+  if (links_.settings().compression == Compression::kOff) return false;
+  // Nothing is taken yet: whether the peer will pack is not known. (Links that are made here are
+  // few, and one of them may bring this node's replication.)
+  const PackFor purpose = opener_ ? PackFor::kReplication : PackFor::kAnything;
+  const bool offered = links_.pack_.promised.has_room(kUnpackerBytes, purpose);
+  if (!offered) {
+    log_warning("packing_without_memory", {{"peer", name_}, {"direction", "in"}});
+  }
+  return offered;
+}
+
+// The peer is known from here on. What the group has on record of it counts, and its own word only
+// where there is none; each side decides for what it sends.
+void Link::meet_peer() {
+  const LinkSettings& own = links_.settings();
+  const auto place = links_.places_ ? links_.places_(peer_.node) : std::nullopt;
+  const std::string& zone = place ? place->zone : peer_.zone;
+  const std::string& region = place ? place->region : peer_.region;
+  if (zone != peer_.zone) {
+    log_warning("zone_mismatch",
+                {{"peer", name_}, {"node", peer_.node}, {"says", peer_.zone}, {"record", zone}});
+  }
+  meter_.set_peer(links_.metrics().traffic.of(peer_.node, zone, place.has_value()));
+  const bool crosses = zone != own.zone || region != own.region;
+  if (!crosses || own.compression == Compression::kOff || (peer_.packs & kPackFormat) == 0) return;
+  packing_ =
+      std::make_unique<LinkPacking>(own, opener_, links_.pack_, meter_.peer(), links_.now_ms());
+  // Straight to the channel: what waits in plain_ is the first to be packed.
+  FrameWriter frame;
+  frame.put(FrameType::kPacked, 0, encode_number(kPackFormat));
+  channel_->write(frame.bytes());
+  mark_dirty();
+}
+
+void Link::on_packed(std::string_view payload) {
+  const auto format = decode_packed(payload);
+  if (!offered_ || unpacking_ != nullptr || !format || *format != kPackFormat) {
+    return protocol_error("the peer begins to compress in a way that was not agreed");
+  }
+  unpacking_ = std::make_unique<LinkUnpacking>(links_.pack_, meter_.peer());
+  if (tunnels_) note_tunnel();
+}
+
+// Replication goes one way: out of the side that did not make the link. There it is worth a wide
+// window.
+void Link::note_tunnel() {
+  tunnels_ = true;
+  if (opener_ && unpacking_ != nullptr) unpacking_->carry_replication();
+  if (!opener_ && packing_ != nullptr) packing_->carry_replication();
+}
+
+void Link::end_packing() {
+  packing_ = nullptr;
+  if (unpacking_ != nullptr) unpacking_->let_go();  // it may be inside one of its calls
+}
+
+// Whether this turn's bytes wait for more.
+bool Link::holds_back() {
+  const bool waits =
+      packing_->holds_back(links_.now_ms(), meter_.unbooked_out(), plain_.size(),
+                           channel_->wire().empty() && !links_.news().awaits_copies());
+  if (waits) links_.wake_at(*this, packing_->due_ms());
+  return waits;
+}
+
+// A reply to a write has left on `other`. Its client may read next, so the replication of that
+// write is to reach the same node with it.
+void Link::go_with(const Link& other) {
+  if (!up() || !other.up() || other.opener_ || other.tunnels_ || plain_.empty()) return;
+  if (other.peer_.node != peer_.node) return;
+  packing_->hurry();
+  flush();
+}
+
+void Link::pack_turn() {
+  std::string& out = links_.pack_.packed_out;
+  out.clear();
+  packing_->pack(links_.now_ms(), plain_.bytes(), out);
+  channel_->write(out);
+  if (packing_->takes_note_of_starving()) {
+    log_warning("packing_without_memory",
+                {{"peer", name_}, {"node", peer_.node}, {"direction", "out"}});
+  }
+}
+
+void Link::tick_packing(std::uint64_t now_ms) {
+  if (unpacking_ != nullptr) unpacking_->on_tick();
+  if (packing_ == nullptr) return;
+  std::string& out = links_.pack_.packed_out;
+  out.clear();
+  packing_->on_tick(now_ms, want_write_, out);
+  if (out.empty()) return;
+  channel_->write(out);
+  mark_dirty();
+}
+
+// Whether there was anything.
+bool Link::read_packed() {
+  std::vector<char>& packed = links_.pack_.packed_in;
+  packed.resize(kReceiveBlockBytes);
+  const std::size_t got = channel_->read(packed.data(), packed.size());
+  after_channel();
+  if (got == 0 || dead()) return false;
+  unpack({packed.data(), got});
+  return true;
+}
+
+void Link::unpack(std::string_view wire) {
+  if (dead()) return;
+  LinkUnpacking& unpacking = *unpacking_;
+  unpacking.give(wire);
+  while (!dead() && !unpacking.done()) {
+    const ReceiveBuffer::Space space = links_.receive_buffer().space();
+    const std::size_t got = unpacking.read(space.data, space.size);
+    links_.receive_buffer().received(got);
+    const std::size_t paid_before = meter_.stream_bytes_in();
+    consume(space.block, space.data, space.data + got);
+    if (dead()) return;
+    if (!unpacking.cover(got - (meter_.stream_bytes_in() - paid_before))) {
+      return die(LinkFault::kCorrupt, "it unpacks to more than any stream's window allows");
+    }
+  }
+  if (unpacking.failed()) die(LinkFault::kCorrupt, unpacking.why());
 }
 
 }  // namespace azimuth

@@ -31,7 +31,6 @@
 #include "proxy/base/event_loop.h"
 #include "proxy/net/polled_socket.h"
 #include "proxy/peer/frame.h"
-#include "proxy/peer/frame_writer.h"
 #include "proxy/peer/link_packing.h"
 #include "proxy/peer/link_timeouts.h"
 #include "proxy/peer/link_traffic.h"
@@ -226,17 +225,17 @@ class Link {
   void probe();
   void protocol_error(std::string_view why) { die(LinkFault::kProtocol, why); }
 
-  // --- flow control: link_windows.cpp
+  // --- flow control
   void on_window(Stream& stream, std::string_view payload);
   void on_unused(Stream& stream, std::string_view payload);
   void give_back_credit(std::uint64_t now_ms);
   void count_window(std::size_t grown_before, std::size_t grown);
 
-  // --- while the cluster key changes: link_keys.cpp
+  // --- while the cluster key changes
   void prove_keys();
   void check_keys();
 
-  // --- between zones: link_zones.cpp
+  // --- between zones
   bool offers_packing();
   void meet_peer();
   void on_packed(std::string_view payload);

@@ -215,6 +215,60 @@ void Links::make_room_for_handshake() {
                                                        "too many unfinished handshakes");
 }
 
+// --- keys --------------------------------------------------------------------------------------
+
+std::vector<std::string> LinkSettings::psks() const {
+  std::vector<std::string> all = other_psks;
+  all.insert(all.begin(), psk);
+  return all;
+}
+
+void use_keys(LinkSettings& settings, const KeysInForce& keys) {
+  settings.psk = keys.accepted.front().link.view();
+  settings.other_psks.clear();
+  settings.psk_by_address.clear();
+  for (const ClusterKeys& key : keys.accepted) {
+    if (key.link.view() != settings.psk) settings.other_psks.emplace_back(key.link.view());
+    for (const auto& [address, id] : keys.by_address) {
+      if (id == key.id) settings.psk_by_address[address] = key.link.view();
+    }
+  }
+}
+
+void Links::set_keys(const KeysInForce& keys) {
+  const std::vector<std::string> before = settings_.psks();
+  use_keys(settings_, keys);
+  if (closed_ || settings_.psks() == before) return;
+  make_channels();
+  for (Link* link : all_links()) {
+    if (link->up()) link->prove_keys();
+    if (link->up()) link->check_keys();
+  }
+}
+
+void Links::set_certificates(std::shared_ptr<const LinkCertificates> certificates) {
+  settings_.certificates = std::move(certificates);
+  make_channels();
+}
+
+// A maker for each key: it opens links by that one, and accepts all.
+void Links::make_channels() {
+  channels_.clear();
+  for (const std::string& psk : settings_.psks()) {
+    std::vector<std::string> others = settings_.psks();
+    std::erase(others, psk);
+    channels_[psk] = settings_.plaintext ? make_plaintext(psk, others)
+                     : settings_.certificates
+                         ? make_certified_tls(settings_.certificates, psk, others)
+                         : make_tls(psk, others);
+  }
+}
+
+const std::shared_ptr<SecureChannelMaker>& Links::channels_for(const std::string& address) const {
+  const auto found = settings_.psk_by_address.find(address);
+  return channels_.at(found == settings_.psk_by_address.end() ? settings_.psk : found->second);
+}
+
 // --- the turn ----------------------------------------------------------------------------------
 
 void Links::flush() {

@@ -52,6 +52,8 @@ struct LinkSettings {
   // link with, by the peer's address.
   std::vector<std::string> other_psks;
   std::map<std::string, std::string> psk_by_address;
+
+  std::vector<std::string> psks() const;  // `psk`, then the others
 };
 void use_keys(LinkSettings& settings, const KeysInForce& keys);
 

@@ -17,7 +17,9 @@
 
 #include "proxy/base/buffer.h"
 #include "proxy/net/polled_socket.h"
+#include "proxy/net/socket.h"
 #include "proxy/peer/link.h"
+#include "proxy/peer/links.h"
 
 namespace azimuth {
 
@@ -106,6 +108,28 @@ class Pipe : public StreamUser {
   bool finished_ = false;
   OutQueue queue_{OutQueue::kLongTailBytes};
   std::uint64_t written_ = 0;
+};
+
+// Lets another thread of this process talk to the primary's Redis: each pipe joins one end of a
+// socket pair to a stream of commands. So that thread's writes pass the primary's lease like any
+// client's (I2). A pipe ends with its socket or its stream, and at once at a hand-over.
+class CommandPipes {
+ public:
+  CommandPipes();
+  ~CommandPipes();
+
+  // Takes over `fd`, which must not block. `node` at `address` leads `epoch`; with kReads it is a
+  // replica in that epoch.
+  void open(Links& links, int fd, const SocketAddress& address, std::string_view node,
+            std::uint64_t epoch, StreamKind kind = StreamKind::kCommands);
+  // Ends all pipes, and opens no more. Call before the links close.
+  void close();
+
+ private:
+  class CommandPipe;
+  std::vector<char> scratch_;
+  std::vector<std::unique_ptr<CommandPipe>> pipes_;
+  bool closed_ = false;
 };
 
 }  // namespace azimuth

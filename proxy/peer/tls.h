@@ -52,7 +52,7 @@ class SecureChannel {
   std::string_view key() const { return keys_[key_]; }
   virtual std::string binding() const = 0;
 
-  // Where the link keeps the other side's proofs of further keys (link_keys.cpp).
+  // Where the link keeps the other side's proofs of further keys (link.cpp).
   std::string& later_proofs() { return later_proofs_; }
 
   State state() const { return state_; }

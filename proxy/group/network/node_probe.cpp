@@ -13,7 +13,7 @@
 #include "proxy/data/target.h"
 #include "proxy/group/redis/blocking_socket.h"
 #include "proxy/peer/datagram_socket.h"
-#include "proxy/peer/frame_writer.h"
+#include "proxy/peer/frame.h"
 #include "proxy/peer/sealed_datagram.h"
 
 namespace azimuth {
