@@ -22,7 +22,6 @@
 #include "proxy/front/spool.h"
 #include "proxy/rest/bytes.h"
 #include "proxy/rest/call.h"
-#include "proxy/rest/events.h"
 #include "proxy/rest/response.h"
 #include "proxy/rest/results.h"
 

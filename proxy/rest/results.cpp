@@ -1,8 +1,11 @@
 #include "proxy/rest/results.h"
 
 #include <algorithm>
+#include <optional>
 
 #include "conf/letters.h"
+#include "conf/limits.h"
+#include "session/strict_integer.h"
 
 namespace azimuth::rest {
 namespace {
@@ -23,6 +26,66 @@ std::string_view short_bulk(std::string_view replies) {
 }
 
 }  // namespace
+
+// --- elements ----------------------------------------------------------------------------------
+
+bool Resp2Reader::next(std::string_view& input, Element& element) {
+  if (input.empty()) return false;
+  element = {};
+  if (left_ != 0) {
+    element.first = false;
+    read_bulk(input, element);
+    return true;
+  }
+  std::string_view line;
+  if (!read_line(input, line)) return false;
+  if (line.empty()) return true;
+  const char mark = line[0];
+  element.text = line.substr(1);
+  if (mark == '+' || mark == '-') {
+    element.type = mark == '+' ? Type::kStatus : Type::kError;
+    return true;
+  }
+  const std::optional<int64_t> number = parse_integer(element.text);
+  if (!number || (mark != ':' && mark != '*' && mark != '$')) return true;
+  if (mark == ':') {
+    element.type = Type::kInteger;
+  } else if (*number < 0) {
+    element.type = Type::kNull;
+  } else if (mark == '*') {
+    element.type = Type::kArray;
+    element.count = static_cast<uint64_t>(*number);
+  } else {
+    left_ = static_cast<uint64_t>(*number) + 2;
+    read_bulk(input, element);
+  }
+  return true;
+}
+
+bool Resp2Reader::read_line(std::string_view& input, std::string_view& line) {
+  const size_t end = input.find('\n');
+  const bool ends = end != std::string_view::npos;
+  line = input.substr(0, std::min(end, kRestLineBytesMax));
+  input.remove_prefix(ends ? end + 1 : input.size());
+  if (gathering_ || !ends) {
+    if (!gathering_) line_.clear();
+    line = line_.append(line, 0, kRestLineBytesMax - line_.size());
+    gathering_ = !ends;
+  }
+  if (line.ends_with('\r')) line.remove_suffix(1);
+  return ends;
+}
+
+void Resp2Reader::read_bulk(std::string_view& input, Element& element) {
+  const size_t taken = std::min<uint64_t>(left_, input.size());
+  element.type = Element::Type::kBulk;
+  element.text = input.substr(0, left_ - std::min<uint64_t>(left_, 2));
+  input.remove_prefix(taken);
+  left_ -= taken;
+  element.last = left_ == 0;
+}
+
+// --- results -----------------------------------------------------------------------------------
 
 void Results::begin(CallKind kind, Format format, uint64_t commands) {
   format_ = format;
@@ -148,6 +211,52 @@ void Results::note_error(std::string_view text) {
   if (trouble <= most_) return;
   most_ = trouble;
   error_ = text;
+}
+
+// --- events ------------------------------------------------------------------------------------
+
+void Events::feed(std::string_view replies) {
+  for (Element element; error_.empty() && reader_.next(replies, element);) take(element);
+}
+
+void Events::ping() {
+  if (fields_ == 0) out_ << ": ping\n\n";
+}
+
+void Events::take(const Element& element) {
+  using enum Element::Type;
+  if (element.type == kError && !element.text.empty()) {
+    error_ = element.text;
+    return;
+  }
+  if (element.type == kInvalid || (element.type == kArray && fields_ != 0)) {
+    error_ = "ERR azimuth: Redis has sent something that is no event";
+    return;
+  }
+  if (fields_ == 0) {
+    out_ << "data: ";
+    fields_ = std::max<uint64_t>(element.count, 1);
+    if (element.count != 0) return;
+  }
+  if (element.type == kStatus && element.text == "OK") {
+    out_ << "\"OK\"";
+  } else if (element.type != kNull && element.type != kArray) {
+    write_field(element.text);
+  }
+  if (element.last) out_ << (--fields_ == 0 ? "\n\n" : ",");
+}
+
+// The SDK takes each line for a message, so a line break in a payload could forge one.
+void Events::write_field(std::string_view text) {
+  char* to = out_.room(text.size() * 2);
+  for (const char c : text) {
+    if (c == '\n' || c == '\r') {
+      to = put(to, c == '\n' ? "\\n" : "\\r");
+    } else {
+      *to++ = c;
+    }
+  }
+  out_.commit(to);
 }
 
 }  // namespace azimuth::rest

@@ -1,4 +1,5 @@
-// Translates the RESP2 replies to one call into the body of its response, as they arrive. Pure.
+// Translates the RESP2 replies to one call into the body of its response, as they arrive: results,
+// or a stream of events. Pure.
 #pragma once
 
 #include <cstdint>
@@ -6,12 +7,40 @@
 #include <string_view>
 #include <vector>
 
+#include "proxy/rest/bytes.h"
 #include "proxy/rest/call.h"
-#include "proxy/rest/resp2_reader.h"
 #include "proxy/rest/rules.h"
 #include "proxy/rest/text.h"
 
 namespace azimuth::rest {
+
+struct Element {
+  enum class Type : uint8_t { kStatus, kError, kInteger, kNull, kArray, kBulk, kInvalid };
+
+  Type type = Type::kInvalid;
+  bool first = true;  // of a bulk string's pieces
+  bool last = true;
+  uint64_t count = 0;     // of an array's elements
+  std::string_view text;  // valid until the next element is read
+};
+
+// Splits RESP2 replies that come in pieces into their elements. Bulk strings are passed on in
+// pieces; lines are gathered, and cut off at kRestLineBytesMax.
+class Resp2Reader {
+ public:
+  // Consumes the next element of `input`. False: all of it is consumed, and more is needed.
+  bool next(std::string_view& input, Element& element);
+  // No part of an element has been consumed.
+  bool between() const { return left_ == 0 && !gathering_; }
+
+ private:
+  bool read_line(std::string_view& input, std::string_view& line);
+  void read_bulk(std::string_view& input, Element& element);
+
+  uint64_t left_ = 0;  // of a bulk string and its line end
+  bool gathering_ = false;
+  std::string line_;
+};
 
 class Results {
  public:
@@ -60,6 +89,28 @@ class Results {
   uint64_t errors_ = 0;
   Trouble least_ = Trouble::kNone;
   Trouble most_ = Trouble::kNone;
+  std::string error_;
+};
+
+// Translates what a subscriber or MONITOR receives into server-sent events, one line each:
+// "data: message,CHANNEL,PAYLOAD".
+class Events {
+ public:
+  explicit Events(Bytes& out) : out_(out) {}
+
+  void feed(std::string_view replies);
+  // Writes a comment that keeps an idle stream open, unless an event is unfinished.
+  void ping();
+  // The error that has ended the stream; empty while it goes on.
+  const std::string& error() const { return error_; }
+
+ private:
+  void take(const Element& element);
+  void write_field(std::string_view text);
+
+  Bytes& out_;
+  Resp2Reader reader_;
+  uint64_t fields_ = 0;  // to come in the present event
   std::string error_;
 };
 

@@ -7,7 +7,6 @@
 #include <nlohmann/json.hpp>
 #include <string>
 
-#include "proxy/rest/events.h"
 #include "proxy/rest/results.h"
 #include "tests/fuzz/pieces.h"
 

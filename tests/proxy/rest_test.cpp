@@ -4,7 +4,6 @@
 
 #include "proxy/base/script_name.h"
 #include "proxy/data/loss.h"
-#include "proxy/rest/events.h"
 #include "proxy/rest/logins.h"
 #include "proxy/rest/results.h"
 #include "session/request_framer.h"
