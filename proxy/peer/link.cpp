@@ -310,12 +310,11 @@ void Link::prove_keys() {
 
 // The peer's proofs are kept, because this node may get their keys later.
 void Link::check_keys() {
-  const std::string& proofs = channel_->later_proofs();
   for (const std::string& psk : links_.settings().psks()) {
     if (psk == channel_->key()) return;
     const std::string wanted = key_proof(psk, !opener_, *channel_);
-    for (std::size_t at = 0; at + wanted.size() <= proofs.size(); at += wanted.size()) {
-      if (CRYPTO_memcmp(wanted.data(), proofs.data() + at, wanted.size()) == 0) return;
+    for (std::size_t at = 0; at + wanted.size() <= peer_proofs_.size(); at += wanted.size()) {
+      if (CRYPTO_memcmp(wanted.data(), peer_proofs_.data() + at, wanted.size()) == 0) return;
     }
   }
   die(LinkFault::kUnsafe, "the peer has only a cluster key that is no longer accepted");

@@ -264,7 +264,8 @@ class Link {
   std::unique_ptr<SecureChannel> channel_;
   FrameReader reader_;
   HelloFrame peer_;
-  FrameWriter plain_;  // frames of this turn
+  std::string peer_proofs_;  // of its last KEYS frame
+  FrameWriter plain_;        // frames of this turn
   std::uint64_t turn_ = 1;
   TurnShare share_;
   std::unordered_map<std::uint32_t, std::unique_ptr<Stream>> streams_;

@@ -285,7 +285,7 @@ void Link::on_frame(const FrameView& frame) {
   if (frame.type == FrameType::kPong) return timeouts_.on_pong(links_.now_ms());
   if (frame.type == FrameType::kPacked) return on_packed(frame.bytes);
   if (frame.type == FrameType::kKeys) {
-    channel_->later_proofs() = frame.bytes;
+    peer_proofs_ = frame.bytes;
     return;
   }
   Stream* stream = find(frame.stream);

@@ -257,10 +257,8 @@ void Links::make_channels() {
   for (const std::string& psk : settings_.psks()) {
     std::vector<std::string> others = settings_.psks();
     std::erase(others, psk);
-    channels_[psk] = settings_.plaintext ? make_plaintext(psk, others)
-                     : settings_.certificates
-                         ? make_certified_tls(settings_.certificates, psk, others)
-                         : make_tls(psk, others);
+    channels_[psk] = std::make_shared<SecureChannelMaker>(psk, others, settings_.plaintext,
+                                                          settings_.certificates);
   }
 }
 

@@ -123,11 +123,8 @@ int offer_psk(SSL* ssl, const EVP_MD* digest, const unsigned char** id, std::siz
   SslSession session = psk_session(ssl);
   if (session == nullptr) return 0;
   // After a HelloRetryRequest OpenSSL names the digest that the offer has to have.
-  if (digest != nullptr && EVP_MD_get_type(digest) != NID_sha256) {
-    *out = nullptr;
-    return 1;
-  }
-  *out = session.release();
+  const bool fits = digest == nullptr || EVP_MD_get_type(digest) == NID_sha256;
+  *out = fits ? session.release() : nullptr;
   return 1;
 }
 
@@ -365,41 +362,27 @@ bool SecureChannel::accept_proof(const std::string& prefix, std::string_view hea
   return true;
 }
 
-SecureChannelMaker::SecureChannelMaker(std::string_view psk, const SecureChannel::Keys& others,
-                                       Make make)
-    : keys_(others), make_(std::move(make)) {
+SecureChannelMaker::SecureChannelMaker(std::string_view psk, SecureChannel::Keys others,
+                                       bool plaintext,
+                                       std::shared_ptr<const LinkCertificates> certificates)
+    : keys_(std::move(others)), plaintext_(plaintext), certificates_(std::move(certificates)) {
   keys_.emplace(keys_.begin(), psk);
+  if (plaintext_ || certificates_) return;
+  AZIMUTH_CHECK(psk.size() == kPskBytes);
+  psk_context_ = make_link_context(LinkTrust::kKey);
+  SSL_CTX_set_psk_use_session_callback(psk_context_.get(), offer_psk);
+  SSL_CTX_set_psk_find_session_callback(psk_context_.get(), find_psk);
 }
 
 SecureChannelMaker::~SecureChannelMaker() {
   for (std::string& key : keys_) OPENSSL_cleanse(key.data(), key.size());
 }
 
-std::unique_ptr<SecureChannelMaker> make_plaintext(std::string_view psk,
-                                                   const std::vector<std::string>& others) {
-  return std::make_unique<SecureChannelMaker>(psk, others, [](auto& keys, bool opener) {
-    return std::make_unique<PlainChannel>(keys, opener);
-  });
-}
-
-std::unique_ptr<SecureChannelMaker> make_tls(std::string_view psk,
-                                             const std::vector<std::string>& others) {
-  AZIMUTH_CHECK(psk.size() == kPskBytes);
-  const std::shared_ptr<SSL_CTX> context = make_link_context(LinkTrust::kKey);
-  SSL_CTX_set_psk_use_session_callback(context.get(), offer_psk);
-  SSL_CTX_set_psk_find_session_callback(context.get(), find_psk);
-  return std::make_unique<SecureChannelMaker>(psk, others, [context](auto& keys, bool opener) {
-    return std::make_unique<TlsChannel>(context.get(), LinkTrust::kKey, keys, opener);
-  });
-}
-
-std::unique_ptr<SecureChannelMaker> make_certified_tls(
-    std::shared_ptr<const LinkCertificates> certificates, std::string_view psk,
-    const std::vector<std::string>& others) {
-  return std::make_unique<SecureChannelMaker>(
-      psk, others, [own = std::move(certificates)](auto& keys, bool opener) {
-        return std::make_unique<TlsChannel>(own->context(), LinkTrust::kCertificates, keys, opener);
-      });
+std::unique_ptr<SecureChannel> SecureChannelMaker::make(bool opener) const {
+  if (plaintext_) return std::make_unique<PlainChannel>(keys_, opener);
+  SSL_CTX* const context = certificates_ ? certificates_->context() : psk_context_.get();
+  const LinkTrust trust = certificates_ ? LinkTrust::kCertificates : LinkTrust::kKey;
+  return std::make_unique<TlsChannel>(context, trust, keys_, opener);
 }
 
 }  // namespace azimuth

@@ -8,9 +8,10 @@
 // bytes out. Owned by one worker.
 #pragma once
 
+#include <openssl/types.h>
+
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -52,9 +53,6 @@ class SecureChannel {
   std::string_view key() const { return keys_[key_]; }
   virtual std::string binding() const = 0;
 
-  // Where the link keeps the other side's proofs of further keys (link.cpp).
-  std::string& later_proofs() { return later_proofs_; }
-
   State state() const { return state_; }
   const std::string& why() const { return why_; }
   // Whether the channel has failed because the two sides could not agree on a cluster key.
@@ -78,33 +76,26 @@ class SecureChannel {
   State state_ = State::kHandshake;
   bool failed_over_key_ = false;
   std::string why_;
-  std::string later_proofs_;
 };
 
 // What the channels of a worker have in common. Outlives them.
 class SecureChannelMaker {
  public:
-  using Make =
-      std::function<std::unique_ptr<SecureChannel>(const SecureChannel::Keys&, bool opener)>;
-
-  SecureChannelMaker(std::string_view psk, const SecureChannel::Keys& others, Make make);
+  // `psk`: 32 bytes. An opener uses that one; an acceptor takes the `others` too. With
+  // `certificates`, TLS is by them on both sides, and the key is proved inside it. `plaintext`
+  // overrides them.
+  explicit SecureChannelMaker(std::string_view psk, SecureChannel::Keys others = {},
+                              bool plaintext = false,
+                              std::shared_ptr<const LinkCertificates> certificates = nullptr);
   ~SecureChannelMaker();  // wipes the keys
   // `opener`: the side that connected. Its first bytes are in wire() at once.
-  std::unique_ptr<SecureChannel> make(bool opener) const { return make_(keys_, opener); }
+  std::unique_ptr<SecureChannel> make(bool opener) const;
 
  private:
   SecureChannel::Keys keys_;
-  Make make_;
+  const bool plaintext_;
+  const std::shared_ptr<const LinkCertificates> certificates_;
+  std::shared_ptr<SSL_CTX> psk_context_;  // only for TLS without certificates
 };
-
-// `psk`: 32 bytes. An opener uses that one; an acceptor takes the `others` too.
-std::unique_ptr<SecureChannelMaker> make_tls(std::string_view psk,
-                                             const std::vector<std::string>& others = {});
-std::unique_ptr<SecureChannelMaker> make_plaintext(std::string_view psk,
-                                                   const std::vector<std::string>& others = {});
-// TLS by certificates on both sides, and inside it the proof of knowing the key.
-std::unique_ptr<SecureChannelMaker> make_certified_tls(
-    std::shared_ptr<const LinkCertificates> certificates, std::string_view psk,
-    const std::vector<std::string>& others = {});
 
 }  // namespace azimuth

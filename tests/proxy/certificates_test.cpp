@@ -53,6 +53,11 @@ void shake_hands(SecureChannel& opener, SecureChannel& acceptor) {
 }
 
 // Two sides that fail or open; what they say of it.
+auto certified_by(std::shared_ptr<const LinkCertificates> certificates, std::string_view psk) {
+  return std::make_unique<SecureChannelMaker>(psk, SecureChannel::Keys(), false,
+                                              std::move(certificates));
+}
+
 struct Meeting {
   State opener, acceptor;
   std::string opener_says, acceptor_says;
@@ -102,8 +107,8 @@ class Bare {
 
 TEST_CASE("two nodes with certificates of one CA and the same key talk") {
   const Signed ca = authority();
-  const auto a = make_certified_tls(certificates_of(sign({}, &ca), ca), kKey);
-  const auto b = make_certified_tls(certificates_of(sign({.usage = ""}, &ca), ca), kKey);
+  const auto a = certified_by(certificates_of(sign({}, &ca), ca), kKey);
+  const auto b = certified_by(certificates_of(sign({.usage = ""}, &ca), ca), kKey);
   const Side opener = a->make(true), acceptor = b->make(false);
   shake_hands(*opener, *acceptor);
   REQUIRE(opener->state() == State::kOpen);
@@ -123,8 +128,8 @@ TEST_CASE("a certificate may come from a CA between, and the file may trust that
   files.write("crt", pem(*node.certificate) + pem(*between.certificate));
   files.write("key", pem(*node.key));
   files.write("ca", pem(*authority("another").certificate) + pem(*root.certificate));
-  const auto by_root = make_certified_tls(files.read().certificates, kKey);
-  const auto by_between = make_certified_tls(certificates_of(node, between), kKey);
+  const auto by_root = certified_by(files.read().certificates, kKey);
+  const auto by_between = certified_by(certificates_of(node, between), kKey);
   for (const auto& [opening, accepting] :
        {std::pair(&by_root, &by_between), std::pair(&by_between, &by_root)}) {
     const Meeting met = meet(**opening, **accepting);
@@ -140,9 +145,9 @@ TEST_CASE("I9: who has no good certificate is refused in both directions, with t
     const char* bad_says;   // the side that is looked at
   };
   const Signed ca = authority(), other_ca = authority("other");
-  const auto good = make_certified_tls(certificates_of(sign({}, &ca), ca), kKey);
+  const auto good = certified_by(certificates_of(sign({}, &ca), ca), kKey);
   const auto check = [&](const Row& row, const std::shared_ptr<const LinkCertificates>& bad) {
-    const auto maker = make_certified_tls(bad, kKey);
+    const auto maker = certified_by(bad, kKey);
     for (const bool bad_opens : {true, false}) {
       INFO(row.what << (bad_opens ? ", opening" : ", accepting"));
       const Meeting met = bad_opens ? meet(*maker, *good) : meet(*good, *maker);
@@ -163,9 +168,9 @@ TEST_CASE("I9: who has no good certificate is refused in both directions, with t
 
 TEST_CASE("a certificate for servers alone opens nothing, one for clients alone accepts nothing") {
   const Signed ca = authority();
-  const auto good = make_certified_tls(certificates_of(sign({}, &ca), ca), kKey);
-  const auto server = make_certified_tls(unchecked(sign({.usage = "serverAuth"}, &ca), ca), kKey);
-  const auto client = make_certified_tls(unchecked(sign({.usage = "clientAuth"}, &ca), ca), kKey);
+  const auto good = certified_by(certificates_of(sign({}, &ca), ca), kKey);
+  const auto server = certified_by(unchecked(sign({.usage = "serverAuth"}, &ca), ca), kKey);
+  const auto client = certified_by(unchecked(sign({.usage = "clientAuth"}, &ca), ca), kKey);
   CHECK(meet(*good, *server).opener == State::kOpen);
   CHECK(meet(*client, *good).acceptor == State::kOpen);
   CHECK_THAT(meet(*server, *good).acceptor_says, Catch::Contains("serverAuth, clientAuth"));
@@ -174,8 +179,8 @@ TEST_CASE("a certificate for servers alone opens nothing, one for clients alone 
 
 TEST_CASE("I9: a good certificate without the cluster key is refused") {
   const Signed ca = authority();
-  const auto good = make_certified_tls(certificates_of(sign({}, &ca), ca), kKey);
-  const auto other = make_certified_tls(certificates_of(sign({}, &ca), ca), std::string(32, 'w'));
+  const auto good = certified_by(certificates_of(sign({}, &ca), ca), kKey);
+  const auto other = certified_by(certificates_of(sign({}, &ca), ca), std::string(32, 'w'));
   const Meeting met = meet(*other, *good);
   CHECK(met.opener == State::kFailed);
   CHECK(met.acceptor == State::kFailed);
@@ -197,7 +202,7 @@ TEST_CASE(
     "I9: a proof of the key that is passed on by a holder of a certificate is worth nothing") {
   // He stands between two honest nodes, and has a session with each.
   const Signed ca = authority();
-  const auto good = make_certified_tls(certificates_of(sign({}, &ca), ca), kKey);
+  const auto good = certified_by(certificates_of(sign({}, &ca), ca), kKey);
   const auto rogue = certificates_of(sign({.name = "rogue"}, &ca), ca);
   const Side opener = good->make(true), acceptor = good->make(false);
   Bare to_opener(rogue, false), to_acceptor(rogue, true);
@@ -220,8 +225,8 @@ TEST_CASE(
 
 TEST_CASE("a node with certificates and one without hear what they disagree on") {
   const Signed ca = authority();
-  const auto certified = make_certified_tls(certificates_of(sign({}, &ca), ca), kKey);
-  const auto keyed = make_tls(kKey);
+  const auto certified = certified_by(certificates_of(sign({}, &ca), ca), kKey);
+  const auto keyed = std::make_unique<SecureChannelMaker>(kKey);
   for (const Meeting& met : {meet(*certified, *keyed), meet(*keyed, *certified)}) {
     CHECK(met.opener == State::kFailed);
     CHECK(met.acceptor == State::kFailed);
@@ -238,7 +243,7 @@ TEST_CASE("I9: whoever answers an opener by a certificate instead of the key is 
   const auto server = certificates_of(sign({}, &ca), ca);
   SSL_CTX_set_client_hello_cb(server->context(), nullptr, nullptr);
   SSL_CTX_set_verify(server->context(), SSL_VERIFY_NONE, nullptr);
-  const auto keyed = make_tls(kKey);
+  const auto keyed = std::make_unique<SecureChannelMaker>(kKey);
   const Side opener = keyed->make(true);
   Bare https(server, false);
   for (int i = 0; i < 3; ++i) https.exchange(*opener);

@@ -119,11 +119,11 @@ TEST_CASE("I9: a datagram under a retired key is dropped, also of a session that
 
 TEST_CASE("I9: an acceptor takes a link by any of its keys, and by no other") {
   const std::string a(32, 'a'), b(32, 'b'), c(32, 'c'), wrong(32, 'w');
-  for (const auto make : {make_tls, make_plaintext}) {
-    const auto accepting = make(a, {b, c});
+  for (const bool plaintext : {false, true}) {
+    const SecureChannelMaker accepting(a, {b, c}, plaintext);
     for (const std::string& psk : {a, b, c, wrong}) {
-      const auto opening = make(psk, {});
-      const auto opener = opening->make(true), acceptor = accepting->make(false);
+      const SecureChannelMaker opening(psk, {}, plaintext);
+      const auto opener = opening.make(true), acceptor = accepting.make(false);
       REQUIRE(shake(*opener, *acceptor) == (psk != wrong));
       if (psk == wrong) continue;
       CHECK(acceptor->key() == psk);

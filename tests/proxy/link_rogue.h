@@ -49,7 +49,7 @@ inline std::string framed(FrameType type, std::uint32_t stream, const std::strin
 // A peer that knows the key and says what it likes.
 struct Rogue {
   Raw raw;
-  std::unique_ptr<SecureChannelMaker> maker = make_tls(kKey);
+  std::unique_ptr<SecureChannelMaker> maker = std::make_unique<SecureChannelMaker>(kKey);
   std::unique_ptr<SecureChannel> channel = maker->make(true);
   std::string heard;
 

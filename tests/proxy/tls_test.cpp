@@ -20,8 +20,8 @@ const std::string kKey(32, 'k');
 
 TEST_CASE("keys are renewed on a link that lives long") {
   // More records than one key may have in both directions would take hours: the channels alone.
-  const auto maker = make_tls(kKey);
-  const auto opener = maker->make(true), acceptor = maker->make(false);
+  const SecureChannelMaker maker(kKey);
+  const auto opener = maker.make(true), acceptor = maker.make(false);
   std::string heard;
   const auto carry = [&](SecureChannel& from, SecureChannel& to) {
     const std::string wire(from.wire());
@@ -55,8 +55,8 @@ TEST_CASE("keys are renewed on a link that lives long") {
 
 TEST_CASE("bytes between nodes are not readable on the wire, unless the settings say so") {
   const bool plaintext = GENERATE(false, true);
-  const auto maker = plaintext ? make_plaintext(kKey) : make_tls(kKey);
-  const auto opener = maker->make(true), acceptor = maker->make(false);
+  const SecureChannelMaker maker(kKey, {}, plaintext);
+  const auto opener = maker.make(true), acceptor = maker.make(false);
   std::string all;
   const auto carry = [&](SecureChannel& from, SecureChannel& to) {
     const std::string wire(from.wire());
@@ -79,8 +79,8 @@ TEST_CASE("bytes between nodes are not readable on the wire, unless the settings
 
 TEST_CASE("I9: a proof of knowing the key is worth nothing on another connection") {
   // Plain text: what the opener proved once is replayed to a fresh acceptor.
-  const auto maker = make_plaintext(kKey);
-  const auto opener = maker->make(true), acceptor = maker->make(false), victim = maker->make(false);
+  const SecureChannelMaker maker(kKey, {}, /*plaintext=*/true);
+  const auto opener = maker.make(true), acceptor = maker.make(false), victim = maker.make(false);
   const auto carry = [](SecureChannel& from, SecureChannel& to) {
     const std::string wire(from.wire());
     from.sent(wire.size());
@@ -118,8 +118,8 @@ TEST_CASE("I9: a TLS server that stands where a node once did is refused") {
   SSL_set_bio(server.get(), in, out);  // takes both
   SSL_set_accept_state(server.get());
 
-  const auto maker = make_tls(kKey);
-  const auto opener = maker->make(true);
+  const SecureChannelMaker maker(kKey);
+  const auto opener = maker.make(true);
   for (int i = 0; i < 4 && opener->state() == SecureChannel::State::kHandshake; ++i) {
     const std::string wire(opener->wire());
     opener->sent(wire.size());

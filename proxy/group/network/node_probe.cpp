@@ -182,10 +182,8 @@ void LinkProbe::connect() {
 void LinkProbe::on_open() {
   if (key_ == 0) connecting_took_ = clock_now() - began_;
   answer_.tcp = NodeAnswer::Tcp::kSilent;
-  const std::string_view psk = access_.keys[key_].link.view();
-  maker_ = access_.plaintext      ? make_plaintext(psk)
-           : access_.certificates ? make_certified_tls(access_.certificates, psk)
-                                  : make_tls(psk);
+  maker_.emplace(access_.keys[key_].link.view(), SecureChannel::Keys(), access_.plaintext,
+                 access_.certificates);
   channel_ = maker_->make(true);
   flush();
 }

@@ -11,6 +11,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -78,7 +79,7 @@ class LinkProbe {
   bool heard_ = false;
   const Instant began_;
   Duration connecting_took_;  // the first time: one round trip
-  std::unique_ptr<SecureChannelMaker> maker_;
+  std::optional<SecureChannelMaker> maker_;
   std::unique_ptr<SecureChannel> channel_;
   FrameReader frames_;
   std::string replies_;
