@@ -63,7 +63,9 @@ void Link::on_poll(void* owner, int status, int events) {
     const int known = connect_result(self->socket_.fd());
     const int rc = known != 0 || status >= 0 ? known : status;
     if (rc != 0) return self->die(LinkFault::kConnect, std::strerror(-rc));
-    return self->on_connected();
+    self->secure();
+    self->mark_dirty();
+    return self->update_poll();
   }
   if (status < 0) {
     const int known = connect_result(self->socket_.fd());
@@ -71,12 +73,6 @@ void Link::on_poll(void* owner, int status, int events) {
   }
   if ((events & Wire::kReadable) != 0) self->on_readable();
   if ((events & Wire::kWritable) != 0 && !self->dead()) self->on_writable();
-}
-
-void Link::on_connected() {
-  secure();
-  mark_dirty();
-  update_poll();
 }
 
 void Link::secure() {
@@ -121,34 +117,29 @@ void Link::on_readable() {
 
 // The channel's state may have changed, and it may have something to say.
 void Link::after_channel() {
-  switch (channel_->state()) {
-    case SecureChannel::State::kHandshake:
-      break;
-    case SecureChannel::State::kOpen:
-      if (state_ == State::kSecuring) {
-        state_ = State::kGreeting;
-        const LinkSettings& own = links_.settings();
-        HelloFrame hello;
-        hello.boot = own.boot;
-        hello.cluster = own.cluster;
-        hello.node = own.node;
-        hello.zone = own.zone;
-        hello.region = own.region;
-        hello.window_bytes_max = kTunnelWindowBytesMax;
-        offered_ = offers_packing();
-        hello.packs = offered_ ? kPackFormat : 0;
-        // Straight to the channel: what waits in plain_ waits for the answer to this.
-        FrameWriter frame;
-        frame.put(FrameType::kHello, 0, encode(hello));
-        channel_->write(frame.bytes());
-      }
-      break;
-    case SecureChannel::State::kFailed:
-      flush();  // TLS's own word on why
-      if (!dead()) die(up() ? LinkFault::kProtocol : LinkFault::kUnsafe, channel_->why());
-      return;
+  if (channel_->state() == SecureChannel::State::kFailed) {
+    flush();  // TLS's own word on why
+    return die(up() ? LinkFault::kProtocol : LinkFault::kUnsafe, channel_->why());
   }
+  if (channel_->state() == SecureChannel::State::kOpen && state_ == State::kSecuring) greet();
   if (!channel_->wire().empty()) mark_dirty();
+}
+
+void Link::greet() {
+  state_ = State::kGreeting;
+  offered_ = offers_packing();
+  const LinkSettings& own = links_.settings();
+  const HelloFrame hello{.boot = own.boot,
+                         .cluster = own.cluster,
+                         .node = own.node,
+                         .zone = own.zone,
+                         .packs = offered_ ? kPackFormat : 0,
+                         .region = own.region,
+                         .window_bytes_max = kTunnelWindowBytesMax};
+  // Straight to the channel: what waits in plain_ waits for the answer to this.
+  FrameWriter frame;
+  frame.put(FrameType::kHello, 0, encode(hello));
+  channel_->write(frame.bytes());
 }
 
 void Link::flush() {
@@ -175,7 +166,7 @@ void Link::flush() {
     share_.on_written(static_cast<std::size_t>(n));
   }
   const std::size_t unsent = plain_.size() + channel_->wire().size();
-  if (reading_stopped_ && unsent < kLinkAnswerBytesMax / 2) reading_stopped_ = false;
+  if (unsent < kLinkAnswerBytesMax / 2) reading_stopped_ = false;
   update_poll();
 }
 
@@ -235,7 +226,7 @@ void Link::probe() {
 }
 
 void Link::on_tick(std::uint64_t now_ms) {
-  if (packing_ != nullptr || unpacking_ != nullptr) tick_packing(now_ms);
+  tick_packing(now_ms);
   if (!streams_.empty() && links_.gossip_ && (unfinished() || timeouts_.is_late(now_ms))) {
     timeouts_.on_gossip(links_.gossip_(up() ? peer_.node : meant_, timeouts_.is_far()), now_ms);
   }
@@ -278,7 +269,8 @@ void Link::die(LinkFault fault, std::string_view why) {
   socket_.close();
   top_up_.close();
   probe_.close();
-  end_packing();
+  packing_ = nullptr;
+  if (unpacking_ != nullptr) unpacking_->let_go();  // it may be inside one of its calls
   last_found_ = nullptr;
   starving_.clear();
   for (auto& [id, stream] : streams_) {
@@ -372,11 +364,6 @@ void Link::note_tunnel() {
   tunnels_ = true;
   if (opener_ && unpacking_ != nullptr) unpacking_->carry_replication();
   if (!opener_ && packing_ != nullptr) packing_->carry_replication();
-}
-
-void Link::end_packing() {
-  packing_ = nullptr;
-  if (unpacking_ != nullptr) unpacking_->let_go();  // it may be inside one of its calls
 }
 
 // Whether this turn's bytes wait for more.

@@ -127,9 +127,8 @@ class Stream {
  private:
   friend class Link;
   friend class Links;
-  Stream(Link& link, std::uint32_t id, StreamKind kind, std::uint64_t epoch, StreamUser* user);
-  // One that is refused at once.
-  Stream(StreamKind kind, std::uint64_t epoch, StreamUser& user);
+  // Without a link it is refused at once.
+  Stream(Link* link, std::uint32_t id, StreamKind kind, std::uint64_t epoch, StreamUser* user);
   void refill_window();
 
   Link* link_;
@@ -198,11 +197,11 @@ class Link {
   enum class State : std::uint8_t { kConnecting, kSecuring, kGreeting, kUp, kDead };
 
   static void on_poll(void* owner, int status, int events);
-  void on_connected();
   void on_readable();
   void on_writable();
   void secure();
   void after_channel();
+  void greet();
   void consume(const BlockRef& block, const char* p, const char* end);
   void on_frame(const FrameView& frame);
   void on_hello(std::string_view payload);
@@ -246,7 +245,6 @@ class Link {
   void note_tunnel();
   bool read_packed();
   void unpack(std::string_view wire);
-  void end_packing();
 
   Links& links_;
   const std::string name_;  // the peer's address

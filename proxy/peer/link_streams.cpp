@@ -35,24 +35,15 @@ Instant loop_time(const Links& links) { return Instant{static_cast<std::int64_t>
 
 // --- one end of a stream -----------------------------------------------------------------------
 
-Stream::Stream(Link& link, std::uint32_t id, StreamKind kind, std::uint64_t epoch, StreamUser* user)
-    : link_(&link),
+Stream::Stream(Link* link, std::uint32_t id, StreamKind kind, std::uint64_t epoch, StreamUser* user)
+    : link_(link),
       user_(user),
       id_(id),
       kind_(kind),
+      gone_(link == nullptr),
       epoch_(epoch),
-      window_(first_window(kind, link.opener())),
-      credit_(window_.first()) {}
-
-Stream::Stream(StreamKind kind, std::uint64_t epoch, StreamUser& user)
-    : link_(nullptr),
-      user_(&user),
-      id_(0),
-      kind_(kind),
-      gone_(true),
-      epoch_(epoch),
-      window_(first_window(kind, true)),
-      credit_(0) {}
+      window_(first_window(kind, gone_ || link->opener())),
+      credit_(gone_ ? 0 : window_.first()) {}
 
 bool Stream::is_held() const {
   return !gone_ && link_->silence_.silent() && kind_ == StreamKind::kCommands;
@@ -108,11 +99,11 @@ std::uint64_t Stream::deadline_ms(std::uint64_t floor_ms) const {
 }
 
 std::optional<std::uint16_t> Stream::quorum() const {
-  return link_ != nullptr ? link_->news_.quorum() : std::nullopt;
+  return link_ != nullptr ? link_->news_.quorum : std::nullopt;
 }
 
 std::optional<Position> Stream::safe() const {
-  return link_ != nullptr ? link_->news_.safe() : std::nullopt;
+  return link_ != nullptr ? link_->news_.safe : std::nullopt;
 }
 
 void Stream::await_safe() {
@@ -177,22 +168,16 @@ void Link::starve(Stream& stream) {
 
 // Those that want room in the buffer get it in turn; who gets none now is first the next time.
 void Link::feed_starved() {
-  std::vector<std::uint32_t> starving;
-  starving.swap(starving_);
-  std::size_t i = 0;
-  for (; i < starving.size() && !dead() && room() != 0; ++i) {
-    Stream* stream = find(starving[i]);
+  const std::vector<std::uint32_t> starving = std::exchange(starving_, {});
+  auto next = starving.begin();
+  for (; next != starving.end() && !dead() && room() != 0; ++next) {
+    Stream* stream = find(*next);
     if (stream == nullptr) continue;
     stream->starved_ = false;
-    if (!stream->waiting_) continue;
-    stream->waiting_ = false;
-    stream->user_->on_stream_writable();
+    if (std::exchange(stream->waiting_, false)) stream->user_->on_stream_writable();
   }
   if (dead()) return;
-  if (i < starving.size()) {
-    starving_.insert(starving_.begin(), starving.begin() + static_cast<std::ptrdiff_t>(i),
-                     starving.end());
-  }
+  starving_.insert(starving_.begin(), next, starving.end());
   update_poll();
 }
 
@@ -204,7 +189,7 @@ Stream& Link::open(std::string_view node, StreamKind kind, std::uint64_t epoch, 
   if (streams_.empty()) timeouts_.on_first_stream(links_.now_ms());
   if (unfinished()) meant_ = node;
   const std::uint32_t id = ++last_id_;
-  std::unique_ptr<Stream> stream(new Stream(*this, id, kind, epoch, &user));
+  std::unique_ptr<Stream> stream(new Stream(this, id, kind, epoch, &user));
   Stream& opened = *stream;
   streams_.emplace(id, std::move(stream));
   links_.metrics().streams.add(1);
@@ -228,7 +213,7 @@ void Link::forget(Stream& stream) {
   if (last_found_ == &stream) last_found_ = nullptr;
   const auto at = streams_.find(stream.id_);
   AZIMUTH_CHECK(at != streams_.end());
-  if (!opener_ && stream.kind_ == StreamKind::kCommands) PrimaryNews::on_commands_closed(*this);
+  if (!opener_ && stream.kind_ == StreamKind::kCommands) --news_.command_streams;
   links_.bury(std::move(at->second));
   streams_.erase(at);
   links_.metrics().streams.add(-1);
@@ -345,7 +330,7 @@ void Link::on_open(std::uint32_t id, std::string_view payload) {
     links_.metrics().relays_refused.add();
     return put_frame(FrameType::kEnd, id, encode(EndFrame{StreamEnd::kRefused, 0}));
   }
-  std::unique_ptr<Stream> stream(new Stream(*this, id, frame->kind, frame->epoch, nullptr));
+  std::unique_ptr<Stream> stream(new Stream(this, id, frame->kind, frame->epoch, nullptr));
   Stream& offered = *stream;
   offered.shared_ = frame->shared;
   streams_.emplace(id, std::move(stream));
@@ -363,14 +348,13 @@ void Link::on_open(std::uint32_t id, std::string_view payload) {
 void Link::on_end(Stream& stream, std::string_view payload) {
   const auto frame = decode_end(payload);
   if (!frame) return protocol_error("an END that makes no sense");
-  EndFrame end = *frame;
-  if (opener_ && end.end != StreamEnd::kLost && end.delivered > stream.sent_) {
+  const bool lost = frame->end == StreamEnd::kLost;
+  if (opener_ && !lost && frame->delivered > stream.sent_) {
     return protocol_error("an END that delivered more than was sent");
   }
-  if (end.end == StreamEnd::kLost) end.delivered = kDeliveredUnknown;
   StreamUser* user = stream.user_;
   forget(stream);
-  user->on_stream_end(end.end, end.delivered);
+  user->on_stream_end(frame->end, lost ? kDeliveredUnknown : frame->delivered);
 }
 
 // --- flow control, by the rules of stream_window.h ---------------------------------------------

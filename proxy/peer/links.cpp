@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "conf/names.h"
+#include "health/base/lookup.h"
 #include "proxy/base/log.h"
 
 namespace azimuth {
@@ -56,8 +57,13 @@ void Links::close() {
 Stream* Links::open(const SocketAddress& address, std::string_view node, StreamKind kind,
                     std::uint64_t epoch, StreamUser& user, bool shared) {
   Link* const link = link_to(address, kind == StreamKind::kTunnel);
-  if (link == nullptr || link->streams() >= kStreamsPerLinkMax) return refused(kind, epoch, user);
-  return &link->open(node, kind, epoch, user, shared);
+  if (link != nullptr && link->streams() < kStreamsPerLinkMax) {
+    return &link->open(node, kind, epoch, user, shared);
+  }
+  // A stream that never was; its user hears so a moment later.
+  auto* const refused = new Stream(nullptr, 0, kind, epoch, &user);
+  end_later(std::unique_ptr<Stream>(refused), StreamEnd::kRefused, 0);
+  return refused;
 }
 
 Link* Links::link_to(const SocketAddress& address, bool for_tunnels) {
@@ -76,14 +82,6 @@ Link* Links::link_to(const SocketAddress& address, bool for_tunnels) {
     want_tick();
   }
   return peer.link.get();
-}
-
-// A stream that never was; its user hears so a moment later.
-Stream* Links::refused(StreamKind kind, std::uint64_t epoch, StreamUser& user) {
-  std::unique_ptr<Stream> stream(new Stream(kind, epoch, user));
-  Stream* const out = stream.get();
-  end_later(std::move(stream), StreamEnd::kRefused, 0);
-  return out;
 }
 
 void Links::note_failure(Peer& peer, const std::string& name, std::string_view why) {
@@ -161,25 +159,11 @@ bool Links::is_news(const Link& link, std::string_view why) {
 }
 
 void Links::count_fault(LinkFault fault, bool was_up) {
-  switch (fault) {
-    case LinkFault::kUnsafe:
-      return metrics_.links_unsafe.add();
-    case LinkFault::kForeign:
-      return metrics_.links_foreign.add();
-    case LinkFault::kCrowded:
-      return metrics_.links_crowded.add();
-    case LinkFault::kIdle:
-      return;
-    case LinkFault::kCorrupt:
-      metrics_.links_corrupt.add();
-      break;
-    case LinkFault::kConnect:
-    case LinkFault::kTimeout:
-    case LinkFault::kProtocol:
-    case LinkFault::kClosed:
-      break;
-  }
-  if (was_up) metrics_.links_lost.add();
+  if (fault == LinkFault::kUnsafe) return metrics_.links_unsafe.add();
+  if (fault == LinkFault::kForeign) return metrics_.links_foreign.add();
+  if (fault == LinkFault::kCrowded) return metrics_.links_crowded.add();
+  if (fault == LinkFault::kCorrupt) metrics_.links_corrupt.add();
+  if (was_up && fault != LinkFault::kIdle) metrics_.links_lost.add();
 }
 
 // --- links that others make --------------------------------------------------------------------
@@ -289,9 +273,7 @@ void Links::end_later(std::unique_ptr<Stream> stream, StreamEnd end, std::uint64
 
 void Links::on_soon() {
   news_.report_lost_pace();
-  std::vector<Ended> ended;
-  ended.swap(ended_);
-  for (Ended& each : ended) {
+  for (Ended& each : std::exchange(ended_, {})) {
     StreamUser* const user = std::exchange(each.stream->user_, nullptr);
     if (user != nullptr) user->on_stream_end(each.end, each.delivered);
   }
@@ -335,17 +317,13 @@ void Links::on_tick() {
 // --- packing -----------------------------------------------------------------------------------
 
 void Links::wake_at(Link& link, std::uint64_t due_ms) {
-  if (std::find(waiting_.begin(), waiting_.end(), &link) == waiting_.end()) {
-    waiting_.push_back(&link);
-  }
+  add_once(waiting_, &link);
   wake_.start_within(due_ms > now_ms() ? due_ms - now_ms() : 0);
 }
 
 // Whose time it is not yet comes back.
 void Links::on_wake() {
-  std::vector<Link*> waiting;
-  waiting.swap(waiting_);
-  for (Link* link : waiting) link->mark_dirty();
+  for (Link* link : std::exchange(waiting_, {})) link->mark_dirty();
 }
 
 }  // namespace azimuth

@@ -159,7 +159,6 @@ class Links {
   };
 
   Link* link_to(const SocketAddress& address, bool for_tunnels);  // null: none can be made now
-  Stream* refused(StreamKind kind, std::uint64_t epoch, StreamUser& user);
   void note_failure(Peer& peer, const std::string& name, std::string_view why);
   void on_tick();
   void on_soon();

@@ -1,5 +1,6 @@
 #include "proxy/peer/primary_news.h"
 
+#include "health/base/lookup.h"
 #include "proxy/peer/links.h"
 
 namespace azimuth {
@@ -15,15 +16,13 @@ bool differs_enough(std::uint32_t sent_us, std::uint32_t delay_us) {
 
 void PrimaryNews::on_commands_opened(Link& link) {
   look_at_quorum();
-  if (++link.news_.command_streams_ != 1) return;
+  if (++link.news_.command_streams != 1) return;
   // The link missed all changes while it had no command stream. No reply is outstanding on it, so
   // the present values are enough.
   if (quorum_sent_.raises != 0) send_quorum(link, quorum_sent_.now, quorum_sent_.now);
   if (lease_ != nullptr) send_safe(link, lease_->safe.get());
   tell_pace(link);
 }
-
-void PrimaryNews::on_commands_closed(Link& link) { --link.news_.command_streams_; }
 
 // --- PACE --------------------------------------------------------------------------------------
 
@@ -34,29 +33,28 @@ void PrimaryNews::set_pace(std::uint32_t delay_us) {
 
 void PrimaryNews::tell_pace(Link& link) {
   LinkNews& news = link.news_;
-  if (news.command_streams_ == 0 || !differs_enough(news.pace_us_, own_pace_us_)) return;
+  if (news.command_streams == 0 || !differs_enough(news.pace_us, own_pace_us_)) return;
   const std::uint64_t now_ms = links_.now_ms();
-  if (own_pace_us_ != 0 && now_ms - news.pace_sent_ms_ < kPaceTellMs) return;  // at the next tick
-  news.pace_us_ = own_pace_us_;
-  news.pace_sent_ms_ = now_ms;
+  if (own_pace_us_ != 0 && now_ms - news.pace_sent_ms < kPaceTellMs) return;  // at the next tick
+  news.pace_us = own_pace_us_;
+  news.pace_sent_ms = now_ms;
   link.put_frame(FrameType::kPace, 0, encode_number(own_pace_us_));
 }
 
 void PrimaryNews::on_pace(Link& link, std::string_view payload) {
   const auto delay_us = decode_pace(payload);
   if (!delay_us) return link.protocol_error("a PACE that makes no sense");
-  if (!link.opener() || std::exchange(link.news_.pace_us_, *delay_us) == *delay_us) return;
+  if (!link.opener() || std::exchange(link.news_.pace_us, *delay_us) == *delay_us) return;
   if (pace_changed_) pace_changed_();
 }
 
 std::uint32_t PrimaryNews::pace_us(const SocketAddress& address) const {
-  const auto at = links_.peers_.find(address_text(address, false));
-  if (at == links_.peers_.end() || at->second.link == nullptr) return 0;
-  return at->second.link->news_.pace_us_;
+  const auto* peer = find_in(links_.peers_, address_text(address, false));
+  return peer != nullptr && peer->link != nullptr ? peer->link->news_.pace_us : 0;
 }
 
 void PrimaryNews::on_link_dead(const Link& link) {
-  if (link.news_.pace_us_ != 0) pace_lost_ = true;
+  if (link.news_.pace_us != 0) pace_lost_ = true;
 }
 
 void PrimaryNews::report_lost_pace() {
@@ -76,7 +74,7 @@ void PrimaryNews::look_at_quorum() {
 // `since` is the largest quorum since the last one sent. The peer judges a reply by the largest
 // number it has heard since the request, so a reply behind these frames is never judged too mildly.
 void PrimaryNews::send_quorum(Link& link, std::uint16_t since, std::uint16_t now) {
-  if (link.news_.command_streams_ == 0) return;
+  if (link.news_.command_streams == 0) return;
   link.put_frame(FrameType::kQuorum, 0, encode_number(since));
   if (now != since) link.put_frame(FrameType::kQuorum, 0, encode_number(now));
 }
@@ -84,8 +82,8 @@ void PrimaryNews::send_quorum(Link& link, std::uint16_t since, std::uint16_t now
 void PrimaryNews::on_quorum(Link& link, std::string_view payload) {
   const auto replicas = decode_quorum(payload);
   if (!replicas) return link.protocol_error("a QUORUM that makes no sense");
-  if (!link.opener() || link.news_.quorum_ == *replicas) return;
-  link.news_.quorum_ = *replicas;
+  if (!link.opener() || link.news_.quorum == *replicas) return;
+  link.news_.quorum = *replicas;
   link.pass_quorum_to_streams(*replicas);
 }
 
@@ -93,14 +91,14 @@ void PrimaryNews::on_quorum(Link& link, std::string_view payload) {
 
 void PrimaryNews::await_safe(Link& link) {
   const std::uint64_t now_ms = links_.now_ms();
-  if (now_ms - link.news_.await_sent_ms_ < kTellCopiesMs / 4) return;
-  link.news_.await_sent_ms_ = now_ms;
+  if (now_ms - link.news_.await_sent_ms < kTellCopiesMs / 4) return;
+  link.news_.await_sent_ms = now_ms;
   link.put_frame(FrameType::kAwait, 0, {});
 }
 
 void PrimaryNews::on_await(Link& link) {
   if (link.opener()) return;
-  link.news_.safe_awaited_until_ms_ = links_.now_ms() + kTellCopiesMs;
+  link.news_.safe_awaited_until_ms = links_.now_ms() + kTellCopiesMs;
   if (awaited_) awaited_();
 }
 
@@ -113,7 +111,7 @@ bool PrimaryNews::tell_safe() {
   const Position safe = lease_->safe.get();
   bool awaited = false;
   for (const auto& link : links_.accepted_) {
-    if (links_.now_ms() >= link->news_.safe_awaited_until_ms_) continue;
+    if (links_.now_ms() >= link->news_.safe_awaited_until_ms) continue;
     awaited = true;
     send_safe(*link, safe);
   }
@@ -121,16 +119,16 @@ bool PrimaryNews::tell_safe() {
 }
 
 void PrimaryNews::send_safe(Link& link, Position safe) {
-  if (link.news_.command_streams_ == 0 || link.news_.safe_ == safe) return;
-  link.news_.safe_ = safe;
+  if (link.news_.command_streams == 0 || link.news_.safe == safe) return;
+  link.news_.safe = safe;
   link.put_frame(FrameType::kSafe, 0, encode_safe(safe));
 }
 
 void PrimaryNews::on_safe(Link& link, std::string_view payload) {
   const auto safe = decode_safe(payload);
   if (!safe) return link.protocol_error("a SAFE that makes no sense");
-  if (!link.opener() || link.news_.safe_ == *safe) return;
-  link.news_.safe_ = *safe;
+  if (!link.opener() || link.news_.safe == *safe) return;
+  link.news_.safe = *safe;
   if (safe_changed_) safe_changed_();
 }
 

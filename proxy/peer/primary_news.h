@@ -23,20 +23,14 @@ class Link;
 class Links;
 
 // The state of one link: what the peer has told if we made the link, else what it has been told.
-class LinkNews {
- public:
-  std::optional<std::uint16_t> quorum() const { return quorum_; }
-  std::optional<Position> safe() const { return safe_; }
-
- private:
-  friend class PrimaryNews;
-  std::uint32_t pace_us_ = 0;
-  std::uint64_t pace_sent_ms_ = 0;
-  std::optional<std::uint16_t> quorum_;
-  std::optional<Position> safe_;
-  std::uint64_t safe_awaited_until_ms_ = 0;  // the peer wants each new offset until then
-  std::uint64_t await_sent_ms_ = 0;
-  std::size_t command_streams_ = 0;  // opened by the peer
+struct LinkNews {
+  std::uint32_t pace_us = 0;
+  std::uint64_t pace_sent_ms = 0;
+  std::optional<std::uint16_t> quorum;
+  std::optional<Position> safe;
+  std::uint64_t safe_awaited_until_ms = 0;  // the peer wants each new offset until then
+  std::uint64_t await_sent_ms = 0;
+  std::size_t command_streams = 0;  // opened by the peer
 };
 
 // Sends and receives the news on all links of one worker. Owned by its Links.
@@ -69,9 +63,8 @@ class PrimaryNews {
   void on_safe_changed(std::function<void()> changed) { safe_changed_ = std::move(changed); }
 
   // --- called by links
-  // The peer has opened or closed a command stream.
+  // The peer has opened a command stream.
   void on_commands_opened(Link& link);
-  static void on_commands_closed(Link& link);
   // Sends the write delay if it has changed enough and was not sent a moment ago.
   void tell_pace(Link& link);
   // Asks the peer to send each new safe offset at once, for a while.
