@@ -52,14 +52,14 @@ class StreamUser {
  public:
   virtual ~StreamUser() = default;
   // The far side has reached its Redis. (One may send from the start, all the same.)
-  virtual void on_stream_open() = 0;
+  virtual void on_stream_open() {}
   // `block` holds the bytes, and may be kept.
   virtual void on_stream_data(const BlockRef& block, std::string_view bytes) = 0;
   // There is room again after send() took less than it was given, or await_room().
   virtual void on_stream_writable() = 0;
   // The far side asks to send nothing new, and to close when every answer is there: a planned
   // hand-over. What is sent all the same is refused sooner or later.
-  virtual void on_stream_hold() = 0;
+  virtual void on_stream_hold() {}
   // The other side tells something beside the bytes, in order with them.
   virtual void on_stream_note(std::string_view) {}
   // Of kCommands, where we made the link: Stream::quorum() is another number, in order with the
@@ -105,6 +105,8 @@ class Stream {
   void await_safe();
   // Bytes that send() has taken so far.
   std::uint64_t sent() const { return sent_; }
+  // The bytes that its window begins with, on both sides.
+  std::size_t first_window_bytes() const { return window_.first(); }
   // To the peer; not known() once the stream is gone.
   RoundTrip round_trip() const;
   // How long to wait for the far side where `floor_ms` would do next door. It may be long, since

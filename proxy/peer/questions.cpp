@@ -83,7 +83,6 @@ class Asker::Call final : public StreamUser {
     asker_.answer_bytes_ += bytes.size();
     answer_ += bytes;
   }
-  void on_stream_hold() override {}
   void on_stream_end(StreamEnd end, std::uint64_t) override {
     stream_ = nullptr;
     finish(end == StreamEnd::kDone);
@@ -179,7 +178,6 @@ class Answerer::Call final : public StreamUser {
     finish(end);
     answerer.answer_next();
   }
-  void on_stream_open() override {}
   void on_stream_data(const BlockRef&, std::string_view bytes) override {
     if (state_ != State::kReading || question_.size() + bytes.size() > kQuestionBytesMax) {
       return finish_and_go_on(StreamEnd::kRefused);

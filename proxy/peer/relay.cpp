@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "health/base/lookup.h"
 #include "health/replication/ack_filter.h"
 #include "proxy/base/log.h"
 #include "proxy/peer/proof_note.h"
@@ -35,8 +36,8 @@ class Relays::Relay final : public Pipe, private StampListener {
     stream.set_user(*this);
     join(stream);
     if (kind != StreamKind::kTunnel) return;
-    sync_ = std::make_unique<RelaySync>(++owner_.last_relay_, node, owner_.hooks_.on_copy);
-    sync_->set_follows(epoch == owner_.fed_epoch_);
+    sync_ = std::make_unique<RelaySync>(++owner_.last_relay_, node, epoch == owner_.fed_epoch_,
+                                        owner_.hooks_.on_copy);
   }
 
   void begin(int fd) { attach_connecting(fd, owner_.tls_); }
@@ -69,7 +70,6 @@ class Relays::Relay final : public Pipe, private StampListener {
   }
   bool has_stopped_requests() const { return is_stopped() && midway(); }
 
-  void on_stream_open() override {}
   void on_stream_hold() override {
     if (kind != StreamKind::kCommands) return;
     if (epoch == kNextEpoch) {
@@ -136,13 +136,13 @@ class Relays::Relay final : public Pipe, private StampListener {
     if (stream() == nullptr) return;
     // It does not wait for answers, and a question must not come between its words.
     if (midway()) return finish(StreamEnd::kRefused);
-    ask(sync_->question());
+    ask(RelaySync::kQuestion);
   }
   bool is(std::uint64_t relay) const { return sync_ && sync_->id() == relay; }
   void ask_again() {
     if (!sync_ || !sync_->is_behind()) return;
     if (!sync_->ask_again()) return finish(StreamEnd::kRefused);
-    if (stream() != nullptr) ask(sync_->question());
+    if (stream() != nullptr) ask(RelaySync::kQuestion);
   }
   void let_copy() {
     if (!sync_->waits()) return;
@@ -155,7 +155,7 @@ class Relays::Relay final : public Pipe, private StampListener {
     if (note.kind != SyncNote::Kind::kWaits || !sync_->waits()) return;
     const iovec line{const_cast<char*>("\n"), 1};
     stream()->send(&line, 1);
-    ask(sync_->sign_of_life());
+    ask(RelaySync::kSignOfLife);
   }
 
   // A reader that has long been idle asks before it reads, if the replica lacked what it was told.
@@ -325,7 +325,7 @@ bool Relays::takes(const Stream& stream) {
   if (closed_ || redis_.size == 0) return false;
   // (However many sidecars there are, a replica finds its place.)
   const bool tunnel = stream.kind() == StreamKind::kTunnel;
-  if (tunnel && is_removed(stream.peer_node())) return false;
+  if (tunnel && is_in(stream.peer_node(), removed_)) return false;
   if (tunnel && tunnels_ >= kMembersMax) return false;
   if (stream.kind() == StreamKind::kReads) {
     return stream.epoch() != 0 && reads_.serves(stream.epoch());
@@ -403,15 +403,11 @@ void Relays::on_stream_offered(Stream& stream) {
   waits ? made.wait_for_turn() : made.begin(fd);
 }
 
-bool Relays::is_removed(std::string_view node) const {
-  return std::find(removed_.begin(), removed_.end(), node) != removed_.end();
-}
-
 void Relays::refuse_tunnels_of(const std::vector<std::string>& nodes) {
   if (nodes == removed_) return;
   removed_ = nodes;
   end([this](const Relay& relay) {
-    return relay.kind == StreamKind::kTunnel && is_removed(relay.node);
+    return relay.kind == StreamKind::kTunnel && is_in(relay.node, removed_);
   });
 }
 

@@ -140,14 +140,12 @@ class Relays final : public StreamHost {
 
  private:
   class Relay;
-  friend class Relay;
   void bury(Relay& relay);
   template <class Which>
   void end(Which which, StreamEnd how = StreamEnd::kRefused);
   Relay* find(std::uint64_t relay);
   bool takes(const Stream& stream);
   bool is_full_for(const Stream& stream);
-  bool is_removed(std::string_view node) const;
 
   uv_loop_t* loop_;
   LinkMetrics& metrics_;

@@ -30,11 +30,6 @@ void Pipe::join(Stream& stream) {
   update_poll();
 }
 
-std::size_t Pipe::first_window() const {
-  return stream_ != nullptr && stream_->kind() == StreamKind::kTunnel ? kTunnelWindowBytes
-                                                                      : kStreamWindowBytes;
-}
-
 // --- from the stream to the socket -------------------------------------------------------------
 
 void Pipe::on_stream_data(const BlockRef& block, std::string_view bytes) { queue(block, bytes); }
@@ -55,7 +50,7 @@ void Pipe::queue_copy(std::string_view bytes) {
 }
 
 void Pipe::pause_when_full() {
-  if (paused_ || stream_ == nullptr || queue_.size() <= first_window() / 4) return;
+  if (paused_ || stream_ == nullptr || queue_.size() <= stream_->first_window_bytes() / 4) return;
   paused_ = true;
   stream_->pause_reading(true);
 }
@@ -82,9 +77,9 @@ void Pipe::flush() {
     queue_.consume(static_cast<std::size_t>(n));
   }
   if (ending_ && !want_write_) return finish(StreamEnd::kDone);
-  if (paused_ && queue_.size() <= first_window() / 8) {
+  if (paused_ && stream_ != nullptr && queue_.size() <= stream_->first_window_bytes() / 8) {
     paused_ = false;
-    if (stream_ != nullptr) stream_->pause_reading(false);
+    stream_->pause_reading(false);
   }
   update_poll();
 }
@@ -226,16 +221,12 @@ class CommandPipes::CommandPipe final : public Pipe {
   using Pipe::finished;
   using Pipe::join;
 
-  void on_stream_open() override {}
   // Redis closes the connection behind a backup, whose reader may not have caught up.
   void on_stream_end(StreamEnd, std::uint64_t) override { end_when_written(); }
   void on_stream_hold() override { finish(StreamEnd::kDone); }
 
  private:
   bool may_write() override { return true; }
-  bool may_read() override { return true; }
-  void on_queued() override { flush(); }
-  void on_finished() override {}
 };
 
 CommandPipes::CommandPipes() = default;

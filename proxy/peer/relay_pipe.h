@@ -63,7 +63,7 @@ class Pipe : public StreamUser {
   // unless it is_stopped() by then. And whether they may be taken from it; if not, they wait there
   // for look_again().
   virtual bool may_write() = 0;
-  virtual bool may_read() = 0;
+  virtual bool may_read() { return true; }
   // Nothing more goes to the socket, but its answers still pass.
   virtual bool is_stopped() const { return false; }
   virtual void on_kept_back() {}
@@ -80,9 +80,9 @@ class Pipe : public StreamUser {
   virtual void on_answer(std::string_view) {}
   void let_pass();
   // There is something to flush().
-  virtual void on_queued() = 0;
+  virtual void on_queued() { flush(); }
   // Both sides are gone; the owner frees the pipe, but not before this turn is over.
-  virtual void on_finished() = 0;
+  virtual void on_finished() {}
 
  private:
   static void on_poll(void* owner, int status, int events);
@@ -91,7 +91,6 @@ class Pipe : public StreamUser {
   void pass_on(std::string_view bytes);
   void update_poll();
   void pause_when_full();
-  std::size_t first_window() const;
 
   uv_loop_t* loop_;
   std::vector<char>& scratch_;

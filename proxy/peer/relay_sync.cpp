@@ -27,13 +27,6 @@ bool RelaySync::wants_to_ask() {
   return true;
 }
 
-std::string_view RelaySync::question() { return "*2\r\n$4\r\ninfO\r\n$11\r\nreplication\r\n"; }
-
-// REDIS: of a client that is no replica yet this has no answer (replconfCommand).
-std::string_view RelaySync::sign_of_life() {
-  return "*3\r\n$8\r\nREPLCONF\r\n$3\r\nACK\r\n$1\r\n0\r\n";
-}
-
 RelaySync::Answer RelaySync::on_answer(std::string_view bytes) {
   if (step_ != Step::kAsks) return Answer::kBad;  // Redis has nothing to say to one that waits
   bool done = false;

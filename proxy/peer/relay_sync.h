@@ -66,29 +66,32 @@ struct SyncNews {
 
 class RelaySync {
  public:
+  static constexpr std::string_view kQuestion = "*2\r\n$4\r\ninfO\r\n$11\r\nreplication\r\n";
+  // For Redis, while it waits: it is no idle client.
+  // REDIS: of a client that is no replica yet this has no answer (replconfCommand).
+  static constexpr std::string_view kSignOfLife =
+      "*3\r\n$8\r\nREPLCONF\r\n$3\r\nACK\r\n$1\r\n0\r\n";
+
+  // `follows`: the local Redis is a replica itself. One that comes over to it may be a little
+  // ahead, and is not to lose that by a copy of less.
   // `on_copy` outlives it; empty: nobody keeps a queue.
-  RelaySync(std::uint64_t id, std::string node, const std::function<void(const CopyNews&)>& on_copy)
-      : id_(id), node_(std::move(node)), on_copy_(on_copy) {}
+  RelaySync(std::uint64_t id, std::string node, bool follows,
+            const std::function<void(const CopyNews&)>& on_copy)
+      : id_(id), node_(std::move(node)), follows_(follows), on_copy_(on_copy) {}
 
   std::uint64_t id() const { return id_; }
-  // The local Redis is a replica itself: one that comes over to it may be a little ahead, and is
-  // not to lose that by a copy of less.
-  void set_follows(bool follows) { follows_ = follows; }
 
   // What the replica sends; what of it goes to Redis.
   std::string on_replica(std::string_view bytes);
   bool overflows() const;
-  // PSYNC has come, just now: question() is to be asked.
+  // PSYNC has come, just now: kQuestion is to be asked.
   bool wants_to_ask();
-  static std::string_view question();
-  // For Redis, while it waits: it is no idle client.
-  static std::string_view sign_of_life();
   enum class Answer : std::uint8_t { kMore, kBad, kGoes, kWaits, kBehind };
   Answer on_answer(std::string_view bytes);
   // kGoes: for the other side.
   SyncNote note() const { return {.choice = choice_}; }
   bool waits() const { return step_ == Step::kWaits; }
-  // kBehind: question() is to be asked again, as long as ask_again() says so.
+  // kBehind: kQuestion is to be asked again, as long as ask_again() says so.
   bool is_behind() const { return step_ == Step::kBehind; }
   bool ask_again();
   // What was held back. From here on everything passes.
@@ -105,9 +108,9 @@ class RelaySync {
 
   const std::uint64_t id_;
   const std::string node_;
+  const bool follows_;
   const std::function<void(const CopyNews&)>& on_copy_;
   Step step_ = Step::kReads;
-  bool follows_ = false;
   unsigned asked_ = 0;
   SyncAskReader asks_;
   std::string more_;  // behind the question

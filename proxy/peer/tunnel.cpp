@@ -45,9 +45,6 @@ class TunnelListener::Tunnel final : public Pipe {
     finish(StreamEnd::kDone);
   }
 
-  void on_stream_open() override {}
-  void on_stream_hold() override {}
-
   void on_stream_data(const BlockRef& block, std::string_view bytes) override {
     const std::size_t n = gate_->on_primary(bytes);
     const std::string released = gate_->take_released();
@@ -81,7 +78,6 @@ class TunnelListener::Tunnel final : public Pipe {
 
  private:
   bool may_write() override { return !port_.cut_; }
-  bool may_read() override { return true; }
   void on_connected() override { port_.begin_all(); }
   void on_not_connected(const Wire& wire) override {
     const std::string& fault = wire.tls()->fault();
@@ -147,7 +143,6 @@ class TunnelListener::Tunnel final : public Pipe {
     sync_.total_bytes = meter_.total();
     port_.hooks_.on_sync(sync_);
   }
-  void on_queued() override { flush(); }
   void on_finished() override {
     const bool copied = awaits_ack_;
     if (copied && called_off_) port_.retry_.on_called_off();
@@ -156,7 +151,7 @@ class TunnelListener::Tunnel final : public Pipe {
     if (!sync_.why.empty()) tell(SyncNews::Kind::kLoginRefused);
     sync_.why = copied && !far_ended_ && !called_off_ ? kGivenUp : "";
     tell(SyncNews::Kind::kEnded);
-    port_.bury(*this);
+    port_.buried_.push_back(port_.tunnels_.take(*this));
   }
 
   TunnelListener& port_;
@@ -204,9 +199,9 @@ void TunnelListener::on_accept(int fd) {
     // Connections that have shown no certificate yet must not displace one that has.
     const auto unproven = std::find_if(tunnels_.begin(), tunnels_.end(),
                                        [](const auto& each) { return each->connecting(); });
-    (unproven != tunnels_.end() ? *unproven : tunnels_.front())->call_off();
+    (unproven != tunnels_.end() ? *unproven : *tunnels_.begin())->call_off();
   }
-  tunnels_.push_back(std::make_unique<Tunnel>(*this, fd));
+  tunnels_.add(std::make_unique<Tunnel>(*this, fd));
   begin_all();
 }
 
@@ -246,7 +241,7 @@ void TunnelListener::set_release(const ServerRelease& release) {
 }
 
 void TunnelListener::end_all() {
-  while (!tunnels_.empty()) tunnels_.front()->call_off();
+  while (tunnels_.size() != 0) (*tunnels_.begin())->call_off();
 }
 
 void TunnelListener::cut() {
@@ -255,13 +250,6 @@ void TunnelListener::cut() {
   socket_.close();
   retry_timer_.close();
   end_all();
-}
-
-void TunnelListener::bury(Tunnel& tunnel) {
-  const auto at = std::find_if(tunnels_.begin(), tunnels_.end(),
-                               [&](const auto& each) { return each.get() == &tunnel; });
-  buried_.push_back(std::move(*at));
-  tunnels_.erase(at);
 }
 
 }  // namespace azimuth

@@ -23,6 +23,7 @@
 #include "health/redis/server_release.h"
 #include "health/replication/copy_retry.h"
 #include "proxy/base/event_loop.h"
+#include "proxy/base/owned_list.h"
 #include "proxy/net/acceptor.h"
 #include "proxy/net/socket.h"
 #include "proxy/net/tls_faults.h"
@@ -66,12 +67,10 @@ class TunnelListener {
 
  private:
   class Tunnel;
-  friend class Tunnel;
   void on_accept(int fd);
   void end_all();
   // Those that are held go on, as soon as they may.
   void begin_all();
-  void bury(Tunnel& tunnel);
 
   Links& links_;
   const std::uint64_t epoch_;
@@ -90,7 +89,7 @@ class TunnelListener {
   std::string node_;
   std::string replid_;
   ServerRelease release_;
-  std::vector<std::unique_ptr<Tunnel>> tunnels_;
+  OwnedList<Tunnel> tunnels_;
   std::vector<std::unique_ptr<Tunnel>> buried_;
 };
 

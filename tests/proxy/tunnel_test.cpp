@@ -346,8 +346,7 @@ TEST_CASE("a replica that is ahead of a replica waits until that one has come so
   using Answer = RelaySync::Answer;
   for (const bool follows : {true, false}) {
     copies.clear();
-    RelaySync sync(1, "b2", on_copy);
-    sync.set_follows(follows);
+    RelaySync sync(1, "b2", follows, on_copy);
     sync.on_replica(psync);
     REQUIRE(sync.wants_to_ask());
     if (!follows) {  // a primary has no more to come: it says so by a full copy
@@ -364,8 +363,7 @@ TEST_CASE("a replica that is ahead of a replica waits until that one has come so
     CHECK(copies.empty());
   }
   // Not for ever.
-  RelaySync sync(1, "b2", on_copy);
-  sync.set_follows(true);
+  RelaySync sync(1, "b2", /*follows=*/true, on_copy);
   sync.on_replica(psync);
   REQUIRE(sync.wants_to_ask());
   unsigned asked = 0;
