@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <array>
-#include <cstring>
 #include <utility>
 
 #include "conf/result.h"
@@ -30,7 +29,17 @@ static_assert(kChunkWireBytesMax << kModeBits < std::size_t{1} << kHeaderBitsMax
 
 bool is_error(std::size_t code) { return ZSTD_isError(code) != 0; }
 
+void put_chunk(ChunkMode mode, std::string_view bytes, std::string& out) {
+  auto header = static_cast<std::uint32_t>(bytes.size() << kModeBits) | static_cast<unsigned>(mode);
+  for (; header >= 0x80; header >>= 7U) out += static_cast<char>(header | 0x80U);
+  out += static_cast<char>(header);
+  out += bytes;
+}
+
 }  // namespace
+
+void FreeZstd::operator()(ZSTD_CCtx_s* context) const { ZSTD_freeCCtx(context); }
+void FreeZstd::operator()(ZSTD_DCtx_s* context) const { ZSTD_freeDCtx(context); }
 
 // --- what does not shrink ----------------------------------------------------------------------
 
@@ -54,8 +63,7 @@ bool looks_random(std::string_view bytes) {
 
 bool PackSkips::skip(std::string_view chunk) {
   random_ = looks_random(chunk);
-  if (!random_ || fruitless_ < 2) return false;
-  if (pause_left_ == 0) return false;
+  if (!random_ || fruitless_ < 2 || pause_left_ == 0) return false;
   pause_left_ -= std::min(pause_left_, chunk.size());
   return true;
 }
@@ -73,15 +81,6 @@ void PackSkips::note(std::size_t plain, std::size_t packed) {
 }
 
 // --- out ---------------------------------------------------------------------------------------
-
-void Packer::Free::operator()(ZSTD_CCtx_s* context) const { ZSTD_freeCCtx(context); }
-
-void Packer::put_chunk(Mode mode, std::string_view bytes, std::string& out) {
-  auto header = static_cast<std::uint32_t>(bytes.size() << kModeBits) | static_cast<unsigned>(mode);
-  for (; header >= 0x80; header >>= 7U) out += static_cast<char>(header | 0x80U);
-  out += static_cast<char>(header);
-  out += bytes;
-}
 
 void Packer::reshape(PackShape shape) {
   if (shape == shape_) return;
@@ -118,7 +117,7 @@ void Packer::pack(std::string_view plain, std::string& out) {
     plain.remove_prefix(chunk.size());
     if (skips_ && random_.skip(chunk)) {
       skipped_ += chunk.size();
-      put_chunk(Mode::kPlain, chunk, out);
+      put_chunk(ChunkMode::kPlain, chunk, out);
     } else {
       pack_chunk(chunk, out);
     }
@@ -127,22 +126,22 @@ void Packer::pack(std::string_view plain, std::string& out) {
 
 void Packer::pass(std::string_view plain, std::string& out) {
   for (; !plain.empty(); plain.remove_prefix(std::min(plain.size(), kPackChunkBytesMax))) {
-    put_chunk(Mode::kPlain, plain.substr(0, kPackChunkBytesMax), out);
+    put_chunk(ChunkMode::kPlain, plain.substr(0, kPackChunkBytesMax), out);
   }
 }
 
 void Packer::pack_chunk(std::string_view plain, std::string& out) {
-  if (fresh_ && !begin()) return put_chunk(Mode::kPlain, plain, out);
+  if (fresh_ && !begin()) return put_chunk(ChunkMode::kPlain, plain, out);
   ZSTD_inBuffer in{plain.data(), plain.size(), 0};
   ZSTD_outBuffer packed{scratch_.data(), scratch_.size(), 0};
   const std::size_t left = ZSTD_compressStream2(context_.get(), &packed, &in, ZSTD_e_flush);
   if (left != 0) {  // out of memory: what the stream has taken is sent as it is
     context_.reset();
     fresh_ = true;
-    return put_chunk(Mode::kPlain, plain, out);
+    return put_chunk(ChunkMode::kPlain, plain, out);
   }
   random_.note(plain.size(), packed.pos);
-  put_chunk(fresh_ ? Mode::kFresh : Mode::kPacked, {scratch_.data(), packed.pos}, out);
+  put_chunk(fresh_ ? ChunkMode::kFresh : ChunkMode::kPacked, {scratch_.data(), packed.pos}, out);
   fresh_ = false;
 }
 
@@ -151,7 +150,7 @@ void Packer::rest(std::string& out) {
   context_.reset();
   std::string().swap(scratch_);
   fresh_ = true;
-  put_chunk(Mode::kRest, {}, out);
+  put_chunk(ChunkMode::kRest, {}, out);
 }
 
 std::size_t Packer::memory() const {
@@ -160,76 +159,59 @@ std::size_t Packer::memory() const {
 
 // --- in ----------------------------------------------------------------------------------------
 
-void Unpacker::Free::operator()(ZSTD_DCtx_s* context) const { ZSTD_freeDCtx(context); }
-
 std::size_t Unpacker::memory() const { return ZSTD_sizeof_DCtx(context_.get()); }
 
 std::size_t Unpacker::read(char* to, std::size_t size) {
-  std::size_t have = 0;
-  while (have < size && !failed()) {
+  std::span<char> room(to, size);
+  while (!room.empty() && !done()) {
     if (left_ == 0 && !more_) {
-      if (!read_header()) break;
-    } else if (mode_ == Mode::kPlain) {
-      if (in_.empty()) break;
-      have += read_plain(to + have, size - have);
+      read_header_byte();
     } else {
-      if (in_.empty() && !more_) break;
-      have += read_packed(to + have, size - have);
+      mode_ == ChunkMode::kPlain ? read_plain(room) : read_packed(room);
     }
   }
-  return have;
+  return size - room.size();
 }
 
-// Whether a chunk has begun, or at least something has been read.
-bool Unpacker::read_header() {
-  while (!in_.empty()) {
-    const auto byte = static_cast<unsigned char>(in_.front());
-    in_.remove_prefix(1);
-    header_ |= (byte & 0x7FU) << header_bits_;
-    header_bits_ += 7;
-    if ((byte & 0x80U) == 0) {
-      header_bits_ = 0;
-      return begin_chunk(std::exchange(header_, 0));
-    }
-    if (header_bits_ < kHeaderBitsMax) continue;
-    fail("a chunk longer than any");
-    return false;
-  }
-  return false;
+void Unpacker::read_header_byte() {
+  const auto byte = static_cast<unsigned char>(in_.front());
+  in_.remove_prefix(1);
+  header_ |= (byte & 0x7FU) << header_bits_;
+  header_bits_ = (byte & 0x80U) != 0 ? header_bits_ + 7 : 0;
+  if (header_bits_ == 0) return begin_chunk(std::exchange(header_, 0));
+  if (header_bits_ >= kHeaderBitsMax) fail("a chunk longer than any");
 }
 
-bool Unpacker::begin_chunk(std::uint32_t header) {
-  mode_ = static_cast<Mode>(header & ((1U << kModeBits) - 1));
+void Unpacker::begin_chunk(std::uint32_t header) {
+  mode_ = static_cast<ChunkMode>(header & ((1U << kModeBits) - 1));
   left_ = header >> kModeBits;
   plain_left_ = kPackChunkBytesMax;
-  if (mode_ == Mode::kRest) {
+  if (mode_ == ChunkMode::kRest) {
     context_.reset();
     if (left_ != 0) fail("a rest with bytes");
-    return left_ == 0;
+    return;
   }
-  if (left_ == 0) fail("a chunk without bytes");
-  if (left_ > (mode_ == Mode::kPlain ? kPackChunkBytesMax : kChunkWireBytesMax)) {
-    fail("a chunk longer than any");
+  if (mode_ == ChunkMode::kPacked && context_ == nullptr)
+    return fail("a stream that was never begun");
+  if (left_ == 0) return fail("a chunk without bytes");
+  if (left_ > (mode_ == ChunkMode::kPlain ? kPackChunkBytesMax : kChunkWireBytesMax)) {
+    return fail("a chunk longer than any");
   }
-  if (mode_ == Mode::kPacked && context_ == nullptr) fail("a stream that was never begun");
-  if (mode_ != Mode::kFresh || failed()) return !failed();
+  if (mode_ != ChunkMode::kFresh) return;
   if (context_ == nullptr) context_.reset(ZSTD_createDCtx());
   if (context_ == nullptr || is_error(ZSTD_DCtx_reset(context_.get(), ZSTD_reset_session_only)) ||
       is_error(ZSTD_DCtx_setParameter(context_.get(), ZSTD_d_windowLogMax,
                                       static_cast<int>(window_log_)))) {
-    fail("no memory");
-    return false;
+    return fail("no memory");
   }
   magic_seen_ = 0;
-  return true;
 }
 
-std::size_t Unpacker::read_plain(char* to, std::size_t size) {
-  const std::size_t n = std::min({left_, in_.size(), size});
-  std::memcpy(to, in_.data(), n);
+void Unpacker::read_plain(std::span<char>& room) {
+  const std::size_t n = in_.copy(room.data(), std::min(left_, room.size()));
   in_.remove_prefix(n);
   left_ -= n;
-  return n;
+  room = room.subspan(n);
 }
 
 bool Unpacker::is_magic(std::string_view bytes) {
@@ -239,33 +221,21 @@ bool Unpacker::is_magic(std::string_view bytes) {
   return true;
 }
 
-std::size_t Unpacker::read_packed(char* to, std::size_t size) {
+void Unpacker::read_packed(std::span<char>& room) {
   const std::string_view piece = in_.substr(0, left_);
-  if (!is_magic(piece)) {
-    fail("no zstd");
-    return 0;
-  }
+  if (!is_magic(piece)) return fail("no zstd");
   // One more byte than it may be, so that one that is too long is found out.
   ZSTD_inBuffer in{piece.data(), piece.size(), 0};
-  ZSTD_outBuffer out{to, std::min(size, plain_left_ + 1), 0};
+  ZSTD_outBuffer out{room.data(), std::min(room.size(), plain_left_ + 1), 0};
   const std::size_t code = ZSTD_decompressStream(context_.get(), &out, &in);
   in_.remove_prefix(in.pos);
   left_ -= in.pos;
-  if (is_error(code)) {
-    fail(ZSTD_getErrorName(code));
-    return 0;
-  }
-  if (code == 0) {
-    fail("a stream that ends by itself");
-    return 0;
-  }
-  if (out.pos > plain_left_) {
-    fail("a chunk that holds more than any");
-    return 0;
-  }
+  if (is_error(code)) return fail(ZSTD_getErrorName(code));
+  if (code == 0) return fail("a stream that ends by itself");
+  if (out.pos > plain_left_) return fail("a chunk that holds more than any");
   plain_left_ -= out.pos;
   more_ = out.pos == out.size;
-  return out.pos;
+  room = room.subspan(out.pos);
 }
 
 }  // namespace azimuth

@@ -18,6 +18,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <span>
 #include <string>
 #include <string_view>
 
@@ -30,6 +31,13 @@ namespace azimuth {
 
 // The releases of the format, as bits: what a peer says it can read. There is one.
 inline constexpr std::uint32_t kPackFormat = 1;
+
+enum class ChunkMode : std::uint8_t { kPlain, kPacked, kFresh, kRest };
+
+struct FreeZstd {
+  void operator()(ZSTD_CCtx_s* context) const;
+  void operator()(ZSTD_DCtx_s* context) const;
+};
 
 struct PackShape {
   int level = 3;
@@ -81,13 +89,6 @@ class Packer {
   std::uint64_t skipped() const { return skipped_; }  // bytes passed, for what they looked like
 
  private:
-  enum class Mode : std::uint8_t { kPlain, kPacked, kFresh, kRest };
-  struct Free {
-    void operator()(ZSTD_CCtx_s* context) const;
-  };
-  friend class Unpacker;
-
-  static void put_chunk(Mode mode, std::string_view bytes, std::string& out);
   void pack_chunk(std::string_view plain, std::string& out);
   bool begin();
 
@@ -95,7 +96,7 @@ class Packer {
   const bool skips_;
   bool fresh_ = true;
   PackSkips random_;
-  std::unique_ptr<ZSTD_CCtx_s, Free> context_;
+  std::unique_ptr<ZSTD_CCtx_s, FreeZstd> context_;
   std::string scratch_;  // one chunk, packed
   std::uint64_t skipped_ = 0;
 };
@@ -120,24 +121,20 @@ class Unpacker {
   std::size_t memory() const;
 
  private:
-  using Mode = Packer::Mode;
-  struct Free {
-    void operator()(ZSTD_DCtx_s* context) const;
-  };
-
-  bool read_header();
-  bool begin_chunk(std::uint32_t header);
-  std::size_t read_plain(char* to, std::size_t size);
-  std::size_t read_packed(char* to, std::size_t size);
+  void read_header_byte();
+  void begin_chunk(std::uint32_t header);
+  // Both fill the front of `room`, and take that part off it.
+  void read_plain(std::span<char>& room);
+  void read_packed(std::span<char>& room);
   bool is_magic(std::string_view bytes);
   void fail(std::string_view why) { why_ = why; }
 
   unsigned window_log_;
-  std::unique_ptr<ZSTD_DCtx_s, Free> context_;
+  std::unique_ptr<ZSTD_DCtx_s, FreeZstd> context_;
   std::string_view in_;
   std::uint32_t header_ = 0;
   unsigned header_bits_ = 0;  // of header_ that are read
-  Mode mode_ = Mode::kPlain;
+  ChunkMode mode_ = ChunkMode::kPlain;
   std::size_t left_ = 0;        // of the chunk, on the wire
   std::size_t plain_left_ = 0;  // what it may still unpack to
   std::size_t magic_seen_ = 0;  // of the stream's first bytes
