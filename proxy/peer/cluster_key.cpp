@@ -14,15 +14,17 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <cerrno>
 #include <cstdio>
 #include <cstring>
 #include <fstream>
+#include <memory>
 
 #include "conf/letters.h"
 #include "conf/plain_text.h"
+#include "health/base/lookup.h"
 #include "proxy/net/files.h"
+#include "proxy/net/openssl.h"
 
 namespace azimuth {
 namespace {
@@ -35,8 +37,6 @@ constexpr std::string_view kMakeOne = "make one with \"azimuth keygen\" and copy
 Error bad_key(std::string message) {
   return make_error(ErrorCode::kInvalid, Fault::kSelf, std::move(message));
 }
-
-void* mutable_bytes(std::string_view text) { return const_cast<char*>(text.data()); }
 
 // Older releases of gVisor leave a mount's flags out of statfs, but list them here.
 bool is_listed_read_only(dev_t device) {
@@ -69,7 +69,6 @@ Result<ClusterKeys> keys_from(std::string_view text) {
                    std::to_string(kDigits) + " hexadecimal digits: " + std::string(kMakeOne));
   }
   SecretKey key;
-  bool all_zero = true;
   for (std::size_t i = 0; i < SecretKey::kBytes; ++i) {
     const int high = hex_value(text[2 * i]);
     const int low = hex_value(text[2 * i + 1]);
@@ -78,10 +77,10 @@ Result<ClusterKeys> keys_from(std::string_view text) {
                      std::to_string(2 * i + (high < 0 ? 1 : 2)) + ": " + std::string(kMakeOne));
     }
     key.data()[i] = static_cast<std::uint8_t>(high * 16 + low);
-    all_zero = all_zero && key.data()[i] == 0;
   }
-  if (all_zero)
+  if (key.view() == SecretKey().view()) {
     return bad_key("holds nothing but zeros, which is no secret: " + std::string(kMakeOne));
+  }
   return keys_of(key);
 }
 
@@ -92,7 +91,7 @@ Result<KeyList> keys_in_lines(std::string_view text) {
     const std::string_view line = text.substr(0, text.find('\n'));
     const Result<ClusterKeys> keys = keys_from(trimmed(line));
     if (!keys) return keys.error();
-    if (std::ranges::find(all, *keys) == all.end()) all.push_back(*keys);
+    add_once(all, *keys);
     text = trimmed(text.substr(line.size()));
   } while (!text.empty());
   if (all.size() > kKeysInFileMax) return bad_key("holds more than two keys: take the oldest out");
@@ -110,19 +109,15 @@ SecretKey derive_key(const SecretKey& key, std::string_view label, std::string_v
   char digest[] = "SHA256";
   const OSSL_PARAM params[] = {
       OSSL_PARAM_construct_utf8_string(OSSL_KDF_PARAM_DIGEST, digest, 0),
-      OSSL_PARAM_construct_octet_string(OSSL_KDF_PARAM_KEY, mutable_bytes(key.view()),
+      OSSL_PARAM_construct_octet_string(OSSL_KDF_PARAM_KEY, const_cast<char*>(key.view().data()),
                                         SecretKey::kBytes),
       OSSL_PARAM_construct_octet_string(OSSL_KDF_PARAM_INFO, info.data(), info.size()),
       OSSL_PARAM_construct_end()};
-  EVP_KDF* kdf = EVP_KDF_fetch(nullptr, "HKDF", nullptr);
+  const std::unique_ptr<EVP_KDF, Free<EVP_KDF_free>> kdf(EVP_KDF_fetch(nullptr, "HKDF", nullptr));
   AZIMUTH_CHECK(kdf != nullptr);
-  EVP_KDF_CTX* context_of_kdf = EVP_KDF_CTX_new(kdf);
-  EVP_KDF_free(kdf);
+  const std::unique_ptr<EVP_KDF_CTX, Free<EVP_KDF_CTX_free>> run(EVP_KDF_CTX_new(kdf.get()));
   SecretKey derived;
-  const bool done = context_of_kdf != nullptr &&
-                    EVP_KDF_derive(context_of_kdf, derived.data(), SecretKey::kBytes, params) == 1;
-  EVP_KDF_CTX_free(context_of_kdf);
-  AZIMUTH_CHECK(done);
+  AZIMUTH_CHECK(run && EVP_KDF_derive(run.get(), derived.data(), SecretKey::kBytes, params) == 1);
   return derived;
 }
 

@@ -6,6 +6,7 @@
 
 #include "conf/limits.h"
 #include "health/base/wire.h"
+#include "health/base/lookup.h"
 
 namespace azimuth {
 namespace {
@@ -52,8 +53,7 @@ bool KeyRing::set_file(Instant now, KeyList in_file) {
 }
 
 KeyRing::Peer* KeyRing::peer_at(std::string_view address) {
-  const auto found = peers_.find(address);
-  if (found != peers_.end()) return &found->second;
+  if (Peer* const known = find_in(peers_, address)) return known;
   return peers_.size() < 2 * kGossipNodesMax ? &peers_[std::string(address)] : nullptr;
 }
 
@@ -77,11 +77,9 @@ bool KeyRing::accepts(std::string_view id) const {
 
 // A node that sends no notices has a single key.
 bool KeyRing::has(std::string_view address, std::string_view id) const {
-  const auto found = peers_.find(address);
-  if (found == peers_.end()) return false;
-  const std::optional<KeyNotice>& notice = found->second.notice;
-  if (!notice) return found->second.last_key == id;
-  return std::ranges::find(notice->in_file, id) != notice->in_file.end();
+  const Peer* const peer = find_in(peers_, address);
+  if (peer == nullptr) return false;
+  return peer->notice ? is_in(id, peer->notice->in_file) : peer->last_key == id;
 }
 
 std::string_view KeyRing::key_for(std::string_view address) const {

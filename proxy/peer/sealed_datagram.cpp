@@ -13,6 +13,8 @@
 
 #include "conf/names.h"
 #include "conf/result.h"
+#include "health/base/lookup.h"
+#include "proxy/net/openssl.h"
 
 namespace azimuth {
 namespace {
@@ -42,7 +44,7 @@ constexpr std::array<std::string_view, kDatagramFaults> kExplanations = {
     "too many nodes appeared at once"};
 
 using Cipher = EVP_CIPHER_CTX*;
-using Nonce = std::array<unsigned char, 12>;
+using OwnedCipher = std::unique_ptr<EVP_CIPHER_CTX, Free<EVP_CIPHER_CTX_free>>;
 
 const unsigned char* bytes_of(std::string_view text) {
   return reinterpret_cast<const unsigned char*>(text.data());
@@ -63,10 +65,19 @@ std::uint64_t counter_at(std::string_view text) {
   return counter;
 }
 
-Nonce nonce_of(std::string_view counter) {
-  Nonce nonce{};
-  std::memcpy(nonce.data() + nonce.size() - kCounterBytes, counter.data(), kCounterBytes);
-  return nonce;
+// Encrypts or decrypts `in` to `out`, as `cipher` was made to. `datagram` begins with the head,
+// which holds the nonce and is authenticated together with the cluster's name.
+bool run_cipher(Cipher cipher, std::string_view datagram, std::string_view cluster,
+                std::string_view in, unsigned char* out) {
+  std::array<unsigned char, 12> nonce{};
+  std::memcpy(&nonce[nonce.size() - kCounterBytes], &datagram[1 + kSessionBytes], kCounterBytes);
+  const auto update = [cipher](unsigned char* to, std::string_view from) {
+    int size = 0;
+    return EVP_CipherUpdate(cipher, to, &size, bytes_of(from), static_cast<int>(from.size())) == 1;
+  };
+  return EVP_CipherInit_ex(cipher, nullptr, nullptr, nullptr, nonce.data(), -1) == 1 &&
+         update(nullptr, datagram.substr(0, kHeadBytes)) && update(nullptr, cluster) &&
+         update(out, in);
 }
 
 // The counters of a session that have been seen: the highest, and which of those just below it.
@@ -94,11 +105,6 @@ class ReplayWindow {
   std::bitset<kReplayWindow> seen_;
   std::uint64_t highest_ = 0;
 };
-
-struct FreeCipher {
-  void operator()(EVP_CIPHER_CTX* cipher) const { EVP_CIPHER_CTX_free(cipher); }
-};
-using OwnedCipher = std::unique_ptr<EVP_CIPHER_CTX, FreeCipher>;
 
 struct SenderSession {
   std::string id;
@@ -177,20 +183,12 @@ struct SealedDatagrams::Machine {
   }
 
   bool decrypt(Cipher cipher, std::string_view datagram, std::string& text) const {
-    const Nonce nonce = nonce_of(datagram.substr(1 + kSessionBytes));
-    const std::string_view head = datagram.substr(0, kHeadBytes);
     const std::string_view sealed =
         datagram.substr(kHeadBytes, datagram.size() - kHeadBytes - kTagBytes);
     std::string tag(datagram.substr(datagram.size() - kTagBytes));
     text.resize(sealed.size());
     int size = 0;
-    return EVP_DecryptInit_ex(cipher, nullptr, nullptr, nullptr, nonce.data()) == 1 &&
-           EVP_DecryptUpdate(cipher, nullptr, &size, bytes_of(head),
-                             static_cast<int>(head.size())) == 1 &&
-           EVP_DecryptUpdate(cipher, nullptr, &size, bytes_of(cluster),
-                             static_cast<int>(cluster.size())) == 1 &&
-           EVP_DecryptUpdate(cipher, bytes_of(text), &size, bytes_of(sealed),
-                             static_cast<int>(sealed.size())) == 1 &&
+    return run_cipher(cipher, datagram, cluster, sealed, bytes_of(text)) &&
            EVP_CIPHER_CTX_ctrl(cipher, EVP_CTRL_GCM_SET_TAG, kTagBytes, tag.data()) == 1 &&
            EVP_DecryptFinal_ex(cipher, bytes_of(text) + text.size(), &size) == 1;
   }
@@ -225,13 +223,6 @@ struct SealedDatagrams::Machine {
     by_id.emplace(sessions.front().id, sessions.begin());
     return DatagramFault::kNone;
   }
-
-  bool worth_a_line(Instant now, DatagramFault fault) {
-    const auto at = static_cast<std::size_t>(fault);
-    if (fault == DatagramFault::kNone || now < next_line[at]) return false;
-    next_line[at] = now + kLineEvery;
-    return true;
-  }
 };
 
 SealedDatagrams::SealedDatagrams(const SecretKey& datagram_key, std::string_view cluster,
@@ -254,9 +245,8 @@ void SealedDatagrams::add_key(const SecretKey& datagram_key, std::string_view ra
 
 void SealedDatagrams::keep_keys(const KeyList& kept) {
   Machine& machine = *machine_;
-  std::erase_if(machine.keys, [&](const auto& each) {
-    return std::ranges::find(kept, each.first, &ClusterKeys::id) == kept.end();
-  });
+  std::erase_if(machine.keys,
+                [&](const auto& each) { return !find_by(kept, &ClusterKeys::id, each.first); });
   const auto orphaned = [&](const SenderSession& each) { return !machine.keys.contains(each.key); };
   std::erase_if(machine.by_id, [&](const auto& each) { return orphaned(*each.second); });
   machine.sessions.remove_if(orphaned);
@@ -273,16 +263,11 @@ std::string SealedDatagrams::seal(std::string_view text, std::string_view id) {
   datagram[0] = kVersion;
   std::memcpy(datagram.data() + 1, key.own_session.data(), kSessionBytes);
   put_counter(datagram.data() + 1 + kSessionBytes, ++key.counter);
-  const Nonce nonce = nonce_of(std::string_view(datagram).substr(1 + kSessionBytes));
   Cipher cipher = key.own_cipher.get();
   unsigned char* out = bytes_of(datagram) + kHeadBytes;
   int size = 0;
   const bool done =
-      EVP_EncryptInit_ex(cipher, nullptr, nullptr, nullptr, nonce.data()) == 1 &&
-      EVP_EncryptUpdate(cipher, nullptr, &size, bytes_of(datagram), kHeadBytes) == 1 &&
-      EVP_EncryptUpdate(cipher, nullptr, &size, bytes_of(machine.cluster),
-                        static_cast<int>(machine.cluster.size())) == 1 &&
-      EVP_EncryptUpdate(cipher, out, &size, bytes_of(text), static_cast<int>(text.size())) == 1 &&
+      run_cipher(cipher, datagram, machine.cluster, text, out) &&
       EVP_EncryptFinal_ex(cipher, out + text.size(), &size) == 1 &&
       EVP_CIPHER_CTX_ctrl(cipher, EVP_CTRL_GCM_GET_TAG, kTagBytes, out + text.size()) == 1;
   AZIMUTH_CHECK(done);
@@ -292,9 +277,12 @@ std::string SealedDatagrams::seal(std::string_view text, std::string_view id) {
 SealedDatagrams::Opened SealedDatagrams::open(Instant now, std::string_view datagram) {
   Opened opened;
   opened.fault = machine_->open(now, datagram, opened.text, opened.key);
-  if (opened.fault != DatagramFault::kNone) opened.text.clear();
-  ++counters_.opened[static_cast<std::size_t>(opened.fault)];
-  opened.worth_a_line = machine_->worth_a_line(now, opened.fault);
+  const auto fault = static_cast<std::size_t>(opened.fault);
+  ++counters_.opened[fault];
+  if (opened.fault == DatagramFault::kNone) return opened;
+  opened.text.clear();
+  opened.worth_a_line = now >= machine_->next_line[fault];
+  if (opened.worth_a_line) machine_->next_line[fault] = now + kLineEvery;
   return opened;
 }
 
