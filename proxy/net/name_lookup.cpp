@@ -45,9 +45,8 @@ NameLookup::Answer look_up(const Endpoint& endpoint) {
 void NameLookup::start(const Endpoint& endpoint) {
   if (running()) return;
   question_ = std::make_shared<Question>();
-  question_->endpoint = endpoint;
-  const auto ask = [question = question_] {
-    question->answer = look_up(question->endpoint);
+  const auto ask = [question = question_, endpoint] {
+    question->answer = look_up(endpoint);
     question->answered.store(true, std::memory_order_release);
   };
   try {

@@ -34,7 +34,6 @@ class NameLookup {
 
  private:
   struct Question {
-    Endpoint endpoint;
     Answer answer;
     std::atomic<bool> answered{false};
   };

@@ -124,13 +124,12 @@ std::string address_text(const SocketAddress& address, bool redis_style) {
   if (address.family() == AF_INET) {
     const auto* v4 = reinterpret_cast<const sockaddr_in*>(&address.storage);
     inet_ntop(AF_INET, &v4->sin_addr, host, sizeof(host));
-    return std::string(host) + ":" + std::to_string(ntohs(v4->sin_port));
+    return std::string(host) + ":" + std::to_string(address.port());
   }
   if (address.family() == AF_INET6) {
     const auto* v6 = reinterpret_cast<const sockaddr_in6*>(&address.storage);
     inet_ntop(AF_INET6, &v6->sin6_addr, host, sizeof(host));
-    const std::string port = std::to_string(ntohs(v6->sin6_port));
-    return "[" + std::string(host) + "]:" + port;
+    return "[" + std::string(host) + "]:" + std::to_string(address.port());
   }
   if (address.family() == AF_UNIX && address.size > offsetof(sockaddr_un, sun_path)) {
     const auto* un = reinterpret_cast<const sockaddr_un*>(&address.storage);

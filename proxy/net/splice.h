@@ -13,20 +13,17 @@
 #pragma once
 
 #include <cstddef>
+#include <optional>
 #include <string_view>
 
 #include "conf/limits.h"
 #include "proxy/base/buffer.h"
+#include "proxy/net/files.h"
 
 namespace azimuth {
 
 class SplicePipe {
  public:
-  SplicePipe() = default;
-  ~SplicePipe();
-  SplicePipe(const SplicePipe&) = delete;
-  SplicePipe& operator=(const SplicePipe&) = delete;
-
   // With this much of a body still to come, the connection's next value is probably large too. It
   // then pays to read that value's header in a separate call and splice its body. For smaller
   // bodies, copying twice was measured to be cheaper.
@@ -45,10 +42,8 @@ class SplicePipe {
 
  private:
   bool open();
-  void close();
 
-  int read_end_ = -1;
-  int write_end_ = -1;
+  std::optional<OwnedFd> write_end_, read_end_;
   bool unusable_ = false;
 };
 

@@ -23,11 +23,11 @@ enum class CallKind : uint8_t {
 
 enum class Format : uint8_t { kJson, kBase64, kResp2 };
 
-// Call begin(), feed() for each piece of the body, and finish(); stop at the first Failure.
 // @upstash/redis 1.34.5 to 1.38.3 sends the sync token of the last response but one. Nothing: the
 // request does not name a release of that SDK.
 std::optional<bool> sends_token_late(const HttpHead& head);
 
+// Call begin(), feed() for each piece of the body, and finish(); stop at the first Failure.
 class Call {
  public:
   explicit Call(Scripts& scripts) : commands_(scripts) {}

@@ -82,8 +82,8 @@ class Results {
   bool transaction_ = false;
   bool broken_ = false;
   uint64_t awaited_ = 0;  // results
-  uint64_t before_results_ =
-      0;                        // of a transaction: +OK, each +QUEUED, and the head of EXEC's array
+  // Of a transaction: +OK, each +QUEUED, and the head of EXEC's array.
+  uint64_t before_results_ = 0;
   std::vector<uint64_t> open_;  // elements to come in each open array
   uint64_t total_ = 0;
   uint64_t errors_ = 0;
