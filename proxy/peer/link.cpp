@@ -294,7 +294,7 @@ void Link::die(LinkFault fault, std::string_view why) {
 // this node accepts no key that the peer has proved.
 void Link::prove_keys() {
   std::string proofs;
-  for (const std::string& psk : links_.settings().psks()) {
+  for (const std::string& psk : links_.settings().psks) {
     proofs += key_proof(psk, opener_, *channel_);
   }
   put_frame(FrameType::kKeys, 0, proofs);
@@ -302,7 +302,7 @@ void Link::prove_keys() {
 
 // The peer's proofs are kept, because this node may get their keys later.
 void Link::check_keys() {
-  for (const std::string& psk : links_.settings().psks()) {
+  for (const std::string& psk : links_.settings().psks) {
     if (psk == channel_->key()) return;
     const std::string wanted = key_proof(psk, !opener_, *channel_);
     for (std::size_t at = 0; at + wanted.size() <= peer_proofs_.size(); at += wanted.size()) {

@@ -313,7 +313,7 @@ void Link::on_hello(std::string_view payload) {
   links_.on_link_up(*this);
   check_keys();  // the handshake may have begun before a key was retired
   if (dead()) return;
-  if (!links_.settings().other_psks.empty()) prove_keys();
+  if (links_.settings().psks.size() > 1) prove_keys();
   if (!plain_.empty()) mark_dirty();
   update_poll();
 }

@@ -201,18 +201,11 @@ void Links::make_room_for_handshake() {
 
 // --- keys --------------------------------------------------------------------------------------
 
-std::vector<std::string> LinkSettings::psks() const {
-  std::vector<std::string> all = other_psks;
-  all.insert(all.begin(), psk);
-  return all;
-}
-
 void use_keys(LinkSettings& settings, const KeysInForce& keys) {
-  settings.psk = keys.accepted.front().link.view();
-  settings.other_psks.clear();
+  settings.psks.clear();
   settings.psk_by_address.clear();
   for (const ClusterKeys& key : keys.accepted) {
-    if (key.link.view() != settings.psk) settings.other_psks.emplace_back(key.link.view());
+    add_once(settings.psks, std::string(key.link.view()));
     for (const auto& [address, id] : keys.by_address) {
       if (id == key.id) settings.psk_by_address[address] = key.link.view();
     }
@@ -220,9 +213,9 @@ void use_keys(LinkSettings& settings, const KeysInForce& keys) {
 }
 
 void Links::set_keys(const KeysInForce& keys) {
-  const std::vector<std::string> before = settings_.psks();
+  const std::vector<std::string> before = settings_.psks;
   use_keys(settings_, keys);
-  if (closed_ || settings_.psks() == before) return;
+  if (closed_ || settings_.psks == before) return;
   make_channels();
   for (Link* link : all_links()) {
     if (link->up()) link->prove_keys();
@@ -238,8 +231,8 @@ void Links::set_certificates(std::shared_ptr<const LinkCertificates> certificate
 // A maker for each key: it opens links by that one, and accepts all.
 void Links::make_channels() {
   channels_.clear();
-  for (const std::string& psk : settings_.psks()) {
-    std::vector<std::string> others = settings_.psks();
+  for (const std::string& psk : settings_.psks) {
+    std::vector<std::string> others = settings_.psks;
     std::erase(others, psk);
     channels_[psk] = std::make_shared<SecureChannelMaker>(psk, others, settings_.plaintext,
                                                           settings_.certificates);
@@ -247,8 +240,8 @@ void Links::make_channels() {
 }
 
 const std::shared_ptr<SecureChannelMaker>& Links::channels_for(const std::string& address) const {
-  const auto found = settings_.psk_by_address.find(address);
-  return channels_.at(found == settings_.psk_by_address.end() ? settings_.psk : found->second);
+  const std::string* const known = find_in(settings_.psk_by_address, address);
+  return channels_.at(known != nullptr ? *known : settings_.psks.front());
 }
 
 // --- the turn ----------------------------------------------------------------------------------

@@ -40,7 +40,6 @@ namespace azimuth {
 struct LinkSettings {
   std::string cluster, node, zone, region;
   std::uint64_t boot = 0;
-  std::string psk;         // 32 bytes, derived from the cluster key for links
   bool plaintext = false;  // peer.plaintext: no encryption; the key is still asked for
   Compression compression = Compression::kAuto;
   std::uint32_t level_min = 1, level_max = 6;
@@ -48,12 +47,10 @@ struct LinkSettings {
   std::size_t pack_memory_bytes_max = kPackMemoryBytesMax;
   // peer.tls_cert_file and so on: asked for beside the key. None: the key alone.
   std::shared_ptr<const LinkCertificates> certificates;
-  // While the key changes: those that are accepted beside `psk`, and the one of them to open a
-  // link with, by the peer's address.
-  std::vector<std::string> other_psks;
+  // 32 bytes each, derived for links from the accepted cluster keys. There is one, except while the
+  // key changes. Links are opened with the first, unless the peer's address has an entry below.
+  std::vector<std::string> psks;
   std::map<std::string, std::string> psk_by_address;
-
-  std::vector<std::string> psks() const;  // `psk`, then the others
 };
 void use_keys(LinkSettings& settings, const KeysInForce& keys);
 

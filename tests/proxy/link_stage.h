@@ -152,7 +152,7 @@ inline LinkSettings settings_of(const std::string& node) {
   settings.node = node;
   settings.zone = "z1";
   settings.boot = 7;
-  settings.psk = kKey;
+  settings.psks = {kKey};
   return settings;
 }
 

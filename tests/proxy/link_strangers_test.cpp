@@ -12,7 +12,7 @@ using namespace azimuth::stage;
 
 TEST_CASE("I9: a peer with another key gets nothing and says nothing") {
   const bool plaintext = GENERATE(false, true);
-  Pair pair([](LinkSettings& settings) { settings.psk = std::string(32, 'w'); }, plaintext);
+  Pair pair([](LinkSettings& settings) { settings.psks = {std::string(32, 'w')}; }, plaintext);
   User user;
   pair.open(user);
   user.say("SET a b\r\n");
