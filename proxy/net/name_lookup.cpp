@@ -5,7 +5,6 @@
 #include <cstring>
 #include <system_error>
 #include <thread>
-#include <utility>
 
 namespace azimuth {
 namespace {

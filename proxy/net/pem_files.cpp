@@ -6,18 +6,15 @@
 #include <openssl/ssl.h>
 #include <openssl/x509.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
-#include <cstdio>
 #include <cstring>
 #include <ctime>
 #include <utility>
 
 #include "conf/limits.h"
 #include "conf/plain_text.h"
-#include "conf/result.h"
 #include "proxy/net/files.h"
 
 namespace azimuth {

@@ -1,7 +1,6 @@
 #include "proxy/net/socket.h"
 
 #include <arpa/inet.h>
-#include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <sys/ioctl.h>
 #include <sys/stat.h>
@@ -11,11 +10,9 @@
 #include <array>
 #include <cerrno>
 #include <cstdlib>
-#include <cstring>
 #include <filesystem>
 #include <fstream>
 #include <sstream>
-#include <string>
 
 #include "proxy/net/files.h"
 #include "proxy/net/name_lookup.h"

@@ -7,7 +7,6 @@
 
 #include "conf/fingerprint.h"
 #include "conf/limits.h"
-#include "conf/result.h"
 #include "proxy/net/openssl.h"
 #include "proxy/net/pem_files.h"
 #include "proxy/net/static_binary.h"

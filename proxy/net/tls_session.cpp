@@ -11,7 +11,6 @@
 
 #include "conf/limits.h"
 #include "proxy/net/openssl.h"
-#include "proxy/net/tls_context.h"
 #include "proxy/net/tls_faults.h"
 #include "proxy/net/wire.h"
 

@@ -1,6 +1,5 @@
 #include "proxy/peer/frame.h"
 
-#include <algorithm>
 #include <cstring>
 
 #include "conf/result.h"

@@ -8,8 +8,6 @@
 // Owned by a worker's Links, and used on its thread.
 #pragma once
 
-#include <uv.h>
-
 #include <cstddef>
 #include <cstdint>
 #include <functional>

@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "conf/limits.h"
-#include "proxy/net/socket.h"
 
 namespace azimuth {
 

@@ -1,6 +1,5 @@
 #include "proxy/rest/call.h"
 
-#include <algorithm>
 #include <array>
 #include <charconv>
 #include <utility>

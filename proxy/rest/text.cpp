@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "conf/letters.h"
-
 namespace azimuth::rest {
 namespace {
 

@@ -3,7 +3,6 @@
 #include <array>
 #include <cerrno>
 #include <cstring>
-#include <optional>
 #include <utility>
 
 #include "health/base/round_trip.h"
@@ -13,7 +12,6 @@
 #include "proxy/data/target.h"
 #include "proxy/group/redis/blocking_socket.h"
 #include "proxy/peer/datagram_socket.h"
-#include "proxy/peer/frame.h"
 #include "proxy/peer/sealed_datagram.h"
 
 namespace azimuth {
