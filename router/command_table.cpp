@@ -211,18 +211,16 @@ bool asks_to_block(const CommandRow& row, std::span<const std::string_view> args
   if (row.handling != Handling::kBlockingIfAsked) return false;
   // TS.READ key from [MAX_COUNT n] [BLOCK ms n], with its options in either order.
   if (is(row, CommandId::kTsRead)) {
-    return args.size() > 5 || (args.size() > 3 && !same_word(until_nul(args[3]), "max_count"));
+    return args.size() > 5 || (args.size() > 3 && !same_word(args[3], "max_count"));
   }
   for (std::size_t i = 1; i < args.size(); ++i) {
-    const std::string_view option = until_nul(args[i]);
-    if (equal_ignoring_case(option, "BLOCK")) return true;
-    if (equal_ignoring_case(option, "STREAMS")) return false;
-    if (equal_ignoring_case(option, "COUNT") || equal_ignoring_case(option, "CLAIM") ||
-        equal_ignoring_case(option, "MAXCOUNT") || equal_ignoring_case(option, "MAXSIZE")) {
+    if (same_word(args[i], "BLOCK")) return true;
+    if (same_word(args[i], "STREAMS")) return false;
+    if (is_any_word(args[i], {"COUNT", "CLAIM", "MAXCOUNT", "MAXSIZE"})) {
       i += 1;
-    } else if (equal_ignoring_case(option, "GROUP")) {
+    } else if (same_word(args[i], "GROUP")) {
       i += 2;
-    } else if (!equal_ignoring_case(option, "NOACK")) {
+    } else if (!same_word(args[i], "NOACK")) {
       return true;  // perhaps an option of a newer server, and BLOCK may follow
     }
   }

@@ -88,7 +88,7 @@ void add_sort_destination(KeyArgs args, FoundKeys& keys) {
 
 void add_geo_destination(KeyArgs args, FoundKeys& keys) {
   for (std::size_t i = 5; i + 1 < args.size(); ++i) {
-    if (same_word(args[i], "STORE") || same_word(args[i], "STOREDIST")) keys = {args[1], args[++i]};
+    if (is_any_word(args[i], {"STORE", "STOREDIST"})) keys = {args[1], args[++i]};
   }
 }
 

@@ -1,7 +1,7 @@
 #include "session/client_command.h"
 
 #include <algorithm>
-#include <charconv>
+#include <concepts>
 #include <utility>
 
 #include "conf/letters.h"
@@ -18,19 +18,13 @@ Error refused(std::string_view text) {
 
 // What Redis says when a container's subcommand does not take so many arguments.
 Error subcommand_syntax_error(std::span<const std::string_view> args) {
-  std::string command(until_nul(args[0]));
-  for (char& c : command) {
-    if (c >= 'a' && c <= 'z') c = static_cast<char>(c - ('a' - 'A'));
-  }
   return refused("unknown subcommand or wrong number of arguments for '" +
-                 std::string(until_nul(args[1]).substr(0, 128)) + "'. Try " + command + " HELP.");
+                 std::string(until_nul(args[1]).substr(0, 128)) + "'. Try " +
+                 in_capitals(until_nul(args[0])) + " HELP.");
 }
 
-template <class Number>
-void append_field(std::string& out, std::string_view key, Number value) {
-  char digits[24];
-  out += key;
-  out.append(digits, std::to_chars(digits, digits + sizeof(digits), value).ptr);
+void append_field(std::string& out, std::string_view key, std::integral auto value) {
+  out.append(key).append(std::to_string(value));
 }
 
 void append_flags(std::string& out, std::uint32_t flags) {
@@ -43,9 +37,9 @@ void append_flags(std::string& out, std::uint32_t flags) {
 
 Result<ClientType> client_type_of(std::string_view text) {
   if (same_word(text, "normal")) return ClientType::kNormal;
-  if (same_word(text, "slave") || same_word(text, "replica")) return ClientType::kReplica;
+  if (is_any_word(text, {"slave", "replica"})) return ClientType::kReplica;
   if (same_word(text, "pubsub")) return ClientType::kPubsub;
-  if (same_word(text, "master") || same_word(text, "primary")) return ClientType::kMaster;
+  if (is_any_word(text, {"master", "primary"})) return ClientType::kMaster;
   return refused("Unknown client type '" + std::string(until_nul(text)) + "'");
 }
 
@@ -90,10 +84,8 @@ Outcome take_filter(std::string_view option, std::string_view value, ClientFilte
     filter.flags = value;
   } else if (same_word(option, "capa")) {
     filter.capa = value;
-  } else if (same_word(option, "skipme") && same_word(value, "yes")) {
-    filter.skip_self = true;
-  } else if (same_word(option, "skipme") && same_word(value, "no")) {
-    filter.skip_self = false;
+  } else if (same_word(option, "skipme") && is_any_word(value, {"yes", "no"})) {
+    filter.skip_self = same_word(value, "yes");
   } else {
     return refused(kSyntaxErrorReply);
   }
@@ -121,8 +113,7 @@ Outcome take_filters(std::span<const std::string_view> args, ClientFilter& filte
 }
 
 bool has_all(std::string_view letters, std::string_view wanted) {
-  return std::all_of(wanted.begin(), wanted.end(),
-                     [&](char c) { return letters.find(c) != std::string_view::npos; });
+  return wanted.find_first_not_of(letters) == std::string_view::npos;
 }
 
 // "127.0.0.1:5000", "[::1]:5000" without the port.
@@ -173,13 +164,9 @@ Result<ClientListRequest> parse_client_list(std::span<const std::string_view> ar
   if (args.size() > 3 && same_word(args[2], "id")) {
     for (i = 3; i < args.size(); ++i) {
       const auto id = parse_integer(args[i]);
-      if (id) {
-        request.ids.push_back(*id);
-      } else if (i == 3 || i + 1 == args.size()) {
-        return refused("Invalid client ID");
-      } else {
-        break;
-      }
+      if (!id && (i == 3 || i + 1 == args.size())) return refused("Invalid client ID");
+      if (!id) break;
+      request.ids.push_back(*id);
     }
   }
   const Outcome taken = take_filters(args.subspan(i), request.filter);

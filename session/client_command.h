@@ -34,11 +34,11 @@ enum ClientFlag : std::uint32_t {
 
 enum class ClientType : std::uint8_t { kNormal, kReplica, kMaster, kPubsub };
 
-// One client as CLIENT LIST shows it. Borrows its texts; ages in seconds, sizes in bytes.
+// One client as CLIENT LIST shows it. Borrows its views; ages in seconds, sizes in bytes.
 struct ClientDescription {
   std::uint64_t id = 0;
-  std::string_view addr;   // "127.0.0.1:5000", "[::1]:5000", "/run/redis.sock:0"
-  std::string_view laddr;  // the same of our end
+  std::string addr;   // "127.0.0.1:5000", "[::1]:5000", "/run/redis.sock:0"
+  std::string laddr;  // the same of our end
   int fd = -1;
   std::string_view name;
   std::int64_t age = 0;

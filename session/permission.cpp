@@ -1,5 +1,6 @@
 #include "session/permission.h"
 
+#include <algorithm>
 #include <array>
 
 #include "conf/letters.h"
@@ -99,11 +100,10 @@ AclQuestion question_for(std::span<const std::string_view> args, bool has_failov
 
 bool says_yes(std::span<const std::string_view> args, std::string_view reply) {
   const Row* const row = row_for(args);
-  if (row == nullptr) return false;
-  for (const std::string_view yes : row->yes) {
-    if (!yes.empty() && reply.starts_with(yes)) return true;
-  }
-  return false;
+  const auto begins = [reply](std::string_view yes) {
+    return !yes.empty() && reply.starts_with(yes);
+  };
+  return row != nullptr && std::ranges::any_of(row->yes, begins);
 }
 
 std::string_view local_only_setting(std::string_view command,
@@ -114,9 +114,7 @@ std::string_view local_only_setting(std::string_view command,
   }
   if (command != "config|set") return {};
   for (std::size_t i = 2; i < args.size(); i += 2) {
-    if (same_word(until_nul(args[i]), "dir") || same_word(until_nul(args[i]), "dbfilename")) {
-      return "enable-protected-configs";
-    }
+    if (is_any_word(args[i], {"dir", "dbfilename"})) return "enable-protected-configs";
   }
   return {};
 }

@@ -35,19 +35,10 @@ void apply_reset(Session& session) {
 }
 
 bool set_reply_mode(Session& session, ReplyMode mode) noexcept {
-  switch (mode) {
-    case ReplyMode::kOn:
-      session.reply_off = false;
-      session.reply_skip = false;
-      return true;
-    case ReplyMode::kOff:
-      session.reply_off = true;
-      return false;
-    case ReplyMode::kSkip:
-      if (!session.reply_off) session.reply_skip_next = true;
-      return false;
-  }
-  return false;
+  if (mode == ReplyMode::kOn) session.reply_off = session.reply_skip = false;
+  if (mode == ReplyMode::kOff) session.reply_off = true;
+  if (mode == ReplyMode::kSkip && !session.reply_off) session.reply_skip_next = true;
+  return mode == ReplyMode::kOn;
 }
 
 }  // namespace azimuth

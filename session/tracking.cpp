@@ -1,6 +1,6 @@
 #include "session/tracking.h"
 
-#include <algorithm>
+#include <vector>
 
 #include "session/strict_integer.h"
 #include "session/words.h"
@@ -14,13 +14,14 @@ Error not_tracked(std::string_view text) {
 
 // One begins with the other.
 bool overlap(std::string_view a, std::string_view b) {
-  const std::size_t n = std::min(a.size(), b.size());
-  return a.substr(0, n) == b.substr(0, n);
+  return a.starts_with(b) || b.starts_with(a);
 }
 
-Result<TrackingRequest> parse_options(std::span<const std::string_view> args,
-                                      const ClientExists& client_exists) {
-  TrackingRequest request;
+// `prefixes` gets those of the command, in its order.
+Result<TrackingState> parse_options(std::span<const std::string_view> args,
+                                    const ClientExists& client_exists,
+                                    std::vector<std::string>& prefixes) {
+  TrackingState request;
   for (std::size_t j = 3; j < args.size(); ++j) {
     const bool more = j + 1 < args.size();
     if (same_word(args[j], "redirect") && more) {
@@ -43,7 +44,7 @@ Result<TrackingRequest> parse_options(std::span<const std::string_view> args,
     } else if (same_word(args[j], "noloop")) {
       request.noloop = true;
     } else if (same_word(args[j], "prefix") && more) {
-      request.prefixes.emplace_back(args[++j]);
+      prefixes.emplace_back(args[++j]);
     } else {
       return not_tracked(kSyntaxErrorReply);
     }
@@ -59,8 +60,7 @@ std::string collision(std::string_view given, std::string_view whose, std::strin
 }
 
 // The first of a prefix's collisions, as Redis looks for them; empty: none.
-std::string find_collision(const TrackingRequest& request, const TrackingState& current) {
-  const auto& given = request.prefixes;
+std::string find_collision(const std::vector<std::string>& given, const TrackingState& current) {
   for (std::size_t i = 0; i < given.size(); ++i) {
     for (const std::string& held : current.prefixes) {
       if (overlap(held, given[i])) return collision(given[i], "an existing", held);
@@ -73,8 +73,9 @@ std::string find_collision(const TrackingRequest& request, const TrackingState& 
 }
 
 // Does what is asked fit together, and to what the client is? Empty: yes.
-std::string find_conflict(const TrackingRequest& request, const TrackingState& current) {
-  if (!request.bcast && !request.prefixes.empty()) {
+std::string find_conflict(const TrackingState& request, const std::vector<std::string>& prefixes,
+                          const TrackingState& current) {
+  if (!request.bcast && !prefixes.empty()) {
     return "PREFIX option requires BCAST mode to be enabled";
   }
   if (current.on && current.bcast != request.bcast) {
@@ -91,42 +92,28 @@ std::string find_conflict(const TrackingRequest& request, const TrackingState& c
     return "You can't switch OPTIN/OPTOUT mode before disabling tracking for this client, and then "
            "re-enabling it with a different mode.";
   }
-  return request.bcast ? find_collision(request, current) : std::string();
+  return find_collision(prefixes, current);
 }
 
 }  // namespace
 
-Result<TrackingRequest> parse_client_tracking(std::span<const std::string_view> args,
-                                              const TrackingState& current,
-                                              const ClientExists& client_exists) {
+Result<TrackingState> parse_client_tracking(std::span<const std::string_view> args,
+                                            const TrackingState& current,
+                                            const ClientExists& client_exists) {
   if (args.size() < 3) return not_tracked(kSyntaxErrorReply);
-  auto parsed = parse_options(args, client_exists);
-  if (!parsed) return parsed;
-  if (same_word(args[2], "on")) {
-    const std::string conflict = find_conflict(*parsed, current);
-    if (!conflict.empty()) return not_tracked(conflict);
-    parsed->on = true;
-    return parsed;
-  }
+  std::vector<std::string> prefixes;
+  Result<TrackingState> next = parse_options(args, client_exists, prefixes);
+  if (!next) return next;
   // OFF takes options, too, and ignores them.
-  if (same_word(args[2], "off")) return TrackingRequest{};
-  return not_tracked(kSyntaxErrorReply);
-}
-
-void apply_tracking(TrackingState& state, const TrackingRequest& request) {
-  if (!request.on) {
-    state = TrackingState{};
-    return;
-  }
-  state.on = true;
-  state.bcast = request.bcast;
-  state.optin = request.optin;
-  state.optout = request.optout;
-  state.noloop = request.noloop;
-  state.redirect = request.redirect;
-  if (!request.bcast) return;
-  if (request.prefixes.empty()) state.prefixes.emplace();
-  state.prefixes.insert(request.prefixes.begin(), request.prefixes.end());
+  if (same_word(args[2], "off")) return TrackingState{};
+  if (!same_word(args[2], "on")) return not_tracked(kSyntaxErrorReply);
+  const std::string conflict = find_conflict(*next, prefixes, current);
+  if (!conflict.empty()) return not_tracked(conflict);
+  next->on = true;
+  next->prefixes = current.prefixes;
+  next->prefixes.insert(prefixes.begin(), prefixes.end());
+  if (next->bcast && prefixes.empty()) next->prefixes.emplace();
+  return next;
 }
 
 std::int64_t tracking_redirect(const TrackingState& state) {

@@ -13,12 +13,10 @@
 
 #include <cstdint>
 #include <functional>
-#include <optional>
 #include <set>
 #include <span>
 #include <string>
 #include <string_view>
-#include <vector>
 
 #include "conf/result.h"
 
@@ -38,27 +36,14 @@ struct TrackingState {
   friend bool operator==(const TrackingState&, const TrackingState&) = default;
 };
 
-struct TrackingRequest {
-  bool on = false;
-  bool bcast = false;
-  bool optin = false;
-  bool optout = false;
-  bool noloop = false;
-  std::uint64_t redirect = 0;
-  std::vector<std::string> prefixes;
-};
-
 // Is there a client of this id?
 using ClientExists = std::function<bool(std::int64_t id)>;
 
-// `args` is the whole command, "CLIENT" first, at least three. An error's message is the whole
-// reply, "-ERR ...\r\n".
-Result<TrackingRequest> parse_client_tracking(std::span<const std::string_view> args,
-                                              const TrackingState& current,
-                                              const ClientExists& client_exists);
-
-// What the session is after Redis has answered +OK.
-void apply_tracking(TrackingState& state, const TrackingRequest& request);
+// `args` is the whole command, "CLIENT" first, at least three. Returns what `current` becomes
+// once Redis has answered +OK. An error's message is the whole reply, "-ERR ...\r\n".
+Result<TrackingState> parse_client_tracking(std::span<const std::string_view> args,
+                                            const TrackingState& current,
+                                            const ClientExists& client_exists);
 
 // What CLIENT GETREDIR answers, and "redir=" in CLIENT LIST.
 std::int64_t tracking_redirect(const TrackingState& state);

@@ -286,11 +286,6 @@ ReplyOrStep azimuth_status(const Invocation& asked) {
   return out;
 }
 
-bool is_slowlog_command(Args args) {
-  return args.size() >= 3 &&
-         (same_word(args[2], "get") || same_word(args[2], "len") || same_word(args[2], "reset"));
-}
-
 std::string slowlog_reply(std::string_view what, const std::vector<SlowlogEntry>& entries) {
   if (same_word(what, "reset")) return std::string(kOkReply);
   if (same_word(what, "len")) return ":" + std::to_string(entries.size()) + "\r\n";
@@ -439,7 +434,7 @@ constexpr AzimuthSubcommand kAzimuthSubcommands[] = {
     {"durability", 2, 3, false, azimuth_durability},
     {"errors", 2, 3, false, azimuth_errors},
     {"session", 2, 3, false, azimuth_session},
-    {"slowlog", 2, SIZE_MAX, true, azimuth_slowlog},
+    {"slowlog", 3, SIZE_MAX, true, azimuth_slowlog},
     {"switchover", 2, 3, true, azimuth_wish},
     {"elect", 4, 4, true, azimuth_wish},
     {"member", 4, 4, true, azimuth_wish},
@@ -452,7 +447,7 @@ const AzimuthSubcommand* azimuth_subcommand(Args args) {
   for (const AzimuthSubcommand& each : kAzimuthSubcommands) {
     const bool fits = args.size() >= each.words_min && args.size() <= each.words_max;
     if (!fits || !same_word(args[1], each.name)) continue;
-    if (each.run == azimuth_slowlog && !is_slowlog_command(args)) break;
+    if (each.run == azimuth_slowlog && !is_any_word(args[2], {"get", "len", "reset"})) break;
     if (each.run != azimuth_wish || wish_in(args)) return &each;
   }
   return nullptr;

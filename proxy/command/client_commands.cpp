@@ -35,21 +35,13 @@ using OnFound = std::function<void(const FoundClients&)>;
 
 // --- searching one worker's clients -------------------------------------------------------------
 
-// A client's description, with the texts that it borrows.
-struct Described {
-  ClientDescription line;
-  std::string addr, laddr;
-};
-
-void describe(Worker& worker, Client& client, uint64_t asker, Described& out) {
+ClientDescription describe(Worker& worker, Client& client, uint64_t asker) {
   const Session& session = client.session;
-  ClientDescription& line = out.line;
-  out.addr = client.wire.peer_text();
-  out.laddr = client.wire.local_text();
+  ClientDescription line;
   const auto now_s = static_cast<int64_t>(worker.now_ms() / 1000);
   line.id = client.id;
-  line.addr = out.addr;
-  line.laddr = out.laddr;
+  line.addr = client.wire.peer_text();
+  line.laddr = client.wire.local_text();
   line.fd = client.wire.fd();
   line.name = session.name();
   line.age = now_s - client.created_s;
@@ -86,12 +78,13 @@ void describe(Worker& worker, Client& client, uint64_t asker, Described& out) {
   if (session.tracking) line.flags |= kClientTracking;
   if (session.no_evict) line.flags |= kClientNoEvict;
   if (client.wait == Wait::kBlocked) line.flags |= kClientBlocked;
-  if (out.addr.find('/') != std::string::npos) line.flags |= kClientUnixSocket;
+  if (line.addr.find('/') != std::string::npos) line.flags |= kClientUnixSocket;
   if (session.tracking && session.extra_) {
     line.redir = tracking_redirect(session.extra_->tracking);
     if (session.extra_->tracking.bcast) line.flags |= kClientBcast;
   }
   if (const ShardPath* const shards = worker.shards()) shards->describe(client, line);
+  return line;
 }
 
 // The id by which the asker's node can unblock `client` at Redis, as a line; empty if there is
@@ -112,16 +105,15 @@ std::string search_worker(Worker& worker, const ClientQuery& query) {
   std::vector<Client*> killed;
   worker.clients().for_each([&](Client& client) {
     if (!query.concerns_client(client.id)) return;
-    Described described;
-    describe(worker, client, query.asker, described);
+    ClientDescription described = describe(worker, client, query.asker);
     // A client whose user is unknown matches every KILL USER, or it could hide from it.
     if (client.nameless && query.filter.user && query.action != ClientAction::kList) {
-      described.line.user = *query.filter.user;
+      described.user = *query.filter.user;
     }
-    if (!query.filter.matches(described.line, query.asker)) return;
+    if (!query.filter.matches(described, query.asker)) return;
     switch (query.action) {
       case ClientAction::kList:
-        append_client_line(lines, described.line);
+        append_client_line(lines, described);
         lines += '\n';
         break;
       case ClientAction::kKill:
@@ -212,15 +204,6 @@ void search_clients(Worker& home, const ClientQuery& query, const OnFound& done)
   });
 }
 
-// The line of CLIENT INFO, with its '\n'.
-std::string client_line(Worker& worker, Client& client) {
-  Described described;
-  describe(worker, client, client.id, described);
-  std::string line;
-  append_client_line(line, described.line);
-  return line + '\n';
-}
-
 // --- CLIENT LIST, KILL and UNBLOCK -------------------------------------------------------------
 
 void answer_list(Worker& worker, Client& client, const ClientQuery& query,
@@ -271,14 +254,6 @@ void perform_query(Worker& worker, Client& client, Args args) {
   search_clients(worker, *query, continuation(worker, client, then));
 }
 
-bool is_ours(std::string_view sub) {
-  for (const char* each : {"id", "getname", "setname", "info", "list", "kill", "unblock",
-                           "no-evict", "reply", "setinfo", "capa"}) {
-    if (same_word(sub, each)) return true;
-  }
-  return false;
-}
-
 }  // namespace
 
 bool names_clients(const CommandRow& row, Args args) {
@@ -325,7 +300,9 @@ Step handle_client(Worker& worker, Client& client, const Request& request, const
   }
   // An unknown subcommand may change the connection's state, so it must not run on a shared one.
   if (row.container == row.id) return forward_single_use(worker, client, request, row);
-  if (!is_ours(sub)) return forward_plain(worker, client, request, &row);
+  const bool ours = is_any_word(sub, {"id", "getname", "setname", "info", "list", "kill", "unblock",
+                                      "no-evict", "reply", "setinfo", "capa"});
+  if (!ours) return forward_plain(worker, client, request, &row);
   return ask_permission(worker, client, request, row);
 }
 
@@ -350,8 +327,10 @@ void perform_client(Worker& worker, Client& client, Args args) {
     if (client.dedicated != nullptr) client.dedicated->wear_name();
     out = kOkReply;
   } else if (same_word(sub, "info")) {
-    append_verbatim(out, client.session.protocol, "txt", client_line(worker, client));
-  } else if (same_word(sub, "list") || same_word(sub, "kill") || same_word(sub, "unblock")) {
+    std::string line;
+    append_client_line(line, describe(worker, client, client.id));
+    append_verbatim(out, client.session.protocol, "txt", line + '\n');
+  } else if (is_any_word(sub, {"list", "kill", "unblock"})) {
     return perform_query(worker, client, args);
   } else if (same_word(sub, "no-evict")) {
     const auto wanted = parse_client_no_evict(args);

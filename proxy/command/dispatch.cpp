@@ -10,21 +10,12 @@
 #include "session/words.h"
 
 namespace azimuth {
-namespace {
-
-std::string upper(std::string_view text) {
-  std::string out(text);
-  for (char& c : out) c = c >= 'a' && c <= 'z' ? static_cast<char>(c - 32) : c;
-  return out;
-}
-
-}  // namespace
 
 std::string unknown_command(Args args) {
   const CommandRow* container = find_command(args[0]);
   if (container != nullptr && container->has_subcommands && args.size() > 1) {
     return error_line("unknown subcommand '" + std::string(until_nul(args[1]).substr(0, 128)) +
-                      "'. Try " + upper(args[0]) + " HELP.");
+                      "'. Try " + in_capitals(args[0]) + " HELP.");
   }
   std::string list;
   for (size_t i = 1; i < args.size() && list.size() < 128; ++i) {
@@ -203,9 +194,7 @@ Step info(Worker& worker, Client& client, const Request& request, const CommandR
   if (!role && !is(row, CommandId::kInfo)) return handle_cluster(worker, client, request, row);
   bool ours = request.frame.argc == 1 && !role, replicas = role;
   for (size_t i = 1; i < request.frame.stored; ++i) {
-    for (const char* section : {"default", "all", "everything", "azimuth"}) {
-      ours = ours || same_word(request.frame.args[i], section);
-    }
+    ours = ours || is_any_word(request.frame.args[i], {"default", "all", "everything", "azimuth"});
     replicas = replicas || same_word(request.frame.args[i], "replication");
   }
   const bool collects = ours || (replicas && worker.backend().clustered()) ||
@@ -227,7 +216,7 @@ Step refuse_with(Worker& worker, Client& client, std::string_view error) {
 }
 
 Step refuse_as(Worker& worker, Client& client, std::string_view command, const char* why) {
-  std::string name = upper(command);
+  std::string name = in_capitals(command);
   std::replace(name.begin(), name.end(), '|', ' ');
   return refuse_with(worker, client, error_line("azimuth: " + name + why));
 }

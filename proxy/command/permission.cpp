@@ -40,7 +40,7 @@ std::string not_permitted(std::string_view reply) {
 // Whether the primary's node carries out this AZIMUTH command. ELECT and REGION LOST are for a
 // cluster that has no primary.
 bool is_for_primary(Args args) {
-  return same_word(args[1], "switchover") || same_word(args[1], "member") ||
+  return is_any_word(args[1], {"switchover", "member"}) ||
          (same_word(args[1], "region") && !same_word(args[2], "lost"));
 }
 
@@ -293,7 +293,7 @@ std::string_view kept_by(Worker& worker, const Client& client, const CommandRow*
 }
 
 bool may_stream_unnamed(const Client& client, Args beginning) {
-  return beginning.size() > 1 && !same_word(until_nul(beginning[1]), "set") &&
+  return beginning.size() > 1 && !same_word(beginning[1], "set") &&
          local_only_setting_of_unnamed(beginning, client.identity->debug_hidden).empty();
 }
 

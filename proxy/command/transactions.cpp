@@ -23,8 +23,7 @@ Step queue_local(Worker& worker, Client& client, const Request& request, const C
   const std::vector<std::string_view> args = all_args(request);
   if (row.handling == Handling::kAzimuth) return poison(client);
   if (names_clients(row, args)) return queue_if_nobody(worker, client, request);
-  const bool mutes =
-      is(row, CommandId::kClientReply) && (same_word(args[2], "off") || same_word(args[2], "skip"));
+  const bool mutes = is(row, CommandId::kClientReply) && is_any_word(args[2], {"off", "skip"});
   const bool redirects = is(row, CommandId::kClientTracking) && args.size() > 4;
   if (mutes || redirects) return poison(client);
   const bool hello = row.handling == Handling::kHello;

@@ -95,7 +95,7 @@ bool caps_all_streams(const Command& command) {
   if (command.row.handling != Handling::kBlockingIfAsked || command.keys.size() < 2) return false;
   const auto options = command.args.first(command.args.size() - 2 * command.keys.size());
   return std::any_of(options.begin(), options.end(), [](std::string_view word) {
-    return same_word(word, "maxcount") || same_word(word, "maxsize");
+    return is_any_word(word, {"maxcount", "maxsize"});
   });
 }
 

@@ -84,10 +84,9 @@ void Tracker::find_recipient(const std::vector<std::string>& words) {
 }
 
 // Other options take new connections, which do not know what the client has read.
-void Tracker::apply(const TrackingRequest& request, Recipient recipient) {
+void Tracker::apply(const TrackingState& wanted, Recipient recipient) {
   Pipeline& pipeline = context_.pipeline;
-  const TrackingState before = state_;
-  apply_tracking(state_, request);
+  const TrackingState before = std::exchange(state_, wanted);
   if (state_ == before) return pipeline.finish(kOkReply);
   recipient_ = recipient;
   caching_ = broken_ = false;

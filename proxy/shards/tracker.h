@@ -57,7 +57,7 @@ class Tracker final : private ConnectionListener {
 
   Step ask_right(const Command& command);
   void find_recipient(const std::vector<std::string>& words);
-  void apply(const TrackingRequest& request, Recipient recipient);
+  void apply(const TrackingState& wanted, Recipient recipient);
   Step set_caching(const Command& command);
   std::string info() const;
   void turn_on(Tracked& tracked);

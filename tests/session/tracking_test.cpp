@@ -1,4 +1,5 @@
 #include "session/tracking.h"
+
 #include "tests/catch.h"
 
 namespace azimuth::tracking_test {
@@ -7,7 +8,7 @@ namespace {
 
 using Args = std::vector<std::string_view>;
 
-Result<TrackingRequest> parse(Args rest, const TrackingState& current = {}) {
+Result<TrackingState> parse(Args rest, const TrackingState& current = {}) {
   rest.insert(rest.begin(), {"CLIENT", "TRACKING"});
   return parse_client_tracking(rest, current, [](std::int64_t id) { return id == 7; });
 }
@@ -17,11 +18,10 @@ std::string error_of(const Args& rest, const TrackingState& current = {}) {
   return result.ok() ? std::string() : result.error().message;
 }
 
-TrackingState state_of(const Args& rest, TrackingState state = {}) {
+TrackingState state_of(const Args& rest, const TrackingState& state = {}) {
   const auto request = parse(rest, state);
   REQUIRE(request.ok());
-  apply_tracking(state, *request);
-  return state;
+  return *request;
 }
 
 std::string prefix_error(const std::string& what) {
