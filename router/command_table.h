@@ -92,14 +92,14 @@ struct CommandRow {
   std::string_view name;  // lower case; a subcommand's is "container|sub"
   std::uint32_t flags;    // CommandFlag
   std::int16_t arity;     // as in COMMAND: the exact argc, or -(the least argc)
-  std::int16_t first_key;
-  std::int16_t last_key;  // negative: counted from the end
-  std::int16_t key_step;  // 0: no keys at fixed places
+  std::int16_t first_key = 0;
+  std::int16_t last_key = 0;  // negative: counted from the end
+  std::int16_t key_step = 0;  // 0: no keys at fixed places
   std::uint16_t id;
   std::uint16_t container;  // the id of the container; of itself, if it is no subcommand
   Place place;
   Handling handling;
-  bool has_subcommands;
+  bool has_subcommands = false;
   const KeySpecs* key_specs = nullptr;  // of kExtra, in the place of first_key (key_specs.h)
 };
 
@@ -121,6 +121,10 @@ constexpr bool has_flag(const CommandRow& row, CommandFlag flag) noexcept {
 }
 constexpr bool is(const CommandRow& row, CommandId id) noexcept {
   return row.id == static_cast<std::uint16_t>(id);
+}
+constexpr bool is_any(const CommandRow& row, auto... ids) noexcept { return (is(row, ids) || ...); }
+constexpr bool is_handled_as(const CommandRow& row, auto... kinds) noexcept {
+  return ((row.handling == kinds) || ...);
 }
 
 std::span<const CommandRow> all_commands() noexcept;

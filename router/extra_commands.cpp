@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <limits>
 #include <utility>
 
 #include "conf/letters.h"
@@ -64,24 +63,16 @@ constexpr CommandRow make_unlisted(std::uint32_t flags, Handling handling) {
   return {.name = "unknown",
           .flags = kExtra | kWrite | flags,
           .arity = -1,
-          .first_key = 0,
-          .last_key = 0,
-          .key_step = 0,
           .id = kExtraCommandId,
           .container = kExtraCommandId,
           .place = Place::kPrimary,
-          .handling = handling,
-          .has_subcommands = false};
+          .handling = handling};
 }
 constexpr CommandRow kUnlistedFamiliar = make_unlisted(kNoFlags, Handling::kForward);
 constexpr CommandRow kUnlistedUnfamiliar = make_unlisted(kUnfamiliar, Handling::kPinned);
 
-constexpr auto kLower = [](char c) { return lower_case(c); };
-
 std::int16_t clamp16(int value) {
-  using Limits = std::numeric_limits<std::int16_t>;
-  return static_cast<std::int16_t>(
-      std::clamp(value, static_cast<int>(Limits::min()), static_cast<int>(Limits::max())));
+  return static_cast<std::int16_t>(std::clamp<int>(value, INT16_MIN, INT16_MAX));
 }
 
 // What a newer server adds to CLIENT is about the connection, and to CLUSTER, where it is for
@@ -157,8 +148,7 @@ ExtraCommands::ExtraCommands(std::span<const BackendCommand> commands) {
                    .id = kExtraCommandId,
                    .container = container != nullptr ? container->id : kExtraCommandId,
                    .place = Place::kPrimary,
-                   .handling = handling,
-                   .has_subcommands = false});
+                   .handling = handling});
     by_name_.emplace(stored, &row);
     if (!command.key_specs.specs.empty() && (row.first_key <= 0 || has_flag(row, kMovableKeys))) {
       row.key_specs = &key_specs_.emplace_back(command.key_specs);
@@ -173,27 +163,18 @@ ExtraCommands::ExtraCommands(std::span<const BackendCommand> commands) {
   }
 }
 
-const CommandRow* ExtraCommands::find(std::string_view name) const noexcept {
-  if (by_name_.empty() || name.size() > kNameBytesMax) return nullptr;
-  if (name.find('|') != std::string_view::npos) return nullptr;  // a subcommand's full name
-  std::array<char, kNameBytesMax> buffer;
-  std::transform(name.begin(), name.end(), buffer.begin(), kLower);
-  return find_lower({buffer.data(), name.size()});
-}
-
-const CommandRow* ExtraCommands::find_subcommand(const CommandRow& container,
-                                                 std::string_view sub) const noexcept {
-  const std::size_t size = container.name.size() + 1 + sub.size();
-  if (by_name_.empty() || size > kNameBytesMax) return nullptr;
-  std::array<char, kNameBytesMax> buffer;
-  auto end = std::copy(container.name.begin(), container.name.end(), buffer.begin());
-  *end++ = '|';
-  std::transform(sub.begin(), sub.end(), end, kLower);
-  return find_lower({buffer.data(), size});
-}
-
-const CommandRow* ExtraCommands::find_lower(std::string_view name) const noexcept {
-  const auto found = by_name_.find(name);
+const CommandRow* ExtraCommands::find(std::string_view name,
+                                      const CommandRow* container) const noexcept {
+  const std::size_t from = container != nullptr ? container->name.size() + 1 : 0;
+  if (by_name_.empty() || from + name.size() > kNameBytesMax) return nullptr;
+  std::array<char, kNameBytesMax> full;
+  if (container != nullptr) {
+    *std::ranges::copy(container->name, full.begin()).out = '|';
+  } else if (name.find('|') != std::string_view::npos) {
+    return nullptr;  // a subcommand's full name
+  }
+  std::ranges::transform(name, full.begin() + from, [](char c) { return lower_case(c); });
+  const auto found = by_name_.find({full.data(), from + name.size()});
   return found == by_name_.end() ? nullptr : found->second;
 }
 

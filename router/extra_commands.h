@@ -45,18 +45,15 @@ class ExtraCommands : public std::enable_shared_from_this<ExtraCommands> {
   ExtraCommands(const ExtraCommands&) = delete;  // rows point into names_
   ExtraCommands& operator=(const ExtraCommands&) = delete;
 
-  // By name, in any case: a top-level command.
-  const CommandRow* find(std::string_view name) const noexcept;
-  // A subcommand of a container of the table, or of one of these.
-  const CommandRow* find_subcommand(const CommandRow& container,
-                                    std::string_view sub) const noexcept;
+  // By name, in any case: a top-level command, or a subcommand of `container`, which is of the
+  // table or one of these.
+  const CommandRow* find(std::string_view name,
+                         const CommandRow* container = nullptr) const noexcept;
   std::size_t size() const noexcept { return rows_.size(); }
   // Whether the backend has this one of the table.
   bool lists(CommandId id) const noexcept { return listed_[static_cast<std::size_t>(id)]; }
 
  private:
-  const CommandRow* find_lower(std::string_view name) const noexcept;
-
   std::deque<std::string> names_;
   std::deque<CommandRow> rows_;
   std::deque<KeySpecs> key_specs_;
@@ -83,7 +80,7 @@ inline const CommandRow* resolve(std::span<const std::string_view> args,
   if (row == nullptr && extra != nullptr) row = extra->find(args[0]);
   if (row == nullptr || !row->has_subcommands || args.size() < 2) return row;
   const CommandRow* sub = find_subcommand(*row, args[1]);
-  if (sub == nullptr && extra != nullptr) sub = extra->find_subcommand(*row, args[1]);
+  if (sub == nullptr && extra != nullptr) sub = extra->find(args[1], row);
   return sub != nullptr ? sub : row;
 }
 

@@ -92,51 +92,27 @@ void add_geo_destination(KeyArgs args, FoundKeys& keys) {
   }
 }
 
+// Adds nothing for SORT_RO, and for a module's command.
 void add_movable_keys(const CommandRow& row, KeyArgs args, FoundKeys& keys) {
   using enum CommandId;
-  switch (static_cast<CommandId>(row.id)) {
-    case kLmpop:
-    case kSdiffcard:
-    case kSintercard:
-    case kSunioncard:
-    case kZdiff:
-    case kZinter:
-    case kZintercard:
-    case kZmpop:
-    case kZunion:
-      return add_counted_keys(args, 1, 1, keys);
-    case kBlmpop:
-    case kBzmpop:
-    case kEval:
-    case kEvalRo:
-    case kEvalsha:
-    case kEvalshaRo:
-    case kFcall:
-    case kFcallRo:
-    case kZdiffstore:
-    case kZinterstore:
-    case kZunionstore:
-      return add_counted_keys(args, 2, 1, keys);
-    case kMsetex:
-      return add_counted_keys(args, 1, 2, keys);
-    case kSort:
-      return add_sort_destination(args, keys);
-    case kGeoradius:
-    case kGeoradiusbymember:
-      return add_geo_destination(args, keys);
-    case kXread:
-    case kXreadgroup: {
-      const KeyArgs rest = behind_option(args, 1, "STREAMS", kXreadOptions);
-      if (rest.size() % 2 == 0) keys.assign(rest.begin(), rest.begin() + std::ssize(rest) / 2);
-      return;
-    }
-    case kMigrate: {
-      const KeyArgs rest = behind_option(args, 6, "KEYS", kMigrateOptions);
-      if (!rest.empty() && args[3].empty()) keys.assign(rest.begin(), rest.end());
-      return;
-    }
-    default:  // SORT_RO, and a module's command
-      return;
+  if (is_any(row, kEval, kEvalRo, kEvalsha, kEvalshaRo, kFcall, kFcallRo, kBlmpop, kBzmpop,
+             kZdiffstore, kZinterstore, kZunionstore)) {
+    add_counted_keys(args, 2, 1, keys);
+  } else if (is_any(row, kLmpop, kSdiffcard, kSintercard, kSunioncard, kZdiff, kZinter, kZintercard,
+                    kZmpop, kZunion)) {
+    add_counted_keys(args, 1, 1, keys);
+  } else if (is(row, kMsetex)) {
+    add_counted_keys(args, 1, 2, keys);
+  } else if (is(row, kSort)) {
+    add_sort_destination(args, keys);
+  } else if (is_any(row, kGeoradius, kGeoradiusbymember)) {
+    add_geo_destination(args, keys);
+  } else if (is_any(row, kXread, kXreadgroup)) {
+    const KeyArgs rest = behind_option(args, 1, "STREAMS", kXreadOptions);
+    if (rest.size() % 2 == 0) keys.assign(rest.begin(), rest.begin() + std::ssize(rest) / 2);
+  } else if (is(row, kMigrate)) {
+    const KeyArgs rest = behind_option(args, 6, "KEYS", kMigrateOptions);
+    if (!rest.empty() && args[3].empty()) keys.assign(rest.begin(), rest.end());
   }
 }
 

@@ -189,8 +189,10 @@ ReplyOrStep azimuth_token(const Invocation& asked) {
 std::string_view connection_of(const SessionView& view, const CommandRow* row, bool blocks) {
   if (row != nullptr && row->handling == Handling::kRefused) return "refused";
   if (blocks) return "dedicated";
-  if (row != nullptr && is_answered_by_azimuth(*row)) return "azimuth";
   using enum Handling;
+  if (row != nullptr && is_handled_as(*row, kAuth, kHello, kClient, kReset, kQuit, kAzimuth)) {
+    return "azimuth";
+  }
   if (row != nullptr && !is_handled_as(*row, kForward, kUrgent, kEval, kEvalsha)) {
     return to_string(channel_of(view, row, blocks));
   }

@@ -285,7 +285,7 @@ Step queue_if_nobody(Worker& worker, Client& client, const Request& request) {
 Step handle_client(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
   const std::string_view sub = request.frame.argc > 1 ? request.frame.args[1] : std::string_view();
   if (is(row, CommandId::kClientTracking)) return handle_tracking(worker, client, request, row);
-  if ((is(row, CommandId::kClientGetredir) || is(row, CommandId::kClientTrackinginfo)) &&
+  if (is_any(row, CommandId::kClientGetredir, CommandId::kClientTrackinginfo) &&
       client.session.tracking && tracking_redirect(client.session.extra().tracking) > 0) {
     return ask_redis(
         worker, client, &row, request.bytes,

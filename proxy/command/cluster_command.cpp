@@ -21,7 +21,7 @@ bool single_server_answers(const Worker& worker, const CommandRow& row) {
   const ExtraCommands* const server = worker.extra_commands();
   if (server == nullptr) return false;
   if (is(row, CommandId::kClusterKeyslot)) return server->lists(CommandId::kClusterscan);
-  return (is(row, CommandId::kReadonly) || is(row, CommandId::kReadwrite)) &&
+  return is_any(row, CommandId::kReadonly, CommandId::kReadwrite) &&
          server->lists(CommandId::kClientCapa);
 }
 
@@ -37,7 +37,7 @@ Step handle_cluster(Worker& worker, Client& client, const Request& request, cons
   }
   if (!drained_or_wait(client)) return Step::kWait;
   // These might be answered by a redirect, or by more than azimuth reads of a reply.
-  if (is(row, CommandId::kClusterscan) || is(row, CommandId::kClusterGetkeysinslot)) {
+  if (is_any(row, CommandId::kClusterscan, CommandId::kClusterGetkeysinslot)) {
     return answer_in_turn(worker, client, kClusterDisabledReply);
   }
   const auto then = [&worker, &client, &row, mode,

@@ -148,7 +148,7 @@ std::optional<Step> change_followed(Worker& worker, Client& client, const Reques
 // --- pipelines
 
 bool changes_users(const CommandRow& row) {
-  return is(row, CommandId::kAclSetuser) || is(row, CommandId::kAclDeluser);
+  return is_any(row, CommandId::kAclSetuser, CommandId::kAclDeluser);
 }
 
 bool fits_batch(const UserBatch& batch, const CommandRow& row, const config::Change& change,

@@ -13,14 +13,6 @@
 namespace azimuth {
 
 // --- what the kinds of command allow
-template <class... Kinds>
-bool is_handled_as(const CommandRow& row, Kinds... kinds) {
-  return ((row.handling == kinds) || ...);
-}
-inline bool is_answered_by_azimuth(const CommandRow& row) {
-  using enum Handling;
-  return is_handled_as(row, kAuth, kHello, kClient, kReset, kQuit, kAzimuth);
-}
 // It may be forwarded before it has arrived whole. For scripts, not buffering a large request is
 // worth more than remembering its body. `row` may be null.
 inline bool may_stream(const CommandRow* row) {

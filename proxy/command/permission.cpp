@@ -186,7 +186,7 @@ Step ask_permission(Worker& worker, Client& client, const Request& request, cons
   const std::string bytes = encode_request(question.words);
   const Continuation then = perform_if_allowed(worker, client, args);
   if (row.handling == Handling::kClient) {
-    const bool changes = is(row, CommandId::kClientReply) || is(row, CommandId::kClientSetname);
+    const bool changes = is_any(row, CommandId::kClientReply, CommandId::kClientSetname);
     return ask_redis(worker, client, &row, bytes, then,
                      changes ? Topic::kSessionChange : Topic::kAwaited);
   }
@@ -271,14 +271,13 @@ void keep_connection(Client& client) {
 }
 
 bool is_role_at_one_of_several(const Settings& settings, const CommandRow& row) {
-  return (is(row, CommandId::kAclSetrole) || is(row, CommandId::kAclDelrole)) &&
+  return is_any(row, CommandId::kAclSetrole, CommandId::kAclDelrole) &&
          (settings.cluster || settings.follow || settings.shards);
 }
 
 bool is_local_only(const CommandRow& row) {
-  return is(row, CommandId::kDebug) || is(row, CommandId::kConfigSet) ||
-         is(row, CommandId::kModuleLoad) || is(row, CommandId::kModuleLoadex) ||
-         is(row, CommandId::kModuleUnload);
+  using enum CommandId;
+  return is_any(row, kDebug, kConfigSet, kModuleLoad, kModuleLoadex, kModuleUnload);
 }
 
 std::string_view kept_by(Worker& worker, const Client& client, const CommandRow* row,
@@ -324,10 +323,10 @@ bool may_forge(const CommandRow& row, Args args) {
            script.substr(0, script.find('\n')).find_first_of("\"'") != std::string_view::npos;
   };
   // A compile error can echo any part of a library, and a dump is packed and cannot be inspected.
-  if (is(row, CommandId::kFunctionLoad) || is(row, CommandId::kFunctionRestore)) return true;
+  if (is_any(row, CommandId::kFunctionLoad, CommandId::kFunctionRestore)) return true;
   if (is(row, CommandId::kFunctionList)) return args.size() > 2;
   if (is(row, CommandId::kScriptLoad)) return args.size() > 2 && odd(args[2]);
-  const bool evaluates = is(row, CommandId::kEval) || is(row, CommandId::kEvalRo);
+  const bool evaluates = is_any(row, CommandId::kEval, CommandId::kEvalRo);
   return evaluates && args.size() > 1 && odd(args[1]);
 }
 

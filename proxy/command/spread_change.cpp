@@ -21,7 +21,7 @@ struct Spreading {
   MissedServers missed;
   std::string reply = {};  // the primary's
   Continuation tell = {};
-  size_t awaited = 1;      // servers, and the loop that asks them
+  size_t awaited = 1;  // servers, and the loop that asks them
 };
 
 // The command without the settings of one machine. Empty if nothing is left.
@@ -68,8 +68,8 @@ void send_to_others(Worker& worker, const std::shared_ptr<Spreading>& change) {
 
 bool concerns_rights(const CommandRow& row, Args args) {
   const std::optional<config::Change> change = config::change_of(row.name, args);
-  return change && (change->requirepass || change->all_users || is(row, CommandId::kAclSetuser) ||
-                    is(row, CommandId::kAclDeluser));
+  return change && (change->requirepass || change->all_users ||
+                    is_any(row, CommandId::kAclSetuser, CommandId::kAclDeluser));
 }
 
 }  // namespace

@@ -101,19 +101,10 @@ bool caps_all_streams(const Command& command) {
 
 // Null for a command that cannot be split.
 Join join_of_split(const CommandRow& row) {
-  switch (static_cast<CommandId>(row.id)) {
-    case CommandId::kMget:
-      return join_values;
-    case CommandId::kExists:
-    case CommandId::kTouch:
-      return join_sum;
-    case CommandId::kMset:
-    case CommandId::kDel:
-    case CommandId::kUnlink:
-      return join_writes;
-    default:
-      return nullptr;
-  }
+  using enum CommandId;
+  if (is(row, kMget)) return join_values;
+  if (is_any(row, kExists, kTouch)) return join_sum;
+  return is_any(row, kMset, kDel, kUnlink) ? join_writes : nullptr;
 }
 
 // Each key gets the same command by itself. Random keys rarely share a slot, and a single key is

@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "health/base/lookup.h"
 #include "health/config/change.h"
 #include "proxy/command/handlers.h"
 #include "proxy/command/permission.h"
@@ -146,8 +147,7 @@ Step broadcast(const Command& command, const Broadcast& rule) {
   };
   if (command.row.handling == Handling::kAclChange) name_missed_servers(command, calls);
   // SCRIPT KILL and CLIENT UNPAUSE must not queue behind what they are to end.
-  const bool urgent =
-      command.row.handling == Handling::kUrgent || command.row.handling == Handling::kClient;
+  const bool urgent = is_handled_as(command.row, Handling::kUrgent, Handling::kClient);
   for (Call* call : calls) {
     call->via = forges || urgent ? Via::kOwn : Via::kShared;
     call->last = call == calls.back();
@@ -159,9 +159,7 @@ Step broadcast(const Command& command, const Broadcast& rule) {
 }
 
 const Broadcast* broadcast_of(const CommandRow& row) {
-  const auto* const found = std::find_if(kBroadcasts.begin(), kBroadcasts.end(),
-                                         [&](const Broadcast& each) { return is(row, each.id); });
-  return found != kBroadcasts.end() ? found : nullptr;
+  return find_by(kBroadcasts, &Broadcast::id, static_cast<CommandId>(row.id));
 }
 
 }  // namespace
@@ -176,7 +174,7 @@ std::optional<Step> run_everywhere(const Command& command) {
     return change_fieldsets(command);
   }
   if (const Broadcast* const rule = broadcast_of(command.row)) return broadcast(command, *rule);
-  if (command.row.handling != Handling::kPinned && command.row.handling != Handling::kSync &&
+  if (!is_handled_as(command.row, Handling::kPinned, Handling::kSync) &&
       !is(command.row, CommandId::kWaitaof)) {
     return std::nullopt;
   }

@@ -18,22 +18,10 @@ constexpr double kTimeoutSecondsMax = 9e15;
 
 // The command that does the same without blocking; empty if `row` is no search.
 std::string_view prompt_name(const CommandRow& row) {
-  switch (static_cast<CommandId>(row.id)) {
-    case CommandId::kBlpop:
-    case CommandId::kBrpop:
-    case CommandId::kBzpopmin:
-    case CommandId::kBzpopmax:
-    case CommandId::kBlmpop:
-    case CommandId::kBzmpop:
-      return row.name.substr(1);
-    case CommandId::kLmpop:
-    case CommandId::kZmpop:
-    case CommandId::kXread:
-    case CommandId::kXreadgroup:
-      return row.name;
-    default:
-      return {};
-  }
+  using enum CommandId;
+  if (is_any(row, kBlpop, kBrpop, kBzpopmin, kBzpopmax, kBlmpop, kBzmpop))
+    return row.name.substr(1);
+  return is_any(row, kLmpop, kZmpop, kXread, kXreadgroup) ? row.name : std::string_view();
 }
 
 Error bad_timeout(const std::string& how) {

@@ -15,18 +15,10 @@ namespace {
 constexpr size_t kSubscribedAtOnceMax = 100'000;
 
 Interest::Kind kind_of_command(const CommandRow& row) {
-  switch (static_cast<CommandId>(row.id)) {
-    case CommandId::kPsubscribe:
-    case CommandId::kPunsubscribe:
-      return Interest::Kind::kPattern;
-    case CommandId::kSsubscribe:
-    case CommandId::kSunsubscribe:
-      return Interest::Kind::kShard;
-    case CommandId::kMonitor:
-      return Interest::Kind::kMonitor;
-    default:
-      return Interest::Kind::kChannel;
-  }
+  using enum CommandId;
+  if (is_any(row, kPsubscribe, kPunsubscribe)) return Interest::Kind::kPattern;
+  if (is_any(row, kSsubscribe, kSunsubscribe)) return Interest::Kind::kShard;
+  return is(row, kMonitor) ? Interest::Kind::kMonitor : Interest::Kind::kChannel;
 }
 
 bool changes_subscriptions(const CommandRow& row) {

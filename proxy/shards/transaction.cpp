@@ -13,25 +13,16 @@ namespace {
 // The transaction will share a connection, so it must leave no state there and have one reply a
 // command.
 bool may_queue(const Command& command) {
-  switch (command.row.handling) {
-    case Handling::kForward:
-    case Handling::kScan:
-    case Handling::kPing:
-    case Handling::kEcho:
-    case Handling::kInfo:
-    case Handling::kUnwatch:
-    case Handling::kWait:
-    case Handling::kBlocking:
-    case Handling::kBlockingIfAsked:
-    case Handling::kEval:
-    case Handling::kEvalsha:
-      return !needs_look(command.row, command.args) && !concerns_all_shards(command.row) &&
-             !is(command.row, CommandId::kReadonly) && !is(command.row, CommandId::kAsking);
-    case Handling::kSelect:
-      return command.args[1] == std::to_string(command.context.client.session.db);
-    default:
-      return has_flag(command.row, kUnfamiliar);  // its client shares no connection (newer.cpp)
+  using enum Handling;
+  const CommandRow& row = command.row;
+  if (row.handling == kSelect)
+    return command.args[1] == std::to_string(command.context.client.session.db);
+  if (!is_handled_as(row, kForward, kScan, kPing, kEcho, kInfo, kUnwatch, kWait, kBlocking,
+                     kBlockingIfAsked, kEval, kEvalsha)) {
+    return has_flag(row, kUnfamiliar);  // its client shares no connection (newer.cpp)
   }
+  return !needs_look(row, command.args) && !concerns_all_shards(row) &&
+         !is_any(row, CommandId::kReadonly, CommandId::kAsking);
 }
 
 std::string not_in_transaction(const CommandRow& row) {

@@ -44,7 +44,7 @@ TEST_CASE("only what the table does not know is kept") {
   CHECK(extra.find(std::string(200, 'x')) == nullptr);
   CHECK(extra.find(std::string(100'000, 'x')) == nullptr);
   CHECK(extra.find("ft.cursor|read") == nullptr);
-  CHECK(extra.find_subcommand(*find_command("get"), "nonsense") == nullptr);
+  CHECK(extra.find("nonsense", find_command("get")) == nullptr);
 }
 
 TEST_CASE("a command is found in any case, with COMMAND's facts") {
@@ -83,19 +83,19 @@ TEST_CASE("new subcommands of containers, ours and theirs") {
   const ExtraCommands extra(commands);
   const CommandRow& client = *find_command("client");
   const CommandRow& cluster = *find_command("cluster");
-  REQUIRE(extra.find_subcommand(client, "SHINE") != nullptr);
-  CHECK(extra.find_subcommand(client, "SHINE")->handling == Handling::kPinned);
-  CHECK(extra.find_subcommand(client, "SHINE")->container == client.id);
-  CHECK(extra.find_subcommand(cluster, "slot-glow")->handling == Handling::kPinned);
-  CHECK(extra.find_subcommand(cluster, "moveslots")->handling == Handling::kRefused);
-  CHECK(extra.find_subcommand(client, "list") == nullptr);
+  REQUIRE(extra.find("SHINE", &client) != nullptr);
+  CHECK(extra.find("SHINE", &client)->handling == Handling::kPinned);
+  CHECK(extra.find("SHINE", &client)->container == client.id);
+  CHECK(extra.find("slot-glow", &cluster)->handling == Handling::kPinned);
+  CHECK(extra.find("moveslots", &cluster)->handling == Handling::kRefused);
+  CHECK(extra.find("list", &client) == nullptr);
 
   const CommandRow* cursor = extra.find("FT.CURSOR");
   REQUIRE(cursor != nullptr);
   CHECK(cursor->has_subcommands);
-  REQUIRE(extra.find_subcommand(*cursor, "READ") != nullptr);
-  CHECK(extra.find_subcommand(*cursor, "READ")->name == "ft.cursor|read");
-  CHECK(extra.find_subcommand(*cursor, std::string(1000, 'r')) == nullptr);
+  REQUIRE(extra.find("READ", cursor) != nullptr);
+  CHECK(extra.find("READ", cursor)->name == "ft.cursor|read");
+  CHECK(extra.find(std::string(1000, 'r'), cursor) == nullptr);
   CHECK_FALSE(extra.find("hglow")->has_subcommands);
 }
 
