@@ -34,14 +34,6 @@ void append_emulated_slots(std::string& out, const EmulatedNode& node, int proto
 }
 
 void append_emulated_shards(std::string& out, const EmulatedNode& node, int protocol) {
-  const auto text = [&out](std::string_view key, std::string_view value) {
-    append_bulk(out, key);
-    append_bulk(out, value);
-  };
-  const auto number = [&out](std::string_view key, std::int64_t value) {
-    append_bulk(out, key);
-    append_integer(out, value);
-  };
   append_array(out, 1);
   append_map(out, protocol, 2);
   append_bulk(out, "slots");
@@ -51,13 +43,12 @@ void append_emulated_shards(std::string& out, const EmulatedNode& node, int prot
   append_bulk(out, "nodes");
   append_array(out, 1);
   append_map(out, protocol, 7);
-  text("id", node.id);
-  number(node.tls ? "tls-port" : "port", node.address.port);
-  text("ip", node.address.host);
-  text("endpoint", node.address.host);
-  text("role", "master");
-  number("replication-offset", 0);
-  text("health", "online");
+  append_bulks(out, {"id", node.id, node.tls ? "tls-port" : "port"});
+  append_integer(out, node.address.port);
+  append_bulks(out, {"ip", node.address.host, "endpoint", node.address.host, "role", "master"});
+  append_bulk(out, "replication-offset");
+  append_integer(out, 0);
+  append_bulks(out, {"health", "online"});
 }
 
 }  // namespace

@@ -71,6 +71,10 @@ std::string own_request(std::span<const std::string_view> args) {
   return out;
 }
 
+std::string own_request(std::initializer_list<std::string_view> args) {
+  return own_request(std::span(args));
+}
+
 MonitorFilter::Piece MonitorFilter::next(std::string_view bytes) noexcept {
   if (cursor_.failed()) return {bytes.size(), true};
   if (!begun_) {

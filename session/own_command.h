@@ -1,9 +1,10 @@
-// What azimuth asks Redis for itself is spelled as nobody else spells it: "rolE". Redis looks a name
-// up whatever its case, and shows it as it came. So every azimuth can tell in MONITOR, SLOWLOG and
-// the like what a client has asked and what azimuth has, its own or another one. Pure.
+// What azimuth asks Redis for itself is spelled as nobody else spells it: "rolE". Redis looks a
+// name up whatever its case, and shows it as it came. So every azimuth can tell in MONITOR, SLOWLOG
+// and the like what a client has asked and what azimuth has, its own or another one. Pure.
 #pragma once
 
 #include <cstddef>
+#include <initializer_list>
 #include <span>
 #include <string>
 #include <string_view>
@@ -23,6 +24,7 @@ std::string_view forwarded_name(std::string_view name) noexcept;
 // A request as append_request() writes it, with its first word so spelled.
 void append_own_request(std::string& out, std::span<const std::string_view> args);
 std::string own_request(std::span<const std::string_view> args);
+std::string own_request(std::initializer_list<std::string_view> args);
 
 // Leaves azimuth's own commands out of what MONITOR shows.
 class MonitorFilter {

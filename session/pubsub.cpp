@@ -75,14 +75,9 @@ PubsubPeek peek_pubsub(const char* p, const char* end, int protocol) noexcept {
   const bool push = *p == '>';
   if (!push && (protocol != 2 || *p != '*')) return {};
   const Word* word = nullptr;
-  switch (read_first_word(p, end, word)) {
-    case Read::kYes:
-      return {word->kind, false};
-    case Read::kUndecided:
-      return {PubsubKind::kReply, true};
-    case Read::kNo:
-      break;
-  }
+  const Read read = read_first_word(p, end, word);
+  if (read == Read::kYes) return {word->kind, false};
+  if (read == Read::kUndecided) return {PubsubKind::kReply, true};
   // A push that is none of ours still answers nothing.
   return {push ? PubsubKind::kMessage : PubsubKind::kReply, false};
 }
@@ -100,14 +95,12 @@ PubsubFrame classify_pubsub(std::string_view frame, int protocol) noexcept {
   out.family = word->family;
   if (word->kind != PubsubKind::kConfirmation) return out;
   ReplyReader reader(frame);
-  ReplyElement element;
-  // The array, its word, the channel, the count.
-  for (int i = 0; i < 4; ++i) {
-    if (!reader.next(element)) return out;
-    if (i == 2 && !element.null) out.channel = element.text;
-  }
+  ReplyElement list, verb, channel, count;
+  if (!reader.read(list, verb, channel)) return out;
+  out.channel = channel.text;
+  if (!reader.next(count)) return out;
   out.subscribes = word->text.find("unsub") == std::string_view::npos;
-  out.count = element.integer;
+  out.count = count.integer;
   return out;
 }
 

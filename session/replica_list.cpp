@@ -71,10 +71,8 @@ std::string role_of_counted(const std::string& reply, CountedReplicas counted) {
   for (std::uint64_t i = element.children; i != 0; --i) {
     const std::string_view from = reader.rest();
     ReplyElement port, offset;
-    if (!reader.next(element) || element.children != 3 || !reader.skip() || !reader.next(port) ||
-        !reader.next(offset)) {
-      return reply;
-    }
+    if (!reader.next(element) || element.children != 3) return reply;
+    if (!reader.skip() || !reader.read(port, offset)) return reply;
     if (port.text == "0" || !takes_replica(counted, offset.text == "0")) continue;
     replicas += from.substr(0, from.size() - reader.rest().size());
     ++count;

@@ -112,6 +112,8 @@ class ReplyReader {
   explicit ReplyReader(std::string_view reply) noexcept : rest_(reply) {}
 
   bool next(ReplyElement& out) noexcept;
+  // The next values, one into each.
+  bool read(auto&... out) noexcept { return (next(out) && ...); }
   bool skip() noexcept;
   bool at_end() const noexcept { return rest_.empty(); }
   // What has not been read: a value's raw bytes are the difference before and behind skip().

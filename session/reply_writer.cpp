@@ -37,6 +37,16 @@ void append_bulk(std::string& out, std::string_view value) {
   out += "\r\n";
 }
 
+void append_bulks(std::string& out, std::initializer_list<std::string_view> values) {
+  for (const std::string_view value : values) append_bulk(out, value);
+}
+
+std::string bulk_reply(std::string_view value) {
+  std::string out;
+  append_bulk(out, value);
+  return out;
+}
+
 void append_null(std::string& out, int protocol) { out += protocol == 3 ? "_\r\n" : "$-1\r\n"; }
 
 void append_array(std::string& out, std::uint64_t elements) { append_header(out, '*', elements); }

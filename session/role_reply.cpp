@@ -11,29 +11,25 @@ namespace azimuth {
 
 std::optional<std::uint64_t> primary_offset(std::string_view role) noexcept {
   if (!role.starts_with('*')) return written_offset(role);
-  ReplyReader reader(role);
-  ReplyElement element;
-  const bool is_master = reader.next(element) && element.is_aggregate() && reader.next(element) &&
-                         element.text == "master" && reader.next(element) && element.integer >= 0;
-  return is_master ? std::optional(static_cast<std::uint64_t>(element.integer)) : std::nullopt;
+  ReplyElement list, name, offset;
+  if (!ReplyReader(role).read(list, name, offset) || name.text != "master" || offset.integer < 0) {
+    return std::nullopt;
+  }
+  return static_cast<std::uint64_t>(offset.integer);
 }
 
 // Behind the offset: of each replica its host, its port and what it has acknowledged, as texts.
 std::int64_t copies_at(std::string_view role, std::uint64_t offset) noexcept {
   if (!role.starts_with('*')) {
-    const auto all = acknowledged_offsets(role);
-    return std::count_if(all.begin(), all.end(),
-                         [=](std::uint64_t each) { return each >= offset; });
+    return std::ranges::count_if(acknowledged_offsets(role),
+                                 [=](std::uint64_t each) { return each >= offset; });
   }
   ReplyReader reader(role);
-  ReplyElement element;
-  for (int head = 0; head < 4; ++head) {
-    if (!reader.next(element)) return 0;
-  }
+  ReplyElement list, name, written, replicas, host, port, reached;
+  if (!reader.read(list, name, written, replicas)) return 0;
   std::int64_t copies = 0;
-  while (reader.next(element) && reader.next(element) && reader.next(element) &&
-         reader.next(element)) {
-    const std::optional<std::int64_t> acknowledged = parse_integer(element.text);
+  while (reader.read(list, host, port, reached)) {
+    const std::optional<std::int64_t> acknowledged = parse_integer(reached.text);
     copies +=
         acknowledged && *acknowledged >= 0 && static_cast<std::uint64_t>(*acknowledged) >= offset;
   }
@@ -42,19 +38,10 @@ std::int64_t copies_at(std::string_view role, std::uint64_t offset) noexcept {
 
 // "slave", its primary's host and port, the state of the link, the offset that it has applied.
 std::optional<ReplicaRole> replica_role(std::string_view role) noexcept {
-  ReplyReader reader(role);
-  ReplyElement element;
-  ReplicaRole found;
-  if (!reader.next(element) || !element.is_aggregate()) return std::nullopt;
-  if (!reader.next(element) || element.text != "slave" || !reader.next(element))
-    return std::nullopt;
-  if (!reader.next(element)) return std::nullopt;
-  found.port = element.integer;
-  if (!reader.next(element)) return std::nullopt;
-  found.connected = element.text == "connected";
-  if (!reader.next(element)) return std::nullopt;
-  found.offset = element.integer;
-  return found;
+  ReplyElement list, name, host, port, link, offset;
+  if (!ReplyReader(role).read(list, name, host, port, link, offset)) return std::nullopt;
+  if (!list.is_aggregate() || name.text != "slave") return std::nullopt;
+  return ReplicaRole{port.integer, link.text == "connected", offset.integer};
 }
 
 void ReadGate::require(std::uint64_t at_least, bool any_will_do, bool detached_will_do) noexcept {

@@ -17,7 +17,6 @@ constexpr std::uint64_t kLookalikeShift = std::uint64_t{1} << 52U;
 constexpr std::uint32_t kMarks = 1U << 14U;
 constexpr std::uint32_t kUnchecked = 8 * kMarks;
 constexpr std::uint32_t kDistinctEpochs = 64;
-constexpr std::string_view kPair = "*2\r\n";
 // "*2\r\n$20\r\n", the digits of the largest cursor, and "\r\n".
 constexpr std::size_t kScanHeadBytesMax = 31;
 
@@ -75,9 +74,7 @@ std::string ScanHead::marked(std::uint32_t state, CursorMark server) const {
   std::uint64_t shown = looks_marked(cursor) ? cursor + kLookalikeShift : cursor;
   if (mark != 0 && next < kUnchecked && (again || (cursor != 0 && cursor < kOwnCursors)))
     shown = kLowestMarked + next * kOwnCursors + (again ? 0 : cursor);
-  std::string head(kPair);
-  append_bulk(head, std::to_string(shown));
-  return head;
+  return "*2\r\n" + bulk_reply(std::to_string(shown));
 }
 
 }  // namespace azimuth

@@ -32,11 +32,8 @@ class SentinelWriter {
   std::string master_address(std::string_view name) const {
     if (!knows(name)) return protocol_ == 3 ? "_\r\n" : "*-1\r\n";
     if (!view_.serving) return std::string(kNotServingReply);  // nil would mean "no such name"
-    std::string out;
-    append_array(out, 2);
-    append_bulk(out, view_.master.address.host);
-    append_bulk(out, std::to_string(view_.master.address.port));
-    return out;
+    const Endpoint& address = view_.master.address;
+    return "*2\r\n" + bulk_reply(address.host) + bulk_reply(std::to_string(address.port));
   }
 
   // No node says that it is a replica. Libraries that ask by the old word read at the master if
@@ -69,11 +66,7 @@ class SentinelWriter {
     return "+OK " + std::to_string(view_.sentinels.size() + 1) + " usable Sentinels\r\n";
   }
 
-  std::string own_id(std::string_view) const {
-    std::string out;
-    append_bulk(out, view_.self.id);
-    return out;
-  }
+  std::string own_id(std::string_view) const { return bulk_reply(view_.self.id); }
 
   bool knows(std::string_view name) const {
     return std::find(view_.names.begin(), view_.names.end(), name) != view_.names.end();
@@ -100,10 +93,7 @@ class SentinelWriter {
     std::string out;
     append_map(out, protocol_, common.size() + more.size());
     for (const Fields& fields : {common, more}) {
-      for (const auto& [key, value] : fields) {
-        append_bulk(out, key);
-        append_bulk(out, value);
-      }
+      for (const auto& [key, value] : fields) append_bulks(out, {key, value});
     }
     return out;
   }

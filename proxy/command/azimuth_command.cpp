@@ -28,16 +28,6 @@ std::string unknown_error(const std::string& what) {
   return error_line("azimuth: unknown " + what);
 }
 
-std::string bulk_reply(std::string_view text) {
-  std::string out;
-  append_bulk(out, text);
-  return out;
-}
-
-void append_bulks(std::string& out, std::initializer_list<std::string_view> texts) {
-  for (const std::string_view text : texts) append_bulk(out, text);
-}
-
 // --- a session's settings ----------------------------------------------------------------------
 
 // "bounded-staleness 500" means milliseconds, "bounded-staleness 500 writes" writes.

@@ -78,12 +78,11 @@ void on_permission(Worker& worker, Client& client, Args args, const std::string&
 // COMMAND INFO gives a renamed command's original name. See Identity::names for the result.
 std::optional<const CommandRow*> real_row_in(std::string_view info, const std::string& name) {
   ReplyReader reader(info);
-  ReplyElement element;
-  if (!reader.next(element) || !element.is_aggregate() || !reader.next(element))
-    return std::nullopt;
+  ReplyElement list, command, original;
+  if (!reader.read(list, command) || !list.is_aggregate()) return std::nullopt;
   // No command at all is safe to forward.
-  if (!element.is_aggregate() || element.null || !reader.next(element)) return nullptr;
-  const std::string real = lower_case(element.text);
+  if (!command.is_aggregate() || command.null || !reader.next(original)) return nullptr;
+  const std::string real = lower_case(original.text);
   const CommandRow* const row =
       real != name ? find_command(real) : &unlisted_row(is_familiar(name));
   if (row == nullptr) return std::nullopt;  // renamed, and the original is unknown, too
@@ -93,7 +92,7 @@ std::optional<const CommandRow*> real_row_in(std::string_view info, const std::s
 // Adds `name` to those of the client's identity. False: the client waits.
 bool learn_name_or_wait(Worker& worker, Client& client, const std::string& name) {
   Identity& user = *client.identity;
-  const std::string question = own_request(std::vector<std::string_view>{"COMMAND", "INFO", name});
+  const std::string question = own_request({"COMMAND", "INFO", name});
   const std::string* const info =
       heard_by_either_or_wait(worker, client, CommandId::kCommandInfo, question);
   if (info == nullptr) return false;
@@ -203,8 +202,7 @@ bool user_exists_or_wait(Worker& worker, Client& client) {
       worker.now_ms() - client.identity->existed_ms <= kAnswerMsMax) {
     return true;
   }
-  inquire(worker, client, asker(worker, client), CommandId::kHello,
-          own_request(std::vector<std::string_view>{"HELLO", "2"}),
+  inquire(worker, client, asker(worker, client), CommandId::kHello, own_request({"HELLO", "2"}),
           [&worker, &client](const std::string& reply) {
             if (reply.starts_with('-')) {
               answer(worker, client, reply);

@@ -30,9 +30,9 @@ bool script_loaded_or_wait(Worker& worker, Client& client, std::string_view sha)
   const ScriptCache::Body body = worker.backend().scripts().lost(sha);
   if (!body) return true;
   if (!drained_or_wait(client)) return false;
-  const std::string* const reply = heard_or_wait(
-      worker, client, *client.identity, CommandId::kScriptLoad,
-      own_request(std::vector<std::string_view>{"SCRIPT", "LOAD", *body}), Role::kReads);
+  const std::string* const reply =
+      heard_or_wait(worker, client, *client.identity, CommandId::kScriptLoad,
+                    own_request({"SCRIPT", "LOAD", *body}), Role::kReads);
   if (reply == nullptr) {
     worker.metrics().scripts_reloaded.add();
     return false;

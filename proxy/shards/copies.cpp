@@ -1,7 +1,6 @@
 #include "proxy/shards/copies.h"
 
 #include <algorithm>
-#include <array>
 #include <string>
 #include <utility>
 
@@ -191,7 +190,7 @@ void Copies::ask_replica(ShardConnection& connection) {
       if (!as_user)
         reply.empty() ? on_replica(connection, {}, false) : ask_replica_as_azimuth(connection);
     };
-    connection.say(own_request(std::array<std::string_view, 1>{"READONLY"}), on_reply);
+    connection.say(own_request({"READONLY"}), on_reply);
   } else if (!as_user) {
     ask_replica_as_azimuth(connection);
   }

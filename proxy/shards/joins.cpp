@@ -83,7 +83,7 @@ void join_named_sums(Parts parts, std::string& out) {
     if (&part == parts.data()) sums.resize(list.children / 2);
     if (list.children != 2 * sums.size()) return reject(part, out);
     for (auto& each : sums) {
-      if (!reader.next(name) || !reader.next(count) || count.type != ':') return reject(part, out);
+      if (!reader.read(name, count) || count.type != ':') return reject(part, out);
       each = {name.text, each.second + static_cast<uint64_t>(count.integer)};
     }
   }

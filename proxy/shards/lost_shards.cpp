@@ -1,7 +1,6 @@
 #include "proxy/shards/lost_shards.h"
 
 #include <algorithm>
-#include <array>
 #include <string_view>
 
 #include "proxy/shards/shards.h"
@@ -71,7 +70,7 @@ void LostShards::ping(Server& server) {
     server.retry_at_ms = 0;
     if (server.online && transient_of(reply, false) != Transient::kLoading) server.lost_ms = 0;
   };
-  connection->say(own_request(std::array<std::string_view, 1>{"PING"}), on_reply);
+  connection->say(own_request({"PING"}), on_reply);
 }
 
 }  // namespace azimuth::shards

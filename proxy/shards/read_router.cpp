@@ -149,8 +149,7 @@ void ReadRouter::count_at_primary(Server& primary, const ReadSample::Touch& touc
   const auto on_reply = [&account, &worker](std::string_view reply) {
     if (reply.starts_with("-NOPERM")) note_touch_denied(*account.identity, worker.now_ms());
   };
-  for (const std::string& key : touch.keys)
-    connection->say(own_request(std::array<std::string_view, 2>{"TOUCH", key}), on_reply);
+  for (const std::string& key : touch.keys) connection->say(own_request({"TOUCH", key}), on_reply);
 }
 
 void ReadRouter::on_tick() {

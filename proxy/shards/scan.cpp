@@ -1,5 +1,4 @@
 // SCAN over all shards, along the route of scan_route.h.
-#include <array>
 #include <memory>
 #include <string>
 #include <utility>
@@ -42,7 +41,7 @@ class Scan : public std::enable_shared_from_this<Scan> {
  private:
   // The map will not do: it may be a second old, and knows nothing of slots on their way.
   void renew_route(void (Scan::*then)()) {
-    const std::string request = own_request(std::array<std::string_view, 2>{"CLUSTER", "NODES"});
+    const std::string request = own_request({"CLUSTER", "NODES"});
     // The others list a lost primary, so the walk still stops there.
     const std::vector<uint16_t> slots = context_.shards.lost().living_slots();
     for (const uint16_t slot : slots) {
@@ -85,8 +84,7 @@ class Scan : public std::enable_shared_from_this<Scan> {
     }
     Server* const server = &found->second;
     args_[1] = std::to_string(cursor_.own);
-    const std::vector<std::string_view> words(args_.begin(), args_.end());
-    Call& call = context_.pipeline.make(row_, Call::kNoSlot, encode_request(words));
+    Call& call = context_.pipeline.make(row_, Call::kNoSlot, encode_request(views(args_)));
     // A call for a slot waits for a failover, as a pinned one does not.
     for (const uint16_t slot : servers.first_slots()) {
       if (servers.owner(slot) == server) call.slot = slot;
@@ -111,9 +109,9 @@ class Scan : public std::enable_shared_from_this<Scan> {
   void on_keys(std::string_view reply) {
     if (reply.starts_with('-')) return context_.pipeline.finish(reply);
     ReplyReader reader(reply);
-    ReplyElement element;
-    if (!reader.next(element) || element.children != 2 || !reader.next(element) ||
-        !read_number(element.text, cursor_.own)) {
+    ReplyElement pair, cursor;
+    if (!reader.read(pair, cursor) || pair.children != 2 ||
+        !read_number(cursor.text, cursor_.own)) {
       return context_.pipeline.finish(kOddPartReply);
     }
     keys_ = reader.rest();
@@ -135,9 +133,7 @@ class Scan : public std::enable_shared_from_this<Scan> {
   }
 
   void answer_with(uint64_t number) {
-    std::string out = "*2\r\n";
-    append_bulk(out, std::to_string(number));
-    context_.pipeline.finish(out.append(keys_));
+    context_.pipeline.finish("*2\r\n" + bulk_reply(std::to_string(number)) + keys_);
   }
 
   ClientContext& context_;

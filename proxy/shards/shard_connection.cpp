@@ -143,10 +143,10 @@ void ShardConnection::stage(Call& call) {
   for (const ScriptCache::Body& body : call.scripts) {
     if (scripts_.size() >= kConnectionScriptsMax) scripts_.clear();
     if (!scripts_.insert(body).second) continue;
-    say(own_request(std::array<std::string_view, 3>{"SCRIPT", "LOAD", *body}));
+    say(own_request({"SCRIPT", "LOAD", *body}));
   }
-  if (call.untracked) say(own_request(std::array<std::string_view, 3>{"CLIENT", "CACHING", "NO"}));
-  if (call.asking) say(own_request(std::array<std::string_view, 1>{"ASKING"}));
+  if (call.untracked) say(own_request({"CLIENT", "CACHING", "NO"}));
+  if (call.asking) say(own_request({"ASKING"}));
   if (call.asking && defective(Defect::kAskingAnswered)) out_.append("*1\r\n$6\r\nASKING\r\n");
   call.doubted.empty() ? out_.append(call.request) : out_.append(without_script(call.request));
   has_written_ = has_written_ || call.writes;

@@ -82,9 +82,8 @@ std::optional<Step> Subscriber::intercept(const Command& command) {
                                         "RESET are allowed in this context\r\n");
   }
   if (command.args.size() > 2) return refuse_command(context_, wrong_arity(row));
-  std::string pong = "*2\r\n$4\r\npong\r\n";
-  append_bulk(pong, command.args.size() == 2 ? command.args[1] : "");
-  return answer_command(command, pong);
+  const std::string_view message = command.args.size() == 2 ? command.args[1] : "";
+  return answer_command(command, "*2\r\n$4\r\npong\r\n" + bulk_reply(message));
 }
 
 void Subscriber::on_message(const Interest& interest, std::string_view frame) {

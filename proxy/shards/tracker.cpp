@@ -1,6 +1,5 @@
 #include "proxy/shards/tracker.h"
 
-#include <array>
 #include <memory>
 #include <utility>
 
@@ -135,27 +134,19 @@ void Tracker::end_request(const CommandRow* row) {
 }
 
 std::string Tracker::info() const {
-  const auto flags = std::to_array<std::pair<bool, std::string_view>>({
-      {true, "on"},
-      {state_.bcast, "bcast"},
-      {state_.optin, "optin"},
-      {state_.optout, "optout"},
-      {caching_, state_.optin ? "caching-yes" : "caching-no"},
-      {state_.noloop, "noloop"},
-      {broken_, "broken_redirect"},
-  });
-  std::string names;
-  size_t count = 0;
-  for (const auto& [set, name] : flags) {
-    if (!set) continue;
-    append_bulk(names, name);
-    ++count;
-  }
+  std::vector<std::string_view> flags = {"on"};
+  if (state_.bcast) flags.emplace_back("bcast");
+  if (state_.optin) flags.emplace_back("optin");
+  if (state_.optout) flags.emplace_back("optout");
+  if (caching_) flags.emplace_back(state_.optin ? "caching-yes" : "caching-no");
+  if (state_.noloop) flags.emplace_back("noloop");
+  if (broken_) flags.emplace_back("broken_redirect");
   const int protocol = context_.client.session.protocol;
   std::string out;
   append_map(out, protocol, 3);
   append_bulk(out, "flags");
-  out += (protocol == 3 ? "~" : "*") + std::to_string(count) + "\r\n" + names;
+  out += (protocol == 3 ? "~" : "*") + std::to_string(flags.size()) + "\r\n";
+  for (const std::string_view flag : flags) append_bulk(out, flag);
   append_bulk(out, "redirect");
   append_integer(out, tracking_redirect(state_));
   append_bulk(out, "prefixes");

@@ -70,10 +70,8 @@ void Waiter::on_last_ids(std::string_view replies) {
     all.skip();
     const std::string_view reply = rest.substr(0, rest.size() - all.rest().size());
     if (reply.starts_with('-')) return finish(reply);
-    ReplyReader reader(reply);
-    ReplyElement element;
-    const bool any = reader.next(element) && reader.next(element) && reader.next(element);
-    if (id == "$") id = any ? element.text : "0-0";
+    ReplyElement entries, entry, last;
+    if (id == "$") id = ReplyReader(reply).read(entries, entry, last) ? last.text : "0-0";
   }
   look();
 }
@@ -81,9 +79,7 @@ void Waiter::on_last_ids(std::string_view replies) {
 void Waiter::look() {
   state_ = State::kLooking;
   rung_ = false;
-  const auto exists = [this](size_t i) {
-    return own_request(std::array<std::string_view, 2>{"EXISTS", search_.keys[i]});
-  };
+  const auto exists = [this](size_t i) { return own_request({"EXISTS", search_.keys[i]}); };
   ask_each(command_row(CommandId::kExists), Via::kNotifying, exists, join_raw, &Waiter::on_looked);
 }
 
@@ -163,7 +159,7 @@ void Waiter::finish(std::string_view reply) {
 // --- notifications ------------------------------------------------------------------------------
 
 void KeyNotifier::attach(ShardConnection& connection) {
-  connection.say(own_request(std::array<std::string_view, 3>{"CLIENT", "TRACKING", "ON"}));
+  connection.say(own_request({"CLIENT", "TRACKING", "ON"}));
   connection.on_push = [this, &connection](std::string_view frame) {
     on_invalidation(connection.account(), frame);
   };
