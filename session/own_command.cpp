@@ -25,7 +25,7 @@ constexpr bool is_upper(char c) { return c >= 'A' && c <= 'Z'; }
 // +1700000000.123456 [0 127.0.0.1:6379] "rolE"
 std::optional<bool> is_own_line(std::string_view bytes) noexcept {
   const std::string_view head = bytes.substr(0, kHeadBytesMax);
-  if (head.front() != '+' || (head.size() > 1 && (head[1] < '0' || head[1] > '9'))) return false;
+  if (head.front() != '+' || (head.size() > 1 && !is_digit(head[1]))) return false;
   constexpr std::string_view kBegin = "] \"";
   const std::size_t before = head.find(kBegin);
   const std::size_t from = before + kBegin.size();

@@ -4,6 +4,7 @@
 #include <charconv>
 #include <vector>
 
+#include "conf/letters.h"
 #include "session/reply_framer.h"
 #include "session/reply_writer.h"
 
@@ -12,7 +13,7 @@ namespace {
 
 // slave0:ip=127.0.0.1,port=0,state=online,offset=14,lag=0
 bool is_replica(std::string_view line) {
-  return line.starts_with("slave") && line.size() > 5 && line[5] >= '0' && line[5] <= '9';
+  return line.starts_with("slave") && line.size() > 5 && is_digit(line[5]);
 }
 
 // Counts `counted.most` down; it is negative once that has left one out.

@@ -68,13 +68,7 @@ void ReplyCursor::finish_length() noexcept {
 }
 
 const char* ReplyCursor::feed_line(const char* p, const char* end) noexcept {
-  if (carriage_ && *p == '\n') {
-    state_ = State::kElement;
-    end_element();
-    return p + 1;
-  }
-  carriage_ = false;
-  const char* const behind = framing::quick_line(p, end);
+  const char* const behind = carriage_ && *p == '\n' ? p + 1 : framing::quick_line(p, end);
   if (behind == nullptr) {
     carriage_ = end[-1] == '\r';
     return end;

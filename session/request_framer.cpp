@@ -27,9 +27,7 @@ LineStatus find_line_end(const char* line, const char* end, char terminator, con
     at = static_cast<const char*>(found);
     const auto length = static_cast<std::size_t>(at - line);
     if (length > kLineBytesMax && at[-1] != '\r') return LineStatus::kTooBig;
-    if (std::memchr(line, '\0', static_cast<std::size_t>(at - line)) == nullptr) {
-      return LineStatus::kWhole;
-    }
+    if (std::memchr(line, '\0', length) == nullptr) return LineStatus::kWhole;
   }
   return available > most ? LineStatus::kTooBig : LineStatus::kNeedMore;
 }
@@ -103,12 +101,9 @@ FrameStatus frame_request_slow(const char* begin, const char* end, const Request
   out.argc = 0;
   out.stored = 0;
   out.rewritten = true;  // the quick path settles those that need it not
-  out.inlined = false;
+  out.inlined = begin != end && *begin != '*';
   if (begin == end) return need_more(begin, end, out);
-  if (*begin != '*') {
-    out.inlined = true;
-    return frame_inline(begin, end, out, error);
-  }
+  if (out.inlined) return frame_inline(begin, end, out, error);
   const char* p = begin;
   std::optional<std::int64_t> number;
   LineStatus status = read_header(p, end, number, p);
@@ -317,31 +312,23 @@ bool RequestCursor::finish_count(const RequestLimits& limits) noexcept {
   return true;
 }
 
-bool RequestCursor::finish_bulk_line(const RequestLimits& limits) noexcept {
+void RequestCursor::finish_bulk_line(const RequestLimits& limits) noexcept {
   const auto length = finish_digits(digits_, value_);
   const ProtocolFault fault = judge_bulk(first_, length, limits);
-  if (fault != ProtocolFault::kNone) {
-    fail(fault);
-    return false;
-  }
+  if (fault != ProtocolFault::kNone) return fail(fault);
   state_ = State::kBody;
   value_ = static_cast<std::uint64_t>(*length) + 2;
-  return true;
 }
 
-void RequestCursor::pass_body(std::uint64_t n) noexcept {
+bool RequestCursor::skip_body(std::uint64_t n) noexcept {
+  size_ += n;
   value_ -= n;
-  if (value_ > 0) return;
+  if (value_ > 0) return false;
   if (--args_left_ == 0) {
     state_ = State::kDone;
   } else {
     begin_line(State::kBulk);
   }
-}
-
-bool RequestCursor::skip_body(std::uint64_t n) noexcept {
-  size_ += n;
-  pass_body(n);
   return state_ == State::kDone;
 }
 
@@ -358,8 +345,6 @@ RequestCursor::Fed RequestCursor::feed(const char* bytes, std::size_t n,
     switch (state_) {
       case State::kStart:
         begin_line(*p == '*' ? State::kCount : State::kInline);
-        quote_ = Quote::kBlank;
-        has_words_ = false;
         break;
       case State::kCount:
       case State::kBulk:
@@ -376,7 +361,7 @@ RequestCursor::Fed RequestCursor::feed(const char* bytes, std::size_t n,
       case State::kBody: {
         const auto step = std::min<std::uint64_t>(value_, static_cast<std::uint64_t>(end - p));
         p += step;
-        pass_body(step);
+        skip_body(step);
         break;
       }
       case State::kInline:

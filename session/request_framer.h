@@ -255,10 +255,9 @@ class RequestCursor {
 
   const char* feed_line(const char* p, const char* end) noexcept;
   const char* feed_inline(const char* p, const char* end) noexcept;
-  void pass_body(std::uint64_t n) noexcept;
   void begin_line(State state) noexcept;
   bool finish_count(const RequestLimits& limits) noexcept;
-  bool finish_bulk_line(const RequestLimits& limits) noexcept;
+  void finish_bulk_line(const RequestLimits& limits) noexcept;
   void fail(ProtocolFault fault) noexcept;
   static Quote next_quote(Quote quote, char c) noexcept;
 

@@ -23,11 +23,6 @@ void ScopeFloor::place(Position position, std::uint64_t number, std::uint64_t as
   if (lost_number_ <= asked) lost_number_ = 0;
 }
 
-void ScopeFloor::raise(Position position) {
-  if (position.epoch < floor_.epoch) return lose(show());
-  floor_ = std::max(floor_, position);
-}
-
 bool ScopeFloor::carry(const std::vector<EpochStart>& starts) {
   const Position before = floor_;
   return azimuth::carry(floor_, starts) == FloorFate::kLost && loses(before);
