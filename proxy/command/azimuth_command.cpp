@@ -1,9 +1,9 @@
 // The AZIMUTH command: the node's state, a session's settings, and requests to the group.
-#include <charconv>
 #include <utility>
 #include <variant>
 
 #include "conf/consistency.h"
+#include "health/base/numbers.h"
 #include "health/leadership/leadership_messages.h"
 #include "proxy/command/handlers.h"
 #include "router/slots.h"
@@ -52,10 +52,8 @@ ReplyOrStep azimuth_consistency(const Invocation& asked) {
   uint32_t value = 0;
   if (!bound.empty()) {
     if (!bounded) return unknown_error("bound: only bounded-staleness takes one");
-    const char* const end = bound[0].data() + bound[0].size();
-    const auto parsed = std::from_chars(bound[0].data(), end, value);
     const bool unit_ok = bound.size() == 1 || same_word(bound[1], "writes");
-    if (parsed.ec != std::errc() || parsed.ptr != end || value == 0 || !unit_ok) {
+    if (!read_number(bound[0], value) || value == 0 || !unit_ok) {
       return unknown_error(
           "bound: write a number of milliseconds from 1 to 4294967295, or a number and the word "
           "writes");
@@ -204,14 +202,12 @@ ReplyOrStep azimuth_route(const Invocation& asked) {
   // A client that is pinned to its own connection reads at no replica.
   const bool own = client.pinned() && !client.session.in_multi && !client.session.watching;
   const Scope::Sight shared = Floors::shared_sight(client);
-  const SessionView view = worker.backend().floors().view_of(client, shared);
-  const Route route =
-      own ? decide(worker.backend().topology(), view, row, {}, blocks)
-          : worker.backend()
-                .replica()
-                .pick(client, row, view, shared, blocks, encode_request(command).size())
-                .route;
-  const Topology& topology = worker.backend().topology();
+  Backend& backend = worker.backend();
+  const Topology& topology = backend.topology();
+  const SessionView view = backend.floors().view_of(client, shared);
+  const size_t bytes = encode_request(command).size();
+  const Route route = own ? decide(topology, view, row, {}, blocks)
+                          : backend.replica().pick(client, row, view, shared, blocks, bytes).route;
   std::string node = route.member < 0 ? "" : topology.members[static_cast<size_t>(route.member)].id;
   std::string_view reason =
       to_string(own && route.reason == Reason::kNotReady ? Reason::kPrimaryOnly : route.reason);

@@ -3,7 +3,6 @@
 // subcommand, as the same user (permission.cpp). Other nodes do not check again: they trust this
 // one by the cluster key. A client is only touched on its own worker's thread.
 #include <algorithm>
-#include <charconv>
 #include <memory>
 #include <utility>
 
@@ -206,15 +205,6 @@ void search_clients(Worker& home, const ClientQuery& query, const OnFound& done)
 
 // --- CLIENT LIST, KILL and UNBLOCK -------------------------------------------------------------
 
-void answer_list(Worker& worker, Client& client, const ClientQuery& query,
-                 const FoundClients& found) {
-  const auto request = parse_client_list(views(query.words));
-  std::string out;
-  append_verbatim(out, client.session.protocol, "txt",
-                  order_client_list(found.lines, request->ids));
-  answer(worker, client, out);
-}
-
 void answer_kill(Worker& worker, Client& client, const ClientQuery& query,
                  const FoundClients& found) {
   const std::vector<std::string_view> ids = answer_lines(found.lines);
@@ -248,22 +238,26 @@ void perform_query(Worker& worker, Client& client, Args args) {
   const auto then = [&worker, &client, asked = *query](const FoundClients& found) {
     if (asked.action == ClientAction::kKill) return answer_kill(worker, client, asked, found);
     if (!found.error.empty()) return answer(worker, client, found.error);
-    (asked.action == ClientAction::kList ? answer_list : unblock_found)(worker, client, asked,
-                                                                        found);
+    if (asked.action == ClientAction::kUnblock) return unblock_found(worker, client, asked, found);
+    const auto request = parse_client_list(views(asked.words));
+    std::string out;
+    append_verbatim(out, client.session.protocol, "txt",
+                    order_client_list(found.lines, request->ids));
+    answer(worker, client, out);
   };
   search_clients(worker, *query, continuation(worker, client, then));
 }
 
 }  // namespace
 
-bool names_clients(const CommandRow& row, Args args) {
-  return (is(row, CommandId::kClientKill) && parse_client_kill(args)) ||
-         (is(row, CommandId::kClientUnblock) && parse_client_unblock(args));
-}
-
 // CLIENT KILL or UNBLOCK inside MULTI. Redis queues the harmless form if the user has the right.
 // That gives the true reply only if nobody matches; otherwise the transaction is aborted.
-Step queue_if_nobody(Worker& worker, Client& client, const Request& request) {
+std::optional<Step> queue_if_nobody(Worker& worker, Client& client, const Request& request,
+                                    const CommandRow& row) {
+  const bool names_clients =
+      (is(row, CommandId::kClientKill) && parse_client_kill(all_args(request))) ||
+      (is(row, CommandId::kClientUnblock) && parse_client_unblock(all_args(request)));
+  if (!names_clients) return std::nullopt;
   const std::vector<std::string_view> args = keep(client, request.bytes);
   const auto then = [&worker, &client, args](const std::string& reply) {
     const auto query = parse_client_query(args, client.id, worker.backend().target().epoch);

@@ -229,10 +229,6 @@ Step prepare(Worker& worker, Client& client, const Request& request, config::Cha
   return Step::kWait;
 }
 
-bool is_too_large(const config::Change& change) {
-  return to_wire(change).size() > config::kChangeBytesMax;
-}
-
 // Whether other machines may reach this node or, in a cluster, another member.
 bool is_public(Worker& worker) {
   const auto listens = [](const ListenSettings& each) { return !is_loopback(each.address); };
@@ -351,7 +347,7 @@ std::optional<Step> change_cluster(Worker& worker, Client& client, const Request
   if (!why.empty()) return refuse_change(worker, client, request, row, why);
   std::optional<config::Change> change = config::change_of(row.name, args);
   if (!change) return std::nullopt;
-  if (is_too_large(*change)) {
+  if (to_wire(*change).size() > config::kChangeBytesMax) {
     return refuse_change(worker, client, request, row,
                          "one command may name up to 60 KiB of users and rules");
   }

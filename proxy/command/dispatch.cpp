@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "health/base/numbers.h"
 #include "proxy/command/handlers.h"
 #include "proxy/data/front.h"
 #include "proxy/data/judge.h"
@@ -134,15 +135,9 @@ bool has_just_selected(Worker& worker, Identity& there) {
 
 Step select_database(Worker& worker, Client& client, const Request& request,
                      const CommandRow& row) {
-  int32_t wanted = 0;
-  for (char c : request.frame.args[1]) {
-    if (c < '0' || c > '9' || wanted > 100000) {
-      wanted = -1;  // not a database number; Redis words the error
-      break;
-    }
-    wanted = wanted * 10 + (c - '0');
-  }
-  if (request.frame.args[1].empty()) wanted = -1;
+  uint32_t number = 0;
+  const bool is_number = read_number(request.frame.args[1], number) && number / 10 <= 100'000;
+  const int32_t wanted = is_number ? static_cast<int32_t>(number) : -1;  // Redis words the error
   // Selecting the current database changes nothing, so later requests need not wait.
   if (wanted == client.session.db) return forward_plain(worker, client, request, &row);
   if (client.session.in_multi) {
@@ -239,9 +234,9 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
     case Handling::kHello:
     case Handling::kClient:
       if (in_multi) return queue_local(worker, client, request, row);
-      if (row.handling == Handling::kClient) return handle_client(worker, client, request, row);
-      return (row.handling == Handling::kAuth ? handle_auth : handle_hello)(worker, client,
-                                                                            request);
+      if (row.handling == Handling::kAuth) return handle_auth(worker, client, request);
+      if (row.handling == Handling::kHello) return handle_hello(worker, client, request);
+      return handle_client(worker, client, request, row);
     case Handling::kReset:
       return handle_reset(worker, client);
     case Handling::kAzimuth: {
@@ -266,10 +261,9 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
       return handle_transaction(worker, client, request, row);
     case Handling::kWait:
     case Handling::kBlocking:
-      if (in_multi) break;
-      return blocking(worker, client, request, row);
     case Handling::kBlockingIfAsked:
-      if (in_multi || !asks_to_block(row, request.args())) break;
+      if (in_multi) break;
+      if (row.handling != Handling::kWait && !asks_to_block(row, request.args())) break;
       return blocking(worker, client, request, row);
     case Handling::kSubscribe:
     case Handling::kUnsubscribe:
@@ -430,10 +424,9 @@ Step dispatch(Worker& worker, Client& client, const Request& request) {
     return refuse_as(worker, client, row->name,
                      " is not supported over REST: it blocks, or acts on a connection");
   }
-  if (row == nullptr) {
-    if (is_cross_protocol(request.frame.args[0])) return cut_browser(worker, client);
-    return forward_plain(worker, client, request, row);
-  }
+  if (row == nullptr && is_cross_protocol(request.frame.args[0]))
+    return cut_browser(worker, client);
+  if (row == nullptr) return forward_plain(worker, client, request, row);
   if (has_flag(*row, kUnfamiliar)) return unfamiliar(worker, client, request, *row);
   // A wrong arity is forwarded for Redis to answer. A malformed EXEC still ends the transaction.
   const bool ends = row->handling == Handling::kExec && client.session.in_multi;

@@ -25,24 +25,25 @@ Upstream& urgent_connection(Worker& worker, const Client& client) {
 
 // Chooses the connection for a stateless command of `size` bytes. Null: the client waits.
 Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t size, bool more) {
-  Role role = row != nullptr ? worker.backend().plain_role(*row) : Role::kWrites;
+  Backend& backend = worker.backend();
+  Role role = row != nullptr ? backend.plain_role(*row) : Role::kWrites;
   const bool reads = role == Role::kReads;
   // A read-only script is counted among the reads, whether or not a replica may run it.
   const bool counts_as_read = reads || (role == Role::kScripts && has_flag(*row, kReadonly));
-  const bool quorum = worker.backend().wants_quorum(client);
-  const bool strong = worker.backend().is_strong(client);
+  const bool quorum = backend.wants_quorum(client);
+  const bool strong = backend.is_strong(client);
   if (quorum && (!reads || strong)) role = Role::kQuorum;
-  if (reads && row->place != Place::kAnywhere && worker.backend().clustered()) [[unlikely]] {
+  if (reads && row->place != Place::kAnywhere && backend.clustered()) [[unlikely]] {
     // Behind a request that is on its way to the primary, it goes there too.
     const bool follows = client.owed.any() && !client.owed.upstream()->traits().at_replica;
     const bool small = size <= kRetainedRequestBytesMax;
     Upstream* const near =
-        follows || !small ? nullptr : ReplicaLoginUpstream::find(worker.backend(), client, *row);
+        follows || !small ? nullptr : ReplicaLoginUpstream::find(backend, client, *row);
     if (near != nullptr) return in_order_or_wait(client, near) ? near : nullptr;
   }
   const bool mixes = reads && more && client.mixed_credit != 0 && !quorum;
-  if (counts_as_read && worker.backend().clustered() && !mixes) {
-    Upstream* const replica = worker.backend().replica().choose(client, *row, size);
+  if (counts_as_read && backend.clustered() && !mixes) {
+    Upstream* const replica = backend.replica().choose(client, *row, size);
     if (client.wait != Wait::kNone) return nullptr;
     if (replica != nullptr) return replica;
   }
@@ -53,7 +54,7 @@ Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t siz
   if (client.owed.any()) {
     Upstream* current = client.owed.upstream();
     if (current == client.dedicated) return follow(*current);
-    if (reads && current->role() == role && worker.backend().replica().takes_back(client, *row)) {
+    if (reads && current->role() == role && backend.replica().takes_back(client, *row)) {
       park(client, Wait::kDrain);
       return nullptr;
     }
@@ -75,14 +76,14 @@ Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t siz
   // Keep large or unread replies off shared connections, where they would delay other clients.
   if (client.large_credit != 0 && (reads || client.unread > kClientOutputHighBytes)) {
     --client.large_credit;
-    Upstream& own = worker.backend().pool().lend(client);
+    Upstream& own = backend.pool().lend(client);
     return mixes ? follow(own) : &own;
   }
   if (mixes) {
     --client.mixed_credit;
-    return follow(worker.backend().pool().shared(*client.identity, Role::kWrites));
+    return follow(backend.pool().shared(*client.identity, Role::kWrites));
   }
-  return &worker.backend().pool().shared(*client.identity, role);
+  return &backend.pool().shared(*client.identity, role);
 }
 
 // Whether a write may follow in the pipeline of a client that has mixed reads and writes before.
@@ -128,8 +129,9 @@ Upstream* by_load(Pool& pool, Client& client, Upstream& picked, const Request& r
 
 // Tells a session, once, when it comes to a key where a merge has let a later write stand. A read
 // always gets the error; a write is treated as after any loss, since job queues do not retry it.
-[[gnu::cold]] std::optional<Step> tell_of_later_write(
-    Worker& worker, Client& client, const Request& request, const CommandRow* row) {
+[[gnu::cold]] std::optional<Step> tell_of_later_write(Worker& worker, Client& client,
+                                                      const Request& request,
+                                                      const CommandRow* row) {
   Backend& backend = worker.backend();
   if (!backend.floors().names_superseded(all_args(request))) return std::nullopt;
   if (!drained_or_wait(client)) return Step::kWait;
@@ -322,14 +324,14 @@ std::vector<std::string_view> keep(Client& client, std::string_view request) {
 
 StreamDecision stream_decision(Worker& worker, Client& client, const RequestFrame& beginning,
                                uint64_t needed) {
+  Backend& backend = worker.backend();
   if (worker.shards() != nullptr) return StreamDecision::kGather;  // a redirect needs it again
-  if (worker.backend().distant() && needed <= kDistantRetainedRequestBytesMax) {
+  if (backend.distant() && needed <= kDistantRetainedRequestBytesMax) {
     return StreamDecision::kGather;  // so may a switchover
   }
   if (beginning.stored == 0) return StreamDecision::kGather;  // the name has not arrived
-  const CommandRow* row =
-      resolve({beginning.args.data(), beginning.stored}, worker.extra_commands());
   const Args args(beginning.args.data(), beginning.stored);
+  const CommandRow* row = resolve(args, worker.extra_commands());
   if (is_own_name(args[0])) return StreamDecision::kGather;  // to be respelled
   const auto name_unclear = [&] {
     return (row != nullptr && row->has_subcommands && args.size() < 2) || hides_a_name(args, row);
@@ -337,17 +339,15 @@ StreamDecision stream_decision(Worker& worker, Client& client, const RequestFram
   if (name_unclear()) return StreamDecision::kGather;
   // pass_on() checks whole requests, and only a whole one can be refused.
   if (client.opaque || client.behind_loss) return StreamDecision::kGather;
-  if (worker.backend().login().lets(client) != true || !may_stream(row))
-    return StreamDecision::kGather;
-  if (may_be_told(worker, client) && worker.backend().floors().owes_notice(client)) {
+  if (backend.login().lets(client) != true || !may_stream(row)) return StreamDecision::kGather;
+  if (may_be_told(worker, client) && backend.floors().owes_notice(client)) {
     if (needed <= kGatheredRequestBytesMax) return StreamDecision::kGather;  // for tell_of_loss()
     const std::optional<Step> told = tell_of_lost_write(worker, client);
     // The rest of the request cannot be skipped.
     if (told == Step::kDone) worker.clients().close_when_flushed(client);
     if (told) return StreamDecision::kWait;
   }
-  if (row != nullptr &&
-      worker.backend().replica().may_take(client, routed_as(worker, *row, args), needed))
+  if (row != nullptr && backend.replica().may_take(client, routed_as(worker, *row, args), needed))
     return StreamDecision::kGather;
   if (row == nullptr && !find_real_name(worker, client, args, row)) return StreamDecision::kWait;
   if (name_unclear() || !may_stream(row) || (row != nullptr && is_local_only(*row))) {
@@ -355,7 +355,7 @@ StreamDecision stream_decision(Worker& worker, Client& client, const RequestFram
   }
   const bool unnamed = row == nullptr && is_unnamed(client, args[0]);
   if (unnamed && !may_stream_unnamed(client, args)) return StreamDecision::kGather;
-  if (worker.backend().pace().on() && !paced_or_wait(worker, client, row, needed))
+  if (backend.pace().on() && !paced_or_wait(worker, client, row, needed))
     return StreamDecision::kWait;
   if (!own_connection(worker, client)) return StreamDecision::kWait;
   // Distrust a script of which too little has arrived for may_forge() to judge.

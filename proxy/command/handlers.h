@@ -63,9 +63,9 @@ Step handle_client(Worker& worker, Client& client, const Request& request, const
 // Redis has allowed it.
 void perform_client(Worker& worker, Client& client, Args args);
 // CLIENT KILL and UNBLOCK are queued inside MULTI only if they match no client. Nothing may be
-// outstanding.
-bool names_clients(const CommandRow& row, Args args);
-Step queue_if_nobody(Worker& worker, Client& client, const Request& request);
+// outstanding. Returns nothing for other commands.
+std::optional<Step> queue_if_nobody(Worker& worker, Client& client, const Request& request,
+                                    const CommandRow& row);
 // Gives this node its range of client ids, and lets its workers answer the queries of other nodes.
 // Call it before the workers run. Does nothing without a cluster.
 void share_clients_with_cluster(Process& process);

@@ -44,22 +44,18 @@ bool is_for_primary(Args args) {
          (same_word(args[1], "region") && !same_word(args[2], "lost"));
 }
 
-void on_permission(Worker& worker, Client& client, Args args, const std::string& reply);
-
-Continuation perform_if_allowed(Worker& worker, Client& client, Args args) {
-  return [&worker, &client, words = std::vector(args.begin(), args.end())](
-             const std::string& reply) { on_permission(worker, client, words, reply); };
-}
-
 void on_permission(Worker& worker, Client& client, Args args, const std::string& reply) {
   const bool about_azimuth = same_word(args[0], "azimuth");
   if (says_yes(args, reply)) {
     // This node's own Redis has said so, which counts only for what this node does by itself.
     if (about_azimuth && worker.backend().topology().vacant() && is_for_primary(args)) {
+      const auto then = [&worker, &client,
+                         words = std::vector(args.begin(), args.end())](const std::string& second) {
+        on_permission(worker, client, words, second);
+      };
       return inquire(worker, client, worker.backend().pool().shared(*client.identity, Role::kReads),
                      CommandId::kAzimuth,
-                     encode_request(question_for(args, has_failover(worker)).words),
-                     perform_if_allowed(worker, client, args));
+                     encode_request(question_for(args, has_failover(worker)).words), then);
     }
     return about_azimuth ? perform_azimuth(worker, client, args, reply)
                          : perform_client(worker, client, args);
@@ -140,6 +136,19 @@ bool is_local(Worker& worker, const Client& client) {
          (host == "127.0.0.1" || host == "::1" || host == "[::1]" || host.starts_with('/'));
 }
 
+// The Redis setting that decides whether this client may run it; empty if it needs none.
+// `row` is null for a command that azimuth does not know.
+std::string_view kept_by(Worker& worker, const Client& client, const CommandRow* row,
+                         const Request& request) {
+  std::string_view setting;
+  if (row != nullptr && is_local_only(*row)) {
+    setting = local_only_setting(row->name, all_args(request));
+  } else if (row == nullptr && is_unnamed(client, request.args()[0])) {
+    setting = local_only_setting_of_unnamed(all_args(request), client.identity->debug_hidden);
+  }
+  return setting.empty() || is_local(worker, client) ? std::string_view() : setting;
+}
+
 }  // namespace
 
 void inquire(Worker& worker, Client& client, Upstream& upstream, CommandId counted_as,
@@ -183,7 +192,9 @@ Step ask_permission(Worker& worker, Client& client, const Request& request, cons
   const std::vector<std::string_view> args = keep(client, request.bytes);
   const AclQuestion question = question_for(args, has_failover(worker));
   const std::string bytes = encode_request(question.words);
-  const Continuation then = perform_if_allowed(worker, client, args);
+  const auto then = [&worker, &client, args](const std::string& reply) {
+    on_permission(worker, client, args, reply);
+  };
   if (row.handling == Handling::kClient) {
     const bool changes = is_any(row, CommandId::kClientReply, CommandId::kClientSetname);
     return ask_redis(worker, client, &row, bytes, then,
@@ -276,17 +287,6 @@ bool is_role_at_one_of_several(const Settings& settings, const CommandRow& row) 
 bool is_local_only(const CommandRow& row) {
   using enum CommandId;
   return is_any(row, kDebug, kConfigSet, kModuleLoad, kModuleLoadex, kModuleUnload);
-}
-
-std::string_view kept_by(Worker& worker, const Client& client, const CommandRow* row,
-                         const Request& request) {
-  std::string_view setting;
-  if (row != nullptr && is_local_only(*row)) {
-    setting = local_only_setting(row->name, all_args(request));
-  } else if (row == nullptr && is_unnamed(client, request.args()[0])) {
-    setting = local_only_setting_of_unnamed(all_args(request), client.identity->debug_hidden);
-  }
-  return setting.empty() || is_local(worker, client) ? std::string_view() : setting;
 }
 
 bool may_stream_unnamed(const Client& client, Args beginning) {

@@ -54,10 +54,6 @@ bool is_role_at_one_of_several(const Settings& settings, const CommandRow& row);
 
 // --- commands that Redis may reserve for its own machine, where it believes all clients to be
 bool is_local_only(const CommandRow& row);
-// The Redis setting that decides whether this client may run it; empty if it needs none.
-// `row` is null for a command that azimuth does not know.
-std::string_view kept_by(Worker& worker, const Client& client, const CommandRow* row,
-                         const Request& request);
 // Whether the first arguments of an unnamed command show that it needs no such setting.
 bool may_stream_unnamed(const Client& client, Args beginning);
 // Nothing: the command may go on.

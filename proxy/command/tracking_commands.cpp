@@ -1,7 +1,7 @@
 // CLIENT TRACKING. Redis does the tracking, on the client's own connection. REDIRECT names a client
 // of this node, which Redis knows by another id.
-#include <charconv>
 
+#include "health/base/numbers.h"
 #include "proxy/command/handlers.h"
 #include "session/tracking.h"
 #include "session/words.h"
@@ -75,8 +75,7 @@ void answer_redirect(Worker& worker, Client& client, const std::string& reply) {
 void track_with_redirect(Worker& worker, Client& client,
                          const std::vector<std::string_view>& args) {
   const size_t at = *redirect_position(args);
-  uint64_t id = 0;
-  std::from_chars(args[at].data(), args[at].data() + args[at].size(), id);
+  const uint64_t id = leading_number(args[at]);
   const uint64_t epoch = worker.backend().target().epoch;
   const auto ask = [id, epoch](Worker& each, const Tell& tell) {
     Client* one = each.clients().find_by_id(id);

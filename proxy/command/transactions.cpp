@@ -22,7 +22,7 @@ Step queue_local(Worker& worker, Client& client, const Request& request, const C
   if (!drained_or_wait(client)) return Step::kWait;
   const std::vector<std::string_view> args = all_args(request);
   if (row.handling == Handling::kAzimuth) return poison(client);
-  if (names_clients(row, args)) return queue_if_nobody(worker, client, request);
+  if (const auto step = queue_if_nobody(worker, client, request, row)) return *step;
   const bool mutes = is(row, CommandId::kClientReply) && is_any_word(args[2], {"off", "skip"});
   const bool redirects = is(row, CommandId::kClientTracking) && args.size() > 4;
   if (mutes || redirects) return poison(client);
