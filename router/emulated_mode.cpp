@@ -72,38 +72,26 @@ std::string emulated_hello(std::string reply, EmulatedMode mode) {
 
 std::string emulated_cluster_reply(const CommandRow& row, std::span<const std::string_view> args,
                                    const EmulatedNode& node, int protocol) {
+  using enum CommandId;
+  if (is_any(row, kAsking, kReadonly, kReadwrite)) return std::string(kOkReply);
+  if (is_any(row, kClusterMyid, kClusterMyshardid)) return bulk_reply(node.id);
   std::string out;
-  switch (static_cast<CommandId>(row.id)) {
-    case CommandId::kAsking:
-    case CommandId::kReadonly:
-    case CommandId::kReadwrite:
-      out = kOkReply;
-      break;
-    case CommandId::kClusterSlots:
-      append_emulated_slots(out, node, protocol);
-      break;
-    case CommandId::kClusterShards:
-      append_emulated_shards(out, node, protocol);
-      break;
-    case CommandId::kClusterNodes:
-      append_verbatim(out, protocol, "txt",
-                      node.id + " " + node.address.host + ":" + std::to_string(node.address.port) +
-                          "@0 myself,master - 0 0 1 connected 0-16383\n");
-      break;
-    case CommandId::kClusterInfo:
-      append_verbatim(out, protocol, "txt", kEmulatedClusterInfo);
-      break;
-    case CommandId::kClusterMyid:
-    case CommandId::kClusterMyshardid:
-      append_bulk(out, node.id);
-      break;
-    case CommandId::kClusterKeyslot:
-      append_integer(out, slot_of(args[2]));
-      break;
-    default:
-      append_error(out,
-                   "ERR azimuth: this listener answers only CLUSTER SLOTS, SHARDS, NODES, INFO, "
-                   "MYID, MYSHARDID and KEYSLOT");
+  if (is(row, kClusterSlots)) {
+    append_emulated_slots(out, node, protocol);
+  } else if (is(row, kClusterShards)) {
+    append_emulated_shards(out, node, protocol);
+  } else if (is(row, kClusterNodes)) {
+    append_verbatim(out, protocol, "txt",
+                    node.id + " " + node.address.host + ":" + std::to_string(node.address.port) +
+                        "@0 myself,master - 0 0 1 connected 0-16383\n");
+  } else if (is(row, kClusterInfo)) {
+    append_verbatim(out, protocol, "txt", kEmulatedClusterInfo);
+  } else if (is(row, kClusterKeyslot)) {
+    append_integer(out, slot_of(args[2]));
+  } else {
+    append_error(out,
+                 "ERR azimuth: this listener answers only CLUSTER SLOTS, SHARDS, NODES, INFO, "
+                 "MYID, MYSHARDID and KEYSLOT");
   }
   return out;
 }

@@ -23,6 +23,8 @@ void ScopeFloor::place(Position position, std::uint64_t number, std::uint64_t as
   if (lost_number_ <= asked) lost_number_ = 0;
 }
 
+void ScopeFloor::raise(Position position) { place(position, 0, 0); }
+
 bool ScopeFloor::carry(const std::vector<EpochStart>& starts) {
   const Position before = floor_;
   return azimuth::carry(floor_, starts) == FloorFate::kLost && loses(before);

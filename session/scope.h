@@ -40,7 +40,7 @@ class ScopeFloor {
   // A position of an epoch that is over for the scope says nothing, and the scope is not whole.
   void place(Position position, std::uint64_t number, std::uint64_t asked);
   // A token's, in the present epoch as somebody knows it.
-  void raise(Position position) { place(position, 0, 0); }
+  void raise(Position position);
 
   // Into the present epoch (session/floor.h). True: something is lost that nobody was told of.
   bool carry(const std::vector<EpochStart>& starts);

@@ -261,9 +261,10 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
       return handle_transaction(worker, client, request, row);
     case Handling::kWait:
     case Handling::kBlocking:
-    case Handling::kBlockingIfAsked:
       if (in_multi) break;
-      if (row.handling != Handling::kWait && !asks_to_block(row, request.args())) break;
+      return blocking(worker, client, request, row);
+    case Handling::kBlockingIfAsked:
+      if (in_multi || !asks_to_block(row, request.args())) break;
       return blocking(worker, client, request, row);
     case Handling::kSubscribe:
     case Handling::kUnsubscribe:

@@ -94,7 +94,7 @@ bool reads_from_now(std::span<const std::string_view> ids) {
 bool caps_all_streams(const Command& command) {
   if (command.row.handling != Handling::kBlockingIfAsked || command.keys.size() < 2) return false;
   const auto options = command.args.first(command.args.size() - 2 * command.keys.size());
-  return std::any_of(options.begin(), options.end(), [](std::string_view word) {
+  return std::ranges::any_of(options, [](std::string_view word) {
     return is_any_word(word, {"maxcount", "maxsize"});
   });
 }
@@ -214,7 +214,7 @@ bool alone_or_wait(ClientContext& context) {
 
 Step refuse_command(ClientContext& context, std::string_view reply) {
   if (!context.pipeline.room_or_wait()) return Step::kWait;
-  context.shards.worker().metrics().count_error(ErrorKind::kRefused);
+  context.worker.metrics().count_error(ErrorKind::kRefused);
   context.pipeline.answer(reply);
   return Step::kDone;
 }

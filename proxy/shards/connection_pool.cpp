@@ -11,9 +11,24 @@ namespace {
 // replaced.
 ShardConnection** sharing(const ShardConnection& connection) {
   if (connection.via() == Via::kOwn) return nullptr;
-  ShardConnection*& place =
-      connection.account().at(connection.server()).shared[static_cast<size_t>(connection.via())];
+  ShardConnection*& place = connection.account().shared(connection.server(), connection.via());
   return place == &connection ? &place : nullptr;
+}
+
+// A shared connection stays as long as its identity: after a change of password no new one could be
+// made.
+bool is_needless(ShardConnection& connection, uint64_t now_ms) {
+  if (connection.outstanding() != 0 || connection.borrower != nullptr || connection.is_feed())
+    return false;
+  const Via via = connection.via();
+  const uint64_t idle_ms = now_ms - connection.heard_ms();
+  // A blocked client may be waiting for a push on the notifying one.
+  if (connection.identity()->lone && via != Via::kShared && via != Via::kNotifying &&
+      idle_ms > (via == Via::kReplica ? kSparingIdleMsMax : kSurplusIdleMsMax)) {
+    return true;
+  }
+  if (via == Via::kOwn) return connection.is_old() || idle_ms > kDedicatedIdleMsMax;
+  return sharing(connection) == nullptr || !connection.identity()->account;
 }
 
 }  // namespace
@@ -100,22 +115,6 @@ void ConnectionPool::flush() {
   for (ShardConnection* each : std::exchange(paused_, {})) each->check_pause();
 }
 
-// A shared connection stays as long as its identity: after a change of password no new one could be
-// made.
-bool ConnectionPool::is_needless(ShardConnection& connection, uint64_t now_ms) const {
-  if (connection.outstanding() != 0 || connection.borrower != nullptr || connection.is_feed())
-    return false;
-  const Via via = connection.via();
-  const uint64_t idle_ms = now_ms - connection.heard_ms();
-  // A blocked client may be waiting for a push on the notifying one.
-  if (connection.identity()->lone && via != Via::kShared && via != Via::kNotifying &&
-      idle_ms > (via == Via::kReplica ? kSparingIdleMsMax : kSurplusIdleMsMax)) {
-    return true;
-  }
-  if (via == Via::kOwn) return connection.is_old() || idle_ms > kDedicatedIdleMsMax;
-  return sharing(connection) == nullptr || !connection.identity()->account;
-}
-
 void ConnectionPool::on_tick(uint64_t now_ms) {
   for (ShardConnection* each : open_.snapshot()) {
     // The other kinds carry only what can be sent again.
@@ -177,8 +176,7 @@ void ClientConnections::on_drained() {
 // CLIENT UNBLOCK goes in front of this worker's next writes.
 void ClientConnections::unblock() {
   for (const ShardConnection* each : own_) {
-    ShardConnection* const shared =
-        account_->at(each->server()).shared[static_cast<size_t>(Via::kShared)];
+    ShardConnection* const shared = account_->shared(each->server(), Via::kShared);
     if (each->ready() && shared != nullptr) shared->say(each->unblock_request());
   }
 }

@@ -44,6 +44,10 @@ struct Account : std::enable_shared_from_this<Account> {
     if (server.index >= connections.size()) connections.resize(server.index + 1);
     return connections[server.index];
   }
+  // The connection of that kind which new calls take; null if there is none.
+  ShardConnection*& shared(const Server& server, Via via) {
+    return at(server).shared[static_cast<size_t>(via)];
+  }
   // What the primary had at that time of monotonic_ns() may be gone, whatever its replicas say now.
   bool lost_since(const Server& primary, uint64_t moment_ns) {
     return std::max(at(primary).lost_ns, primary.deposed_ms * kNsPerMs) >= moment_ns;
@@ -54,7 +58,7 @@ struct Account : std::enable_shared_from_this<Account> {
   std::vector<AtServer> connections;  // by Server::index
   Permit multi;                       // to run MULTI
   bool lacks_info = false;            // so azimuth's own login asks for it
-  bool refusal_logged = false;  // of the login
+  bool refusal_logged = false;        // of the login
 };
 
 class ConnectionPool {
@@ -63,7 +67,7 @@ class ConnectionPool {
 
   // These return null if a new connection is needed and the server has just failed to accept one.
   ShardConnection* shared(Account& account, Server& server, Via via) {
-    ShardConnection*& connection = account.at(server).shared[static_cast<size_t>(via)];
+    ShardConnection*& connection = account.shared(server, via);
     if (connection == nullptr) connection = make(account, server, via);
     return connection;
   }
@@ -91,7 +95,6 @@ class ConnectionPool {
  private:
   void stop_sharing(ShardConnection& connection);
   ShardConnection* make(Account& account, Server& server, Via via);
-  bool is_needless(ShardConnection& connection, uint64_t now_ms) const;
 
   Shards& shards_;
   OwnedList<ShardConnection> open_;

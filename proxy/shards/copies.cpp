@@ -30,10 +30,6 @@ constexpr std::string_view kWriteUnproved =
 constexpr std::string_view kReadUnproved =
     "-NOPERM azimuth: to count the copies of a strong read its own login needs +info\r\n";
 
-ShardConnection* replica_connection(Account& account, const Server& replica) {
-  return account.at(replica).shared[static_cast<size_t>(Via::kReplica)];
-}
-
 constexpr std::string_view kInfoAdvice = "give azimuth's own login, or this user, +info";
 
 void note_denied(Account& account, std::string_view advice) {
@@ -53,12 +49,11 @@ constexpr std::string_view kWrittenShardLost =
 // --- what is known -----------------------------------------------------------------------------
 
 size_t Copies::count(uint64_t moment_ns) const {
-  return static_cast<size_t>(
-      std::count_if(primary_.replicas.begin(), primary_.replicas.end(), [&](const Server* each) {
-        const ShardConnection* const connection = replica_connection(account_, *each);
-        return connection != nullptr && connection->replica->primary == &primary_ &&
-               connection->replica->proof.proved_ns() >= moment_ns;
-      }));
+  return static_cast<size_t>(std::ranges::count_if(primary_.replicas, [&](const Server* each) {
+    const ShardConnection* const connection = account_.shared(*each, Via::kReplica);
+    return connection != nullptr && connection->replica->primary == &primary_ &&
+           connection->replica->proof.proved_ns() >= moment_ns;
+  }));
 }
 
 // The primary may also feed a tool, such as redis-cli --replica, which is no member of the cluster.
@@ -72,7 +67,7 @@ bool Copies::denied() const { return shards_.worker().now_ms() < denied_until_ms
 // --- asking ------------------------------------------------------------------------------------
 
 ShardConnection* Copies::connection_to(Server& replica) {
-  ShardConnection* connection = replica_connection(account_, replica);
+  ShardConnection* connection = account_.shared(replica, Via::kReplica);
   if (connection == nullptr &&
       shards_.worker().now_ms() >= account_.at(replica).failed_ms + kAskAgainMs) {
     connection = shards_.connections().shared(account_, replica, Via::kReplica);
@@ -127,7 +122,7 @@ void Copies::tend() {
                         std::string_view info) { self->on_primary(info, now_ns, as_user); });
   }
   for (const Server* each : primary_.replicas) {
-    ShardConnection* const connection = replica_connection(account_, *each);
+    ShardConnection* const connection = account_.shared(*each, Via::kReplica);
     if (connection == nullptr || connection->replica->primary != &primary_ ||
         connection->replica->asking)
       continue;
@@ -208,7 +203,7 @@ void Copies::ask_replica_as_azimuth(ShardConnection& connection) {
   if (own == nullptr) return on_replica(connection, {}, false);
   const auto on_reply = [self = shared(), &replica,
                          since_ns = connection.replica->since_ns](std::string_view info) {
-    ShardConnection* const still = replica_connection(self->account_, replica);
+    ShardConnection* const still = self->account_.shared(replica, Via::kReplica);
     if (still == nullptr || still->replica->since_ns != since_ns) return;
     self->on_replica(*still, info, false);
   };

@@ -113,7 +113,7 @@ void name_missed_servers(const Command& command, const std::vector<Call*>& calls
              const Call& last, std::string_view reply) {
     const auto failed = [](const Call* call) { return call->reply.starts_with('-'); };
     if (std::ranges::all_of(calls, failed)) return go_on(last, reply);
-    note_configured(context.shards.worker(), context.client);
+    note_configured(context.worker, context.client);
     MissedServers missed = absent;
     for (const Call* call : calls) {
       if (failed(call) && call->server != nullptr) {
@@ -142,7 +142,7 @@ Step broadcast(const Command& command, const Broadcast& rule) {
   const bool forges = may_forge(command.row, command.args);
   calls.back()->then = [&context, forges](const Call& last, std::string_view reply) {
     forges ? context.pipeline.connections().close_own()
-           : note_broadcast(context.shards.worker(), last, reply);
+           : note_broadcast(context.worker, last, reply);
     context.pipeline.finish(reply);
   };
   if (command.row.handling == Handling::kAclChange) name_missed_servers(command, calls);

@@ -79,7 +79,7 @@ void Feeds::follow_login() {
 }
 
 void Feeds::add(std::span<const Interest> interests, std::string_view verb) {
-  Worker& worker = context_.shards.worker();
+  Worker& worker = context_.worker;
   follow_login();
   change_ = std::make_unique<Change>();
   change_->adds = true;
@@ -104,10 +104,9 @@ void Feeds::remove(std::span<const Interest> interests) {
 // May disconnect the client.
 void Feeds::check_change() {
   if (!change_ || change_->awaited != 0) return;
-  Worker& worker = context_.shards.worker();
+  Worker& worker = context_.worker;
   const auto placed = [this](const Interest& each) { return is_placed(each); };
-  if (change_->adds && change_->error.empty() &&
-      !std::all_of(change_->interests.begin(), change_->interests.end(), placed)) {
+  if (change_->adds && change_->error.empty() && !std::ranges::all_of(change_->interests, placed)) {
     if (worker.now_ms() < change_->deadline_ms || tries_ < 2) return arrange_later();
     worker.metrics().count_error(ErrorKind::kClusterDown);
     if (!worker.backend().losses().hears_errors(context_.client))
@@ -208,7 +207,7 @@ void Feeds::arrange() {
 
 void Feeds::arrange_later() {
   const uint64_t pause_ms = (uint64_t{1} << std::min(tries_, kPauseDoublingsMax)) - 1;
-  const uint64_t due_ms = context_.shards.worker().now_ms() + pause_ms;
+  const uint64_t due_ms = context_.worker.now_ms() + pause_ms;
   if (alarm_ms_ != 0 && alarm_ms_ <= due_ms) return;
   alarm_ms_ = due_ms;
   context_.shards.wake_at(due_ms, context_.client, [](ClientContext& context) {
@@ -217,7 +216,7 @@ void Feeds::arrange_later() {
 }
 
 void Feeds::on_alarm() {
-  if (alarm_ms_ == 0 || context_.shards.worker().now_ms() < alarm_ms_) return;
+  if (alarm_ms_ == 0 || context_.worker.now_ms() < alarm_ms_) return;
   alarm_ms_ = 0;
   ++tries_;
   check_change();  // before the next try gives it something to wait for again
@@ -321,7 +320,7 @@ void Feeds::on_closed(ShardConnection& connection) {
   if (!connection.refusal().empty()) {
     if (change_ && change_->adds) {
       change_->error = connection.refusal();
-      Pool& pool = context_.shards.worker().backend().pool();
+      Pool& pool = context_.worker.backend().pool();
       if (connection.login_expired()) pool.on_request_refused(context_.client);
     } else {
       context_.inbox->disconnect();
@@ -332,7 +331,7 @@ void Feeds::on_closed(ShardConnection& connection) {
 }
 
 void Feeds::on_server_lost() {
-  if (std::any_of(wanted_.begin(), wanted_.end(), is_celery_control)) context_.inbox->disconnect();
+  if (std::ranges::any_of(wanted_, is_celery_control)) context_.inbox->disconnect();
 }
 
 void Feeds::drop(Server* server) {
@@ -379,7 +378,7 @@ void Feeds::match_anew() {
 }
 
 void Feeds::on_subscribed() {
-  if (source_ != nullptr) overlap_ms_ = context_.shards.worker().now_ms() + kSpreadMs;
+  if (source_ != nullptr) overlap_ms_ = context_.worker.now_ms() + kSpreadMs;
 }
 
 bool Feeds::passes_published(Server& server, const Interest& interest, std::string_view frame) {
@@ -391,14 +390,14 @@ bool Feeds::passes_published(Server& server, const Interest& interest, std::stri
   if (source_ == nullptr) return !overlap_ || !overlap_->repeats(frame);
   const uint64_t sure_ms =
       std::min(overlap_ms_, feeds_.at(source_).connection->heard_ms() + kSpreadMs);
-  overlap_->on_copy(interest, frame, context_.shards.worker().now_ms() >= sure_ms);
+  overlap_->on_copy(interest, frame, context_.worker.now_ms() >= sure_ms);
   if (overlap_->copied_bytes() > kCopiedBytesMax) leave_source();
   return false;
 }
 
 void Feeds::leave_source() {
   source_ = nullptr;
-  overlap_ms_ = context_.shards.worker().now_ms() + kSourceSilentMs;
+  overlap_ms_ = context_.worker.now_ms() + kSourceSilentMs;
   for (const Overlap::Copy& each : overlap_->take_copies()) {
     context_.subscriber->on_message(each.interest, each.frame);
   }
@@ -406,7 +405,7 @@ void Feeds::leave_source() {
 }
 
 void Feeds::watch_source() {
-  const uint64_t now_ms = context_.shards.worker().now_ms();
+  const uint64_t now_ms = context_.worker.now_ms();
   if (source_ == nullptr) {
     if (now_ms >= overlap_ms_) overlap_.reset();
     return;

@@ -26,7 +26,7 @@ void Inbox::disconnect() {
 }
 
 bool Inbox::deliver() {
-  Worker& worker = context_.shards.worker();
+  Worker& worker = context_.worker;
   Client& client = context_.client;
   follow_protocol();
   if (!overdue_.empty() && !client.close_after_flush)

@@ -6,7 +6,6 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
-#include <tuple>
 
 namespace azimuth::shards {
 
@@ -19,10 +18,8 @@ struct Interest {
 
   // Bytes that it takes as an element of a set.
   size_t cost() const { return 96 + name.size(); }
-  friend bool operator==(const Interest&, const Interest&) = default;
-  friend bool operator<(const Interest& a, const Interest& b) {
-    return std::tie(a.kind, a.name) < std::tie(b.kind, b.name);
-  }
+  // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 mistakes the 0 of the comparison
+  friend auto operator<=>(const Interest&, const Interest&) = default;
 };
 
 // "subscribe", "punsubscribe" and so on: a command, and the first word of its confirmations.

@@ -20,7 +20,7 @@ void reject(std::string_view part, std::string& out) {
 
 template <class Test>
 void join_preferring(Parts parts, std::string& out, Test preferred) {
-  const auto found = std::find_if(parts.begin(), parts.end(), preferred);
+  const auto found = std::ranges::find_if(parts, preferred);
   out = found != parts.end() ? *found : parts.front();
 }
 
@@ -59,8 +59,8 @@ void join_lists(Parts parts, std::string& out) {
 
 void join_taken(Parts parts, std::string& out) {
   std::vector<std::string_view> taken;
-  std::copy_if(parts.begin(), parts.end(), std::back_inserter(taken),
-               [](std::string_view part) { return !is_failure(part) && !is_nil(part); });
+  std::ranges::copy_if(parts, std::back_inserter(taken),
+                       [](std::string_view part) { return !is_failure(part) && !is_nil(part); });
   join_lists(taken.empty() ? parts : Parts(taken), out);
 }
 
@@ -97,16 +97,15 @@ void join_named_sums(Parts parts, std::string& out) {
 void join_first(Parts parts, std::string& out) { join_preferring(parts, out, is_failure); }
 
 void join_writes(Parts parts, std::string& out) {
-  const bool counts =
-      parts.front().starts_with(':') && std::none_of(parts.begin(), parts.end(), is_failure);
+  const bool counts = parts.front().starts_with(':') && std::ranges::none_of(parts, is_failure);
   counts ? join_sum(parts, out) : join_changes(parts, out);
 }
 
 void join_changes(Parts parts, std::string& out) {
   const auto uncertain = [](std::string_view part) { return part.starts_with("-UNCERTAIN "); };
-  const auto failed = std::find_if(parts.begin(), parts.end(), is_failure);
+  const auto failed = std::ranges::find_if(parts, is_failure);
   if (failed == parts.end()) return join_first(parts, out);
-  if (uncertain(*failed) || std::all_of(parts.begin(), parts.end(), is_failure)) {
+  if (uncertain(*failed) || std::ranges::all_of(parts, is_failure)) {
     return join_preferring(parts, out, uncertain);
   }
   out = "-UNCERTAIN azimuth: the command ran in only some of its parts; another got: ";
@@ -140,8 +139,7 @@ void join_raw(Parts parts, std::string& out) {
 }
 
 void join_all(Parts parts, std::string& out) {
-  std::any_of(parts.begin(), parts.end(), is_failure) ? join_first(parts, out)
-                                                      : join_raw(parts, out);
+  std::ranges::any_of(parts, is_failure) ? join_first(parts, out) : join_raw(parts, out);
 }
 
 }  // namespace azimuth::shards

@@ -22,14 +22,12 @@ bool LostShards::past_hold(const Server& server) const {
 }
 
 bool LostShards::any_past_hold() const {
-  const auto& all = shards_.servers().all();
-  return std::any_of(all.begin(), all.end(),
-                     [&](const auto& each) { return past_hold(each.second); });
+  return std::ranges::any_of(shards_.servers().all(),
+                             [&](const auto& each) { return past_hold(each.second); });
 }
 
 bool LostShards::any_lately() const {
-  const auto& all = shards_.servers().all();
-  return std::any_of(all.begin(), all.end(), [&](const auto& each) {
+  return std::ranges::any_of(shards_.servers().all(), [&](const auto& each) {
     const Server& server = each.second;
     return (server.has_slots && (server.lost_ms != 0 || !server.online || server.unreachable())) ||
            (server.deposed_ms != 0 && shards_.worker().now_ms() - server.deposed_ms < kGossipMs);

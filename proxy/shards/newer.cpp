@@ -26,7 +26,7 @@ bool apart_or_wait(ClientContext& context) {
 
 std::optional<Step> admit_extra(ClientContext& context, const Request& request,
                                 const CommandRow*& row) {
-  Worker& worker = context.shards.worker();
+  Worker& worker = context.worker;
   Client& client = context.client;
   const std::string_view name = request.args()[0];
   if (hides_a_name(request.args(), row)) return std::nullopt;
@@ -36,7 +36,7 @@ std::optional<Step> admit_extra(ClientContext& context, const Request& request,
     if (is_unnamed(client, name)) {
       if (const auto step = keep_local(worker, client, request, nullptr)) return step;
       unnamed = !is_familiar(lower_case(name));
-    } else if (context.subscriber || (context.transaction && context.transaction->open())) {
+    } else if (context.subscriber || context.in_multi()) {
       return std::nullopt;
     }
     row = &unlisted_row(!unnamed);

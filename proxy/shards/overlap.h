@@ -26,8 +26,8 @@ class Overlap {
 
   void on_passed(std::string_view frame) {
     if (count(frame, 1) > 0) return;
-    const auto found = std::find_if(copies_.begin(), copies_.end(),
-                                    [frame](const Copy& each) { return each.frame == frame; });
+    const auto found =
+        std::ranges::find_if(copies_, [frame](const Copy& each) { return each.frame == frame; });
     if (found == copies_.end()) return;
     bytes_ -= found->interest.cost() + frame.size();
     copies_.erase(found);
@@ -44,8 +44,7 @@ class Overlap {
   size_t unmatched() const { return lead_.size(); }
   // The source has passed a message whose copy has not come.
   bool source_leads() const {
-    return std::any_of(lead_.begin(), lead_.end(),
-                       [](const auto& each) { return each.second > 0; });
+    return std::ranges::any_of(lead_, [](const auto& each) { return each.second > 0; });
   }
 
   // --- when the other server takes over

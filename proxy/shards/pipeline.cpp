@@ -54,7 +54,7 @@ Pipeline::Pipeline(Shards& shards, Client& client)
       client_(client),
       connections_(shards, client),
       fences_(shards.read_router(), client),
-      retries_(shards, client, calls_, fences_, connections_) {}
+      retries_(shards, client, *this, calls_) {}
 
 Pipeline::~Pipeline() {
   while (!empty()) {
@@ -255,7 +255,7 @@ void Pipeline::advance() {
   dirty_ = false;
   if (gone_) return;
   if (empty()) return shards_.context_of(client_).copy_count.check();
-  if (retries_.any() && sent_ == 0) retries_.retry([this](Call& call) { launch(call); });
+  if (retries_.any() && sent_ == 0) retries_.retry();
   while (!gone_ && calls_.open() != nullptr && calls_.open()->state == Call::State::kAnswered) {
     Call& call = *calls_.open();
     if (call.answered_ns != 0 && !shards_.copies().release(account(), client_.self, calls_, call))
@@ -266,8 +266,13 @@ void Pipeline::advance() {
   if (!gone_ && !empty()) pass_partial();
   shards_.output().flush();
   if (gone_) return;
-  if (empty()) return on_empty();
   Worker& worker = shards_.worker();
+  if (empty()) {
+    fences_.lift();
+    retries_.on_drained();
+    connections_.on_drained();
+    return on_drained(worker, client_);
+  }
   if (calls_.reply_bytes() <= worker.settings().limits.client_output_bytes_max) return;
   log_warning("client_cut",
               {{"reason", "output-limit"}, {"id", client_.id}, {"bytes", calls_.reply_bytes()}});
@@ -337,13 +342,6 @@ void Pipeline::pass_partial() {
   passed_bytes_ += call.reply.size();
   if (!call.silent) shards_.output().add(client_, call.reply);
   calls_.set_reply(call, {});
-}
-
-void Pipeline::on_empty() {
-  fences_.lift();
-  retries_.on_drained();
-  connections_.on_drained();
-  on_drained(shards_.worker(), client_);
 }
 
 }  // namespace azimuth::shards

@@ -10,7 +10,9 @@
 #include <memory>
 #include <string_view>
 
+#include "proxy/shards/connection_pool.h"
 #include "proxy/shards/retries.h"
+#include "proxy/shards/slot_fences.h"
 #include "router/extra_commands.h"
 #include "router/route.h"
 
@@ -46,6 +48,8 @@ class Pipeline {
   // The caller fills the call in, and passes it to send().
   Call& make(const CommandRow& row, uint16_t slot, std::string_view request);
   void send(Call& call);
+  // Hands a call of this pipeline to a connection: at first by send(), and again if it bounces.
+  void launch(Call& call);
   // A reply of azimuth's own, which takes its turn.
   void answer(std::string_view reply);
   // Ends a command that has set the client's wait to kAnswer or kBlocked.
@@ -71,12 +75,10 @@ class Pipeline {
  private:
   bool is_torn(const Call& call) const { return torn_ && &call == calls_.front(); }
   void append(Call& call);
-  void launch(Call& call);
   void on_replica_reply(Call& call);
   void ask_primary(Call& call, Reason why);
   void pass_command(Call& last);
   void pass_partial();
-  void on_empty();
 
   Shards& shards_;
   Client& client_;

@@ -29,8 +29,7 @@ bool ReadRouter::allows(const ClientContext& context, const CommandRow& row) {
   if (session.consistency == Consistency::kStrong || session.bound_in_writes) return false;
   // A REST client's token may stand for anything up to now.
   if (context.client.stateless && minds_floor(session.consistency)) return false;
-  return context.pipeline.connections().shares() &&
-         !(context.transaction && context.transaction->watching());
+  return context.pipeline.connections().shares() && !context.watching();
 }
 
 // --- the three checks --------------------------------------------------------------------------

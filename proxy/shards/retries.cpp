@@ -49,9 +49,9 @@ std::string slot_name(const Call& call) { return "slot " + std::to_string(call.s
 // A second slot means that the keys are in both.
 bool Retries::learn_slot(Call& call, uint16_t slot) {
   if (call.pinned || std::exchange(call.slot_learnt, true)) return false;
-  fences_.leave(call);
+  pipeline_.fences().leave(call);
   call.slot = slot;
-  fences_.enter(call);
+  pipeline_.fences().enter(call);
   return true;
 }
 
@@ -142,7 +142,7 @@ void Retries::on_error(Call& call, std::string_view queue_error) {
   if (!call.asking && transient != Transient::kTryAgain) shards_.doubt_map();
   bounce(call);
   if (call.blocks && error.starts_with("-UNBLOCKED"))
-    connections_.close_own();  // as Redis is about to
+    pipeline_.connections().close_own();  // as Redis is about to
 }
 
 bool Retries::refuses_past_hold(Server& server, Transient refusal) {
@@ -218,7 +218,7 @@ void Retries::give_up(Call& call, std::string_view reply, ErrorKind kind) {
   shards_.worker().metrics().count_error(kind);
 }
 
-void Retries::retry(const Launch& launch) {
+void Retries::retry() {
   Worker& worker = shards_.worker();
   const uint64_t now_ms = worker.now_ms();
   if (now_ms < trouble_.due_ms) return;
@@ -243,7 +243,7 @@ void Retries::retry(const Launch& launch) {
   }
   give_up_overtaken();
   if (!defective(Defect::kOvertakingReadKept)) repeat_overtaking_reads();
-  resend(launch);
+  resend();
   trouble_.due_ms = now_ms;
   if (++trouble_.tries < kPromptTries) return;
   trouble_.due_ms += std::min(1 + held_ms / 2, kRetryDelayMsMax);
@@ -306,7 +306,7 @@ void Retries::repeat_overtaking_reads() {
 }
 
 // A slot's first bounced call leaves, and with it those behind it that take the same connection.
-void Retries::resend(const Launch& launch) {
+void Retries::resend() {
   std::unordered_map<uint16_t, const Server*> destinations;  // null: no further call may follow
   bool behind_loss = loss_passed_;
   for (Call* call = calls_.open(); call != nullptr; call = call->next) {
@@ -324,7 +324,7 @@ void Retries::resend(const Launch& launch) {
     if (!leaves) continue;
     --bounced_;
     shards_.worker().metrics().commands_resent.add();
-    launch(*call);
+    pipeline_.launch(*call);
   }
 }
 

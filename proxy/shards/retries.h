@@ -5,26 +5,18 @@
 // have run is never sent again (I6). Owned by its Pipeline.
 #pragma once
 
-#include <functional>
 #include <string>
 #include <string_view>
 
 #include "proxy/data/loss.h"
 #include "proxy/shards/connection_pool.h"
-#include "proxy/shards/slot_fences.h"
 
 namespace azimuth::shards {
 
 class Retries {
  public:
-  using Launch = std::function<void(Call&)>;
-  Retries(Shards& shards, Client& client, CallList& calls, SlotFences& fences,
-          ClientConnections& connections)
-      : shards_(shards),
-        client_(client),
-        calls_(calls),
-        fences_(fences),
-        connections_(connections) {}
+  Retries(Shards& shards, Client& client, Pipeline& pipeline, CallList& calls)
+      : shards_(shards), client_(client), pipeline_(pipeline), calls_(calls) {}
 
   bool any() const { return bounced_ != 0; }
   // A call has bounced or was lost since on_drained().
@@ -48,7 +40,7 @@ class Retries {
     trouble_ = {};
   }
   // Every call is back: launches the bounced ones that are due, or gives them up.
-  void retry(const Launch& launch);
+  void retry();
 
  private:
   bool learn_slot(Call& call, uint16_t slot);
@@ -59,13 +51,12 @@ class Retries {
   void give_up(Call& call, std::string_view reply, ErrorKind kind);
   void give_up_overtaken();
   void repeat_overtaking_reads();
-  void resend(const Launch& launch);
+  void resend();
 
   Shards& shards_;
   Client& client_;
+  Pipeline& pipeline_;
   CallList& calls_;
-  SlotFences& fences_;
-  ClientConnections& connections_;
   struct Trouble {
     uint64_t since_ms = 0;  // when a call bounced and none has been answered since; 0: no such call
     uint64_t due_ms = 0;    // of the next try

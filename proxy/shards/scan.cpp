@@ -33,7 +33,7 @@ class Scan : public std::enable_shared_from_this<Scan> {
 
   void run() {
     const Shards::KeptRoute& kept = context_.shards.scan_route();
-    if (context_.shards.worker().now_ms() < kept.until_ms) route_ = kept.route;
+    if (context_.worker.now_ms() < kept.until_ms) route_ = kept.route;
     const bool known = route_ && (begins_ || route_->server(cursor_.stop) != nullptr);
     known ? ask_server() : renew_route(&Scan::ask_server);
   }

@@ -19,7 +19,7 @@ void Servers::set_map(std::shared_ptr<const ShardMap> map, uint64_t now_ms) {
   }
   for (auto& [id, server] : servers_) {
     if (server.shard != nullptr) continue;
-    server.primary = server.has_slots = server.online = false;
+    server.has_slots = server.online = false;
     server.deposed_ms = now_ms;
   }
   const bool was_whole = whole_;
@@ -30,9 +30,8 @@ void Servers::set_map(std::shared_ptr<const ShardMap> map, uint64_t now_ms) {
 void Servers::enter(const ShardServer& listed, const Shard& shard, uint64_t now_ms) {
   const auto [place, fresh] = servers_.try_emplace(listed.id);
   Server& server = place->second;
-  const bool primary = &listed == &shard.primary;
   // A primary that was replaced while it is frozen stays listed as one, without slots.
-  const bool has_slots = primary && !shard.slots.empty();
+  const bool has_slots = &listed == &shard.primary && !shard.slots.empty();
   if (fresh) {
     server.index = servers_.size() - 1;
   } else if (server.address != listed.address) {
@@ -42,7 +41,6 @@ void Servers::enter(const ShardServer& listed, const Shard& shard, uint64_t now_
   }
   static_cast<ShardServer&>(server) = listed;
   server.shard = &shard;
-  server.primary = primary;
   server.has_slots = has_slots;
 }
 

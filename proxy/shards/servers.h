@@ -25,7 +25,6 @@ namespace azimuth::shards {
 struct Server : ShardServer {
   size_t index = 0;              // dense, from 0
   const Shard* shard = nullptr;  // in the present map; null: it has left the cluster
-  bool primary = false;
   bool has_slots = false;
   bool full = false;  // it has turned the last connection away because of its `maxclients`
   std::vector<Server*> replicas;   // of a primary: those that are online
@@ -35,7 +34,7 @@ struct Server : ShardServer {
   uint64_t retry_at_ms = 0;        // no connection is tried before; 0: the last one stood
   uint64_t lost_ms = 0;            // since when it has slots and cannot serve (lost_shards.h); or 0
   Outage refusing;
-  ShardCounts::Counts counts;  // since the last tick
+  ShardCounts::Counts counts;                 // since the last tick
   ReadSample sample{std::random_device()()};  // of a primary: the reads at its replica
 
   bool unreachable() const { return retry_at_ms != 0; }

@@ -28,8 +28,8 @@ void note_new_primaries(Shards& shards, const ShardMap& map) {
     if (shard.slots.empty() || (known != servers.end() && known->second.has_slots)) continue;
     shards.worker().backend().losses().on_new_primary([&](Client& client) {
       if (known == servers.end()) return false;
-      const auto& connections = Account::of(*client.identity)->at(known->second).shared;
-      const ShardConnection* const connection = connections[static_cast<size_t>(Via::kShared)];
+      const ShardConnection* const connection =
+          Account::of(*client.identity)->shared(known->second, Via::kShared);
       return connection != nullptr && connection->ready() &&
              connection->made_ms() <= client.extra().configured_ms;
     });
@@ -39,7 +39,7 @@ void note_new_primaries(Shards& shards, const ShardMap& map) {
 }  // namespace
 
 void ClientContext::on_copies() {
-  shards.worker().parking().wake(client, Wait::kReplica);
+  worker.parking().wake(client, Wait::kReplica);
   pipeline.mark_dirty();
 }
 
@@ -79,7 +79,7 @@ ClientContext* Shards::find(const Client& client) const {
 ClientContext& Shards::context_of(Client& client) {
   if (client.self.index >= contexts_.size()) contexts_.resize(client.self.index + 1);
   std::unique_ptr<ClientContext>& place = contexts_[client.self.index];
-  if (!place) place = std::make_unique<ClientContext>(*this, client);
+  if (!place) place = std::make_unique<ClientContext>(*this, worker_, client);
   return *place;
 }
 
@@ -104,13 +104,12 @@ std::optional<Step> Shards::take(Client& client, const Request& request, const C
   std::optional<Step> step;
   if (valid) {
     if (args.size() != request.frame.argc) {
-      args_.clear();
       collect_args(request.bytes.data(), request.bytes.data() + request.bytes.size(), args_);
       args = args_;
     }
     find_keys(*row, args, keys_);
     step = run_command({context, worker_, request, *row, args, keys_});
-  } else if (context.transaction && context.transaction->open()) {
+  } else if (context.in_multi()) {
     step = context.transaction->reject(row, request);
   }
   if (step != Step::kWait) context.read_came_ns = 0;
@@ -193,16 +192,14 @@ bool Shards::holds_state(const Client& client) const {
   const ClientContext* const context = find(client);
   if (context == nullptr) return false;
   const Subscriber* const subscriber = context->subscriber.get();
-  const Transaction* const transaction = context->transaction.get();
   return (subscriber != nullptr && (subscriber->subscribed() || subscriber->monitors())) ||
-         (transaction != nullptr && (transaction->open() || transaction->watching())) ||
-         (context->tracker && context->tracker->state().on);
+         context->in_multi() || context->watching() || context->tracking();
 }
 
 void Shards::describe(const Client& client, ClientDescription& line) const {
   const ClientContext* const context = find(client);
   if (context == nullptr) return;
-  if (context->transaction && context->transaction->open()) {
+  if (context->in_multi()) {
     line.flags |= kClientMulti;
     line.multi = static_cast<int>(context->transaction->queued());
   }
@@ -213,7 +210,7 @@ void Shards::describe(const Client& client, ClientDescription& line) const {
     if (subscriber->subscribed()) line.flags |= kClientPubsub;
     if (subscriber->monitors()) line.flags |= kClientMonitor;
   }
-  if (context->tracker && context->tracker->state().on) {
+  if (context->tracking()) {
     line.flags |= kClientTracking;
     if (context->tracker->state().bcast) line.flags |= kClientBcast;
     line.redir = tracking_redirect(context->tracker->state());

@@ -30,12 +30,17 @@ namespace azimuth::shards {
 // What a client has at the shards. It lives from the client's first command until the client leaves
 // or sends RESET, and stays in memory to the end of that turn. Owned by one worker, through Shards.
 struct ClientContext {
-  ClientContext(Shards& all, Client& one) : shards(all), client(one), pipeline(all, one) {}
+  ClientContext(Shards& all, Worker& home, Client& one)
+      : shards(all), worker(home), client(one), pipeline(all, one) {}
 
+  bool in_multi() const { return transaction && transaction->open(); }
+  bool watching() const { return transaction && transaction->watching(); }
+  bool tracking() const { return tracker && tracker->state().on; }
   // There is news of replicas that the client may be waiting for.
   void on_copies();
 
   Shards& shards;
+  Worker& worker;
   Client& client;
   Pipeline pipeline;
   CopyCount copy_count{*this};

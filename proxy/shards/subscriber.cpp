@@ -22,7 +22,7 @@ Interest::Kind kind_of_command(const CommandRow& row) {
 }
 
 bool changes_subscriptions(const CommandRow& row) {
-  return row.handling == Handling::kSubscribe || row.handling == Handling::kUnsubscribe;
+  return is_handled_as(row, Handling::kSubscribe, Handling::kUnsubscribe);
 }
 
 Monitors::Shown show_to_client(Worker& worker, Client& client, std::string_view lines) {
@@ -68,9 +68,8 @@ std::optional<Step> Subscriber::intercept(const Command& command) {
   const CommandRow& row = command.row;
   if (monitors() && (row.flags & (kReadonly | kWrite | kMayReplicate)) != 0) {
     constexpr std::string_view kReply = "-ERR Replica can't interact with the keyspace\r\n";
-    const bool queues = context_.transaction && context_.transaction->open();
-    return queues ? context_.transaction->reject(&row, command.request)
-                  : refuse_command(context_, kReply);
+    return context_.in_multi() ? context_.transaction->reject(&row, command.request)
+                               : refuse_command(context_, kReply);
   }
   if (!subscribed() || context_.client.session.protocol != 2 || changes_subscriptions(row) ||
       row.handling == Handling::kAzimuth) {
@@ -91,7 +90,7 @@ void Subscriber::on_message(const Interest& interest, std::string_view frame) {
   const std::string_view type = as_array ? "*" : frame.substr(0, 1);
   // It may tell of a write at any shard.
   if (interest.kind != Interest::Kind::kMonitor)
-    context_.shards.worker().process().floor.raise_to_time(monotonic_next_ms());
+    context_.worker.process().floor.raise_to_time(monotonic_next_ms());
   if (confirmed_.contains(interest)) {
     context_.inbox->add(type);
     context_.inbox->add(frame.substr(1));
@@ -110,14 +109,14 @@ void Subscriber::on_changed(std::string_view error) {
     }
     inbox.add(pending_.early);
     if (pending_.kind == Interest::Kind::kMonitor)
-      context_.shards.worker().monitors().add(context_.client, show_to_client);
+      context_.worker.monitors().add(context_.client, show_to_client);
   } else if (reply_wanted(context_.client.session)) {
-    context_.shards.worker().audit().on_error(context_.client, context_.client.last_command, error);
+    context_.worker.audit().on_error(context_.client, context_.client.last_command, error);
     inbox.add(error);
   }
   std::exchange(pending_, {});  // an assignment would keep the memory
   inbox.deliver();
-  context_.shards.worker().parking().finish_command(context_.client);
+  context_.worker.parking().finish_command(context_.client);
 }
 
 // The name is kept here and in Feeds.

@@ -66,7 +66,7 @@ void Tracker::find_recipient(const std::vector<std::string>& words) {
   if (!request) return context_.pipeline.finish(request.error().message);
   verb_ = words[0];
   if (request->redirect == 0) return apply(*request, {});
-  Worker& worker = context_.shards.worker();
+  Worker& worker = context_.worker;
   const auto found = std::make_shared<Recipient>();  // ids are unique, so one thread writes it
   const auto look = [found, id = request->redirect](Worker& each, const Tell& tell) {
     if (const Client* const client = each.clients().find_by_id(id)) *found = {&each, client->self};
@@ -129,8 +129,8 @@ bool Tracker::skips(const CommandRow& row) const {
 }
 
 void Tracker::end_request(const CommandRow* row) {
-  const bool queues = context_.transaction && context_.transaction->open();
-  if (!queues && (row == nullptr || row->handling != Handling::kClient)) caching_ = false;
+  if (!context_.in_multi() && (row == nullptr || row->handling != Handling::kClient))
+    caching_ = false;
 }
 
 std::string Tracker::info() const {
@@ -247,7 +247,7 @@ void Tracker::invalidate(std::string_view frame) {
   if (!state_.on || broken_) return;
   // The client may read the key again on another connection, which must avoid older replicas.
   if (state_.bcast || state_.redirect != 0) {
-    context_.shards.worker().process().floor.raise_to_time(monotonic_next_ms());
+    context_.worker.process().floor.raise_to_time(monotonic_next_ms());
   }
   if (state_.redirect == 0) {
     if (context_.client.session.protocol == 3) context_.inbox->add(frame);
@@ -257,7 +257,7 @@ void Tracker::invalidate(std::string_view frame) {
     ClientContext* const context = context_at(here, from);
     if (context != nullptr && context->tracker) context->tracker->on_recipient_gone(id);
   };
-  recipient_.worker->post([&origin = context_.shards.worker(), report_gone, to = recipient_.client,
+  recipient_.worker->post([&origin = context_.worker, report_gone, to = recipient_.client,
                            text = std::string(frame)](Worker& there) {
     if (ClientContext* const context = context_at(there, to))
       return pass_redirected(*context, text);

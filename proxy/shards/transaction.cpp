@@ -37,7 +37,7 @@ std::optional<Step> Transaction::take(const Command& command) {
   if (!open()) {
     if (handling == Handling::kMulti) return begin(command);
     if (handling == Handling::kWatch) return watch(command);
-    if (handling == Handling::kUnwatch && watching()) return end_with(std::string(kOkReply));
+    if (handling == Handling::kUnwatch && watching()) return end_with(kOkReply);
     return std::nullopt;
   }
   switch (handling) {
@@ -48,7 +48,7 @@ std::optional<Step> Transaction::take(const Command& command) {
     case Handling::kExec:
       return execute(command);
     case Handling::kDiscard:
-      return end_with(std::string(kOkReply));
+      return end_with(kOkReply);
     default:
       return enqueue(command);
   }
@@ -79,13 +79,13 @@ Step Transaction::begin(const Command& command) {
                         : Via::kShared;  // EXEC on its own connection would end the WATCH
   call.then = [this, &account, changes](const Call& last, std::string_view reply) {
     // What the client has pipelined behind MULTI must not run by itself.
-    if (last.lost) return context_.shards.worker().backend().losses().end(context_.client);
-    if (last.refused) context_.shards.worker().clients().close_when_flushed(context_.client);
+    if (last.lost) return context_.worker.backend().losses().end(context_.client);
+    if (last.refused) context_.worker.clients().close_when_flushed(context_.client);
     if (reply.starts_with('-') && !reply.starts_with("-EXECABORT")) {
       queue_ = {};
       return context_.pipeline.finish(reply);
     }
-    account.multi = {context_.shards.worker().now_ms(), changes};
+    account.multi = {context_.worker.now_ms(), changes};
     context_.pipeline.finish(kOkReply);
   };
   pipeline.send(call);
@@ -148,8 +148,8 @@ Step Transaction::watch(const Command& command) {
                connections_lost = pipeline.connections().lost()](const Call& last,
                                                                  std::string_view reply) {
     // A transaction that the client has pipelined behind WATCH must not run without it.
-    if (last.lost) return context_.shards.worker().backend().losses().end(context_.client);
-    if (last.refused) context_.shards.worker().clients().close_when_flushed(context_.client);
+    if (last.lost) return context_.worker.backend().losses().end(context_.client);
+    if (last.refused) context_.worker.clients().close_when_flushed(context_.client);
     if (!reply.starts_with('-')) {
       if (!watching()) watch_ = {last.server, connections_lost, last.asking};
       if (!first_key_) first_key_ = key;
@@ -190,8 +190,7 @@ Step Transaction::execute(const Command& command) {
   if (!may_go || !pipeline.unfenced_or_wait(slot, queue_.writes)) return Step::kWait;
   // Behind ASKING, a key that has yet to arrive would be created a second time.
   const bool astray = watch_.asking && queue_.several_keys;
-  if (watching() && (!watch_holds() || astray))
-    return end_with(std::string(nil_array(context_.client)));
+  if (watching() && (!watch_holds() || astray)) return end_with(nil_array(context_.client));
   command.worker.record_command(&command.row, CommandRoute::kWrites);
   Call& call = pipeline.make(command.row, slot, queue_.requests);
   call.request += command.request.bytes;
@@ -212,14 +211,14 @@ Step Transaction::execute(const Command& command) {
 }
 
 // Ends the transaction and the WATCH without running anything.
-Step Transaction::end_with(std::string reply) {
+Step Transaction::end_with(std::string_view reply) {
   Pipeline& pipeline = context_.pipeline;
   if (!(watching() ? alone_or_wait(context_) : pipeline.room_or_wait())) return Step::kWait;
   if (watching() && watch_holds()) {
     Call& call =
         pipeline.make(command_row(CommandId::kUnwatch), Call::kNoSlot, "*1\r\n$7\r\nUNWATCH\r\n");
     call.writes = false;
-    send_to_watched(call, [&pipeline, text = std::move(reply)](const Call&, std::string_view) {
+    send_to_watched(call, [&pipeline, text = std::string(reply)](const Call&, std::string_view) {
       pipeline.finish(text);
     });
   } else {

@@ -52,7 +52,7 @@ class Transaction {
   Step spoil(std::string_view reply);
   Step watch(const Command& command);
   Step execute(const Command& command);
-  Step end_with(std::string reply);
+  Step end_with(std::string_view reply);
   std::string check_slot(const Command& command) const;
   bool watch_holds() const;
   void send_to_watched(Call& call, Then then);

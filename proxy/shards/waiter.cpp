@@ -34,7 +34,7 @@ Waiter::Waiter(ClientContext& context, const CommandRow& row, Search search)
       search_(std::move(search)),
       deadline_ms_(search_.timeout_ms == 0U
                        ? UINT64_MAX
-                       : context.shards.worker().now_ms() + search_.timeout_ms.value_or(0)) {}
+                       : context.worker.now_ms() + search_.timeout_ms.value_or(0)) {}
 
 void Waiter::ask_each(const CommandRow& row, Via via,
                       const std::function<std::string(size_t)>& request, Join join, Next next) {
@@ -117,7 +117,7 @@ void Waiter::take_from(size_t index) {
 }
 
 void Waiter::sleep() {
-  const uint64_t now_ms = context_.shards.worker().now_ms();
+  const uint64_t now_ms = context_.worker.now_ms();
   if (fails_) return finish("-UNBLOCKED client unblocked via CLIENT UNBLOCK\r\n");
   if (now_ms >= deadline_ms_) return finish(nil_array(context_.client));
   if (rung_) return look();
@@ -129,7 +129,7 @@ void Waiter::sleep() {
 }
 
 void Waiter::on_alarm() {
-  if (state_ == State::kAsleep && context_.shards.worker().now_ms() >= alarm_ms_) look();
+  if (state_ == State::kAsleep && context_.worker.now_ms() >= alarm_ms_) look();
 }
 
 void Waiter::ring() {
