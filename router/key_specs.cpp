@@ -4,7 +4,7 @@
 #include <optional>
 
 #include "conf/letters.h"
-#include "session/strict_integer.h"
+#include "session/words.h"
 
 namespace azimuth {
 namespace {

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "conf/names.h"
-#include "session/strict_integer.h"
+#include "session/words.h"
 
 namespace azimuth {
 namespace {

@@ -7,7 +7,6 @@
 
 #include "conf/quoted.h"
 #include "router/key_specs.h"
-#include "session/strict_integer.h"
 #include "session/words.h"
 
 namespace azimuth {

@@ -18,7 +18,6 @@
 #include "router/shard_map.h"
 #include "session/floor.h"
 #include "session/lineage.h"
-#include "session/merged_tail.h"
 
 namespace azimuth {
 

@@ -1,10 +1,22 @@
 #include "session/floor.h"
 
 #include <algorithm>
+#include <array>
+#include <cstdint>
 
 #include "conf/defects.h"
+#include "conf/fnv.h"
 
 namespace azimuth {
+namespace {
+
+std::array<std::uint64_t, 3> filter_bits(std::string_view key) noexcept {
+  constexpr std::uint64_t kBits = 8 * KeyFilter::kBytes;
+  const std::uint64_t hash = fnv1a(key);
+  return {hash % kBits, hash / kBits % kBits, hash / kBits / kBits % kBits};
+}
+
+}  // namespace
 
 FloorFate carry(Position& floor, const std::vector<EpochStart>& starts) noexcept {
   if (starts.empty()) return floor.epoch == 0 ? FloorFate::kKept : FloorFate::kUnknown;
@@ -28,6 +40,69 @@ FloorFate carry(Position& floor, const std::vector<EpochStart>& starts) noexcept
 Position with_token(Position floor, Position token) noexcept {
   if (defective(Defect::kFloorLostAtReconnect)) return floor;
   return std::max(floor, token);
+}
+
+// --- merges -------------------------------------------------------------------------------------
+
+void KeyFilter::add(std::string_view key) {
+  bits.resize(kBytes);
+  for (const std::uint64_t bit : filter_bits(key)) {
+    bits[bit / 8] = static_cast<char>(bits[bit / 8] | 1 << bit % 8);
+  }
+}
+
+bool KeyFilter::may_have(std::string_view key) const noexcept {
+  if (bits.size() != kBytes) return !bits.empty();
+  const auto wanted = filter_bits(key);
+  return std::all_of(wanted.begin(), wanted.end(),
+                     [&](std::uint64_t bit) { return (bits[bit / 8] & 1 << bit % 8) != 0; });
+}
+
+const MergedTail* recover(Position& floor, const MergedTails& tails,
+                          const std::vector<EpochStart>& starts) noexcept {
+  if (floor == Position{}) return nullptr;
+  for (const MergedTail& tail : tails) {
+    Position there = floor, here = tail.at;
+    if (carry(there, tail.history) != FloorFate::kKept) continue;
+    if (carry(here, starts) != FloorFate::kKept) continue;
+    floor = here;
+    return &tail;
+  }
+  return nullptr;
+}
+
+// --- the floor of a scope -----------------------------------------------------------------------
+
+std::uint64_t ScopeFloor::show(std::uint64_t before) {
+  std::erase(open_, before);
+  open_.push_back(++last_);
+  return last_;
+}
+
+void ScopeFloor::lose(std::uint64_t number) {
+  // (It may have been closed by a later word of the primary's.)
+  if (std::erase(open_, number) != 0) lost_number_ = std::max(lost_number_, number);
+}
+
+void ScopeFloor::place(Position position, std::uint64_t number, std::uint64_t asked) {
+  // (Another of the node's workers knew sooner of the new epoch.)
+  if (position.epoch < floor_.epoch) return lose(number != 0 ? number : show());
+  floor_ = std::max(floor_, position);
+  std::erase_if(open_, [=](std::uint64_t each) { return each == number || each <= asked; });
+  if (lost_number_ <= asked) lost_number_ = 0;
+}
+
+void ScopeFloor::raise(Position position) { place(position, 0, 0); }
+
+bool ScopeFloor::carry(const std::vector<EpochStart>& starts) {
+  const Position before = floor_;
+  return azimuth::carry(floor_, starts) == FloorFate::kLost && loses(before);
+}
+
+bool ScopeFloor::loses(Position floor) noexcept {
+  if (floor <= told_) return false;
+  told_ = floor;
+  return true;
 }
 
 }  // namespace azimuth

@@ -3,7 +3,6 @@
 #include <utility>
 
 #include "session/client_command.h"
-#include "session/strict_integer.h"
 #include "session/words.h"
 
 namespace azimuth {

@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-#include "session/strict_integer.h"
+#include "session/words.h"
 
 namespace azimuth {
 

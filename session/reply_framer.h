@@ -23,7 +23,7 @@
 #include <cstring>
 #include <string_view>
 
-#include "session/strict_integer.h"
+#include "session/words.h"
 
 namespace azimuth {
 

@@ -1,6 +1,6 @@
 #include "session/session.h"
 
-#include "session/subscriptions.h"
+#include "session/pubsub.h"
 
 namespace azimuth {
 

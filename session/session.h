@@ -13,7 +13,7 @@
 //   SELECT      same      same      it is answered         db; inside MULTI it is not followed
 //   RESET       off       off       it is answered         as on connecting; no_evict stays
 //   (P|S)SUBSCRIBE: subscribed when it is sent, until Redis counts no subscription any more.
-//   CLIENT REPLY: set_reply_mode. CLIENT TRACKING: tracking.h. HELLO: hello.h.
+//   CLIENT REPLY: set_reply_mode. CLIENT TRACKING: client_command.h. HELLO: hello.h.
 //
 // Requests behind MULTI must not wait for its reply; so the state moves when a command is sent, and
 // the client keeps its own connection until EXEC, DISCARD or UNWATCH is answered.
@@ -30,7 +30,6 @@
 #include "conf/consistency.h"
 #include "conf/position.h"
 #include "session/client_command.h"
-#include "session/tracking.h"
 
 namespace azimuth {
 

@@ -8,7 +8,7 @@
 #include "conf/quoted.h"
 #include "health/redis/redis_state.h"
 #include "session/info_fields.h"
-#include "session/own_login.h"
+#include "session/own_command.h"
 
 namespace azimuth::config {
 namespace {

@@ -5,7 +5,7 @@
 
 #include "conf/text.h"
 #include "health/config/change.h"
-#include "session/inline_words.h"
+#include "session/request_framer.h"
 #include "session/words.h"
 
 namespace azimuth::config {

@@ -9,7 +9,7 @@
 #include <string_view>
 
 #include "conf/instant.h"
-#include "session/merged_tail.h"
+#include "session/floor.h"
 
 namespace azimuth::merge {
 

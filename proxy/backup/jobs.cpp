@@ -9,7 +9,7 @@
 
 #include "proxy/base/log.h"
 #include "proxy/group/redis/blocking_socket.h"
-#include "session/own_login.h"
+#include "session/own_command.h"
 
 namespace azimuth::backup {
 namespace {

@@ -26,8 +26,7 @@
 #include "conf/consistency.h"
 #include "conf/limits.h"
 #include "conf/position.h"
-#include "session/merged_tail.h"
-#include "session/scope.h"
+#include "session/floor.h"
 
 namespace azimuth {
 

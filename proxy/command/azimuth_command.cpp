@@ -8,7 +8,6 @@
 #include "proxy/command/handlers.h"
 #include "router/slots.h"
 #include "session/reply_writer.h"
-#include "session/strict_integer.h"
 #include "session/words.h"
 
 namespace azimuth {

@@ -10,10 +10,9 @@
 #include "proxy/base/log.h"
 #include "proxy/command/client_query.h"
 #include "proxy/command/handlers.h"
+#include "session/client_command.h"
 #include "session/permission.h"
 #include "session/reply_writer.h"
-#include "session/strict_integer.h"
-#include "session/tracking.h"
 #include "session/words.h"
 
 namespace azimuth {

@@ -183,7 +183,7 @@ Step select_database(Worker& worker, Client& client, const Request& request,
 }
 
 // INFO gets a section about azimuth. In a cluster, INFO and ROLE of the primary also list replicas
-// that WAIT does not count, so their replies are rewritten (session/replica_list.h).
+// that WAIT does not count, so their replies are rewritten (session/replication_info.h).
 Step info(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
   const bool role = is(row, CommandId::kRole);
   if (!role && !is(row, CommandId::kInfo)) return handle_cluster(worker, client, request, row);

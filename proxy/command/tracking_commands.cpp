@@ -3,7 +3,7 @@
 
 #include "health/base/numbers.h"
 #include "proxy/command/handlers.h"
-#include "session/tracking.h"
+#include "session/client_command.h"
 #include "session/words.h"
 
 namespace azimuth {

@@ -25,7 +25,7 @@
 #include "session/request_framer.h"
 #include "session/sentinel.h"
 #include "session/session.h"
-#include "session/subscriptions.h"
+#include "session/pubsub.h"
 
 namespace azimuth {
 

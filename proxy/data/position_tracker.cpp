@@ -6,7 +6,6 @@
 #include "proxy/base/log.h"
 #include "proxy/data/worker.h"
 #include "session/replication_info.h"
-#include "session/role_reply.h"
 
 namespace azimuth {
 

@@ -6,7 +6,7 @@
 #include "proxy/data/loss.h"
 #include "proxy/data/worker.h"
 #include "router/emulated_mode.h"
-#include "session/replica_list.h"
+#include "session/replication_info.h"
 #include "session/reply_writer.h"
 
 namespace azimuth {

@@ -7,7 +7,7 @@
 #include "conf/split_epoch.h"
 #include "proxy/base/log.h"
 #include "proxy/data/worker.h"
-#include "session/role_reply.h"
+#include "session/replication_info.h"
 
 namespace azimuth {
 namespace {

@@ -2,7 +2,7 @@
 
 #include "proxy/command/handlers.h"
 #include "proxy/data/judge.h"
-#include "session/own_login.h"
+#include "session/own_command.h"
 #include "session/reply_writer.h"
 
 namespace azimuth {

@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-#include "session/merged_tail.h"
+#include "session/floor.h"
 
 namespace azimuth::merge {
 

@@ -8,7 +8,7 @@
 #include "conf/letters.h"
 #include "health/base/numbers.h"
 #include "proxy/base/clock.h"
-#include "session/own_login.h"
+#include "session/own_command.h"
 
 namespace azimuth::merge {
 namespace {

@@ -6,8 +6,8 @@
 
 #include "session/own_command.h"
 #include "session/reply_framer.h"
-#include "session/role_reply.h"
-#include "session/strict_integer.h"
+#include "session/replication_info.h"
+#include "session/words.h"
 
 namespace azimuth {
 namespace {

@@ -8,7 +8,6 @@
 #include "conf/limits.h"
 #include "proxy/base/lease.h"
 #include "session/own_command.h"
-#include "session/own_login.h"
 #include "session/replication_info.h"
 
 namespace azimuth {

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "proxy/redis/handshake.h"
-#include "session/own_login.h"
+#include "session/own_command.h"
 
 namespace azimuth {
 namespace {

@@ -4,7 +4,7 @@
 #include <cstring>
 
 #include "conf/limits.h"
-#include "session/strict_integer.h"
+#include "session/words.h"
 
 namespace azimuth {
 namespace {

@@ -21,7 +21,7 @@
 
 #include "proxy/base/scopes.h"
 #include "proxy/redis/request_queue.h"
-#include "session/role_reply.h"
+#include "session/replication_info.h"
 
 namespace azimuth {
 

@@ -5,7 +5,7 @@
 
 #include "conf/letters.h"
 #include "conf/limits.h"
-#include "session/strict_integer.h"
+#include "session/words.h"
 
 namespace azimuth::rest {
 namespace {

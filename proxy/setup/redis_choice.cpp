@@ -23,7 +23,7 @@
 #include "proxy/merge/redis.h"
 #include "proxy/setup/refusal.h"
 #include "proxy/tools/doctor_redis.h"
-#include "session/own_login.h"
+#include "session/own_command.h"
 
 namespace azimuth::setup {
 namespace {

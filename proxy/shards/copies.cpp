@@ -8,7 +8,7 @@
 #include "proxy/base/log.h"
 #include "proxy/redis/client_wait.h"
 #include "proxy/shards/shards.h"
-#include "session/strict_integer.h"
+#include "session/words.h"
 
 namespace azimuth::shards {
 namespace {

@@ -16,7 +16,7 @@
 #include "proxy/shards/commands.h"
 #include "proxy/shards/servers.h"
 #include "proxy/shards/shard_connection.h"
-#include "session/tracking.h"
+#include "session/client_command.h"
 
 namespace azimuth::shards {
 

@@ -19,7 +19,7 @@
 #include "proxy/group/redis/blocking_socket.h"
 #include "proxy/tools/doctor_machine.h"
 #include "session/info_fields.h"
-#include "session/own_login.h"
+#include "session/own_command.h"
 
 namespace azimuth {
 namespace {

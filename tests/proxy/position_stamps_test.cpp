@@ -4,7 +4,7 @@
 #include <string>
 
 #include "conf/limits.h"
-#include "session/role_reply.h"
+#include "session/replication_info.h"
 #include "tests/catch.h"
 
 namespace azimuth::position_stamps_test {

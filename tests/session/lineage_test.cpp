@@ -3,7 +3,6 @@
 #include <string>
 
 #include "session/replication_info.h"
-#include "session/role_reply.h"
 #include "tests/catch.h"
 
 namespace azimuth::lineage_test {

@@ -1,4 +1,4 @@
-#include "session/replica_list.h"
+#include "session/replication_info.h"
 
 #include <algorithm>
 #include <string>

@@ -3,7 +3,6 @@
 #include <functional>
 
 #include "session/reply_framer.h"
-#include "session/strict_integer.h"
 #include "session/words.h"
 #include "tests/catch.h"
 

@@ -1,4 +1,4 @@
-#include "session/role_reply.h"
+#include "session/replication_info.h"
 
 #include <string>
 

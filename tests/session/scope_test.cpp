@@ -1,4 +1,4 @@
-#include "session/scope.h"
+#include "session/floor.h"
 #include "tests/catch.h"
 
 namespace azimuth::scope_test {

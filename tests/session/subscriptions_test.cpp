@@ -1,5 +1,5 @@
 // A client's subscriptions, followed through Redis's confirmations.
-#include "session/subscriptions.h"
+#include "session/pubsub.h"
 
 #include <string>
 

@@ -1,4 +1,4 @@
-#include "session/tracking.h"
+#include "session/client_command.h"
 
 #include "tests/catch.h"
 

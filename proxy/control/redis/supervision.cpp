@@ -8,7 +8,6 @@
 #include "proxy/redis/handshake.h"
 #include "session/info_fields.h"
 #include "session/own_command.h"
-#include "session/own_login.h"
 
 namespace azimuth {
 namespace {

@@ -5,7 +5,7 @@
 #include "conf/text.h"
 #include "proxy/base/clock.h"
 #include "proxy/redis/handshake.h"
-#include "session/own_login.h"
+#include "session/own_command.h"
 
 namespace azimuth {
 namespace {

@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "conf/limits.h"
-#include "session/own_login.h"
+#include "session/own_command.h"
 
 namespace azimuth {
 namespace {
