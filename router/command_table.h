@@ -100,7 +100,7 @@ struct CommandRow {
   Place place;
   Handling handling;
   bool has_subcommands = false;
-  const KeySpecs* key_specs = nullptr;  // of kExtra, in the place of first_key (key_specs.h)
+  const KeySpecs* key_specs = nullptr;  // of kExtra, in place of first_key (extra_commands.h)
 };
 
 // The index of each row, by name: CommandId::kGet, CommandId::kClientList.

@@ -5,6 +5,7 @@
 #include <optional>
 #include <vector>
 
+#include "conf/limits.h"
 #include "conf/names.h"
 #include "session/words.h"
 
@@ -171,5 +172,24 @@ int replica_for(const Topology& topology, std::string_view zone, std::string_vie
 std::string_view to_string(Reason reason) noexcept { return name_of(kReasonNames, reason); }
 
 std::string_view to_string(Channel channel) noexcept { return name_of(kChannelNames, channel); }
+
+// --- equal replicas -----------------------------------------------------------------------------
+
+int least_outstanding(std::span<const Equal> equals, std::size_t home) noexcept {
+  const auto better = [&](std::size_t at, std::size_t best) {
+    const Equal& one = equals[at];
+    const Equal& other = equals[best];
+    if (one.open != other.open) return one.open;
+    const bool late = best != home || other.batches > one.batches + kSpreadMargin;
+    return late && one.outstanding < other.outstanding;
+  };
+  int best = -1;
+  for (std::size_t i = 0; i < equals.size(); ++i) {
+    const std::size_t at = (home + i) % equals.size();
+    if (!equals[at].may) continue;
+    if (best < 0 || better(at, static_cast<std::size_t>(best))) best = static_cast<int>(at);
+  }
+  return best;
+}
 
 }  // namespace azimuth

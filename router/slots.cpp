@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "conf/quoted.h"
-#include "router/key_specs.h"
+#include "router/extra_commands.h"
 #include "session/words.h"
 
 namespace azimuth {

@@ -5,7 +5,7 @@
 #include "conf/defects.h"
 #include "proxy/base/clock.h"
 #include "proxy/data/worker.h"
-#include "router/spread.h"
+#include "router/route.h"
 
 namespace azimuth {
 namespace {

@@ -9,7 +9,6 @@
 #include <vector>
 
 #include "router/extra_commands.h"
-#include "router/key_specs.h"
 #include "tests/catch.h"
 
 namespace azimuth::slots_test {

@@ -1,4 +1,3 @@
-#include "router/spread.h"
 
 #include <algorithm>
 #include <array>
