@@ -1,7 +1,7 @@
 // ACL and CONFIG commands that change the whole cluster (I12). The command itself runs at the
 // primary's Redis as the client's user. The leader is asked before it, and spreads the result after
 // it (health/config/README.md). Outside a cluster, the supervisor of redis.command plays the
-// leader. For servers that azimuth only follows, see spread_change.h.
+// leader. For servers that azimuth only follows, see spread_change.cpp.
 #include <algorithm>
 #include <memory>
 #include <utility>
@@ -12,7 +12,6 @@
 #include "health/config/redis_conf.h"
 #include "health/config/user_rules.h"
 #include "proxy/command/handlers.h"
-#include "proxy/command/spread_change.h"
 #include "session/reply_writer.h"
 #include "session/words.h"
 

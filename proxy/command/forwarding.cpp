@@ -148,6 +148,16 @@ bool may_be_told(Worker& worker, const Client& client) {
   return worker.backend().clustered() && !client.session.in_multi && reply_wanted(client.session);
 }
 
+// It may be forwarded before it has arrived whole. For scripts, not buffering a large request is
+// worth more than remembering its body. `row` may be null.
+bool may_stream(const CommandRow* row) {
+  using enum Handling;
+  if (row == nullptr) return true;
+  if (row->handling == kPinned) return has_flag(*row, kUnfamiliar);
+  return is_handled_as(*row, kForward, kPing, kEcho, kEval, kEvalsha, kScriptLoad) &&
+         !is(*row, CommandId::kConfigGet);
+}
+
 }  // namespace
 
 [[gnu::cold]] std::optional<Step> tell_of_lost_write(Worker& worker, Client& client) {

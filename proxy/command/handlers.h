@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -11,17 +12,6 @@
 #include "proxy/command/permission.h"
 
 namespace azimuth {
-
-// --- what the kinds of command allow
-// It may be forwarded before it has arrived whole. For scripts, not buffering a large request is
-// worth more than remembering its body. `row` may be null.
-inline bool may_stream(const CommandRow* row) {
-  using enum Handling;
-  if (row == nullptr) return true;
-  if (row->handling == kPinned) return has_flag(*row, kUnfamiliar);
-  return is_handled_as(*row, kForward, kPing, kEcho, kEval, kEvalsha, kScriptLoad) &&
-         !is(*row, CommandId::kConfigGet);
-}
 
 // --- dispatch.cpp
 // Redis's own errors, as whole replies (server.c, commandCheckExistence and commandCheckArity).
@@ -70,13 +60,6 @@ std::optional<Step> queue_if_nobody(Worker& worker, Client& client, const Reques
 // Call it before the workers run. Does nothing without a cluster.
 void share_clients_with_cluster(Process& process);
 
-// --- tracking_commands.cpp
-Step handle_tracking(Worker& worker, Client& client, const Request& request, const CommandRow& row);
-// Redis has allowed it.
-void track_with_redirect(Worker& worker, Client& client, const std::vector<std::string_view>& args);
-// Takes Redis's reply to CLIENT GETREDIR or TRACKINGINFO.
-void answer_redirect(Worker& worker, Client& client, const std::string& reply);
-
 // --- azimuth_command.cpp
 Step handle_azimuth(Worker& worker, Client& client, const Request& request);
 // Redis has allowed it, by `reply`.
@@ -115,6 +98,36 @@ void share_script(Worker& worker, Client& client, const std::string& name, std::
                   const std::string& reply);
 // A client runs this script. The node and the leader drop other scripts first.
 void note_script_use(Worker& worker, std::string_view sha);
+
+// --- spread_change.cpp
+// The servers that lack a change.
+class MissedServers {
+ public:
+  // `args` is the whole command.
+  MissedServers(const CommandRow& row, Args args);
+
+  void add(const Endpoint& server, std::string_view why);
+  // For a server that is known to be down. That counts only against a change of rights:
+  // applications that make a setting whenever they connect must not fail for as long as a replica
+  // is away.
+  void add_absent(const Endpoint& server);
+  // The error that names them, or `success` if there are none.
+  std::string reply_or(std::string_view success) const;
+
+ private:
+  bool changes_rights_;
+  size_t count_ = 0;
+  std::string named_;
+};
+
+// The client has made a change, which Losses::on_new_primary() looks at.
+void note_configured(Worker& worker, Client& client);
+
+// Takes the primary's reply to a change that it has made, whether or not the client is still there.
+// In a later turn it calls `tell` with the client's reply.
+using Spread = std::function<void(const std::string& reply, const Continuation& tell)>;
+// Repeats the command at the other servers of a followed group. Null if it concerns one machine.
+Spread spread_to_followed(Worker& worker, const Client& client, const CommandRow& row, Args args);
 
 // --- scripts.cpp
 // EVAL, EVALSHA, SCRIPT LOAD and SCRIPT FLUSH.

@@ -1,11 +1,13 @@
-#include "proxy/command/spread_change.h"
-
+// Changes of users and settings in a followed group or a Redis Cluster. Redis does not replicate
+// them, and azimuth keeps no record of them. So the command is sent to every server, as the
+// client's user, and the reply names those that have missed it.
 #include <memory>
 #include <utility>
 #include <vector>
 
 #include "health/config/change.h"
 #include "proxy/base/log.h"
+#include "proxy/command/handlers.h"
 #include "proxy/data/change_upstream.h"
 #include "session/words.h"
 

@@ -8,7 +8,6 @@
 #include "health/config/change.h"
 #include "proxy/command/handlers.h"
 #include "proxy/command/permission.h"
-#include "proxy/command/spread_change.h"
 #include "proxy/shards/commands.h"
 #include "proxy/shards/shards.h"
 
