@@ -59,7 +59,7 @@ inline constexpr std::string_view kNotAnIntegerReply =
 // without a leading zero, within 64 bits; no '+', no blank, no "-0". What Redis refuses is refused
 // here, so that both speak of the same request. Redis source: util.c string2ll.
 
-// The same reading one byte at a time, for a number that arrives in pieces. The state is in two
+// Reads one byte at a time, for a number that arrives in pieces. The state is in two
 // fields so that a cursor can pack it.
 //
 //   kNothing -- '-' --> kMinus -- 1..9 --> kNegative -- 0..9 --> kNegative

@@ -33,13 +33,10 @@ bool concerns_all_shards(const CommandRow& row);
 // scan.cpp
 Step scan(const Command& command);
 
-// newer.cpp
 // Goes in front of run_command() for a `row` that is null, a container or outside the table, and
 // gives it one if the shards are to judge. Nothing: the command may go on.
 std::optional<Step> admit_extra(ClientContext& context, const Request& request,
                                 const CommandRow*& row);
-// For a command outside the table in which no key was found.
-Step run_without_keys(const Command& command);
 // HIMPORT PREPARE, DISCARD and DISCARDALL.
 Step change_fieldsets(const Command& command);
 

@@ -11,9 +11,12 @@
 // then, but does not come twice. Owned by one worker.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <deque>
+#include <functional>
 #include <list>
 #include <map>
 #include <memory>
@@ -21,15 +24,110 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <unordered_map>
+#include <utility>
 
-#include "proxy/shards/interest.h"
-#include "proxy/shards/overlap.h"
 #include "proxy/shards/servers.h"
 #include "proxy/shards/shard_connection.h"
 
 namespace azimuth::shards {
 
 struct ClientContext;
+
+// An interest is one thing that a client listens to: a channel, a pattern, a shard channel, or all
+// commands.
+struct Interest {
+  enum class Kind : uint8_t { kChannel, kPattern, kShard, kMonitor };
+  static constexpr size_t kKinds = 4;
+
+  Kind kind = Kind::kChannel;
+  std::string name;  // empty for kMonitor
+
+  // Bytes that it takes as an element of a set.
+  size_t cost() const { return 96 + name.size(); }
+  // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 mistakes the 0 of the comparison
+  friend auto operator<=>(const Interest&, const Interest&) = default;
+};
+
+// "subscribe", "punsubscribe" and so on: a command, and the first word of its confirmations.
+inline std::string verb_of(Interest::Kind kind, bool subscribes) {
+  const char* const prefix = kind == Interest::Kind::kPattern ? "p"
+                             : kind == Interest::Kind::kShard ? "s"
+                                                              : "";
+  return std::string(prefix) + (subscribes ? "subscribe" : "unsubscribe");
+}
+
+inline constexpr std::string_view kKeyspacePrefix = "__keyspace@";
+inline constexpr std::string_view kKeyeventPrefix = "__keyevent@";
+
+// Keyspace events stay at the key's server, whereas PUBLISH reaches all servers.
+inline bool is_event_channel(std::string_view channel) {
+  return channel.starts_with(kKeyspacePrefix) || channel.starts_with(kKeyeventPrefix);
+}
+
+// Judges by the text in front of the first wildcard, so it errs only towards true.
+inline bool may_match_events(std::string_view pattern) {
+  const std::string_view fixed = pattern.substr(0, pattern.find_first_of("*?[\\"));
+  return is_event_channel(fixed) || kKeyspacePrefix.starts_with(fixed) ||
+         kKeyeventPrefix.starts_with(fixed);
+}
+
+// Two servers send one subscriber the same published messages: the *source*, whose messages pass,
+// and another one, which sends *copies*. This matches them, so that the other one can take over
+// without a message being lost or repeated.
+class Overlap {
+ public:
+  struct Copy {
+    Interest interest;
+    std::string frame;
+  };
+
+  void on_passed(std::string_view frame) {
+    if (count(frame, 1) > 0) return;
+    const auto found =
+        std::ranges::find_if(copies_, [frame](const Copy& each) { return each.frame == frame; });
+    if (found == copies_.end()) return;
+    bytes_ -= found->interest.cost() + frame.size();
+    copies_.erase(found);
+  }
+  // `keep`: false while the source may have passed the message before the matching began.
+  void on_copy(const Interest& interest, std::string_view frame, bool keep) {
+    if (count(frame, -1) >= 0 || !keep) return;
+    bytes_ += interest.cost() + frame.size();
+    copies_.push_back({interest, std::string(frame)});
+  }
+
+  // Copies of messages that the source has not passed.
+  size_t copied_bytes() const { return bytes_; }
+  size_t unmatched() const { return lead_.size(); }
+  // The source has passed a message whose copy has not come.
+  bool source_leads() const {
+    return std::ranges::any_of(lead_, [](const auto& each) { return each.second > 0; });
+  }
+
+  // --- when the other server takes over
+  std::deque<Copy> take_copies() {
+    bytes_ = 0;
+    return std::exchange(copies_, {});
+  }
+  // Whether its message is a late copy of one that has passed.
+  bool repeats(std::string_view frame) {
+    const auto found = lead_.find(std::hash<std::string_view>{}(frame));
+    return found != lead_.end() && found->second > 0 && count(frame, -1) >= 0;
+  }
+
+ private:
+  int64_t count(std::string_view frame, int64_t step) {
+    const auto entry = lead_.try_emplace(std::hash<std::string_view>{}(frame), 0).first;
+    const int64_t lead = entry->second += step;
+    if (lead == 0) lead_.erase(entry);
+    return lead;
+  }
+
+  std::unordered_map<size_t, int64_t> lead_;  // passed minus copied, by the frame's hash; never 0
+  std::deque<Copy> copies_;
+  size_t bytes_ = 0;
+};
 
 class Feeds final : private ConnectionListener {
  public:

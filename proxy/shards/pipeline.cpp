@@ -38,7 +38,7 @@ void record_latency(Worker& worker, const Client& client, const Call& call) {
 }
 
 // For HSCAN and its kin, when the reply begins to pass. SCAN has a cursor of its own
-// (scan_route.h).
+// (scan.h).
 void mark_cursor(CallList& calls, Call& call) {
   if (call.row == nullptr || call.row->handling != Handling::kScan || !call.plain()) return;
   const ScanHead head = read_scan_head(call.reply);

@@ -7,16 +7,78 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <cstring>
 #include <memory>
+#include <string>
 #include <string_view>
+#include <utility>
+#include <vector>
 
+#include "proxy/data/clients.h"
+#include "proxy/shards/call.h"
 #include "proxy/shards/connection_pool.h"
+#include "proxy/shards/read_router.h"
 #include "proxy/shards/retries.h"
-#include "proxy/shards/slot_fences.h"
 #include "router/extra_commands.h"
 #include "router/route.h"
 
 namespace azimuth::shards {
+
+// Keeps one client's calls for a slot from overtaking each other. Owned by its Pipeline.
+//
+// While a slot moves, a call with several keys may be told to try again although later ones
+// succeed. So it sets a fence, which only a read behind a read passes. Reads at a replica are a
+// fence for all but another read that a replica may answer.
+class SlotFences {
+ public:
+  SlotFences(ReadRouter& router, const Client& client) : router_(router), client_(client) {}
+
+  bool admits(uint16_t slot, bool writes, bool replica_may_answer) const {
+    if (reads_at_replica(slot) && (!replica_may_answer || spoiled(slot))) return false;
+    return ((writes_ | (writes ? reads_ : 0)) & bit(slot)) == 0;
+  }
+  void fence(const Call& call) { (call.writes ? writes_ : reads_) |= bit(call.slot); }
+  // For a call whose slot is not known.
+  void fence_all() { writes_ = UINT64_MAX; }
+  bool all_fenced() const { return writes_ == UINT64_MAX; }
+  void lift() { reads_ = writes_ = 0; }
+
+  // Some calls for the slot are at a replica. kNoSlot stands for any.
+  bool reads_at_replica(uint16_t slot) const {
+    return at_replicas_ != 0 && (slot == Call::kNoSlot || underway(slot).at_replica != 0);
+  }
+  // All of those will be asked again at the primary.
+  void spoil(uint16_t slot) { underway(slot).spoiled = true; }
+  bool spoiled(uint16_t slot) const { return underway(slot).spoiled; }
+  // A call counts as at the replica until its reply arrives, and as at the primary until the client
+  // has the reply.
+  void enter(const Call& call) {
+    if (!router_.on()) return;
+    if (call.via != Via::kReplica) return void(++underway(call.slot).at_primary);
+    ++underway(call.slot).at_replica;
+    ++at_replicas_;
+  }
+  void leave(const Call& call) {
+    if (!router_.on() || call.row == nullptr) return;
+    Underway& calls = underway(call.slot);
+    if (call.via != Via::kReplica) {
+      --calls.at_primary;
+    } else if (call.state == Call::State::kSent) {
+      --at_replicas_;
+      if (--calls.at_replica == 0) calls.spoiled = false;
+    }
+  }
+
+ private:
+  static uint64_t bit(uint16_t slot) { return uint64_t{1} << (slot % 64); }
+  Underway& underway(uint16_t slot) const { return router_.underway(client_, slot); }
+
+  ReadRouter& router_;
+  const Client& client_;
+  uint64_t reads_ = 0;  // a bit for each slot, modulo 64
+  uint64_t writes_ = 0;
+  uint32_t at_replicas_ = 0;
+};
 
 class Pipeline {
  public:
@@ -41,7 +103,7 @@ class Pipeline {
   // --- a command: each `_or_wait` returns true if it may go on, and else makes the client wait
   // Must precede a command's first call.
   bool room_or_wait();
-  // Must precede a call with keys (slot_fences.h).
+  // Must precede a call with keys (SlotFences).
   bool unfenced_or_wait(uint16_t slot, bool writes, bool replica_may_answer = false);
   // Must precede a call with a row of this set (may be null), which a server's restart replaces.
   bool keeps_rows_or_wait(const ExtraCommands* rows);
@@ -93,6 +155,53 @@ class Pipeline {
   bool torn_ = false;        // the client has got part of the front call's reply
   bool dirty_ = false;
   bool gone_ = false;
+};
+
+// Collects the replies that one client gets in a turn, so that they leave in one write and without
+// an allocation. All pipelines of a worker use it in turn. Owned by that worker.
+class Output {
+ public:
+  explicit Output(Clients& clients) : clients_(clients) {}
+
+  // flush() must follow before anything else is given to any client. Both may cut the client.
+  void add(Client& client, std::string_view reply) {
+    if (used_ + reply.size() > kBlockBytes) flush();
+    if (reply.size() > kBlockBytes) return clients_.reply(client, reply);
+    if (!block_.unique()) block_ = BlockRef(Block::make(kBlockBytes));
+    std::memcpy(block_->data() + used_, reply.data(), reply.size());
+    used_ += reply.size();
+    client_ = &client;
+  }
+  void flush() {
+    if (used_ != 0) clients_.deliver(*client_, block_, {block_->data(), std::exchange(used_, 0)});
+    clients_.flush();
+  }
+
+  // The reply of a split command, whose calls run from `first` to `last`. Valid until the next one.
+  std::string_view join(const Call& first, const Call& last) {
+    parts_.clear();
+    for (const Call* each = &first; each != &last; each = each->next)
+      parts_.emplace_back(each->reply);
+    parts_.emplace_back(last.reply);
+    joined_.clear();
+    last.join(parts_, joined_);
+    return joined_;
+  }
+  // Frees what a large join has left.
+  void trim() {
+    std::string().swap(joined_);
+    std::vector<std::string_view>().swap(parts_);
+  }
+
+ private:
+  static constexpr size_t kBlockBytes = 64 * kKiB;
+
+  Clients& clients_;
+  Client* client_ = nullptr;
+  BlockRef block_;
+  size_t used_ = 0;
+  std::vector<std::string_view> parts_;
+  std::string joined_;
 };
 
 }  // namespace azimuth::shards

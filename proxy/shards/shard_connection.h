@@ -17,7 +17,7 @@
 
 #include "proxy/data/server_connection.h"
 #include "proxy/shards/call.h"
-#include "proxy/shards/proof.h"
+#include "proxy/shards/copies.h"
 
 namespace azimuth::shards {
 

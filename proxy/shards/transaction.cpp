@@ -19,7 +19,7 @@ bool may_queue(const Command& command) {
     return command.args[1] == std::to_string(command.context.client.session.db);
   if (!is_handled_as(row, kForward, kScan, kPing, kEcho, kInfo, kUnwatch, kWait, kBlocking,
                      kBlockingIfAsked, kEval, kEvalsha)) {
-    return has_flag(row, kUnfamiliar);  // its client shares no connection (newer.cpp)
+    return has_flag(row, kUnfamiliar);  // its client shares no connection (admit_extra)
   }
   return !needs_look(row, command.args) && !concerns_all_shards(row) &&
          !is_any(row, CommandId::kReadonly, CommandId::kAsking);

@@ -6,12 +6,11 @@
 #include <string_view>
 #include <vector>
 
-#include "proxy/shards/interest.h"
+#include "proxy/shards/feeds.h"
 #include "proxy/shards/joins.h"
-#include "proxy/shards/overlap.h"
-#include "proxy/shards/proof.h"
-#include "proxy/shards/scan_route.h"
-#include "proxy/shards/search.h"
+#include "proxy/shards/copies.h"
+#include "proxy/shards/scan.h"
+#include "proxy/shards/waiter.h"
 #include "proxy/shards/servers.h"
 #include "session/reply_writer.h"
 #include "session/request_framer.h"

@@ -3,7 +3,8 @@
 // A primary that gains a slot, by resharding or failover, takes the highest configuration epoch. So
 // in a walk by ascending epoch a key can only move ahead, where the walk will meet it. The
 // exception is a slot on its way, whose keys arrive before the epoch rises: importing primaries are
-// therefore walked again at the end. A cursor holds all state, so it is valid at any azimuth. Pure.
+// therefore walked again at the end. A cursor holds all state, so it is valid at any azimuth.
+// Pure; scan.cpp also has the command, which walks the route.
 #pragma once
 
 #include <cstdint>
