@@ -23,6 +23,22 @@ Upstream& urgent_connection(Worker& worker, const Client& client) {
   return pool.shared(pool.identity_like(now, now.protocol, 0), Role::kReads);
 }
 
+// How many requests of one client may be in flight there. A bulk connection crosses a long line,
+// where this number limits the rate.
+uint32_t inflight_max(const Upstream& upstream) {
+  return upstream.bulk ? uint32_t{kUpstreamInflightMax / 2} : kClientInflightMax;
+}
+
+// Counts a read that follows earlier requests of the client to the primary.
+void count_follower(Worker& worker, const Client& client, const Upstream& primary,
+                    const CommandRow& row) {
+  if (!worker.backend().clustered() || client.pinned()) return;
+  if (row.place == Place::kAnywhere)
+    return worker.backend().replica().count_followers(client, primary, 1);
+  worker.metrics().count_read(has_flag(row, kReadonly) ? Reason::kNotReplicaSafe
+                                                       : Reason::kPrimaryOnly);
+}
+
 // Chooses the connection for a stateless command of `size` bytes. Null: the client waits.
 Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t size, bool more) {
   Backend& backend = worker.backend();
@@ -158,6 +174,17 @@ bool may_stream(const CommandRow* row) {
          !is(*row, CommandId::kConfigGet);
 }
 
+bool may_begin_run(Backend& backend, Client& client, const Upstream& upstream) {
+  if (!reply_wanted(client.session) || client.session.in_multi || upstream.retired() ||
+      upstream.connector().failing_fast() || upstream.full()) {
+    return false;
+  }
+  if (upstream.role() == Role::kReplicaSession || client.behind_loss) return false;
+  if (backend.floors().owes_notice(client) || backend.floors().watches_keys(client)) return false;
+  // On the client's own connection, each request decides whether it needs a quorum.
+  return upstream.role() != Role::kDedicated || !backend.wants_quorum(client);
+}
+
 }  // namespace
 
 [[gnu::cold]] std::optional<Step> tell_of_lost_write(Worker& worker, Client& client) {
@@ -178,15 +205,6 @@ std::optional<Step> tell_of_loss(Worker& worker, Client& client, const Request& 
   if (floors.watches_keys(client)) [[unlikely]]
     return tell_of_later_write(worker, client, request, row);
   return std::nullopt;
-}
-
-void count_follower(Worker& worker, const Client& client, const Upstream& primary,
-                    const CommandRow& row) {
-  if (!worker.backend().clustered() || client.pinned()) return;
-  if (row.place == Place::kAnywhere)
-    return worker.backend().replica().count_followers(client, primary, 1);
-  worker.metrics().count_read(has_flag(row, kReadonly) ? Reason::kNotReplicaSafe
-                                                       : Reason::kPrimaryOnly);
 }
 
 Step forward_dedicated(Worker& worker, Client& client, const Request& request,
@@ -385,6 +403,78 @@ StreamDecision stream_decision(Worker& worker, Client& client, const RequestFram
   client.dedicated->forward(client, entry, {}, {});
   client.paced_bytes = 0;  // the delay covered this request only
   return StreamDecision::kStream;
+}
+
+// --- the fast path for pipelines ----------------------------------------------------------------
+// The plain commands behind one that was just forwarded follow it in one piece, without going
+// through dispatch().
+
+const char* forward_run(Worker& worker, Client& client, RequestFrame& frame, const BlockRef& block,
+                        const char* p, const char* end) {
+  Backend& backend = worker.backend();
+  Upstream& upstream = *client.owed.latest();
+  if (!may_begin_run(backend, client, upstream)) return p;
+  const RoleTraits traits = upstream.traits();
+  const bool at_replica = upstream.role() == Role::kReplica;
+  const bool strong = traits.quorum && backend.is_strong(client);
+  const bool no_reads = traits.quorum && !strong;
+  const bool paced = backend.pace().on();
+  const bool clustered = backend.clustered();
+  const char* const begin = p;
+  uint32_t requests = 0;
+  bool writes = false;
+  uint32_t primary_only = 0;
+  Entry entry;
+  entry.client = client.self;
+  entry.start_us = worker.now_us();
+  entry.pinned = client.pinned();
+  ProtocolError error;
+  const uint32_t most = inflight_max(upstream);
+  while (p != end && client.owed.count() + requests < most) {
+    const FrameStatus status = frame_request(p, end, kAuthenticatedLimits, frame, error);
+    if (status != FrameStatus::kComplete || frame.rewritten) break;
+    const CommandRow* const row = find_command(frame.args[0]);
+    if (row == nullptr || !is_plain(*row, {frame.args.data(), frame.stored})) break;
+    const bool reads = backend.plain_role(*row) == Role::kReads;
+    if (reads ? no_reads : traits.reads_only()) break;
+    const bool anywhere = row->place == Place::kAnywhere;
+    if (at_replica && (!anywhere || !upstream.can_retain(frame.size))) break;
+    if (!anywhere && worker.audit().concerns(row->id)) break;
+    if (paced && is_slowed(row)) {
+      if (client.paced_bytes < frame.size) break;
+      backend.pace().spend(client, frame.size);
+    }
+    if (!anywhere) {
+      ++primary_only;
+      if (reads) count_follower(worker, client, upstream, *row);
+    }
+    worker.sampler().on_request(client, frame, p);
+    const bool write = (row->flags & (kWrite | kMayReplicate)) != 0;
+    writes |= write;
+    entry.size = frame.size;
+    entry.command = row->id;
+    entry.repeatable = repeatable(*row);
+    entry.write = write;
+    entry.anywhere = replica_may_answer(worker, *row, frame);
+    entry.strong = strong && !write;
+    upstream.add_to_run(entry, clustered);
+    worker.metrics().count_command(row->id, traits.route);
+    ++requests;
+    p += frame.size;
+  }
+  if (p == begin) return p;
+  client.owed.add(&upstream, requests);
+  worker.clients().add_to(client, Total::kCommands, requests);
+  if (at_replica) {
+    const bool near = backend.replica().place(upstream.seat()).near;
+    worker.metrics().count_read(near ? Reason::kReadLocal : Reason::kReadRegion, requests);
+  } else if (clustered && requests != primary_only && !entry.pinned) {
+    backend.replica().count_followers(client, upstream, requests - primary_only);
+  }
+  client.last_command = entry.command;
+  client.wrote = client.wrote || writes;
+  upstream.end_run(block, {begin, static_cast<size_t>(p - begin)}, writes);
+  return p;
 }
 
 }  // namespace azimuth

@@ -60,9 +60,6 @@ Entry entry_for(Client& client, const CommandRow* row, EntryKind kind = EntryKin
 // For a request that azimuth makes on the client's behalf, and that writes nothing. With a `topic`
 // azimuth reads the reply.
 Entry entry_on_behalf(Client& client, Topic topic = Topic::kNone);
-// Counts a read that follows earlier requests of the client to the primary.
-void count_follower(Worker& worker, const Client& client, const Upstream& primary,
-                    const CommandRow& row);
 // On the client's own connection if it must keep one, otherwise on a shared one.
 Step forward_plain(Worker& worker, Client& client, const Request& request, const CommandRow* row,
                    EntryKind kind = EntryKind::kReply, Topic topic = Topic::kNone);
@@ -128,11 +125,5 @@ std::optional<Step> tell_of_lost_write(Worker& worker, Client& client);
 // merge has superseded. Returns nothing if the request may run.
 std::optional<Step> tell_of_loss(Worker& worker, Client& client, const Request& request,
                                  const CommandRow* row);
-
-// How many requests of one client may be in flight there. A bulk connection crosses a long line,
-// where this number limits the rate.
-inline uint32_t inflight_max(const Upstream& upstream) {
-  return upstream.bulk ? uint32_t{kUpstreamInflightMax / 2} : kClientInflightMax;
-}
 
 }  // namespace azimuth
