@@ -2,10 +2,7 @@
 
 #include <algorithm>
 #include <array>
-#include <optional>
-#include <vector>
 
-#include "conf/limits.h"
 #include "conf/names.h"
 #include "session/words.h"
 

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <concepts>
 #include <utility>
-#include <vector>
 
 #include "conf/letters.h"
 #include "session/reply_writer.h"

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <cstdint>
 
 #include "conf/defects.h"
 #include "conf/fnv.h"

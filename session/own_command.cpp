@@ -1,7 +1,6 @@
 #include "session/own_command.h"
 
 #include <optional>
-#include <vector>
 
 #include "conf/letters.h"
 #include "session/request_framer.h"

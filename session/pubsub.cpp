@@ -1,7 +1,5 @@
 #include "session/pubsub.h"
 
-#include <array>
-
 #include "session/reply_framer.h"
 
 namespace azimuth {

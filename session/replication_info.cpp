@@ -2,12 +2,10 @@
 
 #include <algorithm>
 #include <charconv>
-#include <vector>
 
 #include "conf/defects.h"
 #include "conf/letters.h"
 #include "session/reply_framer.h"
-#include "session/reply_writer.h"
 #include "session/words.h"
 
 namespace azimuth {

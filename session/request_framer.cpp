@@ -1,12 +1,10 @@
 #include "session/request_framer.h"
 
 #include <algorithm>
-#include <cstring>
 
 #include "conf/letters.h"
 #include "conf/names.h"
 #include "session/reply_writer.h"
-#include "session/words.h"
 
 namespace azimuth {
 namespace {

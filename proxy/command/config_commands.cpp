@@ -12,7 +12,6 @@
 #include "health/config/redis_conf.h"
 #include "health/config/user_rules.h"
 #include "proxy/command/handlers.h"
-#include "session/reply_writer.h"
 #include "session/words.h"
 
 namespace azimuth {

@@ -1,7 +1,6 @@
 #include "proxy/shards/commands.h"
 
 #include <algorithm>
-#include <string>
 #include <utility>
 
 #include "conf/letters.h"

@@ -1,7 +1,6 @@
 #include "proxy/shards/copies.h"
 
 #include <algorithm>
-#include <string>
 #include <utility>
 
 #include "conf/defects.h"

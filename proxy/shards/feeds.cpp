@@ -1,7 +1,5 @@
 #include "proxy/shards/feeds.h"
 
-#include <algorithm>
-#include <utility>
 #include <vector>
 
 #include "proxy/shards/shards.h"

@@ -1,8 +1,5 @@
 #include "proxy/shards/pipeline.h"
 
-#include <string>
-#include <utility>
-
 #include "proxy/base/log.h"
 #include "proxy/command/forwarding.h"
 #include "proxy/data/replies.h"

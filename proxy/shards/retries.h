@@ -9,9 +9,13 @@
 #include <string_view>
 
 #include "proxy/data/loss.h"
-#include "proxy/shards/connection_pool.h"
+#include "proxy/data/client.h"
+#include "proxy/shards/call.h"
+#include "router/transient.h"
 
 namespace azimuth::shards {
+
+class Shards;
 
 class Retries {
  public:

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <array>
-#include <utility>
 
 #include "conf/defects.h"
 #include "proxy/base/clock.h"

@@ -1,6 +1,5 @@
 #include "proxy/shards/shards.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "proxy/command/client_query.h"
