@@ -136,8 +136,9 @@ bool has_just_selected(Worker& worker, Identity& there) {
 Step select_database(Worker& worker, Client& client, const Request& request,
                      const CommandRow& row) {
   uint32_t number = 0;
-  const bool is_number = read_number(request.frame.args[1], number) && number / 10 <= 100'000;
-  const int32_t wanted = is_number ? static_cast<int32_t>(number) : -1;  // Redis words the error
+  const bool valid = read_number(request.frame.args[1], number) && number / 10 <= 100'000;
+  // -1: not a database number; Redis words the error.
+  const int32_t wanted = valid ? static_cast<int32_t>(number) : -1;
   // Selecting the current database changes nothing, so later requests need not wait.
   if (wanted == client.session.db) return forward_plain(worker, client, request, &row);
   if (client.session.in_multi) {
@@ -425,9 +426,10 @@ Step dispatch(Worker& worker, Client& client, const Request& request) {
     return refuse_as(worker, client, row->name,
                      " is not supported over REST: it blocks, or acts on a connection");
   }
-  if (row == nullptr && is_cross_protocol(request.frame.args[0]))
-    return cut_browser(worker, client);
-  if (row == nullptr) return forward_plain(worker, client, request, row);
+  if (row == nullptr) {
+    if (is_cross_protocol(request.frame.args[0])) return cut_browser(worker, client);
+    return forward_plain(worker, client, request, row);
+  }
   if (has_flag(*row, kUnfamiliar)) return unfamiliar(worker, client, request, *row);
   // A wrong arity is forwarded for Redis to answer. A malformed EXEC still ends the transaction.
   const bool ends = row->handling == Handling::kExec && client.session.in_multi;
