@@ -17,8 +17,8 @@
 #include <vector>
 
 #include "conf/limits.h"
-#include "health/base/wire.h"
 #include "health/base/lookup.h"
+#include "health/base/wire.h"
 
 namespace azimuth::config {
 

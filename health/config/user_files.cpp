@@ -3,9 +3,9 @@
 #include <algorithm>
 
 #include "conf/letters.h"
+#include "conf/outside_values.h"
 #include "conf/plain_text.h"
 #include "conf/quoted.h"
-#include "conf/outside_values.h"
 #include "conf/text.h"
 
 namespace azimuth::config {

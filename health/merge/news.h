@@ -1,4 +1,4 @@
-// The merges that a node knows of, for its sessions (session/merged_tail.h). The node that has
+// The merges that a node knows of, for its sessions (session/floor.h). The node that has
 // merged a tail tells all others, since any of them may have been on its side. A node that misses
 // the news tells its sessions that their writes were lost, which is safe. Pure.
 #pragma once

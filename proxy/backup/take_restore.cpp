@@ -1,5 +1,5 @@
 // A restore: the file is received and checked, loaded into the local Redis as a replica, and only
-// then is this node elected (health/leadership/restore.h).
+// then is this node elected (health/leadership/leadership_types.h).
 //
 // To load the file, the job plays that Redis's primary for one full copy. That needs no access to
 // Redis's folder, and no right beyond those that azimuth has anyway.

@@ -1,6 +1,6 @@
 // Sessions that span connections: all connections of a user, of a client name, or of this node.
 // What one connection writes or reads, on any worker, raises the scope's floor: the replication
-// position that the next read of every other connection must reach (session/scope.h).
+// position that the next read of every other connection must reach (session/floor.h).
 //
 // Workers share scopes on the data path, so each scope has a lock. It is held for a few
 // instructions, once per read and once per batch. Consistency rests on this order: a reply is
@@ -48,7 +48,7 @@ class Scope {
   };
   Sight sight() const;
 
-  // The methods named like ScopeFloor's call those under the lock; see session/scope.h.
+  // The methods named like ScopeFloor's call those under the lock; see session/floor.h.
   std::uint64_t show(std::uint64_t before);
   void lose(std::uint64_t number);
   // Records a reply whose position will never be known.

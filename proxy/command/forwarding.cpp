@@ -2,8 +2,8 @@
 
 #include "proxy/command/dispatch.h"
 #include "proxy/command/handlers.h"
-#include "proxy/data/loss.h"
 #include "proxy/data/judge.h"
+#include "proxy/data/loss.h"
 #include "session/own_command.h"
 
 namespace azimuth {

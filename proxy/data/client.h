@@ -22,10 +22,10 @@
 #include "proxy/data/role.h"
 #include "proxy/net/wire.h"
 #include "proxy/redis/entry.h"
+#include "session/pubsub.h"
 #include "session/request_framer.h"
 #include "session/sentinel.h"
 #include "session/session.h"
-#include "session/pubsub.h"
 
 namespace azimuth {
 

@@ -60,7 +60,7 @@ class Floors {
   // Call with each new topology.
   void on_topology();
 
-  // --- merges (session/merged_tail.h)
+  // --- merges (session/floor.h)
   // After owes_notice(): the session is owed a notice if it names a key that a merge has
   // superseded.
   bool watches_keys(const Client& client) const { return any_superseded_ && was_merged(client); }

@@ -9,9 +9,9 @@
 
 #include "proxy/data/target.h"
 #include "proxy/data/token.h"
-#include "proxy/peer/relay_pipe.h"
 #include "proxy/peer/links.h"
 #include "proxy/peer/relay.h"
+#include "proxy/peer/relay_pipe.h"
 #include "proxy/peer/tunnel.h"
 #include "router/topology.h"
 

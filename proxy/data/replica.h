@@ -4,7 +4,7 @@
 // primary, and always for a sidecar, it is one of up to kReplicasReadMax others in the region,
 // reached by streams of peer links (router/route.h, replicas_for). Each of them has a seat. One is
 // this node's home, which gets every read that its gate lets pass unless it owes clearly more
-// answers than another (router/spread.h).
+// answers than another (router/route.h).
 //
 // Three things are known about a replica:
 //   - How far it has applied the primary's history, at least. The tap pushes this

@@ -84,7 +84,7 @@ class Group {
     Merges::PipeToPrimary pipe_to_primary = {};
     ConfigKeeper::Hooks config = {};
     Proofs::Take on_proof = [](Instant, Position) {};
-    // Called when the primary's node announces its replication offset (replication/announcer.h).
+    // Called when the primary's node announces its replication offset (replication/proofs.h).
     std::function<void(Position)> on_announced = [](Position) {};
     // A node has answered a ping, or has died.
     std::function<void(const std::string& node, const PingRecord&)> on_pinged = {};

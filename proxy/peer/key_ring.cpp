@@ -5,8 +5,8 @@
 #include <utility>
 
 #include "conf/limits.h"
-#include "health/base/wire.h"
 #include "health/base/lookup.h"
+#include "health/base/wire.h"
 
 namespace azimuth {
 namespace {

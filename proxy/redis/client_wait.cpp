@@ -5,8 +5,8 @@
 #include <vector>
 
 #include "session/own_command.h"
-#include "session/reply_framer.h"
 #include "session/replication_info.h"
+#include "session/reply_framer.h"
 #include "session/words.h"
 
 namespace azimuth {

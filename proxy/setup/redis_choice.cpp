@@ -11,8 +11,8 @@
 #include <cstring>
 #include <optional>
 
-#include "conf/quoted.h"
 #include "conf/outside_values.h"
+#include "conf/quoted.h"
 #include "conf/url.h"
 #include "health/redis/server_release.h"
 #include "proxy/base/base64.h"

@@ -8,8 +8,8 @@
 #include <functional>
 
 #include "conf/limits.h"
-#include "conf/quoted.h"
 #include "conf/outside_values.h"
+#include "conf/quoted.h"
 #include "conf/text.h"
 #include "health/base/lookup.h"
 #include "health/leadership/group_state.h"

@@ -1,8 +1,7 @@
-#include "conf/outside_values.h"
-
 #include <string>
 
 #include "conf/limits.h"
+#include "conf/outside_values.h"
 #include "conf/settings.h"
 #include "tests/catch.h"
 
@@ -47,7 +46,8 @@ TEST_CASE("what is found there is trimmed, of a path the last part") {
   CHECK(found("{\"zone\":\"a\"}").starts_with("! "));
   CHECK(found(std::string(kNameBytesMax + 1, 'x')).starts_with("! "));
   CHECK(found(std::string(1, '\0')).starts_with("! it holds \"\\"));
-  CHECK(found("z\xC3\xBCrich \xFF").starts_with("! it holds \"z??rich ?\", which is not a valid name"));
+  CHECK(found("z\xC3\xBCrich \xFF")
+            .starts_with("! it holds \"z??rich ?\", which is not a valid name"));
 }
 
 TEST_CASE("the settings keep the source, and its place in the text") {

@@ -1,8 +1,8 @@
 // What the leader reads at its Redis after an ACL LOAD, and what Redis has after a restart.
 #include <memory>
 
-#include "health/config/record.h"
 #include "health/config/local_config.h"
+#include "health/config/record.h"
 #include "tests/catch.h"
 
 namespace azimuth::config_local_test {

@@ -1,7 +1,6 @@
-#include "health/redis/local_redis.h"
-
 #include "health/leadership/choice.h"
 #include "health/operations/direct_clients.h"
+#include "health/redis/local_redis.h"
 #include "tests/catch.h"
 
 namespace azimuth::provenance_test {

@@ -1,5 +1,3 @@
-#include "health/leadership/group_state.h"
-
 #include <cstdint>
 #include <set>
 #include <string>
@@ -8,6 +6,7 @@
 #include "conf/limits.h"
 #include "conf/split_epoch.h"
 #include "health/leadership/choice.h"
+#include "health/leadership/group_state.h"
 #include "tests/catch.h"
 
 namespace azimuth::split_history_test {

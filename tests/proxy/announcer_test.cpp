@@ -1,9 +1,8 @@
-#include "proxy/group/replication/proofs.h"
-
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "proxy/group/replication/proofs.h"
 #include "proxy/peer/proof_note.h"
 #include "tests/catch.h"
 

@@ -186,7 +186,8 @@ TEST_CASE("REST: Redis's yes to a token lasts a second, or until users change") 
   CHECK(logins.check("t", 6000, 1, false) == kAsk);
 }
 
-TEST_CASE("REST: where changes go unheard, requests share only a question that is asked after them") {
+TEST_CASE(
+    "REST: where changes go unheard, requests share only a question that is asked after them") {
   using enum Logins::Verdict;
   Logins logins;
   const uint64_t first = logins.next_question();

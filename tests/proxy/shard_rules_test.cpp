@@ -6,12 +6,12 @@
 #include <string_view>
 #include <vector>
 
+#include "proxy/shards/copies.h"
 #include "proxy/shards/feeds.h"
 #include "proxy/shards/joins.h"
-#include "proxy/shards/copies.h"
 #include "proxy/shards/scan.h"
-#include "proxy/shards/waiter.h"
 #include "proxy/shards/servers.h"
+#include "proxy/shards/waiter.h"
 #include "session/reply_writer.h"
 #include "session/request_framer.h"
 #include "tests/catch.h"

@@ -7,9 +7,9 @@
 #include <string>
 #include <vector>
 
-#include "proxy/net/tls_session.h"
 #include "proxy/net/files.h"
 #include "proxy/net/polled_socket.h"
+#include "proxy/net/tls_session.h"
 #include "tests/catch.h"
 #include "tests/proxy/certificate_stage.h"
 #include "tests/proxy/link_stage.h"

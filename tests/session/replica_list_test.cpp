@@ -1,9 +1,8 @@
-#include "session/replication_info.h"
-
 #include <algorithm>
 #include <string>
 #include <vector>
 
+#include "session/replication_info.h"
 #include "tests/catch.h"
 
 namespace azimuth::replica_list_test {

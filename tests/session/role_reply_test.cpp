@@ -1,7 +1,6 @@
-#include "session/replication_info.h"
-
 #include <string>
 
+#include "session/replication_info.h"
 #include "tests/catch.h"
 
 namespace azimuth::role_reply_test {

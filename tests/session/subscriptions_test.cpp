@@ -1,8 +1,7 @@
 // A client's subscriptions, followed through Redis's confirmations.
-#include "session/pubsub.h"
-
 #include <string>
 
+#include "session/pubsub.h"
 #include "tests/catch.h"
 
 namespace azimuth::subscriptions_test {

@@ -1,5 +1,4 @@
 #include "session/client_command.h"
-
 #include "tests/catch.h"
 
 namespace azimuth::tracking_test {

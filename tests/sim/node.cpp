@@ -269,7 +269,8 @@ void Node::work_later(Time delay, std::function<void()> happen) {
   });
 }
 
-Node::Answer Node::ask(Wish::Kind kind, const std::string& node, std::optional<Duration> retry_for) {
+Node::Answer Node::ask(Wish::Kind kind, const std::string& node,
+                       std::optional<Duration> retry_for) {
   Answer answer = std::make_shared<std::optional<OperationResult>>();
   const auto take = [this, answer](const OperationResult& result) {
     if (running()) *answer = result;

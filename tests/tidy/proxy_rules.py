@@ -17,7 +17,7 @@ ON_TOP = re.compile(r"proxy/(?:main\.cpp|cli\.h|cli\.cpp|control/[^/]+)")
 
 # The core of leadership, and the types that it builds on. They include no other file of leadership or replication.
 CORE = re.compile(r"health/leadership/(?:consensus/"
-                  r"|(?:choice|era|group_state|leadership_messages|leadership_types|split_history)\.)")
+                  r"|(?:choice|era|group_state|leadership_messages|leadership_types)\.)")
 # The header with the core's commands, and the files that may include it. All others can only read the core.
 COMMANDS = "health/leadership/consensus/consensus.h"
 FACADE = re.compile(r"health/leadership/(?:consensus/.+|leadership\.h)")
