@@ -46,14 +46,17 @@ void add_listeners(const Settings& settings, Token& token) {
   const bool has_password = !token.login.password.empty();
   const bool has_tls = std::ranges::any_of(
       settings.listen, [](const ListenSettings& each) { return !each.tls_cert_file.empty(); });
+  // `token.sentinel` has no password, so a Sentinel that needs one travels with the listeners.
+  const bool guards_sentinel = !settings.sentinel.password.empty();
+  if (guards_sentinel) token.shared += "\n[sentinel]\n" + lines_of(settings, "sentinel", 0, {});
   for (std::size_t i = 0; i < settings.listen.size(); ++i) {
     const ListenSettings& each = settings.listen[i];
-    const bool is_sentinel = each.protocol == Protocol::kSentinel;
-    if (is_sentinel && !settings.sentinel.password.empty()) continue;
-    if (is_sentinel) token.sentinel.name = settings.sentinel.name;
-    if (!has_tls) {
-      if (is_sentinel) token.sentinel.port = each.address.port;
-      token.open |= has_password && each.protocol == Protocol::kResp && !is_loopback(each.address);
+    const bool is_open_sentinel = each.protocol == Protocol::kSentinel && !guards_sentinel;
+    if (is_open_sentinel) token.sentinel.name = settings.sentinel.name;
+    if (!has_tls && has_password && each.protocol == Protocol::kResp)
+      token.open |= !is_loopback(each.address);
+    if (!has_tls && !guards_sentinel) {
+      if (is_open_sentinel) token.sentinel.port = each.address.port;
     } else if (each.address.kind == Endpoint::Kind::kTcp && !each.logs_in()) {
       Endpoint address = each.address;
       if (!has_password && !each.is_guarded()) address.host = "127.0.0.1";

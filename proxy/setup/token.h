@@ -41,8 +41,8 @@ struct ClusterTerms {
   std::string shared;  // settings that all members need alike: TOML, within [cluster]
   SentinelPort sentinel;
   std::string admin_password;  // empty: none
-  // Only if one of the inviting member's has TLS. They then replace the port for clients, and
-  // `sentinel.port`.
+  // Only if the inviting member has a listener with TLS, or a password for its Sentinel. They then
+  // replace the port for clients, and `sentinel.port`.
   std::vector<Listener> listeners;
   PeerSettings links;  // only `plaintext` and the certificates' paths
 };

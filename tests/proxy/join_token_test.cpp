@@ -96,6 +96,22 @@ TEST_CASE("a token hands TLS on, and tells an older release to open no port") {
   CHECK(next.peer == first.peer);
 }
 
+TEST_CASE("a token hands a Sentinel on with its password, and never without") {
+  Plan plan = sample_plan();
+  plan.sentinel = {"shop", 26379};
+  Settings first = settings_of(plan);
+  first.sentinel.password = "s3\"cret";
+  if (GENERATE(false, true)) first.listen[0].tls_cert_file = first.listen[0].tls_key_file = "/pem";
+  const Token token = *parse_token(to_text(*token_of(first, plan.key)));
+  CHECK(token.sentinel.port == 0);
+  plan.sentinel = token.sentinel;
+  plan.shared = token.shared;
+  plan.listeners = token.listeners;
+  const Settings next = settings_of(plan);
+  CHECK(next.listen == first.listen);
+  CHECK(next.sentinel == first.sentinel);
+}
+
 TEST_CASE("a token of a release without listeners in it is read") {
   const Result<Token> token = parse_token(
       "azimuth1-BG1haW4gty_eksjd7pps3BEzqSaXIJLnPLX7pj8MZl40blzmmugBDjEwLjAuMC4xOjI3MzgwAAJwdwEAAAA"
