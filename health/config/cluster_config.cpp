@@ -403,8 +403,9 @@ std::vector<Note> ClusterConfig::group_notes(Instant now) const {
     const Stamp applied = each.report ? each.report->applied : Stamp{};
     if (peer.member && applied != record().version() && !may_still_read(now, each)) {
       notes.push_back({Note::Kind::kLimit,
-                       peer.id + " has not confirmed the latest users and settings, and answers " +
-                           "reads only if it is cut off"});
+                       peer.id +
+                           " has not confirmed the latest users and settings, so it answers " +
+                           "no reads unless it is cut off"});
     }
   }
   // An operator may expect a restart of Redis to undo CONFIG SET. But azimuth applies the cluster's

@@ -30,11 +30,13 @@ Finding fine(std::string name, std::string subject, std::string text) {
   return {Finding::Level::kOk, std::move(name), std::move(subject), std::move(text)};
 }
 
-// Adds the advice to remove the node `id`, unless `id` is empty. A removal needs a primary, so
+// Adds the advice to replace or remove the node `id`, unless `id` is empty. Both need a primary, so
 // `advice_without_primary` keeps the original advice.
 Finding or_remove(const std::string& id, Finding missing) {
   missing.advice_without_primary = missing.advice;
-  if (!id.empty()) missing.advice += "; if it is gone for good, run azimuth member remove " + id;
+  if (id.empty()) return missing;
+  missing.advice += "; if it is gone for good, join a new machine with --name " + id +
+                    ", or run azimuth member remove " + id;
   return missing;
 }
 
@@ -125,11 +127,10 @@ Finding memory_finding(const RedisSight& sight) {
   const std::string limited = uses + " of its maxmemory of " + mebibytes(state.memory_max);
   const bool too_high = sight.machine_bytes != 0 && state.memory_max > sight.machine_bytes;
   if (state.memory_max != 0 && !too_high) return fine("memory", sight.address, limited);
-  return warning_of(
-      "memory", sight.address,
-      too_high ? limited + ", but its machine has " + mebibytes(sight.machine_bytes)
-               : uses + " and has no maxmemory",
-      "set maxmemory to at most three quarters of the memory, or the kernel may kill Redis");
+  return warning_of("memory", sight.address,
+                    too_high ? limited + ", but its machine has " + mebibytes(sight.machine_bytes)
+                             : uses + " and has no maxmemory",
+                    "set maxmemory to about 60 % of the memory, or the kernel may kill Redis");
 }
 
 // Sentences of other parts have the form "what is wrong: what to do".

@@ -224,6 +224,7 @@ TEST_CASE("an outage is told as cause, safe advice, and then the shell's command
   sight.unheard = {"other"};
   node.findings = network_findings(sight);
   REQUIRE_THAT(node.findings.at(0).advice, Catch::Contains("member remove"));
+  CHECK_THAT(node.findings.at(0).advice, Catch::Contains("--name other"));
   const Diagnosis diagnosis = diagnose(node);
   CHECK(diagnosis.service == "Clients are not served");
   CHECK(diagnosis.headline == "There is no primary");
