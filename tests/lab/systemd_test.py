@@ -116,7 +116,7 @@ class Operator:
         self.hosts = hosts
         self.package = package_of(stage.options, Path(tempfile.mkdtemp(dir=harness.directory())))
         self.identity = pki.Authority(harness.directory()).issue()
-        *self.preparations, self.restart = blocks("checklist.md", "On each member", "sh")
+        *self.preparations, self.restart, self.backups = blocks("checklist.md", "On each member", "sh")
 
     def new_machine(self, name: str) -> SystemdHost:
         host = self.hosts.add(name)
@@ -130,6 +130,7 @@ class Operator:
         set_keys(host, tomllib.loads(blocks("checklist.md", "On each member", "toml")[0]))
         host.run(self.restart)
         wait_synced(host)
+        host.run(self.backups)
 
 
 def play_checklist(operator: Operator) -> list[SystemdHost]:
@@ -143,8 +144,14 @@ def play_checklist(operator: Operator) -> list[SystemdHost]:
     a.run("\n".join(blocks("checklist.md", "Once", "sh")).replace("2gb", "200mb"))
     wait_healthy(*members)
     assert a.run(CLIENT + "SET greeting hello") == "OK\n"
-    a.run("sed -i 's/^0 3/* */' /etc/cron.d/azimuth; systemctl restart cron")
     return members
+
+
+def back_up_at_once(members: list[SystemdHost]) -> None:
+    for host in members:
+        host.run("sed -i 's/^0 3/* */' /etc/cron.d/azimuth; systemctl restart cron")
+    for host in members:
+        wait_patiently(lambda: list(host.path("/var/backups").glob("redis-*.rdb")), f"{host.name} has a backup")
 
 
 def mend_faults(a: SystemdHost, b: SystemdHost, c: SystemdHost) -> None:
@@ -195,9 +202,9 @@ def from_bare_hosts_to_a_cluster_through_its_faults_and_back_to_plain_redis(stag
         operator = Operator(stage, hosts)
         a, b, c = play_checklist(operator)
         mend_faults(a, b, c)
-        wait_patiently(lambda: list(a.path("/var/backups").glob("redis-*.rdb")), "cron has made a backup")
         a = replace(operator, a, b)
         wait_healthy(a, b, c)
+        back_up_at_once([a, b, c])
 
         before = c.run(f"systemctl show --value -p MainPID azimuth; cat {SETTINGS}").split("\n", 1)
         c.run("dpkg --install azimuth.deb")
