@@ -29,12 +29,6 @@ inline constexpr std::size_t kMultibulkArgsMax = std::numeric_limits<std::int32_
 inline constexpr std::size_t kUnauthArgsMax = 10;
 inline constexpr std::size_t kUnauthBulkBytesMax = 16384;
 
-// --- RESP replies ------------------------------------------------------------------------------
-
-// A simple string, an error, a number or a header line. Redis writes none near it; a backend that
-// sends more is not a Redis.
-inline constexpr std::size_t kReplyLineBytesMax = 64 * kKiB;
-
 // --- REST --------------------------------------------------------------------------------------
 
 // The request line and the headers together.
@@ -478,7 +472,6 @@ static_assert(kStreamThresholdBytes <= kReceiveBlockBytes,
               "a request that does not stream fits in the receive block, whole");
 static_assert(kInlineBytesMax <= kReceiveBlockBytes,
               "a header line or inline command that Redis would take fits in the receive block");
-static_assert(kReplyLineBytesMax <= kReceiveBlockBytes);
 static_assert(kRetainedRequestBytesMax <= kStreamThresholdBytes,
               "what streams has left and cannot be sent again");
 static_assert(kClientOutputLowBytes * 2 == kClientOutputHighBytes);

@@ -266,7 +266,6 @@ class Ring {
     return slot;
   }
   void pop() { ++head_; }
-  void drop_back(size_t n) { tail_ -= n; }
   void clear() { head_ = tail_ = 0; }
   // Frees what an empty ring has grown by.
   void shrink() {
