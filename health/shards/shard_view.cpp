@@ -196,9 +196,8 @@ const ShardView::Node* ShardView::find(std::string_view id) const {
 }
 
 std::vector<std::string> shard_questions() {
-  using Words = std::vector<std::string_view>;
-  return {own_request(Words{"CLUSTER", "NODES"}), own_request(Words{"CLUSTER", "SLOTS"}),
-          own_request(Words{"INFO", "server"})};
+  return {own_request({"CLUSTER", "NODES"}), own_request({"CLUSTER", "SLOTS"}),
+          own_request({"INFO", "server"})};
 }
 
 Result<ShardView> read_shard_view(std::span<const std::string> replies, const Endpoint& asked) {

@@ -171,9 +171,7 @@ void DedicatedUpstream::wear_name() {
   if (name_ == session.name() || session.in_multi) return;
   name_ = session.name();
   // An ACL may forbid CLIENT SETNAME, but not HELLO.
-  const std::vector<std::string_view> hello = {"HELLO", protocol_ == 3 ? "3" : "2", "SETNAME",
-                                               *name_};
-  send(own_entry(), {}, own_request(hello));
+  send(own_entry(), {}, own_request({"HELLO", protocol_ == 3 ? "3" : "2", "SETNAME", *name_}));
 }
 
 // AUTH must not undo the owner's own login, nor come between commands that belong together.

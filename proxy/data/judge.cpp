@@ -175,7 +175,7 @@ std::shared_ptr<void> Judge::compare_rights(const std::string& user, const Ask& 
     const auto other = weak.lock();
     if (other) *other ? then(are_alike(user, **other, reply)) : void(other->emplace(reply));
   };
-  const std::string request = own_request(std::array<std::string_view, 3>{"ACL", "GETUSER", user});
+  const std::string request = own_request({"ACL", "GETUSER", user});
   primary(request, take);
   replica(request, take);
   return first;

@@ -178,12 +178,12 @@ bool ServerConnection::login_is_due() const {
 
 std::pair<std::string, std::string> ServerConnection::login_renewal() {
   return {listener_login()->renew(login_, identity_->user, worker_.now_ms()),
-          own_request(std::vector<std::string_view>{"HELLO", protocol_ == 3 ? "3" : "2"})};
+          own_request({"HELLO", protocol_ == 3 ? "3" : "2"})};
 }
 
 std::string ServerConnection::unblock_request() const {
   const std::string id = std::to_string(connector_.client_id());
-  return own_request(std::vector<std::string_view>{"CLIENT", "UNBLOCK", id});
+  return own_request({"CLIENT", "UNBLOCK", id});
 }
 
 std::optional<Handshake::Terms> ServerConnection::handshake_terms() {

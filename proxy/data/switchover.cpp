@@ -140,9 +140,7 @@ void DedicatedUpstream::tend_standby() {
     const Session& session = owner()->session;
     std::string request;
     for (const auto& [bytes, names] : subscription_requests(true)) request += bytes;
-    const std::string_view hello[] = {"HELLO", protocol_ == 3 ? "3" : "2", "SETNAME",
-                                      session.name()};
-    append_own_request(request, hello);
+    request += own_request({"HELLO", protocol_ == 3 ? "3" : "2", "SETNAME", session.name()});
     move_.standby = std::make_unique<Standby>(worker_, *this, *owner()->identity, move_.successor,
                                               std::move(request));
   }

@@ -151,7 +151,7 @@ void Upstream::load_lost_script(std::string_view evalsha) {
 
 void Upstream::send_script(std::string_view body) {
   const Entry entry = own_entry(Topic::kScriptAgain, worker_.now_us());
-  const std::string load = own_request(std::vector<std::string_view>{"SCRIPT", "LOAD", body});
+  const std::string load = own_request({"SCRIPT", "LOAD", body});
   // A request that waits for the connection may need it, too.
   ready() ? send(entry, {}, load) : queue_.insert(0, entry, load);
   worker_.metrics().scripts_reloaded.add();

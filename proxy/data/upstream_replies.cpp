@@ -396,11 +396,10 @@ void Upstream::send_scan(Entry entry, const BlockRef& block, std::string_view by
   if (!is_named(backend_) && !server_mark_ &&
       (client == nullptr || !entry.pinned || allows_question(*client, protocol_ == 3))) {
     server_mark_ = 0;
-    send(own_entry(Topic::kProcess, worker_.now_us()), {},
-         own_request(std::vector<std::string_view>{"INFO", "server"}));
+    send(own_entry(Topic::kProcess, worker_.now_us()), {}, own_request({"INFO", "server"}));
     // INFO may have used up the client's CLIENT CACHING, and one more key is tracked at no harm.
     if (client != nullptr && client->session.tracking && client->session.extra().tracking.optin)
-      send(own_entry(), {}, own_request(std::vector<std::string_view>{"CLIENT", "CACHING", "YES"}));
+      send(own_entry(), {}, own_request({"CLIENT", "CACHING", "YES"}));
   }
   if (entry.scan_state() != 0) return send(entry, block, bytes);  // it is sent again
   const ScanRequest request = read_scan_request(bytes, !entry.is(CommandId::kScan));

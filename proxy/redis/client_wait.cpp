@@ -33,8 +33,7 @@ void ClientWait::prepare(std::span<const std::string_view> args, int protocol, u
   const int64_t timeout_ms = parse_integer(args.back()).value_or(0);
   if (timeout_ms > 0) wait_.until_ms = now_ms + static_cast<uint64_t>(timeout_ms);
   // HELLO names the server's version, and no ACL can forbid it.
-  ask(Topic::kVersion,
-      own_request(std::vector<std::string_view>{"HELLO", protocol == 3 ? "3" : "2"}));
+  ask(Topic::kVersion, own_request({"HELLO", protocol == 3 ? "3" : "2"}));
   ask(Topic::kMark, kMark);
   if (tapped) ask(Topic::kCopies, queue_.position_question());
 }
@@ -83,7 +82,7 @@ std::optional<Reply> ClientWait::on_copies(std::string_view role, uint64_t now_m
   }
   // A WAIT for more replicas than exist makes all of them acknowledge, and paces the polling.
   const std::string pause_ms = std::to_string(std::min(kPollMs, wait_.until_ms - now_ms));
-  ask(Topic::kNone, own_request(std::vector<std::string_view>{"WAIT", "1000000", pause_ms}));
+  ask(Topic::kNone, own_request({"WAIT", "1000000", pause_ms}));
   ask(Topic::kCopies, queue_.position_question());
   return std::nullopt;
 }

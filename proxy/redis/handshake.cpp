@@ -44,7 +44,7 @@ Handshake::Handshake(const Terms& terms, std::optional<RedisProof> proof)
   append_own_request(out, hello);
   if (terms.db == 0) return;
   const std::string number = std::to_string(terms.db);
-  append_own_request(out, std::vector<std::string_view>{"SELECT", number});
+  out += own_request({"SELECT", number});
   ++replies_due_;
 }
 
@@ -76,8 +76,8 @@ std::uint64_t process_of(std::string_view run_id) {
 RedisProof::RedisProof(std::string_view username, std::string_view password, Subject subject)
     : logs_in_(!password.empty()), subject_(subject), request_(login_request(username, password)) {
   const std::string_view section = subject == Subject::kRunId ? "server" : "replication";
-  append_own_request(request_, std::vector<std::string_view>{"INFO", section});
-  if (logs_in_) append_own_request(request_, std::vector<std::string_view>{"RESET"});
+  request_ += own_request({"INFO", section});
+  if (logs_in_) request_ += own_request({"RESET"});
 }
 
 std::size_t RedisProof::feed(const char* p, std::size_t n) {

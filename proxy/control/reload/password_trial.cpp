@@ -18,9 +18,7 @@ PasswordTrial::Verdict PasswordTrial::poll(const RedisSettings& redis) {
   access_.timeout = seconds(2) + milliseconds(redis.connect_timeout_ms);  // it is polled slowly
   if (!server_ || server_->endpoint() != redis.address) {
     PolledServer::Hooks hooks;
-    hooks.questions = [](const Endpoint&, bool) {
-      return std::vector{own_request(std::vector<std::string_view>{"PING"})};
-    };
+    hooks.questions = [](const Endpoint&, bool) { return std::vector{own_request({"PING"})}; };
     hooks.on_round = [this](const PolledServer&, const PolledServer::Round&) {
       verdict_ = Verdict::kTake;
     };
