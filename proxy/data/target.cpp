@@ -19,9 +19,4 @@ Target target_of(const Topology& topology) {
   return target;
 }
 
-SocketAddress peer_address(const std::string& peer) {
-  const Result<Endpoint> endpoint = parse_endpoint(peer);
-  return endpoint.ok() ? numeric_address(*endpoint).value_or(SocketAddress()) : SocketAddress();
-}
-
 }  // namespace azimuth

@@ -36,7 +36,5 @@ struct Target {
 };
 
 Target target_of(const Topology& topology);
-// A numeric "host:port" as an address; of size 0 if it is none.
-SocketAddress peer_address(const std::string& peer);
 
 }  // namespace azimuth

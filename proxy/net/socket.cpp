@@ -104,6 +104,11 @@ std::optional<SocketAddress> numeric_address(const Endpoint& endpoint) {
   return std::nullopt;
 }
 
+SocketAddress peer_address(const std::string& peer) {
+  const Result<Endpoint> endpoint = parse_endpoint(peer);
+  return endpoint.ok() ? numeric_address(*endpoint).value_or(SocketAddress()) : SocketAddress();
+}
+
 std::optional<SocketAddress> resolve_address(const Endpoint& endpoint, std::string& error) {
   if (auto address = numeric_address(endpoint)) return address;
   if (endpoint.kind == Endpoint::Kind::kUnix) {

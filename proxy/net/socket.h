@@ -33,6 +33,8 @@ struct SocketAddress {
 
 // Converts a UNIX path or a numeric host. Returns nothing for a host name.
 std::optional<SocketAddress> numeric_address(const Endpoint& endpoint);
+// A numeric "host:port" as an address; of size 0 if it is none.
+SocketAddress peer_address(const std::string& peer);
 
 // Like numeric_address(), but also resolves host names. It blocks, so use it only at start-up. On
 // failure `error` says why.

@@ -2,7 +2,7 @@
 
 #include <iterator>
 
-#include "conf/endpoint.h"
+#include "proxy/net/socket.h"
 #include "proxy/peer/links.h"
 
 namespace azimuth {
@@ -15,12 +15,6 @@ constexpr std::size_t kShortAnswerBytes = 256;
 bool send_rest(Stream& stream, std::string& text) {
   const iovec rest{text.data() + stream.sent(), text.size() - stream.sent()};
   return stream.send(&rest, 1) == rest.iov_len;
-}
-
-// An address that cannot be read comes back empty, and Links::open() refuses it.
-SocketAddress link_address(const PeerNode& node) {
-  const auto endpoint = parse_endpoint(node.address);
-  return endpoint.ok() ? numeric_address(*endpoint).value_or(SocketAddress{}) : SocketAddress{};
 }
 
 }  // namespace
@@ -47,7 +41,9 @@ class Asker::Call final : public StreamUser {
   void start(std::list<Call>::iterator self) {
     self_ = self;
     begun_ms_ = asker_.links_.now_ms();
-    stream_ = asker_.links_.open(link_address(node_), node_.id, StreamKind::kQuestion, 0, *this);
+    // An address that cannot be read comes back empty, and Links::open() refuses it.
+    stream_ =
+        asker_.links_.open(peer_address(node_.address), node_.id, StreamKind::kQuestion, 0, *this);
   }
   std::uint64_t age_ms() const { return asker_.links_.now_ms() - begun_ms_; }
   bool overdue() const { return age_ms() >= stream_->deadline_ms(kQuestionWaitMsMax); }

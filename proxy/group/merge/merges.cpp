@@ -9,9 +9,9 @@
 #include "conf/split_epoch.h"
 #include "health/leadership/group_state.h"
 #include "proxy/base/log.h"
-#include "proxy/data/target.h"
 #include "proxy/group/redis/blocking_socket.h"
 #include "proxy/merge/tail_file.h"
+#include "proxy/net/socket.h"
 
 namespace azimuth {
 namespace {

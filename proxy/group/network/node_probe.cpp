@@ -9,8 +9,8 @@
 #include "health/gossip/gossip_packet.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/random.h"
-#include "proxy/data/target.h"
 #include "proxy/group/redis/blocking_socket.h"
+#include "proxy/net/socket.h"
 #include "proxy/peer/datagram_socket.h"
 #include "proxy/peer/sealed_datagram.h"
 

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "conf/limits.h"
-#include "proxy/data/target.h"
+#include "proxy/net/socket.h"
 
 namespace azimuth {
 namespace {

@@ -2,7 +2,6 @@
 
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
-#include "proxy/data/target.h"
 #include "proxy/redis/handshake.h"
 
 namespace azimuth {
