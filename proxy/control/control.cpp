@@ -140,10 +140,6 @@ void Control::on_signal(int number) {
   if (!shutdown_.begun()) reload();
 }
 
-void Control::post_to_workers(const std::function<void(Worker&)>& task) {
-  for (const std::unique_ptr<Worker>& worker : process_.workers) worker->post(task);
-}
-
 // --- the local Redis ---------------------------------------------------------------------------
 
 void Control::supervise(SupervisedRedis& redis) {
@@ -168,7 +164,7 @@ void Control::start_watch(const SocketAddress& redis) {
   };
   hooks.on_address = [this](const SocketAddress& address) { on_redis_address(address); };
   hooks.on_commands = [this](const std::shared_ptr<const ExtraCommands>& extra) {
-    post_to_workers([extra](Worker& each) { each.set_extra_commands(extra); });
+    process_.post_to_workers([extra](Worker& each) { each.set_extra_commands(extra); });
   };
   if (group_) {
     hooks.on_direct_clients = std::bind_front(&Group::on_direct_clients, group_);
@@ -234,7 +230,8 @@ void Control::watch_machine() {
   const uint64_t silent_ms = watch_ ? watch_->machine_silent_ms() : 0;
   if (silent_ms == 0 || silent_ms + kTickMs <= settings_->hold.timeout_ms) return;
   watch_->give_up_machine("its machine has not answered for " + std::to_string(silent_ms) + " ms");
-  post_to_workers([silent_ms](Worker& each) { each.backend().on_machine_gone(silent_ms); });
+  process_.post_to_workers(
+      [silent_ms](Worker& each) { each.backend().on_machine_gone(silent_ms); });
 }
 
 // --- a cluster, a followed group, a Redis Cluster or a moving name -----------------------------
@@ -259,7 +256,7 @@ void Control::make_group(Membership membership) {
 void Control::set_topology(const std::shared_ptr<const Topology>& topology) {
   topology_ = topology;
   if (wiring_) return wiring_->mail_topology(redis_address_);
-  post_to_workers([topology = topology_, address = redis_address_](Worker& each) {
+  process_.post_to_workers([topology = topology_, address = redis_address_](Worker& each) {
     each.backend().set_topology(topology, address, 0);
   });
 }
@@ -306,7 +303,7 @@ void Control::follow_name() {
     if (moving_) start_watch({});
   });
   hooks.move_clients = [this] {
-    post_to_workers([](Worker& each) { each.backend().follow_name(); });
+    process_.post_to_workers([](Worker& each) { each.backend().follow_name(); });
   };
   moving_ = std::make_unique<MovingRedis>(&loop_, name, std::move(hooks));
 }
@@ -346,7 +343,7 @@ void Control::drain(int number) {
   log_warning("drain_cut_short", {{"signal", name_of_signal(number)}});
   drain_workers();
   shutdown_.hurry(now_ms);
-  post_to_workers([](Worker& each) {
+  process_.post_to_workers([](Worker& each) {
     each.clients().for_each(
         [&each](Client& client) { each.clients().cut(client, CutReason::kDrain); });
   });
@@ -372,7 +369,7 @@ void Control::step_down() {
 
 void Control::drain_workers() {
   shutdown_.end_step_down();
-  post_to_workers([](Worker& each) { each.drain(); });
+  process_.post_to_workers([](Worker& each) { each.drain(); });
 }
 
 void Control::check_drain() {

@@ -74,7 +74,6 @@ class Control {
  private:
   void on_tick();
   void on_signal(int number);
-  void post_to_workers(const std::function<void(Worker&)>& task);
 
   void start_watch(const SocketAddress& redis);
   void on_redis_event(const RedisEvent& event);

@@ -96,7 +96,7 @@ std::pair<size_t, size_t> Control::put_in_force(const Settings& wanted) {
   set_log_level(settings_->log.level);
   set_silence_rule(SilenceRule::of(*settings_));
   front_door_.set_settings(*settings_);
-  post_to_workers([applied](Worker& each) { each.apply_settings(applied); });
+  process_.post_to_workers([applied](Worker& each) { each.apply_settings(applied); });
   if (watch_) watch_->set_settings(*watched_redis());
   if (supervision_) supervision_->set_login(*settings_->redis);
   if (following_) following_->set_settings(*settings_);
@@ -116,7 +116,7 @@ std::pair<size_t, size_t> Control::put_in_force(const Settings& wanted) {
 
 void Control::set_certificates(std::shared_ptr<const LinkCertificates> certificates) {
   if (!certificates_.replace(std::move(certificates))) return;
-  post_to_workers([fresh = certificates_.current()](Worker& each) {
+  process_.post_to_workers([fresh = certificates_.current()](Worker& each) {
     if (each.peers().links() != nullptr) each.peers().links()->set_certificates(fresh);
   });
 }
@@ -257,7 +257,7 @@ void Control::start_listener_secrets() {
 }
 
 void Control::on_listener_secret(size_t listener, const ListenerSecret& secret) {
-  post_to_workers(
+  process_.post_to_workers(
       [listener, secret](Worker& each) { each.backend().login().set_secret(listener, secret); });
   if (listener != lent_.listener) return refresh_board();
   try_password();  // the secret before, whose verdict may not have been looked at yet

@@ -35,7 +35,7 @@ GroupWiring::GroupWiring(uv_loop_t* loop, Process& process, const Settings& sett
   process_.keys = group_.keys().in_force();
   use_keys(*process_.link, *process_.keys);
   group_.keys().watch([this](const std::shared_ptr<const KeysInForce>& keys) {
-    mail_all([keys](Worker& each) { each.peers().set_keys(*keys); });
+    process_.post_to_workers([keys](Worker& each) { each.peers().set_keys(*keys); });
   });
   process_.lease.safe.set_workers(settings.node.workers,
                                   [this](unsigned index) { process_.workers[index]->wake(); });
@@ -50,10 +50,6 @@ void GroupWiring::on_tick() {
 
 // --- from the group to the workers ---------------------------------------------------------------
 
-void GroupWiring::mail_all(const std::function<void(Worker&)>& task) const {
-  for (const std::unique_ptr<Worker>& worker : process_.workers) worker->post(task);
-}
-
 bool GroupWiring::mail_first(std::function<void(Worker&)> task) const {
   return process_.workers[0]->post(std::move(task));
 }
@@ -67,15 +63,16 @@ Group::Hooks GroupWiring::group_hooks() {
     hooks_.on_news();
   };
   hooks.on_write_delay = [this](std::uint32_t delay_us) {
-    mail_all([delay_us](Worker& each) { each.backend().pace().set_own(delay_us); });
+    process_.post_to_workers([delay_us](Worker& each) { each.backend().pace().set_own(delay_us); });
   };
   hooks.on_proof = [this](Instant asked, Position position) {
-    mail_all([=](Worker& each) { each.backend().replica().on_proof(asked, position); });
+    process_.post_to_workers(
+        [=](Worker& each) { each.backend().replica().on_proof(asked, position); });
   };
   hooks.on_announced = [this](Position position) {
     process_.floor.raise(position);
     if (process_.applied.of(position.epoch) >= position.offset) return;
-    mail_all([=](Worker& each) { each.peers().pass_on_floor(position); });
+    process_.post_to_workers([=](Worker& each) { each.peers().pass_on_floor(position); });
   };
   hooks.on_elsewhere = [this](const auto& nodes) { syncs_.on_elsewhere(clock_now(), nodes); };
   hooks.on_too_old = [this](const auto& nodes) { syncs_.on_too_old(clock_now(), nodes); };

@@ -55,7 +55,6 @@ class GroupWiring {
   void serve_workers();
 
   void post(std::function<void()> task) const { process_.post_to_control(std::move(task)); }
-  void mail_all(const std::function<void(Worker&)>& task) const;
   // Posts `task` to worker 0, and returns false if that worker has ended. Worker 0 runs the
   // replication tunnel, and sends the control thread's requests to other nodes.
   bool mail_first(std::function<void(Worker&)> task) const;

@@ -386,11 +386,9 @@ void DedicatedUpstream::on_tracking(std::string_view reply) {
   if (reply.starts_with('-')) return backend_.losses().end(*client);
   const uint64_t target = client->session.extra().tracking.redirect;
   if (target == 0) return drop_cache();
-  for (const auto& worker : worker_.process().workers) {
-    worker->post([target](Worker& each) {
-      if (DedicatedUpstream* const found = redirect_target(each, target)) found->drop_cache();
-    });
-  }
+  worker_.process().post_to_workers([target](Worker& each) {
+    if (DedicatedUpstream* const found = redirect_target(each, target)) found->drop_cache();
+  });
 }
 
 // Redis drops what it has for a RESP2 target that is not subscribed yet.

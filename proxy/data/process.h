@@ -62,6 +62,9 @@ struct Process {
   TlsRefusalLog tls_refusals;
   std::optional<LinkSettings> link;  // none without a cluster
 
+  // Has each worker that has not ended run `task`. Defined in worker.cpp.
+  void post_to_workers(const std::function<void(Worker&)>& task) const;
+
   // --- calls into the control thread
   std::function<void(std::function<void()>)> post_to_control;
   // Returns a callback for any thread, which has the control thread run `task` with its arguments.

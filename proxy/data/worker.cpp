@@ -123,6 +123,10 @@ void Worker::end_if_drained() {
   loop_.finish();
 }
 
+void Process::post_to_workers(const std::function<void(Worker&)>& task) const {
+  for (const std::unique_ptr<Worker>& worker : workers) worker->post(task);
+}
+
 void gather_from_workers(Worker& worker, const Ask& ask,
                          std::function<void(std::string all)> done) {
   struct Gathering {
