@@ -279,7 +279,7 @@ void Control::append_links(ClusterReport& report) const {
                   {"made", made},     {"accepted", accepted}, {"lost", lost},
                   {"failed", failed}, {"refused", refused},   {"corrupt", corrupt},
                   {"bytes_in", in},   {"bytes_out", out},     {"window_bytes", windows}};
-  if (auto own = certificates_.current()) report.certificate_ends_unix_s = own->ends_unix_s();
+  if (auto own = certificates_.current()) report.certificate_ends_unix_s = own->ends_unix_s;
 }
 
 void Control::refresh_board() {

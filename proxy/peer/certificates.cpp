@@ -58,7 +58,8 @@ CertificatesResult read_certificates(const SettingsResult& settings) {
   if (!files.ok()) return result;
   SSL_CTX_set_verify(context.get(), SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nullptr);
   SSL_CTX_set_max_cert_list(context.get(), static_cast<long>(kLinkCertificateBytesMax));
-  result.certificates = std::make_shared<const LinkCertificates>(context.release(), first_end);
+  result.certificates =
+      std::make_shared<const LinkCertificates>(LinkCertificates{std::move(context), first_end});
   return result;
 }
 

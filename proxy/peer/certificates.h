@@ -24,20 +24,10 @@ enum class LinkTrust : std::uint8_t { kKey, kCertificates };
 // What all links have in common: TLS 1.3 alone, one cipher, no tickets.
 SslContext make_link_context(LinkTrust trust);
 
-class LinkCertificates {
- public:
-  // Takes the context.
-  LinkCertificates(SSL_CTX* context, std::int64_t ends_unix_s)
-      : context_(context), ends_unix_s_(ends_unix_s) {}
-
-  // For both sides of a link. Nobody changes it any more.
-  SSL_CTX* context() const { return context_.get(); }
+struct LinkCertificates {
+  SslContext context;  // for both sides of a link; nobody changes it any more
   // When this node's certificate ends, or one above it that ends before.
-  std::int64_t ends_unix_s() const { return ends_unix_s_; }
-
- private:
-  SslContext context_;
-  std::int64_t ends_unix_s_;
+  std::int64_t ends_unix_s = 0;
 };
 
 struct [[nodiscard]] CertificatesResult {

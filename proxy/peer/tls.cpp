@@ -380,7 +380,7 @@ SecureChannelMaker::~SecureChannelMaker() {
 
 std::unique_ptr<SecureChannel> SecureChannelMaker::make(bool opener) const {
   if (plaintext_) return std::make_unique<PlainChannel>(keys_, opener);
-  SSL_CTX* const context = certificates_ ? certificates_->context() : psk_context_.get();
+  SSL_CTX* const context = certificates_ ? certificates_->context.get() : psk_context_.get();
   const LinkTrust trust = certificates_ ? LinkTrust::kCertificates : LinkTrust::kKey;
   return std::make_unique<TlsChannel>(context, trust, keys_, opener);
 }

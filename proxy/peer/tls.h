@@ -19,7 +19,7 @@
 
 namespace azimuth {
 
-class LinkCertificates;
+struct LinkCertificates;
 
 // HMAC-SHA256.
 std::string link_mac(std::string_view key, std::string_view text);

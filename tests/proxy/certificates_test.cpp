@@ -32,7 +32,7 @@ std::shared_ptr<const LinkCertificates> unchecked(const Signed& node, const Sign
   SSL_CTX* const context = good->context();
   SSL_CTX_use_certificate(context, node.certificate.get());
   SSL_CTX_use_PrivateKey(context, node.key.get());
-  return std::make_shared<const LinkCertificates>(context, 0);
+  return std::make_shared<const LinkCertificates>(LinkCertificates{SslContext(context), 0});
 }
 
 std::string carry(SecureChannel& from, SecureChannel& to) {
@@ -72,7 +72,7 @@ Meeting meet(SecureChannelMaker& opening, SecureChannelMaker& accepting) {
 class Bare {
  public:
   Bare(const std::shared_ptr<const LinkCertificates>& certificates, bool opener)
-      : certificates_(certificates), ssl_(SSL_new(certificates->context())) {
+      : certificates_(certificates), ssl_(SSL_new(certificates->context.get())) {
     SSL_set_bio(ssl_, BIO_new(BIO_s_mem()), BIO_new(BIO_s_mem()));
     opener ? SSL_set_connect_state(ssl_) : SSL_set_accept_state(ssl_);
     SSL_do_handshake(ssl_);
@@ -311,7 +311,7 @@ TEST_CASE("what is wrong with the files is said where the settings name them") {
 
 TEST_CASE("the end is that of the first certificate in the chain that ends") {
   const auto days_left = [](const std::shared_ptr<const LinkCertificates>& certificates) {
-    return (certificates->ends_unix_s() - std::time(nullptr) + 3600) / 86'400;
+    return (certificates->ends_unix_s - std::time(nullptr) + 3600) / 86'400;
   };
   const Signed ca = authority("ca", 20L * 86'400);
   CHECK(days_left(certificates_of(sign({.until_s = 5L * 86'400}, &ca), ca)) == 5);

@@ -34,7 +34,7 @@ bool CertificateWatch::replace(std::shared_ptr<const LinkCertificates> certifica
   if (!certificates_ && !certificates) return false;
   certificates_ = std::move(certificates);
   if (certificates_) {
-    log_info("certificates_read", {{"ends", date_text(certificates_->ends_unix_s())},
+    log_info("certificates_read", {{"ends", date_text(certificates_->ends_unix_s)},
                                    {"for", "links that are made from now on"}});
   } else {
     log_warning("certificates_gone", {{"reason", "links are made by the cluster key alone"}});
@@ -93,7 +93,7 @@ bool CertificateWatch::any() const {
 std::vector<CertificateExpiry> CertificateWatch::with_links(const Settings& running) const {
   std::vector<CertificateExpiry> all = expiries(running);
   if (certificates_ && running.peer) {
-    all.insert(all.begin(), {"peer", running.peer->tls_cert_file, certificates_->ends_unix_s()});
+    all.insert(all.begin(), {"peer", running.peer->tls_cert_file, certificates_->ends_unix_s});
   }
   return all;
 }
