@@ -99,6 +99,8 @@ bool makes_section(const SettingRow& row);
 
 // The value as TOML; empty where there is none.
 std::string value_text(const SettingRow& row, const Field& field);
+// The same, but a secret shows as ***.
+std::string shown_text(const SettingRow& row, const Field& field);
 
 // A number as the row writes it.
 std::string number_text(std::uint64_t value, bool octal);

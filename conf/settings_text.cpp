@@ -113,11 +113,6 @@ void add_setting(std::string& out, const SectionRow& section, const SettingRow& 
   out += '\n';
 }
 
-std::string shown(const SettingRow& row, const Field& field) {
-  const std::string text = value_text(row, field);
-  return is_secret(row) && text.size() > 2 ? "***" : text;
-}
-
 void copy_field(const Field& from, const Field& to) {
   std::visit(
       [&to](const auto& source) {
@@ -142,6 +137,11 @@ bool is_kept(const SettingRow& row, const ListenSettings& running, const ListenS
 }
 
 }  // namespace
+
+std::string shown_text(const SettingRow& row, const Field& field) {
+  const std::string text = value_text(row, field);
+  return is_secret(row) && text.size() > 2 ? "***" : text;
+}
 
 const SectionRow* find_section(std::string_view name) {
   for (const SectionRow& row : section_rows()) {
@@ -257,7 +257,7 @@ std::vector<SettingChange> diff(const Settings& before, const Settings& after) {
         if (value_text(row, was) == value_text(row, is)) continue;
         // A table that comes or goes is a matter of a restart, whatever its keys are.
         const bool came_or_went = (was.index() == 0) != (is.index() == 0);
-        changes.push_back({full_key(row, index), shown(row, was), shown(row, is),
+        changes.push_back({full_key(row, index), shown_text(row, was), shown_text(row, is),
                            row.needs_restart || came_or_went});
       }
     }

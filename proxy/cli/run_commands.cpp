@@ -94,9 +94,8 @@ void print_settings(Settings settings) {
   for (const SectionRow& section : section_rows()) {
     for (size_t i = 0; i < std::max<size_t>(section.count(settings), 1); ++i) {
       for (const SettingRow& row : setting_rows()) {
-        std::string value =
-            row.section == section.name ? value_text(row, row.field(settings, i)) : "";
-        if (is_secret(row) && value.size() > 2) value = "***";
+        if (row.section != section.name) continue;
+        const std::string value = shown_text(row, row.field(settings, i));
         if (!value.empty()) std::printf("%s=%s\n", full_key(row, i).c_str(), value.c_str());
       }
     }
