@@ -23,6 +23,17 @@
 
 namespace azimuth {
 
+// For formats with fields of a fixed size, which is at most 8 bytes.
+inline void write_big_endian(char* to, std::size_t size, std::uint64_t value) {
+  for (; size != 0; value >>= 8U) to[--size] = static_cast<char>(value);
+}
+
+inline std::uint64_t read_big_endian(std::string_view bytes) {
+  std::uint64_t value = 0;
+  for (const char byte : bytes) value = value << 8U | static_cast<unsigned char>(byte);
+  return value;
+}
+
 class WireWriter {
  public:
   void u8(std::uint8_t value) { bytes_ += static_cast<char>(value); }

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "conf/letters.h"
+#include "health/base/wire.h"
 #include "proxy/base/base64.h"
 
 namespace azimuth {
@@ -22,16 +23,6 @@ Error no_token(std::string_view why) {
                         "): pass on what AZIMUTH TOKEN answered, unchanged");
 }
 
-void append_number(std::string& out, uint64_t value) {
-  for (int shift = 56; shift >= 0; shift -= 8) out += static_cast<char>(value >> shift);
-}
-
-uint64_t number_at(std::string_view bytes, size_t at) {
-  uint64_t value = 0;
-  for (size_t i = 0; i < 8; ++i) value = value << 8 | static_cast<uint8_t>(bytes[at + i]);
-  return value;
-}
-
 }  // namespace
 
 void Tokens::set_keys(const KeysInForce& keys) {
@@ -47,9 +38,9 @@ std::string Tokens::sealed(const SecretKey& key, std::string_view body) const {
 }
 
 std::string Tokens::make(Position position) const {
-  std::string body;
-  append_number(body, position.epoch);
-  append_number(body, position.offset);
+  std::string body(kBodyBytes, '\0');
+  write_big_endian(body.data(), 8, position.epoch);
+  write_big_endian(body.data() + 8, 8, position.offset);
   std::string text = to_base64(sealed(keys_.front(), body));
   text.resize(kTextBytes);
   std::replace(text.begin(), text.end(), '+', '-');
@@ -72,7 +63,7 @@ Result<Position> Tokens::read(std::string_view token) const {
   for (const SecretKey& key : keys_) {
     const std::string expected = sealed(key, bytes.substr(0, kBodyBytes));
     if (CRYPTO_memcmp(expected.data(), bytes.data(), bytes.size()) == 0) {
-      return Position{number_at(bytes, 0), number_at(bytes, 8)};
+      return Position{read_big_endian(bytes.substr(0, 8)), read_big_endian(bytes.substr(8, 8))};
     }
   }
   return no_token("altered, or of another cluster");

@@ -79,14 +79,9 @@ std::optional<Position> decode_safe(std::string_view payload) {
 
 void write_frame_header(char* to, FrameType type, std::uint32_t stream, std::size_t size) {
   AZIMUTH_CHECK(size <= kLinkFrameBytesMax);
-  const auto n = static_cast<std::uint32_t>(size);
-  const auto byte = [](std::uint32_t value, unsigned shift) {
-    return static_cast<char>(static_cast<unsigned char>(value >> shift));
-  };
-  const char header[kFrameHeaderBytes] = {
-      static_cast<char>(type), byte(n, 16),      byte(n, 8),      byte(n, 0),
-      byte(stream, 24),        byte(stream, 16), byte(stream, 8), byte(stream, 0)};
-  std::memcpy(to, header, kFrameHeaderBytes);
+  to[0] = static_cast<char>(type);
+  write_big_endian(to + 1, 3, size);
+  write_big_endian(to + 4, 4, stream);
 }
 
 bool FrameReader::read_header(const char*& p, const char* end) {

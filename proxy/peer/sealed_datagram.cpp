@@ -14,6 +14,7 @@
 #include "conf/names.h"
 #include "conf/result.h"
 #include "health/base/lookup.h"
+#include "health/base/wire.h"
 #include "proxy/net/openssl.h"
 
 namespace azimuth {
@@ -50,20 +51,6 @@ const unsigned char* bytes_of(std::string_view text) {
   return reinterpret_cast<const unsigned char*>(text.data());
 }
 unsigned char* bytes_of(std::string& text) { return reinterpret_cast<unsigned char*>(text.data()); }
-
-void put_counter(char* at, std::uint64_t counter) {
-  for (std::size_t i = 0; i < kCounterBytes; ++i) {
-    at[i] = static_cast<char>(counter >> (8 * (kCounterBytes - 1 - i)));
-  }
-}
-
-std::uint64_t counter_at(std::string_view text) {
-  std::uint64_t counter = 0;
-  for (const char c : text.substr(0, kCounterBytes)) {
-    counter = counter << 8U | static_cast<unsigned char>(c);
-  }
-  return counter;
-}
 
 // Encrypts or decrypts `in` to `out`, as `cipher` was made to. `datagram` begins with the head,
 // which holds the nonce and is authenticated together with the cluster's name.
@@ -199,7 +186,7 @@ struct SealedDatagrams::Machine {
     // A later release keeps the version's place.
     if (datagram[0] != kVersion) return DatagramFault::kOtherVersion;
     const std::string_view id = datagram.substr(1, kSessionBytes);
-    const std::uint64_t number = counter_at(datagram.substr(1 + kSessionBytes));
+    const std::uint64_t number = read_big_endian(datagram.substr(1 + kSessionBytes, kCounterBytes));
     const auto known = by_id.find(id);
     if (known != by_id.end()) {
       SenderSession& session = *known->second;
@@ -262,7 +249,7 @@ std::string SealedDatagrams::seal(std::string_view text, std::string_view id) {
   std::string datagram(kHeadBytes + text.size() + kTagBytes, '\0');
   datagram[0] = kVersion;
   std::memcpy(datagram.data() + 1, key.own_session.data(), kSessionBytes);
-  put_counter(datagram.data() + 1 + kSessionBytes, ++key.counter);
+  write_big_endian(datagram.data() + 1 + kSessionBytes, kCounterBytes, ++key.counter);
   Cipher cipher = key.own_cipher.get();
   unsigned char* out = bytes_of(datagram) + kHeadBytes;
   int size = 0;
