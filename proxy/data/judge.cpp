@@ -1,7 +1,6 @@
 #include "proxy/data/judge.h"
 
 #include <algorithm>
-#include <array>
 #include <optional>
 #include <utility>
 

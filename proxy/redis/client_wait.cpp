@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <utility>
-#include <vector>
 
 #include "session/own_command.h"
 #include "session/replication_info.h"
