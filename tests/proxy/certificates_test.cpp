@@ -28,8 +28,8 @@ Signed authority(const std::string& name = "ca", long until_s = 90 * 86'400) {
 // A node that takes what its own files would not be taken for: an expired certificate, say.
 std::shared_ptr<const LinkCertificates> unchecked(const Signed& node, const Signed& ca) {
   const auto good = certificates_of(sign({}, &ca), ca);
-  SSL_CTX_up_ref(good->context());
-  SSL_CTX* const context = good->context();
+  SSL_CTX_up_ref(good->context.get());
+  SSL_CTX* const context = good->context.get();
   SSL_CTX_use_certificate(context, node.certificate.get());
   SSL_CTX_use_PrivateKey(context, node.key.get());
   return std::make_shared<const LinkCertificates>(LinkCertificates{SslContext(context), 0});
@@ -241,8 +241,8 @@ TEST_CASE("I9: whoever answers an opener by a certificate instead of the key is 
   // Any HTTPS server may stand where a node was. (It does not look at what the opener offers.)
   const Signed ca = authority();
   const auto server = certificates_of(sign({}, &ca), ca);
-  SSL_CTX_set_client_hello_cb(server->context(), nullptr, nullptr);
-  SSL_CTX_set_verify(server->context(), SSL_VERIFY_NONE, nullptr);
+  SSL_CTX_set_client_hello_cb(server->context.get(), nullptr, nullptr);
+  SSL_CTX_set_verify(server->context.get(), SSL_VERIFY_NONE, nullptr);
   const auto keyed = std::make_unique<SecureChannelMaker>(kKey);
   const Side opener = keyed->make(true);
   Bare https(server, false);
