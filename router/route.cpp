@@ -19,12 +19,44 @@ constexpr std::array<std::string_view, 3> kChannelNames = {"reads", "writes", "d
 
 // What the session's state or the command's own makes of the connection it runs on.
 bool needs_own_connection(const SessionView& session, const CommandRow& row, bool blocks) noexcept {
-  // WAIT stops its whole connection. UNSUBSCRIBE gets one frame a channel, and in RESP3 pushes
-  // instead of a reply.
-  return session.in_multi || session.watching || blocks ||
-         is_handled_as(row, Handling::kMulti, Handling::kWatch, Handling::kBlocking,
-                       Handling::kWait, Handling::kSubscribe, Handling::kUnsubscribe,
-                       Handling::kMonitor, Handling::kSync, Handling::kPinned);
+  if (session.in_multi || session.watching || blocks) return true;
+  switch (row.handling) {
+    case Handling::kMulti:
+    case Handling::kWatch:
+    case Handling::kBlocking:
+    case Handling::kWait:  // stops its whole connection
+    case Handling::kSubscribe:
+    case Handling::kUnsubscribe:  // one frame a channel, and in RESP3 pushes instead of a reply
+    case Handling::kMonitor:
+    case Handling::kSync:
+    case Handling::kPinned:
+      return true;
+    case Handling::kForward:
+    case Handling::kAuth:
+    case Handling::kHello:
+    case Handling::kClient:
+    case Handling::kReset:
+    case Handling::kQuit:
+    case Handling::kPing:
+    case Handling::kEcho:
+    case Handling::kAzimuth:
+    case Handling::kInfo:
+    case Handling::kSelect:
+    case Handling::kExec:
+    case Handling::kDiscard:
+    case Handling::kUnwatch:
+    case Handling::kBlockingIfAsked:
+    case Handling::kScriptLoad:
+    case Handling::kScriptFlush:
+    case Handling::kEval:
+    case Handling::kEvalsha:
+    case Handling::kScan:
+    case Handling::kAclChange:
+    case Handling::kUrgent:
+    case Handling::kRefused:
+      return false;
+  }
+  return false;
 }
 
 CommandRow anywhere(CommandId id) noexcept {

@@ -145,10 +145,20 @@ class ParserLibrary {
 #endif
 
 Method method_of(unsigned method) {
-  // In the order of Method, which has kOther behind them.
-  constexpr unsigned kKnown[] = {HTTP_GET, HTTP_HEAD, HTTP_POST, HTTP_PUT, HTTP_OPTIONS};
-  static_assert(std::size(kKnown) == static_cast<size_t>(Method::kOther));
-  return static_cast<Method>(std::ranges::find(kKnown, method) - kKnown);
+  switch (method) {
+    case HTTP_GET:
+      return Method::kGet;
+    case HTTP_HEAD:
+      return Method::kHead;
+    case HTTP_POST:
+      return Method::kPost;
+    case HTTP_PUT:
+      return Method::kPut;
+    case HTTP_OPTIONS:
+      return Method::kOptions;
+    default:
+      return Method::kOther;
+  }
 }
 
 }  // namespace
