@@ -1,6 +1,7 @@
 // What azimuth asks Redis for itself is spelled as nobody else spells it: "rolE". Redis looks a
 // name up whatever its case, and shows it as it came. So every azimuth can tell in MONITOR, SLOWLOG
-// and the like what a client has asked and what azimuth has, its own or another one. Pure.
+// and the like what a client has asked and what azimuth has, its own or another one.
+// Azimuth's logins are built here too. Pure.
 #pragma once
 
 #include <cstddef>
@@ -27,7 +28,7 @@ void append_own_request(std::string& out, std::span<const std::string_view> args
 std::string own_request(std::span<const std::string_view> args);
 std::string own_request(std::initializer_list<std::string_view> args);
 
-// How azimuth logs in at a server: the one place that builds AUTH.
+// The one place that builds AUTH.
 // An empty `user` gives the form with one argument. That logs in as the default user, and unlike
 // `AUTH default SECRET` it fails where this user has no password.
 inline std::vector<std::string> auth_words(std::string_view user, std::string_view secret) {

@@ -1,5 +1,6 @@
 // Decides which changes of voters and members to make. The leader adds and removes voters to match
-// the nodes' settings. An operator's command to remove or re-add a member is checked here too.
+// the nodes' settings. An operator's command to remove or re-add a member is checked here too,
+// and so is one that moves the primary region.
 #include <algorithm>
 #include <utility>
 

@@ -261,8 +261,8 @@ void send_tracking(Worker& worker, Client& client, const std::vector<std::string
   const auto then = [&worker, &client, args](const std::string& reply) {
     if (reply.starts_with("+OK")) {
       TrackingState& state = client.session.extra().tracking;
-      if (const auto next = parse_client_tracking(args, state, [](int64_t) { return true; })) {
-        state = *next;
+      if (auto next = parse_client_tracking(args, state, [](int64_t) { return true; })) {
+        state = std::move(*next);
         client.session.tracking = state.on;
       }
     }

@@ -1,5 +1,5 @@
 // Decides what a client sees of a request that Redis will never answer, because the connection was
-// lost or Redis has been away for hold_timeout_ms.
+// lost or Redis has been away for hold_timeout_ms. The texts of those errors are here too.
 //
 // By default the client is disconnected, as by a redis-server that dies. Libraries and job queues
 // recover from that, whereas they take an error for Redis's verdict on the command. Earlier replies

@@ -77,6 +77,7 @@ class Replica {
   void set_topology(const Topology& topology);
   const Place& place(std::uint8_t seat) const { return places_[seat]; }
   bool there(std::uint8_t seat) const { return places_[seat].member >= 0; }
+  static_assert(kReplicasReadMax == 2);
   bool there() const { return there(0) || there(1); }
   // The replica in use is this node's own.
   bool next_door() const { return places_[0].near || places_[1].near; }

@@ -1,4 +1,5 @@
-// Replies: read from Redis, and taken where their fate says (redis/reply_intake.h).
+// Replies: read from Redis, and taken where their fate says (redis/reply_intake.h). A SCAN is
+// also sent from here, because its cursor is rewritten in both directions.
 #include "conf/defects.h"
 #include "proxy/base/clock.h"
 #include "proxy/data/replies.h"

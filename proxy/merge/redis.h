@@ -1,5 +1,5 @@
-// Blocking access to one Redis, for the thread that merges: commands, the replication stream, and
-// full copies. Whatever goes wrong is thrown as a Failure.
+// Blocking access to one Redis: commands, the replication stream, and full copies. Whatever goes
+// wrong, also with a file, is thrown as a Failure. Owned by the calling thread.
 #pragma once
 
 #include <cstddef>

@@ -1,5 +1,5 @@
 // Sockets as plain non-blocking file descriptors: addresses, listening, connecting, options.
-// The functions are thin wrappers around system calls, and return errors as -errno.
+// Most functions are thin wrappers around system calls, and return errors as -errno.
 #pragma once
 
 #include <netinet/in.h>

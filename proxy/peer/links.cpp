@@ -230,6 +230,7 @@ void Links::set_certificates(std::shared_ptr<const LinkCertificates> certificate
 
 // A maker for each key: it opens links by that one, and accepts all.
 void Links::make_channels() {
+  AZIMUTH_CHECK(!settings_.psks.empty());
   channels_.clear();
   for (const std::string& psk : settings_.psks) {
     std::vector<std::string> others = settings_.psks;

@@ -42,7 +42,7 @@ struct ClusterTerms {
   SentinelPort sentinel;
   std::string admin_password;  // empty: none
   // Only if the inviting member has a listener with TLS, or a password for its Sentinel. They then
-  // replace the port for clients, and `sentinel.port`.
+  // replace the port for clients, `open` and `sentinel.port`.
   std::vector<Listener> listeners;
   PeerSettings links;  // only `plaintext` and the certificates' paths
 };

@@ -2,7 +2,7 @@
 // at once, and each reply waits here until those in front of it have left (I7).
 //
 // Connections only record what has happened. All that reaches the client happens in advance(), at
-// the end of the turn. Owned by one worker.
+// the end of the turn, and leaves through the worker's one Output. Owned by one worker.
 #pragma once
 
 #include <cstddef>

@@ -45,7 +45,7 @@ std::string why_withheld(const std::optional<SecretOrigin>& origin, const Endpoi
 void offer_password(const char* variable, const std::string& password, SecretOrigin origin);
 
 // One request over a connection of its own. Bounded in time (for the whole exchange) and size.
-// It carries the password in the environment variable AZIMUTH_ADMIN_PASSWORD, if that is set.
+// It carries AZIMUTH_ADMIN_PASSWORD, unless that comes from the settings and must be withheld.
 // With `kept`, an empty reply of status 200 leaves the connection open, and its socket there.
 Result<HttpReply> http_request(const Endpoint& endpoint, std::string_view method,
                                std::string_view target, uint32_t timeout_ms, int* kept = nullptr);

@@ -52,12 +52,12 @@ void shake_hands(SecureChannel& opener, SecureChannel& acceptor) {
   }
 }
 
-// Two sides that fail or open; what they say of it.
 auto certified_by(std::shared_ptr<const LinkCertificates> certificates, std::string_view psk) {
   return std::make_unique<SecureChannelMaker>(psk, SecureChannel::Keys(), false,
                                               std::move(certificates));
 }
 
+// Two sides that fail or open; what they say of it.
 struct Meeting {
   State opener, acceptor;
   std::string opener_says, acceptor_says;

@@ -66,7 +66,7 @@ class Rules(unittest.TestCase):
         self.assertEqual(found("moves.cpp", "leadership/consensus/consensus_state.h"), "[]")
         for name in ("leadership/policies.h", "leadership/leadership.h", "replication/tunnel_tree.h"):
             self.assertIn("knows no policy", found("consensus/a.cpp", name))
-        self.assertIn("knows no policy", found("choice.h", "leadership/restore.h"))
+        self.assertIn("knows no policy", found("choice.h", "leadership/policies.h"))
         self.assertIn("only Leadership", found("moves.cpp", "leadership/consensus/consensus.h"))
 
     def test_every_file_has_a_place(self):

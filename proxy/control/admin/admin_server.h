@@ -24,8 +24,8 @@ namespace azimuth {
 using AdminResponse = HttpResponse;
 
 // Remembers when `azimuth backup` last succeeded at this node. A member also saves the time in its
-// data_dir, so that it survives a restart. Any thread may call the function that recorder()
-// returns.
+// data_dir, so that it survives a restart. Owned by the control thread, but any thread may call the
+// function that recorder() returns.
 class LastBackup {
  public:
   // The last backup's time in Unix seconds; 0 if there is none. Only the first call reads the file.

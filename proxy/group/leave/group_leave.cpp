@@ -5,6 +5,7 @@
 
 #include "conf/defects.h"
 #include "conf/split_epoch.h"
+#include "health/leadership/policies.h"
 #include "proxy/base/clock.h"
 #include "proxy/group/group.h"
 
