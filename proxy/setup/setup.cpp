@@ -13,6 +13,7 @@
 #include "conf/text.h"
 #include "health/base/lookup.h"
 #include "health/leadership/group_state.h"
+#include "health/operations/takeover.h"
 #include "health/replication/catch_up.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/random.h"
