@@ -75,7 +75,7 @@ struct AskedAt {
 
 // What the local Redis was when it was last asked; see health/redis/redis_state.h for the fields'
 // origin.
-struct LocalRedis {
+struct LocalRedis {      // NOLINT(clang-analyzer-optin.performance.Padding): grouped by subject
   bool alive = false;    // answers, perhaps with an error
   bool loading = false;  // reads its data set from disk, or takes a first copy
   bool master = false;

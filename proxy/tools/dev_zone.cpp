@@ -189,8 +189,8 @@ Outcome write_settings(const DevZones& zones, const std::string& directory, bool
   const std::string seeds =
       joined(zones, ", ", [](const auto& zone) { return azimuth::quoted(at(zone->peer_port)); });
   for (const auto& zone : zones) {
-    const Outcome written = write_text(
-        zone->settings_file(), settings_text(*zone, seeds, zones.size(), key_file, keeps_data));
+    Outcome written = write_text(zone->settings_file(),
+                                 settings_text(*zone, seeds, zones.size(), key_file, keeps_data));
     if (!written.ok()) return written;
   }
   return Done{};
