@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(azimuth VERSION 0.4.0 LANGUAGES CXX)
+project(azimuth VERSION 0.5.0 LANGUAGES CXX)
 
 set(CMAKE_CXX_STANDARD 20)
 set(CMAKE_CXX_STANDARD_REQUIRED ON)
@@ -12,7 +12,7 @@ if(NOT DEFINED CMAKE_UNITY_BUILD)
   set(CMAKE_UNITY_BUILD ON)
 endif()
 
-option(AZIMUTH_DEV "warnings are errors" OFF)
+option(AZIMUTH_DEV "warnings are errors, and the standard library checks its preconditions" OFF)
 option(AZIMUTH_FUZZ "build the libFuzzer targets (needs clang)" OFF)
 option(AZIMUTH_TESTS "build the tests" OFF)
 set(AZIMUTH_SANITIZE "" CACHE STRING "address,undefined | thread | empty")
@@ -90,6 +90,8 @@ azimuth_needs(HTTP_PARSER_LIBRARY "llhttp or http-parser ${way_out}")
 add_library(azimuth_flags INTERFACE)
 target_include_directories(azimuth_flags INTERFACE ${PROJECT_SOURCE_DIR})
 target_compile_definitions(azimuth_flags INTERFACE AZIMUTH_VERSION="${PROJECT_VERSION}")
+# No object names the clone's path, so ccache can reuse it in another clone.
+target_compile_options(azimuth_flags INTERFACE -ffile-prefix-map=${PROJECT_SOURCE_DIR}/=)
 if(NOT AZIMUTH_SANITIZE STREQUAL "thread")  # the other builds have the same warnings, which take a tenth of the time
   target_compile_options(azimuth_flags INTERFACE -Wall -Wextra -Wshadow -Wnon-virtual-dtor)
 endif()
@@ -106,6 +108,7 @@ if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
 endif()
 if(AZIMUTH_DEV)
   target_compile_options(azimuth_flags INTERFACE -Werror)
+  target_compile_definitions(azimuth_flags INTERFACE _GLIBCXX_ASSERTIONS)  # ASan cannot see the use of an empty optional
 endif()
 if(AZIMUTH_SANITIZE)
   target_compile_options(azimuth_flags INTERFACE -fsanitize=${AZIMUTH_SANITIZE}

@@ -43,13 +43,17 @@ endif()
 add_custom_target(small_programs)
 azimuth_build_entry(small_programs 620 ${compiler_share})
 
+add_library(source_tree STATIC source_tree.cpp)
+target_link_libraries(source_tree PRIVATE azimuth_flags)
+target_compile_definitions(source_tree PRIVATE AZIMUTH_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
+
 # The program unit_ROOM of these test files, and its entry unit.ROOM.
 function(azimuth_unit room labels)
   file(GLOB helpers CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${room}/*.cpp)
   list(FILTER helpers EXCLUDE REGEX "_test[.]cpp$")
   add_executable(unit_${room} ${ARGN} ${helpers})
-  target_link_libraries(unit_${room} PRIVATE Catch2::Catch2WithMain azimuth_${room} test_flags)
-  target_compile_definitions(unit_${room} PRIVATE CATCH_CONFIG_FAST_COMPILE AZIMUTH_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
+  target_link_libraries(unit_${room} PRIVATE Catch2::Catch2WithMain azimuth_${room} source_tree test_flags)
+  target_compile_definitions(unit_${room} PRIVATE CATCH_CONFIG_FAST_COMPILE)
   azimuth_folder_options(tests/${room} options)
   if(NOT room STREQUAL "health")  # all but its simulations take longer to optimise than to run
     list(APPEND options $<$<CONFIG:Release>:-O0>)

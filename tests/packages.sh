@@ -40,8 +40,8 @@ AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES nftables"
 # The status page is tested in a browser, and its width is measured in the font that it asks for.
 AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES chromium fonts-inter"
 
-# What the checks use besides: clang for libFuzzer, the linters, and spin for tests/model.
-AZIMUTH_CHECK_PACKAGES="clang libclang-rt-dev clang-tidy python3-flake8 mypy shellcheck spin"
+# What the checks use besides: clang for libFuzzer, the linters, spin for tests/model, and ccache.
+AZIMUTH_CHECK_PACKAGES="ccache clang libclang-rt-dev clang-tidy python3-flake8 mypy shellcheck spin"
 # For tests/packaging: manifests, a bare root file system, the image, the manual page, systemd-analyze.
 AZIMUTH_CHECK_PACKAGES="$AZIMUTH_CHECK_PACKAGES $AZIMUTH_CPACK_PACKAGES python3-yaml debootstrap buildah groff-base systemd"
 

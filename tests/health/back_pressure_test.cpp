@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "tests/catch.h"
+#include "tests/source_tree.h"
 
 namespace azimuth::back_pressure_test {
 namespace {
@@ -113,7 +114,7 @@ TEST_CASE("the curve is 0 below, the cap at the end, and rises without a step be
 }
 
 TEST_CASE("the picture of the curve in health/replication/README.md is what the curve is") {
-  std::ifstream file(std::string(AZIMUTH_SOURCE_DIR) + "/health/replication/README.md");
+  std::ifstream file(in_source_tree("health/replication/README.md"));
   const std::string readme{std::istreambuf_iterator<char>(file), {}};
   std::string chart;
   for (int i = 0; i <= 10; ++i) {

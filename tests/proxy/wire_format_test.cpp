@@ -22,6 +22,7 @@
 #include "proxy/peer/key_ring.h"
 #include "proxy/peer/proof_note.h"
 #include "tests/catch.h"
+#include "tests/source_tree.h"
 
 namespace azimuth::wire_format_test {
 namespace {
@@ -96,7 +97,7 @@ void pin(const std::string& name, const std::function<std::string(Values)>& samp
     answers += other;
   }
   line += " " + std::to_string(fnv1a(answers));
-  std::ifstream file(AZIMUTH_SOURCE_DIR "/tests/proxy/wire_formats.txt");
+  std::ifstream file(in_source_tree("tests/proxy/wire_formats.txt"));
   std::string pinned;
   while (std::getline(file, pinned) && !pinned.starts_with(name + " ")) pinned.clear();
   CHECK(line == pinned);

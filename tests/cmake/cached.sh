@@ -1,0 +1,6 @@
+#!/bin/sh
+# cached.sh COMPILER ARGUMENT...: compiles through ccache if that is installed. The presets always use this script,
+# so installing or removing ccache changes no command line, and ninja rebuilds nothing.
+command -v ccache >/dev/null 2>&1 || exec "$@"
+export CCACHE_BASEDIR="${0%/tests/cmake/cached.sh}" # paths count from the repository's root, so clones share results
+exec ccache "$@"
