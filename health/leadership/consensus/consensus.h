@@ -157,6 +157,8 @@ class Consensus : private ConsensusState {
     std::string run_id = {};  // the run id of the Redis that the answer describes
   };
   std::optional<Pending> pending_;
+  // The last epoch that an earlier process of this node has promised. See is_as_promised().
+  const std::uint64_t promised_before_start_ = state.promised;
   Instant quiet_until_{};  // this node starts no election before this time
 
   // --- a coordinator ---
@@ -316,6 +318,7 @@ class Consensus : private ConsensusState {
   std::optional<Reject> objection(Instant now, std::string_view from, const Prepare& prepare) const;
   void promise(Instant now, std::string_view coordinator, const Prepare& prepare);
   void answer_pending(Instant now);
+  bool is_as_promised() const;
   Promise stated(bool shown) const;
   Duration busy(Instant now, std::string_view asker, std::uint64_t released) const;
 

@@ -359,6 +359,8 @@ Elected Consensus::result_of_ballot() const {
 }
 
 void Consensus::announce(Instant now, const std::string& winner) {
+  if (is_self(winner) && !is_as_promised())
+    return fail_ballot(now, {"the Redis of " + winner + " has restarted during the election"});
   ballot_->winner = winner;
   ballot_->announced = now;
   ballot_->next_send = now + times.again;
@@ -376,12 +378,13 @@ void Consensus::announce(Instant now, const std::string& winner) {
 }
 
 void Consensus::take_over(Instant now, const Elected& elected) {
+  AZIMUTH_CHECK(is_as_promised());
   Why awaited = elected.forced ? why : Why{};
   if (elected.forced && state.electorate.epoch != elected.epoch) {
     state.electorate.version += kForcedStep;
     state.members.committed.clear();
   }
-  start_leading(now, elected.epoch, pending_ ? pending_->run_id : redis.run_id, elected.by_hand);
+  start_leading(now, elected.epoch, redis.run_id, elected.by_hand);
   lead->forced_while = std::move(awaited);
 }
 
@@ -408,10 +411,11 @@ void Consensus::on_elected(Instant now, std::string_view from, const Elected& el
     quiet_until_ = later_of(quiet_until_, now + times.ballot);
     return;
   }
+  // A result holds only for the data that it was decided on (I5). If this node leaves it unused,
+  // the ballot times out, and the next one compares the members anew.
+  if (!is_as_promised()) return;
   adopt(elected.electorate);
-  if (!in_group() || !settings.has_redis) return;
-  // Do not take over if this node has restarted since its Promise (`pending_` is then empty).
-  if (pending_ && pending_->answer && !pending_->run_id.empty()) take_over(now, elected);
+  if (in_group()) take_over(now, elected);
 }
 
 void Consensus::on_ballot_over(Instant now, std::string_view from, const BallotOver& over) {
