@@ -16,6 +16,7 @@ Consensus::Consensus(LeadershipSettings given, GroupState saved, std::uint64_t t
   // `committed` has versions that are newer than the saved voter list (electorate). Drop them.
   std::erase_if(state.members.committed,
                 [&](const VersionRange& range) { return range.last > state.electorate.version; });
+  saved_ = state;
   // Stay out of elections until any lease that this node granted before its restart has expired. A
   // node that was itself the leader has granted no lease, so it need not wait.
   if (in_group() && state.leader != settings.node && !defective(Defect::kNoWaitAfterBoot))
@@ -173,7 +174,7 @@ void Consensus::on_followed(Instant now, std::uint64_t epoch) {
 void Consensus::on_rest(Instant now) {
   const bool whole = ready_redis() && redis.run_id == state.intact_run_id && !redis.spared;
   end_lead(now, "the node leaves");
-  if (whole && is_self(state.leader)) store(state.rested, state.accepted);
+  if (whole && is_self(state.leader)) state.rested = state.accepted;
 }
 
 // --- steps ---------------------------------------------------------------------------------------
@@ -335,8 +336,26 @@ Instant Consensus::next_wakeup() const {
   return due;
 }
 
+// A node that has broken one of these rules stops before it saves or sends anything more.
+void Consensus::check_invariants() const {
+  const int roles = int{lead.has_value()} + int{ballot_.has_value()} + int{follows(last_now)};
+  AZIMUTH_CHECK(roles <= 1);
+  AZIMUTH_CHECK(lead || (!hand_over && !change));
+
+  AZIMUTH_CHECK(state.promised >= saved_.promised && state.accepted >= saved_.accepted);
+  AZIMUTH_CHECK(state.promised >= state.accepted);
+
+  // Whatever the node takes part in belongs to the epoch that it has promised last.
+  AZIMUTH_CHECK(!lead || (lead->epoch == state.promised && is_self(state.leader)));
+  AZIMUTH_CHECK(!ballot_ || (ballot_->epoch == state.promised && is_self(state.promised_to)));
+  AZIMUTH_CHECK(!pending_ || pending_->prepare.epoch == state.promised);
+}
+
 LeadershipOutbox Consensus::take_outbox() {
-  if (std::exchange(dirty_, false)) outbox_.save = state;
+  check_invariants();
+  // A node that is in no cluster yet creates no file merely to remember other nodes.
+  if (!in_group()) saved_.members = state.members;
+  if (state != saved_) outbox_.save = saved_ = state;
   outbox_.order = order;
   outbox_.view_changed = std::exchange(view_changed_, false);
   if (change && !change->told_at) change->told_at = last_now;

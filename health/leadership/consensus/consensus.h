@@ -1,14 +1,14 @@
 // The safety-critical core of elections: promises, the lease and the set of voters (../README.md).
 //
-// Invariants: every change of `state` sets `dirty_`. So a change is saved before any message that
-// depends on it is sent. A node has at most one role at a time: it leads, grants a lease, or runs a
-// ballot. (A ballot is one attempt at an election.) The methods in the section "commands" do
-// nothing if the call would be unsafe. Pure.
+// Invariants: take_outbox() asks for a save whenever `state` differs from the last one saved. So a
+// change is saved before any message that depends on it is sent. A node has at most one role at a
+// time: it leads, grants a lease, or runs a ballot. (A ballot is one attempt at an election.) A
+// promise never falls. check_invariants() asserts these two, also in a release. The methods in the
+// section "commands" do nothing if the call would be unsafe. Pure.
 #pragma once
 
 #include <algorithm>
 #include <functional>
-#include <type_traits>
 
 #include "conf/defects.h"
 #include "health/leadership/consensus/consensus_state.h"
@@ -119,7 +119,8 @@ class Consensus : private ConsensusState {
   const std::uint64_t boot_;
   const Instant started_ = last_now;
   std::uint64_t random_ = 0;
-  bool dirty_ = false, view_changed_ = true;
+  GroupState saved_;  // `state` as it was loaded, or as take_outbox() last gave it to be saved
+  bool view_changed_ = true;
   LeadershipOutbox outbox_;
   std::uint64_t highest_ = state.promised;  // the highest epoch that this node has heard of
   std::uint64_t followed_ = 0;              // the highest epoch that a client node has followed
@@ -222,11 +223,7 @@ class Consensus : private ConsensusState {
 
   // --- consensus.cpp ---
 
-  // Sets a field of `state`, and marks the state for saving if the value has changed.
-  template <class T>
-  void store(T& field, const std::type_identity_t<T>& value) {
-    dirty_ |= std::exchange(field, value) != value;
-  }
+  void check_invariants() const;
   Peer* peer(std::string_view node);
   // Whether `from` is in another cluster of the same name. `founding` is its cluster's random id.
   bool is_foreign(std::string_view from, std::uint32_t founding);

@@ -441,7 +441,6 @@ bool Consensus::adopt(const Electorate& electorate) {
   // An operator may reuse a removed node's Redis, so forbid the cluster to overwrite it. A pod
   // stays `adopted`, because nothing else uses the pod's volume.
   if (removed() && !is_pod) state.adopted = false;
-  dirty_ = true;
   return true;
 }
 

@@ -95,7 +95,6 @@ bool Consensus::complete_change(Instant now) {
     event("voters", listed(change->next.voters));
   }
   lead->before = std::exchange(state.electorate, change->next);
-  dirty_ = true;
   change.reset();
   lead->next_round = now;
   return true;
@@ -205,7 +204,6 @@ void Consensus::enter_era(Instant now, const Electorate& electorate) {
   forget([&](const std::string& node) { return !alive(node); });
   state.promised = std::max(state.promised, era_of(electorate.version));
   state.promised_to.clear();
-  dirty_ = true;
   see(state.promised);
   event("voters_replaced", "the voters are " + listed(electorate.voters));
 }

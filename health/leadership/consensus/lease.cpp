@@ -20,7 +20,6 @@ void Consensus::start_leading(Instant now, std::uint64_t epoch, std::string run_
   if (state.electorate.epoch != epoch && !in_split()) {
     state.electorate.epoch = epoch;
     ++state.electorate.version;
-    dirty_ = true;
   }
   pending_.reset();
   held_until_ = {};
@@ -131,7 +130,7 @@ void Consensus::hold_or_lose(Instant now) {
           leased ? LogLevel::kInfo : LogLevel::kWarn);
   }
   if (leased && !in_split() && state.founding == 0 && state.electorate.version == 1) {
-    store(state.founding, std::max(1U, static_cast<std::uint32_t>(boot_ ^ (boot_ >> 32U))));
+    state.founding = std::max(1U, static_cast<std::uint32_t>(boot_ ^ (boot_ >> 32U)));
     lead->next_round = now;  // announce the cluster's new random id (`founding`) at once
   }
   if (leased) return;
@@ -157,9 +156,9 @@ void Consensus::become_ready(Instant now) {
   } else {
     add_fork(lead->history, lead->from);
   }
-  store(state.intact_run_id, redis.run_id);
-  store(state.adopted, true);
-  store(state.rested, 0);
+  state.intact_run_id = redis.run_id;
+  state.adopted = true;
+  state.rested = 0;
   lead->ready = true;
   absent_since_ = kNever;
   reluctant_until_ = kLongAgo;
@@ -352,16 +351,16 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   // that electorate when it arrives.
   if (!renew.committed.empty() && renew.committed.back().last <= state.electorate.version &&
       (committed.empty() || committed.back().last < renew.committed.back().last))
-    store(committed, renew.committed);
+    committed = renew.committed;
   // An earlier Renew may come late, from before this Redis's copies were counted again.
   const bool is_newest = renew.boot != news.leader_boot || renew.asked_ms >= news.asked_ms;
   if (is_newest && now > in_sync_at_ + times.grace) news.counted_to = renew.counted_to;
   if (state.forgetful && renew.readmitted == boot_) {
-    store(state.forgetful, false);
+    state.forgetful = false;
     event("readmitted", "votes again from epoch " + std::to_string(renew.epoch));
   }
   if (!state.forgetful && !in_split()) held_until_ = now + times.grant;
-  if (state.founding == 0) store(state.founding, renew.founding);
+  if (state.founding == 0) state.founding = renew.founding;
   news.epoch = renew.epoch;
   news.valid_until = now + times.grant;
   news.ready = renew.ready;

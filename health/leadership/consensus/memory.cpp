@@ -14,10 +14,8 @@ void Consensus::memory_progress(Instant now) {
   }
   // A longer lease is saved before it is granted, and a shorter one when the longer has run out.
   std::uint32_t& saved = state.members.lease_ms;
-  if (saved < times.lease.ms || (saved > times.lease.ms && now >= resting_until)) {
+  if (saved < times.lease.ms || (saved > times.lease.ms && now >= resting_until))
     saved = static_cast<std::uint32_t>(times.lease.ms);
-    dirty_ |= in_group();
-  }
   forget([&](const std::string& node) { return state.electorate.removes(node); });
   for (const auto& [node, known] : peers) {
     const PeerFacts& its = known.facts;
@@ -38,15 +36,13 @@ void Consensus::remember(std::string_view node, bool has_redis) {
   std::vector<std::string>& names = has_redis ? members.with_redis : members.witnesses;
   const auto at = std::ranges::lower_bound(names, node);
   if ((at != names.end() && *at == node) || state.electorate.removes(node)) return;
-  const bool was_other = std::erase(has_redis ? members.witnesses : members.with_redis, node) > 0;
-  const bool has_room = names.size() < kRememberedMax;
-  if (has_room) names.emplace(at, node);
-  dirty_ |= (has_room || was_other) && in_group();
+  std::erase(has_redis ? members.witnesses : members.with_redis, node);
+  if (names.size() < kRememberedMax) names.emplace(at, node);
 }
 
 void Consensus::forget(const std::function<bool(const std::string&)>& is_gone) {
-  dirty_ |= std::erase_if(state.members.with_redis, is_gone) > 0;
-  dirty_ |= std::erase_if(state.members.witnesses, is_gone) > 0;
+  std::erase_if(state.members.with_redis, is_gone);
+  std::erase_if(state.members.witnesses, is_gone);
 }
 
 // --- voters that are behind ----------------------------------------------------------------------
@@ -57,20 +53,19 @@ void Consensus::forget(const std::function<bool(const std::string&)>& is_gone) {
 // copy counts again (invariant I3).
 void Consensus::watch_behind(Instant now) {
   std::vector<Behind>& behind = state.members.behind;
-  dirty_ |= std::erase_if(behind, [&](auto& one) { return !state.electorate.has(one.node); }) > 0;
+  std::erase_if(behind, [&](auto& one) { return !state.electorate.has(one.node); });
   for (const std::string& voter : other_voters()) {
     Peer& known = *peer(voter);
     const Duration wait = known.facts.alive ? times.ballot : times.grace;
     if (now < known.in_sync_at + wait) {
       known.uncounted.reset();
-      dirty_ |= std::erase_if(behind, [&](const Behind& one) { return one.node == voter; }) > 0;
+      std::erase_if(behind, [&](const Behind& one) { return one.node == voter; });
     } else if (!known.facts.member || now < lead->since + wait) {
       continue;
     } else if (!known.uncounted) {
       known.uncounted = now;
     } else if (redis.asked.at > *known.uncounted + times.again && counted_to(voter) == Position{}) {
       behind.push_back({voter, {lead->epoch, redis.offset}});
-      dirty_ = true;
     }
   }
 }
@@ -95,7 +90,6 @@ void Consensus::note_committed() {
     if (ranges.size() == kVersionRangesMax) ranges.erase(ranges.begin());
     ranges.push_back({version, version, own});
   }
-  dirty_ = true;
 }
 
 // An electorate (a list of voters) is committed once a majority has saved it. Returns whether
@@ -129,7 +123,7 @@ void Consensus::notice_put_back(Instant now, std::string_view from, const Electo
   ballot_.reset();
   own.clear();
   state.electorate = electorate;
-  state.forgetful = dirty_ = true;
+  state.forgetful = true;
 }
 
 std::string ConsensusState::put_back_in_words() const {

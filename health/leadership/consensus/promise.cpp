@@ -53,11 +53,9 @@ void Consensus::watch_intactness() {
   if (redis.alive && redis.loading && !carried_source().source.empty()) copied_nearby_ = true;
   if (redis.alive && redis.loading && !state.intact_run_id.empty()) {
     copying_run_id_ = std::exchange(state.intact_run_id, {});
-    dirty_ = true;
   } else if (ready_redis() && !copying_run_id_.empty()) {
     if (redis.run_id == copying_run_id_ && !copied_nearby_) state.intact_run_id = copying_run_id_;
     copying_run_id_.clear();
-    dirty_ = true;
   }
   if (ready_redis()) copied_nearby_ = false;
   if (!in_sync()) news.since_sync = 0;
@@ -66,7 +64,7 @@ void Consensus::watch_intactness() {
   // Renew since the sync, because the leader may have sent the first one before the sync.
   if (!in_sync() || news.since_sync < 2 || redis.offset < news.whole_at) return;
   // Never become intact() in a split, because this side's leader may lack acknowledged writes.
-  if (!in_split()) store(state.intact_run_id, redis.run_id);
+  if (!in_split()) state.intact_run_id = redis.run_id;
 }
 
 // Whether the cluster may overwrite ("adopt") this Redis's data. Saves a yes in state.adopted.
@@ -83,7 +81,7 @@ bool Consensus::may_adopt() {
     stays_out = true;
     return false;
   }
-  store(state.adopted, true);
+  state.adopted = true;
   return true;
 }
 
@@ -108,13 +106,13 @@ bool ConsensusState::holds_backup() const {
 
 void Consensus::reserve_for_restore() {
   restore = Restore{};
-  state.restoring = dirty_ = true;
+  state.restoring = true;
 }
 
 void Consensus::finish_restore() {
   // After an abandoned restore, a full resync replaces the data in memory, but the AOF still holds
   // the backup. So clear `restoring` only when Redis is in sync and has rewritten its AOF.
-  if (!is_restoring() && in_sync() && !redis.aof_uncertain) store(state.restoring, false);
+  if (!is_restoring() && in_sync() && !redis.aof_uncertain) state.restoring = false;
   if (is_restoring() && !restore->replid.empty() && lead && lead->ready)
     restore->epoch = lead->epoch;
 }
@@ -238,7 +236,7 @@ void Consensus::promise(Instant now, std::string_view coordinator, const Prepare
   if (prepare.epoch > state.promised) {
     state.promised = prepare.epoch;
     state.promised_to = coordinator;
-    dirty_ = !defective(Defect::kPromiseNotSaved);
+    if (defective(Defect::kPromiseNotSaved)) saved_ = state;
     end_lead(now, "promised epoch " + std::to_string(prepare.epoch));
     if (ballot_ && ballot_->epoch < prepare.epoch) ballot_.reset();
     held_until_ = {};
@@ -247,8 +245,8 @@ void Consensus::promise(Instant now, std::string_view coordinator, const Prepare
     if (!is_self(coordinator)) quiet_until_ = now + times.ballot;
   }
   // A new cluster has acknowledged no writes yet, so in its first ballot Redis counts as intact().
-  if (prepare.bootstrap && ready_redis()) store(state.intact_run_id, redis.run_id);
-  if (prepare.forced) store(state.forgetful, false);
+  if (prepare.bootstrap && ready_redis()) state.intact_run_id = redis.run_id;
+  if (prepare.forced) state.forgetful = false;
   if (!pending_) pending_ = Pending{prepare, std::string(coordinator), now};
   if (pending_->answer) send(coordinator, *pending_->answer);
 }

@@ -138,7 +138,6 @@ void Consensus::accept(std::uint64_t epoch, std::string_view leader) {
   state.members.behind.clear();
   state.accepted = epoch;
   state.leader = leader;
-  dirty_ = true;
 }
 
 // A restore, and a winner with an AOF, begin a new table. Another winner may branch off before the
@@ -153,7 +152,6 @@ void Consensus::take_forks(const std::vector<Fork>& forks, bool restored) {
                      ends_in_split(forks);
   if (parts && settings.has_redis) state.split.kept = history();
   state.forks = forks;
-  dirty_ = true;
 }
 
 // Records the epoch that this node leads, once its Redis is promoted.
@@ -164,7 +162,6 @@ void Consensus::add_fork(std::vector<Fork> forks, const std::optional<Position>&
   state.split.kept.clear();
   state.split.wrote = in_split();
   state.restoring = false;
-  dirty_ = true;
 }
 
 // A Redis that is in sync holds its leader's history and nothing else.
@@ -174,8 +171,8 @@ void Consensus::note_rejoined() {
   if (redis.aof_mark && epoch_of(state.forks, redis.aof_mark->replid) == 0 &&
       epoch_of(state.split.kept, redis.aof_mark->replid) != 0)
     return;
-  store(state.split.kept, {});
-  store(state.split.wrote, false);
+  state.split.kept.clear();
+  state.split.wrote = false;
 }
 
 }  // namespace azimuth
