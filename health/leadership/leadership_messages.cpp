@@ -117,9 +117,10 @@ void message_fields(Codec& codec, M& m) {
     codec(m.reached, m.counted_to), codec.list(m.committed, kVersionRangesMax, codec);
     codec.list(m.behind, kVotersMax, codec);
     if (!codec.more(m.diverged_at != Position{} || m.aof_end != Position{} || m.keyless ||
-                    m.priority_zero))
+                    m.priority_zero || m.boot != 0))
       return;
     codec(m.diverged_at, m.priority_zero, m.keyless, m.aof_end);
+    if (codec.more(m.boot != 0)) codec(m.boot);
   } else if constexpr (MaybeConst<M, Reject>) {
     codec(m.epoch, m.promised), codec.clipped(m.promised_to, kNameBytesMax);
     codec.byte(m.reason, RejectReason::kNotReady);
@@ -129,6 +130,7 @@ void message_fields(Codec& codec, M& m) {
     codec(m.electorate), removed_fields(codec, m.electorate);
     if (codec.more()) codec(m.founding);
     if (codec.more()) codec(m.by_hand);
+    if (codec.more(m.boot != 0)) codec(m.boot);
   } else if constexpr (MaybeConst<M, Wish>) {
     codec.byte(m.kind, Wish::Kind::kResetRegion), codec(m.id), codec.clipped(m.node, kNameBytesMax);
   } else if constexpr (MaybeConst<M, BallotOver>) {

@@ -160,6 +160,7 @@ struct Promise {
   bool keyless = false;        // if `marked`: all its keys have been deleted
   bool priority_zero = false;  // as in Grant
   Position aof_end = {};  // if `marked`: where a primary's file ends, by its size; {}: not known
+  std::uint64_t boot = 0;  // of the sender's process; 0: left out for lack of room, or by 0.4.0
 
   // Whether the AOF has lost its end, as in a power cut. `reached` shows how far Redis had got.
   bool lost_aof_end() const {
@@ -194,6 +195,7 @@ struct Elected {
   Electorate electorate;
   std::uint32_t founding = 0;
   bool by_hand = false;  // an operator's switchover: cluster.prefer is not to undo it
+  std::uint64_t boot = 0;  // from the Promise that has won; 0: that had none, or 0.4.0 coordinates
 
   friend bool operator==(const Elected&, const Elected&) = default;
 };

@@ -158,7 +158,7 @@ class Consensus : private ConsensusState {
     std::string run_id = {};  // the run id of the Redis that the answer describes
   };
   std::optional<Pending> pending_;
-  // The last epoch that an earlier process of this node has promised. See is_as_promised().
+  // The last epoch that an earlier process of this node has promised. See still_holds().
   const std::uint64_t promised_before_start_ = state.promised;
   Instant quiet_until_{};  // this node starts no election before this time
 
@@ -315,7 +315,6 @@ class Consensus : private ConsensusState {
   std::optional<Reject> objection(Instant now, std::string_view from, const Prepare& prepare) const;
   void promise(Instant now, std::string_view coordinator, const Prepare& prepare);
   void answer_pending(Instant now);
-  bool is_as_promised() const;
   Promise stated(bool shown) const;
   Duration busy(Instant now, std::string_view asker, std::uint64_t released) const;
 
@@ -341,6 +340,7 @@ class Consensus : private ConsensusState {
   void on_reject(Instant now, std::string_view from, const Reject& reject);
   Elected result_of_ballot() const;
   void announce(Instant now, const std::string& winner);
+  bool still_holds(const Elected& elected) const;
   void take_over(Instant now, const Elected& elected);
   void fail_ballot(Instant now, Why reason);
   bool gives_up_absent(Instant now, const Choice& choice);

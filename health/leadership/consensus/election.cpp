@@ -353,19 +353,23 @@ void Consensus::on_reject(Instant now, std::string_view from, const Reject& reje
 
 // The message that announces the winner. Resending it is safe: an epoch's winner never changes.
 Elected Consensus::result_of_ballot() const {
-  return {ballot_->epoch,           ballot_->winner,
-          !ballot_->forced.empty(), ballot_->electorate,
-          state.founding,           ballot_->by_hand && ballot_->winner == ballot_->preferred};
+  return {.epoch = ballot_->epoch,
+          .winner = ballot_->winner,
+          .forced = !ballot_->forced.empty(),
+          .electorate = ballot_->electorate,
+          .founding = state.founding,
+          .by_hand = ballot_->by_hand && ballot_->winner == ballot_->preferred,
+          .boot = ballot_->promises.at(ballot_->winner).boot};
 }
 
 void Consensus::announce(Instant now, const std::string& winner) {
-  if (is_self(winner) && !is_as_promised())
-    return fail_ballot(now, {"the Redis of " + winner + " has restarted during the election"});
   ballot_->winner = winner;
   ballot_->announced = now;
   ballot_->next_send = now + times.again;
   if (ballot_->bootstrap) ballot_->electorate.epoch = ballot_->epoch;
   const Elected elected = result_of_ballot();
+  if (is_self(winner) && !still_holds(elected))
+    return fail_ballot(now, {"the Redis of " + winner + " has restarted during the election"});
   for (const std::string& voter : others_asked()) send(voter, elected);
   if (!is_self(winner)) return;
   adopt(elected.electorate);
@@ -377,8 +381,18 @@ void Consensus::announce(Instant now, const std::string& winner) {
   send_rounds(now);
 }
 
+// Whether this node, the winner, still has the data that it was elected for (I5). That is certain
+// only if neither the node nor its Redis has restarted since the Promise that won. A restarted node
+// answers the same ballot again, but the coordinator may have decided on the first answer. If the
+// result does not say whose answer won, no earlier process may have answered at all.
+bool Consensus::still_holds(const Elected& elected) const {
+  const bool is_same_node =
+      elected.boot != 0 ? elected.boot == boot_ : elected.epoch > promised_before_start_;
+  return is_same_node && pending_ && pending_->answer && pending_->answer->alive &&
+         pending_->run_id == redis.run_id;
+}
+
 void Consensus::take_over(Instant now, const Elected& elected) {
-  AZIMUTH_CHECK(is_as_promised());
   Why awaited = elected.forced ? why : Why{};
   if (elected.forced && state.electorate.epoch != elected.epoch) {
     state.electorate.version += kForcedStep;
@@ -411,9 +425,8 @@ void Consensus::on_elected(Instant now, std::string_view from, const Elected& el
     quiet_until_ = later_of(quiet_until_, now + times.ballot);
     return;
   }
-  // A result holds only for the data that it was decided on (I5). If this node leaves it unused,
-  // the ballot times out, and the next one compares the members anew.
-  if (!is_as_promised()) return;
+  // If this node leaves the result unused, the ballot times out, and the next one compares anew.
+  if (!still_holds(elected)) return;
   adopt(elected.electorate);
   if (in_group()) take_over(now, elected);
 }

@@ -273,14 +273,6 @@ void Consensus::answer_pending(Instant now) {
   send(pending_->coordinator, *pending_->answer);
 }
 
-// Whether each Promise with which this node can have won the pending ballot describes the Redis
-// that runs now. After a restart of the node that is unknown: the new process answers the repeated
-// Prepare, but the coordinator may have decided on the old process's answer, and does not say so.
-bool Consensus::is_as_promised() const {
-  return pending_ && pending_->prepare.epoch > promised_before_start_ && pending_->answer &&
-         pending_->answer->alive && pending_->run_id == redis.run_id;
-}
-
 Promise Consensus::stated(bool shown) const {
   Promise promise;
   promise.epoch = pending_->prepare.epoch;
@@ -335,6 +327,8 @@ Promise Consensus::stated(bool shown) const {
     promise.electorate = state.electorate;
     promise.committed = state.members.committed;
   }
+  promise.boot = boot_;
+  if (!fits(promise)) promise.boot = 0;
   if (!fits(promise)) promise.trouble = promise.trouble.substr(0, kReasonBesideElectorateBytesMax);
   if (!fits(promise)) promise.behind.clear();
   if (!fits(promise)) promise.committed.clear();
