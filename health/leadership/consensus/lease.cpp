@@ -404,6 +404,10 @@ void Consensus::on_grant(Instant now, std::string_view from, const Grant& grant)
   if (!lead || grant.epoch != lead->epoch || grant.leader_boot != boot_ || asked > now) return;
   Peer* known = peer(from);
   if (!known || known->heard > asked) return;  // a Grant for a later Renew has arrived first
+  // Only this node changes the voters in its epoch. If it has forgotten such a change, it would
+  // count grants and copies by the wrong voters. An election brings the newest list back.
+  if (grant.electorate_epoch == lead->epoch && grant.electorate_version > state.electorate.version)
+    return re_elect(now, "its data_dir is from before its last change of voters");
   if (known->heard < asked) known->round_trip.on_answer(asked, now);
   known->heard = asked;
   known->grant = grant;
