@@ -130,6 +130,7 @@ bool Restorer::holds(Instant now, const std::string& node) const {
   if (core_.is_self(node))
     return core_.ready_redis() &&
            core_.fork_of(core_.own_position().value_or(Position{}).epoch) != nullptr;
+  if (!core_.alive(node)) return false;  // its last answer may have outlived its data
   if (core_.leading(now)) {
     const std::optional<Grant>& grant = core_.peers.at(node).grant;
     return grant && grant->in_sync && grant->intact;
