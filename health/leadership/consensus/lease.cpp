@@ -405,8 +405,10 @@ void Consensus::on_grant(Instant now, std::string_view from, const Grant& grant)
   Peer* known = peer(from);
   if (!known || known->heard > asked) return;  // a Grant for a later Renew has arrived first
   // Only this node changes the voters in its epoch. If it has forgotten such a change, it would
-  // count grants and copies by the wrong voters. An election brings the newest list back.
-  if (grant.electorate_epoch == lead->epoch && grant.electorate_version > state.electorate.version)
+  // count grants and copies by the wrong voters. In an election, the voter's Promise brings the
+  // newer list back. A node that is not on this node's list would not be asked for a Promise.
+  if (grant.electorate_epoch == lead->epoch &&
+      grant.electorate_version > state.electorate.version && state.electorate.has(from))
     return re_elect(now, "its data_dir is from before its last change of voters");
   if (known->heard < asked) known->round_trip.on_answer(asked, now);
   known->heard = asked;

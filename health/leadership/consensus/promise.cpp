@@ -328,8 +328,8 @@ Promise Consensus::stated(bool shown) const {
     promise.committed = state.members.committed;
   }
   promise.boot = boot_;
-  if (!fits(promise)) promise.boot = 0;
   if (!fits(promise)) promise.trouble = promise.trouble.substr(0, kReasonBesideElectorateBytesMax);
+  if (!fits(promise)) promise.boot = 0;
   if (!fits(promise)) promise.behind.clear();
   if (!fits(promise)) promise.committed.clear();
   if (!fits(promise)) {
