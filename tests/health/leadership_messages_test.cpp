@@ -24,8 +24,8 @@ const std::map<std::size_t, std::set<std::size_t>> kAppended{
     {1, {12, 11, 7, 5, 4, 2, 1}},
     {4, {12, 10, 9, 8, 7, 6, 5, 2}},
     {5, {2, 1}},
-    {6, {6, 20, 26, 27, 28, 31, 32, 33, 34}},
-    {8, {3, 2, 1}},
+    {6, {1, 7, 21, 27, 28, 29, 32, 33, 34, 35}},
+    {8, {4, 3, 2, 1}},
     {10, {1}},
     {15, {11, 10, 8, 7, 6}},
     {19, {1}}};
@@ -54,6 +54,7 @@ std::vector<GroupMessage> one_of_each() {
   promise.behind = {{"b2", {2, 40}}};
   promise.diverged_at = {3, 66};
   promise.aof_end = {2, 58};
+  promise.boot = 8;
   promise.electorate = largest_electorate();
   return {renew,
           Grant{3, 4, 5,  true,  false, 6,    true, true, false, 7,
@@ -64,7 +65,7 @@ std::vector<GroupMessage> one_of_each() {
           Prepare{6, 5, true, false, largest_electorate()},
           promise,
           Reject{6, 7, "c3", RejectReason::kNotReady, 40},
-          Elected{6, "b2", false, largest_electorate()},
+          Elected{6, "b2", false, largest_electorate(), 0, false, 8},
           Wish{Wish::Kind::kForce, 77, "c3"},
           WishResult{77, false, std::string(kReasonBytesMax, 'w')},
           BallotOver{8, "nobody"},

@@ -74,6 +74,14 @@ void World::start_redis(const std::string& id, Words words) {
   nodes_.at(id).redis = std::move(fresh);
 }
 
+void World::start_redis_from_snapshot(const std::string& id, FakeRedis saved) {
+  start_redis(id, std::move(saved.words));
+  FakeRedis& redis = nodes_.at(id).redis;
+  // A Redis that has neither led nor followed since its start still has the file that it loaded.
+  redis.replid2 = saved.replid.starts_with("own") ? saved.replid2 : saved.replid;
+  redis.second_offset = std::ssize(redis.words) + 1;
+}
+
 void World::cut(const std::string& a, const std::string& b) {
   cuts_.emplace(std::pair(a, b), now_);
   cuts_.emplace(std::pair(b, a), now_);
@@ -86,6 +94,15 @@ void World::isolate(const std::string& id) {
 
 bool World::linked(const std::string& a, const std::string& b) const {
   return cuts_.count({a, b}) == 0;
+}
+
+// Reports a step of `id`, and returns whether the same process still runs there afterwards.
+bool World::survives(Step::Kind kind, const std::string& id, const GroupMessage* message) {
+  if (!on_step) return true;
+  const Node& node = nodes_.at(id);
+  const std::uint64_t boot = node.boot;
+  on_step({kind, id, message});
+  return node.machine && node.boot == boot;
 }
 
 // What the machine has to say: saved first, then sent.
@@ -104,10 +121,13 @@ void World::collect(const std::string& id) {
     expect(again.ok(), "again.ok()");
     again->members = decode_members(encode(out.save->members));
     expect(*again == *out.save, "*again == *out.save");
+    if (!survives(Step::Kind::kBeforeSave, id)) return;
     node.disk = std::move(out.save);
+    if (!survives(Step::Kind::kAfterSave, id)) return;
   }
   for (LeadershipOutbox::Send& send : out.sends) {
     if (filter && !filter(id, send.to, send.message)) continue;
+    if (rewrite) rewrite(send.message);
     const std::string bytes = encode(send.message);
     Result<GroupMessage> message = decode_group_message(bytes);
     expect(message.ok(), "message.ok()");
@@ -118,6 +138,7 @@ void World::collect(const std::string& id) {
         jitter == 0 ? 0 : static_cast<std::int64_t>(random() % static_cast<std::uint64_t>(jitter));
     for (const auto& [who, further] : away) late += who == id || who == send.to ? further : 0;
     letters_.emplace(now_ + delay + late, Letter{id, send.to, std::move(*message)});
+    if (!survives(Step::Kind::kAfterSend, id, &send.message)) return;
   }
   node.results.insert(node.results.end(), out.results.begin(), out.results.end());
   for (const Event& event : out.events) {
@@ -176,6 +197,7 @@ void World::deliver() {
       letters_.emplace(now_ + 1, letter);
       continue;
     }
+    if (on_step) on_step({Step::Kind::kBeforeReceive, letter.to, &letter.message});
     to.machine->on_message(Instant{now_}, letter.from, letter.message, random());
     collect(letter.to);
   }
@@ -208,15 +230,32 @@ void World::gossip() {
   }
 }
 
-// A replica takes the whole of its leader's list: what both have, it need not copy.
+std::int64_t World::order_done_at(const std::string& id) const {
+  const auto slow = slow_orders.find(id);
+  return nodes_.at(id).redis.order_at + (slow == slow_orders.end() ? kOrderMs : slow->second);
+}
+
+// The Redis of `id` takes its leader's `words`, except the last ones if it lags.
+void World::replicate(const std::string& id, const Words& words) {
+  Words& own = nodes_.at(id).redis.words;
+  const auto [dropped, lacking] = std::ranges::mismatch(own, words);
+  for (auto word = dropped; word != own.end(); ++word) {
+    if (acknowledged_.contains(*word) && std::ranges::count(words, *word) == 0 && words != backup)
+      FAIL(id << " copies a leader without " << *word);
+  }
+  const auto is_under_way = [&](const std::string& word) {
+    return lags.contains(id) && now_ < written_at_[word] + lags.at(id);
+  };
+  own.erase(dropped, own.end());
+  own.insert(own.end(), lacking, std::find_if(lacking, words.end(), is_under_way));
+}
+
 void World::step_redis(const std::string& id) {
   FakeRedis& redis = nodes_.at(id).redis;
   if (!redis.alive || !nodes_.at(id).settings.has_redis) return;
   const bool is_fence = redis.order.kind == OrderKind::kFence && redis.fenced;
   const RedisOrder order = redis.trouble.empty() || is_fence ? redis.order : redis.done;
-  const auto slow = slow_orders.find(id);
-  const std::int64_t takes = slow == slow_orders.end() ? kOrderMs : slow->second;
-  if (now_ < redis.order_at + takes || !nodes_.at(id).machine) return;
+  if (now_ < order_done_at(id) || !nodes_.at(id).machine) return;
   const std::int64_t size = static_cast<std::int64_t>(redis.words.size());
   redis.link_up = false;
   redis.fenced = order.kind != OrderKind::kLead;
@@ -226,11 +265,13 @@ void World::step_redis(const std::string& id) {
       redis.done = order;
       break;
     case OrderKind::kLead:
-      if (!redis.master || redis.replid.rfind("own", 0) == 0) {
-        redis.replid2 = std::exchange(redis.replid, "lineage" + std::to_string(next_id_++));
+      // Only a promotion moves the second id, so a snapshot that starts as a primary keeps its own.
+      if (!redis.master) {
+        redis.replid2 = redis.replid;
         redis.second_offset = size + 1;
-        redis.master = true;
       }
+      if (!std::exchange(redis.master, true) || redis.replid.starts_with("own"))
+        redis.replid = "lineage" + std::to_string(next_id_++);
       redis.done = order;
       break;
     case OrderKind::kFollow: {
@@ -247,7 +288,7 @@ void World::step_redis(const std::string& id) {
         redis.replid2 = std::exchange(redis.replid, from.replid);
         redis.second_offset = size + 1;
       }
-      redis.words = from.words;
+      replicate(id, from.words);
       redis.link_up = true;
       redis.done = order;
       break;
@@ -346,8 +387,8 @@ void World::check_writes() {
   });
   const std::string led = leader();
   if (led.empty()) return;
-  const std::pair ready(nodes_.at(led).machine->state().accepted, led);
-  if (ready == last_ready_) return;
+  const std::pair ready(nodes_.at(led).machine->state().accepted, nodes_.at(led).redis.run_id);
+  if (ready == last_ready_ || nodes_.at(led).redis.words == backup) return;
   last_ready_ = ready;
   std::erase_if(acknowledged_, [&](const std::string& word) { return copies(word) == 0; });
   for (const std::string& word : acknowledged_) {
@@ -375,6 +416,21 @@ void World::run(std::int64_t ms) {
     if (checks_leases) check();
     check_writes();
   }
+}
+
+void World::run_to_next_event(std::int64_t most_ms) {
+  std::int64_t due = now_ + most_ms;
+  if (!letters_.empty()) due = std::min(due, letters_.begin()->first);
+  for (const auto& [id, node] : nodes_) {
+    if (!node.machine) continue;
+    due = std::min(due, node.machine->next_wakeup().ms);
+    const auto seen = reported_.find(id);
+    const bool is_seen = seen != reported_.end() && seen->second.run_id == node.redis.run_id;
+    if (node.settings.has_redis && node.redis.alive && !is_seen) due = now_;
+    if (order_done_at(id) > now_) due = std::min(due, order_done_at(id));
+  }
+  now_ = std::max(now_, due - 1);
+  run(1);
 }
 
 bool World::run_until(const std::function<bool()>& condition, std::int64_t ms) {
@@ -415,6 +471,7 @@ bool World::write(const std::string& word) {
   const std::string led = leader();
   if (led.empty() || nodes_.at(led).machine->view().handing_over) return false;
   nodes_.at(led).redis.words.push_back(word);
+  written_at_[word] = now_;
   written_[word] = {led, nodes_.at(led).machine->state().accepted};
   return true;
 }

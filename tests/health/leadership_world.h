@@ -50,6 +50,14 @@ struct Node {
   std::vector<WishResult> results;
 };
 
+// A moment inside a node's work, at which a test may restart any node or Redis.
+struct Step {
+  enum class Kind : std::uint8_t { kBeforeSave, kAfterSave, kAfterSend, kBeforeReceive };
+  Kind kind;
+  std::string_view node;
+  const GroupMessage* message = nullptr;  // null at a save
+};
+
 class World {
  public:
   explicit World(std::uint64_t seed = 1) : random_(seed) {}
@@ -63,6 +71,8 @@ class World {
   void kill_redis(const std::string& id);
   // Another process, with these data; by default with nothing and of no lineage.
   void start_redis(const std::string& id, Words words = {});
+  // Another process, from a snapshot of `saved`. As in Redis 7, a snapshot keeps its position.
+  void start_redis_from_snapshot(const std::string& id, FakeRedis saved);
   void cut(const std::string& a, const std::string& b);  // both ways
   void isolate(const std::string& id);
   void heal() { cuts_.clear(); }
@@ -78,16 +88,21 @@ class World {
   Outcome force(const std::string& asked, const std::string& to);
 
   void run(std::int64_t ms);
+  // Like run(1), but first skips up to `most_ms` in which no message, timer or order is due. Gossip
+  // and replication may be late by that much.
+  void run_to_next_event(std::int64_t most_ms);
   // False: it did not come true in time.
   bool run_until(const std::function<bool()>& condition, std::int64_t ms = 10'000);
 
   // A write at whoever leads, ready and leased; false: nobody does.
   bool write(const std::string& word);
+  bool is_acknowledged(const std::string& word) const { return acknowledged_.contains(word); }
   std::string leader() const;  // ready and leased, empty: none
   bool settled() const;        // a leader, and all live members are in sync with it
   bool run_until_settled(std::int64_t ms = 10'000);
 
   Node& node(const std::string& id) { return nodes_.at(id); }
+  const std::map<std::string, Node>& nodes() const { return nodes_; }
   const Leadership& machine(const std::string& id) { return *nodes_.at(id).machine; }
   std::int64_t now() const { return now_; }
   std::uint64_t epoch() const { return highest_epoch_; }
@@ -101,12 +116,18 @@ class World {
   std::int64_t delay = 1, jitter = 0;
   std::map<std::string, std::int64_t> away;  // who is further than `delay`, by how much each way
   std::map<std::string, std::int64_t> slow_orders;  // whose Redis needs so long for each order
+  std::map<std::string, std::int64_t> lags;         // whose Redis gets each write so many ms late
   std::set<std::string> unreached;                  // nobody can replicate from them
+  std::optional<Words> backup;  // a leader with exactly these words need not have earlier writes
   bool checks_leases = true;  // false: a disk was put back in time, so two may lead
   bool handed_over_drains = true;
   bool redis_rounds = true;  // a Redis without news is heard all the same
   // What would leave may be seen, and swallowed by `false`.
   std::function<bool(const std::string& from, const std::string& to, const GroupMessage&)> filter;
+  // May change each message before it leaves, as to leave out what an older release does not send.
+  std::function<void(GroupMessage&)> rewrite;
+  // If this restarts the step's node, whatever that node had not yet saved or sent is lost.
+  std::function<void(const Step&)> on_step;
 
  private:
   struct Letter {
@@ -117,9 +138,12 @@ class World {
   std::uint64_t random();
   bool linked(const std::string& a, const std::string& b) const;
   Outcome ask(const std::string& asked, Wish::Kind kind, const std::string& node);
+  bool survives(Step::Kind kind, const std::string& id, const GroupMessage* message = nullptr);
   void collect(const std::string& id);
   void deliver();
   void gossip();
+  std::int64_t order_done_at(const std::string& id) const;
+  void replicate(const std::string& id, const Words& words);
   void step_redis(const std::string& id);
   void report_redis(const std::string& id);
   void check();
@@ -137,7 +161,8 @@ class World {
   };
   std::map<std::string, Written> written_;  // not acknowledged yet, by word
   std::set<std::string> acknowledged_;      // by as many copies as `quorum` wants
-  std::pair<std::uint64_t, std::string> last_ready_;
+  std::map<std::string, std::int64_t> written_at_;
+  std::pair<std::uint64_t, std::string> last_ready_;  // an epoch, and its primary's run id
   std::map<std::pair<std::string, std::string>, PeerFacts> told_;
   std::map<std::string, LocalRedis> reported_;
   std::int64_t now_ = 1000;

@@ -142,9 +142,9 @@ std::vector<GroupMessage> group_messages(Values v) {
               v.position(), v.n(), v.flag(),
               {v.text(), v.n(), v.text(), v.flag(), Provenance::Use::kWritten}, v.position(),
               v.position(), {{v.text(), v.position()}}, {{v.n(), v.n(), v.n()}}, v.position(),
-              v.flag(), v.flag(), v.position()});
+              v.flag(), v.flag(), v.position(), v.n()});
   add(Reject{v.n(), v.n(), v.text(), RejectReason::kNotReady, v.n()});
-  add(Elected{v.n(), v.text(), v.flag(), v.electorate(), v.n(), v.flag()});
+  add(Elected{v.n(), v.text(), v.flag(), v.electorate(), v.n(), v.flag(), v.n()});
   add(Wish{Wish::Kind::kResetRegion, v.n(), v.text()});
   add(WishResult{v.n(), v.flag(), v.text(), WishStanding::kNotYet});
   add(BallotOver{v.n(), v.text()});
