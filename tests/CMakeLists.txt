@@ -186,6 +186,33 @@ elseif(build STREQUAL "dev")
   azimuth_entry(sim.full LABELS full ${simulate} ${failed_once} --seeds 1 10 --scenario all 1 1)
 endif()
 
+# --- The enumeration of restarts ---
+
+if(build MATCHES "release|dev")
+  file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/restarts/*.cpp)
+  add_executable(restarts ${sources} health/leadership_world.cpp)
+  target_link_libraries(restarts PRIVATE Catch2::Catch2WithMain test_flags)
+  target_compile_definitions(restarts PRIVATE CATCH_CONFIG_FAST_COMPILE _GLIBCXX_ASSERTIONS)
+  azimuth_build_entry(restarts 640)
+  set(enumerate NEEDS restarts IDLE SECONDS 100 COMMAND $<TARGET_FILE:restarts>)
+endif()
+if(build STREQUAL "release")
+  # The sanitizers would make all runs take too long. So the code under test is compiled once more here: optimised, and
+  # with the standard library's assertions.
+  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/health/leadership/*.cpp)
+  add_library(checked_leadership OBJECT ${sources} ../health/redis/server_release.cpp ../health/replication/tunnel_tree.cpp)
+  set_target_properties(checked_leadership PROPERTIES UNITY_BUILD_BATCH_SIZE 0)
+  target_compile_definitions(checked_leadership PRIVATE _GLIBCXX_ASSERTIONS)
+  target_compile_options(checked_leadership PUBLIC $<$<CONFIG:Release>:-O2>)
+  target_link_libraries(checked_leadership PUBLIC azimuth_conf)
+  target_link_libraries(restarts PRIVATE checked_leadership)
+  azimuth_entry(restarts LABELS checks ${enumerate} [checks])
+  azimuth_entry(restarts.full LABELS full ${enumerate} [full])
+elseif(build STREQUAL "dev")
+  target_link_libraries(restarts PRIVATE azimuth_health)
+  azimuth_entry(restarts.part LABELS checks ${enumerate} [mixed] --section switchover)
+endif()
+
 # --- The model of the protocol, which needs no build ---
 
 if(build STREQUAL "release")

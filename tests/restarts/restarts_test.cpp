@@ -1,0 +1,95 @@
+// Restarts each node or Redis at each step of each procedure (README.md).
+#include <cstddef>
+#include <iostream>
+#include <string>
+#include <vector>
+
+#include "tests/catch.h"
+#include "tests/restarts/trial.h"
+
+namespace azimuth::restarts {
+namespace {
+
+using enum Finds;
+
+// Which restarts a search tries, and how many in one run.
+struct Search {
+  std::vector<Restart> restarts;
+  std::size_t depth;
+  bool only_decisive_steps;
+};
+
+Search singles() {
+  return {{{kItsData, kNoRestart},
+           {kOlderData, kNoRestart},
+           {kNothing, kNoRestart},
+           {kNoRestart, kItsData},
+           {kNoRestart, kOlderData},
+           {kNoRestart, kNothing},
+           {kItsData, kItsData},
+           {kItsData, kOlderData},
+           {kItsData, kNothing},
+           {kOlderData, kOlderData},
+           {kNothing, kNothing}},
+          1,
+          false};
+}
+
+Search pairs() {
+  return {{{kItsData, kNoRestart}, {kNoRestart, kOlderData}, {kItsData, kNothing}}, 2, true};
+}
+
+// Plays `scene` with `injections`, and then with each further one. Returns the number of runs.
+std::size_t explore(const Scene& scene, const Search& search, std::vector<Injection> injections) {
+  const std::vector<Opening> openings = play(scene, injections);
+  std::size_t runs = 1;
+  if (injections.size() == search.depth) return runs;
+  injections.emplace_back();
+  for (const Opening& opening : openings) {
+    if (search.only_decisive_steps && !opening.is_decisive) continue;
+    for (const Restart& restart : search.restarts) {
+      if (restart.redis != kNoRestart && !opening.has_redis) continue;
+      injections.back() = {opening, restart};
+      runs += explore(scene, search, injections);
+    }
+  }
+  return runs;
+}
+
+void explore_all(const Cluster& cluster, const Search& search) {
+  Words slow_ones = cluster.voters;
+  slow_ones.front().clear();  // a slow primary would only make all messages slow
+  for (const NamedProcedure& procedure : procedures()) {
+    DYNAMIC_SECTION(procedure.name) {
+      std::size_t runs = 0;
+      for (const std::string& slow : slow_ones) {
+        INFO("slow voter: " << (slow.empty() ? "none" : slow));
+        runs += explore({cluster, &procedure, slow}, search, {});
+      }
+      std::cout << procedure.name << " among " << listed(cluster.voters) << ": " << runs << " runs"
+                << std::endl;
+      CHECK(runs > slow_ones.size());
+    }
+  }
+}
+
+}  // namespace
+
+TEST_CASE("three members", "[checks]") { explore_all({{kPrimary, kReplica, "c3"}}, singles()); }
+
+TEST_CASE("two members and a witness", "[checks]") {
+  explore_all({{kPrimary, kReplica, kWitness}}, singles());
+}
+
+// Such a coordinator does not say which process has won, so the winner must rely on its data_dir.
+TEST_CASE("a coordinator of release 0.4.0", "[checks][mixed]") {
+  explore_all({{kPrimary, kReplica, "c3"}, true}, {{{kItsData, kNothing}}, 1, false});
+}
+
+TEST_CASE("five members", "[full]") {
+  explore_all({{kPrimary, kReplica, "c3", "d4", "e5"}}, singles());
+}
+
+TEST_CASE("pairs of restarts", "[full]") { explore_all({{kPrimary, kReplica, "c3"}}, pairs()); }
+
+}  // namespace azimuth::restarts
