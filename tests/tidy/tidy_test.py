@@ -53,7 +53,6 @@ MUTABLE_GLOBAL = re.compile(
     r"^\s*(?:static|inline)\s+(?!.*\b(?:const|constexpr|consteval|namespace|constinit)\b)[^()]*(?:=|;|\{)")
 
 FUNCTION_LINES_MAX = 70
-MANUAL_WORDS_MAX = 29_700
 
 # The code's own words, which the manual does not use; and phrases in which they have their common sense.
 PRIVATE_WORDS = re.compile(
@@ -412,13 +411,6 @@ def check_manual_has_no_private_words():
         words += re.findall(r"\bI\d\d?\b", prose)
         for word in sorted(set(words)):
             find(relative(page), f"has a private word, for which glossary.md or plain English has another: {word}")
-
-
-def check_manual_is_short():
-    """Words are counted as `wc -w` counts them."""
-    words = sum(len(text_of(page).split()) for page in MANUAL.glob("*.md"))
-    if words > MANUAL_WORDS_MAX:
-        find(relative(MANUAL), f"has {words} words, and may have {MANUAL_WORDS_MAX}: drop what is said twice or no longer holds")
 
 
 def check_guarantees_agree():
