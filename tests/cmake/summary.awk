@@ -1,5 +1,5 @@
 # Reads ctest's LastTest.log, and prints what ctest does not show of entries that pass: second tries, and what was
-# skipped, by reason. Each entry's processor time goes to the file `cpu_file`.
+# skipped, by reason. Each entry's processor time goes to the file `cpu_file`, and the ten highest are printed.
 function skipped(what, why) {
   if (!(why in names)) reasons[++reason_count] = why
   names[why] = names[why] "\n     " what
@@ -15,7 +15,10 @@ function skipped(what, why) {
 }
 
 END {
-  printf "== %.0f s of processor time; %s has each entry's\n", cpu_seconds, cpu_file
   for (i = 1; i <= reason_count; i++) print "== skipped: " reasons[i] names[reasons[i]]
   if (!reason_count) print "== nothing was skipped"
+  close("sort -rn >" cpu_file)
+  printf "== %.0f s of processor time; %s has each entry's, and these took the most:\n", cpu_seconds, cpu_file
+  # If no entry ran, the file is that of an earlier run.
+  for (i = 1; cpu_seconds && i <= 10 && (getline line <cpu_file) > 0; i++) print line
 }
