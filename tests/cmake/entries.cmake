@@ -37,6 +37,8 @@ function(azimuth_entry name)
   add_test(NAME ${prefix}${name} COMMAND ${CMAKE_CURRENT_FUNCTION_LIST_DIR}/timed.sh ${arg_COMMAND})
   set_tests_properties(${prefix}${name} PROPERTIES LABELS "${arg_LABELS}" COST ${arg_SECONDS} TIMEOUT ${timeout}
                        PROCESSORS ${share} RESOURCE_LOCK "${arg_LOCK}" SKIP_RETURN_CODE 77)
+  # A program that has skipped all its tests has not passed. The line of timed.sh shows that this count is the last one.
+  set_tests_properties(${prefix}${name} PROPERTIES SKIP_REGULAR_EXPRESSION "\n0 passed, 0 failed\n+cpu: ")
   if(arg_NEEDS)
     set_tests_properties(${prefix}${name} PROPERTIES FIXTURES_REQUIRED ${prefix}${arg_NEEDS})
   endif()
