@@ -133,8 +133,9 @@ def make_context(folder, binary):
         if line.startswith("!"):
             (folder / line[1:]).parent.mkdir(parents=True, exist_ok=True)
             run("cp", "-r", binary if line.startswith("!build/") else REPOSITORY / line[1:], folder / line[1:])
-    # That much of the stage that compiles is cheap: CMake finds every file that it needs.
+    # That much of the stage that compiles is cheap: CMake finds every file that it needs, and one of them compiles.
     run("cmake", "--preset", "release", "-DAZIMUTH_TESTS=OFF", "-B", folder.parent / "configured", cwd=folder)
+    run("ninja", "-C", folder.parent / "configured", "CMakeFiles/azimuth_proxy.dir/proxy/live/assets.cpp.o")
     return folder
 
 
