@@ -15,6 +15,7 @@ import tempfile
 
 MEMORY_MB = 1024
 STEPS_MAX = 2_000_000  # the depth of the search
+THROUGH_CCACHE = str(pathlib.Path(__file__).resolve().parents[1] / "cmake/cached.sh")
 
 
 def output(folder: str, *command: str) -> str:
@@ -31,8 +32,9 @@ def search(model: pathlib.Path, words: list[str], exhaustive: bool) -> tuple[boo
         pathlib.Path(folder, model.name).symlink_to(model)  # a trail is written beside the model
         output(folder, "spin", *switches, "-a", model.name)
         # A defect is found in less time than optimising takes.
-        output(folder, "gcc", "-O1" if exhaustive else "-O0", "-w", "-DSAFETY", "-DNOREDUCE", "-DNOFAIR",
-               f"-DMEMLIM={MEMORY_MB}", "-o", "pan", "pan.c")
+        output(folder, THROUGH_CCACHE, "gcc", "-O1" if exhaustive else "-O0", "-w", "-DSAFETY", "-DNOREDUCE",
+               "-DNOFAIR", f"-DMEMLIM={MEMORY_MB}", "-c", "pan.c")
+        output(folder, "gcc", "-o", "pan", "pan.o")  # apart, since ccache keeps nothing of a command that links
         said = output(folder, "./pan", "-E", "-n", f"-m{STEPS_MAX}", "-w22")
         violated = re.search(r"assertion violated.*", said)
         states = re.findall(r"(\S+) states, stored", said)
