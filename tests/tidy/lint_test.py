@@ -7,12 +7,15 @@ import argparse
 import json
 import os
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
+import verdicts
 from tidy_test import OWN_DIRECTORY, REPOSITORY, project_files, text_of
 
 sys.path.append(str(REPOSITORY / "tests/e2e"))
@@ -113,10 +116,30 @@ def clang_tidy_together(files: list[Path]) -> bool:
     return all([clang_tidy_together([path for path in files if path not in apart]), clang_tidy_together(apart)])
 
 
+def clang_tidy_input(files: list[Path]) -> bytes | None:
+    """Everything that clang-tidy's verdict on these files depends on, without the clone's path. None if unknown."""
+    program = Path(shutil.which("clang-tidy") or "/clang-tidy").resolve()
+    compiler = program.with_name("clang++")  # only the same installation finds the same headers
+    if not compiler.exists():
+        return None
+    # This pastes in every included file as it is, with its comments and macros: clang-tidy reads those too.
+    sources = subprocess.run([compiler, "-E", "-frewrite-includes", "-D__clang_analyzer__", *FLAGS, "-xc++", "-"],
+                             input=unit_of(files).encode(), capture_output=True)
+    if sources.returncode != 0:
+        return None
+    # The size and time also tell two builds of one version apart, which `--version` does not.
+    command = [program, program.stat().st_size, program.stat().st_mtime, *FLAGS, *ANALYZER_BUDGET]
+    parts = [" ".join(map(str, command)).encode(), Path(__file__).read_bytes(),
+             (REPOSITORY / ".clang-tidy").read_bytes(), sources.stdout]
+    return re.sub(rb'(-I|")' + re.escape(bytes(REPOSITORY)) + rb"(?=[/ ])", rb"\1.", b"\0".join(parts))
+
+
 def clang_tidy(files: list[Path]) -> bool:
     tests = [path for path in files if path.is_relative_to(REPOSITORY / "tests")]
     product = [path for path in files if path not in tests]
-    return all([clang_tidy_together(group) for group in (product, tests) if group])
+    return all([verdicts.is_clean(f"clang-tidy, {name}", partial(clang_tidy_input, unit),
+                                  partial(clang_tidy_together, unit))
+                for name, unit in (("the product", product), ("the tests", tests)) if unit])
 
 
 # Each linter prints its findings and returns whether there were none. Beside it: which files are its own.

@@ -1,15 +1,28 @@
 #!/usr/bin/python3
-"""Shows that each linter passes a good file and fails a bad one, and that a missing linter is a failure."""
+"""Shows that each linter passes a good file and fails a bad one, and that a missing linter is a failure.
+
+Also shows that a kept verdict of clang-tidy holds only for the very same input.
+"""
 import os
+import shutil
+import subprocess
+import sys
 import tempfile
 import unittest
 from pathlib import Path
 from unittest import mock
 
-from lint_test import MODULES, lint
+import verdicts
+from lint_test import MODULES, REPOSITORY, lint
 
 
-class Linters(unittest.TestCase):
+class WithEmptyCache(unittest.TestCase):
+    def setUp(self) -> None:
+        self.scratch = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.enterContext(mock.patch.dict(os.environ, AZIMUTH_CACHE=str(self.scratch / "cache")))
+
+
+class Linters(WithEmptyCache):
     def passes(self, linter: str, suffix: str, *texts: str) -> bool:
         MODULES.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(dir=MODULES) as folder:  # eslint reads nothing outside the repository
@@ -52,6 +65,85 @@ class Linters(unittest.TestCase):
     def test_a_missing_linter_fails(self) -> None:
         with mock.patch.dict(os.environ, PATH=str(MODULES)):
             self.assertFalse(self.passes("shellcheck", ".sh", "#!/bin/sh"))
+
+
+class Verdicts(WithEmptyCache):
+    def test_none_is_kept_for_an_input_that_changed_while_it_was_linted(self) -> None:
+        self.assertTrue(verdicts.is_clean("sample", mock.Mock(side_effect=[b"before", b"after"]), lambda: True))
+        self.assertFalse(verdicts.folder().exists())
+
+    def test_their_number_is_bounded(self) -> None:
+        with mock.patch.object(verdicts, "VERDICTS_MAX", 2):
+            for text in (b"a", b"b", b"c"):
+                verdicts.is_clean("sample", lambda: text, lambda: True)
+        self.assertEqual(len(os.listdir(verdicts.folder())), 2)
+
+    def test_a_cache_that_cannot_be_written_fails_nothing(self) -> None:
+        (self.scratch / "cache").write_text("not a folder")
+        self.assertTrue(verdicts.is_clean("sample", lambda: b"a", lambda: True))
+
+
+class VerdictsOfClangTidy(WithEmptyCache):
+    """Each test begins with a tiny project whose two units have just passed."""
+
+    def setUp(self) -> None:
+        super().setUp()
+        self.root = self.scratch / "clone"
+        shutil.copytree(REPOSITORY / "tests/tidy", self.root / "tests/tidy")
+        (self.root / "tests/e2e").symlink_to(REPOSITORY / "tests/e2e")
+        for name, text in {".clang-tidy": "Checks: -*,modernize-use-nullptr",
+                           "tests/tidy/lint_exempt.txt": "exempt.h",
+                           "exempt.h": "#pragma once\n#include <system.h>\nint* old = 0;",
+                           "../system.h": "using Number = int;",
+                           "product.cpp": '#include "exempt.h"\nNumber zero = 0;\nint* none = 0;  // NOLINT',
+                           "tests/sample.cpp": "int one = 1;"}.items():
+            (self.root / name).write_text(text + "\n")
+        os.environ["CPLUS_INCLUDE_PATH"] = str(self.scratch)
+        self.expect(clean=True, reused=[])
+
+    def expect(self, clean: bool, reused: list[str]) -> None:
+        done = subprocess.run([sys.executable, self.root / "tests/tidy/lint_test.py", "--only", "clang-tidy"],
+                              stdout=subprocess.PIPE, text=True)
+        self.assertIn("clang-tidy: ok" if clean else "clang-tidy: FAILED", done.stdout)
+        self.assertEqual([unit for unit in ("product", "tests") if f"{unit}: unchanged" in done.stdout], reused)
+
+    def edit(self, name: str, old: str, new: str) -> None:
+        (self.root / name).write_text((self.root / name).read_text().replace(old, new))
+
+    def test_another_clone_reuses_them(self) -> None:
+        self.root = self.root.rename(self.scratch / "another clone")
+        self.expect(clean=True, reused=["product", "tests"])
+
+    def test_a_comment_counts_and_a_finding_is_never_kept(self) -> None:
+        self.edit("product.cpp", "NOLINT", "no more")
+        for _ in range(2):
+            self.expect(clean=False, reused=["tests"])
+
+    def test_a_header_of_the_system_counts(self) -> None:
+        self.edit("../system.h", "int", "int*")
+        self.expect(clean=False, reused=["tests"])
+
+    def test_the_exempt_list_counts(self) -> None:
+        self.edit("tests/tidy/lint_exempt.txt", "exempt.h", "# none")
+        self.expect(clean=False, reused=["tests"])
+
+    def test_the_configuration_and_the_options_count(self) -> None:
+        for name, old, new in ((".clang-tidy", "-*,", "-*,modernize-use-override,"),
+                               ("tests/tidy/lint_test.py", "c++20", "c++17"),
+                               ("tests/tidy/lint_test.py", "--header-filter=.*", "--header-filter=.+")):
+            self.edit(name, old, new)
+            self.expect(clean=True, reused=[])
+
+    def test_an_upgrade_of_clang_tidy_counts(self) -> None:
+        real = Path(str(shutil.which("clang-tidy"))).resolve()
+        (self.scratch / "clang++").symlink_to(real.with_name("clang++"))
+        (self.scratch / "clang-tidy").write_text("#!/bin/sh\ntrue\n")
+        (self.scratch / "clang-tidy").chmod(0o755)
+        os.environ["PATH"] = f"{self.scratch}:{os.environ['PATH']}"
+        self.expect(clean=True, reused=[])
+        self.expect(clean=True, reused=["product", "tests"])
+        self.edit("../clang-tidy", "true", "false")
+        self.expect(clean=False, reused=[])
 
 
 if __name__ == "__main__":
