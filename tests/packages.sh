@@ -55,6 +55,14 @@ azimuth_skip() {
   printf 'skipped: %s\n' "$*" >&2
   exit 77
 }
+# For something that the checks and the long runs must have: there, its lack is a failure.
+azimuth_skip_unless_strict() {
+  [ -z "${AZIMUTH_TEST_STRICT-}" ] || azimuth_die "$@"
+  azimuth_skip "$@"
+}
+
+# The folder in which the tests keep downloads and builds for all clones.
+azimuth_cache() { echo "${AZIMUTH_CACHE:-${XDG_CACHE_HOME:-${HOME:-/var/cache}/.cache}/azimuth}"; }
 
 azimuth_has() { command -v "$1" >/dev/null 2>&1; }
 

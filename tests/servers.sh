@@ -9,18 +9,13 @@ usage: tests/servers.sh NAME...
 
 NAME: redis-6.0, redis-8.0, redis-8.8, valkey-8.1 or valkey-9. Prints a folder for each, whose `redis-server` it is.
 Exits 77 where a server cannot be had: without a mirror, or for Redis 8.8 without micromamba.
-With AZIMUTH_TEST_STRICT=1, as in the checks, a failed download is an error.
+With AZIMUTH_TEST_STRICT=1, as in the checks, that is an error.
 TEXT
 }
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . tests/packages.sh
 . tests/debian_suite.sh
-
-not_downloaded() {
-  [ -z "${AZIMUTH_TEST_STRICT-}" ] || azimuth_die "$@"
-  azimuth_skip "$@"
-}
 
 source_of() {
   case $1 in
@@ -35,7 +30,7 @@ source_of() {
 from_debian() {
   local suite=$2 package=${1%-*}-server folder=$PWD/build/servers/$1 loader
   suite_unpack "$suite" "$folder" install -y --no-install-recommends --download-only "$package" ||
-    not_downloaded "no mirror has $package of Debian's $suite"
+    azimuth_skip_unless_strict "no mirror has $package of Debian's $suite"
   loader=$(echo "$folder"/{usr/,}lib/*-linux-gnu/ld-linux-*.so.?)
   cat >"$folder/redis-server" <<TEXT
 #!/bin/sh
@@ -46,10 +41,10 @@ TEXT
 
 from_conda_forge() {
   local folder=$PWD/build/servers/$1 package=${1%-*}-server==${1#*-}.0
-  azimuth_has micromamba || azimuth_skip "$1 comes from conda-forge, and there is no micromamba on the PATH"
+  azimuth_has micromamba || azimuth_skip_unless_strict "$1 comes from conda-forge, and there is no micromamba on the PATH"
   rm -rf "$folder"
   micromamba create --quiet --yes --prefix "$folder" --override-channels --channel conda-forge "$package" >&2 ||
-    not_downloaded "conda-forge does not give $package"
+    azimuth_skip_unless_strict "conda-forge does not give $package"
   ln -s bin/redis-server "$folder/redis-server"
 }
 

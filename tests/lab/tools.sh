@@ -82,7 +82,7 @@ choose() {
 
 [ $# -gt 0 ] || set -- --help
 [ "$(uname -sm)" = "Linux x86_64" ] || azimuth_skip "the lab's tools are those for Linux on amd64"
-cache=${AZIMUTH_CACHE:-${XDG_CACHE_HOME:-${HOME:-/var/cache}/.cache}/azimuth}/lab
+cache=$(azimuth_cache)/lab
 mkdir -p "$cache" || azimuth_skip "$cache cannot be made"
 for part in "$@"; do
   choose "$part"

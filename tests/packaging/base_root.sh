@@ -11,7 +11,7 @@ own_suite=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
 [ $# -gt 0 ] || grep -qx ID=debian /etc/os-release || azimuth_skip "this machine does not run Debian"
 suite=${1:-$own_suite}
 
-cache=${AZIMUTH_CACHE:-${XDG_CACHE_HOME:-${HOME:-/var/cache}/.cache}/azimuth}
+cache=$(azimuth_cache)
 tar=$cache/$suite-$(dpkg --print-architecture 2>/dev/null || uname -m).tar
 mkdir -p "$cache" || azimuth_skip "$cache cannot be made"
 exec 9>"$tar.lock" # tests that begin at once
