@@ -2,51 +2,62 @@
 # An earlier release's binary for the upgrade tests, built from git history.
 set -euo pipefail
 
-LAST_RELEASE=f9634793 # 0.3.0
+LAST_RELEASE=691dd83bb71572a4ca22d454c42009d55e1820c9 # 0.4.0
 
 usage() {
   cat <<'TEXT'
 usage: tests/earlier_release.sh COMMIT|last
 
-Builds that commit's release binary into build/releases, once, and prints its path.
-Without git or without the history, as in a shallow clone, the exit code is 77.
+Builds that commit's binary, once for all clones, and prints its path: in AZIMUTH_CACHE, or ~/.cache/azimuth.
+The binary is not optimised, so do not measure its speed.
+Exits 77 if it needs git's history and lacks it, as in a shallow clone.
+With AZIMUTH_TEST_STRICT=1, as in the checks, that is an error.
 TEXT
 }
 
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . tests/packages.sh
 
-no_history() { azimuth_skip "$name is built from git history, and $1"; }
+# The upgrade tests need the release's messages and files, not its speed, so the build saves the time of optimising.
+options=(-DAZIMUTH_TESTS=OFF -DCMAKE_BUILD_TYPE=None "-DCMAKE_CXX_FLAGS=-O0 -DNDEBUG -w" -DCMAKE_EXE_LINKER_FLAGS=-s)
+
+no_history() { azimuth_skip_unless_strict "$1 is built from git history, and $2"; }
+
+# Prints the commit's full hash.
+find_in_history() {
+  azimuth_has git || no_history "$1" "there is no git on the PATH"
+  [ -e .git ] || no_history "$1" "this is not a git clone"
+  git rev-parse --quiet --verify "$1^{commit}" && return
+  [ "$(git rev-parse --is-shallow-repository)" != true ] || no_history "$1" "this clone is shallow: run git fetch --unshallow"
+  azimuth_die "there is no commit $1"
+}
 
 build() {
   local source=$folder/source log=$folder/build.log
-  azimuth_say "building $name, which takes a few minutes" >&2
+  find_in_history "$commit" >/dev/null
+  azimuth_say "building $commit, which takes a few minutes" >&2
   rm -rf "$folder"
   mkdir -p "$source"
   git archive "$commit" | tar -x -C "$source"
-  (cd "$source" && cmake --preset release -DAZIMUTH_TESTS=OFF && cmake --build --preset release --target azimuth) \
-    >"$log" 2>&1 || { tail -n 20 "$log" >&2; azimuth_die "$name does not build: see $log"; }
+  (cd "$source" && cmake --preset release "${options[@]}" && cmake --build --preset release --target azimuth) \
+    >"$log" 2>&1 || { tail -n 20 "$log" >&2; azimuth_die "$commit does not build: see $log"; }
   mv "$source/build/release/azimuth" "$folder/azimuth"
   rm -rf "$source"
 }
 
 case $#:${1-} in
-  1:last) name=$LAST_RELEASE ;;
-  1:[!-]*) name=$1 ;;
+  1:last) commit=$LAST_RELEASE ;;
+  1:[!-]*) commit=$(find_in_history "$1") ;;
   *) usage >&2; exit 2 ;;
 esac
-azimuth_has git || no_history "there is no git on the PATH"
-[ -e .git ] || no_history "this is not a git clone"
-shallow=$(git rev-parse --is-shallow-repository)
-if ! commit=$(git rev-parse --quiet --verify "$name^{commit}"); then
-  [ "$shallow" = false ] || no_history "this clone is shallow: run git fetch --unshallow"
-  azimuth_die "there is no commit $name"
-fi
 
-folder=$PWD/build/releases/$commit
-mkdir -p build/releases
+releases=$(azimuth_cache)/releases
+folder=$releases/$commit-$(echo "${options[@]}" | sha256sum | cut -c -8)
+mkdir -p "$releases"
 ( # tests that begin at once
   flock 9
   "$folder/azimuth" --version >/dev/null 2>&1 || build
+  touch "$folder"
 ) 9>"$folder.lock"
+find "$releases" -mindepth 1 -maxdepth 1 -mtime +90 -exec rm -rf {} + # releases that no run has used for that long
 echo "$folder/azimuth"

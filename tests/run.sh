@@ -35,7 +35,7 @@ case ${1:--} in
   release | dev | tsan | fuzz) selection=(-LE full -E '(^|[.])build[.]') builds=("$1"); shift ;;
   *) usage >&2; exit 2 ;;
 esac
-export AZIMUTH_TEST_STRICT=${strict-} # a server that cannot be downloaded is a failure
+export AZIMUTH_TEST_STRICT=${strict-} # a server or an earlier release that cannot be had is a failure
 
 # shellcheck disable=SC2086  # lists of words
 azimuth_install $AZIMUTH_BUILD_PACKAGES $AZIMUTH_DEV_PACKAGES $AZIMUTH_TEST_PACKAGES $tools

@@ -16,12 +16,12 @@ endif()
 string(REPLACE "release." "" prefix "${build}.")  # names are unique across builds
 set(python /usr/bin/python3)  # the system's own: it sees python3-redis, whatever else is on the PATH
 
-# azimuth_entry(NAME [LABELS ...] [NEEDS TARGET] [SECONDS N] [SHARE PER-CENT] [IDLE] [LOCK NAME] COMMAND ...)
-# NEEDS: it waits for that azimuth_build_entry. SECONDS: the longest begin first. IDLE: it only computes and has no
+# azimuth_entry(NAME [LABELS ...] [NEEDS TARGET...] [SECONDS N] [SHARE PER-CENT] [IDLE] [LOCK NAME] COMMAND ...)
+# NEEDS: it waits for those build entries. SECONDS: the longest begin first. IDLE: it only computes and has no
 # deadline, so it gets the processor time that others leave. LOCK: entries with the same one run one at a time.
 function(azimuth_entry name)
   # Defaults come first: the last value of a keyword wins.
-  cmake_parse_arguments(arg "IDLE" "NEEDS;SECONDS;SHARE;LOCK" "LABELS;COMMAND" SECONDS 10 ${ARGN})
+  cmake_parse_arguments(arg "IDLE" "SECONDS;SHARE;LOCK" "NEEDS;LABELS;COMMAND" SECONDS 10 ${ARGN})
   set(share 25)
   if(arg_IDLE)
     list(PREPEND arg_COMMAND ${CMAKE_CURRENT_FUNCTION_LIST_DIR}/idle.sh)
@@ -40,7 +40,8 @@ function(azimuth_entry name)
   # A program that has skipped all its tests has not passed. The line of timed.sh shows that this count is the last one.
   set_tests_properties(${prefix}${name} PROPERTIES SKIP_REGULAR_EXPRESSION "\n0 passed, 0 failed\n+cpu: ")
   if(arg_NEEDS)
-    set_tests_properties(${prefix}${name} PROPERTIES FIXTURES_REQUIRED ${prefix}${arg_NEEDS})
+    list(TRANSFORM arg_NEEDS PREPEND "${prefix}")
+    set_tests_properties(${prefix}${name} PROPERTIES FIXTURES_REQUIRED "${arg_NEEDS}")
   endif()
 endfunction()
 
@@ -50,4 +51,13 @@ function(azimuth_build_entry target rank)
   azimuth_entry(build.${target} IDLE LOCK compiler SECONDS ${rank} ${ARGN}
                 COMMAND ${CMAKE_COMMAND} --build ${PROJECT_BINARY_DIR} --target ${target})
   set_tests_properties(${prefix}build.${target} PROPERTIES FIXTURES_SETUP ${prefix}${target})
+endfunction()
+
+# Builds an earlier release as the target release-NAME, so that no test's deadline includes the compiler's time.
+function(azimuth_release_entry name)
+  if(NOT TEST ${prefix}build.release-${name})
+    azimuth_entry(build.release-${name} IDLE LOCK compiler SECONDS 640
+                  COMMAND ${PROJECT_SOURCE_DIR}/tests/earlier_release.sh ${name})
+    set_tests_properties(${prefix}build.release-${name} PROPERTIES FIXTURES_SETUP ${prefix}release-${name})
+  endif()
 endfunction()

@@ -2,8 +2,9 @@
 
 `--previous` names the earlier release. Without it, only a rolling restart and a change of key are tested.
 """
-# load: 15 s, 40 % of a core
-# full: release --previous last
+# load: 120 s, 50 % of a core
+# checks: release --previous last
+# full: release --previous f9634793
 # full: release --previous 4b829ef8 --only users_are_shared
 import argparse
 import contextlib
@@ -48,6 +49,10 @@ def earlier_release(stage: Stage) -> str:
     return built.stdout.strip()
 
 
+def version_of(binary: str) -> tuple[int, ...]:
+    return tuple(map(int, subprocess.check_output([binary, "--version"], text=True).split()[1].split(".")))
+
+
 def start_all(cluster: Cluster, binary: str) -> ClusterNode:
     """Returns the primary."""
     for node in cluster.nodes:
@@ -74,9 +79,12 @@ def restart(node: ClusterNode, binary: str) -> None:
     wait_until(lambda: node.get("/readyz/synced")[0] == 200, 40, f"{node.id} is in sync")
 
 
-def prepare_downgrade(cluster: Cluster) -> None:
-    """As "Before a downgrade" in the release notes says."""
-    reset = command_line(wait_settled(cluster), "region", "reset")
+def prepare_downgrade(cluster: Cluster, previous: str) -> None:
+    """As "Before a downgrade" in the changelog says. The way back to 0.4.0 or later needs no such steps."""
+    primary = wait_settled(cluster)
+    if version_of(previous) >= (0, 4):
+        return
+    reset = command_line(primary, "region", "reset")
     assert reset.returncode == 0, reset.stdout
     wait_until(lambda: not any(files_of(node, "merge-*.tail") for node in cluster.nodes), 60, "merges have finished")
 
@@ -137,9 +145,10 @@ def no_acknowledged_write_is_lost_in_a_rolling_restart(stage: Stage) -> None:
 @only_azimuth
 @needs((6, 2))
 def clients_go_on_when_the_primary_moves_between_releases(stage: Stage) -> None:
-    """The clients are at this release. Subscribers leave a primary of the earlier one as in a failover. They cannot
-    stand by at a successor of the earlier one, so they may be disconnected."""
+    """The clients are at this release. Subscribers cannot stand by at a successor that is older than 0.4.0, so they
+    may be disconnected on the way there."""
     previous = earlier_release(stage)
+    excused = SUBSCRIBERS if version_of(previous) < (0, 4) else ()
     with cluster_of(stage, sidecars=1) as cluster:
         earlier, *upgraded = cluster.nodes
         earlier.binary = previous
@@ -149,7 +158,7 @@ def clients_go_on_when_the_primary_moves_between_releases(stage: Stage) -> None:
             with Crowd(upgraded, cluster.lead_by(old.id).redis, ALL) as crowd:
                 cluster.write(cluster.lead_by(new.id), "takes", "writes")
                 cut = [seat.name for seat in crowd.judge(new.redis, SWITCHOVER)
-                       if new is not earlier or seat.habit not in SUBSCRIBERS]
+                       if new is not earlier or seat.habit not in excused]
                 in_time(not cut, f"disconnected on the way to {new.id}: {cut}")
 
 
@@ -159,7 +168,7 @@ def no_acknowledged_write_is_lost_in_a_rolling_upgrade_and_on_the_way_back(stage
     with cluster_of(stage, sidecars=1) as cluster:
         start_all(cluster, previous)
         roll(stage, cluster, stage.binary)
-        prepare_downgrade(cluster)
+        prepare_downgrade(cluster, previous)
         roll(stage, cluster, previous)
 
 
@@ -279,7 +288,7 @@ def each_release_reads_the_others_elections_users_settings_and_scripts(stage: St
             change(primary, f"CONFIG SET slowlog-max-len {turn}")
             scripts.append(change(primary, ["SCRIPT", "LOAD", f"return {turn}"]).decode())
             if binary == previous:
-                prepare_downgrade(cluster)
+                prepare_downgrade(cluster, previous)
             users, state, epoch = users_at(primary), remembered(primary), primary.status()["epoch"]
             stop_all(cluster)
             for node in cluster.nodes:
@@ -320,8 +329,9 @@ def each_release_knows_how_far_the_others_append_only_files_reach(stage: Stage) 
 
 
 @only_azimuth
-def the_earlier_release_starts_and_votes_beside_files_that_it_does_not_know(stage: Stage) -> None:
-    """group.members and aof.reached. They say that c1 is away, and are out of date when this release returns."""
+def the_earlier_release_starts_and_votes_beside_files_that_name_an_absent_voter(stage: Stage) -> None:
+    """group.members and aof.reached. They say that c1 is away. Releases before 0.4.0 do not know these files, and
+    leave them out of date for this release's return."""
     previous = earlier_release(stage)
     with cluster_of(stage, redis=AOF) as cluster:
         a, b, c = cluster.nodes
@@ -393,7 +403,7 @@ def a_merge_that_the_earlier_release_began_is_finished_and_its_conflict_log_is_k
         assert ask(loser, "GET first") == [b"loser"]
 
         logged = conflict_log(loser)
-        prepare_downgrade(cluster)
+        prepare_downgrade(cluster, previous)
         stop_all(cluster)
         assert ask(start_all(cluster, previous), "GET count") == [b"11"] and conflict_log(loser) == logged
 
