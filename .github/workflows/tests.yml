@@ -25,14 +25,35 @@ jobs:
       image: debian:${{ matrix.debian }}
       options: --init --privileged # the tests make network namespaces, and use io_uring
     timeout-minutes: 90
+    env:
+      XDG_CACHE_HOME: /var/cache/tests
+      CCACHE_MAXSIZE: 1G
     steps:
-      - name: Install git, so that the checkout is a clone
+      - name: Install git, so that the checkout is a clone, and the tools for the caches
         run: |
-          apt-get update -qq && apt-get install -y -qq --no-install-recommends git ca-certificates
+          apt-get update -qq && apt-get install -y -qq --no-install-recommends git ca-certificates ccache zstd
           git config --global --add safe.directory "$PWD"
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+          fetch-depth: 0 # the upgrade test builds the last release from the history
+      - name: Install micromamba, for Redis 8.8 and the lab's tools
+        uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+          generate-run-shell: false
+          post-cleanup: none
+      - name: Keep objects, earlier releases and clang-tidy's verdicts between runs
+        uses: actions/cache@v4
+        with:
+          path: |
+            ${{ env.XDG_CACHE_HOME }}/ccache
+            ${{ env.XDG_CACHE_HOME }}/azimuth/releases
+            ${{ env.XDG_CACHE_HOME }}/azimuth/verdicts
+          # A saved cache never changes, so each commit saves its own and starts from the newest one.
+          key: ${{ matrix.debian }}-${{ matrix.command }}-${{ github.sha }}
+          restore-keys: ${{ matrix.debian }}-${{ matrix.command }}-
       - name: Build and start
         run: examples/quickstart.sh --check
       - name: Test
