@@ -344,6 +344,20 @@ TEST_CASE("a replica follows through its tunnel port, is promoted, and the other
   CHECK(loop.turn_until([&] { return first.command({"GET", "new"}) == "1"; }));
 }
 
+TEST_CASE("a disconnected tap resumes without a full copy, although no fact has changed") {
+  Loop loop;
+  RedisServer redis;
+  Control node(loop, redis);
+  REQUIRE(node.lead(1));  // the tap's first PSYNC has changed the replication id
+  REQUIRE(takes_write(loop, redis, "k", "1"));
+  REQUIRE(loop.turn_until([&] { return node.applied != 0 && !node.facts().empty; }));
+  const auto syncs = [&] { return redis.info("sync_full") + " " + redis.info("sync_partial_ok"); };
+  REQUIRE(syncs() == "1 0");
+  REQUIRE(redis.command({"CLIENT", "KILL", "TYPE", "replica"}) == "1");
+  REQUIRE(loop.turn_until([&] { return syncs() != "1 0"; }));
+  CHECK(syncs() == "1 1");
+}
+
 TEST_CASE("a link that is up after a first copy carries what is written") {
   Loop loop;
   RedisServer first, second;

@@ -13,49 +13,71 @@ namespace azimuth::tap_test {
 
 using namespace azimuth::stage;
 
-TEST_CASE("I3: a stream that goes on is counted from where it was asked for") {
-  Loop loop;
-  const int listener = listen_anywhere();
-  std::uint64_t applied = 0;
-  Tap::Hooks hooks;
-  hooks.on_attached = [](std::string_view) {};
-  hooks.on_detached = [] {};
-  hooks.on_applied = [&](std::uint64_t offset) { applied = offset; };
-  hooks.may_ack = [] { return true; };
-  hooks.random = [] { return std::uint64_t{1}; };
-  hooks.on_trouble = [](std::string_view) {};
-  Tap tap(&loop.loop, std::move(hooks));
-  tap.set_target(bound_address(listener), {}, {});
-  tap.set_lineage("id", 100);
-  tap.set_wanted(true);
+// A tap that knows the position ("id", 100). The test plays Redis.
+struct Tapped {
+  Tapped() {
+    tap.set_target(bound_address(listener), {}, {});
+    tap.set_lineage("id", 100);
+    tap.set_wanted(true);
+  }
+  ~Tapped() {
+    tap.close();
+    ::close(redis);
+    ::close(listener);
+  }
 
-  int redis = -1;
-  REQUIRE(loop.until(
-      [&] { return (redis = ::accept4(listener, nullptr, nullptr, SOCK_NONBLOCK)) >= 0; }));
-  const auto say = [&](std::string_view text) {
+  void say(std::string_view text) const {
     REQUIRE(::send(redis, text.data(), text.size(), MSG_NOSIGNAL) ==
             static_cast<ssize_t>(text.size()));
-  };
-  std::string heard;
-  const auto hears = [&](std::string_view text) {
-    return loop.until([&] {
+  }
+  // Returns the bytes that have arrived by the time that `text` is among them.
+  std::string hear(std::string_view text) {
+    std::string heard;
+    REQUIRE(loop.until([&] {
       char bytes[4096];
       const ssize_t n = ::recv(redis, bytes, sizeof(bytes), 0);
       if (n > 0) heard.append(bytes, static_cast<std::size_t>(n));
       return heard.find(text) != std::string::npos;
-    });
-  };
-  REQUIRE(hears("replconF"));
-  say("+OK\r\n+OK\r\n");
-  REQUIRE(hears("psynC\r\n$2\r\nid\r\n$3\r\n101\r\n"));
+    }));
+    return heard;
+  }
+  // Accepts the tap's next connection, which must ask for the stream behind the known position.
+  void accept_psync() {
+    if (redis >= 0) ::close(redis);
+    REQUIRE(loop.until(
+        [&] { return (redis = ::accept4(listener, nullptr, nullptr, SOCK_NONBLOCK)) >= 0; }));
+    hear("rdb-filter-only");
+    say("+OK\r\n+OK\r\n");
+    REQUIRE(hear("psynC") == "*3\r\n$5\r\npsynC\r\n$2\r\nid\r\n$3\r\n101\r\n");
+  }
+
+  Loop loop;
+  const int listener = listen_anywhere();
+  int redis = -1;
+  std::uint64_t applied = 0;
+  Tap tap{&loop.loop,
+          {.on_attached = [](std::string_view) {},
+           .on_detached = [] {},
+           .on_applied = [this](std::uint64_t offset) { applied = offset; },
+           .may_ack = [] { return true; },
+           .random = [] { return std::uint64_t{1}; },
+           .on_trouble = [](std::string_view) {}}};
+};
+
+TEST_CASE_METHOD(Tapped, "I3: a stream that goes on is counted from where it was asked for") {
+  accept_psync();
   tap.set_lineage("id", 500);  // INFO's answer, on another connection, comes in between
   say("+CONTINUE id\r\n0123456789");
   REQUIRE(loop.until([&] { return applied != 0 && applied != 100; }));
   CHECK(applied == 110);
+}
 
-  tap.close();
-  ::close(redis);
-  ::close(listener);
+TEST_CASE_METHOD(Tapped, "a refused tap asks for the same position again, not for a full copy") {
+  accept_psync();
+  for (const char* refusal : {"-NOMASTERLINK no\r\n", "-LOADING no\r\n", "-NOPERM no\r\n"}) {
+    say(refusal);
+    accept_psync();
+  }
 }
 
 }  // namespace azimuth::tap_test

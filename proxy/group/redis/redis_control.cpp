@@ -219,7 +219,9 @@ void RedisControl::carry_out(bool only_offset) {
     if (!outbox.commands.empty() && hooks_.before_commands) hooks_.before_commands();
     client_.send(outbox.commands);
     const LocalRedis& facts = pilot_.facts();
-    if (outbox.facts_changed && !tap_.attached()) tap_.set_lineage(facts.replid, facts.offset);
+    // A tap that was just disconnected needs the position even if no fact has changed. Redis may no
+    // longer have the position of the tap's previous PSYNC, and would then fork for a full copy.
+    if (!tap_.attached()) tap_.set_lineage(facts.replid, facts.offset);
     tap_.set_wanted(outbox.want_tap);
     if (outbox.want_tunnel_epoch != wanted_tunnel_)
       hooks_.on_want_tunnel(wanted_tunnel_ = outbox.want_tunnel_epoch);

@@ -151,9 +151,9 @@ void Tap::on_sync_reply(const std::string& line) {
     phase_ = Phase::kCopyHead;
     return;
   }
-  // What was known of the stream may have been the reason.
-  known_replid_.clear();
-  // A replica without its link, and one that loads, will take it later.
+  // The position stays for the next attempt. It cannot have caused an error, because Redis answers
+  // an unknown position with a full copy. A replica without its link, or a Redis that is loading,
+  // will accept the tap later.
   const bool passes = line.starts_with("-NOMASTERLINK") || line.starts_with("-LOADING");
   const std::string why =
       passes ? std::string() : explain_refusal("PSYNC", std::string_view(line).substr(1));
