@@ -272,6 +272,10 @@ void RedisPilot::answer_info(const RedisReply& reply) {
   if (!facts_.run_id.empty()) {
     emit("redis_restarted", facts_.run_id + " -> " + known_.run_id);
     backlog_.forget();
+    // A forked child of the former process can keep the tap's socket open. The tap's offset would
+    // then count for a Redis that has restarted from an older snapshot of the same history.
+    // This makes wants_tap() false until the round ends, so the owner closes that socket.
+    tap_attached_ = false;
   }
   settings_.forget();
   has_served_ = copy_broken_ = lead_done_ = false;

@@ -540,6 +540,22 @@ TEST_CASE("the tap is earlier than asking, within its own lineage") {
   CHECK(s.pilot.facts().offset == 20);
 }
 
+TEST_CASE("I5: the tap of a former process says nothing about a restarted Redis") {
+  Story s;
+  s.redis.offset = 100;
+  s.lead(3);
+  s.pilot.on_applied(s.now, 150);
+  // Redis comes back from an older snapshot, as a replica. The tap's socket has not ended.
+  s.redis.run_id = "run2";
+  s.redis.master = s.redis.tap = false;
+  s.redis.offset = 20;
+  s.lose();
+  s.pass(600);
+  REQUIRE(s.pilot.facts().run_id == "run2");
+  CHECK(s.pilot.facts().offset == 20);
+  CHECK_FALSE(s.out.want_tap);
+}
+
 TEST_CASE("a replica without its link knows how far it has come") {
   Story s;
   s.redis.master = false;
