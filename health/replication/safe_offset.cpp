@@ -34,6 +34,10 @@ void SafeOffset::on_applied(std::string_view node, Position applied) {
   look();
 }
 
+void SafeOffset::forget(std::string_view node) {
+  if (const auto found = applied_.find(node); found != applied_.end()) found->second.reset();
+}
+
 void SafeOffset::look() {
   std::optional<std::uint64_t> reached = written_;
   if (replicas_ != 0) {

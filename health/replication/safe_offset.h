@@ -30,6 +30,8 @@ class SafeOffset {
   void on_written(std::uint64_t offset);
   // Another node's has applied so much of `epoch`'s history.
   void on_applied(std::string_view node, Position applied);
+  // Discards the reports of `node`, whose Redis may have lost data. The safe offset does not fall.
+  void forget(std::string_view node);
 
   std::uint64_t epoch() const { return epoch_; }
   // Position{} until enough voters have reported in this epoch. Offset 0 is not safe by itself: a

@@ -161,6 +161,7 @@ void Group::share_facts(Instant now) {
     }
     const LocalRedis facts = facts_to_share(now);
     const MemberRedis::Changes changed = redis_.refresh_facts(facts);
+    copies_.on_redis(facts);
     if (changed.release) hooks_.on_release(facts.release);
     if (changed.followed_epoch) topology_stale_ = true;
     // Until a takeover the copy of a source is not whole, and no ballot may count on it.
@@ -310,9 +311,7 @@ void Group::set_lease() {
     lease_.quorum.set(view.epoch, std::max<std::size_t>(view.quorum_copies, 1) - 1, view.counted);
     copies_.lead(defective(Defect::kQuorumByOwnView) ? by_gossip(view, gossip_) : view,
                  gossip_.self().id, redis_.reported_facts().offset);
-    for (const ReplicaProgress& each : leadership_.replicas()) {
-      if (each.in_sync) copies_.on_grant(each.id, each.offset);
-    }
+    copies_.on_grants(leadership_.replicas());
     lease_.set(view.epoch, view.lease_until);
   } else if (takeover_.forwards() && has_say()) {
     // No cluster can be founded without this member, so nobody has to grant this one.

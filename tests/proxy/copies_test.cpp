@@ -59,9 +59,40 @@ TEST_CASE("The primary's node asks the voters, and says who is of a release that
   CHECK(leader.copies.on_message(kNow, "b", HasApplied{{kEpoch, 80}}));
   CHECK(leader.safe.get() == Position{kEpoch, 80});
   CHECK(leader.copies.await() == std::vector<std::string>{"c"});
-  leader.copies.on_grant("c", 90);
+  leader.copies.on_grants({{.id = "c", .in_sync = true, .whole = true, .offset = 90}});
   CHECK(leader.safe.get() == Position{kEpoch, 90});
   CHECK_FALSE(leader.copies.on_message(kNow, "b", Probe{}));
+}
+
+TEST_CASE("I3: a voter confirms no copy that its Redis may have lost") {
+  End voter;
+  LocalRedis redis;
+  redis.alive = true;
+  voter.copies.on_applied(kNow, "a", {kEpoch, 100});
+  voter.copies.on_redis(redis);
+  voter.copies.on_message(kNow, "a", TellApplied{kEpoch});
+  REQUIRE(voter.sent.size() == 1);
+  SECTION("Redis has stopped") { redis.alive = false; }
+  SECTION("Redis loads a full copy") { redis.loading = true; }
+  voter.copies.on_redis(redis);
+  voter.copies.on_message(kNow, "a", TellApplied{kEpoch});
+  CHECK(voter.sent.size() == 1);
+}
+
+TEST_CASE("I3: a confirmed copy stops counting when its Redis has restarted") {
+  End leader;
+  GroupView view = view_of_three();
+  view.quorum_copies = 3;
+  view.counted = {"a", "b", "c", "d", "e"};
+  leader.copies.lead(view, "a", 100);
+  leader.copies.on_message(kNow, "b", HasApplied{{kEpoch, 50}});
+  leader.copies.on_message(kNow, "c", HasApplied{{kEpoch, 100}});
+  const bool follows_again = GENERATE(false, true);
+  leader.copies.on_grants({{.id = "b", .in_sync = true, .whole = true, .offset = 100},
+                           {.id = "c", .in_sync = follows_again, .whole = false, .offset = 20}});
+  CHECK(leader.safe.get() == Position{kEpoch, 50});
+  leader.copies.on_message(kNow, "c", HasApplied{{kEpoch, 100}});
+  CHECK(leader.safe.get() == Position{kEpoch, 100});
 }
 
 }  // namespace azimuth::copies_test

@@ -20,8 +20,13 @@ void Copies::on_written(std::uint64_t offset) {
   publish();
 }
 
-void Copies::on_grant(std::string_view node, std::uint64_t offset) {
-  offset_.on_applied(node, {offset_.epoch(), offset});
+void Copies::on_grants(const std::vector<ReplicaProgress>& replicas) {
+  for (const ReplicaProgress& each : replicas) {
+    if (!each.whole) offset_.forget(each.id);
+  }
+  for (const ReplicaProgress& each : replicas) {
+    if (each.in_sync) offset_.on_applied(each.id, {offset_.epoch(), each.offset});
+  }
   publish();
 }
 
@@ -37,6 +42,10 @@ std::vector<std::string> Copies::await() {
 void Copies::on_applied(Instant now, const std::string& leader, Position applied) {
   applied_ = applied;
   if (now < asked_until_) send_(leader, HasApplied{applied_});
+}
+
+void Copies::on_redis(const LocalRedis& redis) {
+  if (!redis.alive || redis.loading) applied_ = {};
 }
 
 bool Copies::on_message(Instant now, const std::string& from, const GroupMessage& message) {

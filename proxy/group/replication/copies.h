@@ -12,13 +12,13 @@
 #include <functional>
 #include <set>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "conf/instant.h"
 #include "conf/position.h"
 #include "health/leadership/leadership.h"
 #include "health/leadership/leadership_messages.h"
+#include "health/redis/local_redis.h"
 #include "health/replication/safe_offset.h"
 #include "proxy/base/applied.h"
 
@@ -34,8 +34,9 @@ class Copies {
   // `view` says whose copies count; the local Redis had written `offset` when it was last asked.
   void lead(const GroupView& view, const std::string& self, std::uint64_t offset);
   void on_written(std::uint64_t offset);
-  // What a voter has told in its Grant, which comes a few times a second.
-  void on_grant(std::string_view node, std::uint64_t offset);
+  // Takes each member's latest Grant, which comes a few times a second. A member that is not
+  // `whole` may have lost the writes that it reported earlier, so those reports stop counting.
+  void on_grants(const std::vector<ReplicaProgress>& replicas);
   // `quorum` writes are under way. Returns the voters that have never said how far they are: those
   // of a release that does not know the question, whose Grants have to do.
   std::vector<std::string> await();
@@ -43,6 +44,8 @@ class Copies {
   // --- as another member's node
   // The local Redis has applied that much of what `leader` writes.
   void on_applied(Instant now, const std::string& leader, Position applied);
+  // A local Redis that is down or loading may lose data, so its last offset is no longer reported.
+  void on_redis(const LocalRedis& redis);
 
   // True: the message was for this, and nothing else follows from it.
   bool on_message(Instant now, const std::string& from, const GroupMessage& message);
