@@ -95,7 +95,12 @@ class OwedReplies {
     upstream_ = upstream;
     count_ += requests;
   }
-  void on_answered(uint32_t replies = 1) { count_ -= replies; }
+  // Aborts if fewer are owed. Redis cannot cause that: a reply is counted only for a queued
+  // request, and a reply without a request ends its connection.
+  void on_answered(uint32_t replies = 1) {
+    AZIMUTH_CHECK(replies <= count_);
+    count_ -= replies;
+  }
   // Every request must follow, in order, so only reroute() calls this.
   void move_to(Upstream* upstream) { upstream_ = upstream; }
   // `upstream` has given all of its replies, and may close.

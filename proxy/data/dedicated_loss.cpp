@@ -192,6 +192,8 @@ void DedicatedUpstream::end_with_owner() {
   owner()->close_after_flush = true;
   requeue_outstanding();
   answer_all(Canned::kNotSent);
+  // Refused requests must not be sent again once their replies are written off.
+  if (backend_.refusals().holds(owner_)) backend_.refusals().let_go(*this, *owner());
   Client* const client = owner();
   if (client == nullptr) return;
   client->stream.reset();
@@ -213,7 +215,8 @@ void DedicatedUpstream::on_given_up() {
   if (client->session.subscribed && client->extra().subscriptions.any()) {
     return clients.cut(*client, CutReason::kUpstream);
   }
-  client->ending = 0;
+  // A refused EXEC is still to be answered, on another connection.
+  if (!backend_.refusals().holds(client->self)) client->ending = 0;
   if (client->holds_state() || client->stream) {
     client->stream.reset();
     clients.close_when_flushed(*client);

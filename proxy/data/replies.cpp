@@ -45,6 +45,7 @@ void count_reply(Worker& worker, Client& client, const Entry& entry, bool error)
 
 // EXEC, DISCARD or UNWATCH is answered. A WATCH that was sent behind it is still in force.
 void end_transaction(Client& client) {
+  AZIMUTH_CHECK(client.ending != 0);
   if (--client.ending == 0 && !client.session.watching && client.dedicated != nullptr) {
     client.dedicated->set_watched(false);
   }

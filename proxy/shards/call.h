@@ -2,6 +2,7 @@
 // for each key or shard that it is split over. Owned by one worker.
 #pragma once
 
+#include <concepts>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -11,12 +12,19 @@
 #include <utility>
 #include <vector>
 
+#include "conf/result.h"
 #include "proxy/data/scripts.h"
 #include "proxy/shards/joins.h"
 #include "router/route.h"
 #include "router/slots.h"
 
 namespace azimuth::shards {
+
+// Lowers a count of outstanding requests. One that wrapped would make its client wait for ever.
+void count_down(std::unsigned_integral auto& outstanding) {
+  AZIMUTH_CHECK(outstanding != 0);
+  --outstanding;
+}
 
 class Pipeline;
 struct Call;
@@ -42,7 +50,7 @@ struct CallTerms {
   const CommandRow* row = nullptr;
   Join join = nullptr;  // of a split command's last call
   uint32_t start_us = 0;
-  uint32_t queued = 0;  // of a transaction: the replies in front of EXEC's
+  uint32_t queued = 0;      // of a transaction: the replies in front of EXEC's
   uint32_t scan_state = 0;  // of HSCAN and its kin: ScanRequest::state
   uint16_t slot = kNoSlot;
   Via via = Via::kShared;

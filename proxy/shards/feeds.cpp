@@ -241,7 +241,7 @@ void Feeds::on_frame(ShardConnection& connection, std::string_view frame) {
   }
   if (feed.asks.empty()) return connection.close();
   if (frame.starts_with('-')) return on_error(feed, frame);
-  if (feed.asks.front().awaited) --change_->awaited;
+  if (feed.asks.front().awaited) count_down(change_->awaited);
   feed.asks.pop_front();
   check_change();
 }
@@ -335,7 +335,7 @@ void Feeds::on_server_lost() {
 void Feeds::drop(Server* server) {
   const Feed feed = std::move(feeds_.extract(server).mapped());
   for (const Ask& each : feed.asks) {
-    if (each.awaited) --change_->awaited;
+    if (each.awaited) count_down(change_->awaited);
   }
   if (server == source_) leave_source();
   feed.connection->listener = nullptr;

@@ -170,7 +170,7 @@ void Pipeline::on_piece(Call& call, std::string_view bytes) {
 
 void Pipeline::on_reply(Call& call, std::string_view queue_error) {
   if (call.via == Via::kReplica) return on_replica_reply(call);
-  --sent_;
+  count_down(sent_);
   call.state = Call::State::kAnswered;
   shards_.read_router().raise_floor(call);
   if (!call.doubted.empty()) [[unlikely]] {
@@ -194,7 +194,7 @@ void Pipeline::on_replica_reply(Call& call) {
     return ask_primary(call, call.unwanted ? Reason::kWriteInFlight : Reason::kNotReplicaSafe);
   }
   fences_.leave(call);
-  --sent_;
+  count_down(sent_);
   call.state = Call::State::kAnswered;
   shards_.worker().metrics().count_read(Reason::kReadRegion);
   Monitors& monitors = shards_.worker().monitors();
@@ -206,7 +206,7 @@ void Pipeline::ask_primary(Call& call, Reason why) {
   shards_.worker().metrics().count_read(why);
   fences_.spoil(call.slot);
   fences_.leave(call);
-  --sent_;
+  count_down(sent_);
   calls_.set_reply(call, {});
   call.via = Via::kShared;
   call.second_choice = true;
@@ -216,7 +216,7 @@ void Pipeline::ask_primary(Call& call, Reason why) {
 
 void Pipeline::on_shut_out(Call& call, const ShardConnection& connection) {
   if (call.via == Via::kReplica) return on_lost(call, false);
-  --sent_;
+  count_down(sent_);
   mark_dirty();
   retries_.on_shut_out(call, connection.refusal());
   // Questions go under azimuth's own login, which says nothing of the client's.
@@ -232,7 +232,7 @@ void Pipeline::on_lost(Call& call, bool may_have_run) {
     if (!gone_ && !is_torn(call)) return ask_primary(call, Reason::kNotReady);
     fences_.leave(call);
   }
-  --sent_;
+  count_down(sent_);
   if (!gone_) return retries_.on_lost(call, may_have_run, is_torn(call));
   call.state = Call::State::kAnswered;
 }

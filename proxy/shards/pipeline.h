@@ -62,9 +62,10 @@ class SlotFences {
     if (!router_.on() || call.row == nullptr) return;
     Underway& calls = underway(call.slot);
     if (call.via != Via::kReplica) {
-      --calls.at_primary;
+      count_down(calls.at_primary);
     } else if (call.state == Call::State::kSent) {
-      --at_replicas_;
+      count_down(at_replicas_);
+      AZIMUTH_CHECK(calls.at_replica != 0);
       if (--calls.at_replica == 0) calls.spoiled = false;
     }
   }

@@ -161,7 +161,7 @@ bool Retries::fails_at_once(const Call& call) const {
 
 // The call did not run, and that costs the client's other calls nothing (I14).
 void Retries::fail(Call& call, const std::string& why) {
-  if (call.state == Call::State::kBounced) --bounced_;
+  if (call.state == Call::State::kBounced) count_down(bounced_);
   call.state = Call::State::kAnswered;
   call.refused = true;
   call.lost = call.silent;  // only a disconnect would tell that client
@@ -210,7 +210,7 @@ void Retries::bounce(Call& call) {
 }
 
 void Retries::give_up(Call& call, std::string_view reply, ErrorKind kind) {
-  if (call.state == Call::State::kBounced) --bounced_;
+  if (call.state == Call::State::kBounced) count_down(bounced_);
   call.state = Call::State::kAnswered;
   call.lost = true;
   redirected_ = true;
@@ -322,7 +322,7 @@ void Retries::resend() {
     const bool leaves = first || (to != nullptr && entry->second == to);
     if (std::exchange(call->probing, false) || !leaves) entry->second = nullptr;
     if (!leaves) continue;
-    --bounced_;
+    count_down(bounced_);
     shards_.worker().metrics().commands_resent.add();
     pipeline_.launch(*call);
   }
