@@ -50,10 +50,8 @@ void Copies::on_redis(const LocalRedis& redis) {
 
 bool Copies::on_message(Instant now, const std::string& from, const GroupMessage& message) {
   if (const auto* asked = std::get_if<TellApplied>(&message)) {
-    if (asked->epoch == applied_.epoch) {
-      asked_until_ = now + milliseconds(kTellCopiesMs);
-      send_(from, HasApplied{applied_});
-    }
+    asked_until_ = now + milliseconds(kTellCopiesMs);
+    if (asked->epoch == applied_.epoch) send_(from, HasApplied{applied_});
     return true;
   }
   const auto* told = std::get_if<HasApplied>(&message);
