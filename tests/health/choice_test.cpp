@@ -168,6 +168,26 @@ TEST_CASE("the advice to force names the fullest member, though no Redis has a k
   CHECK_THAT(choose(question).why.force_advice, Catch::Contains("FORCE c3"));
 }
 
+TEST_CASE("the advice to force names known data before data of unknown age") {
+  const Promises promises{{"a1", restarted({5, 310})}, {"b2", empty_one()}, {"c3", empty_one()}};
+  Question question{kThree, promises, kForks, {}, {}, false};
+  question.others["d4"] = {.position = {}, .unplaced = true};
+  CHECK_THAT(choose(question).why.force_advice, Catch::StartsWith(": AZIMUTH ELECT FORCE a1"));
+}
+
+TEST_CASE("the advice to force names a restarted reader that holds more than a running one") {
+  Promise leader = dead();
+  leader.alive = leader.marked = leader.restarted = true;
+  leader.led = leader.accepted = 5;
+  leader.appended = {5, 310};
+  leader.reached = {5, 520};
+  const Promises promises{{"a1", leader}, {"b2", empty_one()}, {"c3", empty_one()}};
+  Question question{kThree, promises, kForks, {}, {}, false};
+  question.others["d4"] = {.position = {5, 400}};
+  question.others["e5"] = {.position = {5, 500}, .restarted = true};
+  CHECK_THAT(choose(question).why.force_advice, Catch::StartsWith(": AZIMUTH ELECT FORCE e5"));
+}
+
 TEST_CASE("I3: the mark of a member that had fallen behind says nothing about the others' files") {
   const auto file = [](std::uint64_t mark) {
     Promise promise = dead();

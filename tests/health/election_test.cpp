@@ -1,6 +1,7 @@
 // Elections that something slow, deaf or late would keep from coming to an end.
 #include <utility>
 
+#include "health/leadership/choice.h"
 #include "leadership_world.h"
 #include "tests/catch.h"
 
@@ -228,6 +229,67 @@ TEST_CASE(
     return;
   }
   REQUIRE(world.run_until([&] { return world.leader() == "b2"; }, 3000));
+}
+
+TEST_CASE("a voter that has promised a rival is asked again, since it may hold most") {
+  World world;
+  const Words five{"a1", "b2", "c3", "d4", "e5"};
+  for (const std::string& id : five) world.add(id, true, 5);
+  for (const std::string& id : five) world.start(id);
+  REQUIRE(world.run_until_settled());
+  world.run(500);
+  for (const char* id : {"b2", "c3", "d4"}) world.cut("a1", id);
+  REQUIRE(world.write("only e5 gets this"));
+  world.run(20);
+  world.kill("a1");
+  std::uint64_t contested = 0;
+  world.filter = [&](const std::string& from, const std::string& to, const GroupMessage& message) {
+    const auto* prepare = std::get_if<Prepare>(&message);
+    if (prepare == nullptr) return from == "b2" || !std::holds_alternative<Probe>(message);
+    if (contested == 0) contested = prepare->epoch;
+    return to != "e5" || prepare->epoch != contested;
+  };
+  REQUIRE(world.run_until([&] { return contested != 0; }));
+  world.inject("b2", "e5", Reject{contested, contested, "e5", RejectReason::kPromised});
+  REQUIRE(world.run_until([&] { return !world.leader().empty(); }));
+  CHECK(world.leader() == "e5");
+}
+
+TEST_CASE("a ballot does not advise force while a voter has promised a rival") {
+  World world;
+  three(world);
+  REQUIRE(world.write("x"));
+  world.run(500);
+  std::uint64_t contested = 0;
+  std::string why;
+  world.filter = [&](const std::string& from, const std::string& to, const GroupMessage& message) {
+    if (const auto* prepare = std::get_if<Prepare>(&message)) contested = prepare->epoch;
+    if (const auto* over = std::get_if<BallotOver>(&message)) why = over->why;
+    return from != "c3" && to != "c3";
+  };
+  restart_redises(world, {"a1", "b2"}, {"x"});
+  REQUIRE(world.run_until([&] { return contested != 0; }));
+  const bool has_rival = GENERATE(false, true);
+  if (has_rival)
+    world.inject("a1", "c3", Reject{contested, contested, "c3", RejectReason::kPromised});
+  REQUIRE(world.run_until([&] { return !why.empty(); }));
+  CHECK_THAT(why, Catch::Contains("waiting for c3"));
+  CHECK(Why::from_text(why).force_advice.empty() == has_rival);
+}
+
+TEST_CASE("the advice to force names a voter that has lost its state, if it holds most") {
+  World world;
+  three(world);
+  REQUIRE(world.write("x"));
+  REQUIRE(world.write("y"));
+  world.run(500);
+  world.kill("c3");
+  world.node("c3").disk->forgetful = true;
+  restart_redises(world, {"a1", "b2"}, {"x"});
+  world.start("c3");
+  world.run(5000);
+  CHECK(world.leader().empty());
+  CHECK_THAT(world.machine("a1").view().why, Catch::Contains("AZIMUTH ELECT FORCE c3"));
 }
 
 }  // namespace azimuth::election_test

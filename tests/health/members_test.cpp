@@ -298,6 +298,18 @@ TEST_CASE("one that is let in again with other data does not lose them") {
   REQUIRE(world.run_until([&] { return electorate(world, "a1").has("c3"); }));
 }
 
+TEST_CASE("I5: a member that is let in again is remembered before it is in sync") {
+  World world;
+  test::three_and_a_reader(world);
+  const auto remembered = [&] { return world.node("a1").disk->members.with_redis; };
+  REQUIRE(change(world, "a1", kRemove, "d4").accepted);
+  world.run(300);
+  REQUIRE(remembered() == Words{"b2", "c3"});
+  world.slow_orders["d4"] = 60'000;
+  REQUIRE(change(world, "a1", kAdd, "d4").accepted);
+  CHECK(remembered() == Words{"b2", "c3", "d4"});
+}
+
 TEST_CASE("twice is an error that says so; asked again under one id it is one wish") {
   World world;
   with(world, {"a1", "b2", "c3", "d4"});

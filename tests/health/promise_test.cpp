@@ -1,0 +1,104 @@
+// What a voter reports in its Promise about a Redis that has restarted from its files. An election
+// loses data if that report is too low or too high.
+#include <string>
+#include <vector>
+
+#include "health/leadership/leadership.h"
+#include "tests/catch.h"
+
+namespace azimuth::promise_test {
+
+namespace {
+
+// The voter b2, which has followed a1 in epoch 5. Its Redis has restarted with data.
+struct Voter {
+  Voter() {
+    disk.cluster = settings.cluster = "test";
+    disk.node = settings.node = "b2";
+    settings.has_redis = disk.adopted = true;
+    disk.promised = disk.accepted = 5;
+    disk.promised_to = disk.leader = "a1";
+    disk.electorate = {5, 3, {"a1", "b2", "c3"}};
+    disk.forks = {{3, "r3", 0}, {5, "r5", 300}};
+    redis.alive = true;
+    redis.empty = false;
+    redis.run_id = redis.replid = "restarted";
+  }
+
+  // The node hears that c3 leads epoch 7 with the table `forks`, sees `facts`, and stops.
+  void follow(const std::vector<Fork>& forks, const LocalRedis& facts) {
+    const Instant now{1000};
+    Leadership node(settings, disk, 1, now);
+    Renew renew;
+    renew.epoch = 7;
+    renew.ready = true;
+    renew.forks = forks;
+    node.on_message(now, "c3", renew, 0);
+    node.on_redis(now, facts);
+    disk = node.state();
+    REQUIRE(disk.forks == forks);
+  }
+
+  // The node starts, and a1 asks for its promise.
+  Promise promise() {
+    Leadership node(settings, disk, 2, Instant{1000});
+    const Instant now{10'000};
+    node.on_message(now, "a1", Prepare{9, 0, false, false, disk.electorate}, 0);
+    redis.done_epoch = 9;
+    node.on_redis(now, redis);
+    const LeadershipOutbox outbox = node.take_outbox();
+    for (const LeadershipOutbox::Send& send : outbox.sends) {
+      if (const auto* sent = std::get_if<Promise>(&send.message)) return *sent;
+    }
+    FAIL("the voter promises nothing");
+    return {};
+  }
+
+  LeadershipSettings settings;
+  GroupState disk;
+  LocalRedis redis;
+};
+
+}  // namespace
+
+TEST_CASE_METHOD(Voter, "I5: an AOF that has won holds its new table's start despite an old mark") {
+  disk.leader = "b2";
+  disk.forks = {{5, "r5", 0}};
+  redis.aof_mark = AofMark{"r3", 200, {{"r5", 40}}};
+  CHECK(promise().appended == Position{5, 0});
+}
+
+TEST_CASE_METHOD(Voter, "I5: an orderly stop does not vouch for an AOF that has lost its end") {
+  disk.leader = "b2";
+  disk.rested = 5;
+  redis.aof_mark = AofMark{"r5", 400, {{"r5", 500}}, false, {{"r5", 300}}};
+  redis.aof_bytes = 200;
+  CHECK(promise().rested);
+  redis.aof_bytes = 199;
+  CHECK_FALSE(promise().rested);
+}
+
+TEST_CASE_METHOD(Voter, "I5: after a full copy, an AOF's mark has a position in either table") {
+  redis.aof_mark = AofMark{"r5", 400};
+  LocalRedis in_sync = redis;
+  in_sync.run_id = "earlier";
+  in_sync.replid = "r7";
+  in_sync.link_up = true;
+  in_sync.done = OrderKind::kFollow;
+  in_sync.done_epoch = 7;
+  follow({{7, "r7", 0}}, in_sync);
+  SECTION("the AOF was not rewritten yet") { CHECK(promise().appended == Position{5, 400}); }
+  SECTION("the AOF was rewritten, and the old table is still saved") {
+    redis.aof_mark = AofMark{"r7", 50};
+    CHECK(promise().appended == Position{7, 50});
+  }
+}
+
+TEST_CASE_METHOD(Voter, "I5: a snapshot keeps its position if the next leader skips its epoch") {
+  redis.replid = "r5";
+  redis.offset = 400;
+  follow({{3, "r3", 0}, {7, "r7", 250}}, redis);
+  CHECK(promise().position == Position{5, 400});
+}
+
+}  // namespace azimuth::promise_test
