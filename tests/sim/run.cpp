@@ -401,6 +401,7 @@ RunResult result_of(const Simulation& simulation) {
 RunResult run(const RunOptions& options) {
   if (options.mode != Mode::kCluster) return run_in_front(options);
   const Scenario* scenario = options.scenario;
+  if (scenario != nullptr && scenario->play_over_shards != nullptr) return run_over_shards(options);
   if (scenario == nullptr && options.seed % 5 == 4 && options.nodes == 0 && !options.stateful)
     scenario = scenario_named("any_two_procedures");
   Plan plan = scenario != nullptr ? draw_plan(options.seed, *scenario)

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "tests/sim/client_scenarios.h"
 #include "tests/sim/disk_scenarios.h"
 #include "tests/sim/habit_scenarios.h"
 #include "tests/sim/lost_scenarios.h"
@@ -517,9 +518,10 @@ std::vector<Scenario> fault_scenarios() {
 
 const std::vector<Scenario>& scenarios() {
   static const std::vector<Scenario> all = [] {
-    std::vector<Scenario> both = fault_scenarios();
-    std::ranges::copy(procedure_scenarios(), std::back_inserter(both));
-    return both;
+    std::vector<Scenario> joined = fault_scenarios();
+    std::ranges::copy(procedure_scenarios(), std::back_inserter(joined));
+    std::ranges::copy(client_scenarios(), std::back_inserter(joined));
+    return joined;
   }();
   return all;
 }

@@ -51,11 +51,15 @@ class Stage {
   void isolate(std::size_t machine, bool is_cut = true);
 };
 
+class FrontWorld;
+
 struct Scenario {
   const char* name;
   unsigned members;
   void (*prepare)(Plan& plan, Random& random);
   void (*play)(Stage& stage);  // null if `prepare` plans another kind of trouble
+  // A scenario in front of a Redis Cluster has only a name and this function.
+  void (*play_over_shards)(FrontWorld& world) = nullptr;
 };
 
 const std::vector<Scenario>& scenarios();

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "tests/sim/modes/front_world.h"
+#include "tests/sim/scenarios.h"
 
 namespace azimuth::sim {
 namespace {
@@ -215,5 +216,15 @@ class FrontRun {
 }  // namespace
 
 RunResult run_in_front(const RunOptions& options) { return FrontRun(options).go(); }
+
+RunResult run_over_shards(const RunOptions& options) {
+  FrontWorld world(Mode::kShards, options.seed, options.verbose);
+  world.wait_for(kServedWithin, [&] { return world.whole(); });
+  world.start_proxy(0);
+  options.scenario->play_over_shards(world);
+  RunResult result = result_of(world);
+  result.plan = options.scenario->name;
+  return result;
+}
 
 }  // namespace azimuth::sim

@@ -42,6 +42,15 @@ class Tcp {
     if (const auto socket = random.pick(sockets_).lock()) socket->cut_after(bytes);
   }
 
+  // Breaks each connection of `machine` to `server`, before the server's next byte arrives.
+  void cut_before_reply(std::size_t machine, Address server) {
+    for (const auto& each : sockets_) {
+      const auto socket = each.lock();
+      if (socket && socket->local().machine == machine && socket->remote() == server)
+        socket->cut_after(0);
+    }
+  }
+
   Scheduler& scheduler;
   Random& random;
   Network& network;

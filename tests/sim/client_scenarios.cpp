@@ -1,0 +1,246 @@
+#include "tests/sim/client_scenarios.h"
+
+#include <memory>
+#include <string>
+
+#include "tests/sim/habit_scenarios.h"
+#include "tests/sim/modes/front_world.h"
+#include "tests/sim/traffic/catalog.h"
+#include "tests/sim/traffic/keyspace.h"
+#include "tests/sim/traffic/resp.h"
+
+namespace azimuth::sim {
+namespace {
+
+// A connection that asks for errors instead of being disconnected. Time passes in its methods.
+class ScriptedClient {
+ public:
+  using Command = std::vector<std::string>;
+
+  ScriptedClient(Simulation& simulation, std::size_t machine)
+      : simulation_(simulation), socket_(simulation.tcp.make_socket({machine, 0})) {
+    socket_->connect({machine, kClientPort});
+    ask({{"AZIMUTH", "ERRORS", "on"}});
+  }
+  ~ScriptedClient() { socket_->close(); }
+  ScriptedClient(const ScriptedClient&) = delete;
+  ScriptedClient& operator=(const ScriptedClient&) = delete;
+
+  void send(const std::vector<Command>& pipeline) {
+    std::string output;
+    for (const Command& command : pipeline) output += resp::command(command);
+    unanswered_ += pipeline.size();
+    const auto is_sent = [&] {
+      const ssize_t written = socket_->connected() ? socket_->write(output) : 0;
+      if (written > 0) output.erase(0, static_cast<std::size_t>(written));
+      return output.empty();
+    };
+    simulation_.wait_for(seconds_of(1), is_sent, us(10));
+  }
+
+  // Waits for all outstanding replies, and returns the bytes of those that have come.
+  std::string receive(Time within = seconds_of(5)) {
+    std::string replies;
+    const auto has_all = [&] {
+      const std::string_view input = socket_->input();
+      std::string_view rest = input;
+      for (resp::Value reply; resp::parse(rest, reply) == resp::Parsed::kWhole;) --unanswered_;
+      replies += input.substr(0, input.size() - rest.size());
+      socket_->consume(input.size() - rest.size());
+      return unanswered_ == 0;
+    };
+    simulation_.wait_for(within, has_all, ms(1));
+    simulation_.say(socket_->local().machine, "the scripted client gets " + replies);
+    return replies;
+  }
+
+  std::string ask(const std::vector<Command>& pipeline) {
+    send(pipeline);
+    return receive();
+  }
+
+ private:
+  Simulation& simulation_;
+  std::shared_ptr<Socket> socket_;
+  std::size_t unanswered_ = 0;
+};
+
+// A new write of the first key, whose values are short.
+struct ScriptedWrite {
+  explicit ScriptedWrite(Simulation& simulation) : id(simulation.new_write()) {
+    while (key_of(id) != 0) id = simulation.new_write();
+  }
+  ScriptedClient::Command set() const { return {"SET", std::string(kKeyNames[0]), value_of(id)}; }
+  static ScriptedClient::Command get() { return {"GET", std::string(kKeyNames[0])}; }
+  bool is_shown_in(const std::string& replies) const {
+    return replies.find(resp::bulk(value_of(id))) != std::string::npos;
+  }
+
+  WriteId id;
+};
+
+void expect_staged(Simulation& simulation, bool is_so, const std::string& what) {
+  if (!is_so && simulation.going()) simulation.fail(0, "stage", "expected that " + what);
+}
+
+// The leader must lack `write`, which `client` has made, and the client must be told so.
+void expect_notice_of_loss(World& world, ScriptedClient& client, const ScriptedWrite& write) {
+  const auto is_lost = [&] {
+    return world.leader() && world.running_are_whole() &&
+           !world.checker.holdings().keeps(*world.leader(), write.id);
+  };
+  expect_staged(world, world.wait_for(seconds_of(20), is_lost), "the write is lost");
+  const std::string reply = client.ask({ScriptedWrite::get()});
+  if (reply.find("lost in a failover") == std::string::npos)
+    world.fail(0, "I4", "a client is not told that its write is lost, and reads " + reply);
+}
+
+// --- at a node that knows of no epoch yet --------------------------------------------------------
+
+// A node admits clients only while some Redis answers. So that node is a reader, not a sidecar.
+void three_and_a_near_reader(Plan& plan, Random& random) {
+  three_and_a_sidecar(plan, random);
+  plan.machines.back().node.member = true;
+  plan.machines.back().node.zone = "apart";
+  plan.machines.back().node.bootstrap_expect = 0;
+}
+
+// Restarts the reader, cut off and without its disk, and connects a client to it. From then on the
+// replicas lag, and only scripted clients write.
+std::unique_ptr<ScriptedClient> client_before_first_epoch(Stage& stage, const Stage::Cast& cast) {
+  const std::size_t reader = cast.others.back();
+  stage.set_writing(false);
+  stage.isolate(reader);
+  stage.faults.crash_machine(reader, ms(1), true);
+  stage.pass(ms(300));
+  auto client = std::make_unique<ScriptedClient>(stage.world, reader);
+  for (const std::size_t each : cast.others) stage.world.delay_stream(each, seconds_of(5));
+  return client;
+}
+
+// Lets the reader take its client's requests, and only then hear of the primary.
+void reconnect_reader(Stage& stage, std::size_t reader) {
+  stage.pass(ms(20));
+  expect_staged(stage.world, stage.world.epoch_at(reader) == 0, "the reader knows of no epoch");
+  stage.isolate(reader, false);
+}
+
+void strong_read_awaits_first_epoch(Stage& stage) {
+  World& world = stage.world;
+  const auto cast = stage.cast();
+  if (!cast) return;
+  const auto client = client_before_first_epoch(stage, *cast);
+  const ScriptedWrite write(world);
+  ScriptedClient(world, cast->leader).ask({write.set()});
+  client->send({{"AZIMUTH", "CONSISTENCY", "strong"}, ScriptedWrite::get()});
+  reconnect_reader(stage, cast->others.back());
+  const std::string replies = client->receive(ms(2500));
+  const bool has_copy = world.checker.holdings().keeps(cast->others[0], write.id) ||
+                        world.checker.holdings().keeps(cast->others[1], write.id);
+  expect_staged(world, !has_copy && world.epoch_at(cast->others.back()) != 0,
+                "the reader finds the primary while the replicas lag");
+  if (write.is_shown_in(replies))
+    world.fail(cast->leader, "I3", "a strong read shows a write that has no copy");
+  stage.set_writing(true);
+}
+
+void transaction_awaits_first_epoch(Stage& stage) {
+  World& world = stage.world;
+  const auto cast = stage.cast();
+  if (!cast) return;
+  const auto client = client_before_first_epoch(stage, *cast);
+  const ScriptedWrite write(world);
+  client->send({{"MULTI"}, write.set(), {"EXEC"}});
+  reconnect_reader(stage, cast->others.back());
+  expect_staged(world, client->receive().ends_with("*1\r\n+OK\r\n"), "the transaction runs");
+  stage.pass(ms(20));
+  stage.faults.crash_machine(cast->leader, seconds_of(6), false);
+  for (const std::size_t each : cast->others) world.cut_stream(each);
+  expect_notice_of_loss(world, *client, write);
+  stage.set_writing(true);
+}
+
+// --- across a change of the primary --------------------------------------------------------------
+
+void takeover_without_disks(Plan& plan, Random& random) {
+  plan_procedures(plan, random, Procedure::kTakeover, Procedure::kSwitchover);
+  for (MachinePlan& machine : plan.machines) machine.redis.persistence = Persistence::kNone;
+}
+
+// The client is idle from before the takeover until every Redis has restarted empty.
+void write_at_source_is_lost(Stage& stage) {
+  World& world = stage.world;
+  stage.pass(seconds_of(4));
+  const ScriptedWrite write(world);
+  ScriptedClient client(world, 0);
+  expect_staged(world, client.ask({write.set()}) == "+OK\r\n", "the source takes the write");
+  world.procedures.play(stage, [] {});
+  if (!stage.cast()) return;
+  for (std::size_t i = 0; i < world.size(); ++i) {
+    if (world.member(i)) stage.faults.kill_redis(i, ms(100));
+  }
+  expect_notice_of_loss(world, client, write);
+}
+
+// A transaction is carried over to the successor. The WATCH behind it must not make its EXEC fail.
+void watch_follows_moved_transaction(Stage& stage) {
+  World& world = stage.world;
+  const auto cast = stage.cast();
+  if (!cast) return;
+  const ScriptedClient::Command watch = {"WATCH", std::string(kItemNames[0])};
+  const std::size_t successor = cast->others[0];
+  ScriptedClient client(world, cast->leader);
+  client.ask({{"MULTI"}});
+  world.delay_stream(successor, ms(300));
+  stage.pass(ms(100));
+  world.node(cast->leader).switch_over(world.name_of(successor));
+  stage.pass(ms(150));
+  const ScriptedWrite write(world);
+  client.send({write.set(), {"EXEC"}, watch});
+  expect_staged(world, world.node(cast->leader).view().handing_over, "the switchover is under way");
+  if (const std::string replies = client.receive(); !replies.ends_with("*1\r\n+OK\r\n+OK\r\n"))
+    return world.fail(cast->leader, "I16", "a transaction without a WATCH gets " + replies);
+  expect_staged(world, world.ledger.machine_of(write.id) == successor, "the successor runs it");
+}
+
+// --- over shards ---------------------------------------------------------------------------------
+
+// A read and a later write follow their key to another shard, which runs both. The replies are
+// lost. If azimuth repeated the read, it would show the later write.
+void read_is_lost_while_slot_moves(FrontWorld& world) {
+  world.tcp.whole_bytes = 512;
+  world.pass(seconds_of(1));
+  ScriptedClient client(world, 0);
+  const std::size_t shard = (world.sharding->shard_of(0) + 1) % world.shards.size();
+  const std::size_t target = world.shards[shard].primary();
+  world.sharding->begin_move(0, shard);
+  world.sharding->move_key(0);
+  // This opens the connection to the target, whose handshake needs replies.
+  client.ask({ScriptedWrite(world).set(), ScriptedWrite::get(), ScriptedWrite(world).set()});
+  world.network.cut(target, 0, true);
+  const ScriptedWrite write(world);
+  client.send({ScriptedWrite(world).set(), ScriptedWrite::get(), write.set()});
+  const auto has_run = [&] { return world.ledger.has_run(write.id); };
+  expect_staged(world, world.wait_for(ms(500), has_run), "the target runs the write");
+  world.tcp.cut_before_reply(0, {target, kRedisPort});
+  world.network.heal();
+  const std::string replies = client.receive();
+  if (write.is_shown_in(replies)) world.fail(0, "I7", "a read shows a later write");
+  expect_staged(world, replies.find("-UNCERTAIN") != std::string::npos, "the replies are lost");
+}
+
+}  // namespace
+
+std::vector<Scenario> client_scenarios() {
+  return {
+      {"strong_read_awaits_first_epoch", 4, three_and_a_near_reader,
+       strong_read_awaits_first_epoch},
+      {"transaction_awaits_first_epoch", 4, three_and_a_near_reader,
+       transaction_awaits_first_epoch},
+      {"write_at_source_is_lost", 6, takeover_without_disks, write_at_source_is_lost},
+      {"watch_follows_moved_transaction", 4, three_and_a_sidecar, watch_follows_moved_transaction},
+      {"read_is_lost_while_slot_moves", 0, nullptr, nullptr, read_is_lost_while_slot_moves},
+  };
+}
+
+}  // namespace azimuth::sim
