@@ -235,6 +235,23 @@ bool Checker::held_anywhere(WriteId id) const {
   return false;
 }
 
+bool Checker::kept_anywhere(WriteId id) const {
+  for (std::size_t machine = 0; machine < world_.size(); ++machine) {
+    if (holdings_.keeps(machine, id)) return true;
+  }
+  return false;
+}
+
+// Notes the `quorum` writes that a new leader's `data` may lack because of an operator's decision.
+void Checker::note_overruled_losses(std::uint64_t epoch, const DataSet& data) {
+  for (WriteId id = 1; id < writes_.size(); ++id) {
+    const Write& write = writes_[id];
+    if (!write.safe || data.holds(id)) continue;
+    forgiven_losses_.by_force |= write.overruled;
+    forgiven_losses_.with_era |= !write.forgiven && era_of(write.epoch) < era_of(epoch);
+  }
+}
+
 void Checker::on_ready(std::size_t index, std::uint64_t epoch) {
   const FakeRedis* redis = world_.server(index).redis();
   if (redis == nullptr) return;  // it has died a moment ago
@@ -246,6 +263,7 @@ void Checker::on_ready(std::size_t index, std::uint64_t epoch) {
   }
   world_.history.on_leader(epoch, redis->data());
   mind_backup(index, epoch, redis->data());
+  note_overruled_losses(epoch, redis->data());
   // All that older epochs ever acknowledge must be in here.
   if (epoch == *ready_.rbegin()) newest_ = redis->data();
   world_.trace(index, "leads epoch " + std::to_string(epoch) + " with " +
@@ -279,6 +297,7 @@ void Checker::on_ready(std::size_t index, std::uint64_t epoch) {
     if (write.safe || !write.passed_over) {
       write.forgiven = true;
       if (write.safe) ++quorum_forgiven_;
+      forgiven_losses_.of_kept_write |= write.safe && kept_anywhere(id);
     }
   }
   if (epoch == *ready_.rbegin()) last_leader_ = index;
@@ -443,7 +462,8 @@ void Checker::on_forced(bool advised) {
     bool kept = false;
     for (std::size_t machine = 0; machine < world_.size() && advised && write.safe; ++machine)
       kept = kept || (may_be_advised(machine) && holdings_.is_known_to_keep(machine, id));
-    if (!kept && (write.acked || write.safe)) write.forgiven = true;
+    if (kept || write.forgiven) continue;
+    if (write.acked || write.safe) write.forgiven = write.overruled = true;
   }
 }
 

@@ -88,6 +88,13 @@ class Checker {
   Time last_ack() const { return last_ack_; }
   // Quorum writes that are gone because all that held them lost their memory.
   std::uint64_t quorum_forgiven() const { return quorum_forgiven_; }
+  // Whether a leader has begun without a `quorum` write, and the loss was forgiven:
+  struct ForgivenLosses {
+    bool of_kept_write = false;  // although some Redis or its files still had the write
+    bool by_force = false;       // because an operator had forced an election
+    bool with_era = false;       // because an operator had given up the write's voters
+  };
+  const ForgivenLosses& forgiven_losses() const { return forgiven_losses_; }
   const std::set<std::uint64_t>& ready_epochs() const { return ready_; }
 
  private:
@@ -97,6 +104,7 @@ class Checker {
     bool acked = false;
     bool safe = false;         // acknowledged with `quorum`, or shown by a `strong` read
     bool forgiven = false;     // nobody is known to keep it
+    bool overruled = false;    // it is `forgiven` only because of a forced election
     bool dropped = false;      // a later leader began without it
     bool carried = false;      // a later leader began with it
     bool passed_over = false;  // a later leader began without it, though some Redis held it
@@ -108,6 +116,7 @@ class Checker {
   void check_copies(std::size_t leader, WriteId id);
   void check_ring(std::size_t node);
   void on_ready(std::size_t node, std::uint64_t epoch);
+  void note_overruled_losses(std::uint64_t epoch, const DataSet& data);
   void mind_backup(std::size_t node, std::uint64_t epoch, const DataSet& data);
   void check_source(std::size_t node, WriteId id);
   void check_lead(std::size_t node);
@@ -117,6 +126,7 @@ class Checker {
   std::string keeper_of(WriteId id, const Electorate& electorate, const DataSet& data) const;
   bool held_elsewhere(std::size_t node, WriteId id) const;
   bool held_anywhere(WriteId id) const;
+  bool kept_anywhere(WriteId id) const;  // also in the files of a Redis that is down
 
   World& world_;
   TrueHoldings holdings_;
@@ -145,6 +155,7 @@ class Checker {
   bool expecting_ = false, files_count_ = false, majority_forgot_ = false;
   std::optional<std::size_t> failed_;
   std::uint64_t elections_ = 0, acked_ = 0, quorum_acked_ = 0, quorum_forgiven_ = 0;
+  ForgivenLosses forgiven_losses_;
   Time last_ack_ = 0;
 };
 

@@ -49,6 +49,7 @@ class History {
   void on_served(std::size_t server, WriteId value, bool by_replica);
   // An operator has overruled the group: nothing is promised of what was before, in this run.
   void give_up() { given_up_ = true; }
+  bool given_up() const { return given_up_; }
 
   // The sessions.
   std::size_t add_session();

@@ -38,6 +38,10 @@ class Run {
     result.lost_region = !epochs.empty() && era_of(*epochs.rbegin()) > 0;
     result.forced = forced_;
     result.lost_all = world_.checker.quorum_forgiven() > 0;
+    result.losses = world_.checker.forgiven_losses();
+    result.majority_forgot = world_.checker.majority_forgot();
+    result.unrecovered = unrecovered_;
+    result.i12_unchecked = world_.user_checker.given_up();
     return result;
   }
 
@@ -276,7 +280,10 @@ class Run {
     if (!wait_whole() && !restart_sidecars_of_a_lost_era()) {
       if (!going()) return;
       // With the last voters' disks the group itself is gone: it has to be founded anew.
-      if (plan_.changes_members && world_.checker.majority_forgot()) return;
+      if (plan_.changes_members && world_.checker.majority_forgot()) {
+        unrecovered_ = true;
+        return;
+      }
       if (!may_need_force(world_)) {
         return world_.fail(0, "liveness", "not whole after healing: " + world_.why_not_whole());
       }
@@ -348,6 +355,7 @@ class Run {
       ahead.push_back(i);
     }
     for (const std::size_t sidecar : ahead) faults_.crash_machine(sidecar, 0, false);
+    unrecovered_ |= !ahead.empty();
     return !ahead.empty() && wait_whole();
   }
 
@@ -363,6 +371,7 @@ class Run {
   bool empty_the_others() {
     const auto leader = world_.leader();
     if (!leader || !world_.checker.majority_forgot()) return false;
+    unrecovered_ = true;
     const std::uint64_t epoch = world_.node(*leader).view().epoch;
     for (std::size_t i = 0; i < world_.size(); ++i) {
       if (world_.node(i).view().epoch == epoch && !world_.node(i).view().leader.empty()) continue;
@@ -378,7 +387,7 @@ class Run {
   bool joined_ = false, healed_ = false;
   bool has_begun_ = false;
   Time cut_every_ = 0;
-  bool forced_ = false;
+  bool forced_ = false, unrecovered_ = false;
 };
 
 }  // namespace
@@ -395,6 +404,7 @@ RunResult result_of(const Simulation& simulation) {
   result.lost_reads = simulation.history.lost_reads();
   result.told = simulation.history.told();
   result.told_in_vain = simulation.history.told_in_vain();
+  result.i4_unchecked = simulation.history.given_up();
   return result;
 }
 

@@ -30,6 +30,10 @@ struct RunResult {
   bool lost_region = false;  // the survivors went on in a new era
   bool forced = false;       // an operator was needed, and that was right
   bool lost_all = false;     // quorum writes all of whose holders lost their memory
+  Checker::ForgivenLosses losses;
+  bool majority_forgot = false;  // a majority of the voters lost its state
+  bool unrecovered = false;      // the cluster stayed down, or an operator had to reset nodes
+  bool i4_unchecked = false, i12_unchecked = false;  // from some moment on
 };
 
 // The figures that runs of all modes have.
