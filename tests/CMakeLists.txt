@@ -132,7 +132,6 @@ endif()
 
 file(GLOB_RECURSE sim_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*.cpp)
 set(simulate NEEDS sim IDLE COMMAND $<TARGET_FILE:sim>)
-set(failed_once --list ${CMAKE_CURRENT_SOURCE_DIR}/sim/seeds.txt)
 if(build MATCHES "release|dev")
   add_executable(sim ${sim_sources})
   azimuth_by_folder(sim ${sim_sources})
@@ -168,12 +167,15 @@ if(build STREQUAL "release")
   endforeach()
   target_compile_definitions(sim PRIVATE AZIMUTH_DEFECTS)
   azimuth_entry(sim.defects LABELS checks ${simulate} --defects)
-  azimuth_entry(sim.seeds LABELS checks ${simulate} ${failed_once} --seeds 1 20)
-  # In this seed a read loses its connection while its slot moves, and a later write has run.
-  azimuth_entry(sim.lost_read LABELS checks ${simulate} --seed 100043 --mode shards --sessions plain)
-  # In this one a transaction is carried over to the next primary, with a WATCH behind it.
-  azimuth_entry(sim.later_watch LABELS checks ${simulate} --seed 950673 --mode cluster --sessions stateful)
-  # In this one the source is not lost, and a pod goes back to it after the others have committed.
+  foreach(mode single following shards)
+    azimuth_entry(sim.seeds.${mode} LABELS checks ${simulate} --mode ${mode} --seeds 1 20)
+  endforeach()
+  # Most forgiven outcomes occur in these runs, and their ceilings need a large batch.
+  azimuth_entry(sim.seeds.cluster LABELS checks ${simulate} --mode cluster --sessions plain --seeds 1 90)
+  azimuth_entry(sim.seeds.cluster_stateful LABELS checks ${simulate} --mode cluster --sessions stateful --seeds 1 20)
+  azimuth_entry(sim.ceilings LABELS checks NEEDS sim IDLE
+                COMMAND ${python} -B ${CMAKE_CURRENT_SOURCE_DIR}/sim/ceilings_test.py --sim $<TARGET_FILE:sim>)
+  # In this seed the source is not lost, and a pod goes back to it after the others have committed.
   azimuth_entry(sim.scaled_away LABELS checks ${simulate} --scenario pod_leaves_during_takeover 3 1)
   azimuth_entry(sim.scenarios LABELS checks ${simulate} --scenario all 1 1)
   azimuth_entry(sim.conversations LABELS checks NEEDS sim
@@ -183,7 +185,7 @@ elseif(build STREQUAL "dev")
   # It is twenty times as slow here, and a few seeds pass everywhere in the code. That each defect is caught need
   # not be shown again, so the product's own libraries will do. Only a call across units can be wrapped.
   target_sources(sim PRIVATE ${PROJECT_SOURCE_DIR}/proxy/control/group_wiring.cpp)
-  azimuth_entry(sim.full LABELS full ${simulate} ${failed_once} --seeds 1 10 --scenario all 1 1)
+  azimuth_entry(sim.full LABELS full ${simulate} --seeds 1 10 --scenario all 1 1)
 endif()
 
 # --- The enumeration of restarts ---

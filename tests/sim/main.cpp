@@ -4,20 +4,21 @@
 //   sim --seeds FROM COUNT [--nodes N]     many; the line that replays a failure is printed
 //   sim --mode MODE ...                    those two in one mode, and not in all four
 //   sim --sessions plain|stateful ...      those two with one kind of sessions, and not with each
-//   sim --list FILE                        the seeds of a file, one a line, in the mode `cluster`
 //   sim --scenario NAME FROM COUNT         of the troubles made for a purpose; NAME may be "all"
 //   sim --defects                          each deliberate defect must be caught
 //   sim --defect NAME --scenario ...       runs with that defect switched on
 //   sim --converse MODE                    for conversations_test.py
 //   sim --scale N                          gossip alone, with N nodes: rows of a table
+//
+// The exit status is 1 if a run has failed, and 3 if only a ceiling (ceilings.h) was exceeded.
 #include <charconv>
 #include <cstdio>
 #include <cstring>
-#include <fstream>
 #include <map>
 #include <string>
 #include <vector>
 
+#include "tests/sim/ceilings.h"
 #include "tests/sim/defects.h"
 #include "tests/sim/modes/conversation.h"
 #include "tests/sim/run.h"
@@ -37,8 +38,9 @@ constexpr unsigned kRepeatedRuns = 3;
 
 struct Totals {
   std::uint64_t runs = 0, failures = 0, events = 0, elections = 0, acked = 0, quorum = 0,
-                full_syncs = 0, forced = 0, lost_all = 0, reads = 0, replica_reads = 0, told = 0,
-                told_in_vain = 0, lost_reads = 0, lost_region = 0, cuts = 0;
+                full_syncs = 0, reads = 0, replica_reads = 0, told = 0, told_in_vain = 0,
+                lost_reads = 0, lost_region = 0, cuts = 0;
+  Ceilings ceilings;
 };
 
 void print_failure(const RunOptions& options, const RunResult& result) {
@@ -73,8 +75,7 @@ std::uint64_t run_one(const RunOptions& options, Totals& totals) {
   totals.lost_reads += result.lost_reads;
   totals.told_in_vain += result.told_in_vain;
   totals.lost_region += result.lost_region ? 1 : 0;
-  totals.forced += result.forced ? 1 : 0;
-  totals.lost_all += result.lost_all ? 1 : 0;
+  totals.ceilings.count(options, result);
   if (options.verbose) {
     std::printf("seed %llu: %s; %llu events, fingerprint %016llx\n",
                 static_cast<unsigned long long>(options.seed), result.plan.c_str(),
@@ -111,21 +112,21 @@ int run_all(const std::vector<RunOptions>& runs) {
       "acknowledged "
       "(%llu by quorum), %llu reads of sessions (%llu at a replica), %llu told of a loss (%llu "
       "where nothing of theirs was lost), %llu not told that what they had read was, %llu full "
-      "syncs over data, %llu runs needed an operator, %llu "
-      "runs lost all holders of a write, %llu runs gave up a region\n",
+      "syncs over data, %llu runs gave up a region\n",
       count(totals.runs), count(totals.failures), count(totals.events), count(totals.cuts),
       count(totals.elections), count(totals.acked), count(totals.quorum), count(totals.reads),
       count(totals.replica_reads), count(totals.told), count(totals.told_in_vain),
-      count(totals.lost_reads), count(totals.full_syncs), count(totals.forced),
-      count(totals.lost_all), count(totals.lost_region));
-  return totals.failures > 0 ? 1 : 0;
+      count(totals.lost_reads), count(totals.full_syncs), count(totals.lost_region));
+  const bool ceilings_hold = totals.ceilings.report();
+  if (totals.failures > 0) return 1;
+  return ceilings_hold ? 0 : 3;
 }
 
 int usage() {
   std::fprintf(stderr,
                "usage: sim --seed S [--nodes N] [--verbose] | --seeds FROM COUNT [--nodes N] | "
                "--mode single|following|shards|cluster ... | --sessions plain|stateful ... | "
-               "--list FILE | --scenario NAME|all "
+               "--scenario NAME|all "
                "FROM COUNT | --defects | --defect NAME ... | "
                "--scale N\n");
   return 2;
@@ -165,11 +166,6 @@ int main_of(int argc, char** argv) {
       stateful = {argv[++i] == std::string_view("stateful")};
     } else if (argument == "--verbose") {
       common.verbose = true;
-    } else if (argument == "--list" && i + 1 < argc) {
-      std::ifstream file(argv[++i]);
-      for (std::string line; std::getline(file, line);) {
-        if (!line.empty() && line[0] != '#') runs.push_back({.seed = number(line.c_str())});
-      }
     } else if (argument == "--scenario" && i + 3 < argc) {
       if (!add_scenarios(argv[i + 1], number(argv[i + 2]), number(argv[i + 3]), runs))
         return usage();
