@@ -21,6 +21,7 @@
 #include "proxy/data/load.h"
 #include "proxy/data/role.h"
 #include "proxy/net/wire.h"
+#include "proxy/redis/blocked_command.h"
 #include "proxy/redis/entry.h"
 #include "session/pubsub.h"
 #include "session/request_framer.h"
@@ -143,6 +144,8 @@ struct Refused {
   std::shared_ptr<const Identity> identity;  // likewise; null: it was the one that judges logins
   size_t bytes = 0;                          // of memory
   std::vector<Reply> replies;                // empty: they have been sent again
+  // Copied from the client's own connection, which may close before a blocking command is resent.
+  BlockedCommand blocked;
 };
 
 // What a change of primary has cost the client's transaction.

@@ -89,6 +89,8 @@ class DedicatedUpstream final : public Upstream {
   bool amid_frame() const { return amid_line() || intake_.frame() != ReplyIntake::Frame::kNone; }
   // A blocking command is about to be queued.
   void begin_blocking();
+  // When the owner's blocking command began, and where. It must follow that command elsewhere.
+  BlockedCommand& blocked() { return blocked_; }
   // It hears a former primary out: that will end a blocked command, or answer a subscriber's QUIT.
   bool parked() const { return parked_since_ms_ != 0; }
   // Calls `tell` with Redis's id for the connection once it is ready in `epoch` or later, or

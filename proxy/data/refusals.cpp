@@ -30,8 +30,10 @@ bool state_allows_retry(const Client& client, const Upstream& from, const Entry&
 // The connection that refused may have closed. It need not have had the client's identity: SELECT
 // and AUTH are asked on connections of other identities.
 Upstream& connection_like(Pool& pool, Client& client, const Refused& refused) {
-  if (refused.role == Role::kDedicated)
-    return client.dedicated != nullptr ? *client.dedicated : pool.lend(client);
+  if (refused.role == Role::kDedicated) {
+    if (client.dedicated == nullptr) pool.lend(client).blocked() = refused.blocked;
+    return *client.dedicated;
+  }
   if (defective(Defect::kRepeatedAsAnother)) return pool.shared(*client.identity, refused.role);
   if (refused.identity == nullptr) return pool.login_judge();
   const Identity& identity = *refused.identity;
@@ -107,6 +109,7 @@ bool Refusals::begin(Upstream& from, Client& client, const Reply& reply) {
   client.refused->due_ms = 0;
   client.refused->role = from.role();
   client.refused->identity = from.identity() ? from.identity()->shared_from_this() : nullptr;
+  if (&from == client.dedicated) client.refused->blocked = client.dedicated->blocked();
   if (entry.bound) {  // the answered part of the transaction is outstanding again
     client.refused->replies = client.dedicated->transaction().take();
     client.owed.add(&from, static_cast<uint32_t>(client.refused->replies.size()));
