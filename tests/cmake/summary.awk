@@ -8,7 +8,7 @@ function skipped(what, why) {
 /^[0-9]+\/[0-9]+ Test: / { entry = $3 }
 /^skipped: / { skipped(entry, substr($0, length("skipped: ") + 1)) }
 /^skip +[^ ]+: / { skipped(entry " " substr($2, 1, length($2) - 1), substr($0, index($0, ": ") + 2)) }
-/^ok .* at the second try$/ { print "== missed a deadline, and passed at the second try: " entry " " $2 }
+/^ok .* at the second try: / { print "== passed at the second try: " entry " " $2 substr($0, index($0, ": ")) }
 /^cpu: .* user, .* system$/ {
   printf "%6.0f s  %s\n", $2 + $4, entry | ("sort -rn >" cpu_file)
   cpu_seconds += $2 + $4

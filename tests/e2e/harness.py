@@ -30,8 +30,10 @@ import traceback
 import pki
 import sanitizer
 import seccomp
+import stalls
 from resp import TLS_PORTS, Client, Closed
 from sanitizer import is_sanitized
+from second_try import BRIEF_STALL_S, STALL_S, Late, NotStaged, evidence_for
 
 SKIP = 77
 LIBC = ctypes.CDLL(None, use_errno=True)
@@ -133,10 +135,6 @@ def loses_failed_logins():
     return version >= (7, 2) if kind == "redis" else version < (9,)
 
 
-class Late(AssertionError):
-    """Something did not come in time: azimuth's fault, or that of a machine that had other things to do."""
-
-
 class Broken(AssertionError):
     """A guarantee does not hold: a write lost or done twice, a stale read."""
 
@@ -150,9 +148,21 @@ def held(holds, what):
         raise Broken(what)
 
 
-def in_time(done, what):
+def in_time(done: object, what: object, since: float | None = None, stall_s: float = STALL_S) -> None:
+    """Asserts something that only a stall of the machine may prevent. `Late` explains the arguments."""
     if not done:
-        raise Late(what)
+        raise Late(what, since, stall_s)
+
+
+def promptly(done: object, what: object, since: float | None = None) -> None:
+    """Like in_time, where a stall of tens of milliseconds is enough to prevent it."""
+    in_time(done, what, since, BRIEF_STALL_S)
+
+
+def staged(came_about: object, what: str) -> None:
+    """Asserts that the test has reached the situation that it wants to judge. `what` says what went otherwise."""
+    if not came_about:
+        raise NotStaged(what)
 
 
 def wait_until(condition, seconds=20.0, what="condition"):
@@ -166,7 +176,7 @@ def wait_until(condition, seconds=20.0, what="condition"):
             return value
         sanitizer.check_ended()
         if time.monotonic() > deadline:
-            raise Late(f"not within {seconds} s: {what}")
+            raise Late(f"not within {seconds} s: {what}", since=deadline - seconds)
         time.sleep(pause)
         pause = min(pause * 1.5, 0.05)
 
@@ -617,9 +627,6 @@ def parse_options(description, add=None):
     return options
 
 
-LATE = (Late, TimeoutError, subprocess.TimeoutExpired)
-
-
 def skip_if_unfit(function, options):
     if options.azimuth == "direct" and getattr(function, "only_azimuth", False):
         raise Skipped("nothing to see on redis-server itself")
@@ -630,9 +637,10 @@ def skip_if_unfit(function, options):
         raise Skipped(f"{kind} {version[0]}.{version[1]} has no such thing")
 
 
-def attempt(function, options):
-    """Runs one test. Returns its trouble as text, or None, and whether all that went wrong is a missed deadline."""
-    stage, trouble, late = Stage(options), None, False
+def attempt(function, options, watcher):
+    """Runs one test. Returns its trouble and the evidence for a second try, each as text or None."""
+    stage, trouble, evidence = Stage(options), None, None
+    watcher.take()  # stalls of earlier tests explain nothing
     try:
         function(stage)
     except Skipped:
@@ -641,27 +649,18 @@ def attempt(function, options):
     except sanitizer.Report:
         trouble = traceback.format_exc(chain=False)
     except Exception as error:  # a test that fails must not stop the others
-        trouble, late = traceback.format_exc(), is_late(error)
+        evidence = evidence_for(error, watcher.take())
+        trouble = traceback.format_exc()
     try:
         stage.close(trouble is not None)
     except AssertionError:
-        trouble, late = trouble or traceback.format_exc(), False
+        trouble, evidence = trouble or traceback.format_exc(), None
     try:
         sanitizer.check_ended()
     except sanitizer.Report as report:  # the cause of whatever else the test has seen
-        trouble, late = f"azimuth died of a sanitizer's report:\n{report}\n", False
+        trouble, evidence = f"azimuth died of a sanitizer's report:\n{report}\n", None
     sanitizer.forget_all()
-    return trouble, late
-
-
-def is_late(error):
-    """Whether this is a missed deadline, and not one that was missed in cleaning up after a wrong answer."""
-    if not isinstance(error, LATE):
-        return False
-    while error := error.__context__:
-        if isinstance(error, AssertionError) and not isinstance(error, Late):
-            return False
-    return True
+    return trouble, evidence
 
 
 def chosen_tests(words):
@@ -675,8 +674,7 @@ def chosen_tests(words):
 def run(description, add=None):
     """Runs all tests of the calling program and exits with ctest's code.
 
-    A test that misses a deadline is run once more, since the machine may have had other things to do, and its name
-    stands in the last lines of tests/run.sh. Everything else fails at once.
+    second_try.py decides whether a failed test runs once more. The last lines of tests/run.sh name each such test.
     """
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
     options = parse_options(description, add)
@@ -687,6 +685,7 @@ def run(description, add=None):
     with_server = f" --server {options.server}" if options.server else ""
     with_server += " --tls" if options.tls else ""
     passed, failed = 0, []
+    watcher = stalls.Watcher()
     began = time.monotonic()
     for function in chosen_tests(options.only):
         name = function.__name__
@@ -694,10 +693,10 @@ def run(description, add=None):
         again = f"again: {program} --azimuth {options.azimuth}{with_server} --seed {options.seed} --only {name}"
         try:
             skip_if_unfit(function, options)
-            trouble, retried = attempt(function, options)
-            if retried:
-                print(f"AGAIN  {name} ({time.monotonic() - start:.2f} s)\n{trouble}{again}", flush=True)
-                trouble, _ = attempt(function, options)
+            trouble, evidence = attempt(function, options, watcher)
+            if evidence:
+                print(f"AGAIN  {name} ({time.monotonic() - start:.2f} s): {evidence}\n{trouble}{again}", flush=True)
+                trouble, _ = attempt(function, options, watcher)
         except Skipped as why:
             print(f"skip   {name}: {why}", flush=True)
             continue
@@ -707,7 +706,7 @@ def run(description, add=None):
             print(f"FAIL   {name} ({took:.2f} s)\n{trouble}{again}", flush=True)
         else:
             passed += 1
-            print(f"ok     {name} ({took:.2f} s){' at the second try' if retried else ''}", flush=True)
+            print(f"ok     {name} ({took:.2f} s){f' at the second try: {evidence}' if evidence else ''}", flush=True)
     took = time.monotonic() - began
     print(f"load: {took:.0f} s, {100 * sum(os.times()[:4]) / max(took, 1):.0f} % of a core")
     if failed:
