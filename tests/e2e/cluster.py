@@ -9,7 +9,7 @@ import time
 
 import harness
 import sanitizer
-from harness import RedisServer, free_port, in_time, server_has, spawn, terminate, wait_until
+from harness import RedisServer, free_port, in_time, promptly, server_has, spawn, terminate, wait_until
 from holding import GIVEN_UP, refused
 from node import get_page
 from resp import Client, Closed
@@ -297,7 +297,7 @@ class Cluster:
             self.check_lease()
             epochs = sum(len(node.events("leads")) for node in self.members())
             for node in self.members():
-                in_time(len(node.events("leads") + node.events("sync_started")) >= epochs, f"{node.id} missed an epoch")
+                promptly(len(node.events("leads") + node.events("sync_started")) >= epochs, f"{node.id} missed an epoch")
         assert now == before, (now, before, [node.events("sync_started") for node in self.members()])
 
     def stop(self):

@@ -244,7 +244,7 @@ def subscribers_move_to_a_successor_that_has_never_led(stage: Stage) -> None:
         for each in subscribers:
             each.cmd("SUBSCRIBE", "news")
         switch_over(cluster, successor)
-        harness.in_time(not any(node.events("subscriber_not_moved") for node in cluster.nodes), "all were moved")
+        harness.promptly(not any(node.events("subscriber_not_moved") for node in cluster.nodes), "all were moved")
         change(successor, "PUBLISH news moved", [password])
         assert [each.read() for each in subscribers] == [[b"message", b"news", b"moved"]] * len(subscribers)
 

@@ -130,7 +130,7 @@ def i4_a_read_behind_a_message_sees_what_was_written_before_it(stage: Stage) -> 
                             reason = route(reader, "GET", "k")[1]
                             held(reader.cmd("GET", "k") == value, f"an old value after {command}")
                     # The message has brought its position along, so a read need not ask the primary for it.
-                    harness.in_time(reason != "write-in-flight", reason)
+                    harness.promptly(reason != "write-in-flight", reason)
 
 
 @only_azimuth

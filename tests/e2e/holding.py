@@ -1,4 +1,4 @@
-"""Tells a command that azimuth gave up on because time ran out, which gets a second try, from a wrong reply."""
+"""Tells a command that azimuth gave up on because time ran out, which a stall may explain, from a wrong reply."""
 import time
 from collections.abc import Callable, Sequence
 from typing import Any

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 import harness
 import node_modules
 from cluster import Cluster
-from harness import in_time, needs, only_azimuth, wait_until
+from harness import needs, only_azimuth, promptly, wait_until
 from load import DISCONNECTED, reply_or_disconnect
 from queues import WORKERS, BullMq, Celery, Rq, Sidekiq, SupervisedRq
 from resp import Closed, RespError
@@ -128,7 +128,7 @@ def celerys_control_subscription_ends_only_with_a_dead_primary(stage):
         cluster.wait_primary(but=first)
         second = cluster.wait_whole()
         pongs = [reply_or_disconnect(client, "PING") for client in workers + others]
-        in_time(DISCONNECTED not in pongs, "a subscriber was not moved in time")
+        promptly(DISCONNECTED not in pongs, "a subscriber was not moved in time")
         assert pongs == [[b"pong", b""]] * 4, pongs
         second.redis.kill()
         cluster.wait_primary(but=second)

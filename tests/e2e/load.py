@@ -109,7 +109,7 @@ class Loops:
             if not behind:
                 return
             if time.monotonic() > deadline:
-                raise Late(f"{behind} do not get on: {self.summary()}")
+                raise Late(f"{behind} do not get on: {self.summary()}", since=deadline - seconds)
             time.sleep(0.002)
 
     def stop(self) -> None:

@@ -130,8 +130,8 @@ class Reader:
 
         try:
             wait_until(agrees, PATIENCE_SECONDS)
-        except Late:
-            raise Late(step.complaint(printed)) from None
+        except Late as late:
+            raise Late(step.complaint(printed), late.since) from None
         return printed
 
 

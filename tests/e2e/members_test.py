@@ -6,7 +6,7 @@ import sys
 
 import harness
 from cluster import Cluster
-from harness import held, in_time, only_azimuth, wait_until
+from harness import held, only_azimuth, staged, wait_until
 from resp import RespError
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "faults"))
@@ -81,7 +81,7 @@ def from_one_to_three_zones_to_a_second_region_and_back_to_one_under_clients(sta
         verdict = check_sessions(history)
         print(f"       {verdict}\n       {summary(history)}", flush=True)
         held(not verdict.violations and not verdict.lost, verdict)
-        in_time(verdict.judged > 200, f"hardly a read: {verdict}")
+        staged(verdict.judged > 200, f"hardly a read: {verdict}")
         assert voters(stays) == ["e1"] and stays.status()["primary"] == "e1", stays.status()
         for node in cluster.nodes:
             if node is not stays:

@@ -69,8 +69,8 @@ def connections_stay_shared(connect: Connect, servers: list[RedisServer], key: s
         expect(client.cmd("CLIENT", "MAINT_NOTIFICATIONS", "ON"),
                "ERR unknown subcommand 'MAINT_NOTIFICATIONS'. Try CLIENT HELP.")
         expect(client.pipeline(["JSON.GET", key], ["FT.SEARCH", "index", key], *more), [0] * (2 + len(more)))
-    # Azimuth renews some connections of its own every second, so a slow run is tried again.
-    harness.in_time(total(servers, "stats", "total_connections_received") - before < 45, "few connections are made")
+    # Azimuth renews some connections of its own every second, so a slow run counts more.
+    harness.promptly(total(servers, "stats", "total_connections_received") - before < 45, "few connections are made")
 
 
 def play(connect: Connect, servers: list[RedisServer], keys: list[str]) -> None:

@@ -5,7 +5,7 @@ import time
 
 import harness
 from cluster import Cluster, ClusterNode
-from harness import Stage, in_time, only_azimuth, wait_until
+from harness import Stage, only_azimuth, promptly, wait_until
 from reading import is_told_of_loss, reads_next_door, replicas_of, route
 from resp import Client
 
@@ -87,7 +87,7 @@ def announcements_end_with_the_writes(stage: Stage) -> None:
         before = primary.status()["cluster"]["datagrams"]["sent"]
         time.sleep(1)
         sent = primary.status()["cluster"]["datagrams"]["sent"] - before
-        in_time(sent < 140 * (time.monotonic() - began), f"an idle primary has sent {sent} datagrams")
+        promptly(sent < 140 * (time.monotonic() - began), f"an idle primary has sent {sent} datagrams")
 
 
 if __name__ == "__main__":

@@ -12,7 +12,7 @@ import time
 import harness
 from between import QUORUM, SAFE, BetweenAll
 from cluster import Cluster
-from harness import held, in_time, only_azimuth, wait_until
+from harness import held, in_time, only_azimuth, staged, wait_until
 from holding import wait_reply, within_hold
 from resp import Closed, encode, parse, split_frames
 
@@ -237,7 +237,7 @@ def quorum_goes_on_while_a_member_copies(stage):
                     assert client.cmd("AZIMUTH", "CONSISTENCY", "strong") == "OK"
                     reply = client.cmd("GET", f"during{round_}")
                     held(reply == b"v", f"a strong read at {node.name}: {reply}")
-        in_time(copies(), "the copy was over before anything was shown")
+        staged(copies(), "the copy was over before anything was shown")
         delay_of_a_key(0)
         cluster.wait_whole()
 

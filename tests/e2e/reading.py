@@ -1,10 +1,11 @@
 """What tests of reads at replicas have in common: where a read goes, and how a write gets lost."""
 import contextlib
+import time
 import os
 import signal
 from collections.abc import Callable
 
-from harness import Late, wait_until
+from harness import Late, promptly, wait_until
 from holding import HOLD_MS
 from resp import Client, Closed
 
@@ -70,10 +71,10 @@ def whole_pipeline_counts(client: Client, key: str, primary_info: Callable[[str]
 def reads_the_past(client, key="k", value=b"old"):
     """It is served by the replica that lags: nothing that it has seen forbids it. (A replica that is silent for a
     moment, on a busy machine, is not read either.)"""
+    asked = time.monotonic()
     got = client.cmd("GET", key)
     assert isinstance(got, bytes), got
-    if got != value:
-        raise Late(f"{got!r} is not from the replica that lags")
+    promptly(got == value, f"{got!r} is not from the replica that lags", since=asked)
 
 
 def lose_a_write(cluster, client, primary, seen_by=(), meanwhile=None, repeated_by=(), then=None):

@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import harness
 from cluster import Cluster
-from harness import in_time, only_azimuth, wait_until
+from harness import only_azimuth, promptly, staged, wait_until
 from reading import lose_a_write, reads, reads_next_door, reads_the_past, replicas_of, route
 from resp import encode
 
@@ -302,7 +302,7 @@ def bounded_staleness_shows_nothing_older(stage):
                     if value < i:  # version value + 1 was acknowledged at when[value]
                         assert when[value] >= asked - 0.3, (value, i, asked - when[value])
                     time.sleep(0.005)
-                in_time(reads(near).get("stale-bound", 0) > 0, "a read that the bound keeps from the replica")
+                staged(reads(near).get("stale-bound", 0) > 0, "the bound has kept no read from the replica")
                 direct.cmd("CLIENT", "UNPAUSE")
             reads_next_door(client)
             for bad in (["nonsense"], ["bounded-staleness"], ["bounded-staleness", "-1"], ["causal", "5"],
@@ -438,7 +438,7 @@ def i4_a_sidecar_reads_at_a_replica_of_its_region(stage):
                 assert client.cmd("SET", "k", str(i)) == "OK"
                 assert client.cmd("GET", "k") == str(i).encode()
             served = reads(sidecar)
-            in_time(served.get("read-region", 0) > 50, f"reads in the region: {served}")
+            promptly(served.get("read-region", 0) > 50, f"reads in the region: {served}")
             # It stops: the reads go on elsewhere, and come back to one that answers.
             replica = cluster.by_id(node)
             os.kill(replica.redis.process.pid, signal.SIGSTOP)

@@ -4,7 +4,7 @@ import threading
 import harness
 from cluster import Cluster
 from fence import FENCE, refusals
-from harness import in_time, only_azimuth, wait_until
+from harness import only_azimuth, staged, wait_until
 from holding import wait_reply
 from resp import encode
 
@@ -36,7 +36,7 @@ def refused_writes_are_sent_again_in_their_order(stage):
                     expected += [value + 1, str(value).encode(), "list"]
                 assert ask(client, commands) == expected, (node.id, durability)
                 assert client.cmd("LRANGE", name, "0", "-1") == [str(value).encode() for value in range(200)]
-                in_time(refusals(primary.redis) > before + 1, "the fence refused nothing")
+                staged(refusals(primary.redis) > before + 1, "the fence refused nothing")
 
 
 class Fence:

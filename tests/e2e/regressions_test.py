@@ -10,7 +10,7 @@ import socket
 import time
 
 import harness
-from harness import in_time, only_azimuth, test, wait_until
+from harness import only_azimuth, staged, test, wait_until
 from holding import HOLD_MS, wait_reply
 from node import get_page
 from resp import RespError, encode
@@ -275,7 +275,7 @@ def a_large_request_may_come_to_its_end_while_azimuth_stops(stage):
             whole.send_raw(request[sent:])
         reply = whole.read()
         if str(reply).startswith("CLUSTERDOWN azimuth: this node stops"):
-            in_time(time.monotonic() - began < 0.5, "the request may have paused for kDrainStallMsMax")
+            staged(time.monotonic() - began < 0.5, "the request may have paused for kDrainStallMsMax")
         assert reply == "OK", reply
         assert whole.read_to_end(timeout=20) == b""
         assert half.read_to_end(timeout=20).startswith(b"-CLUSTERDOWN azimuth: this node stops")

@@ -9,7 +9,7 @@ import time
 
 import harness
 from cluster import Cluster
-from harness import in_time, only_azimuth, wait_until
+from harness import only_azimuth, staged, wait_until
 from reading import is_told_of_loss, lagging, lose_a_write, reads, reads_next_door, reads_the_past, replicas_of, route
 
 # A replica that applies nothing is read all the same by whoever has not seen more, unless it is in the primary's region.
@@ -111,7 +111,7 @@ def i4_a_pool_that_pipelines_on_all_workers_reads_its_own_writes(stage):
                 each.join()
         assert not faults, faults[:5]
         assert min(acknowledged) == 399 * 5 + 4, acknowledged
-        in_time(reads(near).get("read-local", 0) > 0, f"no local read: {reads(near)}")
+        staged(reads(near).get("read-local", 0) > 0, f"no local read: {reads(near)}")
 
 
 @only_azimuth
@@ -164,7 +164,7 @@ def i4_a_pool_s_reads_never_go_back(stage):
                 assert look(clients, 500) == 0
                 read_at.redis.restart()
                 assert look(clients, 1000) == 0
-                in_time(reads(sidecar).get("read-region", 0) > 50, f"few reads at replicas: {reads(sidecar)}")
+                staged(reads(sidecar).get("read-region", 0) > 50, f"few reads at replicas: {reads(sidecar)}")
         finally:
             stop.set()
             thread.join()

@@ -142,7 +142,8 @@ def a_long_script_disconnects_nobody_with_a_primary_or_without(stage: Stage) -> 
             try:
                 assert [each.cmd("GET", "k") for each in (other, beside)] == [b"v", b"v"]
             except Closed as error:
-                raise harness.Late("the script was killed after the last try of a read") from error
+                raise harness.Late("the script was killed after the last try of a read",
+                                   stall_s=harness.BRIEF_STALL_S) from error
             assert "Script killed" in str(client.read())
 
 

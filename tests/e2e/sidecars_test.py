@@ -10,7 +10,7 @@ import time
 
 import harness
 from cluster import Cluster, ClusterNode
-from harness import in_time, only_azimuth, wait_until
+from harness import in_time, only_azimuth, promptly, wait_until
 from reading import is_told_of_loss, lose_a_write, reads, replicas_of, route
 
 IDLE_S = 25  # kSparingIdleMsMax, and time for a busy machine
@@ -157,7 +157,7 @@ def nodes_spread_over_equal_replicas(stage):
                 wait_until(at_home, 20, "reads at home")
                 homes.append(home)
         # While a home that was late is left, the other replica passes for it.
-        in_time(homes.count(one) in (2, 3, 4), f"homes {[each.id for each in homes]}")
+        promptly(homes.count(one) in (2, 3, 4), f"homes {[each.id for each in homes]}")
 
 
 @only_azimuth
@@ -207,7 +207,7 @@ def what_a_slow_home_does_not_get_done_the_other_replica_answers(stage):
             before = gets(other)
             for _ in range(50):
                 read(clients)
-            in_time(gets(other) - before >= 500, "few reads at the other one while its home sleeps")
+            promptly(gets(other) - before >= 500, "few reads at the other one while its home sleeps")
             direct.read()
         wait_until(lambda: reads_by(home, other, lambda: [read(clients[:1]) for _ in range(20)])[0] >= 10, 20, "reads at home")
         for each in clients:

@@ -12,7 +12,7 @@ import time
 
 import harness
 from cluster import Cluster
-from harness import held, in_time, only_azimuth, wait_until
+from harness import held, in_time, only_azimuth, staged, wait_until
 from resp import Closed
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "faults"))
@@ -381,7 +381,7 @@ def of_two_new_members_the_second_waits_for_its_neighbour_and_not_for_the_primar
         wait_until(lambda: waiting not in syncs("waiting"), 60, "its turn")
         took = time.monotonic() - began
         assert not any("no stream comes" in line for line in a1.events("tunnel_source")), a1.events("tunnel_source")
-        in_time(took > 11, f"it was seen to wait for only {took:.1f} s")  # else nothing was shown
+        staged(took > 11, f"it was seen to wait for only {took:.1f} s")
         wait_until(lambda: len(syncs("done")) == 2, 60, "both copies")
         assert {name: int(cluster.by_id(name).redis_info("sync_full")) for name in copies} == copies, "a copy across zones"
         cluster.wait_whole()

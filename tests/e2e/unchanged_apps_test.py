@@ -20,7 +20,7 @@ from typing import Any
 
 import node_modules
 from cluster import Cluster, ClusterNode
-from harness import Skipped, Stage, held, in_time, needs, only_azimuth, only_plain, spawn, wait_until
+from harness import Skipped, Stage, held, in_time, needs, only_azimuth, only_plain, promptly, spawn, wait_until
 from load import Loop, Loops, Repeater
 from queues import BeeQueue, BullMq, Celery, JobQueue, Sidekiq
 from reading import replicas_of, route
@@ -205,7 +205,7 @@ def a_rolling_restart_costs_no_reconnect_no_error_and_no_job(stage: Stage) -> No
         # A node that stalls for a second may disconnect a subscriber.
         after = connections()
         closed = [line for number, line in before.items() if number not in after]
-        in_time(not closed, f"connections have ended: {closed}")
+        promptly(not closed, f"connections have ended: {closed}")
         complaints = [log.read_bytes()[size:] for log, size in zip(logs, said)]
         assert not any(complaints), complaints
         for queue, feeder in zip(queues, feeders):

@@ -134,8 +134,7 @@ def monitor_shows_reads_at_replicas_of_all_nodes(stage: Any) -> None:
                 for monitor in (near, far):
                     lines = lines_until(monitor, '"last"')
                     assert sum(line.endswith(r'] "GET" "hot\"\xff"') for line in lines) == 20, lines
-                if local != 21:
-                    raise harness.Late(f"only {local} reads were made at a replica")
+                harness.staged(local == 21, f"only {local} reads were made at a replica")
                 assert re.fullmatch(rf'\d+\.\d{{6}} \[0 {address_of(app)}\] "GET" "last"', lines[-1]), lines[-1]
                 assert denied.cmd("PING") == "PONG"
                 if harness.server_has((6, 2)):

@@ -12,7 +12,7 @@ from slow_replica import Load, SlowReplica, offset_of
 
 import harness
 from cluster import Cluster
-from harness import in_time, only_azimuth, wait_until
+from harness import in_time, only_azimuth, promptly, wait_until
 from resp import RespError, encode
 
 # A ramp that is short enough to be seen in seconds.
@@ -104,10 +104,10 @@ def a_slow_replica_slows_writes_and_nothing_else(stage):
         assert 0 < max(delays) <= 50, delays
         (near, near_slow), (far, far_slow), (reads, reads_slow) = bins
         in_time(back_s < 2 or stage.slow, f"it took {back_s} s")
-        in_time(near_slow > near and far_slow > far, f"who writes was not slowed: {bins}")
-        in_time(written < 0.8, f"as much was written as before: {written}")
+        promptly(near_slow > near and far_slow > far, f"who writes was not slowed: {bins}")
+        promptly(written < 0.8, f"as much was written as before: {written}")
         # (With the writers waiting, there is more of the machine for them.)
-        in_time(reads_slow < reads * 3 + 2, f"reads were slowed: {bins}")
+        promptly(reads_slow < reads * 3 + 2, f"reads were slowed: {bins}")
         for load in group.loads:
             load.end()
         assert primary.events("writes_slowed") and not primary.events("replica_hopeless"), primary.log()[-2000:]
@@ -204,16 +204,16 @@ def writes_wait_once_and_reads_never(stage):
                     if expected:  # an eighth early at most, and not once for each request
                         whole = DELAY_MS * (len(large) // PIECE if name == "a large value" else 1)
                         assert whole * 0.8 < took, (node.id, name, took)
-                        in_time(took < whole + DELAY_MS or stage.slow, f"{node.id} {name}: {took} ms")
+                        promptly(took < whole + DELAY_MS or stage.slow, f"{node.id} {name}: {took} ms")
                     else:
-                        in_time(took < DELAY_MS / 2 or stage.slow, f"{node.id} {name}: {took} ms")
+                        promptly(took < DELAY_MS / 2 or stage.slow, f"{node.id} {name}: {took} ms")
         # A hand-over does not wait for it, and leaves nothing of it.
         cluster.switch_over(primary, other.id)
         slow.redis.process.send_signal(signal.SIGCONT)
         successor = cluster.wait_whole()
         assert successor is other, successor.id
         wait_until(lambda: pressure_on(successor, slow)[0] == 0, 10, "no delay")
-        in_time(min(asked(primary, ("SET", "a", 4))[0] for _ in range(3)) < DELAY_MS / 2, "writes wait yet")
+        promptly(min(asked(primary, ("SET", "a", 4))[0] for _ in range(3)) < DELAY_MS / 2, "writes wait yet")
         cluster.wait_same_data()
 
 

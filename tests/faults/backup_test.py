@@ -27,7 +27,7 @@ from splits import BASIC_RIGHTS, ask, at_redis, cluster_with_login
 import harness
 from cluster import Cluster, ClusterNode
 from followed import Follower, group
-from harness import RedisServer, Stage, in_time, memory_kib, only_azimuth, only_plain, wait_until
+from harness import RedisServer, Stage, memory_kib, only_azimuth, only_plain, staged, wait_until
 from node import Node
 from resp import encode
 
@@ -73,7 +73,7 @@ def overlap_a_snapshot(stage: Stage, node: Node | ClusterNode, source: RedisServ
         seen = len(source.log())
         other.send_raw(encode(["SYNC"]))
         child = int(wait_until(lambda: re.search(rb"started by pid (\d+)", source.log()[seen:]), what="fork")[1])
-        in_time(os.path.exists(f"/proc/{child}"), "the snapshot is over")
+        staged(os.path.exists(f"/proc/{child}"), "the snapshot is over")
         os.kill(child, signal.SIGSTOP)
         try:
             admin.cmd("CONFIG", "SET", "rdb-key-save-delay", 0)

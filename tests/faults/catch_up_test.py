@@ -10,7 +10,7 @@ from netns import PlacedCluster
 
 import harness
 from cluster import Cluster
-from harness import in_time, only_azimuth, wait_until
+from harness import only_azimuth, staged, wait_until
 from load import Loops, Repeater
 
 VALUE = "v" * 1000
@@ -88,7 +88,7 @@ def one_that_was_cut_off_for_5_s_is_streamed_what_it_missed(stage):
             time.sleep(5)  # the fault itself
             plug_in(replica)
             missed = (writer.done - before) * BATCH_BYTES
-            in_time(missed > 2 << 20, f"{missed} bytes: a backlog of 1 MiB would have done")
+            staged(missed > 2 << 20, f"{missed} bytes: a backlog of 1 MiB would have done")
             wait_until(lambda: events_since(replica, "sync_started", began[0]), what="the replica asks")
             wait_until(lambda: sync_of(replica)["state"] == "done", what="the replica has caught up")
             writers.stop()
@@ -184,7 +184,7 @@ def of_two_that_need_a_full_copy_one_waits_and_a_partial_sync_does_not(stage):
         assert fields(third.events("sync_done")[-1])["how"] == "partial"
         going = set(states())
         assert going <= {first.id, second.id}, going
-        in_time(len(going) == 2, "the copies are to go on meanwhile")
+        staged(len(going) == 2, "a copy has ended before the partial sync")
         # Never two at a time, and both come to their end.
         most = 0
 

@@ -18,7 +18,7 @@ from sessions import (CarelessSession, Load, PooledSession, ScatteredSession, Se
 
 import harness
 from cluster import Cluster
-from harness import Stage, held, in_time, only_azimuth
+from harness import Stage, held, in_time, only_azimuth, staged
 from reading import USUAL_USERS
 
 BOUND_MS, BOUND_WRITES = 150, 20
@@ -138,7 +138,7 @@ def thaw(_, node):
 
 
 # --- the judging ---------------------------------------------------------------------------------
-# (A busy machine does little in a few seconds; what has not come up in them says nothing: in_time.)
+# (A busy machine does little in a few seconds; what has not come up in them says nothing: `staged`.)
 
 
 def tell(load, history, verdict):
@@ -149,7 +149,7 @@ def check_causal(load, history, failovers=()):
     verdict = check_sessions(history, failovers)
     tell(load, history, verdict)
     held(not verdict.violations, verdict)
-    in_time(verdict.judged > 150, f"hardly a read: {verdict}")
+    staged(verdict.judged > 150, f"hardly a read: {verdict}")
     return verdict
 
 
@@ -166,7 +166,7 @@ def causal_sessions_hold_while_replicas_lag(stage):
         print(f"       {local} reads at replicas", flush=True)
         verdict = check_causal(load, history)
         held(not verdict.lost, verdict)
-        in_time(local > verdict.judged / 20, f"only {local} of {verdict.judged} reads were at replicas")
+        staged(local > verdict.judged / 20, f"only {local} of {verdict.judged} reads were at replicas")
 
 
 @only_azimuth
@@ -189,7 +189,7 @@ def causal_sessions_hold_while_replicas_resync(stage):
         print(f"       {local} reads at replicas since the last resync", flush=True)
         verdict = check_causal(load, history)
         held(not verdict.lost, verdict)
-        in_time(local > 0, "no read was at a replica")
+        staged(local > 0, "no read was at a replica")
 
 
 @only_azimuth
@@ -214,7 +214,7 @@ def causal_sessions_of_several_connections_hold_while_replicas_lag_and_primaries
             failovers = fail_over_and_again(stage, cluster, load, kinds)
             history = load.stop()
         verdict = check_causal(load, history, failovers)
-        in_time(local > 50, f"only {local} of {verdict.judged} reads were at replicas")
+        staged(local > 50, f"only {local} of {verdict.judged} reads were at replicas")
 
 
 @only_azimuth
@@ -285,8 +285,8 @@ def bounded_staleness_holds_while_replicas_lag(stage):
             verdict = check(history, bound, judged=lambda op, level=level: op.level == level)
             print(f"       {level}: {verdict}; {local} reads at replicas", flush=True)
             held(not verdict.violations, verdict)
-            in_time(verdict.judged > 50, f"hardly a read: {verdict}")
-        in_time(local > 20, "hardly a read was at a replica")
+            staged(verdict.judged > 50, f"hardly a read: {verdict}")
+        staged(local > 20, "hardly a read was at a replica")
 
 
 @only_azimuth
@@ -323,7 +323,7 @@ def check_strong(stage: Stage, kind: type[Session]) -> None:
         verdict = check_linearizable(history)
         tell(load, history, verdict)
         held(not verdict.violations, verdict)
-        in_time(verdict.judged > 100, f"hardly a read: {verdict}")
+        staged(verdict.judged > 100, f"hardly a read: {verdict}")
 
 
 # --- and the judges do find what is not promised -----------------------------------------------------
@@ -360,7 +360,7 @@ def find_out(stage, guarantees, judge=broken_in, workers=1, **options):
             print(f"       found: {sorted(found)}; {summary(history)}", flush=True)
             if not missing:
                 return
-    in_time(not missing, f"lag was injected, and {missing} was never broken")
+    staged(not missing, f"lag was injected, and {missing} was never broken")
 
 
 @only_azimuth

@@ -6,7 +6,7 @@ import re
 from concurrent.futures import ThreadPoolExecutor
 
 import regions
-from harness import Stage, in_time, only_azimuth, wait_until
+from harness import Stage, only_azimuth, staged, wait_until
 from load import Loops, Repeater
 from netns import PlacedNode
 from regions import Regions
@@ -128,7 +128,7 @@ def a_write_is_sent_again_when_the_news_of_a_switchover_overtakes_its_refusal(st
             wait_until(lambda: streams_held() > held, 30, "the sidecar has heard of it")
             assert successor.cmd("CLIENT", "UNPAUSE") == "OK"
             switchover.result()
-            in_time(len(primary.events("hand_over")) == begun + 1, "the switchover needed another attempt")
+            staged(len(primary.events("hand_over")) == begun + 1, "the switchover needed another attempt")
             assert client.read() == 2
             assert client.cmd("LRANGE", "list", "0", "-1") == [b"first", b"second"]
 

@@ -12,7 +12,7 @@ from writers import Writers
 
 import harness
 from cluster import Cluster
-from harness import in_time, only_azimuth
+from harness import only_azimuth, staged
 
 
 def seconds_option(parser):
@@ -46,7 +46,7 @@ def loss_jitter_and_pauses_elect_nobody(stage):
                 writers.stop()
                 status = cluster.wait_primary().status()
                 print(f"       {pauses} pauses, epoch {epoch} -> {status['epoch']}, {writers.summary()}", flush=True)
-                in_time(status["epoch"] == epoch or longest < 0.6, f"a pause of 0.3 s took {longest:.2f} s")
+                staged(status["epoch"] == epoch or longest < 0.6, f"a pause of 0.3 s took {longest:.2f} s")
                 assert status["epoch"] == epoch, "somebody was elected"
                 assert writers.audit(cluster.wait_primary().redis, []) == 0
     finally:

@@ -21,7 +21,7 @@ from splits import ask, at_redis, losers_of
 import harness
 import netns
 import node_modules
-from harness import Stage, held, in_time, only_azimuth, wait_until
+from harness import Stage, held, in_time, only_azimuth, staged, wait_until
 from netns import PlacedCluster, PlacedNode
 from queues import BullMq, Celery, JobQueue, Sidekiq
 
@@ -293,7 +293,7 @@ def play_cuts(stage: Stage, mode: str, first_variant: int) -> None:
     for row, counts in sorted(table.items()):
         print(f"       {row}: " + ", ".join(f"{counts[fate]} {fate}" for fate in fates), flush=True)
     held(not faults, "\n".join(faults))
-    in_time(table, "the minority adds jobs before it is fenced")
+    staged(table, "the minority was fenced before it added a job")
 
 
 @only_azimuth

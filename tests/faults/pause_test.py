@@ -13,7 +13,7 @@ from writers import Writers, check_takers
 
 import harness
 from cluster import Cluster, ClusterNode
-from harness import Stage, in_time, only_azimuth, wait_until
+from harness import Stage, only_azimuth, promptly, staged, wait_until
 from load import DISCONNECTED, reply_or_disconnect
 
 
@@ -108,7 +108,7 @@ def pauses_that_a_lease_survives_elect_nobody(stage):
                 writers.progress(3)
             writers.stop()
             cluster.wait_whole()
-            in_time(primary.status()["epoch"] == epoch or longest < 0.6, f"a pause of 0.3 s took {longest:.2f} s")
+            staged(primary.status()["epoch"] == epoch or longest < 0.6, f"a pause of 0.3 s took {longest:.2f} s")
             cluster.wait_same_data()
             assert writers.audit(primary.redis) == 0
         assert primary.status()["epoch"] == epoch, primary.log()[-3000:]
@@ -141,7 +141,7 @@ def i6_writes_wait_once_the_primary_is_silent(stage: Stage) -> None:
             replies = [reply_or_disconnect(client) for client in clients]
         waited = replies.count(1)
         assert replies == [DISCONNECTED] * (len(replies) - waited) + [1] * waited, replies
-        in_time(waited != 0, "the silence was noticed within half a second")
+        promptly(waited != 0, "the silence was noticed within half a second")
 
 
 @only_azimuth
@@ -156,7 +156,7 @@ def a_write_that_waited_does_not_run_once_its_client_has_left(stage: Stage) -> N
                     client.send("SET", number, "late")
                     time.sleep(0.05)  # spreads the writes over the fault
             wait_until(lambda: node.events("writes_abandoned"), what="the writes are dropped")
-        in_time("reason=silent" not in node.log(), "the link has outlived the pause")
+        staged("reason=silent" not in node.log(), "the pause has outlasted the link")
         with node.client(timeout=30) as client:
             wait_until(lambda: client.cmd("SET", "after", 1) == "OK")
             assert client.cmd("EXISTS", *range(10)) < 10
@@ -191,7 +191,7 @@ def a_lease_that_returns_disconnects_nobody(stage: Stage) -> None:
                 for client in queued:
                     client.send("EXEC")
             same = cluster.wait_primary().status()["epoch"] == epoch
-            in_time(same and "reason=silent" not in primary.log(), "the lease came back")
+            staged(same and "reason=silent" not in primary.log(), "the pause has cost the epoch or a link")
             assert [client.reply() for client in queued] == [[1]] * len(queued)
             writers.progress(5)
             writers.stop()

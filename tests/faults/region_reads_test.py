@@ -6,7 +6,7 @@ import secrets
 
 import regions
 from cluster import ClusterNode
-from harness import Stage, free_port, in_time, only_azimuth, wait_until
+from harness import Stage, free_port, only_azimuth, promptly, wait_until
 from netns import PlacedNode
 from reading import reads
 from regions import Regions
@@ -59,7 +59,7 @@ def quiet_nodes_read_in_their_region(stage: Stage) -> None:
         member = cluster["ap1"]
         with member.client() as client:
             assert client.cmd("GET", "k") == b"v"
-            in_time(nearby(member) == 1, f"reads: {reads(member)}")
+            promptly(nearby(member) == 1, f"reads: {reads(member)}")
             for count in (1000, 20000):
                 assert client.cmd("MGET", *(f"key:{i}" for i in range(count)), "k") == [None] * count + [b"v"]
             for _ in range(3):
@@ -71,10 +71,10 @@ def quiet_nodes_read_in_their_region(stage: Stage) -> None:
                 return nearby(member) == before + 2
             assert "not-replica-safe" not in {reason for reason, count in reads(member).items() if count}
             cluster.wait_same_data()
-            in_time(any(pure_reads_are_local() for _ in range(30)), f"reads: {reads(member)}")
+            promptly(any(pure_reads_are_local() for _ in range(30)), f"reads: {reads(member)}")
         with at_level(cluster["ap1s"], "consistent-prefix") as client:
             assert client.cmd("GET", "k") == b"v"
-            in_time(nearby(cluster["ap1s"]) == 1, f"reads: {reads(cluster['ap1s'])}")
+            promptly(nearby(cluster["ap1s"]) == 1, f"reads: {reads(cluster['ap1s'])}")
         for node in member, cluster["ap1s"]:
             wait_until(lambda: first_read_without_role_is_local(cluster, node), 30, f"a first read stays at {node.id}")
 

@@ -32,11 +32,11 @@ def lease_changed(since):
 
 
 def check_stall(since, what):
-    """A machine that stalls lets the hold time or a lease run out. Only with such proof is a failure merely late."""
+    """A machine that stalls lets the hold time or a lease run out. Only then may a stall explain the failure."""
     stalled = time.time() - since >= HOLD_S
     with contextlib.suppress(Late):
         stalled = stalled or wait_until(lambda: lease_changed(since), HOLD_S)
-    in_time(not stalled, f"the machine has stalled: {what}")
+    in_time(not stalled, f"the hold time or a lease has run out: {what}")
 
 
 def refusals_in(reply):

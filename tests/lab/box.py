@@ -27,7 +27,7 @@ import cgroups
 HERE = Path(__file__).resolve().parent
 sys.path += [str(HERE.parent / "e2e"), str(HERE.parent / "packaging")]
 from common import provided_by, skip  # noqa: E402
-from harness import LIBC, Late, in_time, wait_until  # noqa: E402
+from harness import LIBC, Late, staged, wait_until  # noqa: E402
 from resp import Client  # noqa: E402
 from tls_socket import TlsSocket  # noqa: E402
 
@@ -138,7 +138,7 @@ class Host:
         Kubernetes' daemons give up when their own deadlines pass, so an end deserves a second try too.
         """
         def started() -> bool:
-            in_time(self.has_daemon(daemon), f"{daemon} on {self.name} has ended")
+            staged(self.has_daemon(daemon), f"{daemon} on {self.name} has ended")
             return bool(condition())
 
         try:
