@@ -25,8 +25,8 @@ def get_page(port, path, method="GET", headers=None):
 
 
 def hang_up(process, done, what):
-    """SIGHUP, until it is done: TSan was seen to hold a signal back for good."""
-    for patience in (5, 10, 20):
+    """SIGHUP, and waits until it is done. A sanitizer's build gets up to three: TSan may hold a signal back for good."""
+    for patience in (5, 10, 20) if sanitizer.is_sanitized(os.readlink(f"/proc/{process.pid}/exe")) else (35,):
         process.send_signal(signal.SIGHUP)
         try:
             return wait_until(done, patience, what)

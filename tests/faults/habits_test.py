@@ -13,6 +13,7 @@ import argparse
 import contextlib
 import re
 import signal
+import time
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
@@ -23,7 +24,7 @@ import harness
 from cluster import PASSING, Cluster, ClusterNode
 from cluster_config import Reused, change, direct, setting_at
 from followed import Follower, ask, group, info, replicate, wait_in_sync
-from harness import RedisServer, Stage, held, in_time, needs, only_azimuth, wait_until
+from harness import RedisServer, Stage, held, in_time, needs, only_azimuth, promptly, staged, wait_until
 from load import Loops, Repeater, reply_or_disconnect
 from reading import lagging, replicas_of
 from resp import Client, RespError
@@ -36,15 +37,13 @@ def rounds_option(parser: argparse.ArgumentParser) -> None:
 
 
 def repeat(stage: Stage, play: Callable[[], list[Seat]]) -> None:
-    """`play` returns who was disconnected. One stall of the machine may cost that, so one such round is repeated.
+    """Plays each round. `play` returns who was disconnected, which must be nobody.
     A sanitizer's build may always be too slow to move a subscriber."""
-    calm, cut, moving = 0, [], (*habits.SUBSCRIBERS, habits.changes_its_subscriptions)
-    while calm < stage.options.rounds:
-        if seats := [seat for seat in play() if not (stage.slow and seat.habit in moving)]:
-            cut.append([seat.name for seat in seats])
-            print(f"       disconnected: {cut[-1]}", flush=True)
-        calm += not seats
-        in_time(len(cut) < 2, "clients were disconnected in two rounds")
+    moving = (*habits.SUBSCRIBERS, habits.changes_its_subscriptions)
+    for _ in range(stage.options.rounds):
+        began = time.monotonic()
+        cut = [seat.name for seat in play() if not (stage.slow and seat.habit in moving)]
+        promptly(not cut, f"disconnected: {cut}", since=began)
 
 
 def wait_all_gone(servers: Iterable[RedisServer]) -> None:
@@ -133,6 +132,7 @@ def waits_briefly(client: Client) -> None:
 @only_azimuth
 @needs((6, 2))
 def nobody_notices_a_plain_switchover(stage: Stage) -> None:
+    """Several in a row: a busy machine always shows a brief stall, and a race must not get through on a second try."""
     def play(cluster: Cluster, primary: ClusterNode, successor: ClusterNode) -> list[Seat]:
         with Crowd(cluster.nodes, primary.redis, (*ALL, habits.changes_its_subscriptions)) as crowd:
             waiters = [Repeater(node.id, node.client, waits_briefly, reconnects=True) for node in cluster.nodes]
@@ -141,9 +141,10 @@ def nobody_notices_a_plain_switchover(stage: Stage) -> None:
                     cluster.switch_over(primary, successor.id)
                 loops.progress(1)
                 loops.stop()
-            in_time(not any(each.disconnects for each in waiters), "a client with short timeouts was disconnected")
+            promptly(not any(each.disconnects for each in waiters), "a client with short timeouts was disconnected")
             return judge(crowd, cluster, SWITCHOVER, primary)
-    in_a_cluster(stage, play)
+    for _ in range(1 if stage.slow else 4):
+        in_a_cluster(stage, play)
 
 
 @only_azimuth
@@ -170,7 +171,7 @@ def all_go_on_after_a_switchover_that_is_abandoned(stage: Stage) -> None:
         with Crowd(cluster.nodes, primary.redis, ALL) as crowd:
             with crowd.publishing(cluster.nodes):
                 reply = switch_slowly(primary, successor, crowd.act_meanwhile, abandon=True)
-            in_time(any(each in reply for each in PASSING), f"the successor was stopped too late: {reply}")
+            staged(any(each in reply for each in PASSING), f"the successor was stopped too late: {reply}")
             return [seat for seat in judge(crowd, cluster, ABANDONED) if seat.habit not in redirecting]
     in_a_cluster(stage, play)
 
@@ -419,7 +420,8 @@ def the_same_when_following(stage: Stage) -> None:
         replicate(new, old)
         # A worker may learn of the new roles before it has read how Redis ended a pop. So not all of them need go on.
         others = [seat for seat in cut if seat.habit not in habits.POPS]
-        return others if len(cut) - len(others) < 2 * len(habits.POPS) else cut
+        staged(others or len(cut) < 2 * len(habits.POPS), "the new roles were known before Redis had ended any pop")
+        return others
 
     for way in (by_failover, by_promotion, by_death):
         repeat(stage, lambda: play(way))

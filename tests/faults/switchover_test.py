@@ -18,7 +18,7 @@ from writers import Writers
 
 import harness
 from cluster import Cluster
-from harness import held, in_time, only_azimuth, wait_until
+from harness import held, only_azimuth, promptly, wait_until
 from load import DISCONNECTED, Loops, Repeater, reply_or_disconnect
 from resp import Closed, RespError, encode
 
@@ -173,8 +173,7 @@ def fence_of(node):
 def readers_of_large_values_do_not_notice_a_planned_move(stage):
     """Whatever reply is under way comes to its end, and none is wrong.
 
-    A move gives a reply 50 ms, which a busy machine may need for itself. So the moves go on until `--rounds` in a
-    row have cut no reader."""
+    A move gives a reply 50 ms, which a busy machine may need for itself."""
     value = b"v" * 200_000
 
     def read(client):
@@ -188,14 +187,13 @@ def readers_of_large_values_do_not_notice_a_planned_move(stage):
             assert client.cmd("WAIT", 2, 20000) == 2
         with Loops(Repeater(node.id, node.client, read, reconnects=True) for node in cluster.nodes) as readers:
             readers.progress(5)
-            rounds, cuts = stage.options.rounds, [0]  # how many there were after each move
-            while len(cuts) <= rounds or cuts[-1] != cuts[-1 - rounds]:
-                in_time(len(cuts) <= 4 * rounds, f"readers were cut, move after move: {cuts}")
+            for _ in range(stage.options.rounds):
+                began = time.monotonic()
                 primary = move(cluster, primary)
                 readers.progress(5)
-                cuts.append(sum(each.disconnects for each in readers.clients))
+                cut = [each.name for each in readers.clients if each.disconnects]
+                promptly(not cut, f"readers were disconnected at {cut}", since=began)
             readers.stop()
-        print(f"       {len(cuts) - 1} moves, {cuts[-1]} readers cut", flush=True)
 
 
 @only_azimuth
@@ -395,7 +393,7 @@ def transactions_under_load_cross_a_switchover(stage):
                 assert client.cmd("MGET", *load.keys) == [b"%d" % load.counted] * 2, load.keys
         # A node that stalls may miss the move, and a refused transaction with WATCH cannot be sent again.
         disturbed = [load.name for load in loads.clients if load.disconnects or load.aborted]
-        in_time(not disturbed, f"{disturbed} have noticed a move")
+        promptly(not disturbed, f"{disturbed} have noticed a move")
 
 
 @only_azimuth
@@ -558,7 +556,7 @@ def what_is_watched_behind_an_exec_that_crosses_a_move_is_remembered_at_the_next
         for thread in threads:
             thread.join(30)
             assert not thread.is_alive()
-        in_time(clients, "all were disconnected")
+        promptly(len(clients) == len(threads), "a client was disconnected")
         moved.move()
         moved.cluster.write(moved.primary, "k", "2")
         for index, client in enumerate(clients):
@@ -682,7 +680,7 @@ def a_stream_of_pops_gets_each_element_once(stage):
         assert not trouble, trouble
         assert not any(thread.is_alive() for thread in threads)
         assert sorted(got) == list(range(total)), (len(got), len(set(got)))
-        in_time(not cut, f"consumers were disconnected at {cut}")
+        promptly(not cut, f"consumers were disconnected at {cut}")
 
 
 @only_azimuth
