@@ -570,7 +570,7 @@ def all_are_stopped_within_a_moment_and_come_back_with_what_their_aof_kept(stage
             node.process.send_signal(signal.SIGTERM)
         for node in cluster.nodes:
             assert node.process.wait(20) == 0
-        in_time(time.monotonic() - began < (15 if stage.slow else 5), "one waits for those that have left")
+        in_time(time.monotonic() - began < (15 if stage.slow else 5), "one waits for those that have left", began)
         for node in cluster.nodes:
             node.redis.stop(signal.SIGTERM)
             node.redis.restart()

@@ -16,14 +16,15 @@ def refused(reply: Any, *prefixes: str) -> bool:
 
 def within_hold(client: Client, *commands: Sequence[Any], hold_ms: int = HOLD_MS) -> list[Any]:
     """The replies to one packet. Late, if azimuth holds it for the whole hold time and then gives up."""
-    limit = time.monotonic() + 0.9 * hold_ms / 1000  # the outage may have begun a moment earlier
+    began = time.monotonic()
+    limit = began + 0.9 * hold_ms / 1000  # the outage may have begun a moment earlier
     try:
         replies: list[Any] = client.pipeline(*commands)
     except (Closed, ConnectionError):
-        in_time(time.monotonic() < limit, f"{commands!r:.200}: disconnected after the hold time")
+        in_time(time.monotonic() < limit, f"{commands!r:.200}: disconnected after the hold time", began)
         raise
     if any(refused(each, *GIVEN_UP) for each in replies):
-        in_time(time.monotonic() < limit, f"{commands!r:.200}: {replies!r:.400}")
+        in_time(time.monotonic() < limit, f"{commands!r:.200}: {replies!r:.400}", began)
     return replies
 
 

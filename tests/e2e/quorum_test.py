@@ -282,7 +282,7 @@ def quorum_writes_at_a_sidecar_go_on_while_members_come_and_go(stage):
                     began = time.monotonic()
                     reply = client.cmd("SET", f"{when}{index}", "v")
                     held(reply == "OK", f"{when}: {reply}")
-                    in_time(time.monotonic() - began < 3, f"{when}: {time.monotonic() - began:.1f} s")
+                    in_time(time.monotonic() - began < 3, f"{when}: {time.monotonic() - began:.1f} s", began)
 
             writes("three")
             others = [node for node in cluster.members() if node is not primary]
@@ -331,9 +331,9 @@ def a_primary_that_never_says_how_many_copies(stage):
             client.send_raw(b"".join(encode(each) for each in (["GET", "b"], ["SET", "b", "1"], ["GET", "b"])))
             began = time.monotonic()
             assert client.reply() is None
-            in_time(time.monotonic() - began < HOLD_MS / 1000, "a GET in front of a write")
+            in_time(time.monotonic() - began < HOLD_MS / 1000, "a GET in front of a write", began)
             held(refused_for_want_of_a_number(client.reply(), primary), "SET b")
-            in_time(time.monotonic() - began < 2.9 * HOLD_MS / 1000, "a write behind WATCH")
+            in_time(time.monotonic() - began < 2.9 * HOLD_MS / 1000, "a write behind WATCH", began)
             assert client.reply() is None
             assert client.cmd("PING") == "PONG"
         for commands in ([*transaction("c")], [*transaction("c"), ["GET", "c"], *transaction("c")]):

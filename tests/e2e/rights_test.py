@@ -473,7 +473,7 @@ def a_node_without_a_primary(stage):
             assert client.cmd("AUTH", "sesame") == "OK"
             reply = str(client.cmd("AZIMUTH", "ELECT", "FORCE", "a1"))
             assert "azimuth: " in reply and not reply.startswith("NOPERM"), reply
-            in_time(time.monotonic() - began < 20, "an answer")
+            in_time(time.monotonic() - began < 20, "an answer", began)
 
 
 @only_azimuth

@@ -237,7 +237,7 @@ def a_crowd_gets_its_own_connections_whether_redis_resumes_sessions_or_not(stage
         try:
             assert all(client.read() == [b"subscribe", b"news", 1] for client in crowd)
         except Closed:
-            harness.in_time(time.monotonic() - began < HOLD_MS / 1000, "all handshakes end within the hold time")
+            harness.in_time(time.monotonic() - began < HOLD_MS / 1000, "all handshakes end within the hold time", began)
             raise
         stage.close(failed=False)
 
