@@ -4,6 +4,7 @@ import threading
 import harness
 from cluster import Cluster
 from fence import FENCE, refusals
+from followed import Follower, group, info
 from harness import only_azimuth, staged, wait_until
 from holding import wait_reply
 from resp import encode
@@ -111,6 +112,23 @@ def replies_behind_a_refusal_take_no_more_memory_than_others(stage):
                 replies = ask(client, [["SET", "k", "v"]] + [["GET", "large"]] * 20)
             assert str(replies[0]).startswith("NOREPLICAS") or replies[0] == "OK", replies[0]
             assert all(len(each) == 1_000_000 for each in replies[1:])
+
+
+@only_azimuth
+def a_refused_pop_keeps_its_timeout_on_another_connection(stage):
+    redis, _ = servers = group(stage, 2)
+    with Follower(stage, servers).session(errors=True) as client, redis.connect() as admin:
+        assert admin.cmd(*FENCE) == "OK"
+        client.send_raw(encode(["BLPOP", "jobs", 30]))
+        wait_until(lambda: refusals(redis) > 15, what="long pauses between the attempts")
+        assert admin.cmd("CLIENT", "KILL", "TYPE", "normal") > 0
+        assert admin.cmd("CONFIG", "SET", "min-replicas-to-write", 0) == "OK"
+        wait_until(lambda: not client.silent(0.01) or int(info(redis, "clients")["blocked_clients"]), what="the pop")
+        if client.silent(0.5):
+            assert admin.cmd("RPUSH", "jobs", "job") == 1
+        reply = client.reply()
+        staged(not str(reply).startswith("UNCERTAIN"), "the connection was closed during an attempt")
+        assert reply == [b"jobs", b"job"], reply
 
 
 @only_azimuth
