@@ -28,7 +28,7 @@ import netns
 from cluster import Cluster, ClusterNode
 from cluster_config import (change, command_line, direct, reads_locally, reported, user_everywhere, users_at,
                             wait_reported)
-from harness import Late, Skipped, Stage, held, in_time, needs, only_azimuth, wait_until
+from harness import Late, Skipped, Stage, held, needs, only_azimuth, promptly, wait_until
 from machines import Machines
 from reading import replicas_of
 from rotation import Traffic, give_key, why
@@ -159,7 +159,7 @@ def clients_go_on_when_the_primary_moves_between_releases(stage: Stage) -> None:
                 cluster.write(cluster.lead_by(new.id), "takes", "writes")
                 cut = [seat.name for seat in crowd.judge(new.redis, SWITCHOVER)
                        if new is not earlier or seat.habit not in excused]
-                in_time(not cut, f"disconnected on the way to {new.id}: {cut}")
+                promptly(not cut, f"disconnected on the way to {new.id}: {cut}")
 
 
 @only_azimuth
