@@ -191,7 +191,8 @@ def a_redis_that_cannot_be_used_is_explained(stage):
     for its, settings, reason in [
         (ca.issue("old", days=-1), usual, "its certificate has expired"),
         (foreign, usual, "no trusted CA"),
-        (good, ["tls=true"], "no trusted CA"),
+        # Reading the system's CAs may outlast the usual timeout, which is then given as the reason.
+        (good, ["tls=true", "connect_timeout_ms=15000"], "no trusted CA"),
         (named, usual, "is not for the host name 127.0.0.1"),
         (good, [*usual, 'tls_server_name="redis.test"'], "is not for the host name redis.test"),
         (good, usual[:2], "requires a client certificate"),

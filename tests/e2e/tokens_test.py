@@ -270,7 +270,8 @@ def a_server_is_trusted_by_its_fingerprint(stage: Stage) -> None:
                       for each in (its, other))
     port = harness.free_port()
     stage.redis("--tls-port", str(port), "--tls-auth-clients", "no", *its.server_options())
-    servers = f'[redis]\naddress = "rediss://127.0.0.1:{port}"\n'
+    # Reading the system's CAs may outlast the usual timeout, which is then given as the reason.
+    servers = f'[redis]\naddress = "rediss://127.0.0.1:{port}"\nconnect_timeout_ms = 15000\n'
     seen = "; its SHA-256 fingerprint is " + printed.split("=")[1]
     Front(stage, "", servers).wait_not_ready("comes from no trusted CA: see tls_ca_file" + seen)
     front = Front(stage, "", servers + f'tls_fingerprints = ["{wrong}"]')
