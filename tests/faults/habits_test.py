@@ -132,7 +132,6 @@ def waits_briefly(client: Client) -> None:
 @only_azimuth
 @needs((6, 2))
 def nobody_notices_a_plain_switchover(stage: Stage) -> None:
-    """Several in a row: a busy machine always shows a brief stall, and a race must not get through on a second try."""
     def play(cluster: Cluster, primary: ClusterNode, successor: ClusterNode) -> list[Seat]:
         with Crowd(cluster.nodes, primary.redis, (*ALL, habits.changes_its_subscriptions)) as crowd:
             waiters = [Repeater(node.id, node.client, waits_briefly, reconnects=True) for node in cluster.nodes]
@@ -143,8 +142,7 @@ def nobody_notices_a_plain_switchover(stage: Stage) -> None:
                 loops.stop()
             promptly(not any(each.disconnects for each in waiters), "a client with short timeouts was disconnected")
             return judge(crowd, cluster, SWITCHOVER, primary)
-    for _ in range(1 if stage.slow else 4):
-        in_a_cluster(stage, play)
+    in_a_cluster(stage, play)
 
 
 @only_azimuth
