@@ -165,7 +165,7 @@ def staged(came_about: object, what: str) -> None:
         raise NotStaged(what)
 
 
-def wait_until(condition, seconds=20.0, what="condition"):
+def wait_until(condition, seconds=20.0, what="condition", stall_s=STALL_S):
     """Waits for condition() to be true and returns its value; raises Late after the deadline, and sanitizer.Report as
     soon as an azimuth has died of one."""
     deadline = time.monotonic() + seconds
@@ -176,7 +176,7 @@ def wait_until(condition, seconds=20.0, what="condition"):
             return value
         sanitizer.check_ended()
         if time.monotonic() > deadline:
-            raise Late(f"not within {seconds} s: {what}", since=deadline - seconds)
+            raise Late(f"not within {seconds} s: {what}", deadline - seconds, stall_s)
         time.sleep(pause)
         pause = min(pause * 1.5, 0.05)
 

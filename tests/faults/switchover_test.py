@@ -278,7 +278,9 @@ def subscriptions_cross_a_switchover(stage):
             text = b"message %d" % round_
             for node in moved.cluster.nodes:
                 with node.client() as client:
-                    wait_until(lambda: client.cmd("PUBSUB", "NUMSUB", "news")[1] >= 6, what="six subscribers")
+                    # A promotion waits only 250 ms for subscribers, so a shorter stall than usual may cost them.
+                    wait_until(lambda: client.cmd("PUBSUB", "NUMSUB", "news")[1] >= 6, what="six subscribers",
+                               stall_s=0.1)
             with moved.primary.client() as client:
                 assert client.cmd("PUBLISH", "news", text) >= 12
             for client in twos + threes:
