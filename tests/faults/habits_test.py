@@ -3,7 +3,7 @@
 They are at every member and at a sidecar, in a cluster and when following. The moves are planned, abandoned, repeated
 or overtaken by a failover. A primary of an earlier release is in releases_test.py.
 """
-# load: 20 s, 55 % of a core
+# load: 30 s, 55 % of a core
 # checks: dev
 # checks: tsan --only a_plain_switchover when_following
 # full: release --rounds 10
@@ -61,22 +61,24 @@ def wait_all_gone(servers: Iterable[RedisServer]) -> None:
 ClusterPlay = Callable[[Cluster, ClusterNode, ClusterNode], list[Seat]]
 
 
+def once_in_a_cluster(stage: Stage, play: ClusterPlay) -> list[Seat]:
+    """Calls `play` with the cluster, its primary and a successor. Returns who was disconnected."""
+    with reused(stage) as (cluster, primary, others):
+        lapses = [len(node.events("lease_lost")) for node in cluster.nodes]
+        try:
+            cut = play(cluster, primary, stage.random.choice(others))
+            wait_all_gone(node.redis for node in cluster.members())
+            return cut
+        except Exception as error:
+            trouble = error
+        # A machine that stalls for a second makes a failover of any move.
+        in_time(lapses == [len(node.events("lease_lost")) for node in cluster.nodes],
+                f"a lease was lost, and then: {trouble!r}")
+        raise trouble
+
+
 def in_a_cluster(stage: Stage, play: ClusterPlay) -> None:
-    """Repeats `play` with the cluster, its primary and a successor."""
-    def once() -> list[Seat]:
-        with reused(stage) as (cluster, primary, others):
-            lapses = [len(node.events("lease_lost")) for node in cluster.nodes]
-            try:
-                cut = play(cluster, primary, stage.random.choice(others))
-                wait_all_gone(node.redis for node in cluster.members())
-                return cut
-            except Exception as error:
-                trouble = error
-            # A machine that stalls for a second makes a failover of any move.
-            in_time(lapses == [len(node.events("lease_lost")) for node in cluster.nodes],
-                    f"a lease was lost, and then: {trouble!r}")
-            raise trouble
-    repeat(stage, once)
+    repeat(stage, lambda: once_in_a_cluster(stage, play))
 
 
 def judge(crowd: Crowd, cluster: Cluster, move: Move, old: ClusterNode | None = None) -> list[Seat]:
@@ -143,6 +145,27 @@ def nobody_notices_a_plain_switchover(stage: Stage) -> None:
             promptly(not any(each.disconnects for each in waiters), "a client with short timeouts was disconnected")
             return judge(crowd, cluster, SWITCHOVER, primary)
     in_a_cluster(stage, play)
+
+
+@only_azimuth
+@needs((6, 2))
+def no_race_hides_behind_second_tries(stage: Stage) -> None:
+    """A busy machine nearly always shows a brief stall, so one bad switchover earns the test above a second try.
+    Stalls seldom cost a client, though, and this test bounds how often. A race that strikes every second switchover
+    passes one of its two tries in 1 of 240 runs."""
+    if stage.slow:
+        raise harness.Skipped("a sanitizer's build may always be too slow to move a subscriber")
+    bad_ones: list[list[str]] = []
+
+    def play(cluster: Cluster, primary: ClusterNode, successor: ClusterNode) -> list[Seat]:
+        with Crowd(cluster.nodes, primary.redis, ALL) as crowd:
+            cluster.switch_over(primary, successor.id)
+            return judge(crowd, cluster, SWITCHOVER, primary)
+    for _ in range(16):
+        if cut := once_in_a_cluster(stage, play):
+            bad_ones.append([seat.name for seat in cut])
+        promptly(len(bad_ones) <= 2, f"three switchovers have disconnected clients: {bad_ones}")
+    print(f"       {len(bad_ones)} of 16 switchovers disconnected a client", flush=True)
 
 
 @only_azimuth
