@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <map>
 #include <optional>
+#include <set>
 #include <span>
 #include <utility>
 
@@ -156,6 +157,12 @@ class Trial {
     if (finds == Finds::kItsData) world_.start_redis_from_snapshot(id, world_.node(id).redis);
     if (finds == Finds::kOlderData) world_.start_redis_from_snapshot(id, older_[id].redis);
     if (finds == Finds::kNothing) world_.start_redis(id);
+    // Once most voters have lost data, a newcomer without a vote may hold more than any of them.
+    // Only an operator can elect it.
+    const Words& voters = scene_.cluster.voters;
+    if (finds >= Finds::kOlderData && std::ranges::count(voters, id) != 0) lost_data_.insert(id);
+    if (2 * lost_data_.size() > voters.size() && world_.nodes().size() > voters.size())
+      operator_at_ = world_.now() + kOperatorMs;
   }
 
   void restart_node(const std::string& id, Finds finds) {
@@ -167,7 +174,7 @@ class Trial {
   }
 
   // A voter without its data_dir cannot vote. If that and the procedure together leave no majority
-  // unharmed, the cluster may wait for an operator. In all other runs it must recover unaided.
+  // unharmed, the cluster may wait for an operator.
   void lose_data_dir(const std::string& id) {
     world_.node(id).disk.reset();
     const std::string& other = scene_.procedure->harmed;
@@ -187,7 +194,10 @@ class Trial {
     };
     for (const auto& [id, node] : world_.nodes()) {
       if (!node.machine || !node.disk || node.disk->forgetful) continue;
-      if (world_.force(id, std::ranges::max(node.disk->electorate.voters, {}, worth)).ok()) return;
+      Words members;
+      for (const auto& other : world_.nodes())
+        if (!node.disk->electorate.removes(other.first)) members.push_back(other.first);
+      if (world_.force(id, std::ranges::max(members, {}, worth)).ok()) return;
     }
   }
 
@@ -198,6 +208,7 @@ class Trial {
   std::map<std::string, Files> older_;
   std::int64_t next_write_ = 0;
   std::optional<std::int64_t> operator_at_;  // set only if the cluster may need an operator
+  std::set<std::string> lost_data_;          // the voters whose Redis has restarted with less
   std::size_t steps_ = 0;
   std::vector<Opening> openings_;
   std::map<std::string, std::int64_t> opened_at_;  // the time of each node's last opening
