@@ -408,6 +408,9 @@ inline constexpr std::uint32_t kLogLinesPerEventAndSecondMax = 10;
 // for tunnels of the network's own. A gossip packet or a leadership message leaves room for the
 // seal and the envelope.
 inline constexpr std::size_t kDatagramBytesMax = 1400;
+// The one exception is the probe that tests whether large packets arrive (health/impairment). It
+// fills an ordinary packet, and where the network has jumbo frames it exceeds one.
+inline constexpr std::size_t kLargeProbeBytesMax = 1600;
 inline constexpr std::size_t kDatagramSealBytes =
     1 + 16 + 8 + 16;  // version, session, counter, tag
 inline constexpr std::size_t kGossipPacketBytesMax = 1200;
@@ -417,7 +420,7 @@ inline constexpr std::size_t kGossipPacketBytesMax = 1200;
 inline constexpr std::size_t kGossipAddressBytesMax = 128;
 inline constexpr std::size_t kGossipReplidBytesMax = 40;
 inline constexpr std::size_t kGossipRecordBytesMax =
-    4 * kNameBytesMax + kGossipAddressBytesMax + kGossipReplidBytesMax + 108;
+    4 * kNameBytesMax + kGossipAddressBytesMax + kGossipReplidBytesMax + 112;
 
 // Nodes remembered, dead ones included; seeds; probes under way, of one's own and for others.
 inline constexpr std::size_t kGossipNodesMax = 8192;
@@ -453,6 +456,8 @@ inline constexpr std::size_t kReasonBesideElectorateBytesMax = 64;
 inline constexpr std::uint64_t kElectionLagBytesMax = 8 * kMiB;
 // A planned hand-over waits for this much at most to be copied while writes are held.
 inline constexpr std::uint64_t kHandOverLagBytesMax = 1 * kMiB;
+// A successor that lags by more catches up first, while writes are slowed, for at most this long.
+inline constexpr std::uint32_t kSuccessorCatchUpMsMax = 40'000;
 
 // A replica goes over to another source only while the two are no farther apart than this.
 inline constexpr std::uint64_t kTunnelMoveLagBytesMax = 8 * kMiB;

@@ -211,6 +211,7 @@ struct ClusterSettings {
   std::uint64_t backlog_bytes_min = 16 * kMiB;
   std::uint64_t backlog_bytes_max = 256 * kMiB;
   bool tunnel_tree = true;
+  bool avoid_impaired = true;
   std::vector<std::string> prefer;  // nodes, zones or regions for the primary, the best first
   std::uint32_t prefer_after_ms = 10'000;
   std::string stateful_set;  // empty: members are added and removed by hand
@@ -257,7 +258,7 @@ struct BackPressureSettings {
   std::uint64_t full_bytes = 48 * kMiB;
   std::uint32_t start_ms = 500;
   std::uint32_t full_ms = 5000;
-  std::uint32_t delay_ms_max = 100;
+  std::optional<std::uint32_t> delay_ms_max;  // unset: by the cause of the delay (back_pressure.h)
   std::uint32_t give_up_ms = 30'000;
 
   friend bool operator==(const BackPressureSettings&, const BackPressureSettings&) = default;

@@ -80,6 +80,7 @@ std::string value_meant(const SettingRow& row, const Field& field, std::string_v
           [&](std::string*) { return quoted(bare); },
           [&](std::uint32_t* out) { return number(out); },
           [&](std::uint64_t* out) { return number(out); },
+          [&](std::optional<std::uint32_t>* out) { return number(out); },
           [&](bool* out) { return flag(out); },
           [&](std::optional<bool>* out) { return flag(out); },
           [&](Endpoint*) { return quoted(address_of(row, bare)); },
@@ -401,6 +402,12 @@ std::optional<DocumentError> assign(const SettingRow& row, const Field& field,
           [&](std::string* out) { return read_into(*out, row, row.key, value); },
           [&](std::uint32_t* out) { return number(out); },
           [&](std::uint64_t* out) { return number(out); },
+          [&](std::optional<std::uint32_t>* out) {
+            std::uint32_t given = 0;
+            auto wrong = number(&given);
+            if (!wrong) *out = given;
+            return wrong;
+          },
           [&](bool* out) { return flag(out); },
           [&](std::optional<bool>* out) { return flag(out); },
           [&](Endpoint* out) { return read_into(*out, row, row.key, value); },

@@ -673,6 +673,11 @@ constexpr SettingRow kRows[] = {
      .doc = "true: while this node is the primary, replicas of another zone replicate from one "
             "among them, as far as that leaves enough copies for `quorum`, so that the stream "
             "crosses to their zone once; false: each from the primary."},
+    {.name = "cluster.avoid_impaired",
+     .field = field<&Settings::cluster, &ClusterSettings::avoid_impaired>,
+     .doc = "true: while this member is slow to reach or loses packets, the primary leaves it, and "
+            "other nodes neither read from it nor wait for it; false: that is only reported. Set "
+            "the same on all members."},
     {.name = "cluster.prefer",
      .field = field<&Settings::cluster, &ClusterSettings::prefer>,
      .doc = "Where the primary is wanted: nodes, zones or regions, the best first. It breaks ties "
@@ -802,7 +807,10 @@ constexpr SettingRow kRows[] = {
      .range = {20, kConfiguredMsMax}},
     {.name = "back_pressure.delay_ms_max",
      .field = field<&Settings::back_pressure, &BackPressureSettings::delay_ms_max>,
-     .doc = "The most that a write waits for a replica's sake. 0: no write ever does.",
+     .doc = "The most that a write waits for a replica's sake. 0: no write ever does. Unset: 100 "
+            "for a replica that `quorum` writes need, 10 for any other, and 500 while the "
+            "successor of a switchover catches up.",
+     .sample = "100",
      .range = {0, kWriteDelayUsMax / 1000}},
     {.name = "back_pressure.give_up_ms",
      .field = field<&Settings::back_pressure, &BackPressureSettings::give_up_ms>,

@@ -27,10 +27,10 @@ struct ChoiceField {
 };
 
 // A field of some Settings; monostate where its section is not there.
-using Field =
-    std::variant<std::monostate, std::string*, std::uint32_t*, std::uint64_t*, bool*,
-                 std::optional<bool>*, Endpoint*, std::optional<Endpoint>*, std::vector<Endpoint>*,
-                 std::vector<std::string>*, std::vector<FollowedNode>*, ChoiceField>;
+using Field = std::variant<std::monostate, std::string*, std::uint32_t*, std::uint64_t*, bool*,
+                           std::optional<std::uint32_t>*, std::optional<bool>*, Endpoint*,
+                           std::optional<Endpoint>*, std::vector<Endpoint>*,
+                           std::vector<std::string>*, std::vector<FollowedNode>*, ChoiceField>;
 
 // What a text may hold.
 enum class TextRule : std::uint8_t {

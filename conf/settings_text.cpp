@@ -90,8 +90,7 @@ std::string facts_of(const SettingRow& row) {
   find_section(row.section)->add(settings);
   const Field field = row.field(settings, 0);
   std::string facts;
-  if (std::holds_alternative<std::uint32_t*>(field) ||
-      std::holds_alternative<std::uint64_t*>(field)) {
+  if (row.range.most != 0) {
     facts += " From " + number_text(row.range.least, row.octal) + " to " +
              number_text(row.range.most, row.octal) + ".";
   }
@@ -185,6 +184,9 @@ std::string value_text(const SettingRow& row, const Field& field) {
           [](const std::string* text) { return quoted(*text); },
           [&](const std::uint32_t* number) { return number_text(*number, row.octal); },
           [&](const std::uint64_t* number) { return number_text(*number, row.octal); },
+          [&](const std::optional<std::uint32_t>* number) {
+            return number->has_value() ? number_text(**number, row.octal) : std::string();
+          },
           [](const bool* flag) { return std::string(*flag ? "true" : "false"); },
           [](const std::optional<bool>* flag) {
             return std::string(!flag->has_value() ? "" : **flag ? "true" : "false");

@@ -35,6 +35,7 @@ constexpr std::pair<std::uint64_t, bool NodeRecord::*> kFlags[] = {
     {32768, &NodeRecord::forwards},
     {33554432, &NodeRecord::diverged},
     {67108864, &NodeRecord::marks_cursors},
+    {134217728, &NodeRecord::answers_probes},
 };
 
 // Encodes or decodes a text. The decoder accepts only printable ASCII without spaces.
@@ -79,8 +80,14 @@ void fields(auto& codec, MaybeConst<NodeRecord> auto& m) {
   if (codec.more()) codec(m.founding);
   if (codec.more()) codec(m.release);
   if (codec.more()) codec.text(m.listing, kGossipAddressBytesMax - m.address.size());
-  if (codec.more(m.lease_ms != 0 || m.needs != CopyNeeds{})) codec(m.lease_ms);
-  if (codec.more(m.needs != CopyNeeds{})) codec(m.needs.databases, m.needs.format, m.needs.modules);
+  const bool unwell = m.impairment != Impairment{} || m.slow_save_tenths != 0;
+  const bool has_needs = unwell || m.needs != CopyNeeds{};
+  if (codec.more(has_needs || m.lease_ms != 0)) codec(m.lease_ms);
+  if (codec.more(has_needs)) codec(m.needs.databases, m.needs.format, m.needs.modules);
+  if (!codec.more(unwell)) return;
+  // Any cause is accepted, so that a later release can add one.
+  codec.byte(m.impairment.percent, 100), codec.byte(m.impairment.cause, UINT8_MAX);
+  codec(m.impairment.avoided), codec.byte(m.slow_save_tenths, UINT8_MAX);
 }
 
 // GossipHead::kind is not among these fields, because packet_start() encodes it.

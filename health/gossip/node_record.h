@@ -5,6 +5,7 @@
 #include <string>
 
 #include "health/base/copy_needs.h"
+#include "health/base/impairment.h"
 
 namespace azimuth {
 
@@ -57,6 +58,10 @@ struct NodeRecord {
   std::uint32_t lease_ms = 0;  // its cluster.lease_ms, if it has a Redis; 0: not known
   bool diverged = false;       // its Redis has failed to apply a write (LocalRedis)
   CopyNeeds needs = {};        // of its Redis, if that leads or has diverged
+  bool answers_probes = false;  // its release has the probes of health/impairment
+  Impairment impairment = {};
+  // How long a save to its data_dir takes, in tenths of a second, if its disk is slow; otherwise 0.
+  std::uint8_t slow_save_tenths = 0;
 
   bool lives() const { return status == NodeStatus::kAlive || status == NodeStatus::kSuspect; }
   bool takes_part() const { return member || wants_vote; }  // false for a client node

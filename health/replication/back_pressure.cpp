@@ -79,7 +79,7 @@ double ramp_position(const BackPressureSettings& ramp, std::uint64_t lag_bytes, 
 }
 
 std::uint32_t delay_us_at(const BackPressureSettings& ramp, double pressure) {
-  const double most = ramp.delay_ms_max * 1000.0;
+  const double most = ramp.delay_ms_max.value_or(100) * 1000.0;
   const double factor = std::pow(most / kLeastUs + 1, std::clamp(pressure, 0.0, 1.0));
   return static_cast<std::uint32_t>(std::lround(std::min(kLeastUs * (factor - 1), most)));
 }
@@ -99,7 +99,7 @@ void BackPressure::on_progress(Instant now, std::uint64_t own_offset,
     judge(now, passed, id, replica);
     wanted = std::max(wanted, replica.weight * std::min(replica.position, 1.0));
   }
-  if (ramp_.delay_ms_max == 0) wanted = 0;
+  if (ramp_.delay_ms_max == 0U) wanted = 0;
   pressure_ = toward(pressure_, wanted, kPressurePerMs * static_cast<double>(passed.ms));
   delay_us_ = delay_us_at(ramp_, pressure_);
   tell_slowness(now);

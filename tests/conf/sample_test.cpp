@@ -141,6 +141,9 @@ TEST_CASE("the rows hold together") {
       CHECK(row.range.most <= std::uint64_t{std::numeric_limits<std::int64_t>::max()});
       CHECK(**large >= row.range.least);
       CHECK(**large <= row.range.most);
+    } else if (std::holds_alternative<std::optional<std::uint32_t>*>(field)) {
+      CHECK(row.range.most > 0);
+      CHECK(row.range.most <= std::numeric_limits<std::uint32_t>::max());
     } else {
       CHECK(row.range.most == 0);
     }

@@ -98,8 +98,8 @@ TEST_CASE("the curve is 0 below, the cap at the end, and rises without a step be
   const BackPressureSettings ramp;
   CHECK(delay_us_at(ramp, -1) == 0);
   CHECK(delay_us_at(ramp, 0) == 0);
-  CHECK(delay_us_at(ramp, 1) == ramp.delay_ms_max * 1000);
-  CHECK(delay_us_at(ramp, 7) == ramp.delay_ms_max * 1000);
+  CHECK(delay_us_at(ramp, 1) == 100'000);
+  CHECK(delay_us_at(ramp, 7) == 100'000);
   std::uint32_t before = 0;
   for (double x = 0; x <= 1; x += 0.001) {
     const std::uint32_t delay = delay_us_at(ramp, x);
@@ -170,7 +170,7 @@ TEST_CASE("a replica at half the rate for a minute: the delay settles, and goes 
     CHECK(Loop::most(slow, &Loop::Point::lag_mib) < ramp.full_bytes / kMiB + 1);
     const double delay = Loop::most(settled, &Loop::Point::delay_ms);
     CHECK(delay > 0);
-    CHECK(delay < ramp.delay_ms_max);
+    CHECK(delay < 100);
     // No swing: it goes up to where it stays, at most a tenth beyond, and stays.
     CHECK(Loop::most(slow, &Loop::Point::delay_ms) < delay * 1.15);
     CHECK(Loop::least(settled, &Loop::Point::delay_ms) > delay * 0.85);

@@ -1,0 +1,35 @@
+// Writes to the disk on a thread of its own, so that a slow disk cannot stop the control thread,
+// which must go on renewing the lease.
+//
+// Invariants: one save runs at a time. The destructor waits for that save. Owned by the control
+// thread.
+#pragma once
+
+#include <functional>
+#include <future>
+#include <optional>
+
+#include "conf/instant.h"
+#include "conf/result.h"
+
+namespace azimuth {
+
+class BackgroundSave {
+ public:
+  // Starts `save`, and waits for it for a few milliseconds. With a healthy disk the result is thus
+  // ready at once. `save` must not use what the control thread changes. Requires !pending().
+  void start(std::function<Outcome()> save);
+  // Whether a save has been started, and its result has not been taken.
+  bool pending() const { return result_.valid(); }
+  // Returns the result of a save that has ended, once. Never waits.
+  std::optional<Outcome> take_result();
+  // When to call take_result() again.
+  Instant next_wakeup(Instant now) const { return pending() ? now + kPollEvery : kNever; }
+
+ private:
+  static constexpr Duration kPollEvery = milliseconds(5);
+
+  std::future<Outcome> result_;
+};
+
+}  // namespace azimuth
