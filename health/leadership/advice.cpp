@@ -151,17 +151,21 @@ std::string Advice::explain(Instant now, const GroupView& seen, PodCount pods) c
 
 std::string Advice::worded(const Why& why) const {
   if (why.force_advice.empty()) return why.fact;
-  Names loading;
+  // A node that runs, and whose answer only its disk holds up, must not be given up by force.
+  Names loading, hanging;
+  if (core_.slow_save >= kSaveHangs) hanging.push_back(core_.settings.node);
   if (core_.redis.is_reading_data()) loading.push_back(core_.settings.node);
   for (const auto& [node, known] : core_.peers) {
     const bool counts = known.facts.alive && !core_.state.electorate.removes(node);
     if (counts && known.facts.redis_loading) loading.push_back(node);
+    if (counts && known.facts.slow_save >= kSaveHangs) hanging.push_back(node);
   }
   std::ranges::sort(loading);
   if (hears_other_key && !core_.silent_voters().empty()) {
     return why.fact +
            "; datagrams arrive with another cluster key: give all nodes the same cluster.key_file";
   }
+  if (!hanging.empty()) return why.fact + "; the disk of " + listed(hanging) + " hangs: fix that";
   if (loading.empty()) return why.text();
   return why.fact + "; wait until the Redis of " + listed(loading) + " has loaded its data";
 }

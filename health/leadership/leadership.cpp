@@ -8,6 +8,9 @@
 namespace azimuth {
 namespace {
 
+// A switchover gives up on a lagging successor that has applied no write for this long.
+constexpr Duration kSuccessorStands = seconds(3);
+
 // Collects the input for TunnelTree, which decides which node each replica replicates from.
 TreeSight tree_sight(const policy::Core& core, Instant now, bool members_change) {
   TreeSight sight;
@@ -104,17 +107,18 @@ void Leadership::tree_progress(Instant now) {
 }
 
 void Leadership::move_progress(Instant now) {
-  successors_.note_offset(now);
+  successors_.observe(now);
+  if (catch_up_) return catch_up_progress(now);
   const std::optional<policy::Move> move = mover_.wanted_move(now, wished_.has_value());
   if (!move) return;
   if (!move->event.name.empty()) event(move->event.name, move->event.text, move->event.level);
   if (move->cause == policy::Move::Cause::kCutOff) return stand_aside(now, move->event.text);
-  if (const std::string obstacle = begin_hand_over(now, {move->to}); !obstacle.empty())
+  if (const std::string obstacle = begin_hand_over(now, {move->to}, move->need); !obstacle.empty())
     event("hand_over_failed", "to " + move->to + ": " + obstacle);
 }
 
 void Leadership::membership_progress(Instant now) {
-  if (!core_.leads_undisturbed(now)) {
+  if (!core_.leads_undisturbed(now) || catch_up_) {
     wished_.reset();  // drop the operator's command; the node that asked will resend it
     return withdraw_change();
   }
@@ -222,7 +226,7 @@ std::vector<ReplicaProgress> Leadership::replicas() const {
     if (!known.grant || !known.grant->has_redis || core_.state.electorate.removes(node)) continue;
     const Grant& grant = *known.grant;
     told.push_back({node, grant.in_sync, grant.intact, grant.offset, known.heard,
-                    core_.state.electorate.has(node)});
+                    core_.state.electorate.has(node), known.facts.impaired});
   }
   return told;
 }
@@ -285,27 +289,70 @@ void Leadership::answer_wish(std::string_view by, WishResult result) {
 
 // --- commands that move the primary --------------------------------------------------------------
 
+std::string Leadership::why_no_hand_over(Instant now) const {
+  if (catch_up_) return "a switchover to " + catch_up_->plan.to + " is under way";
+  return policy::why_no_hand_over(core_, now);
+}
+
 // Returns why the hand-over cannot begin, or "". An empty `plan.to` means the best successor.
 std::string Leadership::begin_hand_over(Instant now, Transfer plan, Need need) {
+  if (catch_up_) return why_no_hand_over(now);
   const auto [to, obstacle] = successors_.choose(now, plan.to, need);
   if (to.empty()) return obstacle;
   plan.named = !plan.to.empty();
   plan.to = to;
-  transfer(now, plan);
   hands_over_for_.reset();
-  const std::string older = policy::why_too_old(policy::too_old_for(core_, to), to);
-  event("hand_over",
-        "from " + core_.settings.node + " to " + to + (older.empty() ? "" : "; " + older));
+  if (successors_.is_close(to)) {
+    hold_writes_for(now, plan);
+  } else {
+    catch_up_ = CatchUp{std::move(plan), need, now, now + seconds(1)};
+    event("successor_catches_up", "writes are slowed until " + to + " has caught up");
+  }
   return {};
 }
 
+void Leadership::hold_writes_for(Instant now, const Transfer& plan) {
+  transfer(now, plan);
+  const std::string older = policy::why_too_old(policy::too_old_for(core_, plan.to), plan.to);
+  event("hand_over",
+        "from " + core_.settings.node + " to " + plan.to + (older.empty() ? "" : "; " + older));
+}
+
+void Leadership::catch_up_progress(Instant now) {
+  Transfer& plan = catch_up_->plan;
+  auto [to, obstacle] = successors_.choose(now, plan.named ? plan.to : "", catch_up_->need);
+  if (!to.empty()) {
+    plan.to = to;
+    if (successors_.is_close(to))
+      return hold_writes_for(now, std::exchange(catch_up_, std::nullopt)->plan);
+    const Duration taken = now - catch_up_->since;
+    if (std::min(taken, successors_.stands_still_for(now, to)) < kSuccessorStands &&
+        taken < milliseconds(kSuccessorCatchUpMsMax)) {
+      if (!hands_over_for_ || now < catch_up_->tell_at) return;
+      catch_up_->tell_at = now + seconds(1);
+      return answer_wish(hands_over_for_->by,
+                         {hands_over_for_->wish.id, true, {}, WishStanding::kNotYet});
+    }
+    obstacle = to + " did not catch up in time";
+  }
+  const std::string failure = "to " + plan.to + ": " + obstacle;
+  catch_up_.reset();
+  event("hand_over_failed", failure);
+  on_hand_over_failed(failure);
+}
+
 std::string Leadership::switch_by_hand(Instant now, std::string_view from, const Wish& wish) {
-  if (core_.hand_over && hands_over_for_ && hands_over_for_->by == from &&
-      hands_over_for_->wish == wish)
+  const bool under_way = core_.hand_over || catch_up_;
+  if (under_way && hands_over_for_ && hands_over_for_->by == from && hands_over_for_->wish == wish)
     return {};
-  if (core_.is_self(wish.node) && core_.leading(now) && core_.lead->ready && !core_.hand_over) {
+  if (core_.is_self(wish.node) && core_.leading(now) && core_.lead->ready && !under_way) {
     mover_.placement.pin();
     return {};
+  }
+  if (core_.known_of(wish.node).facts.impaired && !core_.impaired) {
+    return wish.node +
+           " is impaired, and would hand over again at once; to move there all the same, set its "
+           "cluster.avoid_impaired to false";
   }
   // `by_hand` marks an operator's switchover, after which the new primary ignores cluster.prefer.
   std::string obstacle = begin_hand_over(now, {.to = wish.node, .by_hand = wish.by_hand});
@@ -316,6 +363,7 @@ std::string Leadership::switch_by_hand(Instant now, std::string_view from, const
 // Hands over to `node`. That node has loaded a backup, so it does not need to catch up.
 std::string Leadership::make_way_for_restore(Instant now, const std::string& node) {
   if (core_.hand_over && core_.hand_over->restores && core_.hand_over->to == node) return {};
+  if (catch_up_) return why_no_hand_over(now);
   if (std::string obstacle = policy::why_not_make_way(core_, now, node); !obstacle.empty())
     return obstacle;
   transfer(now, {.to = node, .named = true, .restores = true});
@@ -368,7 +416,7 @@ void Leadership::on_member_wish(Instant now, std::string_view from, const Wish& 
     const Objection left = policy::move_standing(core_, successors_, now, wish.node);
     return answer({left.standing, left.why.substr(0, kReasonBytesMax)});
   }
-  if (std::string busy = policy::why_no_hand_over(core_, now); !busy.empty())
+  if (std::string busy = why_no_hand_over(now); !busy.empty())
     return answer(not_yet(std::move(busy)));
   if (wished_) return answer(not_yet("the members are being changed: " + wished_->wish.node));
   if (!core_.committed())

@@ -58,7 +58,8 @@ class Leadership final : public Consensus {
   //
   // For a switchover or a forced election, the answer only says whether the operation has begun
   // (`accepted`), and view() shows the outcome. If a switchover is abandoned later, a second answer
-  // with WishStanding::kRefused follows.
+  // with WishStanding::kRefused follows. While its successor catches up, the first answer is
+  // repeated each second, with WishStanding::kNotYet.
   void ask(Instant now, const Wish& wish);
   // What this node tells the others: its setting, unless an operator has named the primary region.
   bool wants_vote() const;
@@ -79,6 +80,8 @@ class Leadership final : public Consensus {
   std::vector<ReplicaProgress> replicas() const;
   // ... and where the tunnels of the others lead, as far as they have told; by node.
   std::vector<std::pair<std::string, std::string>> sources() const;
+  // Whether writes are to be slowed, so that the successor of a switchover can catch up.
+  bool awaits_successor() const { return catch_up_.has_value(); }
   // How many times this node, as the leader, has changed a replica's replication source.
   std::uint64_t source_changes() const { return source_changes_; }
 
@@ -108,13 +111,16 @@ class Leadership final : public Consensus {
   }
   void tree_progress(Instant now);
   void move_progress(Instant now);
+  void catch_up_progress(Instant now);
   void membership_progress(Instant now);
 
   // --- operators' commands. A string result says why nothing was begun; empty on success. ---
 
   void on_wish(Instant now, std::string_view from, const Wish& wish);
   void on_result(const WishResult& result);
+  std::string why_no_hand_over(Instant now) const;
   std::string begin_hand_over(Instant now, Transfer plan, Need need = Need::kOrdinary);
+  void hold_writes_for(Instant now, const Transfer& plan);
   std::string switch_by_hand(Instant now, std::string_view from, const Wish& wish);
   std::string make_way_for_restore(Instant now, const std::string& node);
   void on_hand_over_failed(const std::string& failure) override;
@@ -134,6 +140,14 @@ class Leadership final : public Consensus {
   policy::Advice advice_{core_};
   std::optional<policy::Restorer> restorer_;
   std::uint64_t restores_ = 0, source_changes_ = 0;
+
+  // A switchover whose successor lags by too much for writes to be held yet.
+  struct CatchUp {
+    Transfer plan;
+    Need need;
+    Instant since, tell_at;
+  };
+  std::optional<CatchUp> catch_up_;
 
   // An operator's command that this leader is carrying out.
   struct Wished {

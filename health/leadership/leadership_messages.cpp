@@ -102,6 +102,7 @@ void message_fields(Codec& codec, M& m) {
     codec(m.epoch, m.released, m.forced, m.bootstrap);
     codec(m.electorate), removed_fields(codec, m.electorate);
     if (codec.more()) codec(m.founding);
+    if (codec.more(m.round != 0)) codec(m.round);
   } else if constexpr (MaybeConst<M, Promise>) {
     codec(m.epoch, m.has_redis, m.alive, m.empty, m.intact);
     codec(m.known, m.position, m.led, m.leader_at, m.electorate, m.accepted);
@@ -117,10 +118,11 @@ void message_fields(Codec& codec, M& m) {
     codec(m.reached, m.counted_to), codec.list(m.committed, kVersionRangesMax, codec);
     codec.list(m.behind, kVotersMax, codec);
     if (!codec.more(m.diverged_at != Position{} || m.aof_end != Position{} || m.keyless ||
-                    m.priority_zero || m.boot != 0))
+                    m.priority_zero || m.boot != 0 || m.round != 0))
       return;
     codec(m.diverged_at, m.priority_zero, m.keyless, m.aof_end);
-    if (codec.more(m.boot != 0)) codec(m.boot);
+    if (codec.more(m.boot != 0 || m.round != 0)) codec(m.boot);
+    if (codec.more(m.round != 0)) codec(m.round);
   } else if constexpr (MaybeConst<M, Reject>) {
     codec(m.epoch, m.promised), codec.clipped(m.promised_to, kNameBytesMax);
     codec.byte(m.reason, RejectReason::kNotReady);
@@ -149,6 +151,8 @@ void message_fields(Codec& codec, M& m) {
     message_fields(codec, m.renew);
   } else if constexpr (MaybeConst<M, NewEra>) {
     codec(m.founding, m.electorate), removed_fields(codec, m.electorate);
+  } else if constexpr (MaybeConst<M, Saving>) {
+    codec(m.epoch, m.for_ms);
   } else if constexpr (MaybeConst<M, Unreached>) {
     node_names(codec, m.nodes, kVotersMax);
   } else {

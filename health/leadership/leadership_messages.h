@@ -121,6 +121,7 @@ struct Prepare {
   bool bootstrap = false;      // there is no group yet: `electorate` is the one proposed
   Electorate electorate;       // the coordinator's
   std::uint32_t founding = 0;
+  std::uint32_t round = 0;  // how often the ballot was repeated in this epoch, for a slow disk
 
   friend bool operator==(const Prepare&, const Prepare&) = default;
 };
@@ -137,7 +138,7 @@ struct Promise {
   std::uint64_t accepted = 0;
   std::string trouble;     // why its Redis cannot lead; what it holds counts all the same
   bool rested = false;     // led `led`, and ended it in an orderly way
-  bool reluctant = false;  // its last promotion failed, or it is about to leave: others first
+  bool reluctant = false;  // its last promotion failed, it is impaired, or about to leave
   Position leader_at;      // the last offset of a leader that it heard of, and that leader's epoch
   Electorate electorate;   // version 0: none that is newer than the coordinator's
   std::uint32_t copy_format = 0;  // as in Grant
@@ -161,6 +162,7 @@ struct Promise {
   bool priority_zero = false;  // as in Grant
   Position aof_end = {};  // if `marked`: where a primary's file ends, by its size; {}: not known
   std::uint64_t boot = 0;  // of the sender's process; 0: left out for lack of room, or by 0.4.0
+  std::uint32_t round = 0;  // of the Prepare that this answers
 
   // Whether the AOF has lost its end, as in a power cut. `reached` shows how far Redis had got.
   bool lost_aof_end() const {
@@ -329,10 +331,19 @@ struct NewEra {
   friend bool operator==(const NewEra&, const NewEra&) = default;
 };
 
+// The sender waits for its disk, so its next step in the election of `epoch` will be late.
+struct Saving {
+  std::uint64_t epoch = 0;
+  std::uint64_t for_ms = 0;  // how long it has waited so far
+
+  friend bool operator==(const Saving&, const Saving&) = default;
+};
+
 // A release refuses kinds that it does not know, and nothing else.
-using GroupMessage = std::variant<Renew, Grant, Refuse, Probe, ProbeReply, Prepare, Promise, Reject,
-                                  Elected, Wish, WishResult, BallotOver, TellApplied, HasApplied,
-                                  Claim, SplitRenew, Unreached, AskOffset, HasOffset, NewEra>;
+using GroupMessage =
+    std::variant<Renew, Grant, Refuse, Probe, ProbeReply, Prepare, Promise, Reject, Elected, Wish,
+                 WishResult, BallotOver, TellApplied, HasApplied, Claim, SplitRenew, Unreached,
+                 AskOffset, HasOffset, NewEra, Saving>;
 
 std::string encode(const GroupMessage& message);
 // Whether it can be encoded: all that a Renew may say at once does not always fit.

@@ -51,6 +51,10 @@ struct PodCount {
   friend bool operator==(const PodCount&, const PodCount&) = default;
 };
 
+// A save that takes this long hangs, unless the disk is known to be that slow. Its node then
+// neither votes nor leads.
+inline constexpr Duration kSaveHangs = seconds(5);
+
 // What gossip knows of another node of the cluster.
 struct PeerFacts {
   bool alive = false;  // gossip does not suspect it
@@ -66,6 +70,8 @@ struct PeerFacts {
   bool tries_tcp = true;       // as in NodeRecord
   bool redis_loading = false;  // likewise
   bool knows_regions = true;   // likewise
+  bool impaired = false;       // and to be avoided (health/base/impairment.h)
+  Duration slow_save{};        // how long a save takes, if its disk is slow; otherwise 0
 
   bool takes_part() const { return member || wants_vote; }  // false for a client node
   friend bool operator==(const PeerFacts&, const PeerFacts&) = default;
@@ -129,11 +135,13 @@ struct RestoreProgress {
 // using a lease after telling the other nodes that it has given the lease up.
 struct LeadershipOutbox {
   // The state to save to disk first. If saving fails, the caller must neither send messages nor
-  // carry out `order` until a later save succeeds.
+  // carry out `order` until a later save succeeds. SaveBarrier lets the caller go on meanwhile.
   std::optional<GroupState> save;
   struct Send {
     std::string to;  // node id
     GroupMessage message;
+
+    friend bool operator==(const Send&, const Send&) = default;
   };
   std::vector<Send> sends;  // the messages to send, once `save` is on disk
   RedisOrder order;         // the role that the local Redis should have; always set

@@ -3,6 +3,8 @@
 // returns a decision, which Leadership carries out. Pure.
 #pragma once
 
+#include <functional>
+
 #include "health/leadership/consensus/consensus_state.h"
 #include "health/replication/offset_trail.h"
 #include "health/replication/tunnel_tree.h"
@@ -22,7 +24,7 @@ struct Objection {
 inline Objection refusal(std::string text) { return {WishStanding::kRefused, std::move(text)}; }
 inline Objection not_yet(std::string text) { return {WishStanding::kNotYet, std::move(text)}; }
 
-// --- moves.cpp ---
+// --- successors.cpp ---
 
 // Members whose Redis is too old to load a full copy from `node`.
 Names too_old_for(const Core& core, const std::string& node);
@@ -36,7 +38,10 @@ class Successors {
     kOrdinary,
     kMustGo,  // the primary is being removed, so a member with replica-priority 0 may take over
     kInside,  // the successor must be in the primary region, and healthy (not Grant::reluctant)
+    kWell,    // the successor must be healthy, and not have been impaired of late
   };
+  // Whether a member that lags may be picked. It must then catch up before the hand-over.
+  enum class Lag : std::uint8_t { kRefused, kAllowed };
   struct Pick {
     std::string node = {};      // empty: nobody can take over
     std::string obstacle = {};  // why nobody can take over, if `node` is empty
@@ -47,15 +52,27 @@ class Successors {
   // Records which nodes this node cannot reach by TCP. Returns the reports to send to other nodes.
   Sends on_reach(Names unreached);
   void on_unreached(Instant now, std::string_view from, const Unreached& told);
-  void note_offset(Instant now);
+  // Call after each input. Notes how offsets and impairments develop.
+  void observe(Instant now);
 
   Names unreached_by(std::string_view node) const;
+  // Says that `node` is impaired, or has not been well again for long enough; empty otherwise.
+  std::string unwell(Instant now, const std::string& node) const;
+  // The next three are for the leader. Whether `node` lacks so little that writes may be held for
+  // it.
+  bool is_close(const std::string& node) const;
+  // For how long `node` has lacked writes without applying any.
+  Duration stands_still_for(Instant now, const std::string& node) const;
+  // Whether `node` has failed to answer a Renew in the last seconds, as on a lossy path.
+  bool misses_renewals(Instant now, const std::string& node) const;
   // unready() returns why `node` is not healthy and in sync; empty if it is. unfit() does the same,
   // but also requires that `node` has a Redis, is a voter, and has a usable replica-priority.
-  std::string unfit(Instant now, const std::string& node, Need need = Need::kOrdinary) const;
-  std::string unready(Instant now, const std::string& node) const;
-  Pick best(Instant now, Need need = Need::kOrdinary) const;
-  // Picks `to` if a switchover to it is possible now. If `to` is empty, picks the best member.
+  std::string unfit(Instant now, const std::string& node, Need need = Need::kOrdinary,
+                    Lag lag = Lag::kRefused) const;
+  std::string unready(Instant now, const std::string& node, Lag lag = Lag::kRefused) const;
+  Pick best(Instant now, Need need = Need::kOrdinary, Lag lag = Lag::kRefused) const;
+  // Picks `to` if a switchover to it is possible once it has caught up. If `to` is empty, picks the
+  // best member.
   Pick choose(Instant now, const std::string& to, Need need) const;
 
  private:
@@ -64,11 +81,25 @@ class Successors {
     Instant until{};
   };
 
+  struct History {
+    std::uint64_t offset = 0;
+    Instant heard = kLongAgo;
+    Instant advanced_at = kLongAgo, missed_at = kLongAgo, impaired_at = kLongAgo;
+    bool impaired = false;
+    Duration recovery{};  // how long the member must be well after `impaired_at`
+  };
+
+  History history_of(const std::string& node) const;
+  std::uint64_t bytes_behind(const std::string& node) const;
+
   const Core& core_;
+  std::map<std::string, History> histories_;  // for each of Core::peers
   Names unreached_;                        // the nodes that this node cannot reach
   std::map<std::string, Report> reports_;  // for each other node, the nodes that it cannot reach
   OffsetTrail offsets_;                    // this primary's recent offsets, to measure replica lag
 };
+
+// --- moves.cpp ---
 
 // Decides when the primary moves to a preferred member (cluster.prefer). Also holds the back-off
 // for all automatic moves.
@@ -125,12 +156,13 @@ class Placement {
 struct Move {
   enum class Cause : std::uint8_t {
     kUnreached,  // other nodes cannot reach the primary by TCP
-    kCutOff,     // like kUnreached, but the primary steps down instead of handing over
+    kCutOff,     // no successor can catch up, so the primary steps down instead of handing over
     kOther,
   };
   std::string to;    // the new primary; empty if any successor will do
   Event event = {};  // logged when the move begins, unless event.name is empty
   Cause cause = Cause::kOther;
+  Successors::Need need = Successors::Need::kOrdinary;
 };
 
 // Decides on all moves of the primary that no operator has asked for.
@@ -146,9 +178,12 @@ class Mover {
 
  private:
   Names cut_off(Instant now) const;
-  bool others_can_elect(const Names& missing) const;
+  bool others_can_elect(const Names& others,
+                        const std::function<bool(const std::string&)>& is_better) const;
   bool has_better_successor(Instant now) const;
   std::optional<Move> needed_move(Instant now, const Names& missing) const;
+  std::optional<Move> unreached_move(Instant now, const Names& missing) const;
+  std::optional<Move> impaired_move(Instant now) const;
   std::optional<Move> preferred_move(Instant now);
 
   const Core& core_;
@@ -288,7 +323,7 @@ class Advice {
   std::vector<Event> take_warnings(Instant now);
   std::string explain(Instant now, const GroupView& seen, PodCount pods) const;
   // Returns `why` as a message. `why` may advise forcing an election. That advice is replaced if a
-  // safer step may help: fixing the cluster key, or waiting for a Redis to load its data.
+  // safer step may help: fixing the cluster key or a disk, or waiting for a Redis to load its data.
   std::string worded(const Why& why) const;
 
   bool hears_other_key = false;

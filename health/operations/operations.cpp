@@ -152,6 +152,8 @@ void Operations::Pending::on_reply(Instant now, const WishResult& reply) {
     case OperationKind::kSwitchOver:
     case OperationKind::kForce:  // success shows in the view
       if (!reply.accepted && is_asked()) put_off(now, reply.text);
+      // The successor is still catching up, and the primary limits how long that may take.
+      if (reply.accepted && not_yet && is_asked()) deadline = now + times_of(kind).patience;
       return;
     case OperationKind::kMemberChange:
     case OperationKind::kRegionMove:

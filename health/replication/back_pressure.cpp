@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <tuple>
 #include <utility>
 
 #include "conf/limits.h"
@@ -15,6 +16,11 @@ namespace {
 constexpr double kLeastUs = 100;
 // What lags less than this is a pause, however long it takes, and no lack of speed.
 constexpr std::uint64_t kLagBytesLeast = 64 * kKiB;
+
+// The longest delays if back_pressure.delay_ms_max is not set.
+constexpr std::uint32_t kNeededMsMax = 100, kSuccessorMsMax = 500;
+constexpr double kStragglerPressureMax = 2.0 / 3;  // where the curve up to 100 ms is just below 10
+constexpr double kSuccessorDoublingMs = 200;
 
 // Writers settle just short of the ramp's very end, where the delay makes them slow enough.
 constexpr double kEndOfRamp = 0.9;
@@ -79,7 +85,7 @@ double ramp_position(const BackPressureSettings& ramp, std::uint64_t lag_bytes, 
 }
 
 std::uint32_t delay_us_at(const BackPressureSettings& ramp, double pressure) {
-  const double most = ramp.delay_ms_max.value_or(100) * 1000.0;
+  const double most = ramp.delay_ms_max.value_or(kNeededMsMax) * 1000.0;
   const double factor = std::pow(most / kLeastUs + 1, std::clamp(pressure, 0.0, 1.0));
   return static_cast<std::uint32_t>(std::lround(std::min(kLeastUs * (factor - 1), most)));
 }
@@ -94,15 +100,37 @@ void BackPressure::on_progress(Instant now, std::uint64_t own_offset,
   sample(now, own_offset);
   last_ = now;
   for (const ReplicaProgress& each : replicas) hear(now, each);
-  double wanted = 0;
-  for (auto& [id, replica] : replicas_) {
-    judge(now, passed, id, replica);
-    wanted = std::max(wanted, replica.weight * std::min(replica.position, 1.0));
-  }
-  if (ramp_.delay_ms_max == 0U) wanted = 0;
-  pressure_ = toward(pressure_, wanted, kPressurePerMs * static_cast<double>(passed.ms));
-  delay_us_ = delay_us_at(ramp_, pressure_);
+  for (auto& [id, replica] : replicas_) judge(now, passed, id, replica);
+  pressure_ = toward(pressure_, wanted_pressure(), kPressurePerMs * static_cast<double>(passed.ms));
+  delay_us_ = std::max(delay_us_at(ramp_, pressure_), successor_delay_us(now));
   tell_slowness(now);
+}
+
+double BackPressure::wanted_pressure() const {
+  if (ramp_.delay_ms_max == 0U) return 0;
+  // The first `needed_` are the replicas that `quorum` writes wait for.
+  std::vector<const Replica*> best_first;
+  for (const auto& [id, replica] : replicas_)
+    if (replica.standing != ReplicaStanding::kAway) best_first.push_back(&replica);
+  std::ranges::sort(best_first, {}, [](const Replica* each) {
+    return std::tuple(each->standing != ReplicaStanding::kCounts, each->position, -each->weight);
+  });
+  const double straggler_max = ramp_.delay_ms_max ? 1 : kStragglerPressureMax;
+  double wanted = 0;
+  for (std::size_t place = 0; place < best_first.size(); ++place) {
+    const Replica& replica = *best_first[place];
+    const double most = place < needed_ ? 1 : replica.impaired ? 0 : straggler_max;
+    wanted = std::max(wanted, replica.weight * std::min(replica.position, most));
+  }
+  return wanted;
+}
+
+std::uint32_t BackPressure::successor_delay_us(Instant now) const {
+  if (awaits_successor_since_ == kNever) return 0;
+  const double doublings =
+      static_cast<double>((now - awaits_successor_since_).ms) / kSuccessorDoublingMs;
+  const double most_ms = ramp_.delay_ms_max.value_or(kSuccessorMsMax);
+  return static_cast<std::uint32_t>(1000 * std::min(std::exp2(doublings), most_ms));
 }
 
 void BackPressure::on_rest(Instant now) {
@@ -131,6 +159,7 @@ void BackPressure::sample(Instant now, std::uint64_t own_offset) {
 
 void BackPressure::hear(Instant now, const ReplicaProgress& told) {
   Replica& replica = replicas_[std::string(told.id)];
+  replica.impaired = told.impaired;
   if (told.asked <= replica.asked) return;
   replica.asked = told.asked;
   replica.heard = now;

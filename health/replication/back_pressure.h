@@ -2,13 +2,18 @@
 //
 //   lag of each replica -> its pressure, 0 to 1 -> the largest, by weight -> delay
 //
+// Only the replicas that a `quorum` write needs may cause the whole delay. Any other is a
+// straggler: it adds at most 10 ms unless `delay_ms_max` is set, and nothing if it is impaired
+// (I17).
+//
 // Below a threshold nothing happens; above it each further part of the ramp multiplies the delay by
 // the same, up to a cap. So writers who wait 0.1 ms and those who wait 50 are slowed by one and the
 // same law, and the loop (delay -> rate of writing -> lag -> delay) is equally tame for all of
 // them: README.md has the curve and the reasons.
 //
 // Invariants: the delay is at most `delay_ms_max`, and 0 with no replica that counts above a
-// threshold. A replica counts while it votes, is in sync, whole and heard from, and has once been
+// threshold, unless a switchover waits for its successor.
+// A replica counts while it votes, is in sync, whole and heard from, and has once been
 // up to date since it was copied. One that is in the last tenth of the ramp for `give_up_ms`, or on
 // the ramp without taking anything, is hopeless: its weight goes to 0, and comes back when it has
 // been up to date for a second. Time that it is away neither adds to that nor takes from it. One
@@ -39,6 +44,7 @@ struct ReplicaProgress {
   std::uint64_t offset = 0;
   Instant asked{};
   bool votes = true;
+  bool impaired = false;
 };
 
 // Where a lag stands on the ramp: at most 0 up to its start, 1 at its end, more beyond.
@@ -74,6 +80,7 @@ class BackPressure {
     bool ready = false;        // in sync and whole, by that answer
     bool current = true;       // has been up to date since it was copied
     bool votes = true;
+    bool impaired = false;
     bool hopeless = false;
     std::vector<Sample> lacks;  // at earlier questions, oldest first: what it has not reached yet
     std::uint64_t offset = 0;
@@ -84,6 +91,13 @@ class BackPressure {
   };
   explicit BackPressure(const BackPressureSettings& ramp) : ramp_(ramp) {}
   void set_ramp(const BackPressureSettings& ramp) { ramp_ = ramp; }
+  // How many replicas a `quorum` write needs. Until this is called, all are needed.
+  void set_needed(std::size_t replicas) { needed_ = replicas; }
+  // While a switchover waits for its successor, the delay doubles every 200 ms, from 1 ms up to
+  // `delay_ms_max`, or else 500 ms. The ramp would only keep the lag from growing.
+  void set_awaits_successor(Instant now, bool awaits) {
+    awaits_successor_since_ = awaits ? earlier_of(awaits_successor_since_, now) : kNever;
+  }
 
   // While this node leads: what its own Redis has got to, and all that its replicas have told. To
   // be called whenever there may be news and it is due.
@@ -105,12 +119,16 @@ class BackPressure {
   void hear(Instant now, const ReplicaProgress& told);
   void judge(Instant now, Duration passed, std::string_view id, Replica& replica);
   void give_up_or_take_back(Instant now, std::string_view id, Replica& replica);
+  double wanted_pressure() const;
+  std::uint32_t successor_delay_us(Instant now) const;
   void tell_slowness(Instant now);
   void event(std::string name, std::string_view replica, std::string text,
              LogLevel level = LogLevel::kInfo);
 
   BackPressureSettings ramp_;
   std::map<std::string, Replica, std::less<>> replicas_;
+  std::size_t needed_ = SIZE_MAX;
+  Instant awaits_successor_since_ = kNever;
   OffsetTrail own_;
   double rate_now_ = 0, rate_ = 0;  // bytes a millisecond: of late, and as it usually is
   std::optional<Instant> first_, last_;

@@ -97,6 +97,7 @@ void CatchUp::on_asked(Instant now, std::uint64_t connection, const std::string&
 std::string CatchUp::why_waits(const SyncNote& note) const {
   if (note.too_old)
     return "this node's Redis is too old to load a copy of that of " + source_ + ": upgrade it";
+  if (note.put_off) return std::string(kCopyPutOff);
   if (note.busy.empty()) return "a nearer source is looked for";
   return source_ + " copies to " + note.busy + " first (" + std::to_string(note.ahead) + " ahead)";
 }

@@ -21,6 +21,9 @@ constexpr Duration kPatience = seconds(60);
 constexpr std::uint64_t kUsefulBytesPerMs = 64;
 // A reader's copy that is over by then is not wasted.
 constexpr Duration kVoterWaits = seconds(3);
+// Each copy costs this Redis a fork. The first two are free; then the pause doubles with each.
+constexpr Duration kFallPauseLeast = seconds(30), kFallPauseMost = seconds(480);
+constexpr Duration kFallsForgotten = seconds(900);
 // That a copy is over its last byte says.
 constexpr double kShareMost = 0.99;
 
@@ -45,7 +48,7 @@ void CopyQueue::on_want(Instant now, CopyId id, const std::string& node, const S
   if (copy.state != CopyState::kWaits) return;
   ++counts_.waited;
   tell_waiting(now, copy);
-  emit(now, SyncEvent::Kind::kWaits, copy, explain(choice) + "; " + why_waits(copy));
+  emit(now, SyncEvent::Kind::kWaits, copy, explain(choice) + "; " + why_waits(now, copy));
 }
 
 void CopyQueue::on_partial(Instant now, CopyId id, const std::string& node,
@@ -109,6 +112,7 @@ void CopyQueue::on_over(Instant now, CopyId id, bool whole) {
   if (copy->state == CopyState::kCopies) {
     ++(whole ? counts_.full : counts_.broken);
     if (whole) failures_.erase(copy->node);
+    if (whole) note_fall(now, *copy);
     if (!whole && !copy->ended) ++failures_[copy->node];
     if (whole && dataset_bytes_ != 0 && copy->progress.bytes() != 0) {
       copied_per_byte_ =
@@ -130,7 +134,24 @@ const CopyQueue::Copy* CopyQueue::awaited() const {
   return nullptr;
 }
 
-std::string CopyQueue::why_waits(const Copy& copy) const {
+void CopyQueue::note_fall(Instant now, const Copy& copy) {
+  if (copy.choice.reason != SyncReason::kBeforeBacklog) return;
+  const Instant begun = now - copy.progress.since(now);
+  std::erase_if(falls_, [&](auto& each) { return begun >= each.second.copied + kFallsForgotten; });
+  const auto [entry, is_first] = falls_.try_emplace(copy.node);
+  Fall& fall = entry->second;
+  fall.copied = now;
+  if (!is_first) fall.pause = std::clamp(fall.pause + fall.pause, kFallPauseLeast, kFallPauseMost);
+}
+
+bool CopyQueue::is_put_off(Instant now, const Copy& copy) const {
+  const auto fall = falls_.find(copy.node);
+  return !short_of_replicas_ && copy.choice.reason == SyncReason::kBeforeBacklog &&
+         fall != falls_.end() && now < fall->second.copied + fall->second.pause;
+}
+
+std::string CopyQueue::why_waits(Instant now, const Copy& copy) const {
+  if (is_put_off(now, copy)) return std::string(kCopyPutOff);
   if (too_old_.contains(copy.node))
     return "its Redis is too old to load a copy of this one: upgrade it";
   const Copy* busy = awaited();
@@ -147,10 +168,10 @@ void CopyQueue::on_too_old(Instant now, std::set<std::string> nodes) {
   serve(now);
 }
 
-CopyQueue::Copy* CopyQueue::next_in_turn() {
+CopyQueue::Copy* CopyQueue::next_in_turn(Instant now) {
   Copy* reader = nullptr;
   for (Copy& each : copies_) {
-    if (each.state != CopyState::kWaits) continue;
+    if (each.state != CopyState::kWaits || is_put_off(now, each)) continue;
     if (elsewhere_.contains(each.node) || too_old_.contains(each.node)) continue;
     if (!readers_.contains(each.node)) return &each;
     if (reader == nullptr) reader = &each;
@@ -173,7 +194,7 @@ void CopyQueue::make_way(Instant now, const Copy& next) {
 
 // The next one, when none goes on that is worth waiting for.
 void CopyQueue::serve(Instant now) {
-  Copy* const next = next_in_turn();
+  Copy* const next = next_in_turn(now);
   if (next == nullptr) return;
   make_way(now, *next);
   const bool votes = !readers_.contains(next->node);
@@ -195,6 +216,7 @@ void CopyQueue::tell_waiting(Instant now, Copy& copy) {
   }
   if (const Copy* busy = awaited()) note.busy = busy->node;
   note.too_old = too_old_.contains(copy.node);
+  note.put_off = is_put_off(now, copy);
   copy.told = now;
   out_.sends.push_back({copy.id, std::move(note), false});
 }
@@ -240,7 +262,7 @@ std::vector<CopyReport> CopyQueue::report(Instant now) const {
   std::vector<CopyReport> reports;
   for (const Copy& copy : copies_) {
     std::string reason = explain(copy.choice);
-    if (copy.state == CopyState::kWaits) reason += "; waits: " + why_waits(copy);
+    if (copy.state == CopyState::kWaits) reason += "; waits: " + why_waits(now, copy);
     const double seconds = static_cast<double>(copy.progress.since(now).ms) / 1000;
     reports.push_back({copy.node, copy.state, std::move(reason), copy.progress, seconds});
   }

@@ -9,6 +9,7 @@
 // with each tick, so that no Redis gives up. Who is to have its copy of another one is let through
 // only when that has come to nothing; whose Redis is too old to load a copy of this one, only when
 // it is upgraded. A reader's copy is ended once a voter has waited a few seconds for it (I14).
+// A replica that keeps falling out of the backlog waits longer and longer for its next copy.
 // Pure; owned by the control thread.
 #pragma once
 
@@ -64,6 +65,8 @@ class CopyQueue {
 
   // The members that have no vote and want none. All others count as voters.
   void set_readers(std::set<std::string> nodes) { readers_ = std::move(nodes); }
+  // Whether too few replicas are in sync for a `quorum` write. No copy is put off then.
+  void set_short_of_replicas(bool is_short) { short_of_replicas_ = is_short; }
   // A replica needs a full copy.
   void on_want(Instant now, CopyId id, const std::string& node, const SyncChoice& choice);
   // A partial sync has begun.
@@ -106,8 +109,10 @@ class CopyQueue {
   Copy* find(CopyId id) { return find_by(copies_, &Copy::id, id); }
   Copy& add(Instant now, CopyId id, const std::string& node, const SyncChoice& choice);
   const Copy* awaited() const;
-  std::string why_waits(const Copy& copy) const;
-  Copy* next_in_turn();
+  void note_fall(Instant now, const Copy& copy);
+  bool is_put_off(Instant now, const Copy& copy) const;
+  std::string why_waits(Instant now, const Copy& copy) const;
+  Copy* next_in_turn(Instant now);
   void serve(Instant now);
   void make_way(Instant now, const Copy& next);
   void look_at(Instant now, Copy& copy);
@@ -117,6 +122,12 @@ class CopyQueue {
   std::vector<Copy> copies_;  // in the order in which they came
   std::set<std::string> elsewhere_, too_old_, readers_;
   std::map<std::string, unsigned> failures_;  // by node: copies in a row that broke by themselves
+  struct Fall {
+    Instant copied;
+    Duration pause;  // before the next copy for the same reason
+  };
+  std::map<std::string, Fall> falls_;  // by node: its last copy after falling out of the backlog
+  bool short_of_replicas_ = false;
   std::uint64_t dataset_bytes_ = 0;
   double copied_per_byte_ = 1;  // of the data set in memory, by the last copy
   Outbox out_;

@@ -74,9 +74,12 @@ struct SyncNote {
   std::uint32_t permille = 0;
   bool about = false;    // that is an estimate
   bool too_old = false;  // kWaits: the replica's Redis, to load a copy of this one
+  bool put_off = false;  // kWaits: for the reason kCopyPutOff
 
   friend bool operator==(const SyncNote&, const SyncNote&) = default;
 };
+inline constexpr std::string_view kCopyPutOff =
+    "the replica has fallen behind again after its last copies, so the next one is put off";
 std::string encode(const SyncNote& note);
 std::optional<SyncNote> decode_sync_note(std::string_view payload);
 

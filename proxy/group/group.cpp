@@ -21,7 +21,7 @@ NodeRecord first_record(const Settings& settings, const Membership& membership) 
   self.member = settings.redis.has_value();
   self.wants_vote = votes(settings);
   if (self.member) self.lease_ms = settings.cluster->lease_ms;
-  self.shares_config = true;
+  self.shares_config = self.answers_probes = true;
   self.can_leave = self.tries_tcp = self.knows_regions = self.marks_cursors = true;
   self.has_state = membership.saved && membership.saved->electorate.version > 0;
   self.founding = membership.saved ? membership.saved->founding : 0;
@@ -76,14 +76,16 @@ Group::Group(uv_loop_t* loop, const Settings& settings, Membership membership, L
       gossip_(first_record(settings, membership_), gossip_times(*settings.cluster), now),
       leadership_(leadership_settings(settings, gossip_.self()), membership_.saved,
                   membership_.boot, now),
+      saved_(membership_.saved.value_or(GroupState{})),
       back_pressure_(settings.back_pressure),
-      participation_(*membership_.file),
+      participation_(*membership_.file, saved_),
       messenger_(
           settings.cluster->name, settings.peer->address,
           KeyRing(std::move(membership_.keys), std::exchange(membership_.former_keys, {}), now),
           gossip_),
       keys_(messenger_, *membership_.file, leadership_.state().electorate),
       gossip_log_(gossip_, messenger_, now),
+      probes_(loop, messenger_, settings.cluster->avoid_impaired, [this] { turns_.run(); }),
       reach_(loop, settings, membership_.address, messenger_, ports_),
       redis_(settings.redis, *settings.cluster, lease),
       sidecar_(gossip_),
@@ -127,7 +129,7 @@ void Group::start(const TlsContexts& tls) {
 
 GroupSight Group::sight() const {
   return {gossip_.self(), gossip_.nodes(), published_, redis_.address(),
-          is_sidecar() ? sidecar_.history() : leadership_.state().forks};
+          is_sidecar() ? sidecar_.history() : saved_.state().forks};
 }
 
 // --- the turn ------------------------------------------------------------------------------------
@@ -135,7 +137,7 @@ GroupSight Group::sight() const {
 void Group::run_round(Instant now) {
   operations_.ask_due(now, published_);
   count_pods(now);  // the takeover must see a new size before leadership does
-  topology_stale_ |= takeover_.on_round(now, leadership_.state(), published_);
+  topology_stale_ |= takeover_.on_round(now, saved_.state(), published_);
   share_facts(now);
   take_gossip(now);
   watch_ports(now);
@@ -187,7 +189,7 @@ void Group::share_facts(Instant now) {
     record.sentinels = !redis_.bypass().found().sentinels.empty();
     record.members_differ = config_.standing().members_differ;
     // Only a Redis whose data is complete enough for it to be elected may be read.
-    const bool intact = leadership_.state().intact_run_id == facts.run_id;
+    const bool intact = saved_.state().intact_run_id == facts.run_id;
     record.readable = intact && is_readable(facts, published_);
     if (will_stop_ && !published_.leading) {
       record.readable = record.redis_ready = false;
@@ -196,7 +198,7 @@ void Group::share_facts(Instant now) {
     }
   }
   record.begin = record.after = 0;
-  const std::vector<Fork>& forks = leadership_.state().forks;
+  const std::vector<Fork>& forks = saved_.state().forks;
   if (published_.leading && !forks.empty() && forks.back().epoch == published_.epoch) {
     record.begin = forks.back().begin;
     record.after = forks.size() > 1 ? forks[forks.size() - 2].epoch : 0;
@@ -204,9 +206,10 @@ void Group::share_facts(Instant now) {
   record.epoch = published_.epoch;
   record.leader = published_.leader;
   record.wants_vote = leadership_.wants_vote();
-  record.has_state = leadership_.state().electorate.version > 0;
+  share_condition(now, record);
+  record.has_state = saved_.state().electorate.version > 0;
   if (!is_sidecar()) {
-    record.founding = leadership_.state().founding;
+    record.founding = saved_.state().founding;
   } else {
     sidecar_.choose_group(published_, record);
   }
@@ -219,10 +222,18 @@ void Group::share_facts(Instant now) {
   if (record != known) gossip_.update_self(record);
 }
 
+void Group::share_condition(Instant now, NodeRecord& record) {
+  const Duration slow_save = participation_.slow_save(now);
+  record.slow_save_tenths =
+      static_cast<std::uint8_t>(std::min<std::int64_t>(slow_save.ms / 100, UINT8_MAX));
+  topology_stale_ |= std::exchange(record.impairment, probes_.impairment()) != probes_.impairment();
+  if (!has_left()) leadership_.set_condition(now, record.impairment.avoided, slow_save);
+}
+
 // The port under which a replica without its link may still be read, or 0. An election changes
 // nothing of what it holds, until it follows the winner or is promoted.
 std::uint16_t Group::held_port() const {
-  const GroupState& state = leadership_.state();
+  const GroupState& state = saved_.state();
   if (state.forks.empty() || state.restoring || published_.removed) return 0;
   if (state.leader == state.node) return redis_.held_port(state.forks.back().epoch);
   const bool stays = state.promised > state.accepted || redis_.follows(published_.epoch);
@@ -239,8 +250,10 @@ void Group::take_gossip(Instant now) {
 }
 
 void Group::take_leadership(Instant now) {
-  LeadershipOutbox outbox = leadership_.take_outbox();
-  participation_.save(now, std::move(outbox.save));
+  saved_.add(leadership_.take_outbox(), leadership_.view());
+  participation_.save(now);
+  const LeadershipOutbox outbox = saved_.take();
+  if (leadership_.set_saving(now, saved_.holds())) turns_.request_round();
   // A lease that was given up must be dropped before other nodes hear of that.
   set_lease();
   for (const Event& event : outbox.events) {
@@ -282,8 +295,8 @@ void Group::order(Instant now, const RedisOrder& wanted) {
   const bool waits = !has_say() || (wanted.kind == OrderKind::kLead && !may_lead());
   RedisOrder now_wanted =
       merges_.on_round(waits ? wanted.withheld() : wanted,
-                       {now, redis_.control(), leadership_.view(), leadership_.state().forks,
-                        *topology_, gossip_, leadership_.state()});
+                       {now, redis_.control(), saved_.view(), saved_.state().forks, *topology_,
+                        gossip_, saved_.state()});
   if (defective(Defect::kTailOverwritten)) now_wanted = wanted;
   if (redis_.order(std::move(now_wanted))) topology_stale_ = true;
   route_tunnel();
@@ -291,9 +304,9 @@ void Group::order(Instant now, const RedisOrder& wanted) {
 
 // A node without a say reports to no leader, and is none.
 void Group::share_view() {
-  const GroupView& view = is_sidecar() ? published_ : leadership_.view();
+  const GroupView& view = is_sidecar() ? published_ : saved_.view();
   const bool peers_changed = std::exchange(peers_changed_, false);
-  const bool adopted = leadership_.state().adopted;
+  const bool adopted = saved_.state().adopted;
   if (has_say()) return config_.on_group(view, adopted, peers_changed);
   GroupView vacant = view;
   vacant.leader.clear();
@@ -301,11 +314,11 @@ void Group::share_view() {
 }
 
 void Group::route_tunnel() {
-  redis_.route_tunnel(leadership_.view(), messenger_, hooks_.set_tunnel_source);
+  redis_.route_tunnel(saved_.view(), messenger_, hooks_.set_tunnel_source);
 }
 
 void Group::set_lease() {
-  const GroupView& view = leadership_.view();
+  const GroupView& view = saved_.view();
   if (!takeover_.forwards() && lease_.holds(0)) lease_.set_process(Lease::kNoProcess);
   if (view.leading && has_say()) {
     lease_.quorum.set(view.epoch, std::max<std::size_t>(view.quorum_copies, 1) - 1, view.counted);
@@ -325,7 +338,7 @@ void Group::set_lease() {
 void Group::publish(Instant now) {
   GroupView fresh = is_sidecar()
                         ? view_by_gossip(gossip_.nodes(), published_.epoch, gossip_.self().founding)
-                        : leadership_.view();
+                        : saved_.view();
   if (has_left() || (is_pledged() && !fresh.leader_ready)) fresh = view_after_leaving();
   if (is_sidecar()) {
     const NodeRecord* voter = sidecar_.explain_vacancy(now, fresh, has_say(), random_);
@@ -348,13 +361,14 @@ void Group::publish(Instant now) {
   }
   if (!std::exchange(topology_stale_, false) && !news) return;
   if (is_sidecar()) sidecar_.follow(published_);
+  if (!is_sidecar()) probes_.set_voters(has_left() ? Electorate{} : published_.electorate);
   Topology topology = topology_of(sight());
   // Other replicas may replicate from this Redis only while it follows the current primary.
   const bool feeds = has_say() && redis_.follows(published_.epoch) && !gossip_.self().diverged;
   topology.fed_epoch = feeds ? published_.epoch : 0;
   topology.merged = merges_.news().tails();
   // Without a primary, `eventual` reads would go to a Redis that may hold an untaken backup.
-  if (leadership_.state().restoring && topology.vacant() && topology.local >= 0) {
+  if (saved_.state().restoring && topology.vacant() && topology.local >= 0) {
     topology.members[static_cast<std::size_t>(topology.local)].answers_alike = false;
   }
   takeover_.route(topology);
@@ -371,6 +385,8 @@ void Group::apply_back_pressure(Instant now) {
   const bool leads = leads_steadily();
   if (leads && !back_pressure_.due(now)) return;
   if (leads) {
+    back_pressure_.set_needed(published_.quorum_copies - 1);
+    back_pressure_.set_awaits_successor(now, leadership_.awaits_successor());
     back_pressure_.on_progress(now, redis_.control().pilot().facts().offset,
                                leadership_.replicas());
     for (const std::string& id : back_pressure_.to_ask(now)) {
@@ -407,7 +423,7 @@ Instant Group::next_wakeup(Instant now) const {
       std::min({now + kSleepMax, gossip_.next_wakeup(), leave_.machine().next_wakeup(),
                 seeds_.next_wakeup(), operations_.next_wakeup()});
   if (has_left()) return next;
-  return std::min({next, leadership_.next_wakeup(), participation_.next_wakeup(),
+  return std::min({next, leadership_.next_wakeup(), participation_.next_wakeup(now),
                    ports_.next_wakeup(), proofs_.next_wakeup(), takeover_.next_wakeup(),
                    lease_.standbys.next_wakeup(now), merges_.next_wakeup(now),
                    back_pressure_.next_wakeup()});
@@ -420,6 +436,7 @@ void Group::apply(const Settings& settings) {
   if (settings.redis) leave_.set_redis_settings(*settings.redis);
   if (redis_.started()) redis_.control().set_settings(*settings.redis);
   back_pressure_.set_ramp(settings.back_pressure);
+  probes_.set_avoided(cluster.avoid_impaired);
   leadership_.set_tunnel_tree(clock_now(), cluster.tunnel_tree);
   leadership_.set_preference(clock_now(), {cluster.prefer, milliseconds(cluster.prefer_after_ms)});
   takeover_.set_settings(settings);
@@ -455,7 +472,9 @@ const RedisPilot* Group::pilot() const {
   return redis_.started() && !has_left() ? &redis_.control().pilot() : nullptr;
 }
 
-bool Group::has_stopped() const { return !redis_.started() || redis_.control().pilot().left(); }
+bool Group::has_stopped() const {
+  return (!saved_.holds() || has_left()) && (!redis_.started() || redis_.control().pilot().left());
+}
 
 void Group::close() {
   if (turns_.closing()) return;
@@ -467,6 +486,7 @@ void Group::close() {
   leave_.close();
   merges_.close();
   ports_.close();
+  probes_.close();
   takeover_.close();
   if (stateful_set_) stateful_set_->close();
   config_.close();

@@ -28,6 +28,7 @@
 #include "conf/settings.h"
 #include "health/gossip/gossip.h"
 #include "health/leadership/leadership.h"
+#include "health/leadership/save_barrier.h"
 #include "health/operations/operations.h"
 #include "health/replication/back_pressure.h"
 #include "proxy/base/applied.h"
@@ -40,6 +41,7 @@
 #include "proxy/group/merge/merges.h"
 #include "proxy/group/network/gossip_log.h"
 #include "proxy/group/network/messenger.h"
+#include "proxy/group/network/path_probes.h"
 #include "proxy/group/network/port_watch.h"
 #include "proxy/group/network/reach_watch.h"
 #include "proxy/group/network/seeds.h"
@@ -112,6 +114,8 @@ class Group {
   void on_copy_wanted(const std::string& node);
   // The other members that have no vote and want none.
   std::set<std::string> readers() const;
+  // Whether this node leads, and too few voters are in sync for a `quorum` write.
+  bool is_short_of_replicas() const;
   // Asks the voters to report their offsets at once, because `quorum` writes are waiting here.
   void await_copies();
   // Call during a hand-over (the topology says `holding`) once no worker has a write in flight.
@@ -147,7 +151,7 @@ class Group {
   void end_restore();
   RestoreProgress restore_progress() const;
   const GroupView& view() const { return published_; }
-  const GroupState& state() const { return leadership_.state(); }
+  const GroupState& state() const { return saved_.state(); }
   bool is_voter() const { return published_.electorate.has(gossip_.self().id); }
   // True if this node is the primary or is being promoted. False after `azimuth leave`.
   bool leading() const { return published_.leading && !has_left(); }
@@ -196,6 +200,7 @@ class Group {
   // One round of a turn (turn_runner.h), followed by its steps in order.
   void run_round(Instant now);
   void share_facts(Instant now);
+  void share_condition(Instant now, NodeRecord& record);
   std::uint16_t held_port() const;
   void take_gossip(Instant now);
   void take_leadership(Instant now);
@@ -261,6 +266,7 @@ class Group {
   // The state machines of health/, which make the decisions.
   Gossip gossip_;
   Leadership leadership_;
+  SaveBarrier saved_;  // as much of leadership_'s view and state as is on disk, and may be acted on
   BackPressure back_pressure_;
   Operations operations_;
 
@@ -270,6 +276,7 @@ class Group {
   KeyChange keys_;
   GossipLog gossip_log_;
   PortWatch ports_;
+  PathProbes probes_;
   ReachWatch reach_;
   MemberRedis redis_;
   Sidecar sidecar_;

@@ -100,6 +100,14 @@ std::set<std::string> Group::readers() const {
   return nodes;
 }
 
+bool Group::is_short_of_replicas() const {
+  const auto others = std::ranges::count_if(published_.counted, [&](const std::string& node) {
+    const NodeRecord* const record = gossip_.find(node);
+    return record != nullptr && record->member;
+  });
+  return published_.leading && std::cmp_less(others + 1, published_.quorum_copies);
+}
+
 std::string Group::announced() const {
   return membership_.clients.host + " " + std::to_string(membership_.clients.port);
 }
@@ -125,6 +133,8 @@ void Group::on_envelope(Instant now, std::string_view from, const Envelope& enve
       return keys_.on_notice(now, from, envelope);
     case DatagramKind::kConfig:
       return config_.on_datagram(now, envelope);
+    case DatagramKind::kProbe:
+      return probes_.on_datagram(now, envelope);
     case DatagramKind::kJournal:
       return;
   }
@@ -153,7 +163,7 @@ bool Group::may_leave_bad_disk(Instant now) {
     for (const std::string& voter : view.electorate.voters) {
       if (voter != gossip_.self().id) {
         messenger_.send(voter, Probe{view.epoch, 0});
-      } else if (membership_.file->can_save()) {
+      } else if (participation_.can_save(now)) {
         savers_.voters.insert(voter);
       }
     }
@@ -179,7 +189,7 @@ bool Group::on_message(Instant now, std::string_view from, const Envelope& envel
   // A primary that has not released its lease asks whether an election could be saved.
   const auto* const probe = std::get_if<Probe>(&*message);
   const bool tries_disk = probe != nullptr && probe->released == 0 && sender == state.leader;
-  if (tries_disk && !membership_.file->can_save()) return false;
+  if (tries_disk && !participation_.can_save(now)) return true;
   if (copies_.on_message(now, sender, *message)) return false;
   if (announcer_.on_message(sender, *message)) return false;
   if (proofs_.on_message(now, sender, *message)) return false;

@@ -1,8 +1,9 @@
-// Decides whether this node may vote and lead. The answer is has_say(). It is false while the
-// node's state is unsaved, while another node has its id, after stop(), and after `azimuth leave`.
+// Saves the state of Leadership, and decides whether this node may vote and lead. The answer is
+// has_say(). It is false while saves fail or hang, while another node has this one's id, after
+// stop(), and after `azimuth leave`.
 //
-// Invariant: has_say() is false until the last state passed to save() is on disk. So the node
-// remembers every vote that it has sent, even after a restart (I1, session/invariants.md).
+// Invariant: while has_say() is true, the SaveBarrier has released only states that are on disk. So
+// the node remembers every vote that it has sent, even after a restart (I1, session/invariants.md).
 // Owned by the control thread.
 #pragma once
 
@@ -11,25 +12,30 @@
 #include <utility>
 
 #include "conf/instant.h"
-#include "health/leadership/group_state.h"
+#include "health/leadership/save_barrier.h"
+#include "proxy/group/data_dir/background_save.h"
 #include "proxy/group/data_dir/state_file.h"
 
 namespace azimuth {
 
 class Participation {
  public:
-  // `file` must outlive this object.
-  explicit Participation(StateFile& file) : file_(file) {}
+  // `file` and `barrier` must outlive this object.
+  Participation(StateFile& file, SaveBarrier& barrier) : file_(file), barrier_(barrier) {}
 
-  bool has_say() const { return !unsaved_ && !id_taken_ && !stopping_ && !after_leave_; }
+  bool has_say() const { return !failing_ && !id_taken_ && !stopping_ && !after_leave_; }
   // For operators. Meaningful only while has_say() is false.
   std::string why_no_say() const;
 
-  // Writes `state`, if there is one, and waits for the disk. After a failure, later calls retry
-  // at intervals, with the newest state only.
-  void save(Instant now, std::optional<GroupState> state);
-  // When save() should be called for the next retry.
-  Instant next_wakeup() const { return unsaved_ ? retry_at_ : kNever; }
+  // Saves what the barrier waits for, and tells the barrier when that is done. Call in every turn.
+  // After a failure, later calls retry at intervals, with the newest state only.
+  void save(Instant now);
+  // Tries the disk by rewriting the state. Returns whether that, or a recent try, has worked.
+  bool can_save(Instant now);
+  // When save() should be called again.
+  Instant next_wakeup(Instant now) const;
+  // How long a save takes, if the disk has been slow of late or hangs; otherwise 0.
+  Duration slow_save(Instant now) const;
 
   // Call in every turn. `conflict` is whether gossip currently sees another node with this `id`.
   void watch_id(Instant now, const std::string& id, bool conflict);
@@ -44,8 +50,21 @@ class Participation {
   bool after_leave() const { return after_leave_; }
 
  private:
+  void collect(Instant now);
+  void fail(Instant now, const std::string& reason);
+
   StateFile& file_;
-  std::optional<GroupState> unsaved_;
+  SaveBarrier& barrier_;
+  BackgroundSave disk_;
+  std::optional<GroupState> queued_;
+  std::optional<GroupState> writing_;  // unset while `disk_` is idle, or only tries the disk
+  Instant started_{};                  // the job of `disk_`
+  struct {
+    Instant ended{};
+    Duration took{};
+    bool worked = false;
+  } last_;
+  bool failing_ = false;
   Instant retry_at_{};
   Instant failure_logged_at_{};
   bool id_taken_ = false;

@@ -2,11 +2,13 @@
 
 #include <netinet/in.h>
 
+#include <algorithm>
 #include <array>
 #include <cstring>
 #include <utility>
 
 #include "conf/limits.h"
+#include "proxy/net/files.h"
 
 namespace azimuth {
 namespace {
@@ -62,7 +64,7 @@ std::optional<Envelope> open_envelope(std::string_view text) {
   const auto kind = static_cast<DatagramKind>(text.front());
   text.remove_prefix(1);
   if (kind == DatagramKind::kGossip) return Envelope{kind, {}, text};
-  const bool known = kind >= DatagramKind::kLeadership && kind <= DatagramKind::kTakeover;
+  const bool known = kind >= DatagramKind::kLeadership && kind <= DatagramKind::kProbe;
   if (!known || text.empty()) return std::nullopt;
   const auto size = static_cast<unsigned char>(text.front());
   text.remove_prefix(1);
@@ -97,6 +99,22 @@ std::string datagram_address_text(const sockaddr* address) {
   return to_string(tcp_endpoint(text, ntohs(v6->sin6_port)));
 }
 
+std::size_t unfragmented_bytes(std::string_view to) {
+  const Result<Endpoint> endpoint = parse_endpoint(to);
+  sockaddr_storage address{};
+  if (!endpoint || !socket_address(*endpoint, address)) return kDatagramBytesMax;
+  const bool ipv6 = address.ss_family == AF_INET6;
+  const int header_bytes = ipv6 ? 48 : 28;  // of IP and UDP
+  const OwnedFd route(::socket(address.ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0));
+  int mtu = 0;
+  socklen_t size = sizeof mtu;
+  if (route.fd < 0 || ::connect(route.fd, plain(address), size_of_address(address)) != 0 ||
+      ::getsockopt(route.fd, ipv6 ? IPPROTO_IPV6 : IPPROTO_IP, ipv6 ? IPV6_MTU : IP_MTU, &mtu,
+                   &size) != 0)
+    return kDatagramBytesMax;
+  return std::min(static_cast<std::size_t>(mtu - header_bytes), kLargeProbeBytesMax);
+}
+
 Result<std::unique_ptr<DatagramSocket>> DatagramSocket::open(uv_loop_t* loop,
                                                              const Endpoint& address,
                                                              OnDatagram on_datagram) {
@@ -121,7 +139,7 @@ Result<std::unique_ptr<DatagramSocket>> DatagramSocket::open(uv_loop_t* loop,
 
 void DatagramSocket::receive() {
   // Room for one byte more than is taken, so that what is longer shows.
-  std::array<char, kDatagramBytesMax + 1> block;
+  std::array<char, kLargeProbeBytesMax + 1> block;
   for (int i = 0; i < kDatagramsPerTurn; ++i) {
     sockaddr_storage from{};
     socklen_t from_size = sizeof from;
@@ -129,7 +147,7 @@ void DatagramSocket::receive() {
                                  reinterpret_cast<sockaddr*>(&from), &from_size);
     if (n < 0 && errno == EAGAIN) return;
     const auto size = static_cast<std::size_t>(n);
-    if (n < 0 || size > kDatagramBytesMax) {
+    if (n < 0 || size > kLargeProbeBytesMax) {
       ++counters_.receive_errors;
       continue;
     }
@@ -143,7 +161,7 @@ bool DatagramSocket::send(std::string_view to, std::string_view datagram) {
   const Result<Endpoint> endpoint = parse_endpoint(to);
   sockaddr_storage address{};
   const bool valid =
-      datagram.size() <= kDatagramBytesMax && endpoint && socket_address(*endpoint, address);
+      datagram.size() <= kLargeProbeBytesMax && endpoint && socket_address(*endpoint, address);
   if (ipv6_ && address.ss_family == AF_INET) map_to_ipv6(address);
   const bool reachable = valid && (ipv6_ || address.ss_family == AF_INET);
   if (!reachable || ::sendto(socket_.fd(), datagram.data(), datagram.size(), 0, plain(address),

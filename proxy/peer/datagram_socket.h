@@ -31,6 +31,7 @@ enum class DatagramKind : std::uint8_t {
   kKeys = 5,
   kConfig = 6,
   kTakeover = 7,
+  kProbe = 8,
 };
 
 struct Envelope {
@@ -49,6 +50,10 @@ std::optional<Envelope> open_envelope(std::string_view text);
 // "10.0.1.5:7380", "[fe80::1%eth0]:7380".
 std::string datagram_address_text(const sockaddr* address);
 
+// The largest datagram that the kernel sends to "host:port" in one packet, up to
+// kLargeProbeBytesMax. It is kDatagramBytesMax if the kernel does not say. Sends nothing.
+std::size_t unfragmented_bytes(std::string_view to);
+
 class DatagramSocket {
  public:
   using OnDatagram = std::function<void(std::string_view from, std::string_view datagram)>;
@@ -56,7 +61,7 @@ class DatagramSocket {
     std::uint64_t sent = 0, received = 0;
     std::uint64_t sent_bytes = 0, received_bytes = 0;
     std::uint64_t send_errors = 0;     // the network or the kernel said no
-    std::uint64_t receive_errors = 0;  // longer than kDatagramBytesMax, or the kernel's
+    std::uint64_t receive_errors = 0;  // longer than kLargeProbeBytesMax, or the kernel's
   };
 
   // Binds `address` (numeric; port 0 lets the kernel choose) and begins to receive.

@@ -181,7 +181,7 @@ struct SealedDatagrams::Machine {
   }
 
   DatagramFault open(Instant now, std::string_view datagram, std::string& text, std::string& key) {
-    if (datagram.size() < kDatagramSealBytes || datagram.size() > kDatagramBytesMax)
+    if (datagram.size() < kDatagramSealBytes || datagram.size() > kLargeProbeBytesMax)
       return DatagramFault::kMalformed;
     // A later release keeps the version's place.
     if (datagram[0] != kVersion) return DatagramFault::kOtherVersion;

@@ -97,7 +97,7 @@ TEST_CASE("each fault has its name, a counter, and one line a minute") {
   const std::vector<Row> rows = {
       {"", DatagramFault::kMalformed, "malformed"},
       {"*1\r\n$4\r\nPING\r\n", DatagramFault::kMalformed, "malformed"},
-      {std::string(kDatagramBytesMax + 1, '\1'), DatagramFault::kMalformed, "malformed"},
+      {std::string(kLargeProbeBytesMax + 1, '\1'), DatagramFault::kMalformed, "malformed"},
       {version, DatagramFault::kOtherVersion, "other_version"},
       {node('w', 2).seal("x"), DatagramFault::kWrongKey, "wrong_key"},
       {node('o', 1, "invoices").seal("x"), DatagramFault::kOtherCluster, "other_cluster"},
@@ -274,7 +274,7 @@ TEST_CASE("sockets send and receive, over IPv4 and IPv6, and spell addresses one
     REQUIRE(b != nullptr);
     const std::string local = b->local();
     const std::string target = row.reach + local.substr(local.rfind(':'));
-    const std::string longest(kDatagramBytesMax, 'x');
+    const std::string longest(kLargeProbeBytesMax, 'x');
     REQUIRE(a->send(target, longest));
     REQUIRE(loop.run_until([&] { return !at_b.empty(); }));
     CHECK(at_b[0].text == longest);
@@ -297,7 +297,7 @@ TEST_CASE("what cannot be sent or bound is counted or said, and no more") {
   CHECK_FALSE(socket->send("rubbish", "x"));
   CHECK_FALSE(socket->send("unix:/tmp/x", "x"));
   CHECK_FALSE(socket->send("[::1]:7380", "x"));
-  CHECK_FALSE(socket->send(socket->local(), std::string(kDatagramBytesMax + 1, 'x')));
+  CHECK_FALSE(socket->send(socket->local(), std::string(kLargeProbeBytesMax + 1, 'x')));
   CHECK(socket->counters().send_errors == 5);
   const auto second = DatagramSocket::open(&loop.loop, parse_endpoint(socket->local()).value(), {});
   REQUIRE_FALSE(second.ok());

@@ -6,8 +6,8 @@ import re
 
 # The folders of each parent. Each includes only from its left.
 LINES = {
-    "health": ["base", "gossip", "redis", "replication", "leadership", "config", "merge", "operations",
-               "following", "shards"],
+    "health": ["base", "gossip", "impairment", "redis", "replication", "leadership", "config", "merge",
+               "operations", "following", "shards"],
     "proxy": ["base", "rest", "net", "redis", "peer", "data", "command", "shards", "front", "merge",
               "group", "backup", "live", "control", "tools", "setup", "cli"],
     "proxy/control": ["system", "reload", "redis", "dns", "admin"],

@@ -111,6 +111,7 @@ bool Consensus::receive(Instant now, std::string_view from, const GroupMessage& 
   if (const auto* got = std::get_if<Reject>(&message)) on_reject(now, from, *got);
   if (const auto* got = std::get_if<Elected>(&message)) on_elected(now, from, *got);
   if (const auto* got = std::get_if<BallotOver>(&message)) on_ballot_over(now, from, *got);
+  if (const auto* got = std::get_if<Saving>(&message)) on_saving(now, from, *got);
   return true;
 }
 
@@ -154,6 +155,13 @@ void Consensus::set_tunnel_tree(Instant now, bool wanted) {
   settle(now);
 }
 
+void Consensus::set_condition(Instant now, bool is_impaired, Duration save_takes) {
+  if (impaired == is_impaired && slow_save == save_takes) return;
+  impaired = is_impaired;
+  slow_save = save_takes;
+  settle(now);
+}
+
 void Consensus::on_leaving(Instant now) {
   leaving = true;
   settle(now);
@@ -182,6 +190,7 @@ void Consensus::on_rest(Instant now) {
 void Consensus::lease_progress(Instant now) {
   last_now = now;
   if (is_pledged()) held_until_ = now + times.grant;
+  saving_progress(now);
   watch_intactness();
   note_rejoined();
   tell_sync();
@@ -317,6 +326,7 @@ Instant Consensus::next_wakeup() const {
   }
   at(news.valid_until);
   at(next_era_news_);
+  at(saving_.tell_at);
   at(put_back.until);
   if (side_.claims_since != kNever && !lead) at(side_.next_claim);
   if (pending_ && !pending_->answer) at(pending_->since + times.fence_wait);

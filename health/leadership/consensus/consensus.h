@@ -44,6 +44,11 @@ class Consensus : private ConsensusState {
   void on_rest(Instant now);
   // If this node leads, asks `node` to renew the lease now, ahead of the next regular renewal.
   void ask_again(Instant now, std::string_view node);
+  // What this node's own gossip record says of it, as in PeerFacts.
+  void set_condition(Instant now, bool is_impaired, Duration save_takes);
+  // Call after each take_outbox(), with whether any outbox still waits for the disk (SaveBarrier).
+  // Returns true if that has changed, and there may be a new outbox.
+  bool set_saving(Instant now, bool waits);
 
   Instant next_wakeup() const;
   [[nodiscard]] LeadershipOutbox take_outbox();
@@ -127,6 +132,15 @@ class Consensus : private ConsensusState {
   bool all_ports_tried_ = true;
   Instant next_era_news_ = kLongAgo;
 
+  // --- slow disks ---
+
+  struct OwnSave {
+    Instant since = kNever;    // since when this node has been waiting for its disk, if it is
+    Instant tell_at = kNever;  // when to send the next Saving
+  } saving_;
+  // When this node, or another that has promised the same epoch, was last known to be saving.
+  Instant last_saving_ = kLongAgo;
+
   // --- the local Redis ---
 
   bool redis_seen_ = false;
@@ -188,7 +202,11 @@ class Consensus : private ConsensusState {
   };
   struct Ballot : BallotPlan {
     std::uint64_t epoch = 0, released = 0;
+    std::uint32_t round = 0;  // see next_round(); `since` is the start of this round
     Instant since{}, next_send{}, announced{};
+    Instant begun{};          // the start of the first round
+    Instant last_promised{};  // when one more voter has last promised
+    Instant preferred_saves_until = kLongAgo;
     // An operator may name a member that does not vote.
     bool asks(std::string_view node) const { return electorate.has(node) || node == forced; }
     bool forces_non_voter() const { return !forced.empty() && !electorate.has(forced); }
@@ -315,6 +333,7 @@ class Consensus : private ConsensusState {
   std::optional<Reject> objection(Instant now, std::string_view from, const Prepare& prepare) const;
   void promise(Instant now, std::string_view coordinator, const Prepare& prepare);
   void answer_pending(Instant now);
+  void send_answer();
   Promise stated(bool shown) const;
   Duration busy(Instant now, std::string_view asker, std::uint64_t released) const;
 
@@ -326,6 +345,7 @@ class Consensus : private ConsensusState {
   void bootstrap_progress(Instant now);
   void start_ballot(Instant now, const BallotPlan& plan);
   void ballot_progress(Instant now);
+  Instant decides_at(bool awaits_non_voters) const;
   void send_prepares(Instant now);
   std::vector<std::string> others_asked() const;  // the other nodes that are asked for a promise
   Choice choose_winner(std::vector<std::string> awaited) const;
@@ -353,6 +373,15 @@ class Consensus : private ConsensusState {
   // Enters the sender's era (era.h) if it is later. Returns false if `message` must be dropped.
   bool meets_era(Instant now, std::string_view from, const GroupMessage& message);
   void era_progress(Instant now);
+
+  // --- slow_saves.cpp ---
+
+  bool is_saving() const { return saving_.since != kNever; }
+  void await_own_save(Instant now);
+  void saving_progress(Instant now);
+  void on_saving(Instant now, std::string_view from, const Saving& saving);
+  void postpone_deadlines(Instant now);
+  void next_round(Instant now);
 
   // --- hand_over.cpp ---
 

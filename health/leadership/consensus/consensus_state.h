@@ -187,6 +187,8 @@ struct ConsensusState {
   std::optional<Restore> restore;
   std::uint64_t pledged_epoch = 0;  // the epoch in which this node agreed to `azimuth leave`, or 0
   bool leaving = false;
+  bool impaired = false;   // as in PeerFacts, but of this node
+  Duration slow_save{};    // likewise
   bool stays_out = false;  // Redis has data that the cluster lacks, so it must not replicate
   Why why;                 // why there is no primary, such as the last ballot's failure
   RedisOrder order;

@@ -120,7 +120,7 @@ void Consensus::start_ballot(Instant now, const BallotPlan& plan) {
   highest_ += ballot_->forced.empty() ? 1 : kForcedStep;
   if (is_split_epoch(highest_)) ++highest_;
   ballot_->epoch = highest_;
-  ballot_->since = ballot_->next_send = now;
+  ballot_->begun = ballot_->since = ballot_->next_send = now;
   if (!ballot_->bootstrap) {
     ballot_->electorate = state.electorate;
     ballot_->released = is_self(state.leader) ? state.accepted : 0;
@@ -140,7 +140,8 @@ std::vector<std::string> Consensus::others_asked() const {
 
 void Consensus::send_prepares(Instant now) {
   const Prepare prepare{ballot_->epoch,     ballot_->released,   !ballot_->forced.empty(),
-                        ballot_->bootstrap, ballot_->electorate, state.founding};
+                        ballot_->bootstrap, ballot_->electorate, state.founding,
+                        ballot_->round};
   const bool all = now >= ballot_->next_send;
   if (all) ballot_->next_send = now + times.again;
   for (const std::string& voter : others_asked()) {
@@ -188,6 +189,22 @@ Choice Consensus::choose_winner(std::vector<std::string> awaited) const {
   return choose(question);
 }
 
+// When a ballot that has a winner stops waiting for further answers.
+Instant Consensus::decides_at(bool awaits_non_voters) const {
+  // A hand-over's successor (`preferred`) gets more time to promise if it is in another region, or
+  // is still saving its promise.
+  const std::string& preferred = ballot_->preferred;
+  const bool awaited = !preferred.empty() && !ballot_->promises.contains(preferred);
+  const bool far = awaited && region_of(preferred) != settings.region;
+  const Duration wait = far                 ? times.ballot - times.again
+                        : awaits_non_voters ? times.hearing
+                                            : times.grace;
+  if (last_saving_ <= ballot_->since) return ballot_->since + wait;
+  // Slow disks may have used up the wait, though the next promise is only a moment away.
+  const Instant at = later_of(ballot_->since + wait, ballot_->last_promised + times.grace);
+  return awaited ? later_of(at, ballot_->preferred_saves_until) : at;
+}
+
 void Consensus::ballot_progress(Instant now) {
   if (!ballot_) return;
   if (!ballot_->winner.empty()) {
@@ -212,20 +229,17 @@ void Consensus::ballot_progress(Instant now) {
   const Choice choice = choose_winner(std::move(unheard));
   // Wait for the non-voters' reports if the winner may lack a `quorum` write (is not `whole`).
   const bool waits = !choice.whole && any_unheard;
-  // A hand-over's successor (`preferred`) gets more time to promise if it is in another region.
-  const bool far = !ballot_->preferred.empty() &&
-                   region_of(ballot_->preferred) != settings.region &&
-                   !ballot_->promises.contains(ballot_->preferred);
-  const Duration wait = far ? times.ballot - times.again : waits ? times.hearing : times.grace;
-  const Instant latest = ballot_->since + wait;
   if (!choice.winner.empty()) {
     if (ballot_->restores && !ballot_->promises.at(choice.winner).restored)
       return fail_ballot(now, {choice.winner + " no longer holds the backup"});
     if (rival_may_know(choice.whole)) return try_again_or_yield(now);
-    if ((all_heard() && !waits) || now >= latest) return announce(now, choice.winner);
+    if ((all_heard() && !waits) || now >= decides_at(waits)) return announce(now, choice.winner);
   } else if (hopeless()) {
     return try_again_or_yield(now);
   }
+  // A round that somebody's disk has held up does not fail.
+  if (last_saving_ > ballot_->since)
+    return now >= ballot_->since + times.ballot ? next_round(now) : send_prepares(now);
   const bool complete =
       ballot_->promises.size() == electorate.voters.size() + ballot_->forces_non_voter();
   const bool more = waits || std::ranges::any_of(ballot_->promises, [&](auto& one) {
@@ -317,7 +331,9 @@ void Consensus::try_again_or_yield(Instant now) {
 void Consensus::on_promise(Instant now, std::string_view from, const Promise& promise) {
   if (!ballot_ || promise.epoch != ballot_->epoch || !ballot_->winner.empty()) return;
   // Ignore a promise after the ballot's timeout: readmit() assumes that promises expire by then.
-  if (now >= ballot_->since + times.ballot) return;
+  // This node's own promise cannot be forgotten while its ballot runs, and is given only once.
+  const bool is_current = promise.round == ballot_->round && now < ballot_->since + times.ballot;
+  if (!is_current && !is_self(from)) return;
   // The sender's data_dir is an old copy if its history of voters contradicts this node's. The
   // sender may then have forgotten later promises. So treat this promise as a refusal.
   if (contradicts(promise.electorate, promise.committed)) {
@@ -335,7 +351,8 @@ void Consensus::on_promise(Instant now, std::string_view from, const Promise& pr
   if (!ballot_->asks(from)) return;
   ballot_->ask_at.erase(std::string(from));
   ballot_->refusers.erase(std::string(from));
-  ballot_->promises.insert_or_assign(std::string(from), promise);
+  if (ballot_->promises.insert_or_assign(std::string(from), promise).second)
+    ballot_->last_promised = now;
 }
 
 void Consensus::on_reject(Instant now, std::string_view from, const Reject& reject) {
@@ -373,7 +390,7 @@ void Consensus::announce(Instant now, const std::string& winner) {
   for (const std::string& voter : others_asked()) send(voter, elected);
   if (!is_self(winner)) return;
   adopt(elected.electorate);
-  const Instant balloted = ballot_->since;
+  const Instant balloted = ballot_->begun;
   ballot_.reset();
   take_over(now, elected);
   lead->balloted = balloted;

@@ -146,7 +146,8 @@ void Consensus::hold_or_lose(Instant now) {
 
 // The first grants wait for the voters' disks.
 Instant Consensus::gives_up_at() const {
-  return lead->without_since + (lead->without_since == lead->since ? times.ballot : times.lease);
+  if (lead->without_since != lead->since) return lead->without_since + times.lease;
+  return later_of(lead->since, last_saving_) + times.ballot;
 }
 
 void Consensus::become_ready(Instant now) {
@@ -458,7 +459,7 @@ void Consensus::re_elect(Instant now, std::string_view reason) {
   why = {std::string(reason)};
   // A leader without a lease may have been replaced already, so it only steps down.
   if (!leading(now) || in_split()) return end_lead(now, reason);
-  const bool willing = now >= reluctant_until_ && !redis.priority_zero;
+  const bool willing = now >= reluctant_until_ && !redis.priority_zero && !impaired;
   start_ballot(now, {.preferred = willing ? settings.node : std::string()});
 }
 

@@ -24,8 +24,9 @@ void Consensus::memory_progress(Instant now) {
   if (!leading(now) || in_split()) return;
   if (lead->ready) watch_behind(now);
   // note_committed() causes a disk write, which would delay the failover. So a new leader first
-  // waits until it has `settled`. That takes one round of Renews.
-  const bool settled = state.electorate.voters.size() == 1 || now >= lead->since + times.renew;
+  // waits until it has `settled`. That takes one round of Renews after the election's last save.
+  const bool settled = state.electorate.voters.size() == 1 ||
+                       now >= later_of(lead->since, last_saving_) + times.renew;
   if (settled && committed()) note_committed();
 }
 

@@ -248,7 +248,15 @@ void Consensus::promise(Instant now, std::string_view coordinator, const Prepare
   if (prepare.bootstrap && ready_redis()) state.intact_run_id = redis.run_id;
   if (prepare.forced) state.forgetful = false;
   if (!pending_) pending_ = Pending{prepare, std::string(coordinator), now};
-  if (pending_->answer) send(coordinator, *pending_->answer);
+  pending_->prepare.round = std::max(pending_->prepare.round, prepare.round);
+  if (pending_->answer) send_answer();
+}
+
+void Consensus::send_answer() {
+  Promise answer = *pending_->answer;
+  answer.round = pending_->prepare.round;
+  if (!fits(answer)) answer.round = 0;  // very long names may leave no room
+  send(pending_->coordinator, std::move(answer));
 }
 
 void Consensus::answer_pending(Instant now) {
@@ -270,7 +278,7 @@ void Consensus::answer_pending(Instant now) {
   pending_->answer = stated(shown);
   pending_->run_id = redis.run_id;
   if (is_self(pending_->coordinator)) return on_promise(now, settings.node, *pending_->answer);
-  send(pending_->coordinator, *pending_->answer);
+  send_answer();
 }
 
 Promise Consensus::stated(bool shown) const {
@@ -316,7 +324,7 @@ Promise Consensus::stated(bool shown) const {
   promise.rested = promise.led != 0 && state.rested == promise.led && !promise.lost_aof_end();
   promise.copy_format = copy_format(redis.release);
   promise.trouble = redis.trouble.substr(0, kReasonBytesMax);
-  promise.reluctant = leaving || last_now < reluctant_until_ || redis.refuses_users;
+  promise.reluctant = leaving || last_now < reluctant_until_ || redis.refuses_users || impaired;
   promise.restored = holds_backup();
   if (holds_untaken() && !redis.empty && !pending_->prepare.forced)
     promise.trouble = "it holds the file of a restore that has not completed";

@@ -150,9 +150,10 @@ Outcome StateFile::save(const GroupState& state) {
   return written;
 }
 
-bool StateFile::can_save() const {
+Outcome StateFile::rewrite_state() const {
   const std::string text = read(saved::kState);
-  return !text.empty() && replace(saved::kState, text).ok();
+  if (text.empty()) return system_fault("cannot read " + path());
+  return replace(saved::kState, text);
 }
 
 Result<std::string> StateFile::load_bytes(const SavedFile& file) const {

@@ -4,8 +4,8 @@
 // Invariants: save() succeeds only after fsync of both the file and the directory. The state file
 // always holds one whole state, the old or the new. If the file is damaged or belongs to another
 // node, this node does not start, because it might vote twice. A lock keeps other processes out of
-// the data_dir. Saving blocks, because no message may be sent before the state is on disk. Blocking
-// is acceptable, because elections are rare. Owned by one thread.
+// the data_dir. All writing blocks, so see background_save.h. Only one thread at a time may write a
+// given file.
 #pragma once
 
 #include <array>
@@ -84,8 +84,8 @@ class StateFile {
   // full disk. If writing group.members still fails, save() continues without it, and removes the
   // old group.members if its content is now wrong (see is_still_true()).
   Outcome save(const GroupState& state);
-  // Tests whether save() would succeed now, by rewriting the state file. This call blocks.
-  bool can_save() const;
+  // Tests whether save() would succeed now, by rewriting the state file.
+  Outcome rewrite_state() const;
 
   // The functions below handle the directory's other files, and may be called from any thread.
   // read() returns an empty string for an unreadable file. replace() is atomic and durable.

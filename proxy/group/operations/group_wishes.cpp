@@ -141,7 +141,8 @@ std::string Group::member_at(const std::string& place) const {
       nodes, [&](const NodeRecord* each) { return each->zone != place && each->region != place; });
   const auto best = std::ranges::min_element(nodes, {}, [this](const NodeRecord* each) {
     return std::tuple(each->id != published_.leader, each->status != NodeStatus::kAlive,
-                      !each->wants_vote, !each->readable, leadership_.unreached_by(each->id).size(),
+                      !each->wants_vote, !each->readable, each->impairment.avoided,
+                      leadership_.unreached_by(each->id).size(),
                       leadership_.preference().rank(each->id, each->zone, each->region), each->id);
   });
   return best == nodes.end() ? place : (*best)->id;
@@ -210,9 +211,9 @@ RestoreProgress Group::restore_progress() const {
       progress.stage != RestoreProgress::Stage::kFailed && !leading())
     return {.stage = RestoreProgress::Stage::kDone, .durable = true};
   // At kFenced the caller loads the backup into Redis. GroupState::restoring must be on disk first.
-  // has_say() guarantees that it is. If has_say() is false, report a failure instead of kFenced.
-  if (progress.stage != RestoreProgress::Stage::kFenced || has_say()) return progress;
-  return {RestoreProgress::Stage::kFailed, participation_.why_no_say()};
+  if (progress.stage != RestoreProgress::Stage::kFenced) return progress;
+  if (!has_say()) return {RestoreProgress::Stage::kFailed, participation_.why_no_say()};
+  return saved_.holds() ? RestoreProgress{RestoreProgress::Stage::kFencing} : progress;
 }
 
 }  // namespace azimuth

@@ -26,6 +26,7 @@ class Syncs {
   using Send = std::function<void(const CopyQueue::Outbox::Send& order)>;
   explicit Syncs(Send send) : send_(std::move(send)) {}
 
+  void set_short_of_replicas(bool is_short) { copies_.set_short_of_replicas(is_short); }
   void set_readers(std::set<std::string> nodes) { copies_.set_readers(std::move(nodes)); }
   void on_copy(Instant now, unsigned worker, const CopyNews& news);
   // These are not copied to from here, but by a nearer one.

@@ -1,0 +1,84 @@
+#include "health/impairment/path.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace azimuth::impairment {
+namespace {
+
+constexpr Duration kWindow = seconds(10);
+constexpr Duration kLateBy = milliseconds(50);
+constexpr Duration kStoppedAfter = seconds(2);
+constexpr Duration kDay = seconds(86'400);
+// While large probes vanish, every fourth of the quick probes is one. That share is enough for the
+// verdict, so large packets need no rule of their own.
+constexpr Duration kLargeAgain = milliseconds(400);
+
+}  // namespace
+
+void Path::on_sent(Instant now, std::uint16_t number, bool large) {
+  while (!sent_.empty() && now - sent_.front().at >= kWindow) sent_.pop_front();
+  sent_.push_back({now, number, large});
+  if (large) large_sent_ = now;
+  owes_large_ |= large;
+}
+
+void Path::on_answer(Instant now, std::uint16_t number) {
+  const auto probe = std::ranges::find(sent_, number, &Sent::number);
+  if (probe == sent_.end() || probe->answer != Sent::Answer::kNone) return;
+  const Instant asked = probe->at;
+  note_round_trip(now, now - asked);
+  probe->answer = is_late(now - asked) ? Sent::Answer::kLate : Sent::Answer::kInTime;
+  carries_large_ |= probe->large;
+  owes_large_ &= !probe->large;
+  const auto silence = std::ranges::upper_bound(sent_, answered_, {}, &Sent::at);
+  if (silence != sent_.end() && now - silence->at > kStoppedAfter) excuse_silence();
+  answered_ = later_of(answered_, asked);
+}
+
+void Path::excuse_silence() {
+  std::erase_if(sent_, [&](const Sent& probe) { return probe.at > answered_; });
+}
+
+void Path::note_round_trip(Instant now, Duration taken) {
+  if (now >= day_ends_) {
+    shortest_yesterday_ = std::exchange(shortest_today_, kUnmeasured);
+    day_ends_ = now + kDay;
+  }
+  shortest_today_ = std::min(shortest_today_, taken);
+}
+
+bool Path::is_late(Duration taken) const {
+  return taken >= std::min(shortest_today_, shortest_yesterday_) + kLateBy;
+}
+
+Tally Path::count(Instant now, Instant lost_before) const {
+  Tally tally;
+  std::int64_t last_bad_second = -1;
+  for (const Sent& probe : sent_) {
+    const Duration age = now - probe.at;
+    if (age >= kWindow || (probe.large && !carries_large_)) continue;
+    const bool unanswered = probe.answer == Sent::Answer::kNone;
+    if (unanswered && (!is_late(age) || probe.at >= lost_before)) continue;
+    ++tally.probes;
+    if (probe.answer == Sent::Answer::kInTime) continue;
+    ++(!unanswered ? tally.late : probe.large ? tally.large_lost : tally.lost);
+    if (std::exchange(last_bad_second, age.ms / 1000) != age.ms / 1000) ++tally.bad_seconds;
+  }
+  return tally;
+}
+
+// Only a later answer shows that the other process was running when a probe got lost.
+Tally Path::tally(Instant now) const { return count(now, answered_); }
+
+bool Path::is_doubtful(Instant now) const {
+  const Tally all = count(now, kNever);
+  return all.bad() != 0 && 20 * all.bad() >= all.probes;
+}
+
+bool Path::wants_large(Instant now, Duration pause) const {
+  if (large_sent_ == kNever) return true;
+  return now >= large_sent_ + (carries_large_ && owes_large_ ? kLargeAgain : pause);
+}
+
+}  // namespace azimuth::impairment

@@ -1,0 +1,154 @@
+#include "health/impairment/prober.h"
+
+#include <algorithm>
+#include <iterator>
+
+#include "conf/limits.h"
+#include "health/base/wire.h"
+
+namespace azimuth::impairment {
+namespace {
+
+// While all is well: the time between two probes of this node, and between two large ones.
+constexpr Duration kCalmEvery = milliseconds(500);
+constexpr Duration kCalmLargeEvery = seconds(8);
+// In doubt: the same times, but for each path.
+constexpr Duration kQuickEvery = milliseconds(100);
+constexpr Duration kQuickLargeEvery = seconds(2);
+constexpr Duration kQuickAfterDoubt = seconds(2);
+constexpr Duration kReportEvery = milliseconds(500);
+constexpr Duration kReportLasts = seconds(3);
+
+// A verdict must stand for this long, so that reports of different ages cannot bring it about.
+constexpr Duration kConfirmedAfter = seconds(2);
+// It outlasts its evidence, which a failover may take away just when an election needs the verdict.
+constexpr Duration kVerdictLasts = seconds(10);
+// New figures are news for all nodes, so they are given out only this often.
+constexpr Duration kEvidenceEvery = seconds(5);
+
+static_assert(Prober::kTargetsMax * (kNameBytesMax + 10) + 8 <= kGroupMessageBytesMax);
+
+}  // namespace
+
+void fields(auto& codec, MaybeConst<Message> auto& m) {
+  codec.byte(m.kind, Message::Kind::kReport), codec(m.number, m.large, m.doubtful);
+  codec.list(m.tallies, Prober::kTargetsMax, [&](auto& entry) {
+    auto& [node, tally] = entry;
+    codec.text(node, kNameBytesMax);
+    codec(tally.probes, tally.late, tally.lost, tally.large_lost, tally.bad_seconds);
+  });
+}
+
+std::string encode(const Message& message) { return to_wire(message); }
+
+std::optional<Message> decode(std::string_view bytes) { return from_wire<Message>(bytes); }
+
+void Prober::set_nodes(const NodeRecord& self, std::vector<const NodeRecord*> others,
+                       const std::vector<std::string>& voters) {
+  const auto votes = [&](const NodeRecord* node) {
+    return std::ranges::count(voters, node->id) != 0;
+  };
+  id_ = self.id;
+  zone_ = self.zone;
+  member_ = self.member;
+  votes_ = votes(&self);
+  std::erase_if(others, [&](const NodeRecord* node) {
+    const bool matters = votes(node) || (votes_ && node->member && node->lives());
+    return !matters || !node->answers_probes || node->region != self.region;
+  });
+  std::ranges::stable_partition(others, votes);
+  // A verdict needs three nodes.
+  others.resize(others.size() < 2 ? 0 : std::min(others.size(), kTargetsMax));
+
+  auto before = std::exchange(targets_, {});
+  for (const NodeRecord* node : others) {
+    Target& target = targets_[node->id];
+    // A node at another address may be at another distance, so its path begins anew.
+    if (Target& known = before[node->id]; known.address == node->address) target = std::move(known);
+    if (std::exchange(target.boot, node->boot) != node->boot || !node->lives())
+      target.path.excuse_silence();
+    target.zone = node->zone;
+    target.address = node->address;
+    target.alive = node->lives();
+    target.votes = votes(node);
+  }
+}
+
+void Prober::on_message(Instant now, std::string_view from, const Message& message) {
+  if (message.kind == Message::Kind::kProbe) {
+    outbox_.sends.push_back(
+        {std::string(from), {Message::Kind::kAnswer, message.number, message.large}});
+    return;
+  }
+  const auto found = targets_.find(from);
+  if (found == targets_.end()) return;
+  Target& target = found->second;
+  if (message.kind == Message::Kind::kAnswer) return target.path.on_answer(now, message.number);
+  target.report = message.tallies;
+  target.report_ends = now + kReportLasts;
+  if (message.doubtful) quick_until_ = now + kQuickAfterDoubt;
+}
+
+void Prober::on_tick(Instant now) {
+  if (now < next_wakeup()) return;
+  const bool doubtful = std::ranges::any_of(targets_, [&](const auto& each) {
+    return each.second.alive && each.second.path.is_doubtful(now);
+  });
+  if (doubtful) quick_until_ = now + kQuickAfterDoubt;
+  const bool quick = now < quick_until_;
+  next_tick_ = now + (quick ? kQuickEvery : kCalmEvery);
+  if (votes_) quick ? probe_all(now, doubtful) : probe_one(now);
+  if (member_) judge_self(now);
+}
+
+void Prober::probe(Instant now, const std::string& id, Path& path, Duration large_pause) {
+  const bool large = path.wants_large(now, large_pause);
+  path.on_sent(now, ++number_, large);
+  outbox_.sends.push_back({id, {Message::Kind::kProbe, number_, large}});
+}
+
+void Prober::probe_one(Instant now) {
+  if (targets_.empty()) return;
+  turn_ = (turn_ + 1) % targets_.size();
+  auto& [id, target] = *std::next(targets_.begin(), static_cast<std::ptrdiff_t>(turn_));
+  if (!target.alive) return;
+  // The paths take turns with their large probes, so that a fault is soon seen on one of them.
+  const bool has_turn = now.ms / kCalmLargeEvery.ms % std::ssize(targets_) == std::int64_t(turn_);
+  probe(now, id, target.path, has_turn ? kCalmLargeEvery : Duration{kNever.ms});
+}
+
+void Prober::probe_all(Instant now, bool doubtful) {
+  for (auto& [id, target] : targets_)
+    if (target.alive) probe(now, id, target.path, kQuickLargeEvery);
+  if (now < next_report_) return;
+  next_report_ = now + kReportEvery;
+  Message report{.kind = Message::Kind::kReport, .doubtful = doubtful};
+  for (const auto& [id, target] : targets_) report.tallies[id] = target.path.tally(now);
+  for (const auto& [id, target] : targets_)
+    if (target.alive) outbox_.sends.push_back({id, report});
+}
+
+void Prober::judge_self(Instant now) {
+  std::vector<Voter> voters;
+  if (votes_) voters.push_back({id_, zone_});
+  for (const auto& [id, target] : targets_) {
+    if (!target.votes) continue;
+    voters.push_back({id, target.zone, target.alive});
+    if (now < target.report_ends) voters.back().tallies = target.report;
+  }
+  const auto [found, seen_by] = judge(id_, voters);
+  accused_since_ = found ? earlier_of(accused_since_, now) : kNever;
+  if (now >= accused_since_ + kConfirmedAfter) {
+    impaired_until_ = now + kVerdictLasts;
+    if (now < next_evidence_) return;
+    next_evidence_ = now + kEvidenceEvery;
+    if (std::exchange(impairment_, found)) return;
+    outbox_.events.push_back(
+        {"impaired", evidence_of(found, id_) + ", as seen by " + seen_by, LogLevel::kWarn});
+  } else if (impairment_ && now >= impaired_until_) {
+    impairment_ = {};
+    outbox_.events.push_back({"impairment_over", id_ + " is no longer worse off than the others"});
+  }
+}
+
+}  // namespace azimuth::impairment

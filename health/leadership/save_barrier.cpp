@@ -1,0 +1,113 @@
+#include "health/leadership/save_barrier.h"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+namespace azimuth {
+namespace {
+
+void move_to_end(auto& from, auto& to) {
+  std::ranges::move(from, std::back_inserter(to));
+  from.clear();
+}
+
+bool has_accepted(const GroupState& state, std::uint64_t epoch) {
+  return state.accepted == epoch && state.promised == epoch;
+}
+
+}  // namespace
+
+void SaveBarrier::add(LeadershipOutbox outbox, const GroupView& view) {
+  if (!order_) order_ = outbox.order.withheld();
+  move_to_end(outbox.events, ready_.events);
+  if (outbox.save && !next_) next_.emplace();
+  if (!holds()) return release(std::move(outbox), view);
+
+  Batch& batch = next_ ? *next_ : *running_;
+  if (outbox.save) batch.outbox.save = std::move(outbox.save);
+  // Leadership repeats its questions until they are answered. One copy of each is enough.
+  for (LeadershipOutbox::Send& send : outbox.sends) {
+    if (std::ranges::count(batch.outbox.sends, send) == 0)
+      batch.outbox.sends.push_back(std::move(send));
+  }
+  move_to_end(outbox.results, batch.outbox.results);
+  batch.outbox.order = std::move(outbox.order);
+  batch.outbox.view_changed = true;
+  batch.view = view;
+}
+
+std::optional<GroupState> SaveBarrier::take_save() {
+  if (running_ || !next_) return std::nullopt;
+  running_.swap(next_);
+  return running_->outbox.save;
+}
+
+void SaveBarrier::on_saved() {
+  if (!running_) return;
+  state_ = std::move(*running_->outbox.save);
+  release(std::move(running_->outbox), running_->view);
+  running_.reset();
+}
+
+void SaveBarrier::release(LeadershipOutbox outbox, const GroupView& view) {
+  move_to_end(outbox.sends, ready_.sends);
+  move_to_end(outbox.results, ready_.results);
+  order_ = std::move(outbox.order);
+  if (outbox.view_changed) view_ = view;
+  ready_.view_changed |= outbox.view_changed;
+}
+
+LeadershipOutbox SaveBarrier::take() {
+  if (running_) pass_lease(*running_);
+  if (next_) pass_lease(*next_);
+  ready_.order = order_.value_or(RedisOrder{});
+  return std::exchange(ready_, {});
+}
+
+// The lease's messages never wait, since they would be outdated afterwards. Those that cannot pass
+// are dropped, and Leadership sends new ones after the save.
+void SaveBarrier::pass_lease(Batch& batch) {
+  if (view_.leading && batch.view.leading && batch.view.epoch == view_.epoch)
+    view_.lease_until = later_of(view_.lease_until, batch.view.lease_until);
+  for (LeadershipOutbox::Send& send : std::exchange(batch.outbox.sends, {})) {
+    bool passes = true;
+    if (auto* const renew = std::get_if<Renew>(&send.message)) {
+      passes = cut_down(*renew);
+    } else if (auto* const split = std::get_if<SplitRenew>(&send.message)) {
+      passes = cut_down(split->renew);
+    } else if (auto* const grant = std::get_if<Grant>(&send.message)) {
+      passes = cut_down(*grant, *batch.outbox.save);
+    } else if (!std::holds_alternative<Saving>(send.message)) {
+      batch.outbox.sends.push_back(std::move(send));
+      continue;
+    }
+    if (passes) ready_.sends.push_back(std::move(send));
+  }
+}
+
+bool SaveBarrier::cut_down(Renew& renew) const {
+  if (!has_accepted(state_, renew.epoch)) return false;
+  renew.ready = renew.ready && view_.leader_ready;
+  renew.quorum_copies = std::max<std::uint64_t>(renew.quorum_copies, view_.quorum_copies);
+  renew.founding = state_.founding;
+  renew.counted_to = {};
+  if (renew.electorate.version != 0) renew.electorate = state_.electorate;
+  if (!renew.committed.empty()) renew.committed = state_.members.committed;
+  if (renew.forks != state_.forks || !fits(renew)) renew.forks.clear();
+  if (!fits(renew)) renew.committed.clear();
+  return true;
+}
+
+bool SaveBarrier::cut_down(Grant& grant, const GroupState& made_from) const {
+  // After a restart, a voter waits only for as long a lease as it has saved.
+  if (!has_accepted(state_, grant.epoch) || state_.members.lease_ms < grant.lease_ms) return false;
+  grant.granted = grant.granted && !state_.forgetful;
+  grant.intact = grant.intact && made_from.intact_run_id == state_.intact_run_id;
+  grant.electorate_epoch = state_.electorate.epoch;
+  grant.electorate_version = state_.electorate.version;
+  grant.forks_digest = digest(state_.forks);
+  return true;
+}
+
+}  // namespace azimuth

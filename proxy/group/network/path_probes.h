@@ -1,0 +1,42 @@
+// Runs the prober of health/impairment on the node's UDP socket. It has a timer of its own, so that
+// a probe costs no turn of the Group. Owned by the control thread.
+#pragma once
+
+#include <uv.h>
+
+#include <functional>
+
+#include "health/impairment/prober.h"
+#include "health/leadership/group_state.h"
+#include "proxy/base/event_loop.h"
+#include "proxy/group/network/messenger.h"
+
+namespace azimuth {
+
+class PathProbes {
+ public:
+  // `on_verdict` is called when impairment() has changed by itself. `messenger` must outlive this.
+  PathProbes(uv_loop_t* loop, Messenger& messenger, bool avoided, std::function<void()> on_verdict);
+
+  // Call whenever the voters or gossip's records may have changed. The first call starts the
+  // probes.
+  void set_voters(const Electorate& electorate);
+  void set_avoided(bool avoided) { prober_.set_avoided(avoided); }
+  void on_datagram(Instant now, const Envelope& envelope);
+  void close() { timer_.close(); }
+
+  Impairment impairment() const { return prober_.impairment(); }
+
+ private:
+  void on_timer();
+  void set_timer();
+  void carry_out();
+
+  uv_loop_t* loop_;
+  Messenger& messenger_;
+  std::function<void()> on_verdict_;
+  impairment::Prober prober_;
+  Timer timer_;
+};
+
+}  // namespace azimuth
