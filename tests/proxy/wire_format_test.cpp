@@ -163,7 +163,8 @@ NodeRecord node_record(Values& v) {
           v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(),
           v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.n(),
           v.flag(), v.flag(), v.flag(), v.flag(), v.n(), v.text(), v.text(), v.n(), v.n(), v.n(),
-          v.n(), v.n(), v.n(), v.text(), v.n(), v.flag(), {v.n(), v.n(), v.n()}};
+          v.n(), v.n(), v.n(), v.text(), v.n(), v.flag(), {v.n(), v.n(), v.n()}, v.flag(),
+          {35, Impairment::Cause::kLargeLost, v.flag()}, 200};
 }
 // clang-format on
 
@@ -295,6 +296,38 @@ TEST_CASE("gossip keeps its bytes") {
         const std::optional<std::string> again = recode_gossip(head + out.take());
         return again ? std::optional(record_in(*again)) : std::nullopt;
       });
+}
+
+TEST_CASE("a gossip record arrives with its impairment and its slow disk") {
+  NodeRecord record;
+  record.id = record.address = "a";
+  SECTION("only impaired") { record.impairment = {100, Impairment::Cause::kLost, true}; }
+  SECTION("only a slow disk") { record.slow_save_tenths = 5; }
+  SECTION("the largest record") {
+    Values v;
+    record = node_record(v);
+    record.id = record.zone = record.region = record.leader = std::string(kNameBytesMax, 'n');
+    record.address.assign(kGossipAddressBytesMax, 'a');
+    record.listing.clear();
+    record.replid.assign(kGossipReplidBytesMax, 'r');
+    const auto fill = [](auto&... numbers) { ((numbers = 0, --numbers), ...); };
+    fill(record.boot, record.incarnation, record.version, record.epoch, record.replica_port,
+         record.after, record.founding, record.lease_ms, record.needs.databases,
+         record.needs.modules, record.slow_save_tenths);
+    record.offset = record.begin = INT64_MAX;  // Redis's offsets are signed
+    record.bootstrap_expect = kMembersMax;
+    record.needs.format = UINT16_MAX;  // an RDB version
+    record.release = 0x0FFFFF;  // a kind, a major and a minor number
+    record.answers_probes = true;
+  }
+  const std::string bytes = bytes_of(
+      GossipPacket{{GossipKind::kPing, UINT32_MAX, record.id, "", 1}, record, {{record, {}}}});
+  const GossipPacket packet = decode_gossip_packet(bytes).value();
+  CHECK(packet.sender == record);
+  CHECK(packet.items.at(0).record == record);
+  WireReader in(std::string_view(bytes).substr(2));
+  in.text(bytes.size());  // the head
+  CHECK(in.text(bytes.size()).size() <= kGossipRecordBytesMax);
 }
 
 TEST_CASE("the messages about users and settings keep their bytes") {
