@@ -21,11 +21,6 @@ Finding as_warning(Finding finding) {
   return finding;
 }
 
-Finding warning_of(std::string name, std::string subject, std::string text, std::string advice) {
-  return {Finding::Level::kWarning, std::move(name), std::move(subject), std::move(text),
-          std::move(advice)};
-}
-
 Finding fine(std::string name, std::string subject, std::string text) {
   return {Finding::Level::kOk, std::move(name), std::move(subject), std::move(text)};
 }
@@ -148,6 +143,11 @@ Finding problem_of(std::string name, std::string subject, std::string text, std:
           std::move(advice)};
 }
 
+Finding warning_of(std::string name, std::string subject, std::string text, std::string advice) {
+  return {Finding::Level::kWarning, std::move(name), std::move(subject), std::move(text),
+          std::move(advice)};
+}
+
 std::string_view to_string(Finding::Level level) {
   return name_of(std::array<std::string_view, 3>{"ok", "warning", "problem"}, level);
 }
@@ -229,7 +229,8 @@ Findings network_findings(const NetworkSight& sight) {
   const bool explained = std::ranges::any_of(
       findings, [](const Finding& each) { return each.level == Finding::Level::kProblem; });
   for (const NodeAnswer& node : sight.others) {
-    const Finding finding = node_finding(node, sight.cluster);
+    Finding finding = node_finding(node, sight.cluster);
+    advise_by_records(sight, node, finding);
     if (node.id != sight.id && !(explained && finding.name == "udp_blocked")) add(finding);
     add(clock_finding(node));
   }

@@ -29,6 +29,7 @@ struct Finding {
 };
 using Findings = std::vector<Finding>;
 Finding problem_of(std::string name, std::string subject, std::string text, std::string advice);
+Finding warning_of(std::string name, std::string subject, std::string text, std::string advice);
 // "ok", "warning" or "problem".
 std::string_view to_string(Finding::Level level);
 // Append this hint when advising the operator to start a node.
@@ -78,8 +79,14 @@ struct NetworkSight {
   std::vector<NodeAnswer> others = {};
   std::vector<std::string> unheard = {};       // voters whose address is not known
   std::vector<std::string> unreached_by = {};  // nodes that say that they cannot connect to it
+  std::vector<NodeRecord> records = {};        // the newest known of this node and of `others`
 };
 Findings network_findings(const NetworkSight& sight);
+// Heavy loss and a hanging disk look like a firewall or like wrong TLS settings. If `sight.records`
+// show such a cause for the node_finding() of `node`, this puts that cause into the advice.
+void advise_by_records(const NetworkSight& sight, const NodeAnswer& node, Finding& finding);
+// Adds a warning if a living node says that it is impaired, and one if its disk is slow.
+void add_record_findings(const NodeRecord& record, Findings& all);
 
 // --- Redis ---------------------------------------------------------------------------------------
 

@@ -54,7 +54,10 @@ class NetworkExam {
     for (NodeAnswer& each : sight_.others) {
       if (runs() && own_.udp && !knows_alive(own_, each.id)) each.udp = false;
     }
+    keep_newest_records(own_);
+    for (const NodeAnswer& each : sight_.others) keep_newest_records(each);
     Findings all = network_findings(sight_);
+    for (const NodeRecord& each : sight_.records) add_record_findings(each, all);
     append_findings(all, differences(redis));
     return all;
   }
@@ -133,6 +136,21 @@ class NetworkExam {
 
   void take(NodeAnswer answer) {
     if (answer.boot == 0 || answer.boot != sight_.boot) sight_.others.push_back(std::move(answer));
+  }
+
+  void keep_newest_records(const NodeAnswer& source) {
+    const auto order = [](const NodeRecord& each) {
+      return std::pair(each.incarnation, each.version);
+    };
+    for (const NodeRecord& record : source.records) {
+      if (!record.takes_part() || removed_.contains(record.id)) continue;
+      const auto known = std::ranges::find(sight_.records, record.id, &NodeRecord::id);
+      if (known == sight_.records.end()) {
+        sight_.records.push_back(record);
+      } else if (order(record) > order(*known)) {
+        *known = record;
+      }
+    }
   }
 
   Findings differences(const RedisExam& redis) const {

@@ -120,4 +120,38 @@ TEST_CASE("no advice gives away a path that other services may use") {
   CHECK(cannot_save(sight).advice == "give Redis a folder of its own as `dir`");
 }
 
+TEST_CASE("an impaired member and a slow disk are named with their evidence") {
+  NodeRecord record;
+  record.id = "b1";
+  record.zone = "zb";
+  record.impairment = {35, Impairment::Cause::kLost, true};
+  record.slow_save_tenths = 12;
+  Findings all;
+  add_record_findings(record, all);
+  REQUIRE(faults(all) == Names{"warning member_impaired", "warning disk_slow"});
+  CHECK(all[0].text == "b1 in zone zb is impaired: 35 % of the probes to b1 are lost");
+  CHECK_THAT(all[1].text, Catch::EndsWith("1.2 s"));
+}
+
+TEST_CASE("neither TLS nor a firewall is blamed where the records show loss or a slow disk") {
+  NetworkSight sight = two_sound_nodes();
+  NodeRecord& record = sight.records.emplace_back();
+  const auto advice = [&] { return network_findings(sight).at(0).advice; };
+  SECTION("loss at either end") {
+    record.id = GENERATE("a1", "b1");
+    sight.others[0].tcp = NodeAnswer::Tcp::kRefuses;
+    CHECK_THAT(advice(), Catch::Contains("tls"));
+    record.impairment = {35, Impairment::Cause::kLost, true};
+    CHECK_THAT(advice(), Catch::Contains("are lost") && !Catch::Contains("tls"));
+  }
+  SECTION("a disk") {
+    record.id = "b1";
+    record.slow_save_tenths = 200;
+    sight.others[0].udp = false;
+    CHECK_THAT(advice(), Catch::Contains("disk") && !Catch::Contains("firewall"));
+    record.status = NodeStatus::kDead;
+    CHECK_THAT(advice(), Catch::Contains("disk") && Catch::Contains("firewall"));
+  }
+}
+
 }  // namespace azimuth::findings_test

@@ -138,6 +138,7 @@ Findings ReachWatch::findings(const GroupView& view, std::vector<std::string> un
   const NodeRecord& self = gossip_.self();
   NetworkSight sight{self.id, cluster_, self.boot, advertise_, advertise_is_local_};
   sight.unreached_by = std::move(unreached_by);
+  sight.records = {self};
   bool heard = false;
   for (const auto& [address, target] : targets_) {
     NodeAnswer answer = target.answer;
@@ -150,6 +151,8 @@ Findings ReachWatch::findings(const GroupView& view, std::vector<std::string> un
     if (address == advertise_ && !advertise_is_bound_) {
       sight.advertised = std::move(answer);
     } else if (!is_self(answer) && !view.electorate.removes(answer.id)) {
+      if (const NodeRecord* const record = gossip_.find(answer.id))
+        sight.records.push_back(*record);
       sight.others.push_back(std::move(answer));
     }
   }

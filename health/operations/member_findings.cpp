@@ -1,0 +1,57 @@
+// Reports what gossip records say of impaired members and slow disks.
+#include "health/base/lookup.h"
+#include "health/operations/findings.h"
+
+namespace azimuth {
+namespace {
+
+Finding member_impaired(const NodeRecord& member) {
+  const std::string zone = member.zone.empty() ? "" : " in zone " + member.zone;
+  std::string advice = member.impairment.cause == Impairment::Cause::kLargeLost
+                           ? "check the MTU on the way to " + member.id
+                           : "check the network and the CPU of " + member.id;
+  if (!member.impairment.avoided) {
+    advice += "; its cluster.avoid_impaired is off, so if it is the primary, switch over by hand";
+  }
+  return warning_of("member_impaired", member.id,
+                    member.id + zone + " is impaired: " + evidence_of(member.impairment, member.id),
+                    advice);
+}
+
+Finding disk_slow(const NodeRecord& node) {
+  const unsigned tenths = node.slow_save_tenths;
+  return warning_of("disk_slow", node.id,
+                    "the disk of " + node.id + " is slow: a save to its node.data_dir has taken " +
+                        std::to_string(tenths / 10) + "." + std::to_string(tenths % 10) + " s" +
+                        (tenths == UINT8_MAX ? " or more" : ""),
+                    "take other load off that disk, or give node.data_dir a faster one; until "
+                    "then, elections take longer");
+}
+
+}  // namespace
+
+void add_record_findings(const NodeRecord& record, Findings& all) {
+  if (!record.lives()) return;
+  if (record.impairment) all.push_back(member_impaired(record));
+  if (record.slow_save_tenths != 0) all.push_back(disk_slow(record));
+}
+
+void advise_by_records(const NetworkSight& sight, const NodeAnswer& node, Finding& finding) {
+  using Tcp = NodeAnswer::Tcp;
+  const bool is_silent = node.tcp == Tcp::kSilent || finding.name == "udp_blocked";
+  const bool link_fails = node.tcp == Tcp::kRefuses || (node.tcp == Tcp::kUnreachable && node.udp);
+  if (!is_silent && !link_fails) return;
+  const auto blame = [&](const NodeRecord& record, const Finding& cause) {
+    // The record of a node that counts as dead may be outdated, so the usual advice stays.
+    finding.advice = cause.advice + " (" + cause.text + ")" +
+                     (record.lives() ? "" : ". If that is over, " + finding.advice);
+  };
+  const NodeRecord* const other = find_by(sight.records, &NodeRecord::id, node.id);
+  for (const NodeRecord* end : {other, find_by(sight.records, &NodeRecord::id, sight.id)}) {
+    if (end != nullptr && end->impairment) return blame(*end, member_impaired(*end));
+  }
+  if (is_silent && other != nullptr && other->slow_save_tenths != 0)
+    blame(*other, disk_slow(*other));
+}
+
+}  // namespace azimuth
