@@ -173,23 +173,27 @@ std::vector<int> replicas_for(const Topology& topology, std::string_view zone,
   }
   if (topology.vacant() && (topology.followed || topology.local >= 0)) return {};
   if (!topology.vacant() && topology.local == topology.primary) return {};  // it answers all itself
-  std::vector<int> best;
-  for (const bool in_zone : {true, false}) {
+  const auto replicas_where = [&](auto fits) {
+    std::vector<int> found;
     for (int i = 0; i < static_cast<int>(topology.members.size()); ++i) {
-      if (i != avoided && follows(i) && (!in_zone || member(i).zone == zone)) best.push_back(i);
+      if (i != avoided && follows(i) && fits(member(i))) found.push_back(i);
     }
-    // The primary of this zone, before a replica of another one.
-    const bool primary_is_near =
-        !topology.cut_off() && !zone.empty() && member(topology.primary).zone == zone;
-    if (best.empty() && primary_is_near) return {};
-    if (best.empty()) continue;
-    std::vector<int> some;
-    for (std::size_t i = 0; i < std::min(best.size(), kReplicasReadMax); ++i) {
-      some.push_back(best[(salt + i) % best.size()]);
-    }
-    return some;
+    return found;
+  };
+  std::vector<int> best =
+      replicas_where([&](const Member& each) { return !each.impaired && each.zone == zone; });
+  // The primary of this zone, before a replica of another one.
+  const bool primary_is_near = !topology.cut_off() && !zone.empty() &&
+                               member(topology.primary).zone == zone &&
+                               !member(topology.primary).impaired;
+  if (best.empty() && primary_is_near) return {};
+  if (best.empty()) best = replicas_where([](const Member& each) { return !each.impaired; });
+  if (best.empty() && topology.cut_off()) best = replicas_where([](const Member&) { return true; });
+  std::vector<int> some;
+  for (std::size_t i = 0; i < std::min(best.size(), kReplicasReadMax); ++i) {
+    some.push_back(best[(salt + i) % best.size()]);
   }
-  return {};
+  return some;
 }
 
 int replica_for(const Topology& topology, std::string_view zone, std::string_view region,

@@ -120,6 +120,8 @@ Route decide(const Topology& topology, const SessionView& session, const Command
 // region. At most kReplicasReadMax; nodes with different `salt` come to different ones. The primary
 // is none of them where others are as near: it has the writes, and the reads that only it may
 // answer. Its own node reads at no other. While the node is cut off, detached replicas count, too.
+// An impaired replica counts only next door, or if the node is cut off and has no other. An
+// impaired primary comes after the replicas of the region.
 // `avoided`: not that one, if it is not next door; -1: any.
 std::vector<int> replicas_for(const Topology& topology, std::string_view zone,
                               std::string_view region, std::size_t salt, int avoided = -1);

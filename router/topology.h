@@ -44,6 +44,8 @@ struct Member {
   // The leader has found its users to be the primary's, so it may judge logins.
   bool users_alike = false;
   bool votes = false;  // or is about to: it may be the next primary
+  // It is impaired and in the worst zone (I17), so other nodes read elsewhere if they can.
+  bool impaired = false;
 
   friend bool operator==(const Member&, const Member&) = default;
 };

@@ -26,7 +26,7 @@ struct SentinelView {
   Node self;                       // this node; an empty address if it has none by TCP
   Node master;                     // where this client is sent
   bool serving = false;            // of `master`, which is `self` otherwise
-  bool self_serving = false;
+  bool self_serving = false;       // this node serves, and is not avoided as impaired
   std::vector<Node> sentinels;  // the other nodes
 };
 

@@ -110,6 +110,15 @@ DirectoryEntry decode_listing(std::string_view bytes) {
   return in.ok() ? entry : DirectoryEntry{};
 }
 
+std::vector<std::string> Directory::avoided_ids() const {
+  std::vector<std::string> ids;
+  if (self.avoided) ids.push_back(self.id);
+  for (const DirectoryEntry& node : others) {
+    if (node.avoided) ids.push_back(node.id);
+  }
+  return ids;
+}
+
 std::string ip_of(const std::string& host) {
   std::array<char, sizeof(in6_addr)> bytes{};
   if (::inet_pton(AF_INET, host.c_str(), bytes.data()) == 1) return {bytes.data(), sizeof(in_addr)};
@@ -130,19 +139,23 @@ int common_prefix_bits(std::string_view a, std::string_view b) {
 const DirectoryEntry* node_for(const Directory& directory, Service service,
                                std::string_view client_ip) {
   const DirectoryEntry* best = nullptr;
-  std::tuple<int, bool, std::uint64_t> best_rank;
+  std::tuple<bool, bool, int, bool, bool, std::uint64_t> best_rank;
   const auto consider = [&](const DirectoryEntry& node) {
     const ServiceAddress* const address = node.find(service);
     if (!node.serving || address == nullptr) return;
-    const std::tuple rank(nearness_of(address->ip, client_ip), node.has_redis,
-                          rendezvous_hash(node.id, client_ip));
+    const int nearness = nearness_of(address->ip, client_ip);
+    // A choice of another region by chance would fall back to this node, even if that is avoided.
+    const bool replaces_self =
+        directory.self.avoided && nearness == 0 && node.region == directory.self.region;
+    const std::tuple rank(address->ip == client_ip, !node.avoided, nearness, replaces_self,
+                          node.has_redis, rendezvous_hash(node.id, client_ip));
     if (best == nullptr || rank > best_rank) std::tie(best, best_rank) = std::pair(&node, rank);
   };
   consider(directory.self);
   for (const DirectoryEntry& node : directory.others) consider(node);
   const ServiceAddress* const own = directory.self.find(service);
   if (best == nullptr || own == nullptr || !directory.self.serving) return best;
-  const bool strays = best->region != directory.self.region && std::get<0>(best_rank) == 0;
+  const bool strays = best->region != directory.self.region && std::get<int>(best_rank) == 0;
   return strays || !is_reached_alike(*own, *best->find(service)) ? &directory.self : best;
 }
 

@@ -49,6 +49,8 @@ struct DirectoryEntry {
   bool older = false;
   std::string region = {};
   bool has_redis = true;
+  // It is impaired and in the worst zone (I17), so clients are sent elsewhere if possible.
+  bool avoided = false;
 
   // Returns the first address of that service, or null.
   const ServiceAddress* find(Service service) const;
@@ -67,6 +69,8 @@ struct Directory {
   bool ready = false;                  // as /readyz says at this moment
   std::vector<Endpoint> listeners;     // as bound, in the order of Settings::listen
   std::vector<DirectoryEntry> others;  // the living nodes that list an address
+
+  std::vector<std::string> avoided_ids() const;
 };
 
 // 4 or 16 bytes, in network order; empty if `host` is no IP address.
@@ -79,6 +83,7 @@ int common_prefix_bits(std::string_view a, std::string_view b);
 // most like the client's. Among equals a hash decides, so a node that comes or goes moves only its
 // own clients, and a change of primary moves none. It is this node, if that serves, where the
 // client may be unable to use the other one, or would cross to another region by chance.
+// An avoided node comes last, except for a client on its machine, which shares its network anyway.
 const DirectoryEntry* node_for(const Directory& directory, Service service,
                                std::string_view client_ip);
 

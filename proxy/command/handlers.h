@@ -73,6 +73,8 @@ Step handle_cluster(Worker& worker, Client& client, const Request& request, cons
 // --- sentinel_command.cpp
 // The cluster with the addresses that this client can reach.
 SentinelView sentinel_view(Worker& worker, const Client& client);
+SentinelView sentinel_view(const Settings& settings, const Directory& directory,
+                           const Client& client);
 // Whether azimuth answers this unknown command as SENTINEL. Inside MULTI, and in RESP2's subscribed
 // state, it is left for Redis to refuse.
 bool is_sentinel_command(const Client& client, const Request& request);

@@ -75,19 +75,23 @@ void name_agreed_master(SentinelView& view, const Directory& directory, const Cl
 }  // namespace
 
 SentinelView sentinel_view(Worker& worker, const Client& client) {
-  const Settings& settings = worker.settings();
-  const auto directory = worker.process().directory.read();
+  return sentinel_view(worker.settings(), *worker.process().directory.read(), client);
+}
+
+SentinelView sentinel_view(const Settings& settings, const Directory& directory,
+                           const Client& client) {
   // A client of a UNIX socket is on this machine.
   const Endpoint local =
       parse_endpoint(client.wire.local_text()).value_or(tcp_endpoint("127.0.0.1", 0));
   SentinelView view;
   view.names = master_names(settings);
-  view.self = {settings.node.id, master_address(settings, *directory, client.listener, local)};
+  view.self = {settings.node.id, master_address(settings, directory, client.listener, local)};
   view.master = view.self;
-  view.serving = view.self_serving = directory->self.serving;
-  if (!settings.sentinel.names_itself || !view.serving)
-    name_agreed_master(view, *directory, client);
-  for (const DirectoryEntry& node : directory->others) {
+  view.serving = directory.self.serving;
+  view.self_serving = view.serving && !directory.self.avoided;
+  if (!settings.sentinel.names_itself || !view.self_serving)
+    name_agreed_master(view, directory, client);
+  for (const DirectoryEntry& node : directory.others) {
     const ServiceAddress* const address = node.find(service_of(settings.listen[client.listener]));
     if (address != nullptr) view.sentinels.push_back({node.id, address->endpoint()});
   }

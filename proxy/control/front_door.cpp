@@ -5,6 +5,7 @@
 #include <functional>
 #include <utility>
 
+#include "health/base/lookup.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/control/dns/dns_zone.h"
@@ -99,6 +100,8 @@ void FrontDoor::refresh(Instant now, const NodeReport& report, Group* group) {
   if (dns_server_) dns_server_->on_tick();
   if (std::exchange(own_.ready, report.ready)) serving_until_ = now + kServingGrace;
   own_.self.serving = report.ready || (!report.draining && now < serving_until_);
+  const MemberStatus* const self = find_by(report.members, &MemberStatus::id, own_.self.id);
+  own_.self.avoided = self != nullptr && self->impairment.avoided;
   Directory directory = own_;
   if (group != nullptr) directory.others = group->exchange_listings(own_.self);
   board_.publish(std::move(directory));

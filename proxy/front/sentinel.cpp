@@ -238,6 +238,8 @@ class SentinelFront final : public Front {
     if (const ServiceAddress* const lost =
             last_ready_ ? lost_master(*last_ready_, *now) : nullptr) {
       publish("+switch-master", "", host_and_port(lost->named()) + " ", &SentinelView::master);
+    } else if (last_ready_) {
+      leave_avoided(*last_ready_, *now);
     }
     last_ready_ = now;
   }
@@ -286,13 +288,34 @@ class SentinelFront final : public Front {
     worker_.clients().for_each([&](Client& client) {
       if (client.front != this || !session_of(client).subscribed()) return;
       const SentinelView view = sentinel_view(worker_, client);
-      std::string out;
-      for (const std::string& name : view.names) {
-        out += session_of(client).deliver(channel, std::string(before) + name + " " +
-                                                       std::string(between) +
-                                                       host_and_port((view.*node).address));
-      }
-      if (!out.empty()) worker_.clients().write(client, out);
+      publish_to(client, view, channel, before,
+                 std::string(between) + host_and_port((view.*node).address));
+    });
+  }
+
+  // Sends "<before>NAME <after>" for each master name.
+  void publish_to(Client& client, const SentinelView& view, const char* channel,
+                  std::string_view before, std::string_view after) {
+    std::string out;
+    for (const std::string& name : view.names) {
+      out += session_of(client).deliver(channel,
+                                        std::string(before) + name + " " + std::string(after));
+    }
+    if (!out.empty()) worker_.clients().write(client, out);
+  }
+
+  // Some libraries reconnect at every +switch-master. So only the clients of a newly avoided node
+  // get one, and no client is called back when that node recovers.
+  void leave_avoided(const Directory& before, const Directory& now) {
+    const std::vector<std::string> avoided = now.avoided_ids();
+    if (avoided == before.avoided_ids()) return;
+    worker_.clients().for_each([&](Client& client) {
+      if (client.front != this || !session_of(client).subscribed()) return;
+      const SentinelView::Node old = sentinel_view(worker_.settings(), before, client).master;
+      const SentinelView view = sentinel_view(worker_.settings(), now, client);
+      if (view.master.id == old.id || std::ranges::count(avoided, old.id) == 0) return;
+      publish_to(client, view, "+switch-master", "",
+                 host_and_port(old.address) + " " + host_and_port(view.master.address));
     });
   }
 

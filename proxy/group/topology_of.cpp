@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <bit>
 #include <map>
+#include <tuple>
 #include <utility>
 
 #include "conf/limits.h"
@@ -27,6 +28,12 @@ bool is_primary(const GroupView& view, std::string_view id) {
 // Two groups of one name have met (GroupState::founding).
 bool is_foreign(std::uint32_t own, const NodeRecord& record) {
   return own != 0 && record.founding != 0 && record.founding != own;
+}
+
+// Whether this group heeds what the record says of its node's health.
+bool is_heeded(const GroupSight& sight, const NodeRecord& record) {
+  return record.lives() && !is_foreign(sight.self.founding, record) &&
+         !sight.view.electorate.removes(record.id);
 }
 
 // (With an earlier primary says nothing of this one.)
@@ -89,7 +96,8 @@ bool is_shown_alive(const GroupSight& sight, const NodeRecord& record) {
          (leader == sight.self.id || std::ranges::any_of(sight.others, leads));
 }
 
-MemberStatus member_status(const GroupSight& sight, const NodeRecord& record) {
+MemberStatus member_status(const GroupSight& sight, const NodeRecord& record,
+                           const std::vector<std::string>& avoided) {
   const bool primary = is_primary(sight.view, record.id);
   MemberStatus member;
   member.id = record.id;
@@ -102,10 +110,36 @@ MemberStatus member_status(const GroupSight& sight, const NodeRecord& record) {
   member.ready =
       member.alive && record.redis_ready && (member.role == "primary" || is_in_sync(sight, record));
   member.position = {record.epoch, record.offset};
+  if (is_heeded(sight, record)) member.impairment = record.impairment;
+  member.impairment.avoided = std::ranges::count(avoided, record.id) != 0;
   return member;
 }
 
 }  // namespace
+
+std::vector<std::string> avoided_members(const GroupSight& sight) {
+  std::vector<const NodeRecord*> impaired = nodes_of(sight);
+  std::erase_if(impaired, [&](const NodeRecord* each) {
+    return !each->impairment.avoided || !is_heeded(sight, *each);
+  });
+  if (impaired.empty()) return {};
+  const NodeRecord* const worst = std::ranges::min(impaired, {}, [](const NodeRecord* each) {
+    return std::tuple(-each->impairment.percent, each->zone, each->region);
+  });
+  std::vector<std::string> ids;
+  for (const NodeRecord* each : impaired) {
+    if (each->zone == worst->zone && each->region == worst->region) ids.push_back(each->id);
+  }
+  return ids;
+}
+
+Findings health_findings(const GroupSight& sight) {
+  Findings all;
+  for (const NodeRecord* each : nodes_of(sight)) {
+    if (is_heeded(sight, *each)) add_record_findings(*each, all);
+  }
+  return all;
+}
 
 Topology topology_of(const GroupSight& sight) {
   Topology topology;
@@ -130,6 +164,7 @@ Topology topology_of(const GroupSight& sight) {
     topology.region_cut_off = is_region_cut_off(sight);
     topology.process = sight.view.replid;
   }
+  const std::vector<std::string> avoided = avoided_members(sight);
   for (const NodeRecord* record : nodes) {
     const bool own = record == &sight.self;
     if (record->lives() && !record->marks_cursors) topology.marks_cursors = false;
@@ -155,6 +190,7 @@ Topology topology_of(const GroupSight& sight) {
                                : (answers_alike(**primary, *record) && !record->hasty && !outdated);
     member.users_alike = record->users_alike;
     member.votes = record->wants_vote;
+    member.impaired = std::ranges::count(avoided, record->id) != 0;
   }
   return topology;
 }
@@ -169,6 +205,7 @@ std::vector<PeerNode> living_peers(const GroupSight& sight) {
 }
 
 std::vector<DirectoryEntry> listed_peers(const GroupSight& sight) {
+  const std::vector<std::string> avoided = avoided_members(sight);
   std::vector<DirectoryEntry> entries;
   for (const NodeRecord* each : sight.others) {
     if (each->listing.empty() || !each->lives() || is_foreign(sight.self.founding, *each)) continue;
@@ -177,6 +214,7 @@ std::vector<DirectoryEntry> listed_peers(const GroupSight& sight) {
     entry.zone = each->zone;
     entry.region = each->region;
     entry.has_redis = each->member;
+    entry.avoided = std::ranges::count(avoided, each->id) != 0;
   }
   return entries;
 }
@@ -337,12 +375,13 @@ void describe(const GroupSight& sight, NodeReport& report) {
   cluster.voters = view.electorate.voters;
   cluster.removed = view.electorate.removed;
   cluster.primary_region = view.electorate.region;
+  const std::vector<std::string> avoided = avoided_members(sight);
   std::vector<std::string> unseen = view.electorate.voters;
   for (const NodeRecord* record : nodes_of(sight)) {
     std::erase(unseen, record->id);
     if (record != &sight.self && view.electorate.removes(record->id)) continue;
     if (record->member) {
-      report.members.push_back(member_status(sight, *record));
+      report.members.push_back(member_status(sight, *record, avoided));
     } else if (record->wants_vote) {
       cluster.witnesses.push_back(
           {record->id, record->zone, record->region, is_shown_alive(sight, *record)});

@@ -29,6 +29,12 @@ struct GroupSight {
   const std::vector<Fork>& forks;
 };
 
+// The ids of the members that other nodes do not read from, and that DNS and Sentinel answers leave
+// out: the impaired members of the worst zone (I17). That zone has the highest share of bad probes,
+// or the first name among equals. Avoiding several zones could overload the remaining ones.
+std::vector<std::string> avoided_members(const GroupSight& sight);
+// The warnings about impaired members and slow disks, this node included.
+Findings health_findings(const GroupSight& sight);
 Topology topology_of(const GroupSight& sight);
 // The other nodes of this group that are not known to be dead, sidecars included.
 std::vector<PeerNode> living_peers(const GroupSight& sight);

@@ -182,5 +182,35 @@ TEST_CASE("a node keeps serving through a failover, but not through a long outag
   CHECK_FALSE(serves(14, false, true));
 }
 
+TEST_CASE("DNS: an avoided node is left out, unless the answer would be empty") {
+  Directory directory = three_zones(1);
+  directory.self.avoided = true;
+  directory.self.addresses.push_back({Service::kRedisTls, door_ip(2, 0), 6381});
+  const auto records = [&](const std::string& name, DnsType type = DnsType::kA) {
+    return look_up_in(directory, query_for(name, type)).answers.size();
+  };
+  CHECK(records("redis.test") == 2);
+  CHECK(records("z-2.zone.redis.test") == 2);
+  CHECK(records("n2.node.redis.test") == 1);
+  CHECK(records("_rediss._tcp.redis.test", DnsType::kSrv) == 1);
+  for (DirectoryEntry& each : directory.others) each.serving = false;
+  CHECK(records("redis.test") == 1);
+}
+
+TEST_CASE("an avoided node is named only on its own machine, or if no other node serves") {
+  Directory directory = three_zones(1);
+  directory.self.avoided = true;
+  const auto named = [&](const std::string& ip) {
+    return node_for(directory, Service::kRedis, ip)->id;
+  };
+  CHECK(named(door_ip(2, 9)) != "n2");
+  CHECK(named(door_ip(2, 0)) == "n2");
+  directory.others[0].region = "overseas";
+  for (int host = 1; host < 20; ++host)
+    CHECK(named(ip_of("10.244.0." + std::to_string(host))) == "n1");
+  for (DirectoryEntry& each : directory.others) each.serving = false;
+  CHECK(named(door_ip(2, 9)) == "n2");
+}
+
 }  // namespace
 }  // namespace azimuth::front_door_test

@@ -264,6 +264,27 @@ struct Scene {
 
 }  // namespace
 
+TEST_CASE("I17: all impaired members are shown, and those of the worst zone are avoided") {
+  using Ids = std::vector<std::string>;
+  Scene scene;
+  CHECK(avoided_members(scene.sight()).empty());
+  scene.a1.impairment = scene.c1.impairment = {20, Impairment::Cause::kLost, true};
+  CHECK(avoided_members(scene.sight()) == Ids{"a1"});
+  scene.c1.impairment.percent = 30;
+  scene.c1.listing = "x";
+  CHECK(topology_of(scene.sight()).members[2].impaired);
+  CHECK(listed_peers(scene.sight()).at(0).avoided);
+  CHECK(scene.report().members[0].impairment == Impairment{20, Impairment::Cause::kLost, false});
+  scene.w1.slow_save_tenths = 6;
+  CHECK(health_findings(scene.sight()).size() == 3);
+  scene.c1.zone = scene.a1.zone;
+  CHECK(avoided_members(scene.sight()) == Ids{"a1", "c1"});
+  SECTION("dead") { scene.c1.status = NodeStatus::kDead; }
+  SECTION("removed") { scene.view.electorate.removed = {"c1"}; }
+  SECTION("only reported") { scene.c1.impairment.avoided = false; }
+  CHECK(avoided_members(scene.sight()) == Ids{"a1"});
+}
+
 TEST_CASE("the topology has the members, by id, and names a primary that is ready") {
   Scene scene;
   scene.c1.readable = false;

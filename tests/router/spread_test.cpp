@@ -119,5 +119,31 @@ TEST_CASE("a node reads at a few of the equal replicas, and nodes at different o
   }
 }
 
+TEST_CASE("I17: an impaired replica is read only next door, or if nothing else can answer") {
+  Topology t;
+  for (const char* id : {"a", "b", "c"}) {
+    t.members.push_back(
+        Member{.id = id, .zone = id, .region = "r1", .redis = {}, .readiness = Readiness::kReady});
+  }
+  t.primary = 0;
+  t.members[1].impaired = true;
+  CHECK(replicas_for(t, "b", "r1", 0) == std::vector<int>{2});
+  SECTION("its own node") {
+    t.local = 1;
+    CHECK(replicas_for(t, "b", "r1", 0) == std::vector<int>{1});
+  }
+  SECTION("the last replica") {
+    t.members[2].alive = false;
+    CHECK(replicas_for(t, "b", "r1", 0).empty());
+    t.primary = -1;
+    t.members[0].alive = false;
+    CHECK(replicas_for(t, "b", "r1", 0) == std::vector<int>{1});
+  }
+  SECTION("an impaired primary in the reader's zone") {
+    t.primary = 1;
+    CHECK(replicas_for(t, "b", "r1", 0) == std::vector<int>{0, 2});
+  }
+}
+
 }  // namespace
 }  // namespace azimuth::spread_test

@@ -31,9 +31,13 @@ std::optional<std::string_view> labels_below(std::string_view name, const std::s
 // Builds the answer to one query. Nodes on one machine would repeat a record, hence add_once().
 class DnsLookup {
  public:
-  DnsLookup(const DnsSettings& settings, const Directory& directory, const DnsQuery& query)
+  enum class Avoided : std::uint8_t { kLeftOut, kListed };
+
+  DnsLookup(const DnsSettings& settings, const Directory& directory, const DnsQuery& query,
+            Avoided avoided)
       : settings_(settings),
         query_(query),
+        avoided_(avoided),
         apex_(lower_case(settings.name)),
         nodes_{&directory.self} {
     if (apex_.ends_with('.')) apex_.pop_back();
@@ -160,6 +164,7 @@ class DnsLookup {
     Nodes nodes = nodes_;
     std::erase_if(nodes, [&](const DirectoryEntry* node) {
       return !node->serving || node->find(data_service(*node)) == nullptr ||
+             (node->avoided && avoided_ == Avoided::kLeftOut) ||
              (!zone.empty() && dns_label(node->zone) != dns_label(zone));
     });
     const auto far = std::partition(nodes.begin(), nodes.end(), [this](const DirectoryEntry* node) {
@@ -184,6 +189,7 @@ class DnsLookup {
 
   const DnsSettings& settings_;
   const DnsQuery& query_;
+  const Avoided avoided_;
   std::string apex_;
   Nodes nodes_;  // this one first
   std::string_view near_zone_;
@@ -198,8 +204,13 @@ DnsAnswer answer_dns_query(const DnsSettings& settings, const Directory& directo
                            std::uint32_t rotation) {
   const DnsSubnet sender{std::string(sender_ip), static_cast<std::uint8_t>(sender_ip.size() * 8)};
   const bool has_subnet = query.subnet && query.subnet->bits != 0;
-  return DnsLookup(settings, directory, query)
-      .answer(has_subnet ? *query.subnet : sender, rotation);
+  const auto answer_with = [&](DnsLookup::Avoided avoided) {
+    return DnsLookup(settings, directory, query, avoided)
+        .answer(has_subnet ? *query.subnet : sender, rotation);
+  };
+  DnsAnswer answer = answer_with(DnsLookup::Avoided::kLeftOut);
+  if (!answer.answers.empty() || directory.avoided_ids().empty()) return answer;
+  return answer_with(DnsLookup::Avoided::kListed);
 }
 
 }  // namespace azimuth

@@ -5,6 +5,8 @@
 //   _redis._tcp.NAME    SRV            also _rediss and _redis-sentinel
 //   ID.node.NAME        A, AAAA        the targets of SRV records
 //   ID.ns.NAME          A, AAAA        the targets of NS records
+//
+// An avoided node counts as serving only where the answer would otherwise be empty.
 #pragma once
 
 #include <cstdint>

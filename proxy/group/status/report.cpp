@@ -17,6 +17,19 @@ void add_direction(WayReport& to, const WayTraffic& way) {
 
 }  // namespace
 
+std::string_view cause_name(const Impairment& impairment) {
+  if (!impairment) return "none";
+  switch (impairment.cause) {
+    case Impairment::Cause::kLate:
+      return "late";
+    case Impairment::Cause::kLost:
+      return "lost";
+    case Impairment::Cause::kLargeLost:
+      return "large_lost";
+  }
+  return "unknown";  // a later release may send other causes
+}
+
 void add_traffic(std::vector<PeerReport>& peers, const LinkTraffic& traffic) {
   for (const auto& entry : traffic.all()) {
     const PeerTraffic& each = *entry;

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "conf/position.h"
+#include "health/base/impairment.h"
 #include "health/config/messages.h"
 #include "health/operations/direct_clients.h"
 #include "health/operations/findings.h"
@@ -51,7 +52,11 @@ struct MemberStatus {
   std::string not_counted = {};
   // From the reporting node. Unset for that node itself, and for one that is dead or not measured.
   std::optional<int64_t> round_trip_ms = {};
+  Impairment impairment = {};  // `avoided` is set only in the worst zone (avoided_members)
 };
+
+// The cause as /status and /metrics name it; "none" if the member is not impaired.
+std::string_view cause_name(const Impairment& impairment);
 
 // A witness: a node that votes but has no Redis.
 struct WitnessStatus {
