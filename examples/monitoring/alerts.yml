@@ -99,6 +99,14 @@ groups:
           summary: "{{ $labels.member }} of {{ $labels.job }} is not in sync"
           description: "The cluster has one copy fewer. Look for sync_broken and sync_waits in its log."
 
+      - alert: AzimuthMemberImpaired
+        expr: max by (job, member, zone) (azimuth_member_bad_probes_percent and ignoring (cause) azimuth_member_impaired == 1)
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.member }} of {{ $labels.job }} is impaired: {{ $value }} % of the probes to it are late or lost"
+          description: "Check its CPU, and the network of zone {{ $labels.zone }}. `azimuth status` gives the cause."
+
       - alert: AzimuthReplicaLags
         expr: max by (job, member) (azimuth_member_lag_bytes and on (job, instance) azimuth_leading == 1) > 64 * 2^20
         for: 5m

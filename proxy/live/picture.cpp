@@ -230,6 +230,10 @@ class Painter {
     for (const MemberStatus& member : node_.members) {
       Card& card = add_member(member);
       if (member.alive) add_own_account(card);
+      if (member.impairment && card.tone == Tone::kGood) {
+        mark(card, Tone::kWarning, "impaired");
+        card.note = evidence_of(member.impairment, member.id);
+      }
       const NodeRecord* const seen = collector_.last_seen(member.id);
       if (seen != nullptr && card.zone.empty()) {  // it has left
         std::tie(card.zone, card.region) = std::tie(seen->zone, seen->region);

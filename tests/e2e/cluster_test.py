@@ -44,7 +44,7 @@ def three_members_become_one_group(stage):
                 assert each["alive"] and each["ready"], each
                 assert each["role"] == ("primary" if each["id"] == primary.id else "replica"), each
                 assert set(each) == {
-                    "id", "zone", "region", "role", "alive", "ready", "position", "lag", "round_trip_ms"
+                    "id", "zone", "region", "role", "alive", "ready", "position", "lag", "round_trip_ms", "impaired"
                 }
             assert sorted(status["cluster"]["voters"]) == ["a1", "b1", "c1"]
             assert node.redis_role() == ("master" if node is primary else "slave"), node.name

@@ -263,6 +263,25 @@ TEST_CASE("/status has its released fields") {
   CHECK(status["not_ready_reason"].get<std::string>().starts_with("bad bytes"));
 }
 
+TEST_CASE("the status and the metrics name an impaired member") {
+  Node node;
+  node.status.cluster.emplace();
+  node.status.members.push_back({"b1", "z2", "r1", "replica", true, true, {7, 1000}, 234});
+  node.status.members[1].impairment = {35, Impairment::Cause::kLost, true};
+  const auto status = nlohmann::json::parse(status_json(node.status, node.workers));
+  CHECK(status["members"][0].at("impaired").is_null());
+  CHECK(status["members"][1]["impaired"] ==
+        nlohmann::json{{"percent", 35},
+                       {"cause", "lost"},
+                       {"avoided", true},
+                       {"evidence", "35 % of the probes to b1 are lost"}});
+  const auto samples = samples_of(prometheus_text(node.status, node.workers));
+  CHECK(samples.at(R"(azimuth_member_impaired{member="a1",zone="z1"})") == "0");
+  CHECK(samples.at(R"(azimuth_member_impaired{member="b1",zone="z2"})") == "1");
+  CHECK(samples.at(R"(azimuth_member_bad_probes_percent{member="b1",zone="z2",cause="lost"})") ==
+        "35");
+}
+
 TEST_CASE("a node of a cluster tells of the group, everywhere") {
   Node node;
   node.status.primary.reset();

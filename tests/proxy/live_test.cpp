@@ -5,6 +5,7 @@
 #include <utility>
 #include <vector>
 
+#include "health/leadership/choice.h"
 #include "proxy/live/collector.h"
 #include "proxy/live/diagnosis.h"
 #include "proxy/live/documents.h"
@@ -159,6 +160,26 @@ TEST_CASE("sidecars are asked only for a viewer, and thousands of them are one c
   const Picture picture = picture_of(two.now, report_of_two(), two.roster, two.viewer);
   REQUIRE(picture.cards.size() == 3);
   CHECK(picture.cards[2].note == "Figures from 0 of 2000");
+}
+
+TEST_CASE("the card of an impaired member gives the evidence") {
+  TwoNodes two;
+  NodeReport node = report_of_two();
+  node.members[0].impairment = {35, Impairment::Cause::kLost, true};
+  const Picture picture = picture_of(two.now, node, two.roster, two.viewer);
+  CHECK(picture.tone == Tone::kWarning);
+  CHECK(picture.cards.at(0).state == "impaired");
+  CHECK(picture.cards.at(0).note == "35 % of the probes to other are lost");
+}
+
+TEST_CASE("no force is advised while an election waits for a slow disk") {
+  NodeReport node = report_of_two();
+  node.ready = false;
+  node.primary.reset();
+  node.not_ready_reason = "waiting for other; " + std::string(kForceCommand) + " viewer";
+  CHECK_THAT(diagnose(node).findings.at(0).advice, Catch::Contains("force"));
+  node.findings.push_back(warning_of("disk_slow", "other", "slow", "repair it"));
+  CHECK_THAT(diagnose(node).findings.at(0).advice, !Catch::Contains("force"));
 }
 
 TEST_CASE("the largest journal fits a datagram, and a cut one is refused") {

@@ -275,6 +275,20 @@ void append_shard_facts(Text& text, const ShardsReport& report) {
         "Connections to a server that failed or were lost.", &Counts::losses);
 }
 
+void append_impairments(Text& text, const std::vector<MemberStatus>& members) {
+  text.family("azimuth_member_impaired", "Whether a member is slow to reach or loses packets.");
+  for (const MemberStatus& each : members) {
+    text.sample(static_cast<bool>(each.impairment), labels_of(each));
+  }
+  text.family("azimuth_member_bad_probes_percent",
+              "The share of late or lost probes to an impaired member; 0 for other members.");
+  for (const MemberStatus& each : members) {
+    Labels labels = labels_of(each);
+    labels.push_back({"cause", cause_name(each.impairment)});
+    text.sample(each.impairment.percent, labels);
+  }
+}
+
 void append_group_facts(Text& text, const NodeReport& node) {
   text.single("azimuth_leading", "Whether this node's Redis takes the writes.",
               node.role == "primary");
@@ -296,6 +310,7 @@ void append_group_facts(Text& text, const NodeReport& node) {
   };
   std::ranges::for_each(node.members, round_trip);
   std::ranges::for_each(node.cluster->witnesses, round_trip);
+  append_impairments(text, node.members);
   if (node.role == "primary") {
     text.family("azimuth_replica_counts", "Whether the primary delays writes for this replica.");
     for (const MemberStatus& each : node.members) {

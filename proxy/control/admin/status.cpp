@@ -57,6 +57,14 @@ Json or_null(const std::optional<T>& value) {
   return value ? Json(*value) : Json(nullptr);
 }
 
+Json impairment_json(const MemberStatus& member) {
+  if (!member.impairment) return nullptr;
+  return {{"percent", member.impairment.percent},
+          {"cause", cause_name(member.impairment)},
+          {"avoided", member.impairment.avoided},
+          {"evidence", evidence_of(member.impairment, member.id)}};
+}
+
 Json member_json(const MemberStatus& member) {
   return {{"id", member.id},
           {"zone", member.zone},
@@ -66,7 +74,8 @@ Json member_json(const MemberStatus& member) {
           {"ready", member.ready},
           {"position", {{"epoch", member.position.epoch}, {"offset", member.position.offset}}},
           {"lag", member.lag_bytes},
-          {"round_trip_ms", or_null(member.round_trip_ms)}};
+          {"round_trip_ms", or_null(member.round_trip_ms)},
+          {"impaired", impairment_json(member)}};
 }
 
 Json way_json(const WayReport& way) {
