@@ -115,25 +115,28 @@ Outbox ClusterConfig::turn(Instant now, const Disk& disk) {
   }
   follow_files(now);
   renew_login();
-  if (settings_.has_redis) out_.commands = local_.take_commands(now);
+  // Redis must not get ahead of the file: after a crash, this node might lack its own password.
+  const auto may_command = [this] { return settings_.has_redis && !store_.saving(); };
+  if (may_command()) out_.commands = local_.take_commands(now);
   save(now, disk);
   note_applied();
   if (leads()) lead(now);
   if (follows()) report(now);
   advance_requests(now);
   // A request may have given Redis work.
-  if (settings_.has_redis && out_.commands.empty()) out_.commands = local_.take_commands(now);
+  if (may_command() && out_.commands.empty()) out_.commands = local_.take_commands(now);
   if (const std::optional<std::string> accepted = local_.password()) password_ = *accepted;
   return std::exchange(out_, {});
 }
 
 Instant ClusterConfig::next_wakeup(Instant now) const {
-  Instant next = local_.next_wakeup();
+  Instant next = store_.saving() ? kNever : local_.next_wakeup();
   const auto consider = [&](Instant at) { next = at > now ? earlier_of(next, at) : next; };
   consider(reads_until_);
   consider(fetch_at_);
   consider(files_at_);
-  if (store_.changed() && settings_.keeps_record) next = earlier_of(next, save_at_);
+  if (store_.changed() && !store_.saving() && settings_.keeps_record)
+    next = earlier_of(next, save_at_);
   if (follows()) next = earlier_of(next, report_at_);
   if (leads()) consider(now + (gathered_ && jobs_.empty() ? settings_.lease : kRetryAfter));
   for (const auto& [id, each] : pending_) {
@@ -144,8 +147,14 @@ Instant ClusterConfig::next_wakeup(Instant now) const {
 }
 
 void ClusterConfig::save(Instant now, const Disk& disk) {
-  if (!settings_.keeps_record || !store_.changed() || now < save_at_) return;
-  const Outcome saved = store_.save(disk, settings_.cipher);
+  if (!settings_.keeps_record || !store_.changed() || store_.saving() || now < save_at_) return;
+  const Save changes = store_.begin_save(settings_.cipher);
+  if (defective(Defect::kConfigNotSaved)) return on_saved(now, Done{});
+  if (const std::optional<Outcome> saved = disk(changes)) on_saved(now, *saved);
+}
+
+void ClusterConfig::on_saved(Instant now, const Outcome& saved) {
+  store_.end_save(saved.ok());
   const std::string trouble = saved.ok() ? std::string() : saved.error().message;
   if (!saved.ok()) save_at_ = now + kSaveRetryAfter;
   if (std::exchange(disk_trouble_, trouble) != trouble && !saved.ok()) {

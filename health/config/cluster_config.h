@@ -89,12 +89,15 @@ class ClusterConfig {
   // What the local Redis was started with, whenever that was read.
   void set_startup(Startup startup);
   const Startup& startup() const { return startup_; }
+  // A save that went on in the background has ended.
+  void on_saved(Instant now, const Outcome& saved);
   // The cipher has a new key.
   void reseal() { store_.rewrite(); }
   // `id` is random. The verdict comes by the outbox, after `within` at the latest.
   void request(Instant now, std::uint64_t id, Request request, Duration within);
 
   // Decides, saves, and returns what is to be done. Publish reads_until() before anything is sent.
+  // If the turn starts a save that goes on in the background, hold its commands until that ends.
   [[nodiscard]] Outbox turn(Instant now, const Disk& disk);
   Instant next_wakeup(Instant now) const;
 

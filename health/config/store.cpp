@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "conf/defects.h"
 #include "health/config/change.h"
 
 namespace azimuth::config {
@@ -102,8 +101,8 @@ bool Store::read_frame(std::string_view payload, const Cipher& cipher) {
   return in.ok();
 }
 
-Outcome Store::save(const Disk& disk, const Cipher& cipher) {
-  const bool whole = rewrite_ || room_bytes_ == 0;
+Save Store::begin_save(const Cipher& cipher) {
+  const bool whole = std::exchange(rewrite_, false) || room_bytes_ == 0;
   Delta delta = whole ? record.whole() : record.since(saved_);
   for (auto& [name, item] : delta.items) {
     if (name.kind == Kind::kPassword && item.value) item.value = cipher.seal(*item.value);
@@ -118,18 +117,21 @@ Outcome Store::save(const Disk& disk, const Cipher& cipher) {
   frame.text(payload.bytes());
   frame.number(hash_of(payload.bytes()));
   // What a power failure takes of the memory is about a Redis process that it has ended. Scripts
-  // come from applications, which must not make this thread wait for the disk.
+  // come from applications, which must not have to wait for the disk.
   const bool durable = whole || std::ranges::any_of(delta.items, [](const auto& each) {
                          return each.first.kind != Kind::kScript && each.first.text != kScriptFlush;
                        });
-  const Save save{frame.take(), whole, durable};
-  Outcome written = defective(Defect::kConfigNotSaved) ? Outcome(Done{}) : disk(save);
-  rewrite_ = !written.ok();
-  if (!written.ok()) return written;
-  saved_ = record.version();
+  Save save{frame.take(), whole, durable};
+  saving_ = record.version();
   room_bytes_ = whole ? std::max(save.bytes.size(), kAppendedBytesMin)
                       : room_bytes_ - std::min(room_bytes_, save.bytes.size());
-  return written;
+  return save;
+}
+
+void Store::end_save(bool written) {
+  if (written) saved_ = saving_.value_or(saved_);
+  rewrite_ = rewrite_ || !written;
+  saving_.reset();
 }
 
 }  // namespace azimuth::config

@@ -87,9 +87,10 @@ struct Cipher {
 struct Save {
   std::string bytes;
   bool replaces = false;  // the file, atomically; else they are appended
-  bool durable = false;   // they must be on the disk when the call returns
+  bool durable = false;   // they must be on the disk when the save ends
 };
-using Disk = std::function<Outcome(const Save&)>;
+// Starts a save. Returns its result, or nothing if the save goes on in the background.
+using Disk = std::function<std::optional<Outcome>(const Save&)>;
 
 class Store {
  public:
@@ -107,13 +108,17 @@ class Store {
   bool changed() const { return rewrite_ || memory.changed() || record.version() != saved_; }
   // The record's version on the disk.
   Stamp saved() const { return saved_; }
-  // Writes what has changed. After a failure the next call writes everything.
-  Outcome save(const Disk& disk, const Cipher& cipher);
+  // Returns the changes to write, or everything after a failure. Requires !saving(). The store may
+  // change before end_save(); the next save then has those changes.
+  Save begin_save(const Cipher& cipher);
+  void end_save(bool written);
+  bool saving() const { return saving_.has_value(); }
 
  private:
   bool read_frame(std::string_view payload, const Cipher& cipher);
 
   Stamp saved_;
+  std::optional<Stamp> saving_;  // the version that is being written
   bool rewrite_ = false;
   std::size_t room_bytes_ = 0;  // that may be appended before the file is written anew
 };

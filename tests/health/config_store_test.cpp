@@ -49,13 +49,10 @@ struct File {
   bool full = false;
 
   bool save(Store& store, char key = 'k') {
-    const auto disk = [this](const config::Save& save) -> Outcome {
-      last = save;
-      if (full) return system_fault("no space left");
-      bytes = save.replaces ? save.bytes : bytes + save.bytes;
-      return Done{};
-    };
-    return store.save(disk, cipher(key)).ok();
+    last = store.begin_save(cipher(key));
+    if (!full) bytes = last.replaces ? last.bytes : bytes + last.bytes;
+    store.end_save(!full);
+    return !full;
   }
 };
 
@@ -202,6 +199,24 @@ TEST_CASE("I12: after a failed save nothing counts as saved, and all is written 
   REQUIRE(file.save(store));
   CHECK(file.last.replaces);
   CHECK(loaded(file.bytes).memory.get(user("bob")).applied == Stamp{1, 2});
+}
+
+TEST_CASE("I12: a change during a save does not count as saved, and the next save has it") {
+  Store store;
+  File file;
+  put(store.record, user("ann"), "on");
+  const Stamp first = store.record.version();
+  file.bytes = store.begin_save(cipher('k')).bytes;
+  put(store.record, user("bob"), "on");
+  const bool rewrites = GENERATE(false, true);
+  if (rewrites) store.rewrite();
+  CHECK(store.saved() == Stamp{});
+  store.end_save(true);
+  CHECK(store.saved() == first);
+  CHECK(store.changed());
+  REQUIRE(file.save(store));
+  CHECK(file.last.replaces == rewrites);
+  CHECK(loaded(file.bytes).record.digest() == store.record.digest());
 }
 
 TEST_CASE("the file stays bounded however often a user changes") {

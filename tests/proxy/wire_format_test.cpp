@@ -187,12 +187,9 @@ const config::Cipher kCipher{
 constexpr std::string_view kStoreHeader = "azimuth cluster.config 1\n";
 
 std::string saved(config::Store& store) {
-  std::string bytes;
-  const auto disk = [&](const config::Save& save) {
-    bytes = save.bytes;
-    return Outcome(Done{});
-  };
-  return store.save(disk, kCipher).ok() ? bytes : "";
+  std::string bytes = store.begin_save(kCipher).bytes;
+  store.end_save(true);
+  return bytes;
 }
 
 std::string store_file(Values v) {

@@ -63,7 +63,8 @@ void ConfigKeeper::start() {
                     [this](Instant now) {
                       if (alone_) return kNever;
                       const bool dials = settings_.has_redis && !connected_;
-                      return earlier_of(machine_->next_wakeup(now), dials ? connect_at_ : kNever);
+                      return std::min({machine_->next_wakeup(now), save_.next_wakeup(now),
+                                       dials ? connect_at_ : kNever});
                     },
                 .on_timer = [this] { turns_.run(); }});
   turns_.run();
@@ -157,12 +158,23 @@ void ConfigKeeper::run_round(Instant now) {
     connect_at_ = now + kConfigConnectTimeout;
     redis_.control().dial(client_);
   }
-  config::Outbox outbox = machine_->turn(now, [this](const config::Save& save) {
+  if (const std::optional<Outcome> saved = save_.take_result()) {
+    machine_->on_saved(now, *saved);
+    send(std::exchange(held_commands_, {}));
+  }
+  config::Outbox outbox = machine_->turn(now, std::bind_front(&ConfigKeeper::start_save, this));
+  if (save_.pending() && !outbox.commands.empty())
+    held_commands_ = std::exchange(outbox.commands, {});
+  publish(now);
+  carry_out(std::move(outbox));
+}
+
+std::optional<Outcome> ConfigKeeper::start_save(const config::Save& save) {
+  save_.start([this, save] {
     return save.replaces ? file_.replace(saved::kConfig, save.bytes)
                          : file_.append(saved::kConfig, save.bytes, save.durable);
   });
-  publish(now);
-  carry_out(std::move(outbox));
+  return save_.take_result();
 }
 
 void ConfigKeeper::publish(Instant now) {
@@ -215,6 +227,7 @@ void ConfigKeeper::carry_out(config::Outbox outbox) {
 void ConfigKeeper::disconnect() {
   client_.close();
   if (std::exchange(connected_, false)) machine_->redis().on_disconnected();
+  held_commands_.clear();
   ++connections_;
   connect_at_ = clock_now() + kConfigReconnectAfter;
 }

@@ -17,6 +17,7 @@
 #include "conf/settings.h"
 #include "health/config/cluster_config.h"
 #include "proxy/base/lease.h"
+#include "proxy/group/data_dir/background_save.h"
 #include "proxy/group/data_dir/state_file.h"
 #include "proxy/group/key/key_change.h"
 #include "proxy/group/network/messenger.h"
@@ -87,6 +88,7 @@ class ConfigKeeper {
 
  private:
   void run_round(Instant now);
+  std::optional<Outcome> start_save(const config::Save& save);
   void publish(Instant now);
   void carry_out(config::Outbox outbox);
   void send(const std::vector<config::Command>& commands);
@@ -109,6 +111,8 @@ class ConfigKeeper {
   bool login_works_ = false;
   bool alone_ = false;
   std::map<std::uint64_t, TakeVerdict> requests_;
+  BackgroundSave save_;
+  std::vector<config::Command> held_commands_;  // until that save has ended
 
   RedisClient client_;
   bool connected_ = false;

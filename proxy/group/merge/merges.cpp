@@ -34,6 +34,8 @@ constexpr Duration kMergePoll = milliseconds(20);
 constexpr Duration kMergeRetryStep = milliseconds(250);
 constexpr int kMergeAttemptsMax = 50;
 
+constexpr const char* kReignNotSavedEvent = "merge_state_not_saved";
+
 merge::Reign load_reign(const StateFile& directory) {
   if (const auto reign = merge::reign_from(directory.read(saved::kReign))) return *reign;
   if (directory.set_aside(saved::kReign)) {
@@ -108,6 +110,7 @@ Merges::Merges(uv_loop_t* loop, const Settings& settings, const Membership& memb
       pipe_(std::move(pipe)),
       keys_(settings.merge.keys),
       marks_(loop),
+      reign_file_(directory_, saved::kReign, kReignNotSavedEvent),
       stored_(load_reign(directory_)),
       custody_(membership.saved ? stored_ : merge::Reign{}),
       pending_(settings.redis && !merge::pending_tails(data_dir_).empty()) {
@@ -126,6 +129,7 @@ RedisOrder Merges::on_round(const RedisOrder& wanted, const Sight& sight) {
   // tail.
   const bool has_begun = !sight.forks.empty() && sight.forks.back().epoch == wanted.epoch;
   const LocalRedis& redis = sight.redis.pilot().facts();
+  reign_file_.poll();
   collect(sight.now);
   if (has_begun) keep_custody(wanted, sight);
   note_past(wanted, has_begun, sight);
@@ -144,11 +148,15 @@ RedisOrder Merges::on_round(const RedisOrder& wanted, const Sight& sight) {
   const bool may_have_to_save = holding && rejoin_.saved == kNever && redis.alive;
   if (may_have_to_save && job_ == Job::kApply) stop_.request_stop();
   if (pending_ && has_begun && !may_have_to_save && may_start(sight.now)) start_applying(sight);
-  return holding ? RedisOrder{OrderKind::kFence, wanted.epoch, wanted.leader, {}} : wanted;
+  if (holding) return ordered_ = {OrderKind::kFence, wanted.epoch, wanted.leader, {}};
+  const bool begins = wanted.kind != OrderKind::kFence &&
+                      (wanted.kind != ordered_.kind || wanted.epoch != ordered_.epoch);
+  return ordered_ = begins && reign_file_.pending() ? wanted.withheld() : wanted;
 }
 
 Instant Merges::next_wakeup(Instant now) const {
-  return thread_.valid() ? now + kMergePoll : marks_.next_wakeup(now);
+  return earlier_of(reign_file_.next_wakeup(now),
+                    thread_.valid() ? now + kMergePoll : marks_.next_wakeup(now));
 }
 
 void Merges::on_message(Instant now, std::string_view message) {
@@ -205,8 +213,7 @@ void Merges::keep_custody(const RedisOrder& wanted, const Sight& sight) {
 void Merges::store_reign() {
   if (stored_ == custody_.reign()) return;
   stored_ = custody_.reign();
-  const Outcome saved = directory_.replace(saved::kReign, to_text(stored_));
-  if (!saved.ok()) log_warning("merge_state_not_saved", {{"reason", saved.error().message}});
+  reign_file_.replace(to_text(stored_));
 }
 
 void Merges::note_past(const RedisOrder& wanted, bool has_begun, const Sight& sight) {

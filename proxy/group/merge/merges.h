@@ -4,9 +4,10 @@
 //   ordered to follow -> fenced -> tail saved -> merged, or the wait is over  -> follows
 //                               -> saving given up -> a snapshot, or discarded -> follows
 //
-// Invariants: it only ever replaces an order to follow by a fence, so the member keeps its vote. A
-// saved tail is merged into whoever leads, also after this node has rejoined or restarted. Owned by
-// the control thread, which waits for other ones only in close() and when it is destroyed.
+// Invariants: it only ever replaces an order by a fence, so the member keeps its vote. Redis does
+// not begin to lead or follow, and no job starts, while merge.reign is being saved. A saved tail is
+// merged into whoever leads, also after this node has rejoined or restarted. Owned by the control
+// thread, which waits for other ones only in close() and when it is destroyed.
 #pragma once
 
 #include <cstdint>
@@ -25,6 +26,7 @@
 #include "health/merge/news.h"
 #include "health/merge/split.h"
 #include "health/operations/findings.h"
+#include "proxy/group/data_dir/background_file.h"
 #include "proxy/group/membership.h"
 #include "proxy/group/merge/time_marks.h"
 #include "proxy/group/redis/redis_control.h"
@@ -112,7 +114,9 @@ class Merges {
   void start(Job job, const Sight& sight, std::function<void()> work);
   void collect(Instant now);
   void on_failure(Instant now, const std::string& why);
-  bool may_start(Instant now) const { return !closed_ && !thread_.valid() && now >= retry_at_; }
+  bool may_start(Instant now) const {
+    return !closed_ && !thread_.valid() && !reign_file_.pending() && now >= retry_at_;
+  }
 
   const std::filesystem::path data_dir_;
   const StateFile& directory_;
@@ -124,7 +128,9 @@ class Merges {
   Instant apart_since_ = kNever;
   merge::Progress progress_;
   merge::News news_;
-  merge::Reign stored_;  // as it is on disk
+  BackgroundFile reign_file_;
+  merge::Reign stored_;  // as last given to that file
+  RedisOrder ordered_;   // the last result of on_round()
   merge::Custody custody_;
   merge::Past past_;
   Notes notes_;

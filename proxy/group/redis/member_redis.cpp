@@ -64,7 +64,8 @@ void MemberRedis::start(uv_loop_t* loop, const Endpoint& announced, const StateF
   control_->pilot().set_backlog(backlog_);
   aof_mark_ = std::make_unique<AofMarkFile>(state);
   control_->pilot().set_aof_mark(aof_mark_->mark());
-  directory_ = &state;
+  constexpr const char* kNotSavedEvent = "divergence_not_saved";
+  divergence_file_ = std::make_unique<BackgroundFile>(state, saved::kDivergence, kNotSavedEvent);
   divergence_ = state.read(saved::kDivergence);
   control_->pilot().set_divergence(divergence_);
   control_->start(tls);
@@ -85,14 +86,14 @@ LocalRedis MemberRedis::current_facts() const {
 }
 
 MemberRedis::Changes MemberRedis::refresh_facts(const LocalRedis& facts) {
+  divergence_file_->poll();
   if (facts == reported_ && facts.asked.at == reported_.asked.at) return {};
   Changes changed{.any = true, .release = facts.release != reported_.release};
   reported_ = facts;
   aof_mark_->set(control_->pilot().aof_mark());
   if (divergence_ != control_->pilot().divergence()) {
     divergence_ = control_->pilot().divergence();
-    const Outcome saved = directory_->replace(saved::kDivergence, divergence_);
-    if (!saved.ok()) log_warning("divergence_not_saved", {{"reason", saved.error().message}});
+    divergence_file_->replace(divergence_);
   }
   if (facts.done == OrderKind::kLead) {
     const bool logs_in = !control_->settings().password.empty();

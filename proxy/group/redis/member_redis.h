@@ -21,6 +21,7 @@
 #include "health/redis/backlog_size.h"
 #include "proxy/base/lease.h"
 #include "proxy/group/data_dir/aof_mark_file.h"
+#include "proxy/group/data_dir/background_file.h"
 #include "proxy/group/network/messenger.h"
 #include "proxy/group/redis/redis_control.h"
 #include "proxy/net/socket.h"
@@ -119,8 +120,8 @@ class MemberRedis {
   Lease& lease_;
   Bypass bypass_;
   std::unique_ptr<AofMarkFile> aof_mark_;
-  const StateFile* directory_ = nullptr;
-  std::string divergence_;  // as last saved
+  std::unique_ptr<BackgroundFile> divergence_file_;
+  std::string divergence_;  // as last given to that file
   std::unique_ptr<RedisControl> control_;
 
   LocalRedis reported_;

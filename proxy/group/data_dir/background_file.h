@@ -1,0 +1,39 @@
+// Keeps one small file of data_dir up to date, without making the control thread wait for a slow
+// disk.
+//
+// Invariants: the latest text is written last, and texts in between may be skipped. A failed write
+// is logged, and is not repeated. Owned by the control thread.
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "proxy/group/data_dir/background_save.h"
+#include "proxy/group/data_dir/state_file.h"
+
+namespace azimuth {
+
+class BackgroundFile {
+ public:
+  // `directory` must outlive this object. `failure_event` names the warning about a failed write.
+  BackgroundFile(const StateFile& directory, const SavedFile& file, const char* failure_event)
+      : directory_(directory), file_(file), failure_event_(failure_event) {}
+  // Waits until the latest text is written.
+  ~BackgroundFile();
+
+  void replace(std::string text);
+  // Notices the end of a write, and starts the next one. Call in every round.
+  void poll();
+  // Whether the latest text is still on its way to the disk.
+  bool pending() const { return save_.pending(); }
+  Instant next_wakeup(Instant now) const { return save_.next_wakeup(now); }
+
+ private:
+  const StateFile& directory_;
+  const SavedFile file_;
+  const char* const failure_event_;
+  std::optional<std::string> next_text_;
+  BackgroundSave save_;
+};
+
+}  // namespace azimuth
