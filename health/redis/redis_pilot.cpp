@@ -324,6 +324,7 @@ void RedisPilot::finish_round(Instant now) {
   answered_ = round_orders_;
   recall_found();
   notice_other_hands();
+  notice_dropped_tap();
   update_facts(now);
   size_backlog(now);
   if (asked_.empty()) decide(now);
@@ -442,6 +443,7 @@ void RedisPilot::on_tunnel_port(Instant now, const TunnelPort& port) {
 
 void RedisPilot::on_tap(Instant now, bool attached, std::string_view replid) {
   tap_attached_ = attached;
+  tap_since_ = now;
   if (attached) accepted(now, kTapName);
   tap_replid_ = replid;
   tap_offset_ = 0;

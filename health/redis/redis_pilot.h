@@ -43,6 +43,7 @@ struct PilotOutbox {
   // The tap: a replication connection that shows what the Redis applies, and keeps a primary's
   // offset counting (REDIS: no backlog without a replica). Level, not edge.
   bool want_tap = false;
+  bool close_tap = false;  // Redis has dropped it, although its socket has not ended
   // The tunnel that the Redis is to replicate through. Epoch 0: none, cut what there is.
   std::uint64_t want_tunnel_epoch = 0;
   std::vector<Event> events;
@@ -181,6 +182,7 @@ class RedisPilot {
   void finish_round(Instant now);
   void update_facts(Instant now);
   void notice_other_hands();
+  void notice_dropped_tap();
   void size_backlog(Instant now);
   bool follows_steadily(Instant now) const;
   bool is_behind() const;  // as far as it is known
@@ -298,6 +300,7 @@ class RedisPilot {
 
   TunnelPort tunnel_;
   bool tap_attached_ = false;
+  Instant tap_since_{};
   std::string tap_replid_;
   std::uint64_t tap_offset_ = 0;
 

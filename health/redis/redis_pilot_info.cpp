@@ -1,6 +1,7 @@
 // What RedisPilot derives from Redis's answers: the AOF's state, failed writes, the backlog's size,
 // and trouble.
 #include <algorithm>
+#include <utility>
 
 #include "conf/limits.h"
 #include "health/base/numbers.h"
@@ -194,6 +195,18 @@ void RedisPilot::notice_other_hands() {
       "somebody else has sent REPLICAOF " + words +
       ", and azimuth undoes it: stop any Sentinel, operator or script that manages this Redis";
   emit("redis_repointed", *out_.repointed, LogLevel::kWarn);
+}
+
+// Up to Redis 7.0, a connection that Redis has closed stays open in a child that it has forked. So
+// the tap counts as attached only while Redis's answers agree. The tap is a replica without a port,
+// and Redis drops all replicas when its replication id changes.
+void RedisPilot::notice_dropped_tap() {
+  if (!tap_attached_ || round_asked_ <= tap_since_) return;
+  const auto others = std::ranges::count_if(
+      known_.replicas, [](const RedisReplica& each) { return each.port != 0; });
+  if (known_.replid == tap_replid_ && std::cmp_greater(known_.connected_replicas, others)) return;
+  tap_attached_ = false;
+  out_.close_tap = true;
 }
 
 // Redis holds a failed snapshot against writes only where it saves by itself and is set to.

@@ -12,14 +12,17 @@ The failover is over within the default hold time: a write that a survivor gets 
 # full: release --server valkey-9
 # full: release --server redis-8.0
 # full: release --rounds 20
+import contextlib
+import os
 import signal
 import time
+from pathlib import Path
 
 from writers import Writers
 
 import harness
 from cluster import Cluster
-from harness import in_time, only_azimuth, wait_until
+from harness import Stage, in_time, only_azimuth, wait_until
 from load import DISCONNECTED, reply_or_disconnect
 from resp import encode
 
@@ -30,6 +33,11 @@ BEFORE_S, AFTER_S = 1.0, 2.0
 
 def rounds_option(parser):
     parser.add_argument("--rounds", type=int, default=4)
+
+
+def kill_if_running(process: int) -> None:
+    with contextlib.suppress(ProcessLookupError):
+        os.kill(process, signal.SIGKILL)
 
 
 def begin_write(node):
@@ -112,6 +120,27 @@ def redis_and_nodes_in_turn_with_their_files_on_disk(stage):
     """What comes back has a history of its own, which may be longer than the group's."""
     with Cluster(stage, workers=2, redis=("--appendonly", "yes", "--appendfsync", "no")) as cluster:
         play(stage, cluster, [index % 2 == 1 for index in range(stage.options.rounds)])
+
+
+@only_azimuth
+def a_failover_waits_for_no_save(stage: Stage) -> None:
+    """A forked child keeps connections open: those of a killed Redis, and up to 7.0 those that Redis closes."""
+    with Cluster(stage) as cluster, contextlib.ExitStack() as stack:
+        primary = cluster.wait_whole()
+        cluster.write(primary, "k", "v")
+        cluster.wait_same_data()
+        for node in cluster.nodes:
+            with node.redis.connect() as direct:
+                assert direct.cmd("CONFIG", "SET", "rdb-key-save-delay", 300_000_000) == "OK"
+                wait_until(lambda: "started" in direct.cmd("BGSAVE"), what="a save")
+            parent = node.redis.process.pid
+            stack.callback(kill_if_running, int(Path(f"/proc/{parent}/task/{parent}/children").read_text()))
+        primary.redis.kill()
+        with cluster.wait_primary(but=primary).client(timeout=60) as client:
+            assert client.cmd("AZIMUTH", "DURABILITY", "quorum") == "OK"
+            assert client.cmd("SET", "k", "w") == "OK"
+            assert b"rdb_bgsave_in_progress:1" in client.cmd("INFO", "persistence")
+        assert "its process has ended" in primary.log()
 
 
 if __name__ == "__main__":

@@ -26,6 +26,7 @@ struct Story {
   bool connected = false;
   bool silent = false;  // Redis does not answer
   std::deque<Words> unanswered;
+  int taps_closed = 0;
 
   // Carries out what the pilot wants until it wants nothing more.
   void settle() {
@@ -36,6 +37,7 @@ struct Story {
         connected = false;
         unanswered.clear();
       }
+      taps_closed += out.close_tap ? 1 : 0;
       if (out.connect) {
         connected = true;
         first.clear();
@@ -554,6 +556,42 @@ TEST_CASE("I5: the tap of a former process says nothing about a restarted Redis"
   REQUIRE(s.pilot.facts().run_id == "run2");
   CHECK(s.pilot.facts().offset == 20);
   CHECK_FALSE(s.out.want_tap);
+}
+
+TEST_CASE("a tap that Redis has dropped is closed, although its socket has not ended") {
+  Story s;
+  s.redis.master = false;
+  s.redis.link = "connected";
+  s.pass(0);
+  s.attach_tap();
+  s.pass(1200);
+  REQUIRE(s.taps_closed == 0);
+  SECTION("by a promotion") {
+    s.order(OrderKind::kLead, 3);
+    CHECK_FALSE(s.sent(kLift));
+  }
+  SECTION("for the replication id of a new primary") {
+    s.redis.replid = "next";
+    s.pass(600);
+  }
+  SECTION("by CLIENT KILL, or at its output limit") {
+    s.redis.tap = false;
+    s.pass(600);
+  }
+  CHECK(s.taps_closed == 1);
+  CHECK(s.out.want_tap);
+}
+
+TEST_CASE("an INFO that was asked before the tap attached says nothing about the tap") {
+  Story s;
+  s.pass(0);
+  s.silent = true;
+  s.order(OrderKind::kLead, 3);
+  s.pass(5);
+  s.pilot.on_tap(s.now, true, "B");
+  s.silent = false;
+  s.settle();
+  CHECK(s.taps_closed == 0);
 }
 
 TEST_CASE("a replica without its link knows how far it has come") {

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <cstdio>
 #include <fstream>
 #include <utility>
@@ -43,6 +44,11 @@ std::optional<ProcessSight> read_process(std::uint64_t id) {
   if (ticks <= 0) return std::nullopt;
   sight.cpu_ms = (user + system) * 1000 / static_cast<unsigned long long>(ticks);
   return sight;
+}
+
+bool is_gone(std::uint64_t id) {
+  const std::ifstream file("/proc/" + std::to_string(id) + "/stat");
+  return !file && errno == ENOENT;
 }
 
 }  // namespace
@@ -192,10 +198,12 @@ void RedisControl::look_at_process() {
   const Instant now = clock_now();
   if (now < look_at_) return;
   look_at_ = now + kLookEvery;
-  const bool leads = pilot_.facts().done == OrderKind::kLead;
-  if (stands_still_ || !leads || process_id_ == 0) return;
+  if (stands_still_ || process_id_ == 0) return;
   const std::optional<ProcessSight> sight = read_process(process_id_);
-  if (!sight || !pulse_.on_look(*sight)) return;
+  // A forked child outlives a Redis that is killed, and keeps its connections open.
+  if (sight ? sight->state == 'Z' : is_gone(process_id_)) return lost("its process has ended");
+  const bool leads = pilot_.facts().done == OrderKind::kLead;
+  if (!leads || !sight || !pulse_.on_look(*sight)) return;
   stands_still_ = true;
   pilot_.set_silence(std::min(silence_, kStandstillMost));
   hooks_.on_event({"redis_stands_still",
@@ -218,6 +226,7 @@ void RedisControl::carry_out(bool only_offset) {
     if (outbox.connect) client_.connect(settings_.address, tls_);
     if (!outbox.commands.empty() && hooks_.before_commands) hooks_.before_commands();
     client_.send(outbox.commands);
+    if (outbox.close_tap) tap_.set_wanted(false);
     const LocalRedis& facts = pilot_.facts();
     // A tap that was just disconnected needs the position even if no fact has changed. Redis may no
     // longer have the position of the tap's previous PSYNC, and would then fork for a full copy.
