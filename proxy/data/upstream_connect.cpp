@@ -452,6 +452,7 @@ void Upstream::retire() {
 
 void Upstream::disconnect() {
   end_turn();
+  if (paused()) heard_ms_ = worker_.now_ms();  // Redis was not silent: nobody read its replies
   io_.close();
   queue_.sent_only_to(std::exchange(stopped_at_, RequestQueue::kNoFence));
   connector_.on_disconnected();

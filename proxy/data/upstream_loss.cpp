@@ -57,8 +57,13 @@ void Upstream::end_replies() {
 
 std::vector<Salvaged> Upstream::salvage_outstanding(bool transactions) {
   end_replies();
-  std::vector<Salvaged> all =
-      salvage(queue_, {transactions, unfinished().request, worker_.now_us(), traits_.at_replica});
+  SalvageRules rules{.transactions = transactions,
+                     .last_streams = unfinished().request,
+                     .now_us = worker_.now_us(),
+                     .at_primary = traits_.leased,
+                     .unheard_ms = worker_.now_ms() - heard_ms_};
+  if (worker_.process().link) rules.silence_ms_max = worker_.settings().cluster->redis_silence_ms;
+  std::vector<Salvaged> all = salvage(queue_, rules);
   hand_over_.on_emptied();
   for (const Salvaged& each : all) {
     if (each.lost) backend_.losses().ends(*this, each.entry, each.entry.canned);

@@ -68,6 +68,7 @@ void Upstream::on_readable() {
 }
 
 void Upstream::on_stream_data(const BlockRef& block, std::string_view bytes) {
+  heard_ms_ = worker_.now_ms();
   worker_.clients().memory().note(bytes.size());
   if (!positions_.keeps(bytes)) receive(block, bytes);
   worker_.clients().check_memory();
@@ -78,8 +79,8 @@ void Upstream::receive(const BlockRef& block, std::string_view bytes) {
   if (awaits_end_) [[unlikely]]
     return lost("the primary has moved", true);
   worker_.metrics().upstream_bytes_in.add(bytes.size());
-  heard_ms_ = worker_.now_ms();
   if (role() == Role::kReplica) {
+    heard_ms_ = worker_.now_ms();  // the stamp for these bytes is a sign of life, too
     read_by_ms_ = monotonic_next_ms();
     if (retired()) backend_.replica().on_earlier_read(read_by_ms_);
   }

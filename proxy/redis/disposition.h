@@ -7,7 +7,8 @@
 //   is behind an uncertain write of its client         resend    fails
 //   has no copy, or a later request has overtaken it   fails     fails
 //
-// A request that fails is uncertain if it may have run.
+// A request that fails is uncertain if it may have run. A read that has probably stalled its
+// primary counts as a write, or it would take one server after the other out of service.
 #pragma once
 
 #include <cstdint>
@@ -28,6 +29,16 @@ constexpr Disposition disposition_of(const Interruption& request) {
   const bool harmless = request.repeatable || !(request.may_have_run || request.behind_uncertain);
   if (harmless && request.has_copy && !request.overtaken) return Disposition::kResend;
   return request.may_have_run ? Disposition::kUncertain : Disposition::kDidNotRun;
+}
+
+// No server is replaced for a shorter silence: it is the least cluster.redis_silence_ms.
+inline constexpr uint64_t kStallMsMin = 100;
+
+// Whether a request that was sent `age_ms` ago may be why its connection has been silent for
+// `silent_ms`. Redis runs a whole batch before it replies, so the oldest request is not the only
+// suspect. A request that was sent well into the silence is none.
+constexpr bool may_have_stalled(uint64_t age_ms, uint64_t silent_ms) {
+  return silent_ms >= kStallMsMin && age_ms + kStallMsMin >= silent_ms;
 }
 
 }  // namespace azimuth

@@ -107,7 +107,7 @@ struct Entry {
   bool pinned : 1 = false;      // sent while the client had state on its own connection
   bool confirmed : 1 = false;   // SUBSCRIBE: the first confirmation has come
   uint8_t moves : 2 = 0;        // how often it has left a connection to the primary; at most 3
-  bool tried : 1 = false;       // a script that was already running when a connection was lost
+  bool tried : 1 = false;       // sent again although it may have stalled a primary
   bool refused : 1 = false;     // sent again after Redis refused it, or a request in front of it
   bool quorum : 1 = false;      // the reply is withheld until enough voters have caught up
   bool strong : 1 = false;      // a read at level `strong`

@@ -13,9 +13,6 @@ namespace {
 
 using Left = RequestQueue::Left;
 
-// A script that has run for this long may be why the connection was lost. Sent again, an endless
-// one would take one Redis after the other out of service.
-constexpr uint32_t kLongScriptUs = 1'000'000;
 constexpr size_t kTransactionLogBytesMax = 64 * kKiB;
 
 bool reads_keys(const Entry& entry) {
@@ -23,15 +20,47 @@ bool reads_keys(const Entry& entry) {
   return row == nullptr || has_flag(*row, kReadonly);
 }
 
+uint64_t age_ms_of(const Entry& entry, const SalvageRules& rules) {
+  return (rules.now_us - entry.start_us) / 1000;
+}
+
+// How long Redis has sent nothing although it owed a client a reply. While a command blocks, Redis
+// owes none.
+uint64_t silent_ms_of(const std::vector<RequestQueue::Outstanding>& all,
+                      const SalvageRules& rules) {
+  for (const RequestQueue::Outstanding& each : all) {
+    if (each.entry.injected || each.entry.answered()) continue;
+    if (each.entry.topic == Topic::kBlocking) break;
+    return std::min(age_ms_of(each.entry, rules), rules.unheard_ms);
+  }
+  return 0;
+}
+
+// Whether this read may be why its primary was lost. A script may also have crashed it at once.
+bool is_suspect(const RequestQueue::Outstanding& request, uint64_t silent_ms,
+                const SalvageRules& rules) {
+  const Entry& entry = request.entry;
+  const bool reads =
+      entry.row() != nullptr && repeatable(*entry.row(), entry.topic == Topic::kBlocking);
+  if (!rules.at_primary || request.left != Left::kWhole || !reads || entry.dry_run) return false;
+  return entry.runs_script() || may_have_stalled(age_ms_of(entry, rules), silent_ms);
+}
+
+// A suspect is repeated once, unless the silence was nearly long enough to cause the failover.
+// Even then, a command that Redis calls fast has most likely waited behind another connection's.
+bool gets_second_try(const Entry& suspect, uint64_t silent_ms, const SalvageRules& rules) {
+  const bool caused_failover = rules.silence_ms_max && silent_ms >= *rules.silence_ms_max * 9 / 10;
+  return !suspect.tried && (!caused_failover || has_flag(*suspect.row(), kFast));
+}
+
 // Goes from the back, because later requests decide about earlier ones. A transaction has not run
 // unless its EXEC left whole. A read is not repeated in front of its client's uncertain write,
 // since it might then show the effect of that later write.
 std::vector<Disposition> dispositions_of(const std::vector<RequestQueue::Outstanding>& all,
-                                         const SalvageRules& rules) {
+                                         uint64_t silent_ms, const SalvageRules& rules) {
   std::vector<Disposition> dispositions(all.size());
   std::unordered_set<uint32_t> writes_later;
   bool executed = false;
-  const bool stuck = !all.empty() && rules.now_us - all.front().entry.start_us > kLongScriptUs;
   for (size_t i = all.size(); i-- > 0;) {
     const Entry& entry = all[i].entry;
     const bool whole = all[i].left == Left::kWhole && !(rules.last_streams && i + 1 == all.size());
@@ -41,8 +70,8 @@ std::vector<Disposition> dispositions_of(const std::vector<RequestQueue::Outstan
       request.repeatable = !executed;
       request.has_copy = request.has_copy && rules.transactions;
     } else {
-      const bool suspect = entry.runs_script() && !rules.at_replica && (entry.tried || stuck);
-      request.repeatable = entry.repeatable && !suspect;
+      request.repeatable = entry.repeatable && (!is_suspect(all[i], silent_ms, rules) ||
+                                                gets_second_try(entry, silent_ms, rules));
       request.overtaken = writes_later.contains(entry.client.index) && reads_keys(entry);
     }
     dispositions[i] = disposition_of(request);
@@ -73,7 +102,8 @@ std::optional<size_t> unexecuted_transaction(std::span<const Reply> replies, siz
 
 std::vector<Salvaged> salvage(RequestQueue& queue, const SalvageRules& rules) {
   std::vector<RequestQueue::Outstanding> all = queue.take_all();
-  const std::vector<Disposition> dispositions = dispositions_of(all, rules);
+  const uint64_t silent_ms = silent_ms_of(all, rules);
+  const std::vector<Disposition> dispositions = dispositions_of(all, silent_ms, rules);
   std::vector<Salvaged> salvaged;
   for (size_t i = 0; i < all.size(); ++i) {
     if (all[i].entry.injected) continue;
@@ -82,8 +112,7 @@ std::vector<Salvaged> salvage(RequestQueue& queue, const SalvageRules& rules) {
     if (entry.answered()) continue;
     if (dispositions[i] == Disposition::kResend) {
       each.bytes = std::move(all[i].bytes);
-      const bool ran = entry.runs_script() && all[i].left != Left::kNothing;
-      entry.tried = entry.tried || (ran && !rules.at_replica);
+      entry.tried = entry.tried || is_suspect(all[i], silent_ms, rules);
     } else {
       entry.answer_with(dispositions[i] == Disposition::kUncertain ? Canned::kUncertain
                                                                    : Canned::kNotSent);

@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -28,7 +29,10 @@ struct SalvageRules {
   bool transactions = false;  // one that was not executed may be sent again
   bool last_streams = false;  // the last request has not arrived whole from its client
   uint32_t now_us = 0;
-  bool at_replica = false;  // then a script is yet to be tried at the primary, however long it ran
+  bool at_primary = true;  // a slow read that a replica has run is yet to be tried at the primary
+  uint64_t unheard_ms = UINT64_MAX;  // since Redis last sent something on this connection
+  // The silence for which the cluster replaces a primary. Unset where others decide that.
+  std::optional<uint64_t> silence_ms_max = {};
 };
 
 // Empties the queue of a lost connection. Returns the clients' requests in their order.

@@ -75,6 +75,7 @@ struct CallProgress {
   Server* server = nullptr;      // where it went last; with `asking` or `pinned`, where it must go
   uint64_t answered_ns = 0;      // of a held call, by monotonic_ns(); 0: no server has answered it
   State state = State::kSent;
+  uint8_t stalls = 0;          // how many primaries it may have stalled (redis/disposition.h)
   bool asking = false;         // ASKING goes in front of it
   bool migrating = false;      // it has met a slot that moves key by key
   bool unblocked = false;      // it was woken because its stream had gone, perhaps only elsewhere

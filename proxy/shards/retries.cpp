@@ -20,6 +20,8 @@ constexpr uint64_t kRetryDelayMsMax = 100;
 // A server that hears of a primary's demotion before its heir's claim has no owner for their slots
 // in between. So slots count as unserved only after this fraction of hold_timeout_ms.
 constexpr uint64_t kGapsPerHold = 10;
+// An ordinary failover of a shard begins with a long silence too, so one stall proves nothing.
+constexpr uint8_t kStallsMax = 2;
 constexpr std::string_view kOwnRefusal = "-CLUSTERDOWN azimuth: ";
 constexpr std::string_view kSlotsDifferReply =
     "-CROSSSLOT azimuth: keys that are needed together are in different slots of the cluster, or "
@@ -180,8 +182,9 @@ void Retries::on_shut_out(Call& call, std::string_view refusal) {
 
 void Retries::on_lost(Call& call, bool may_have_run, bool torn) {
   const bool doubted = !std::exchange(call.doubted, {}).empty();
-  const Interruption request{.may_have_run = may_have_run || doubted,
-                             .repeatable = !call.writes && !call.blocks && !torn};
+  const Interruption request{
+      .may_have_run = may_have_run || doubted,
+      .repeatable = !call.writes && !call.blocks && !torn && call.stalls < kStallsMax};
   if (disposition_of(request) == Disposition::kUncertain) {
     give_up(call, kUncertainReply, ErrorKind::kUncertain);
   } else if (call.server != nullptr && call.server->unreachable() &&

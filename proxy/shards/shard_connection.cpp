@@ -6,6 +6,7 @@
 #include "conf/defects.h"
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
+#include "proxy/redis/disposition.h"
 #include "proxy/redis/salvage.h"
 #include "proxy/shards/shards.h"
 #include "session/reply_writer.h"
@@ -356,6 +357,11 @@ void ShardConnection::close() {
       if (call->pipeline == nullptr) {
         shards_.calls().give(*call);
       } else if (connector_.refusal().empty()) {
+        const uint64_t age_ms = (worker_.now_us() - call->start_us) / 1000;
+        if (calls == &sent_ && via_ != Via::kReplica &&
+            may_have_stalled(age_ms, worker_.now_ms() - heard_ms_)) {
+          ++call->stalls;
+        }
         call->pipeline->on_lost(*call, calls == &sent_ && !defective(Defect::kSentCallRepeats));
       } else {
         call->pipeline->on_shut_out(*call, *this);

@@ -8,7 +8,7 @@ import time
 
 import harness
 from cluster import Cluster
-from harness import held, only_azimuth, test, wait_until
+from harness import Stage, held, only_azimuth, test, wait_until
 from holding import wait_reply
 from node import get_page
 from reading import lose_a_write, replicas_of
@@ -280,6 +280,24 @@ def the_primary_of_another_node_dies(stage):
         cluster.wait_primary(but=primary)
         for node in others:
             cluster.write(node, "after", "1")
+
+
+@only_azimuth
+def a_read_that_stalls_the_primary_is_not_sent_to_the_next(stage: Stage) -> None:
+    with Cluster(stage, sidecars=1, text="redis_silence_ms = 1000\n") as cluster:  # the test waits for it
+        primary = cluster.wait_whole()
+        others = [node for node in cluster.nodes if node is not primary]
+        cluster.write(primary, "k", "v")
+        cluster.write(primary, "a" * 2_000_000, "v")
+        cluster.wait_same_data()
+        with cluster.by_id("s1").client(timeout=30) as slow, others[0].client(timeout=30) as bystander:
+            assert bystander.cmd("AZIMUTH", "CONSISTENCY", "strong") == "OK"
+            slow.send("KEYS", "*" + "a" * 4000 + "b")  # billions of comparisons
+            wait_until(lambda: bystander.cmd("GET", "k") == b"v" and primary.events("re_election"), what="a stall")
+            assert slow.read_to_end(timeout=20) == b""
+        primary.redis.kill()
+        with cluster.wait_primary(but=primary, among=others).redis.connect() as direct:
+            assert b"cmdstat_keys" not in direct.cmd("INFO", "commandstats")
 
 
 @only_azimuth

@@ -125,6 +125,7 @@ class SimulatedNode(MockServer):
         self.cluster, self.id = cluster, f"{number + 1:040x}"
         self.lies = {}  # by the command's name in capitals; None closes the connection
         self.refusals = []  # the replies to the next commands that count or run a script
+        self.stalls_at, self.stalls = b"", 0  # a command that makes it fall silent and close; how often it has
         self.flags = "master"
         self.connections = set()
         super().__init__(stage)
@@ -135,6 +136,10 @@ class SimulatedNode(MockServer):
             with self.cluster.backend.connect() as backend:
                 for request in self.requests(sock):
                     name = request[0].upper()
+                    if name == self.stalls_at:
+                        self.stalls += 1
+                        time.sleep(0.5)  # the fault itself
+                        return
                     if name in self.lies:
                         reply = self.lies[name]
                     elif self.refusals and name in (b"INCR", b"EVAL"):

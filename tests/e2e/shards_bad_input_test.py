@@ -145,5 +145,16 @@ def i7_a_reply_of_the_wrong_length_or_type_fails_only_its_command(stage):
         expect_failure(site, "SCAN", 0)
 
 
+@only_azimuth
+@only_plain
+def a_read_that_stalls_its_server_is_repeated_once(stage: harness.Stage) -> None:
+    cluster = SimulatedCluster(stage, 2)
+    site = Sharded(stage, cluster)
+    for node in cluster.nodes:
+        node.stalls_at = b"HGETALL"
+    expect_error(site.connect(errors=True).cmd("HGETALL", site.keys[1]), "UNCERTAIN")
+    expect(sum(node.stalls for node in cluster.nodes), 2)
+
+
 if __name__ == "__main__":
     harness.run(__doc__)

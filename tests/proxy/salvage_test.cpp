@@ -115,10 +115,10 @@ TEST_CASE_METHOD(Losing, "salvage does not pass an endless script from Redis to 
   send();
 
   SECTION("one that has run for long is not repeated") {
-    CHECK(lose({.now_us = 2'000'000}) == "UNCERTAIN;");
+    CHECK(lose({.now_us = 2'000'000, .silence_ms_max = 2000}) == "UNCERTAIN;");
   }
   SECTION("a run at a replica does not count") {
-    const Salvaged again = salvage(queue, {.now_us = 2'000'000, .at_replica = true}).at(0);
+    const Salvaged again = salvage(queue, {.now_us = 2'000'000, .at_primary = false}).at(0);
     CHECK(outcome(again) == "eval;");
     CHECK_FALSE(again.entry.tried);
   }
@@ -129,6 +129,62 @@ TEST_CASE_METHOD(Losing, "salvage does not pass an endless script from Redis to 
     send();
     CHECK(lose({.now_us = 5}) == "UNCERTAIN;");
   }
+}
+
+struct Stalling : Losing {
+  void ask(CommandId id, std::string_view bytes, uint32_t at_ms = 0, Topic topic = Topic::kNone) {
+    Entry entry = command(id, topic);
+    entry.repeatable = true;
+    entry.start_us = at_ms * 1000;
+    push(entry, bytes);
+    send();
+  }
+  // The requests that survive the loss are sent to the next primary, at time 0.
+  std::string fail_over() {
+    std::string all;
+    for (Salvaged& each : salvage(queue, rules)) {
+      all += outcome(each);
+      each.entry.start_us = 0;
+      if (!each.lost) push(each.entry, each.bytes);
+    }
+    send();
+    return all;
+  }
+
+  SalvageRules rules{.now_us = 5'000'000, .silence_ms_max = 5000};
+};
+
+TEST_CASE_METHOD(Stalling, "salvage drops a read that has stalled a cluster's primary") {
+  push(own_entry(), "role;");
+  ask(CommandId::kGet, "get;", 200);
+  ask(CommandId::kKeys, "keys;", 205);
+  ask(CommandId::kHgetall, "later;", 400);
+  CHECK(fail_over() == "get;UNCERTAIN;later;");
+}
+
+TEST_CASE_METHOD(Stalling, "salvage repeats a read once if it only may have stalled a primary") {
+  CommandId id = CommandId::kKeys;
+  SECTION("in an ordinary failover") { rules.now_us = 2'000'000; }
+  SECTION("where others replace the primary") { rules.silence_ms_max.reset(); }
+  SECTION("at a node with a higher limit than the primary's") { rules.silence_ms_max = 60'000; }
+  SECTION("a fast command") { id = CommandId::kMget; }
+  ask(id, "read;");
+  CHECK(fail_over() == "read;");
+  CHECK(fail_over() == "UNCERTAIN;");
+}
+
+TEST_CASE_METHOD(Stalling, "salvage suspects no request for its waiting alone") {
+  SECTION("it blocks") { ask(CommandId::kXread, "cmd;", 0, Topic::kBlocking); }
+  SECTION("it reads nothing") { ask(CommandId::kSubscribe, "cmd;", 0, Topic::kSubscribe); }
+  SECTION("earlier replies kept coming") {
+    rules.unheard_ms = 10;
+    ask(CommandId::kKeys, "cmd;");
+  }
+  SECTION("at a replica") {
+    rules.at_primary = false;
+    ask(CommandId::kKeys, "cmd;");
+  }
+  for (int i = 0; i < 3; ++i) CHECK(fail_over() == "cmd;");
 }
 
 // A random pipeline of distinct requests, and a model of the Redis that receives it.
