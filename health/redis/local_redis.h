@@ -67,6 +67,8 @@ struct RedisOrder {
   friend bool operator==(const RedisOrder&, const RedisOrder&) = default;
 };
 
+inline constexpr std::string_view kBusyText = "was busy for longer than cluster.redis_silence_ms";
+
 // When the facts were asked for: no fact itself, and alone no news.
 struct AskedAt {
   Instant at{};
@@ -103,6 +105,8 @@ struct LocalRedis {      // NOLINT(clang-analyzer-optin.performance.Padding): gr
   bool refuses_users = false;  // of the cluster's (health/config); not the pilot's to know
   // It has failed to apply a replicated write since its last full copy (I15).
   bool diverged = false;
+  bool busy = false;      // it is not `alive`, because it has outlasted cluster.redis_silence_ms
+  bool was_busy = false;  // it did so as the primary, within the last ten minutes
   bool priority_zero = false;  // replica-priority 0: its operator does not want it to lead
   ServerRelease release;       // which server it is, and so whose full copies it loads
   CopyNeeds needs;

@@ -18,6 +18,7 @@ constexpr Duration kGiveUpAfter = milliseconds(15000);
 constexpr Duration kSettingsInterval = seconds(10);
 constexpr Duration kSettingsAgain = seconds(1);
 constexpr Duration kRecountAfter = milliseconds(500);
+constexpr Duration kWasBusyFor = seconds(600);
 
 // How often it is asked: right after a change of what is wanted, while something is awaited, else.
 constexpr Duration kEagerInterval = milliseconds(10);
@@ -99,7 +100,7 @@ void RedisPilot::on_disconnected(Instant now, std::string_view reason, std::uint
   lead_done_ = false;
   link_up_since_ = kNever;
   LocalRedis next = facts_;
-  next.alive = false;
+  next.alive = next.busy = false;
   next.link_up = false;
   next.fenced = false;
   next.done = OrderKind::kFence;
@@ -113,6 +114,7 @@ void RedisPilot::hang_up(Instant now, std::string_view reason, std::uint64_t ran
 }
 
 void RedisPilot::on_tick(Instant now, std::uint64_t random) {
+  set_fact(facts_.was_busy, now < was_busy_until_);
   switch (phase_) {
     case Phase::kWaitToConnect:
       if (now < wakeup_ || left_) return;
@@ -135,10 +137,18 @@ void RedisPilot::on_tick(Instant now, std::uint64_t random) {
   const Duration silence = now - progress_;
   const auto reason = [&] { return "no reply for " + std::to_string(silence.ms) + " ms"; };
   if (silence >= give_up_after()) return hang_up(now, reason(), random);
-  if (silence >= silence_max_ && facts_.alive) {
-    emit("redis_stuck", reason());
-    set_fact(facts_.alive, false);
-  }
+  if (silence >= silence_max_) on_stuck(now, reason());
+}
+
+void RedisPilot::on_stuck(Instant now, std::string reason) {
+  if (!facts_.alive) return;
+  set_fact(facts_.alive, false);
+  facts_.busy = !stands_still_;
+  if (facts_.busy) reason += ": it hangs, or " + std::string(kBusyText);
+  emit("redis_stuck", std::move(reason));
+  if (!facts_.busy || !lead_done_) return;
+  facts_.was_busy = true;
+  was_busy_until_ = now + kWasBusyFor;
 }
 
 Instant RedisPilot::next_wakeup() const {
@@ -307,7 +317,8 @@ void RedisPilot::finish_round(Instant now) {
     // busy with a script is borne for as long as one that says nothing.
     const auto refusal = refusals_.find("INFO");
     const bool busy = refusal != refusals_.end() && refusal->second.text.empty();
-    set_fact(facts_.alive, facts_.alive && busy && now - whole_at_ < silence_max_);
+    if (!busy) set_fact(facts_.alive, false);
+    if (now - round_due_ >= silence_max_) on_stuck(now, "it refuses INFO");
     // A fence that names a leader is for a former primary whose tail has yet to be read.
     const bool another_leads = known_.role == RedisRole::kReplica ||
                                effective() == OrderKind::kFollow ||
@@ -317,7 +328,6 @@ void RedisPilot::finish_round(Instant now) {
     return;
   }
   backoff_.reset();
-  whole_at_ = now;
   // Whether the tap is still refused shows only when it is wanted again.
   if (refusals_.contains(kTapName) && !pending_refusal(now, kTapName)) refusals_.erase(kTapName);
   tell_trouble(now);
@@ -329,7 +339,7 @@ void RedisPilot::finish_round(Instant now) {
   size_backlog(now);
   if (asked_.empty()) decide(now);
   if (asked_.empty() && answered_ != orders_) ask_round(now, false);
-  poll_at_ = now + poll_interval(now);
+  round_due_ = poll_at_ = now + poll_interval(now);
 }
 
 void RedisPilot::update_facts(Instant now) {
@@ -354,6 +364,7 @@ void RedisPilot::update_facts(Instant now) {
 
   LocalRedis next;
   next.alive = true;
+  next.was_busy = facts_.was_busy;
   next.trouble = facts_.trouble;
   next.disk_trouble = disk_trouble();
   next.counts_reads = known_.memory_max != 0 && known_.evicts_unused;

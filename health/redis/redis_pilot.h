@@ -80,7 +80,11 @@ class RedisPilot {
   // Whether the tunnel port speaks TLS. Unless this is called, tls-replication is left alone.
   void set_tls_replication(bool tls);
   // So long a Redis whose connection stands may be silent before it counts as dead.
-  void set_silence(Duration most) { silence_max_ = most; }
+  // `stands_still`: its process is known not to run, so it is not called busy.
+  void set_silence(Duration most, bool stands_still = false) {
+    silence_max_ = most;
+    stands_still_ = stands_still;
+  }
   void set_backlog(const BacklogRules& rules);
   // See BacklogSizer::stretch().
   void stretch_backlog(bool wanted) { backlog_.stretch(wanted); }
@@ -169,6 +173,7 @@ class RedisPilot {
 
   // redis_pilot.cpp
   void hang_up(Instant now, std::string_view reason, std::uint64_t random);
+  void on_stuck(Instant now, std::string reason);
   void send(Instant now, std::vector<std::string> words, Asked question);
   void send_setting(Instant now, Question question, const std::string& name, std::string value,
                     std::string text = {});
@@ -250,7 +255,9 @@ class RedisPilot {
   std::string trouble_;
   std::map<std::string, Instant> told_troubles_;  // when
   Duration silence_max_ = milliseconds(1000);
-  Instant whole_at_{};  // the last round that was answered whole
+  bool stands_still_ = false;
+  Instant round_due_{};  // when the round after the last whole one was to be asked
+  Instant was_busy_until_{};
 
   Phase phase_ = Phase::kWaitToConnect;
   Instant wakeup_;      // of kWaitToConnect and kConnecting

@@ -816,6 +816,31 @@ TEST_CASE("a busy Redis is borne as long as the settings say") {
   CHECK_FALSE(s.pilot.facts().alive);
 }
 
+TEST_CASE("a primary that is given up is called busy for ten minutes, unless it stands still") {
+  Story s;
+  s.lead(3);
+  bool busy = true;
+  SECTION("it is silent") { s.silent = true; }
+  SECTION("it says so") { s.redis.errors["INFO"] = "BUSY Redis is busy running a script"; }
+  SECTION("it stands still") {
+    s.silent = true;
+    s.pilot.set_silence(seconds(1), true);
+    busy = false;
+  }
+  s.pass(1700);
+  CHECK(s.pilot.facts().busy == busy);
+  REQUIRE(s.events.back().name == "redis_stuck");
+  CHECK(s.events.back().text.ends_with("cluster.redis_silence_ms") == busy);
+  s.silent = false;
+  s.redis.errors.clear();
+  s.settle();
+  s.pass(590'000);
+  CHECK_FALSE(s.pilot.facts().busy);
+  CHECK(s.pilot.facts().was_busy == busy);
+  s.pass(11'000);
+  CHECK_FALSE(s.pilot.facts().was_busy);
+}
+
 TEST_CASE("a script that makes a replica say BUSY is ended; a primary's is its client's own") {
   Story s;
   s.order(OrderKind::kFollow, 4, "b2", "R4");

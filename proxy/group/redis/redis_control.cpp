@@ -205,7 +205,7 @@ void RedisControl::look_at_process() {
   const bool leads = pilot_.facts().done == OrderKind::kLead;
   if (!leads || !sight || !pulse_.on_look(*sight)) return;
   stands_still_ = true;
-  pilot_.set_silence(std::min(silence_, kStandstillMost));
+  pilot_.set_silence(std::min(silence_, kStandstillMost), true);
   hooks_.on_event({"redis_stands_still",
                    "process " + std::to_string(process_id_) +
                        " does not run at all: it was stopped, or waits for its disk",
