@@ -14,8 +14,8 @@ namespace {
 // A suspect has time to be told and to refute, also when a few packets are lost.
 constexpr unsigned kSuspicionTrips = 4;
 // What a node's release can do. An older one drops these flags from the records that it passes on.
-constexpr bool NodeRecord::*kReleaseFlags[] = {&NodeRecord::knows_regions,
-                                               &NodeRecord::marks_cursors};
+constexpr bool NodeRecord::*kReleaseFlags[] = {
+    &NodeRecord::knows_regions, &NodeRecord::marks_cursors, &NodeRecord::answers_probes};
 
 // Who has been among others for so long without being contradicted had its id first.
 constexpr Duration kEstablished = seconds(2);
@@ -27,6 +27,14 @@ constexpr Duration kSlowRound = seconds(3);
 constexpr unsigned kAskedMax = 5;
 // Unmet seeds are tried this much more seldom once we are among others.
 constexpr std::int64_t kSeedPatience = 5;
+
+// Copies the fields that a release without `answers_probes` drops. Returns true if `to` has
+// changed.
+bool copy_condition(const NodeRecord& from, NodeRecord& to) {
+  const bool differs = std::exchange(to.impairment, from.impairment) != from.impairment;
+  return std::exchange(to.slow_save_tenths, from.slow_save_tenths) != from.slow_save_tenths ||
+         differs;
+}
 
 }  // namespace
 
@@ -57,6 +65,7 @@ void Gossip::learn(Instant now, const GossipItem& item, bool direct, bool tell_o
       // An older release drops the listing from the records that it passes on.
       if (record.listing.empty() && record.address == before.address)
         node->record.listing = before.listing;
+      if (!record.answers_probes) copy_condition(before, node->record);
     }
     node->record.status = before.status;
   } else if (direct) {
@@ -65,6 +74,7 @@ void Gossip::learn(Instant now, const GossipItem& item, bool direct, bool tell_o
       node->record.listing = record.listing;
       node->record.diverged = record.diverged;  // an older release drops these, too
       node->record.needs = record.needs;
+      if (copy_condition(record, node->record)) emit(News::kUpdated, record.id);
     }
     for (const auto flag : kReleaseFlags) {
       if (record.*flag && !std::exchange(node->record.*flag, true)) emit(News::kUpdated, record.id);

@@ -43,6 +43,7 @@ GroupWiring::GroupWiring(uv_loop_t* loop, Process& process, const Settings& sett
 }
 
 void GroupWiring::on_tick() {
+  syncs_.set_short_of_replicas(group_.is_short_of_replicas());
   syncs_.on_tick(clock_now(), group_.pilot());
   group_.set_waits(syncs_.waits(clock_now()));
   if (tunnel_to_retry_ != 0) want_tunnel(tunnel_to_retry_);

@@ -261,6 +261,7 @@ Findings Group::findings() const {
   for (Finding& each : reach_.findings(published_, leadership_.unreached_by(gossip_.self().id))) {
     all.push_back(std::move(each));
   }
+  for (Finding& each : health_findings(sight())) all.push_back(std::move(each));
   merges_.add_findings(all);
   std::vector<const NodeRecord*> nodes = gossip_.nodes();
   nodes.push_back(&gossip_.self());

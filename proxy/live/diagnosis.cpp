@@ -70,12 +70,6 @@ Finding outage_of(const NodeReport& node) {
     advice += in_shell_words(std::string(trimmed(std::string_view(reason).substr(cut + 1))));
   }
   const std::vector<std::string> absent = absent_voters(node);
-  // A voter that is still saving will answer, so a forced election would risk writes for nothing.
-  const bool waits_for_voter =
-      reason.find("waiting for") != kNowhere && reason.find("waiting for the Redis") == kNowhere;
-  if (waits_for_voter && !advice.empty() && absent.empty() && has_finding(node, "disk_slow")) {
-    advice = "wait, since a slow disk delays the election; if this lasts, repair that disk";
-  }
   if (!node.primary && !absent.empty()) {
     advice = "start azimuth at " + listed(absent) + std::string(kBySystemd) +
              "; if it runs there, run `azimuth doctor` here and there" +
