@@ -85,7 +85,7 @@ void fields(auto& codec, MaybeConst<SyncNote> auto& m) {
   codec.text(m.busy, kNameBytesMax), codec.number(m.permille, 1000);
   if (codec.more()) codec(m.about);
   if (codec.more()) codec(m.too_old);
-  if (codec.more(m.put_off)) codec(m.put_off);
+  if (codec.more()) codec(m.put_off);
 }
 
 std::string encode(const SyncNote& note) { return to_wire(note); }

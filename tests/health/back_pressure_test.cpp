@@ -447,4 +447,40 @@ TEST_CASE("the way there and back is no lag") {
   CHECK(pressure.delay_us() == 0);
 }
 
+TEST_CASE("I17: a straggler adds at most 10 ms, and nothing if impaired, unless quorum needs it") {
+  const auto delay_ms = [](bool impaired, bool other_in_sync,
+                           const BackPressureSettings& ramp = {}) {
+    BackPressure pressure(ramp);
+    pressure.set_needed(1);
+    for (Instant now{1000}; now.ms < 4000; now.ms += 20) {
+      const std::uint64_t own = now.ms < 2000 ? kMiB : 60 * kMiB;
+      pressure.on_progress(
+          now, own,
+          std::vector<ReplicaProgress>{{"b1", true, true, kMiB, now, true, impaired},
+                                       {"c1", other_in_sync, true, own, now}});
+    }
+    return pressure.delay_us() / kMs;
+  };
+  CHECK(delay_ms(false, true) > 9);
+  CHECK(delay_ms(false, true) <= 10);
+  CHECK(delay_ms(true, true) == 0);
+  CHECK(delay_ms(false, false) == 100);
+  CHECK(delay_ms(true, false) == 100);
+  CHECK(delay_ms(false, true, {.delay_ms_max = 100}) == 100);
+}
+
+TEST_CASE("the delay grows while a switchover waits for its successor, up to a written limit") {
+  const auto [written, most_ms] = GENERATE(
+      table<std::optional<std::uint32_t>, double>({{std::nullopt, 500}, {20, 20}, {0, 0}}));
+  BackPressure pressure({.delay_ms_max = written});
+  const auto delay_ms_at = [&](Instant now, bool awaits) {
+    pressure.set_awaits_successor(now, awaits);
+    pressure.on_progress(now, 0, {});
+    return pressure.delay_us() / kMs;
+  };
+  CHECK(delay_ms_at({1000}, true) <= 1);
+  CHECK(delay_ms_at({4000}, true) == most_ms);
+  CHECK(delay_ms_at({4100}, false) == 0);
+}
+
 }  // namespace azimuth::back_pressure_test

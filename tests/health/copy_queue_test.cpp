@@ -272,4 +272,28 @@ TEST_CASE("a voter whose copies keep breaking ends a reader's only three times")
   }
 }
 
+TEST_CASE("a replica that keeps falling out of the backlog waits ever longer for its copy") {
+  CopyQueue queue;
+  Instant now{1000};
+  const auto waited_s = [&](const SyncChoice& choice) {
+    const Instant asked = now;
+    for (queue.on_want(now, {}, "b1", choice); queue.report(now)[0].state == CopyState::kWaits;)
+      queue.on_tick(now = now + seconds(1));
+    queue.on_full(now, {}, "b1", choice);
+    queue.on_over(now, {}, true);
+    return (now - asked).ms / 1000;
+  };
+  for (const int expected : {0, 0, 30, 60, 120, 240, 480, 480})
+    CHECK(waited_s(judged(kId, 5)) == expected);
+  SECTION("but not after a restart") { CHECK(waited_s(first_copy()) == 0); }
+  SECTION("nor while quorum writes need it") {
+    queue.set_short_of_replicas(true);
+    CHECK(waited_s(judged(kId, 5)) == 0);
+  }
+  SECTION("nor after it has kept up for long") {
+    now = now + seconds(1000);
+    for (const int expected : {0, 0, 30}) CHECK(waited_s(judged(kId, 5)) == expected);
+  }
+}
+
 }  // namespace azimuth::copy_queue_test

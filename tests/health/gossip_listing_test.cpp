@@ -21,6 +21,8 @@ TEST_CASE("a listing survives records that an older release has passed on") {
     NodeRecord whole = node;
     whole.listing = listing;
     whole.lease_ms = 4000;
+    whole.answers_probes = true;
+    whole.impairment.percent = 30;
     whole.needs = {32, 10, UINT64_MAX};
     gossip.on_packet(Instant{}, node.address, GossipPacketWriter({}, whole).take(), 1);
     return gossip.find("new")->listing;
@@ -37,6 +39,8 @@ TEST_CASE("a listing survives records that an older release has passed on") {
   ++node.version;
   CHECK(hear_from_older() == "first");
   CHECK(gossip.find("new")->lease_ms == 4000);
+  CHECK(gossip.find("new")->answers_probes);
+  CHECK(gossip.find("new")->impairment.percent == 30);
   CHECK(hear_directly("second") == "second");
   --node.version;
   CHECK(hear_directly("late") == "second");

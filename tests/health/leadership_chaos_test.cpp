@@ -45,13 +45,16 @@ void befall(World& world, const std::string& id, std::uint64_t draw) {
   }
 }
 
-void chaos(std::uint64_t seed, const Words& ids) {
+void chaos(std::uint64_t seed, const Words& ids, std::uint64_t save_ms_max = 0) {
   INFO("seed " << seed);
   World world(seed * 7919);
   for (const std::string& id : ids)
     world.add(id, id != "w", static_cast<std::uint32_t>(ids.size() - (ids.back() == "w")));
   for (const std::string& id : ids) world.start(id);
   REQUIRE(world.run_until_settled());
+  for (std::size_t i = 0; save_ms_max != 0 && i < ids.size(); ++i)
+    world.slow_down_disk(ids[i],
+                         static_cast<std::int64_t>(1 + seed * 7919 * (i + 1) % save_ms_max));
   world.loss = 0.05;
   world.jitter = 20;
   std::uint64_t draw = seed;
@@ -64,12 +67,13 @@ void chaos(std::uint64_t seed, const Words& ids) {
       if (!world.node(id).machine) world.start(id);
       if (!world.node(id).redis.alive) world.start_redis(id);
     }
-    world.run(static_cast<std::int64_t>((draw >> 45U) % 1500));
+    world.run(static_cast<std::int64_t>((draw >> 45U) % (1500 + 2 * save_ms_max)));
   }
   world.heal();
   world.loss = 0;
   for (const std::string& id : ids) {
     world.node(id).paused = false;
+    if (save_ms_max != 0) world.node(id).save_ms = 1;
     if (!world.node(id).machine) world.start(id);
     if (!world.node(id).redis.alive) world.start_redis(id);
   }
@@ -100,6 +104,13 @@ TEST_CASE(
     chaos(seed, {"a1", "b2", "c3"});
     chaos(seed, {"a1", "b2", "w"});
     chaos(seed, {"a1", "b2", "c3", "d4", "e5"});
+  }
+}
+
+TEST_CASE("chaos on slow disks: the same holds") {
+  for (std::uint64_t seed = 1; seed <= (seeds() + 3) / 4; ++seed) {
+    chaos(seed, {"a1", "b2", "c3"}, seed % 2 == 0 ? 300 : 1200);
+    chaos(seed, {"a1", "b2", "c3", "d4", "w"}, seed % 2 == 0 ? 1200 : 300);
   }
 }
 

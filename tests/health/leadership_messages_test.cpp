@@ -23,8 +23,8 @@ const std::map<std::size_t, std::set<std::size_t>> kAppended{
     {0, {11, 10, 8, 7, 6}},
     {1, {12, 11, 7, 5, 4, 2, 1}},
     {4, {12, 10, 9, 8, 7, 6, 5, 2}},
-    {5, {2, 1}},
-    {6, {1, 7, 21, 27, 28, 29, 32, 33, 34, 35}},
+    {5, {3, 2, 1}},
+    {6, {1, 2, 8, 22, 28, 29, 30, 33, 34, 35, 36}},
     {8, {4, 3, 2, 1}},
     {10, {1}},
     {15, {11, 10, 8, 7, 6}},
@@ -55,6 +55,7 @@ std::vector<GroupMessage> one_of_each() {
   promise.diverged_at = {3, 66};
   promise.aof_end = {2, 58};
   promise.boot = 8;
+  promise.round = 2;
   promise.electorate = largest_electorate();
   return {renew,
           Grant{3, 4, 5,  true,  false, 6,    true, true, false, 7,
@@ -62,7 +63,7 @@ std::vector<GroupMessage> one_of_each() {
           Refuse{3, 4},
           Probe{3, 2},
           ProbeReply{3, 4, 5, 600, {2, 90}, true, {}},
-          Prepare{6, 5, true, false, largest_electorate()},
+          Prepare{6, 5, true, false, largest_electorate(), 0, 2},
           promise,
           Reject{6, 7, "c3", RejectReason::kNotReady, 40},
           Elected{6, "b2", false, largest_electorate(), 0, false, 8},
@@ -76,7 +77,8 @@ std::vector<GroupMessage> one_of_each() {
           Unreached{largest_electorate().voters},
           AskOffset{UINT64_MAX},
           HasOffset{77, {8, UINT64_MAX}},
-          NewEra{largest_electorate(), UINT32_MAX}};
+          NewEra{largest_electorate(), UINT32_MAX},
+          Saving{8, 300}};
 }
 
 }  // namespace

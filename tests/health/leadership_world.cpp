@@ -43,10 +43,24 @@ void World::start(const std::string& id) {
   node.machine = std::make_unique<Leadership>(node.settings, node.disk, node.boot, Instant{now_});
   std::erase_if(told_, [&](const auto& entry) { return entry.first.first == id; });
   reported_.erase(id);
+  node.saving.reset();
+  if (node.save_ms != 0) node.barrier.emplace(node.disk.value_or(GroupState{}));
   collect(id);
 }
 
+void World::slow_down_disk(const std::string& id, std::int64_t save_ms) {
+  Node& node = nodes_.at(id);
+  node.save_ms = save_ms;
+  LeadershipOutbox so_far;
+  so_far.order = node.redis.order;
+  so_far.view_changed = true;
+  node.barrier.emplace(node.machine->state()).add(so_far, node.machine->view());
+}
+
 void World::kill(const std::string& id) {
+  // An interrupted save may have reached the disk or not.
+  const std::optional<GroupState> saving = std::exchange(nodes_.at(id).saving, std::nullopt);
+  if (saving && random() % 2 == 0) nodes_.at(id).disk = saving;
   nodes_.at(id).machine.reset();
   nodes_.at(id).down_since = now_;
 }
@@ -105,10 +119,28 @@ bool World::survives(Step::Kind kind, const std::string& id, const GroupMessage*
   return node.machine && node.boot == boot;
 }
 
+// The result has a `save` if that save ends now.
+LeadershipOutbox World::pass_barrier(Node& node, LeadershipOutbox outbox) const {
+  node.barrier->add(std::move(outbox), node.machine->view());
+  std::optional<GroupState> saved;
+  if (node.saving && now_ >= node.saved_at) {
+    saved.swap(node.saving);
+    node.barrier->on_saved();
+  }
+  if (std::optional<GroupState> next = node.barrier->take_save()) {
+    node.saving = std::move(next);
+    node.saved_at = now_ + node.save_ms;
+  }
+  LeadershipOutbox passed = node.barrier->take();
+  passed.save = std::move(saved);
+  return passed;
+}
+
 // What the machine has to say: saved first, then sent.
 void World::collect(const std::string& id) {
   Node& node = nodes_.at(id);
   LeadershipOutbox out = node.machine->take_outbox();
+  if (node.barrier) out = pass_barrier(node, std::move(out));
   if (out.save) {
     if (node.disk) {
       expect(out.save->promised >= node.disk->promised,
@@ -151,6 +183,7 @@ void World::collect(const std::string& id) {
     node.redis.order = out.order;
     node.redis.order_at = now_;
   }
+  if (node.barrier && node.machine->set_saving(Instant{now_}, node.barrier->holds())) collect(id);
 }
 
 // Takes the answer that comes at once out of the node's results. A wish that is passed on to the
@@ -221,12 +254,14 @@ void World::gossip() {
       facts.boot = peer.boot;
       facts.epoch = peer.machine ? peer.machine->state().accepted : 0;
       facts.bootstrap_expect = peer.settings.bootstrap_expect;
+      facts.impaired = impaired.contains(other);
       PeerFacts& told = told_[{id, other}];
       if (told == facts) continue;
       told = facts;
       node.machine->on_peer(Instant{now_}, other, facts);
       collect(id);
     }
+    if (node.machine) node.machine->set_condition(Instant{now_}, impaired.contains(id), {});
   }
 }
 
@@ -256,7 +291,7 @@ void World::step_redis(const std::string& id) {
   const bool is_fence = redis.order.kind == OrderKind::kFence && redis.fenced;
   const RedisOrder order = redis.trouble.empty() || is_fence ? redis.order : redis.done;
   if (now_ < order_done_at(id) || !nodes_.at(id).machine) return;
-  const std::int64_t size = static_cast<std::int64_t>(redis.words.size());
+  const std::int64_t size = static_cast<std::int64_t>(redis.offset_before + redis.words.size());
   redis.link_up = false;
   redis.fenced = order.kind != OrderKind::kLead;
   switch (order.kind) {
@@ -279,8 +314,8 @@ void World::step_redis(const std::string& id) {
       const auto found = nodes_.find(order.leader);
       const FakeRedis& from = found->second.redis;
       const bool up = found->second.machine && !found->second.paused &&
-                      found->second.machine->view().lease_until > Instant{now_} && from.alive &&
-                      !found->second.machine->view().electorate.removes(id) && from.master &&
+                      found->second.view().lease_until > Instant{now_} && from.alive &&
+                      !found->second.view().electorate.removes(id) && from.master &&
                       from.replid == order.replid && linked(id, order.leader) &&
                       linked(order.leader, id);
       if (!up || unreached.contains(order.leader)) break;
@@ -315,7 +350,7 @@ void World::report_redis(const std::string& id) {
     facts.replid = redis.replid;
     facts.replid2 = redis.replid2;
     facts.second_offset = redis.second_offset;
-    facts.offset = redis.words.size();
+    facts.offset = redis.offset_before + redis.words.size();
     facts.trouble = redis.trouble;
     facts.disk_trouble = redis.disk_trouble;
     facts.diverged = redis.diverged;
@@ -342,10 +377,10 @@ void World::check() {
   std::set<std::string> leased;
   for (const auto& [id, node] : nodes_) {
     if (!node.machine) continue;
-    const GroupView& view = node.machine->view();
+    const GroupView& view = node.view();
     if (view.lease_until <= Instant{now_}) continue;
     leased.insert(id);
-    const auto [entry, first] = leaders_.emplace(node.machine->state().accepted, id);
+    const auto [entry, first] = leaders_.emplace(view.epoch, id);
     expect(entry->second == id, "entry->second == id");
     highest_epoch_ = std::max(highest_epoch_, entry->first);
   }
@@ -374,8 +409,8 @@ void World::check_writes() {
     const auto& word = entry.first;
     const Written& at = entry.second;
     const Node& node = nodes_.at(at.by);
-    if (!node.machine || node.machine->state().accepted != at.epoch) return true;
-    const GroupView& view = node.machine->view();
+    if (!node.machine || node.view().epoch != at.epoch) return true;
+    const GroupView& view = node.view();
     if (!view.leading || view.lease_until <= Instant{now_}) return true;
     // WAIT: the primary's own copy, and those of the replicas that count.
     const auto counted =
@@ -387,7 +422,7 @@ void World::check_writes() {
   });
   const std::string led = leader();
   if (led.empty()) return;
-  const std::pair ready(nodes_.at(led).machine->state().accepted, nodes_.at(led).redis.run_id);
+  const std::pair ready(nodes_.at(led).view().epoch, nodes_.at(led).redis.run_id);
   if (ready == last_ready_ || nodes_.at(led).redis.words == backup) return;
   last_ready_ = ready;
   std::erase_if(acknowledged_, [&](const std::string& word) { return copies(word) == 0; });
@@ -405,7 +440,8 @@ void World::run(std::int64_t ms) {
       step_redis(id);
       report_redis(id);
       if (!node.machine || node.paused) continue;
-      if (node.machine->view().handing_over && handed_over_drains) {
+      if (node.saving && now_ >= node.saved_at) collect(id);
+      if (node.view().handing_over && handed_over_drains) {
         node.machine->on_drained(Instant{now_});
         collect(id);
       }
@@ -441,9 +477,8 @@ bool World::run_until(const std::function<bool()>& condition, std::int64_t ms) {
 
 std::string World::leader() const {
   for (const auto& [id, node] : nodes_) {
-    if (node.machine && !node.paused && node.machine->view().leading &&
-        node.machine->view().leader_ready && !node.redis.fenced &&
-        node.machine->view().lease_until > Instant{now_})
+    if (node.machine && !node.paused && node.view().leading && node.view().leader_ready &&
+        !node.redis.fenced && node.view().lease_until > Instant{now_})
       return id;
   }
   return {};
@@ -455,7 +490,7 @@ bool World::settled() const {
   const FakeRedis& primary = nodes_.at(led).redis;
   for (const auto& [id, node] : nodes_) {
     if (id == led || !node.machine) continue;
-    if (node.machine->view().leader != led || !node.machine->view().leader_ready) return false;
+    if (node.view().leader != led || !node.view().leader_ready) return false;
     if (!node.settings.has_redis || !node.redis.alive) continue;
     if (!node.redis.link_up || node.redis.words != primary.words) return false;
     if (node.machine->state().intact_run_id != node.redis.run_id) return false;
@@ -469,10 +504,10 @@ bool World::run_until_settled(std::int64_t ms) {
 
 bool World::write(const std::string& word) {
   const std::string led = leader();
-  if (led.empty() || nodes_.at(led).machine->view().handing_over) return false;
+  if (led.empty() || nodes_.at(led).view().handing_over) return false;
   nodes_.at(led).redis.words.push_back(word);
   written_at_[word] = now_;
-  written_[word] = {led, nodes_.at(led).machine->state().accepted};
+  written_[word] = {led, nodes_.at(led).view().epoch};
   return true;
 }
 

@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "health/leadership/leadership.h"
+#include "health/leadership/save_barrier.h"
 
 namespace azimuth::test {
 
@@ -28,6 +29,7 @@ struct FakeRedis {
   std::string run_id, replid, replid2;
   std::int64_t second_offset = -1;
   Words words;  // its data; the offset is their number
+  std::uint64_t offset_before = 0;  // plus this, for a test that needs large offsets
   bool master = true, fenced = true, link_up = false;
   RedisOrder done{OrderKind::kFence, 0, {}, {}};
   std::int64_t order_at = 0;
@@ -48,6 +50,13 @@ struct Node {
   FakeRedis redis;
   Words refusals;  // events of note
   std::vector<WishResult> results;
+
+  // With a slow disk, the machine's outputs pass a barrier, as in the product.
+  std::int64_t save_ms = 0, saved_at = 0;
+  std::optional<SaveBarrier> barrier;
+  std::optional<GroupState> saving;
+  // The view that the node acts on.
+  const GroupView& view() const { return barrier ? barrier->view() : machine->view(); }
 };
 
 // A moment inside a node's work, at which a test may restart any node or Redis.
@@ -73,6 +82,8 @@ class World {
   void start_redis(const std::string& id, Words words = {});
   // Another process, from a snapshot of `saved`. As in Redis 7, a snapshot keeps its position.
   void start_redis_from_snapshot(const std::string& id, FakeRedis saved);
+  // From now on, each save of this running node takes `save_ms`.
+  void slow_down_disk(const std::string& id, std::int64_t save_ms);
   void cut(const std::string& a, const std::string& b);  // both ways
   void isolate(const std::string& id);
   void heal() { cuts_.clear(); }
@@ -118,6 +129,7 @@ class World {
   std::map<std::string, std::int64_t> slow_orders;  // whose Redis needs so long for each order
   std::map<std::string, std::int64_t> lags;         // whose Redis gets each write so many ms late
   std::set<std::string> unreached;                  // nobody can replicate from them
+  std::set<std::string> impaired;
   std::optional<Words> backup;  // a leader with exactly these words need not have earlier writes
   bool checks_leases = true;  // false: a disk was put back in time, so two may lead
   bool handed_over_drains = true;
@@ -139,6 +151,7 @@ class World {
   bool linked(const std::string& a, const std::string& b) const;
   Outcome ask(const std::string& asked, Wish::Kind kind, const std::string& node);
   bool survives(Step::Kind kind, const std::string& id, const GroupMessage* message = nullptr);
+  LeadershipOutbox pass_barrier(Node& node, LeadershipOutbox outbox) const;
   void collect(const std::string& id);
   void deliver();
   void gossip();

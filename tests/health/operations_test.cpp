@@ -137,6 +137,17 @@ TEST_CASE("a switchover that fails says why") {
   CHECK(node.operations.next_wakeup() == kNever);
 }
 
+TEST_CASE("a switchover does not time out while its successor is said to catch up") {
+  Asked node;
+  node.switch_over("b1");
+  for (int second = 0; second < 20; ++second) {
+    node.operations.on_reply(node.now, {7, true, {}, WishStanding::kNotYet});
+    node.wait();
+  }
+  node.see(led_by("b1", 4));
+  CHECK(node.answers == Texts{""});
+}
+
 TEST_CASE("a switchover that the primary abandons later ends with the primary's reason") {
   Asked node;
   node.switch_over("b1");

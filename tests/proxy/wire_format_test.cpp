@@ -14,6 +14,7 @@
 #include "health/config/messages.h"
 #include "health/config/store.h"
 #include "health/gossip/gossip_packet.h"
+#include "health/impairment/prober.h"
 #include "health/leadership/leadership_messages.h"
 #include "health/operations/leave.h"
 #include "health/operations/takeover.h"
@@ -136,13 +137,13 @@ std::vector<GroupMessage> group_messages(Values v) {
   add(Probe{v.n(), v.n()});
   add(ProbeReply{v.n(), v.n(), v.n(), v.n(), v.position(), v.flag(), v.text(), v.flag(), v.n(),
                  v.flag(), v.position(), v.n(), v.position()});
-  add(Prepare{v.n(), v.n(), v.flag(), v.flag(), v.electorate(), v.n()});
+  add(Prepare{v.n(), v.n(), v.flag(), v.flag(), v.electorate(), v.n(), v.n()});
   add(Promise{v.n(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.position(), v.n(), v.n(),
               v.text(), v.flag(), v.flag(), v.position(), v.electorate(), v.n(), v.flag(), v.flag(),
               v.position(), v.n(), v.flag(),
               {v.text(), v.n(), v.text(), v.flag(), Provenance::Use::kWritten}, v.position(),
               v.position(), {{v.text(), v.position()}}, {{v.n(), v.n(), v.n()}}, v.position(),
-              v.flag(), v.flag(), v.position(), v.n()});
+              v.flag(), v.flag(), v.position(), v.n(), v.n()});
   add(Reject{v.n(), v.n(), v.text(), RejectReason::kNotReady, v.n()});
   add(Elected{v.n(), v.text(), v.flag(), v.electorate(), v.n(), v.flag(), v.n()});
   add(Wish{Wish::Kind::kResetRegion, v.n(), v.text()});
@@ -155,6 +156,7 @@ std::vector<GroupMessage> group_messages(Values v) {
   add(AskOffset{v.n()});
   add(HasOffset{v.n(), v.position()});
   add(NewEra{v.electorate(), v.n()});
+  add(Saving{v.n(), v.n()});
   return all;
 }
 
@@ -420,6 +422,17 @@ TEST_CASE("leave, takeover and a key change keep their bytes") {
   pin_value("leave.answer", answer, leave::decode_answer);
   pin_value("takeover", takeover, decode_takeover_notice);
   pin_value("keys", keys, decode_key_notice);
+}
+
+TEST_CASE("the probes between members keep their bytes") {
+  const auto report = [](Values v) {
+    return impairment::Message{impairment::Message::Kind::kReport,
+                               v.n(),
+                               v.flag(),
+                               v.flag(),
+                               {{v.text(), {v.n(), v.n(), v.n(), v.n(), v.n()}}}};
+  };
+  pin_value("probe", report, impairment::decode);
 }
 
 TEST_CASE("the frames and notes of a link keep their bytes") {

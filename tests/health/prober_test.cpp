@@ -1,0 +1,185 @@
+// I17: who is found impaired, on a network in virtual time.
+#include "health/impairment/prober.h"
+
+#include <random>
+#include <set>
+
+#include "tests/catch.h"
+#include "tests/health/effort.h"
+
+namespace azimuth::prober_test {
+namespace {
+
+using impairment::Message;
+using Cause = Impairment::Cause;
+using Ids = std::set<std::string>;
+
+// A zone's line to all other zones, in each direction.
+struct Line {
+  std::int64_t delay_ms = 0;
+  unsigned loss_percent = 0;
+  bool drops_large = false;
+};
+
+// A node's zone is the first letter of its id. "w" is a witness, and "r" a member without a vote.
+class Zones {
+ public:
+  explicit Zones(const Ids& ids, std::uint64_t seed = 1) : random_(seed) {
+    for (const std::string& id : ids) {
+      NodeRecord& record = records[id];
+      record.id = record.address = id;
+      record.zone = id.substr(0, 1);
+      record.member = id != "w";
+      record.answers_probes = true;
+    }
+    spread_records();
+  }
+
+  void spread_records() {
+    std::vector<std::string> voters;
+    for (const auto& [id, record] : records)
+      if (id != "r") voters.push_back(id);
+    for (const auto& [id, self] : records) {
+      std::vector<const NodeRecord*> others;
+      for (const auto& [other, record] : records)
+        if (other != id) others.push_back(&record);
+      probers[id].set_nodes(self, others, voters);
+    }
+  }
+
+  // Returns the nodes that were impaired at any moment.
+  Ids run(std::int64_t ms) {
+    Ids impaired;
+    for (const Instant end = now_ + milliseconds(ms); now_ < end; now_.ms += 10) {
+      for (auto& [id, prober] : probers) {
+        if (id != stopped) step(id, prober);
+        if (prober.impairment()) impaired.insert(id);
+      }
+    }
+    return impaired;
+  }
+
+  std::map<std::string, NodeRecord> records;
+  std::map<std::string, impairment::Prober> probers;
+  std::map<char, Line> lines;
+  std::string stopped;  // the datagrams for this node wait in its socket
+  std::size_t sent = 0;
+
+ private:
+  void step(const std::string& id, impairment::Prober& prober) {
+    for (auto& inbox = inboxes_[id]; !inbox.empty() && inbox.begin()->first <= now_;) {
+      const auto& [from, bytes] = inbox.begin()->second;
+      prober.on_message(now_, from, impairment::decode(bytes).value());
+      inbox.erase(inbox.begin());
+    }
+    prober.on_tick(now_);
+    for (const auto& [to, message] : prober.take_outbox().sends) {
+      ++sent;
+      Instant arrives = now_;
+      for (const char zone : {id[0], to[0]}) {
+        const Line line = id[0] == to[0] ? Line{} : lines[zone];
+        const bool lost =
+            random_() % 100 < line.loss_percent || (message.large && line.drops_large);
+        arrives = lost ? kNever : arrives + milliseconds(line.delay_ms);
+      }
+      const std::string padding(message.large ? 1400 : 0, '\0');
+      if (arrives != kNever)
+        inboxes_[to].emplace(arrives, std::pair(id, encode(message) + padding));
+    }
+  }
+
+  Instant now_{1000};
+  std::mt19937_64 random_;
+  std::map<std::string, std::multimap<Instant, std::pair<std::string, std::string>>> inboxes_;
+};
+
+}  // namespace
+
+TEST_CASE("I17: the members of a sick zone are found impaired, and no others") {
+  const auto [line, cause, within_ms] = GENERATE(
+      table<Line, Cause, std::int64_t>({{{.delay_ms = 50}, Cause::kLate, 9000},
+                                        {{.loss_percent = 18}, Cause::kLost, 12'000},
+                                        {{.drops_large = true}, Cause::kLargeLost, 20'000}}));
+  const auto [all, sick] =
+      GENERATE(table<Ids, Ids>({{{"a", "b", "c"}, {"a"}},
+                                {{"a", "b", "w"}, {"a"}},
+                                {{"a", "a2", "b", "b2", "c"}, {"a", "a2"}},
+                                {{"a", "a2", "a3", "b", "c"}, {"a", "a2", "a3"}}}));
+  INFO(all.size() << " nodes, within " << within_ms);
+  Zones zones(all);
+  CHECK(zones.run(5000).empty());
+  zones.lines['a'] = line;
+  CHECK(zones.run(within_ms) == sick);
+  CHECK(zones.run(15'000) == sick);
+  CHECK(zones.probers["a"].impairment().cause == cause);
+  CHECK(zones.probers["a"].impairment().avoided);
+  zones.probers["a"].set_avoided(false);
+  CHECK_FALSE(zones.probers["a"].impairment().avoided);
+  zones.lines.clear();
+  zones.run(22'000);
+  zones.sent = 0;
+  CHECK(zones.run(5000).empty());
+  CHECK(zones.sent == 5 * 4 * all.size());  // two probes a second, and their answers
+}
+
+TEST_CASE("I17: a member without a vote is judged too, and so is one where no zones are set") {
+  Zones zones({"a", "b", "c", "r"});
+  const char sick = GENERATE('a', 'r');
+  for (auto& [id, record] : zones.records) record.zone.clear();
+  zones.spread_records();
+  zones.run(5000);
+  zones.lines[sick].delay_ms = 100;
+  CHECK(zones.run(10'000) == Ids{std::string(1, sick)});
+}
+
+TEST_CASE("I17: nobody is impaired where all zones lose packets alike") {
+  const unsigned loss_percent = GENERATE(1U, 3U, 10U);
+  for (std::uint64_t seed = 1; seed <= cases(10); ++seed) {
+    CAPTURE(loss_percent, seed);
+    Zones zones({"a", "b", "c"}, seed);
+    zones.run(3000);
+    for (const char zone : {'a', 'b', 'c'}) zones.lines[zone].loss_percent = loss_percent;
+    CHECK(zones.run(30'000).empty());
+  }
+}
+
+TEST_CASE("I17: a line that has always been long, or never carried a large packet, is not sick") {
+  Zones zones({"a", "b", "c"});
+  zones.lines['a'] = {.delay_ms = 40, .drops_large = true};
+  CHECK(zones.run(40'000).empty());
+}
+
+TEST_CASE("I17: a process that was stopped once is not impaired, but a starved one is") {
+  Zones zones({"a", "b", "c"});
+  zones.run(5000);
+  for (const std::int64_t stopped_ms : {400, 1900, 2500, 8000, 15'000}) {
+    CAPTURE(stopped_ms);
+    zones.stopped = "a";
+    zones.run(stopped_ms);
+    zones.stopped.clear();
+    CHECK(zones.run(12'000).empty());
+  }
+  for (int cycle = 0; cycle < 50; ++cycle) {
+    zones.stopped = "a";
+    zones.run(160);
+    zones.stopped.clear();
+    zones.run(20);
+  }
+  CHECK(zones.run(100) == Ids{"a"});
+}
+
+TEST_CASE("I17: one complaint is not enough, and older releases and other regions make none") {
+  Zones zones({"a", "b", "c"});
+  SECTION("an older release") { zones.records["c"].answers_probes = false; }
+  SECTION("another region") { zones.records["c"].region = "far"; }
+  SECTION("a dead voter") {
+    zones.records["c"].status = NodeStatus::kDead;
+    zones.stopped = "c";
+  }
+  zones.spread_records();
+  zones.run(5000);
+  zones.lines['a'].delay_ms = 100;
+  CHECK(zones.run(20'000).empty());
+}
+
+}  // namespace azimuth::prober_test
