@@ -23,7 +23,15 @@ void Path::on_sent(Instant now, std::uint16_t number, bool large) {
   owes_large_ |= large;
 }
 
-void Path::on_answer(Instant now, std::uint16_t number) {
+void Path::on_answer(Instant now, std::uint16_t number, Usual told) {
+  const Instant heard = std::exchange(heard_, now);
+  if (heard == Instant{}) {
+    shortest_today_ = milliseconds(told.round_trip_ms);
+    carries_large_ = told.carries_large;
+  }
+  const auto silence = std::ranges::upper_bound(sent_, answered_, {}, &Sent::at);
+  if (silence != sent_.end() && now > later_of(silence->at, heard) + kStoppedAfter)
+    excuse_silence();
   const auto probe = std::ranges::find(sent_, number, &Sent::number);
   if (probe == sent_.end() || probe->answer != Sent::Answer::kNone) return;
   const Instant asked = probe->at;
@@ -31,8 +39,6 @@ void Path::on_answer(Instant now, std::uint16_t number) {
   probe->answer = is_late(now - asked) ? Sent::Answer::kLate : Sent::Answer::kInTime;
   carries_large_ |= probe->large;
   owes_large_ &= !probe->large;
-  const auto silence = std::ranges::upper_bound(sent_, answered_, {}, &Sent::at);
-  if (silence != sent_.end() && now - silence->at > kStoppedAfter) excuse_silence();
   answered_ = later_of(answered_, asked);
 }
 
@@ -48,8 +54,13 @@ void Path::note_round_trip(Instant now, Duration taken) {
   shortest_today_ = std::min(shortest_today_, taken);
 }
 
+Usual Path::usual() const {
+  const Duration shortest = std::min(shortest_today_, shortest_yesterday_);
+  return {static_cast<std::uint16_t>(shortest.ms), carries_large_};
+}
+
 bool Path::is_late(Duration taken) const {
-  return taken >= std::min(shortest_today_, shortest_yesterday_) + kLateBy;
+  return taken >= milliseconds(usual().round_trip_ms) + kLateBy;
 }
 
 Tally Path::count(Instant now, Instant lost_before) const {
@@ -76,9 +87,9 @@ bool Path::is_doubtful(Instant now) const {
   return all.bad() != 0 && 20 * all.bad() >= all.probes;
 }
 
-bool Path::wants_large(Instant now, Duration pause) const {
-  if (large_sent_ == kNever) return true;
-  return now >= large_sent_ + (carries_large_ && owes_large_ ? kLargeAgain : pause);
+bool Path::needs_large(Instant now) const {
+  return large_sent_ == kNever ||
+         (carries_large_ && owes_large_ && now >= large_sent_ + kLargeAgain);
 }
 
 }  // namespace azimuth::impairment

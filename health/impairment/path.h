@@ -13,19 +13,30 @@
 
 namespace azimuth::impairment {
 
+// What a path is like in health.
+struct Usual {
+  std::uint16_t round_trip_ms = 1000;  // a longer one is never usual
+  bool carries_large = false;
+
+  friend bool operator==(const Usual&, const Usual&) = default;
+};
+
 class Path {
  public:
   void on_sent(Instant now, std::uint16_t number, bool large);
-  // An unknown or repeated `number` is ignored.
-  void on_answer(Instant now, std::uint16_t number);
+  // An unknown or repeated `number` is ignored. `told` is the other end's usual(). The first answer
+  // adopts it, so that a node that restarts on a bad day does not take that day for usual.
+  void on_answer(Instant now, std::uint16_t number, Usual told);
   // The other node has died or restarted, which explains the probes since its last answer.
   void excuse_silence();
 
+  Usual usual() const;
   Tally tally(Instant now) const;
   // Whether the path is worth more probes: a twentieth of the last ones are bad or overdue.
   bool is_doubtful(Instant now) const;
-  // Whether the next probe should be a large one. They are `pause` apart while they arrive.
-  bool wants_large(Instant now, Duration pause) const;
+  // Whether a large probe is due out of turn: the first one, or one after a large one has vanished.
+  bool needs_large(Instant now) const;
+  Instant last_large() const { return large_sent_; }  // kNever before the first
 
  private:
   struct Sent {
@@ -41,10 +52,11 @@ class Path {
   // Counts an overdue probe as lost only if it was sent before `lost_before`.
   Tally count(Instant now, Instant lost_before) const;
 
-  static constexpr Duration kUnmeasured = seconds(1);
+  static constexpr Duration kUnmeasured{Usual{}.round_trip_ms};
 
   std::deque<Sent> sent_;  // the oldest first
   Instant answered_{};     // when the latest probe that has an answer was sent
+  Instant heard_{};        // when the last answer arrived; {} before the first
   // The usual round trip is the shortest one of today and yesterday. So a zone that stays slow for
   // hours stays impaired, while a lasting change of the network becomes usual in the end.
   Duration shortest_today_ = kUnmeasured, shortest_yesterday_ = kUnmeasured;

@@ -26,12 +26,13 @@ constexpr Duration kVerdictLasts = seconds(10);
 // New figures are news for all nodes, so they are given out only this often.
 constexpr Duration kEvidenceEvery = seconds(5);
 
-static_assert(Prober::kTargetsMax * (kNameBytesMax + 10) + 8 <= kGroupMessageBytesMax);
+static_assert(Prober::kTargetsMax * (kNameBytesMax + 10) + 12 <= kGroupMessageBytesMax);
 
 }  // namespace
 
 void fields(auto& codec, MaybeConst<Message> auto& m) {
   codec.byte(m.kind, Message::Kind::kReport), codec(m.number, m.large, m.doubtful);
+  codec(m.usual.round_trip_ms, m.usual.carries_large);
   codec.list(m.tallies, Prober::kTargetsMax, [&](auto& entry) {
     auto& [node, tally] = entry;
     codec.text(node, kNameBytesMax);
@@ -63,8 +64,10 @@ void Prober::set_nodes(const NodeRecord& self, std::vector<const NodeRecord*> ot
   auto before = std::exchange(targets_, {});
   for (const NodeRecord* node : others) {
     Target& target = targets_[node->id];
-    // A node at another address may be at another distance, so its path begins anew.
-    if (Target& known = before[node->id]; known.address == node->address) target = std::move(known);
+    // A node that has moved may be at another distance, so its path begins anew.
+    Target& known = before[node->id];
+    if (known.address == node->address || (known.zone == node->zone && node->zone != zone_))
+      target = std::move(known);
     if (std::exchange(target.boot, node->boot) != node->boot || !node->lives())
       target.path.excuse_silence();
     target.zone = node->zone;
@@ -75,15 +78,16 @@ void Prober::set_nodes(const NodeRecord& self, std::vector<const NodeRecord*> ot
 }
 
 void Prober::on_message(Instant now, std::string_view from, const Message& message) {
-  if (message.kind == Message::Kind::kProbe) {
-    outbox_.sends.push_back(
-        {std::string(from), {Message::Kind::kAnswer, message.number, message.large}});
-    return;
-  }
   const auto found = targets_.find(from);
+  if (message.kind == Message::Kind::kProbe) {
+    Message answer{Message::Kind::kAnswer, message.number, message.large};
+    if (found != targets_.end()) answer.usual = found->second.path.usual();
+    return outbox_.sends.push_back({std::string(from), answer});
+  }
   if (found == targets_.end()) return;
   Target& target = found->second;
-  if (message.kind == Message::Kind::kAnswer) return target.path.on_answer(now, message.number);
+  if (message.kind == Message::Kind::kAnswer)
+    return target.path.on_answer(now, message.number, message.usual);
   target.report = message.tallies;
   target.report_ends = now + kReportLasts;
   if (message.doubtful) quick_until_ = now + kQuickAfterDoubt;
@@ -101,25 +105,25 @@ void Prober::on_tick(Instant now) {
   if (member_) judge_self(now);
 }
 
-void Prober::probe(Instant now, const std::string& id, Path& path, Duration large_pause) {
-  const bool large = path.wants_large(now, large_pause);
+void Prober::probe(Instant now, const std::string& id, Path& path, bool large) {
+  large |= path.needs_large(now);
   path.on_sent(now, ++number_, large);
   outbox_.sends.push_back({id, {Message::Kind::kProbe, number_, large}});
 }
 
 void Prober::probe_one(Instant now) {
   if (targets_.empty()) return;
-  turn_ = (turn_ + 1) % targets_.size();
-  auto& [id, target] = *std::next(targets_.begin(), static_cast<std::ptrdiff_t>(turn_));
-  if (!target.alive) return;
-  // The paths take turns with their large probes, so that a fault is soon seen on one of them.
-  const bool has_turn = now.ms / kCalmLargeEvery.ms % std::ssize(targets_) == std::int64_t(turn_);
-  probe(now, id, target.path, has_turn ? kCalmLargeEvery : Duration{kNever.ms});
+  const bool large = now >= next_large_;
+  if (large) next_large_ = now + kCalmLargeEvery;
+  const std::size_t turn = ++(large ? large_turn_ : turn_) % targets_.size();
+  auto& [id, target] = *std::next(targets_.begin(), static_cast<std::ptrdiff_t>(turn));
+  if (target.alive) probe(now, id, target.path, large);
 }
 
 void Prober::probe_all(Instant now, bool doubtful) {
   for (auto& [id, target] : targets_)
-    if (target.alive) probe(now, id, target.path, kQuickLargeEvery);
+    if (target.alive)
+      probe(now, id, target.path, now >= target.path.last_large() + kQuickLargeEvery);
   if (now < next_report_) return;
   next_report_ = now + kReportEvery;
   Message report{.kind = Message::Kind::kReport, .doubtful = doubtful};

@@ -29,6 +29,7 @@ struct Message {
   bool large = false;        // the sender pads the probe or answer with zeros, to fill a packet
   bool doubtful = false;     // in a report: one of the sender's own paths is doubtful
   Tallies tallies = {};      // in a report
+  Usual usual = {};          // in an answer: the path as the sender knows it
 
   friend bool operator==(const Message&, const Message&) = default;
 };
@@ -75,7 +76,7 @@ class Prober {
     Instant report_ends{};
   };
 
-  void probe(Instant now, const std::string& id, Path& path, Duration large_pause);
+  void probe(Instant now, const std::string& id, Path& path, bool large);
   void probe_one(Instant now);
   void probe_all(Instant now, bool doubtful);
   void judge_self(Instant now);
@@ -86,8 +87,8 @@ class Prober {
   Outbox outbox_;
 
   std::uint16_t number_ = 0;
-  std::size_t turn_ = 0;
-  Instant next_tick_{}, next_report_{}, quick_until_{};
+  std::size_t turn_ = 0, large_turn_ = 0;  // count the calm probes, to pick their targets
+  Instant next_tick_{}, next_large_{}, next_report_{}, quick_until_{};
 
   Impairment impairment_;
   Instant accused_since_ = kNever;  // since when judge() has found this node impaired each time

@@ -13,7 +13,7 @@ constexpr int kBadPercentLeast = 10;
 constexpr int kTimesWorseLeast = 4;
 // With fewer probes, equally lossy paths would often differ fourfold by chance.
 constexpr int kProbesLeast = 50;
-// One pause or one short cut spoils many probes, but touches only three seconds.
+// One pause or cut spoils many probes, but touches at most three seconds: Path excuses longer ones.
 constexpr int kBadSecondsLeast = 4;
 
 std::optional<Tally> tally_of(const Voter& from, std::string_view to) {

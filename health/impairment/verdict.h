@@ -2,7 +2,8 @@
 //
 // A member is impaired if two other voters of its region each find at least a tenth of their probes
 // to it bad, while the share of bad probes between those two is at most a quarter as high. The two
-// must be in different zones, and most zones must have a voter that complains. Pure.
+// must be in different zones, and most zones must have a voter that complains. Where there are
+// fewer than three zones, each voter counts as a zone. Pure.
 #pragma once
 
 #include <cstdint>

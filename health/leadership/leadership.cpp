@@ -319,23 +319,27 @@ void Leadership::hold_writes_for(Instant now, const Transfer& plan) {
 }
 
 void Leadership::catch_up_progress(Instant now) {
+  if (core_.is_pledged()) return abandon_catch_up(now, "`azimuth leave` has begun");
+  if (catch_up_->need == Need::kWell && !core_.impaired)
+    return abandon_catch_up(now, core_.settings.node + " is no longer impaired");
   Transfer& plan = catch_up_->plan;
-  auto [to, obstacle] = successors_.choose(now, plan.named ? plan.to : "", catch_up_->need);
-  if (!to.empty()) {
-    plan.to = to;
-    if (successors_.is_close(to))
-      return hold_writes_for(now, std::exchange(catch_up_, std::nullopt)->plan);
-    const Duration taken = now - catch_up_->since;
-    if (std::min(taken, successors_.stands_still_for(now, to)) < kSuccessorStands &&
-        taken < milliseconds(kSuccessorCatchUpMsMax)) {
-      if (!hands_over_for_ || now < catch_up_->tell_at) return;
-      catch_up_->tell_at = now + seconds(1);
-      return answer_wish(hands_over_for_->by,
-                         {hands_over_for_->wish.id, true, {}, WishStanding::kNotYet});
-    }
-    obstacle = to + " did not catch up in time";
-  }
-  const std::string failure = "to " + plan.to + ": " + obstacle;
+  const auto [to, obstacle] = successors_.choose(now, plan.named ? plan.to : "", catch_up_->need);
+  if (to.empty()) return abandon_catch_up(now, obstacle);
+  plan.to = to;
+  if (successors_.is_close(to))
+    return hold_writes_for(now, std::exchange(catch_up_, std::nullopt)->plan);
+  const Duration taken = now - catch_up_->since;
+  if (std::min(taken, successors_.stands_still_for(now, to)) >= kSuccessorStands ||
+      taken >= milliseconds(kSuccessorCatchUpMsMax))
+    return abandon_catch_up(now, to + " did not catch up in time");
+  if (!hands_over_for_ || now < catch_up_->tell_at) return;
+  catch_up_->tell_at = now + seconds(1);
+  answer_wish(hands_over_for_->by, {hands_over_for_->wish.id, true, {}, WishStanding::kNotYet});
+}
+
+void Leadership::abandon_catch_up(Instant now, const std::string& reason) {
+  const std::string failure = "to " + catch_up_->plan.to + ": " + reason;
+  mover_.placement.prolong_pause(now - catch_up_->since);
   catch_up_.reset();
   event("hand_over_failed", failure);
   on_hand_over_failed(failure);
@@ -349,6 +353,8 @@ std::string Leadership::switch_by_hand(Instant now, std::string_view from, const
     mover_.placement.pin();
     return {};
   }
+  // Only a stopping node asks by itself. It cannot wait for a successor that was chosen at leisure.
+  if (catch_up_ && core_.leaving && !wish.by_hand) abandon_catch_up(now, "the primary stops");
   if (core_.known_of(wish.node).facts.impaired && !core_.impaired) {
     return wish.node +
            " is impaired, and would hand over again at once; to move there all the same, set its "

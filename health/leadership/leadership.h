@@ -58,8 +58,8 @@ class Leadership final : public Consensus {
   //
   // For a switchover or a forced election, the answer only says whether the operation has begun
   // (`accepted`), and view() shows the outcome. If a switchover is abandoned later, a second answer
-  // with WishStanding::kRefused follows. While its successor catches up, the first answer is
-  // repeated each second, with WishStanding::kNotYet.
+  // with WishStanding::kRefused follows. While a successor catches up for a command, an answer
+  // that is `accepted` and has WishStanding::kNotYet comes each second.
   void ask(Instant now, const Wish& wish);
   // What this node tells the others: its setting, unless an operator has named the primary region.
   bool wants_vote() const;
@@ -112,6 +112,7 @@ class Leadership final : public Consensus {
   void tree_progress(Instant now);
   void move_progress(Instant now);
   void catch_up_progress(Instant now);
+  void abandon_catch_up(Instant now, const std::string& reason);
   void membership_progress(Instant now);
 
   // --- operators' commands. A string result says why nothing was begun; empty on success. ---

@@ -34,6 +34,7 @@ namespace {
 constexpr Duration kAllHaveTried = seconds(3);
 // On a lossy path, a few attempts in a row fail by chance. A complaint must then last this long.
 constexpr Duration kNoLongerChance = seconds(20);
+constexpr std::int64_t kLossyFromRenewals = 3;  // unanswered since the complaint began
 // An impaired primary steps down if no healthy member has applied a write of it for this long.
 constexpr Duration kReplicationStands = seconds(5);
 
@@ -56,6 +57,10 @@ std::optional<Move> Mover::wanted_move(Instant now, bool members_change) {
   const Names missing = cut_off(now);
   cut_off_since_ = missing.empty() ? kNever : earlier_of(cut_off_since_, now);
   offered_ = offered_ && !missing.empty();
+  if (missing.empty()) unanswered_before_.clear();
+  for (const std::string& node : missing)
+    unanswered_before_.emplace(node, core_.known_of(node).unanswered);
+  impaired_since_ = core_.impaired && core_.lead ? earlier_of(impaired_since_, now) : kNever;
 
   if (!core_.leads_undisturbed(now) || core_.change || members_change || core_.leaving ||
       core_.restore || core_.is_pledged()) {
@@ -75,8 +80,8 @@ std::optional<Move> Mover::wanted_move(Instant now, bool members_change) {
 // Returns the most urgent move of the primary, if any. For cluster.prefer, see preferred_move().
 std::optional<Move> Mover::needed_move(Instant now, const Names& missing) const {
   const std::string& self = core_.settings.node;
-  if (std::optional<Move> move = impaired_move(now)) return move;
   if (std::optional<Move> move = unreached_move(now, missing)) return move;
+  if (std::optional<Move> move = impaired_move(now)) return move;
   // A primary outside the primary region hands over to a member inside it. To choose that member,
   // it needs fresh reports of who is in sync. Reports from distant voters take time to arrive.
   // So the primary first waits until it has been ready for the length of one lease.
@@ -98,8 +103,9 @@ std::optional<Move> Mover::needed_move(Instant now, const Names& missing) const 
 // reach. If there is none, or a hand-over was already tried (`offered_`), step down instead. Step
 // down only if the nodes in `missing` can elect a new primary.
 std::optional<Move> Mover::unreached_move(Instant now, const Names& missing) const {
-  const bool lossy = std::ranges::all_of(
-      missing, [&](const std::string& node) { return successors_.misses_renewals(now, node); });
+  const bool lossy = std::ranges::all_of(missing, [&](const std::string& node) {
+    return core_.known_of(node).unanswered >= unanswered_before_.at(node) + kLossyFromRenewals;
+  });
   if (now < cut_off_since_ + (lossy ? kNoLongerChance : kAllHaveTried)) return std::nullopt;
   const auto is_better = [&](const std::string& node) {
     return !node.empty() && successors_.unreached_by(node).size() < missing.size();
@@ -118,25 +124,30 @@ std::optional<Move> Mover::unreached_move(Instant now, const Names& missing) con
 // last writes to be merged, only if its writes reach no such member any more.
 std::optional<Move> Mover::impaired_move(Instant now) const {
   if (!core_.impaired) return std::nullopt;
-  Names others = core_.other_voters();
-  std::erase_if(others, [&](const std::string& node) { return !answers(core_, now, node); });
-  const auto is_well = [&](const std::string& node) {
-    const Grant& its = *core_.peers.at(node).grant;
-    return its.has_redis && !its.priority_zero && !its.reluctant &&
-           successors_.unwell(now, node).empty();
-  };
-  const bool stands_still = std::ranges::all_of(others, [&](const std::string& node) {
-    return !is_well(node) || successors_.stands_still_for(now, node) >= kReplicationStands;
+  Names well = core_.other_voters();
+  std::erase_if(well, [&](const std::string& node) {
+    return !answers(core_, now, node) || core_.known_of(node).facts.impaired;
   });
+  const auto may_lead = [&](const std::string& node) {
+    const Grant& its = *core_.peers.at(node).grant;
+    return its.has_redis && !its.priority_zero && !its.reluctant;
+  };
+  const auto advances = [&](const std::string& node) {
+    return may_lead(node) && successors_.stands_still_for(now, node) < kReplicationStands;
+  };
   Event event{kImpairedEvent, core_.settings.node + " is impaired", LogLevel::kWarn};
-  if (stands_still) {
+  if (std::ranges::none_of(well, advances)) {
+    if (!others_can_elect(well, may_lead)) return std::nullopt;
     event.text += ", and its writes reach no healthy member";
-    if (others_can_elect(others, is_well)) return Move{{}, event, Move::Cause::kCutOff};
-  } else if (!successors_.best(now, Successors::Need::kWell, Successors::Lag::kAllowed)
-                  .node.empty()) {
-    return Move{.to = {}, .event = event, .need = Successors::Need::kWell};
+    return Move{{}, event, Move::Cause::kCutOff};
   }
-  return std::nullopt;
+  const Successors::Need need = Successors::Need::kWell;
+  const std::string to = successors_.best(now, need, Successors::Lag::kAllowed).node;
+  // If the successor too was impaired of late, the trouble may be the load, which follows the
+  // primary. So each such move waits longer than the one before, from 7.5 s up to four minutes.
+  const Duration wait{successors_.recovery_of(now, to).ms / 8};
+  if (to.empty() || now < impaired_since_ + wait) return std::nullopt;
+  return Move{.to = {}, .event = event, .need = need};
 }
 
 std::optional<Move> Mover::preferred_move(Instant now) {
@@ -151,6 +162,10 @@ std::optional<Move> Mover::preferred_move(Instant now) {
     const std::size_t rank = place_rank(core_, node);
     if (rank >= own_rank || !core_.known_of(node).facts.member) continue;
     Placement::Candidate each{node, rank, successors_.unfit(now, node, Successors::Need::kWell), 0};
+    if (const Duration wait = successors_.recovery_of(now, node);
+        each.obstacle.empty() && wait.ms != 0)
+      each.obstacle =
+          node + " was impaired, and must be well for " + std::to_string(wait.ms / 1000) + " s";
     if (each.obstacle.empty()) {
       const Grant& its = *core_.peers.at(node).grant;
       each.digest = its.prefer_digest;

@@ -38,7 +38,7 @@ class Successors {
     kOrdinary,
     kMustGo,  // the primary is being removed, so a member with replica-priority 0 may take over
     kInside,  // the successor must be in the primary region, and healthy (not Grant::reluctant)
-    kWell,    // the successor must be healthy, and not have been impaired of late
+    kWell,    // the successor must be healthy, and not impaired
   };
   // Whether a member that lags may be picked. It must then catch up before the hand-over.
   enum class Lag : std::uint8_t { kRefused, kAllowed };
@@ -56,15 +56,13 @@ class Successors {
   void observe(Instant now);
 
   Names unreached_by(std::string_view node) const;
-  // Says that `node` is impaired, or has not been well again for long enough; empty otherwise.
-  std::string unwell(Instant now, const std::string& node) const;
-  // The next three are for the leader. Whether `node` lacks so little that writes may be held for
-  // it.
+  // If `node` has been impaired of late: for how long it must be well to count as recovered. That
+  // is a minute, and twice as long after each relapse. Otherwise 0.
+  Duration recovery_of(Instant now, const std::string& node) const;
+  // At the leader: whether `node` lacks so little that writes may be held for it.
   bool is_close(const std::string& node) const;
-  // For how long `node` has lacked writes without applying any.
+  // At the leader: for how long `node` has lacked writes without applying any.
   Duration stands_still_for(Instant now, const std::string& node) const;
-  // Whether `node` has failed to answer a Renew in the last seconds, as on a lossy path.
-  bool misses_renewals(Instant now, const std::string& node) const;
   // unready() returns why `node` is not healthy and in sync; empty if it is. unfit() does the same,
   // but also requires that `node` has a Redis, is a voter, and has a usable replica-priority.
   std::string unfit(Instant now, const std::string& node, Need need = Need::kOrdinary,
@@ -83,8 +81,7 @@ class Successors {
 
   struct History {
     std::uint64_t offset = 0;
-    Instant heard = kLongAgo;
-    Instant advanced_at = kLongAgo, missed_at = kLongAgo, impaired_at = kLongAgo;
+    Instant advanced_at = kLongAgo, impaired_at = kLongAgo;
     bool impaired = false;
     Duration recovery{};  // how long the member must be well after `impaired_at`
   };
@@ -130,6 +127,8 @@ class Placement {
   // Call after attempting a move, unless on_tick() chose that move. Starts a pause (is_paused()).
   // The first pause lasts for `first`. Each further attempt doubles the pause.
   void pause_after_attempt(Instant now, Duration first);
+  // Call when an attempt has failed only after `taken`, so that the pause still follows it.
+  void prolong_pause(Duration taken) { paused_until_ = paused_until_ + taken; }
   // Whether a move must still wait. An `urgent` move (one that ends an outage) waits 60 s at most.
   bool is_paused(Instant now, bool urgent) const {
     return now < paused_until_ && (!urgent || now < attempted_at_ + seconds(60));
@@ -188,7 +187,9 @@ class Mover {
 
   const Core& core_;
   const Successors& successors_;
-  Instant cut_off_since_ = kNever;
+  Instant cut_off_since_ = kNever, impaired_since_ = kNever;
+  // For each node that cannot reach this primary, Peer::unanswered when it first said so.
+  std::map<std::string, std::int64_t> unanswered_before_;
   bool offered_ = false;  // a hand-over was already tried because nodes cannot reach this primary
   Instant unready_at_ = kLongAgo;
 };

@@ -43,7 +43,7 @@ std::optional<GroupState> SaveBarrier::take_save() {
   return running_->outbox.save;
 }
 
-void SaveBarrier::on_saved() {
+void SaveBarrier::end_save() {
   if (!running_) return;
   state_ = std::move(*running_->outbox.save);
   release(std::move(running_->outbox), running_->view);
@@ -59,17 +59,31 @@ void SaveBarrier::release(LeadershipOutbox outbox, const GroupView& view) {
 }
 
 LeadershipOutbox SaveBarrier::take() {
+  if (holds()) follow_lease((next_ ? next_ : running_)->view);
   if (running_) pass_lease(*running_);
   if (next_) pass_lease(*next_);
   ready_.order = order_.value_or(RedisOrder{});
   return std::exchange(ready_, {});
 }
 
+// A lease that the node acts on grows with the latest grants, and ends as soon as it is given up.
+void SaveBarrier::follow_lease(const GroupView& latest) {
+  if (!view_.leading) return;
+  if (latest.leading && latest.epoch == view_.epoch) {
+    view_.lease_until = latest.lease_until;
+    return;
+  }
+  view_.leading = view_.leader_ready = view_.handing_over = false;
+  view_.leader = view_.successor = "";
+  view_.lease_until = {};
+  view_.why = latest.why;
+  ready_.view_changed = true;
+  if (order_->kind == OrderKind::kLead) order_ = order_->withheld();
+}
+
 // The lease's messages never wait, since they would be outdated afterwards. Those that cannot pass
 // are dropped, and Leadership sends new ones after the save.
 void SaveBarrier::pass_lease(Batch& batch) {
-  if (view_.leading && batch.view.leading && batch.view.epoch == view_.epoch)
-    view_.lease_until = later_of(view_.lease_until, batch.view.lease_until);
   for (LeadershipOutbox::Send& send : std::exchange(batch.outbox.sends, {})) {
     bool passes = true;
     if (auto* const renew = std::get_if<Renew>(&send.message)) {

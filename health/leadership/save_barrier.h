@@ -1,6 +1,6 @@
 // Holds back what Leadership has decided until the state that it depends on is on the disk.
 //
-//   Leadership --add()--> next save --> running save --on_saved()--> take() --> network, Redis
+//   Leadership --add()--> next save --> running save --end_save()--> take() --> network, Redis
 //
 // Invariant: messages, results, the order to Redis and the view leave in their order, and only
 // after the state from which they were made is saved (I1, I3). Only the lease passes a running
@@ -24,7 +24,7 @@ class SaveBarrier {
   std::optional<GroupState> take_save();
   // Ends the running save, if there is one. If the save has failed, the caller must not act on
   // take() until a later one succeeds.
-  void on_saved();
+  void end_save();
   // Whether anything waits for the disk. Pass this on to Leadership::set_saving().
   bool holds() const { return running_ || next_; }
 
@@ -42,6 +42,7 @@ class SaveBarrier {
   };
 
   void release(LeadershipOutbox outbox, const GroupView& view);
+  void follow_lease(const GroupView& latest);
   void pass_lease(Batch& batch);
   // Each removes from a message what is not saved yet. False: the message cannot be sent at all.
   bool cut_down(Renew& renew) const;

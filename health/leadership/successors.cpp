@@ -17,7 +17,6 @@ namespace {
 // How long a peer's report of the nodes that it cannot reach stays valid. This covers three of the
 // peer's connection attempts, which are two seconds apart (proxy/group/network/port_watch.h).
 constexpr Duration kReportLasts = seconds(6);
-constexpr Duration kMissedLately = seconds(3);
 // A hand-over holds writes for a second at most. On a thin line, far less than
 // kHandOverLagBytesMax takes longer. So a successor is close only if it lacks next to nothing of
 // what is this old.
@@ -87,13 +86,10 @@ void Successors::observe(Instant now) {
           relapses ? std::min(its.recovery + its.recovery, kRecoveryMost) : kRecoveryLeast;
     }
     if (its.impaired) its.impaired_at = now;
-    const Instant heard = std::exchange(its.heard, known.heard);
     if (!core_.lead || !core_.lead->ready || !known.grant) {
       its.advanced_at = later_of(its.advanced_at, core_.lead ? core_.lead->since : now);
       continue;
     }
-    if (heard != kLongAgo && (known.heard - heard).ms > core_.times.renew.ms * 3 / 2)
-      its.missed_at = now;
     const bool advances = std::exchange(its.offset, known.grant->offset) != known.grant->offset;
     if (advances || (known.grant->in_sync && its.offset >= core_.redis.offset))
       its.advanced_at = now;
@@ -108,12 +104,9 @@ Successors::History Successors::history_of(const std::string& node) const {
   return found == histories_.end() ? History{} : found->second;
 }
 
-std::string Successors::unwell(Instant now, const std::string& node) const {
-  if (core_.known_of(node).facts.impaired) return node + " is impaired";
+Duration Successors::recovery_of(Instant now, const std::string& node) const {
   const History its = history_of(node);
-  if (now >= its.impaired_at + its.recovery) return {};
-  return node + " was impaired, and must be well for " + std::to_string(its.recovery.ms / 1000) +
-         " s";
+  return now < its.impaired_at + its.recovery ? its.recovery : Duration{};
 }
 
 // A report from another region is old when it arrives. That delay must not count as lag.
@@ -134,10 +127,6 @@ bool Successors::is_close(const std::string& node) const {
 
 Duration Successors::stands_still_for(Instant now, const std::string& node) const {
   return now - history_of(node).advanced_at;
-}
-
-bool Successors::misses_renewals(Instant now, const std::string& node) const {
-  return now < history_of(node).missed_at + kMissedLately;
 }
 
 // An impaired node's failures to connect are its own fault, and do not count against `node`.
@@ -163,7 +152,7 @@ std::string Successors::unfit(Instant now, const std::string& node, Need need, L
                        is_outside(core_, core_.settings.node) || !core_.redis.disk_trouble.empty();
   if (known.grant && known.grant->priority_zero && !core_.redis.priority_zero && !must_go)
     return "the Redis of " + node + " has replica-priority 0";
-  if (need == Need::kWell && !unwell(now, node).empty()) return unwell(now, node);
+  if (need == Need::kWell && known.facts.impaired) return node + " is impaired";
   if (core_.state.electorate.has(node)) return unready(now, node, lag);
   if (!is_outside(core_, node)) return node + " does not vote";
   return node + " does not vote, as the primary region is " + core_.state.electorate.region +
@@ -192,10 +181,13 @@ std::string Successors::unready(Instant now, const std::string& node, Lag lag) c
 Successors::Pick Successors::best(Instant now, Need need, Lag lag) const {
   const auto rank = [&](const std::string& node) {
     const Peer& known = core_.peers.at(node);
-    return std::tuple(!known.facts.impaired, is_close(node), !known.grant->priority_zero,
+    // The neighbour of an impaired primary may only lack its verdict.
+    const bool shares_trouble = core_.impaired && known.facts.zone == core_.settings.zone;
+    return std::tuple(!known.grant->priority_zero, !known.facts.impaired, !shares_trouble,
                       -std::ssize(unreached_by(node)), -std::ssize(too_old_for(core_, node)),
-                      unwell(now, node).empty(), SIZE_MAX - place_rank(core_, node),
-                      -known.facts.slow_save.ms, known.grant->offset);
+                      -recovery_of(now, node).ms, is_close(node),
+                      SIZE_MAX - place_rank(core_, node), -known.facts.slow_save.ms,
+                      known.grant->offset);
   };
   const std::string& region = core_.state.electorate.region;
   const bool inside = need == Need::kInside;
@@ -214,7 +206,12 @@ Successors::Pick Successors::best(Instant now, Need need, Lag lag) const {
 Successors::Pick Successors::choose(Instant now, const std::string& to, Need need) const {
   if (to.size() > kNameBytesMax) return {{}, "no node has such a name"};
   if (std::string busy = why_no_hand_over(core_, now); !busy.empty()) return {{}, std::move(busy)};
-  if (to.empty()) return best(now, need, Lag::kAllowed);
+  if (to.empty()) {
+    // A primary that stops, or cannot write, has no time to wait for the best successor.
+    const bool hurries = core_.leaving || !core_.redis.disk_trouble.empty();
+    Pick pick = hurries ? best(now, need) : Pick{};
+    return pick.node.empty() ? best(now, need, Lag::kAllowed) : pick;
+  }
   if (core_.is_self(to)) return {{}, to + " is the primary already"};
   if (std::string flaw = unfit(now, to, need, Lag::kAllowed); !flaw.empty())
     return {{}, std::move(flaw)};

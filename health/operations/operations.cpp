@@ -148,12 +148,17 @@ void Operations::Pending::put_off(Instant now, const std::string& why) {
 
 void Operations::Pending::on_reply(Instant now, const WishResult& reply) {
   const bool not_yet = reply.standing == WishStanding::kNotYet;
+  if (reply.accepted && not_yet) {
+    // A successor is still catching up, and the primary limits how long that may take.
+    const OperationTimes times = times_of(kind);
+    deadline = later_of(deadline, now + times.patience);
+    if (times.repeats) retry_until = later_of(retry_until, now + times.retry_for);
+    return;
+  }
   switch (kind) {
     case OperationKind::kSwitchOver:
     case OperationKind::kForce:  // success shows in the view
       if (!reply.accepted && is_asked()) put_off(now, reply.text);
-      // The successor is still catching up, and the primary limits how long that may take.
-      if (reply.accepted && not_yet && is_asked()) deadline = now + times_of(kind).patience;
       return;
     case OperationKind::kMemberChange:
     case OperationKind::kRegionMove:

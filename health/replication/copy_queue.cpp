@@ -112,7 +112,7 @@ void CopyQueue::on_over(Instant now, CopyId id, bool whole) {
   if (copy->state == CopyState::kCopies) {
     ++(whole ? counts_.full : counts_.broken);
     if (whole) failures_.erase(copy->node);
-    if (whole) note_fall(now, *copy);
+    if (!copy->ended) note_fall(now, *copy);
     if (!whole && !copy->ended) ++failures_[copy->node];
     if (whole && dataset_bytes_ != 0 && copy->progress.bytes() != 0) {
       copied_per_byte_ =

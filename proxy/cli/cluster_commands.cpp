@@ -222,8 +222,7 @@ void add_cluster_commands(Commands& commands) {
     const AskedNode node("switchover", address);
     warn_of_differences(node, node.status_before());
     const std::string query = successor.empty() ? "" : "?to=" + percent_encoded(successor);
-    return node.run_wish("/switchover" + query, print_primary, {},
-                         AskedNode::kWishTimeoutMs + kSuccessorCatchUpMsMax);
+    return node.run_wish("/switchover" + query, print_primary);
   });
 
   Command& elect =

@@ -76,9 +76,9 @@ Group::Group(uv_loop_t* loop, const Settings& settings, Membership membership, L
       gossip_(first_record(settings, membership_), gossip_times(*settings.cluster), now),
       leadership_(leadership_settings(settings, gossip_.self()), membership_.saved,
                   membership_.boot, now),
-      saved_(membership_.saved.value_or(GroupState{})),
+      barrier_(membership_.saved.value_or(GroupState{})),
       back_pressure_(settings.back_pressure),
-      participation_(*membership_.file, saved_),
+      participation_(*membership_.file, barrier_),
       messenger_(
           settings.cluster->name, settings.peer->address,
           KeyRing(std::move(membership_.keys), std::exchange(membership_.former_keys, {}), now),
@@ -129,7 +129,7 @@ void Group::start(const TlsContexts& tls) {
 
 GroupSight Group::sight() const {
   return {gossip_.self(), gossip_.nodes(), published_, redis_.address(),
-          is_sidecar() ? sidecar_.history() : saved_.state().forks};
+          is_sidecar() ? sidecar_.history() : barrier_.state().forks};
 }
 
 // --- the turn ------------------------------------------------------------------------------------
@@ -137,7 +137,7 @@ GroupSight Group::sight() const {
 void Group::run_round(Instant now) {
   operations_.ask_due(now, published_);
   count_pods(now);  // the takeover must see a new size before leadership does
-  topology_stale_ |= takeover_.on_round(now, saved_.state(), published_);
+  topology_stale_ |= takeover_.on_round(now, barrier_.state(), published_);
   share_facts(now);
   take_gossip(now);
   watch_ports(now);
@@ -189,7 +189,7 @@ void Group::share_facts(Instant now) {
     record.sentinels = !redis_.bypass().found().sentinels.empty();
     record.members_differ = config_.standing().members_differ;
     // Only a Redis whose data is complete enough for it to be elected may be read.
-    const bool intact = saved_.state().intact_run_id == facts.run_id;
+    const bool intact = barrier_.state().intact_run_id == facts.run_id;
     record.readable = intact && is_readable(facts, published_);
     if (will_stop_ && !published_.leading) {
       record.readable = record.redis_ready = false;
@@ -198,7 +198,7 @@ void Group::share_facts(Instant now) {
     }
   }
   record.begin = record.after = 0;
-  const std::vector<Fork>& forks = saved_.state().forks;
+  const std::vector<Fork>& forks = barrier_.state().forks;
   if (published_.leading && !forks.empty() && forks.back().epoch == published_.epoch) {
     record.begin = forks.back().begin;
     record.after = forks.size() > 1 ? forks[forks.size() - 2].epoch : 0;
@@ -207,9 +207,9 @@ void Group::share_facts(Instant now) {
   record.leader = published_.leader;
   record.wants_vote = leadership_.wants_vote();
   share_condition(now, record);
-  record.has_state = saved_.state().electorate.version > 0;
+  record.has_state = barrier_.state().electorate.version > 0;
   if (!is_sidecar()) {
-    record.founding = saved_.state().founding;
+    record.founding = barrier_.state().founding;
   } else {
     sidecar_.choose_group(published_, record);
   }
@@ -233,7 +233,7 @@ void Group::share_condition(Instant now, NodeRecord& record) {
 // The port under which a replica without its link may still be read, or 0. An election changes
 // nothing of what it holds, until it follows the winner or is promoted.
 std::uint16_t Group::held_port() const {
-  const GroupState& state = saved_.state();
+  const GroupState& state = barrier_.state();
   if (state.forks.empty() || state.restoring || published_.removed) return 0;
   if (state.leader == state.node) return redis_.held_port(state.forks.back().epoch);
   const bool stays = state.promised > state.accepted || redis_.follows(published_.epoch);
@@ -250,10 +250,14 @@ void Group::take_gossip(Instant now) {
 }
 
 void Group::take_leadership(Instant now) {
-  saved_.add(leadership_.take_outbox(), leadership_.view());
-  participation_.save(now);
-  const LeadershipOutbox outbox = saved_.take();
-  if (leadership_.set_saving(now, saved_.holds())) turns_.request_round();
+  barrier_.add(leadership_.take_outbox(), leadership_.view());
+  const Instant other_save = earlier_of(config_.saving_since(), merges_.saving_since());
+  participation_.save(now, other_save);
+  const LeadershipOutbox outbox = barrier_.take();
+  // A promotion waits for the other saves too (order()).
+  const bool waits =
+      participation_.is_saving() || (other_save != kNever && !barrier_.view().leader_ready);
+  if (leadership_.set_saving(now, waits, barrier_.state().promised)) turns_.request_round();
   // A lease that was given up must be dropped before other nodes hear of that.
   set_lease();
   for (const Event& event : outbox.events) {
@@ -295,8 +299,8 @@ void Group::order(Instant now, const RedisOrder& wanted) {
   const bool waits = !has_say() || (wanted.kind == OrderKind::kLead && !may_lead());
   RedisOrder now_wanted =
       merges_.on_round(waits ? wanted.withheld() : wanted,
-                       {now, redis_.control(), saved_.view(), saved_.state().forks, *topology_,
-                        gossip_, saved_.state()});
+                       {now, redis_.control(), barrier_.view(), barrier_.state().forks, *topology_,
+                        gossip_, barrier_.state()});
   if (defective(Defect::kTailOverwritten)) now_wanted = wanted;
   if (redis_.order(std::move(now_wanted))) topology_stale_ = true;
   route_tunnel();
@@ -304,9 +308,9 @@ void Group::order(Instant now, const RedisOrder& wanted) {
 
 // A node without a say reports to no leader, and is none.
 void Group::share_view() {
-  const GroupView& view = is_sidecar() ? published_ : saved_.view();
+  const GroupView& view = is_sidecar() ? published_ : barrier_.view();
   const bool peers_changed = std::exchange(peers_changed_, false);
-  const bool adopted = saved_.state().adopted;
+  const bool adopted = barrier_.state().adopted;
   if (has_say()) return config_.on_group(view, adopted, peers_changed);
   GroupView vacant = view;
   vacant.leader.clear();
@@ -314,11 +318,11 @@ void Group::share_view() {
 }
 
 void Group::route_tunnel() {
-  redis_.route_tunnel(saved_.view(), messenger_, hooks_.set_tunnel_source);
+  redis_.route_tunnel(barrier_.view(), messenger_, hooks_.set_tunnel_source);
 }
 
 void Group::set_lease() {
-  const GroupView& view = saved_.view();
+  const GroupView& view = barrier_.view();
   if (!takeover_.forwards() && lease_.holds(0)) lease_.set_process(Lease::kNoProcess);
   if (view.leading && has_say()) {
     lease_.quorum.set(view.epoch, std::max<std::size_t>(view.quorum_copies, 1) - 1, view.counted);
@@ -338,7 +342,7 @@ void Group::set_lease() {
 void Group::publish(Instant now) {
   GroupView fresh = is_sidecar()
                         ? view_by_gossip(gossip_.nodes(), published_.epoch, gossip_.self().founding)
-                        : saved_.view();
+                        : barrier_.view();
   if (has_left() || (is_pledged() && !fresh.leader_ready)) fresh = view_after_leaving();
   if (is_sidecar()) {
     const NodeRecord* voter = sidecar_.explain_vacancy(now, fresh, has_say(), random_);
@@ -368,7 +372,7 @@ void Group::publish(Instant now) {
   topology.fed_epoch = feeds ? published_.epoch : 0;
   topology.merged = merges_.news().tails();
   // Without a primary, `eventual` reads would go to a Redis that may hold an untaken backup.
-  if (saved_.state().restoring && topology.vacant() && topology.local >= 0) {
+  if (barrier_.state().restoring && topology.vacant() && topology.local >= 0) {
     topology.members[static_cast<std::size_t>(topology.local)].answers_alike = false;
   }
   takeover_.route(topology);
@@ -472,9 +476,7 @@ const RedisPilot* Group::pilot() const {
   return redis_.started() && !has_left() ? &redis_.control().pilot() : nullptr;
 }
 
-bool Group::has_stopped() const {
-  return (!saved_.holds() || has_left()) && (!redis_.started() || redis_.control().pilot().left());
-}
+bool Group::has_stopped() const { return !redis_.started() || redis_.control().pilot().left(); }
 
 void Group::close() {
   if (turns_.closing()) return;

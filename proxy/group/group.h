@@ -151,7 +151,7 @@ class Group {
   void end_restore();
   RestoreProgress restore_progress() const;
   const GroupView& view() const { return published_; }
-  const GroupState& state() const { return saved_.state(); }
+  const GroupState& state() const { return barrier_.state(); }
   bool is_voter() const { return published_.electorate.has(gossip_.self().id); }
   // True if this node is the primary or is being promoted. False after `azimuth leave`.
   bool leading() const { return published_.leading && !has_left(); }
@@ -266,7 +266,7 @@ class Group {
   // The state machines of health/, which make the decisions.
   Gossip gossip_;
   Leadership leadership_;
-  SaveBarrier saved_;  // as much of leadership_'s view and state as is on disk, and may be acted on
+  SaveBarrier barrier_;  // has the view and the state of leadership_ that may be acted on
   BackPressure back_pressure_;
   Operations operations_;
 

@@ -12,8 +12,12 @@ constexpr Duration kIdTakenFor = seconds(5);
 constexpr Duration kTryLasts = seconds(2);
 constexpr Duration kSlowSave = milliseconds(500);
 constexpr Duration kSlowSaveShown = seconds(600);
-// A disk whose last save was slow gets three times as long before it counts as hanging.
 constexpr Duration kSaveHangsMost = seconds(30);
+
+void log_not_saved(const std::string& reason) {
+  log_error("state_not_saved",
+            {{"reason", reason}, {"effect", "meanwhile it cannot vote or be the primary"}});
+}
 
 }  // namespace
 
@@ -26,22 +30,32 @@ std::string Participation::why_no_say() const {
   return "what it must not forget cannot be saved to " + file_.path();
 }
 
-void Participation::save(Instant now) {
+Participation::~Participation() {
+  disk_ = {};  // waits for the running save
+  barrier_.end_save();
+  if (std::optional<GroupState> state = barrier_.take_save()) queued_ = std::move(state);
+  if (queued_) (void)file_.save(*queued_);
+}
+
+void Participation::save(Instant now, Instant other_save) {
   collect(now);
+  busy_since_ = earlier_of(disk_.since(), other_save);
+  watch_hanging(now);
+  // Without a say nothing is sent anyway, and the node's clients should learn of a new primary. So
+  // the barrier then holds nothing back.
+  failing_ |= hangs_ && barrier_.holds();
+  if (failing_) barrier_.end_save();
   if (std::optional<GroupState> state = barrier_.take_save()) queued_ = std::move(state);
   if (queued_ && !disk_.pending() && now >= retry_at_) {
     writing_ = std::exchange(queued_, std::nullopt);
-    started_ = now;
     disk_.start([&file = file_, state = *writing_] { return file.save(state); });
     collect(now);
   }
-  // Without a say nothing is sent anyway, and the node's clients should learn of a new primary.
-  if (failing_) barrier_.on_saved();
+  if (failing_) barrier_.end_save();
 }
 
 bool Participation::can_save(Instant now) {
   if (!disk_.pending() && !queued_) {
-    started_ = now;
     disk_.start([&file = file_] { return file.rewrite_state(); });
     collect(now);
   }
@@ -49,47 +63,46 @@ bool Participation::can_save(Instant now) {
 }
 
 void Participation::collect(Instant now) {
-  if (!disk_.pending()) return;
-  const Duration taken = now - started_;
+  const Duration taken = now - disk_.since();
   const std::optional<Outcome> saved = disk_.take_result();
-  if (!saved) {
-    const Duration limit = std::clamp(Duration{3 * last_.took.ms}, kSaveHangs, kSaveHangsMost);
-    if (barrier_.holds() && taken >= limit)
-      fail(now,
-           "the disk of " + file_.path() + " hangs, for " + std::to_string(taken.ms) + " ms now");
-    return;
-  }
-  if (taken >= kSlowSave && (last_.took < kSlowSave || now >= last_.ended + kSlowSaveShown))
+  if (!saved) return;
+  if (taken >= kSlowSave && last_slow_save(now).ms == 0)
     log_warning("disk_slow", {{"file", file_.path()}, {"save_ms", taken.ms}});
   last_ = {now, taken, saved->ok()};
   std::optional<GroupState> written = std::exchange(writing_, std::nullopt);
   if (!written) return;
-  if (!saved->ok()) {
-    if (!queued_) queued_ = std::move(written);
-    retry_at_ = now + kSaveAgain;
-    return fail(now, saved->error().message);
+  barrier_.end_save();
+  if (saved->ok()) {
+    if (!queued_ && std::exchange(failing_, false))
+      log_info("state_saved", {{"file", file_.path()}});
+    return;
   }
-  barrier_.on_saved();
-  if (!queued_ && std::exchange(failing_, false)) log_info("state_saved", {{"file", file_.path()}});
-}
-
-void Participation::fail(Instant now, const std::string& reason) {
-  barrier_.on_saved();
+  if (!queued_) queued_ = std::move(written);
+  retry_at_ = now + kSaveAgain;
   if (std::exchange(failing_, true) && now < failure_logged_at_ + seconds(1)) return;
   failure_logged_at_ = now;
-  log_error("state_not_saved",
-            {{"reason", reason}, {"effect", "meanwhile it cannot vote or be the primary"}});
+  log_not_saved(saved->error().message);
+}
+
+// A disk that is known to be slow gets three times as long as its last save took.
+void Participation::watch_hanging(Instant now) {
+  const Duration limit = std::clamp({3 * last_slow_save(now).ms}, kSaveHangs, kSaveHangsMost);
+  if (!std::exchange(hangs_, now >= busy_since_ + limit) && hangs_)
+    log_not_saved("the disk of " + file_.path() + " hangs");
 }
 
 Instant Participation::next_wakeup(Instant now) const {
   return queued_ && !disk_.pending() ? retry_at_ : disk_.next_wakeup(now);
 }
 
+Duration Participation::last_slow_save(Instant now) const {
+  return last_.took >= kSlowSave && now < last_.ended + kSlowSaveShown ? last_.took : Duration{};
+}
+
 Duration Participation::slow_save(Instant now) const {
   // Whole seconds for a save that still runs, because each change is news for all nodes.
-  const Duration running = disk_.pending() ? seconds((now - started_).ms / 1000) : Duration{};
-  const bool was_slow = last_.took >= kSlowSave && now < last_.ended + kSlowSaveShown;
-  return std::max(running, was_slow ? last_.took : Duration{});
+  const Duration running = seconds((now - earlier_of(now, busy_since_)).ms / 1000);
+  return std::max(running, last_slow_save(now));
 }
 
 // Two nodes with one id are a voter that can vote twice, so the one that gossip silences loses its

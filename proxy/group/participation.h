@@ -22,14 +22,19 @@ class Participation {
  public:
   // `file` and `barrier` must outlive this object.
   Participation(StateFile& file, SaveBarrier& barrier) : file_(file), barrier_(barrier) {}
+  // Waits until the newest state is saved, which may record an orderly stop.
+  ~Participation();
 
-  bool has_say() const { return !failing_ && !id_taken_ && !stopping_ && !after_leave_; }
+  bool has_say() const { return !failing_ && !hangs_ && !id_taken_ && !stopping_ && !after_leave_; }
   // For operators. Meaningful only while has_say() is false.
   std::string why_no_say() const;
 
   // Saves what the barrier waits for, and tells the barrier when that is done. Call in every turn.
-  // After a failure, later calls retry at intervals, with the newest state only.
-  void save(Instant now);
+  // After a failure, later calls retry at intervals, with the newest state only. `other_save` is
+  // when the oldest running save of another vital file began, or kNever. It may hang just as well.
+  void save(Instant now, Instant other_save);
+  // Whether a state is on its way to the disk.
+  bool is_saving() const { return barrier_.holds() || writing_; }
   // Tries the disk by rewriting the state. Returns whether that, or a recent try, has worked.
   bool can_save(Instant now);
   // When save() should be called again.
@@ -51,20 +56,22 @@ class Participation {
 
  private:
   void collect(Instant now);
-  void fail(Instant now, const std::string& reason);
+  void watch_hanging(Instant now);
+  Duration last_slow_save(Instant now) const;
 
   StateFile& file_;
   SaveBarrier& barrier_;
   BackgroundSave disk_;
   std::optional<GroupState> queued_;
   std::optional<GroupState> writing_;  // unset while `disk_` is idle, or only tries the disk
-  Instant started_{};                  // the job of `disk_`
+  Instant busy_since_ = kNever;        // when the oldest running save of any vital file began
   struct {
     Instant ended{};
     Duration took{};
     bool worked = false;
   } last_;
-  bool failing_ = false;
+  bool failing_ = false;  // the barrier has released a state that is not on disk
+  bool hangs_ = false;
   Instant retry_at_{};
   Instant failure_logged_at_{};
   bool id_taken_ = false;

@@ -122,13 +122,12 @@ std::vector<std::string> avoided_members(const GroupSight& sight) {
   std::erase_if(impaired, [&](const NodeRecord* each) {
     return !each->impairment.avoided || !is_heeded(sight, *each);
   });
-  if (impaired.empty()) return {};
-  const NodeRecord* const worst = std::ranges::min(impaired, {}, [](const NodeRecord* each) {
-    return std::tuple(-each->impairment.percent, each->zone, each->region);
-  });
   std::vector<std::string> ids;
   for (const NodeRecord* each : impaired) {
-    if (each->zone == worst->zone && each->region == worst->region) ids.push_back(each->id);
+    const NodeRecord* const worst = std::ranges::min(impaired, {}, [&](const NodeRecord* other) {
+      return std::tuple(other->region != each->region, -other->impairment.percent, other->zone);
+    });
+    if (each->zone == worst->zone) ids.push_back(each->id);
   }
   return ids;
 }

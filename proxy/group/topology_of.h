@@ -30,8 +30,9 @@ struct GroupSight {
 };
 
 // The ids of the members that other nodes do not read from, and that DNS and Sentinel answers leave
-// out: the impaired members of the worst zone (I17). That zone has the highest share of bad probes,
-// or the first name among equals. Avoiding several zones could overload the remaining ones.
+// out: the impaired members of each region's worst zone (I17). That zone has the highest share of
+// bad probes, or the first name among equals. Avoiding several zones could overload the remaining
+// ones.
 std::vector<std::string> avoided_members(const GroupSight& sight);
 // The warnings about impaired members and slow disks, this node included.
 Findings health_findings(const GroupSight& sight);

@@ -64,7 +64,8 @@ struct Reported {
 class AskedNode {
  public:
   using TakeStatus = std::function<void(const Json& status)>;
-  static constexpr uint32_t kWishTimeoutMs = 15'000;  // longer than the node itself waits
+  // Longer than the node itself waits.
+  static constexpr uint32_t kWishTimeoutMs = 15'000 + kSuccessorCatchUpMsMax;
 
   // `command` is the name that its messages begin with.
   AskedNode(const char* command, std::string address);

@@ -59,14 +59,31 @@ TEST_CASE("I17: an impaired member comes last, but still takes over if no other 
   }
 }
 
-TEST_CASE("I17: trouble that follows the primary does not drive it round in circles") {
+TEST_CASE("I17: trouble that follows the primary moves it less and less often") {
   World world;
   three(world);
-  for (int turn = 0; turn < 5; ++turn) {
-    world.impaired = {world.leader()};
-    world.run(10'000);
-  }
-  CHECK(world.count("hand_over") == 2);
+  const auto moves_in_a_minute = [&] {
+    const std::size_t before = world.count("hand_over");
+    for (const std::int64_t end = world.now() + 60'000; world.now() < end;
+         world.run_to_next_event(50))
+      world.impaired = {world.leader()};
+    return world.count("hand_over") - before;
+  };
+  CHECK(moves_in_a_minute() >= 3);
+  moves_in_a_minute();
+  moves_in_a_minute();
+  CHECK(moves_in_a_minute() <= 1);
+}
+
+TEST_CASE("I17: the primary leaves its zone although only its impaired neighbour has all writes") {
+  World world;
+  for (const char* id : {"a1", "a2", "b3", "c4", "d5"}) world.add(id, true, 5);
+  for (const char* id : {"a1", "a2", "b3", "c4", "d5"}) world.start(id);
+  REQUIRE(world.run_until_settled());
+  world.lags = {{"b3", 600'000}, {"c4", 600'000}, {"d5", 600'000}};
+  REQUIRE(world.write("only in the zone"));
+  world.impaired = {"a1", "a2"};
+  CHECK(comes_to_lead(world, "b3", 20'000));
 }
 
 TEST_CASE("I17: an impaired primary steps down only when its writes reach no healthy member") {

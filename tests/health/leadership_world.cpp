@@ -125,7 +125,7 @@ LeadershipOutbox World::pass_barrier(Node& node, LeadershipOutbox outbox) const 
   std::optional<GroupState> saved;
   if (node.saving && now_ >= node.saved_at) {
     saved.swap(node.saving);
-    node.barrier->on_saved();
+    node.barrier->end_save();
   }
   if (std::optional<GroupState> next = node.barrier->take_save()) {
     node.saving = std::move(next);
@@ -183,7 +183,9 @@ void World::collect(const std::string& id) {
     node.redis.order = out.order;
     node.redis.order_at = now_;
   }
-  if (node.barrier && node.machine->set_saving(Instant{now_}, node.barrier->holds())) collect(id);
+  if (node.barrier && node.machine->set_saving(Instant{now_}, node.barrier->holds(),
+                                               node.barrier->state().promised))
+    collect(id);
 }
 
 // Takes the answer that comes at once out of the node's results. A wish that is passed on to the

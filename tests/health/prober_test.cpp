@@ -149,6 +149,21 @@ TEST_CASE("I17: a line that has always been long, or never carried a large packe
   CHECK(zones.run(40'000).empty());
 }
 
+TEST_CASE("I17: a restart on a bad day does not make that day usual") {
+  Zones zones({"a", "b", "c"});
+  zones.run(5000);
+  zones.lines['a'] =
+      GENERATE(Line{.delay_ms = 100}, Line{.delay_ms = 1500}, Line{.drops_large = true});
+  for (const char* id : {"b", "a", "c"}) {
+    zones.probers[id] = {};
+    zones.records[id].address += "'";
+    ++zones.records[id].boot;
+    zones.spread_records();
+    zones.run(25'000);
+    CHECK(zones.run(100) == Ids{"a"});
+  }
+}
+
 TEST_CASE("I17: a process that was stopped once is not impaired, but a starved one is") {
   Zones zones({"a", "b", "c"});
   zones.run(5000);
@@ -159,7 +174,7 @@ TEST_CASE("I17: a process that was stopped once is not impaired, but a starved o
     zones.stopped.clear();
     CHECK(zones.run(12'000).empty());
   }
-  for (int cycle = 0; cycle < 50; ++cycle) {
+  for (int cycle = 0; cycle < 60; ++cycle) {
     zones.stopped = "a";
     zones.run(160);
     zones.stopped.clear();

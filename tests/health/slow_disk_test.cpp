@@ -55,7 +55,7 @@ TEST_CASE("I1: each decision leaves after its own save, and not after an earlier
     CHECK(early.order.kind == OrderKind::kFence);
   }
   for (const std::uint64_t epoch : {2U, 3U}) {
-    barrier.on_saved();
+    barrier.end_save();
     CHECK(barrier.take_save().has_value() == (epoch == 2));
     const LeadershipOutbox outbox = barrier.take();
     REQUIRE(outbox.sends.size() == 1);

@@ -69,8 +69,9 @@ TEST_CASE("a note comes back as it was, and nonsense is none") {
   const std::string bytes = encode(note);
   CHECK(decode_sync_note(bytes) == note);
   CHECK(decode_sync_note(bytes + "more of a newer release") == note);
-  // Older ones do not say whether the replica is too old, nor whether the share is an estimate.
-  const std::size_t former = bytes.size() - 2;
+  // Older ones do not say why the copy waits, nor whether the share is an estimate.
+  const std::size_t former = bytes.size() - 3;
+  CHECK(decode_sync_note(bytes.substr(0, former + 2)) == note);
   CHECK(decode_sync_note(bytes.substr(0, former + 1)) == note);
   CHECK(decode_sync_note(bytes.substr(0, former)) == note);
   for (std::size_t n = 0; n < former; ++n) CHECK_FALSE(decode_sync_note(bytes.substr(0, n)));

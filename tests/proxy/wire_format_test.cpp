@@ -430,7 +430,8 @@ TEST_CASE("the probes between members keep their bytes") {
                                v.n(),
                                v.flag(),
                                v.flag(),
-                               {{v.text(), {v.n(), v.n(), v.n(), v.n(), v.n()}}}};
+                               {{v.text(), {v.n(), v.n(), v.n(), v.n(), v.n()}}},
+                               {v.n(), v.flag()}};
   };
   pin_value("probe", report, impairment::decode);
 }

@@ -46,9 +46,10 @@ class Consensus : private ConsensusState {
   void ask_again(Instant now, std::string_view node);
   // What this node's own gossip record says of it, as in PeerFacts.
   void set_condition(Instant now, bool is_impaired, Duration save_takes);
-  // Call after each take_outbox(), with whether any outbox still waits for the disk (SaveBarrier).
-  // Returns true if that has changed, and there may be a new outbox.
-  bool set_saving(Instant now, bool waits);
+  // Call after each take_outbox(), with whether this node still `waits` for its disk, and with the
+  // GroupState::promised of the last outbox that was let out (SaveBarrier). Returns true if there
+  // may be a new outbox.
+  bool set_saving(Instant now, bool waits, std::uint64_t saved_promise);
 
   Instant next_wakeup() const;
   [[nodiscard]] LeadershipOutbox take_outbox();
@@ -137,6 +138,7 @@ class Consensus : private ConsensusState {
   struct OwnSave {
     Instant since = kNever;    // since when this node has been waiting for its disk, if it is
     Instant tell_at = kNever;  // when to send the next Saving
+    std::uint64_t saved_promise = 0;  // no message of a later epoch has left this node
   } saving_;
   // When this node, or another that has promised the same epoch, was last known to be saving.
   Instant last_saving_ = kLongAgo;
@@ -380,11 +382,11 @@ class Consensus : private ConsensusState {
   void await_own_save(Instant now);
   void saving_progress(Instant now);
   void on_saving(Instant now, std::string_view from, const Saving& saving);
-  void postpone_deadlines(Instant now);
   void next_round(Instant now);
 
   // --- hand_over.cpp ---
 
+  void stand_aside_with_leader(Instant now);
   void abandon_hand_over(Instant now, std::string_view reason);
 };
 

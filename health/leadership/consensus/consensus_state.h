@@ -86,6 +86,7 @@ struct ConsensusState {
     Instant in_sync_at{};              // when the peer last said that it was in sync
     std::optional<Instant> uncounted;  // when `quorum` writes stopped counting the peer's copy
     RoundTrip round_trip;
+    std::int64_t unanswered = 0;  // Renews sent less Grants received; it grows on a lossy path
     Instant hastened = kLongAgo;  // when on_grant() last sent the peer an early Renew
     bool refuses = false;
     // A peer is forgetful if it has lost its saved state. The next two fields hold the boot id of

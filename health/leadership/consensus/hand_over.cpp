@@ -19,6 +19,14 @@ void Consensus::stand_aside(Instant now, std::string_view reason) {
   resting_until = now + times.grant + times.lease + times.lease;
 }
 
+// An impaired leader that lives but has stopped renewing its lease has stood aside. Its impaired
+// neighbours do the same. They may hold more than the healthy members, and would otherwise win.
+void Consensus::stand_aside_with_leader(Instant now) {
+  const PeerFacts& leader = known_of(state.leader).facts;
+  if (impaired && leader.impaired && leader.alive && now >= held_until_ - times.renew)
+    resting_until = later_of(resting_until, held_until_ + times.lease + times.lease);
+}
+
 void Consensus::on_drained(Instant now) {
   if (hand_over && hand_over->stage == Stage::kDraining) {
     hand_over->stage = Stage::kStanding;
@@ -31,6 +39,7 @@ void Consensus::on_drained(Instant now) {
 void Consensus::hand_over_progress(Instant now) {
   // A Redis with a failing disk refuses writes, so this node asks not to be elected meanwhile.
   if (!redis.disk_trouble.empty()) reluctant_until_ = later_of(reluctant_until_, now + times.lease);
+  stand_aside_with_leader(now);
   if (!hand_over || !lead) return;
   HandOver& plan = *hand_over;
   const Peer& chosen = peers[plan.to];

@@ -212,7 +212,8 @@ void Consensus::send_renew(Instant now, std::string_view node) {
   const SourceOrder source = source_of(node);
   renew.source_version = source.version;
   renew.source = source.source;
-  const Peer* known = peer(node);
+  Peer* const known = peer(node);
+  if (known) ++known->unanswered;
   const Grant* last = known && known->grant ? &*known->grant : nullptr;
   if (known && !in_split()) renew.readmitted = known->readmitted;
   const bool has_electorate = last && last->electorate_epoch == state.electorate.epoch &&
@@ -404,6 +405,7 @@ void Consensus::on_grant(Instant now, std::string_view from, const Grant& grant)
   const Instant asked{static_cast<std::int64_t>(grant.asked_ms)};
   if (!lead || grant.epoch != lead->epoch || grant.leader_boot != boot_ || asked > now) return;
   Peer* known = peer(from);
+  if (known) --known->unanswered;
   if (!known || known->heard > asked) return;  // a Grant for a later Renew has arrived first
   // Only this node changes the voters in its epoch. If it has forgotten such a change, it would
   // count grants and copies by the wrong voters. In an election, the voter's Promise brings the

@@ -7,19 +7,26 @@
 namespace azimuth {
 namespace {
 
+// A shorter save fits into the usual deadlines, and postpones none.
 constexpr Duration kTellSavingEvery = milliseconds(100);
-// A ballot that could elect another member waits for a save of the intended successor only so long.
-// Clients' writes are held meanwhile, by default for five seconds at most.
-constexpr std::uint64_t kSuccessorSaveMsMax = 2500;
+// An election that could go on without a saving node waits only so long for it, unless this node's
+// disk is slow too. Clients' writes are held meanwhile, by default for five seconds at most.
+constexpr Duration kOptionalWait = milliseconds(2500);
 // That wait outlasts a few lost notices, and the fencing of Redis after the save.
 constexpr Duration kAfterLastNotice = milliseconds(500);
 
 }  // namespace
 
-bool Consensus::set_saving(Instant now, bool waits) {
-  if (waits == is_saving()) return false;
-  await_own_save(now);
-  saving_ = {.since = waits ? now : kNever, .tell_at = waits ? now + kTellSavingEvery : kNever};
+bool Consensus::set_saving(Instant now, bool waits, std::uint64_t saved_promise) {
+  const bool changes = waits != is_saving() || (waits && saved_promise != saving_.saved_promise);
+  if (!changes) return false;
+  if (is_saving()) await_own_save(now);
+  saving_ = {.saved_promise = saved_promise};
+  if (waits) {
+    saving_.since = now;
+    // A coordinator speaks at once, before a rival begins a ballot of its own.
+    saving_.tell_at = ballot_ ? now : now + kTellSavingEvery;
+  }
   // The Renews and Grants that were sent during the save have left out what was being saved.
   if (!waits && lead) lead->next_round = now;
   if (!waits && follows(now)) send_grant(state.leader, state.accepted, true);
@@ -27,10 +34,12 @@ bool Consensus::set_saving(Instant now, bool waits) {
   return true;
 }
 
-// During a save, neither Redis nor the workers learn of a decision. So whatever counts from the
-// moment at which they have learned of it must not begin yet.
+// During a save, neither Redis nor the workers nor other nodes learn of a decision. So whatever
+// counts from the moment at which they have learned of it must not begin yet.
 void Consensus::await_own_save(Instant now) {
   if (pending_) pending_->since = now;
+  if (ballot_ && ballot_->epoch > saving_.saved_promise) ballot_->since = now;
+  if (hand_over) hand_over->stage_since = now;
   if (change && !change->copied_at) change->told_at.reset();
   for (auto& [node, known] : peers)
     if (known.uncounted) known.uncounted = now;
@@ -41,26 +50,32 @@ void Consensus::saving_progress(Instant now) {
   await_own_save(now);
   if (now < saving_.tell_at) return;
   saving_.tell_at = now + kTellSavingEvery;
-  postpone_deadlines(now);
+  const Saving notice{state.promised, ms_until(now, saving_.since)};
+  on_saving(now, settings.node, notice);
   for (const auto& [node, known] : peers) {
     if (known.facts.wants_vote || state.electorate.has(node) || node == state.promised_to)
-      send(node, Saving{state.promised, ms_until(now, saving_.since)});
+      send(node, notice);
   }
 }
 
 void Consensus::on_saving(Instant now, std::string_view from, const Saving& saving) {
-  if (saving.epoch != state.promised || foreign.contains(from)) return;
-  postpone_deadlines(now);
-  if (ballot_ && from == ballot_->preferred && saving.for_ms < kSuccessorSaveMsMax)
-    ballot_->preferred_saves_until = now + kAfterLastNotice;
-}
+  if (foreign.contains(from)) return;
+  const bool is_worth_waiting = std::cmp_less(saving.for_ms, kOptionalWait.ms + 2 * slow_save.ms);
+  // A later ballot is about to begin. A rival one would cost everybody another save.
+  if (saving.epoch > state.promised && is_worth_waiting)
+    quiet_until_ = later_of(quiet_until_, now + kAfterLastNotice);
+  if (saving.epoch != state.promised || std::cmp_less(saving.for_ms, kTellSavingEvery.ms)) return;
 
-void Consensus::postpone_deadlines(Instant now) {
   last_saving_ = now;
-  if (state.promised > state.accepted && !is_self(state.promised_to))
+  if (lead) {
+    lead->promote_by = later_of(lead->promote_by, now + times.promotion);
+  } else if (ballot_) {
+    if (from == ballot_->winner || is_self(from)) ballot_->announced = now;
+    if (from == ballot_->preferred && is_worth_waiting)
+      ballot_->preferred_saves_until = now + kAfterLastNotice;
+  } else if (state.promised > state.accepted) {
     quiet_until_ = later_of(quiet_until_, now + times.ballot);
-  if (ballot_ && !ballot_->winner.empty()) ballot_->announced = now;
-  if (lead) lead->promote_by = later_of(lead->promote_by, now + times.promotion);
+  }
 }
 
 // Repeats a ballot in its own epoch, so that nobody has to save again. A longer ballot would not

@@ -85,6 +85,8 @@ class ConfigKeeper {
   std::vector<config::Note> notes() const;
   const config::Record& record() const { return machine_->record(); }
   bool is_record_saved() const { return machine_->is_record_saved(); }
+  // When the running save of cluster.config began; kNever if there is none.
+  Instant saving_since() const { return alone_ ? kNever : save_.since(); }
 
  private:
   void run_round(Instant now);

@@ -26,6 +26,7 @@ class BackgroundFile {
   void poll();
   // Whether the latest text is still on its way to the disk.
   bool pending() const { return save_.pending(); }
+  Instant since() const { return save_.since(); }
   Instant next_wakeup(Instant now) const { return save_.next_wakeup(now); }
 
  private:

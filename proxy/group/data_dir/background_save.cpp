@@ -3,12 +3,15 @@
 #include <chrono>
 #include <utility>
 
+#include "proxy/base/clock.h"
+
 namespace azimuth {
 
 void BackgroundSave::start(std::function<Outcome()> save) {
   // Well below the delay at which other nodes count this node's answers as late.
   constexpr std::chrono::milliseconds kHealthySave{20};
   AZIMUTH_CHECK(!pending());
+  started_ = clock_now();
   // If no thread can be had, std::async defers `save`, and take_result() runs it on this thread.
   result_ = std::async(std::move(save));
   result_.wait_for(kHealthySave);

@@ -21,6 +21,8 @@ class BackgroundSave {
   void start(std::function<Outcome()> save);
   // Whether a save has been started, and its result has not been taken.
   bool pending() const { return result_.valid(); }
+  // When that save was started; kNever if there is none.
+  Instant since() const { return pending() ? started_ : kNever; }
   // Returns the result of a save that has ended, once. Never waits.
   std::optional<Outcome> take_result();
   // When to call take_result() again.
@@ -30,6 +32,7 @@ class BackgroundSave {
   static constexpr Duration kPollEvery = milliseconds(5);
 
   std::future<Outcome> result_;
+  Instant started_{};
 };
 
 }  // namespace azimuth

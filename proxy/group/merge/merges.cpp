@@ -149,6 +149,7 @@ RedisOrder Merges::on_round(const RedisOrder& wanted, const Sight& sight) {
   if (may_have_to_save && job_ == Job::kApply) stop_.request_stop();
   if (pending_ && has_begun && !may_have_to_save && may_start(sight.now)) start_applying(sight);
   if (holding) return ordered_ = {OrderKind::kFence, wanted.epoch, wanted.leader, {}};
+  // After a crash, merge.reign must describe the data that Redis holds. So a new role waits for it.
   const bool begins = wanted.kind != OrderKind::kFence &&
                       (wanted.kind != ordered_.kind || wanted.epoch != ordered_.epoch);
   return ordered_ = begins && reign_file_.pending() ? wanted.withheld() : wanted;

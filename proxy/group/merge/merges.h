@@ -74,6 +74,8 @@ class Merges {
   // Data that waits for an operator.
   void add_findings(Findings& all) const;
   void close();
+  // When the running save of merge.reign began; kNever if there is none.
+  Instant saving_since() const { return reign_file_.since(); }
 
  private:
   // The way of the local Redis into one epoch.

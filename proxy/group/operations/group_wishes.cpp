@@ -58,13 +58,14 @@ std::string progress_text(const std::optional<OperationResult>& result) {
 std::string Group::conflict(OperationKind kind) const {
   const GroupView& view = leadership_.view();
   const GroupState& state = leadership_.state();
-  return conflict_of(
-      kind, {.node = gossip_.self().id,
-             .takeover = topology_->source,
-             .switchover = !view.leader_ready || view.handing_over || state.promised != view.epoch,
-             .restore = redis_.started() && state.restoring,
-             .leave = is_pledged(),
-             .dissolved = after_leave()});
+  return conflict_of(kind,
+                     {.node = gossip_.self().id,
+                      .takeover = topology_->source,
+                      .switchover = !view.leader_ready || view.handing_over ||
+                                    leadership_.awaits_successor() || state.promised != view.epoch,
+                      .restore = redis_.started() && state.restoring,
+                      .leave = is_pledged(),
+                      .dissolved = after_leave()});
 }
 
 // --- operators' requests (wishes), which leadership carries out ----------------------------------
@@ -213,7 +214,7 @@ RestoreProgress Group::restore_progress() const {
   // At kFenced the caller loads the backup into Redis. GroupState::restoring must be on disk first.
   if (progress.stage != RestoreProgress::Stage::kFenced) return progress;
   if (!has_say()) return {RestoreProgress::Stage::kFailed, participation_.why_no_say()};
-  return saved_.holds() ? RestoreProgress{RestoreProgress::Stage::kFencing} : progress;
+  return barrier_.holds() ? RestoreProgress{RestoreProgress::Stage::kFencing} : progress;
 }
 
 }  // namespace azimuth

@@ -133,7 +133,7 @@ bool Group::is_only_pod() const {
 // For example, a new pod has no vote yet. If that pod were counted, Kubernetes could evict a voter
 // that the majority needs.
 std::string Group::why_not_counted() const {
-  const GroupState& state = saved_.state();
+  const GroupState& state = barrier_.state();
   if (state.electorate.version == 0 || published_.leading || has_left()) return {};
   if (!config_.standing().caught_up) return "its Redis does not have the cluster's users yet";
   const bool awaits_vote = !is_voter() && state.electorate.voters.size() < kVotersMax;
