@@ -36,6 +36,7 @@ constexpr std::pair<std::uint64_t, bool NodeRecord::*> kFlags[] = {
     {33554432, &NodeRecord::diverged},
     {67108864, &NodeRecord::marks_cursors},
     {134217728, &NodeRecord::answers_probes},
+    {2097152, &NodeRecord::was_busy},
 };
 
 // Encodes or decodes a text. The decoder accepts only printable ASCII without spaces.

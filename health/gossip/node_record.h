@@ -55,9 +55,10 @@ struct NodeRecord {
   // Where it serves clients (proxy/base/directory.h); opaque to gossip. Together with `address`, at
   // most kGossipAddressBytesMax.
   std::string listing = {};
-  std::uint32_t lease_ms = 0;  // its cluster.lease_ms, if it has a Redis; 0: not known
-  bool diverged = false;       // its Redis has failed to apply a write (LocalRedis)
-  CopyNeeds needs = {};        // of its Redis, if that leads or has diverged
+  std::uint32_t lease_ms = 0;   // its cluster.lease_ms, if it has a Redis; 0: not known
+  bool diverged = false;        // its Redis has failed to apply a write (LocalRedis)
+  bool was_busy = false;        // its Redis has lately stalled as the primary (LocalRedis)
+  CopyNeeds needs = {};         // of its Redis, if that leads or has diverged
   bool answers_probes = false;  // its release has the probes of health/impairment
   Impairment impairment = {};
   // How long a save to its data_dir takes, in tenths of a second, if its disk is slow; otherwise 0.

@@ -85,7 +85,8 @@ Findings network_findings(const NetworkSight& sight);
 // Heavy loss and a hanging disk look like a firewall or like wrong TLS settings. If `sight.records`
 // show such a cause for the node_finding() of `node`, this puts that cause into the advice.
 void advise_by_records(const NetworkSight& sight, const NodeAnswer& node, Finding& finding);
-// Adds a warning if a living node says that it is impaired, and one if its disk is slow.
+// Adds a warning if a living node says that it is impaired, one if its disk is slow, and one if
+// its Redis was replaced for being busy.
 void add_record_findings(const NodeRecord& record, Findings& all);
 
 // --- Redis ---------------------------------------------------------------------------------------

@@ -1,6 +1,7 @@
-// Reports what gossip records say of impaired members and slow disks.
+// Reports what gossip records say of impaired members, slow disks and busy primaries.
 #include "health/base/lookup.h"
 #include "health/operations/findings.h"
+#include "health/redis/local_redis.h"
 
 namespace azimuth {
 namespace {
@@ -28,12 +29,21 @@ Finding disk_slow(const NodeRecord& node) {
                     "then, elections take longer");
 }
 
+Finding primary_was_busy(const std::string& member) {
+  return warning_of("redis_busy", member,
+                    "the Redis of " + member + " " + std::string(kBusyText) +
+                        ", which caused a failover in the last ten minutes",
+                    "find the command with SLOWLOG GET at that Redis, and avoid it or raise the "
+                    "setting on all nodes");
+}
+
 }  // namespace
 
 void add_record_findings(const NodeRecord& record, Findings& all) {
   if (!record.lives()) return;
   if (record.impairment) all.push_back(member_impaired(record));
   if (record.slow_save_tenths != 0) all.push_back(disk_slow(record));
+  if (record.was_busy) all.push_back(primary_was_busy(record.id));
 }
 
 void advise_by_records(const NetworkSight& sight, const NodeAnswer& node, Finding& finding) {

@@ -62,7 +62,8 @@ std::vector<Salvaged> Upstream::salvage_outstanding(bool transactions) {
                      .now_us = worker_.now_us(),
                      .at_primary = traits_.leased,
                      .unheard_ms = worker_.now_ms() - heard_ms_};
-  if (worker_.process().link) rules.silence_ms_max = worker_.settings().cluster->redis_silence_ms;
+  const auto& cluster = worker_.settings().cluster;
+  if (worker_.process().link && cluster) rules.silence_ms_max = cluster->redis_silence_ms;
   std::vector<Salvaged> all = salvage(queue_, rules);
   hand_over_.on_emptied();
   for (const Salvaged& each : all) {

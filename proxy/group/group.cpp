@@ -182,6 +182,7 @@ void Group::share_facts(Instant now) {
     record.release = release_number(facts.release);
     record.counts_reads = facts.counts_reads;
     record.diverged = facts.diverged;
+    record.was_busy = facts.was_busy;
     record.needs = facts.diverged || published_.leading ? facts.needs : CopyNeeds{};
     record.outdated = config_.standing().outdated;
     record.users_alike = config_.standing().users_alike;

@@ -5,6 +5,7 @@
 # checks: release --server valkey-9 --only zone a_wait_that its_snapshot
 import re
 import subprocess
+import time
 import types
 
 import harness
@@ -487,6 +488,25 @@ def an_address_that_only_sentinel_can_reach(stage):
     sentinel.run_id = info(server, "server")["run_id"]
     Follower(stage, sentinels=[sentinel]).wait_not_ready(f"primary {inside.endpoint}: Connection refused")
     Follower(stage, [server], [sentinel]).wait_primary(server)
+
+
+@only_azimuth
+def a_read_that_stalls_its_server_is_repeated_once(stage: harness.Stage) -> None:
+    class Stalling(ServiceEndpoint):
+        stalls = 0
+
+        def before(self, request: list[bytes], previous: list[bytes]) -> None:
+            if request[0] == b"KEYS":
+                self.stalls += 1
+                time.sleep(0.5)  # the fault itself
+                raise ConnectionResetError
+
+    endpoint = Stalling(stage, stage.redis())
+    node = Follower(stage, [endpoint])
+    node.wait_primary(endpoint)
+    with node.session(errors=True) as client:
+        assert client.cmd("KEYS", "*").startswith("UNCERTAIN azimuth: ")
+    assert endpoint.stalls == 2
 
 
 if __name__ == "__main__":

@@ -295,6 +295,8 @@ def a_read_that_stalls_the_primary_is_not_sent_to_the_next(stage: Stage) -> None
             slow.send("KEYS", "*" + "a" * 4000 + "b")  # billions of comparisons
             wait_until(lambda: bystander.cmd("GET", "k") == b"v" and primary.events("re_election"), what="a stall")
             assert slow.read_to_end(timeout=20) == b""
+        assert "its Redis was busy for longer than cluster.redis_silence_ms" in primary.log()
+        wait_until(lambda: "redis_busy" in str(others[0].status().get("findings")), what="another node names the cause")
         primary.redis.kill()
         with cluster.wait_primary(but=primary, among=others).redis.connect() as direct:
             assert b"cmdstat_keys" not in direct.cmd("INFO", "commandstats")

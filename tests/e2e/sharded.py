@@ -1,5 +1,6 @@
 """Azimuth in front of a Redis Cluster, and clusters of simulated nodes."""
 import json
+import time
 import types
 
 from followed import MockServer

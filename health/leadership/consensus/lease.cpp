@@ -88,6 +88,7 @@ void Consensus::lead_progress(Instant now) {
 
 // Why the elected Redis cannot be the primary any more; empty if it can.
 std::string Consensus::redis_lost() const {
+  if (redis.busy && lead->claimed) return "its Redis " + std::string(kBusyText);
   if (!ready_redis()) return lead->claimed ? "its Redis does not answer" : "";
   if (redis.run_id != lead->run_id) return "its Redis has restarted";
   const bool demoting = hand_over && hand_over->stage == Stage::kDemoting;
