@@ -43,7 +43,7 @@ constexpr const char* kUnreachedEvent = "primary_unreached";
 constexpr const char* kDiskEvent = "disk_trouble";
 constexpr const char* kPreferredEvent = "preferred";
 
-bool answers(const Core& core, Instant now, const std::string& node) {
+bool answers_renewals(const Core& core, Instant now, const std::string& node) {
   const Peer& known = core.known_of(node);
   return known.grant && now - known.heard <= core.times.lease;
 }
@@ -126,7 +126,7 @@ std::optional<Move> Mover::impaired_move(Instant now) const {
   if (!core_.impaired) return std::nullopt;
   Names well = core_.other_voters();
   std::erase_if(well, [&](const std::string& node) {
-    return !answers(core_, now, node) || core_.known_of(node).facts.impaired;
+    return !answers_renewals(core_, now, node) || core_.known_of(node).facts.impaired;
   });
   const auto may_lead = [&](const std::string& node) {
     const Grant& its = *core_.peers.at(node).grant;
@@ -185,7 +185,8 @@ std::optional<Move> Mover::preferred_move(Instant now) {
 Names Mover::cut_off(Instant now) const {
   if (!core_.lead || core_.in_split()) return {};
   Names nodes = successors_.unreached_by(core_.settings.node);
-  std::erase_if(nodes, [&](const std::string& node) { return !answers(core_, now, node); });
+  std::erase_if(nodes,
+                [&](const std::string& node) { return !answers_renewals(core_, now, node); });
   return nodes;
 }
 

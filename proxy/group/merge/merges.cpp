@@ -110,9 +110,8 @@ Merges::Merges(uv_loop_t* loop, const Settings& settings, const Membership& memb
       pipe_(std::move(pipe)),
       keys_(settings.merge.keys),
       marks_(loop),
-      reign_file_(directory_, saved::kReign, kReignNotSavedEvent),
-      stored_(load_reign(directory_)),
-      custody_(membership.saved ? stored_ : merge::Reign{}),
+      reign_{{directory_, saved::kReign, kReignNotSavedEvent}, load_reign(directory_)},
+      custody_(membership.saved ? reign_.stored : merge::Reign{}),
       pending_(settings.redis && !merge::pending_tails(data_dir_).empty()) {
   const std::optional<GroupState>& saved = membership.saved;
   if (saved && saved->leader == saved->node && !saved->forks.empty() &&
@@ -129,7 +128,7 @@ RedisOrder Merges::on_round(const RedisOrder& wanted, const Sight& sight) {
   // tail.
   const bool has_begun = !sight.forks.empty() && sight.forks.back().epoch == wanted.epoch;
   const LocalRedis& redis = sight.redis.pilot().facts();
-  reign_file_.poll();
+  reign_.file.poll();
   collect(sight.now);
   if (has_begun) keep_custody(wanted, sight);
   note_past(wanted, has_begun, sight);
@@ -141,22 +140,22 @@ RedisOrder Merges::on_round(const RedisOrder& wanted, const Sight& sight) {
       wanted.kind == OrderKind::kFollow && has_begun && !may_follow(wanted.epoch, sight);
   if (!holding) rejoin_.stuck.clear();
   // With `pause` the node's state tells enough until then, so an election need not wait for this.
-  if (sides_go_on_ || holding || !stored_.forks.empty()) store_reign();
+  if (sides_go_on_ || holding || !reign_.stored.forks.empty()) store_reign();
   if (thread_.valid() && (job_epoch_ != wanted.epoch || (job_ != Job::kApply && !holding))) {
     stop_.request_stop();
   }
   const bool may_have_to_save = holding && rejoin_.saved == kNever && redis.alive;
   if (may_have_to_save && job_ == Job::kApply) stop_.request_stop();
   if (pending_ && has_begun && !may_have_to_save && may_start(sight.now)) start_applying(sight);
-  if (holding) return ordered_ = {OrderKind::kFence, wanted.epoch, wanted.leader, {}};
+  if (holding) return reign_.ordered = {OrderKind::kFence, wanted.epoch, wanted.leader, {}};
   // After a crash, merge.reign must describe the data that Redis holds. So a new role waits for it.
   const bool begins = wanted.kind != OrderKind::kFence &&
-                      (wanted.kind != ordered_.kind || wanted.epoch != ordered_.epoch);
-  return ordered_ = begins && reign_file_.pending() ? wanted.withheld() : wanted;
+                      (wanted.kind != reign_.ordered.kind || wanted.epoch != reign_.ordered.epoch);
+  return reign_.ordered = begins && reign_.file.pending() ? wanted.withheld() : wanted;
 }
 
 Instant Merges::next_wakeup(Instant now) const {
-  return earlier_of(reign_file_.next_wakeup(now),
+  return earlier_of(reign_.file.next_wakeup(now),
                     thread_.valid() ? now + kMergePoll : marks_.next_wakeup(now));
 }
 
@@ -212,9 +211,9 @@ void Merges::keep_custody(const RedisOrder& wanted, const Sight& sight) {
 }
 
 void Merges::store_reign() {
-  if (stored_ == custody_.reign()) return;
-  stored_ = custody_.reign();
-  reign_file_.replace(to_text(stored_));
+  if (reign_.stored == custody_.reign()) return;
+  reign_.stored = custody_.reign();
+  reign_.file.replace(to_text(reign_.stored));
 }
 
 void Merges::note_past(const RedisOrder& wanted, bool has_begun, const Sight& sight) {

@@ -75,7 +75,7 @@ class Merges {
   void add_findings(Findings& all) const;
   void close();
   // When the running save of merge.reign began; kNever if there is none.
-  Instant saving_since() const { return reign_file_.since(); }
+  Instant saving_since() const { return reign_.file.since(); }
 
  private:
   // The way of the local Redis into one epoch.
@@ -117,7 +117,7 @@ class Merges {
   void collect(Instant now);
   void on_failure(Instant now, const std::string& why);
   bool may_start(Instant now) const {
-    return !closed_ && !thread_.valid() && !reign_file_.pending() && now >= retry_at_;
+    return !closed_ && !thread_.valid() && !reign_.file.pending() && now >= retry_at_;
   }
 
   const std::filesystem::path data_dir_;
@@ -130,9 +130,11 @@ class Merges {
   Instant apart_since_ = kNever;
   merge::Progress progress_;
   merge::News news_;
-  BackgroundFile reign_file_;
-  merge::Reign stored_;  // as last given to that file
-  RedisOrder ordered_;   // the last result of on_round()
+  struct {
+    BackgroundFile file;
+    merge::Reign stored;      // as last given to that file
+    RedisOrder ordered = {};  // the last result of on_round(), which that file describes
+  } reign_;
   merge::Custody custody_;
   merge::Past past_;
   Notes notes_;
