@@ -296,9 +296,14 @@ std::string Leadership::why_no_hand_over(Instant now) const {
 
 // Returns why the hand-over cannot begin, or "". An empty `plan.to` means the best successor.
 std::string Leadership::begin_hand_over(Instant now, Transfer plan, Need need) {
-  if (catch_up_) return why_no_hand_over(now);
+  // A request replaces an automatic move whose successor still catches up. An operator's switchover
+  // gives way only to this node's shutdown, which cannot wait for it.
+  const bool is_operators = catch_up_ && hands_over_for_;
+  if (is_operators && (plan.by_hand || !core_.leaving)) return why_no_hand_over(now);
   const auto [to, obstacle] = successors_.choose(now, plan.to, need);
   if (to.empty()) return obstacle;
+  if (is_operators) abandon_catch_up(now, "the primary stops");
+  catch_up_.reset();
   plan.named = !plan.to.empty();
   plan.to = to;
   hands_over_for_.reset();
@@ -353,8 +358,6 @@ std::string Leadership::switch_by_hand(Instant now, std::string_view from, const
     mover_.placement.pin();
     return {};
   }
-  // Only a stopping node asks by itself. It cannot wait for a successor that was chosen at leisure.
-  if (catch_up_ && core_.leaving && !wish.by_hand) abandon_catch_up(now, "the primary stops");
   if (core_.known_of(wish.node).facts.impaired && !core_.impaired) {
     return wish.node +
            " is impaired, and would hand over again at once; to move there all the same, set its "

@@ -160,4 +160,31 @@ TEST_CASE(
   CHECK_FALSE(world.machine("a1").awaits_successor());
 }
 
+TEST_CASE("a catch-up gives way to a more urgent request, and ends with its cause") {
+  World world;
+  three(world);
+  const std::uint64_t lag = 6'000'000;
+  report_lag(world, lag);
+  world.impaired = {"a1"};
+  world.run(500);
+  Leadership& primary = *world.node("a1").machine;
+  REQUIRE(primary.awaits_successor());
+  SECTION("requests") {
+    CHECK(world.switch_over("a1", "c3").ok());
+    CHECK_FALSE(world.switch_over("a1", "b2").ok());
+    primary.on_leaving(Instant{world.now()});
+    primary.ask(Instant{world.now()}, {Wish::Kind::kSwitchOver, 7, {}, false});
+    world.run(100);
+    const std::vector<WishResult>& results = world.node("a1").results;
+    REQUIRE(results.size() == 2);
+    CHECK(results.front().text == "to c3: the primary stops");
+    CHECK(results.back().accepted);
+  }
+  SECTION("recovery") {
+    world.impaired = {};
+    world.run(10);
+    CHECK_FALSE(primary.awaits_successor());
+  }
+}
+
 }  // namespace azimuth::impaired_moves_test
