@@ -201,7 +201,7 @@ def started(stage: Stage, binary: str, layout: Layout, sidecars: Sequence[str]) 
             node.binary = binary
             if layout.zones:
                 node.place.zone = node.place.zone[0], "r1"
-        for one, other in itertools.combinations(world.regions, 2):
+        for one, other in itertools.combinations(world.sites, 2):
             world.shape(one, layout.round_trip_ms, to=other)
         world.up()
         with world.nodes[0].client() as client:

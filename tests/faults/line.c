@@ -1,11 +1,12 @@
-// The lines between regions, for regions.py: carries IP packets between TUN devices, with delay,
-// jitter, loss and a limited rate. The kernel's netem would do, but not every kernel has it.
+// The lines between sites, for regions.py: carries IP packets between TUN devices, with delay,
+// jitter, loss, and limits on rate and size. netem would do most, but not every kernel has it.
 //
-//   line FD:REGION ...    the Nth device has the address X.X.X.N; regions are numbers below 8
+//   line FD:SITE ...    the Nth device has the address X.X.X.N; sites are numbers below 8
 //
 // It obeys its standard input, answers each command with one line, and ends when the input does:
-//   shape FROM TO DELAY_US JITTER_US LOSS_PPM BYTES_A_SECOND QUEUE_US    a rate of 0 is no limit
-//   bytes FROM TO                                                        delivered so far
+//   shape FROM TO DELAY_US JITTER_US LOSS_PPM BYTES_A_SECOND QUEUE_US PACKET_BYTES_MAX
+//   bytes FROM TO
+// A rate or size of 0 is no limit. The answer is the number of bytes delivered so far.
 #define _GNU_SOURCE
 #include <poll.h>
 #include <stdio.h>
@@ -14,11 +15,11 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { kHostsMax = 32, kRegionsMax = 8, kPacketBytesMax = 1500, kPacketsMax = 1 << 17 };
+enum { kHostsMax = 32, kSitesMax = 8, kPacketBytesMax = 1500, kPacketsMax = 1 << 17 };
 
-// One direction between two regions.
+// One direction between two sites.
 struct Way {
-  long delay_us, jitter_us, loss_ppm, rate, queue_us;
+  long delay_us, jitter_us, loss_ppm, rate, queue_us, packet_bytes_max;
   double busy_until_us;
   long bytes;
 };
@@ -29,9 +30,9 @@ struct Packet {
   unsigned char bytes[];
 };
 
-static struct Way ways[kRegionsMax][kRegionsMax];
+static struct Way ways[kSitesMax][kSitesMax];
 static struct pollfd inputs[1 + kHostsMax];  // the commands, then the hosts
-static int region_of[1 + kHostsMax], hosts;
+static int site_of[1 + kHostsMax], hosts;
 static struct Packet* heap[kPacketsMax];  // the packet that is due first is on top
 static int packets;
 
@@ -68,9 +69,10 @@ static void carry(int from, const unsigned char* bytes, int size) {
   static long serial;
   const int to = size >= 20 && bytes[0] >> 4 == 4 ? bytes[19] : 0;
   if (to < 1 || to > hosts || packets == kPacketsMax) return;
-  struct Way* way = &ways[region_of[from]][region_of[to]];
+  struct Way* way = &ways[site_of[from]][site_of[to]];
   long leaves_us = now_us();
   if (random() % 1000000 < way->loss_ppm) return;
+  if (way->packet_bytes_max > 0 && size > way->packet_bytes_max) return;
   if (way->rate > 0) {
     if (way->busy_until_us > (double)(leaves_us + way->queue_us)) return;
     if (way->busy_until_us < (double)leaves_us) way->busy_until_us = (double)leaves_us;
@@ -90,14 +92,14 @@ static int obey(void) {
   unsigned from, to;
   struct Way shape;
   if (fgets(command, sizeof command, stdin) == NULL) return 0;
-  const int words =
-      sscanf(command, "%7s %u %u %ld %ld %ld %ld %ld", verb, &from, &to, &shape.delay_us,
-             &shape.jitter_us, &shape.loss_ppm, &shape.rate, &shape.queue_us);
-  if (words < 3 || from >= kRegionsMax || to >= kRegionsMax) return 0;
+  const int words = sscanf(command, "%7s %u %u %ld %ld %ld %ld %ld %ld", verb, &from, &to,
+                           &shape.delay_us, &shape.jitter_us, &shape.loss_ppm, &shape.rate,
+                           &shape.queue_us, &shape.packet_bytes_max);
+  if (words < 3 || from >= kSitesMax || to >= kSitesMax) return 0;
   struct Way* way = &ways[from][to];
   shape.busy_until_us = way->busy_until_us;
   shape.bytes = way->bytes;
-  if (words == 8) *way = shape;
+  if (words == 9) *way = shape;
   return printf("%ld\n", way->bytes) > 0 && fflush(stdout) == 0;
 }
 
@@ -105,7 +107,7 @@ int main(int argc, char** argv) {
   hosts = argc - 1;
   if (hosts > kHostsMax) return 2;
   for (int host = 1; host <= hosts; ++host) {
-    if (sscanf(argv[host], "%d:%d", &inputs[host].fd, &region_of[host]) != 2) return 2;
+    if (sscanf(argv[host], "%d:%d", &inputs[host].fd, &site_of[host]) != 2) return 2;
   }
   for (int each = 0; each <= hosts; ++each) inputs[each].events = POLLIN;
   for (;;) {

@@ -58,26 +58,69 @@ class Host:
 
 
 @functools.cache
-def line_program() -> str:
-    program = os.path.join(harness.directory(), "line")
-    subprocess.run(["cc", "-O2", "-o", program, pathlib.Path(__file__).with_name("line.c")], check=True, timeout=120)
-    return program
+def compiled(source: str, *flags: str) -> str:
+    """The path of the program or library that a C file of this folder gives."""
+    output = os.path.join(harness.directory(), source.removesuffix(".c"))
+    subprocess.run(["cc", "-O2", *flags, "-o", output, pathlib.Path(__file__).with_name(source)], check=True,
+                   timeout=120)
+    return output
 
 
-class Regions(Cluster):
+class Lines:
+    """Hosts, and the lines between their sites. A site is a region, or with `between_zones` a zone."""
+
+    def __init__(self, names: Sequence[str], congestion: str = "", between_zones: bool = False) -> None:
+        self.hosts = {name: Host(name, index, congestion) for index, name in enumerate(names)}
+        sites = {host.device: host.zone[0 if between_zones else 1] for host in self.hosts.values()}
+        self.sites = list(dict.fromkeys(sites.values()))
+        devices = [f"{device}:{self.sites.index(site)}" for device, site in sites.items()]
+        self.line = subprocess.Popen([compiled("line.c"), *devices], text=True, pass_fds=list(sites),
+                                     stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        with contextlib.suppress(OSError):  # a real line does not wait for the hosts' processors
+            os.setpriority(os.PRIO_PROCESS, self.line.pid, -5)
+
+    def shape_way(self, source: str, target: str, delay_ms: float = 0, jitter_ms: float = 0, loss: float = 0,
+                  mbit: float = 0, queue_ms: float = 100, packet_bytes_max: float = 0) -> None:
+        """One direction between two sites. Jitter also reorders; `mbit` 0 is no limit; a full queue drops.
+        Packets above `packet_bytes_max` vanish, and no ICMP message tells the sender."""
+        self._ask("shape", source, target, delay_ms * 1e3, jitter_ms * 1e3, loss * 1e6, mbit * 125e3, queue_ms * 1e3,
+                  packet_bytes_max)
+
+    def shape(self, site: str, round_trip_ms: float = 0, to: str = "", **way: float) -> None:
+        """Both directions between `site` and `to`, or all others. What is not given is as on a perfect line."""
+        for other in [to] if to else set(self.sites) - {site}:
+            self.shape_way(site, other, round_trip_ms / 2, **way)
+            self.shape_way(other, site, round_trip_ms / 2, **way)
+
+    def cut_off(self, site: str) -> None:
+        """Until the next shape()."""
+        self.shape(site, loss=1)
+
+    def carried(self, source: str, target: str) -> int:
+        """Bytes so far from one site to another, with the headers of IP and TCP."""
+        return self._ask("bytes", source, target)
+
+    def _ask(self, verb: str, source: str, target: str, *numbers: float) -> int:
+        assert self.line.stdin and self.line.stdout
+        way = self.sites.index(source), self.sites.index(target)
+        print(verb, *way, *map(int, numbers), file=self.line.stdin, flush=True)
+        return int(self.line.stdout.readline())
+
+    def close(self) -> None:
+        self.line.communicate(timeout=20)
+        for host in self.hosts.values():
+            host.close()
+
+
+class Regions(Cluster, Lines):
     """With `start`, all nodes run and the first voter leads. Otherwise change their settings, then call up()."""
 
     def __init__(self, stage: Stage, voters: Sequence[str], readers: Sequence[str] = (), sidecars: Sequence[str] = (),
-                 congestion: str = "", peer_text: str = "", start: bool = True, **options: Any) -> None:
-        super().__init__(stage, members=0, start=False, **options)
+                 congestion: str = "", peer_text: str = "", start: bool = True, between_zones: bool = False,
+                 **options: Any) -> None:
+        Cluster.__init__(self, stage, members=0, start=False, **options)
         self.bootstrap, self.peer_text = len(voters), peer_text
-        self.hosts = {name: Host(name, index, congestion) for index, name in enumerate([*voters, *readers, *sidecars])}
-        self.regions = list(dict.fromkeys(host.zone[1] for host in self.hosts.values()))
-        devices = {host.device: self.regions.index(host.zone[1]) for host in self.hosts.values()}
-        self.line = subprocess.Popen([line_program(), *(f"{fd}:{region}" for fd, region in devices.items())], text=True,
-                                     pass_fds=list(devices), stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-        with contextlib.suppress(OSError):  # a real line does not wait for the hosts' processors
-            os.setpriority(os.PRIO_PROCESS, self.line.pid, -5)
+        Lines.__init__(self, [*voters, *readers, *sidecars], congestion, between_zones)
         for name, host in self.hosts.items():
             # A reader expects one more voter than there is, so that it never founds a cluster of its own.
             self.nodes.append(netns.PlacedNode(self, name, host, member=name not in sidecars, voter=name in voters,
@@ -116,38 +159,11 @@ class Regions(Cluster):
         wait_until(lambda: ask_anew(self.nodes[0], "ACL", "SETUSER", user, *rules.split()) == "OK", 60,
                    f"all members have {user}")
 
-    def shape_way(self, source: str, target: str, delay_ms: float = 0, jitter_ms: float = 0, loss: float = 0,
-                  mbit: float = 0, queue_ms: float = 100) -> None:
-        """One direction between two regions. Jitter also reorders; `mbit` 0 is no limit; a full queue drops."""
-        self._ask("shape", source, target, delay_ms * 1e3, jitter_ms * 1e3, loss * 1e6, mbit * 125e3, queue_ms * 1e3)
-
-    def shape(self, region: str, round_trip_ms: float = 0, to: str = "", **way: float) -> None:
-        """Both directions between `region` and `to`, or all others. What is not given is as on a perfect line."""
-        for other in [to] if to else set(self.regions) - {region}:
-            self.shape_way(region, other, round_trip_ms / 2, **way)
-            self.shape_way(other, region, round_trip_ms / 2, **way)
-
-    def cut_off(self, region: str) -> None:
-        """Until the next shape()."""
-        self.shape(region, loss=1)
-
-    def carried(self, source: str, target: str) -> int:
-        """Bytes so far from one region to another, with the headers of IP and TCP."""
-        return self._ask("bytes", source, target)
-
-    def _ask(self, verb: str, source: str, target: str, *numbers: float) -> int:
-        assert self.line.stdin and self.line.stdout
-        way = self.regions.index(source), self.regions.index(target)
-        print(verb, *way, *map(int, numbers), file=self.line.stdin, flush=True)
-        return int(self.line.stdout.readline())
-
     def stop(self) -> None:
         try:
             super().stop()
         finally:
-            self.line.communicate(timeout=20)
-            for host in self.hosts.values():
-                host.close()
+            self.close()
 
 
 def run(doc: str | None, add: Callable[[argparse.ArgumentParser], object] | None = None) -> None:
