@@ -1,5 +1,5 @@
 #!/bin/bash
-# All figures of results.md in one run of at most 50 minutes, the most important first. Run it as root on an idle machine.
+# All figures of results.md in one run of at most 55 minutes, the most important first. Run it as root on an idle machine.
 #
 #   tests/bench/all.sh DIR [--predixy PATH]
 #
@@ -7,7 +7,7 @@
 # A step that fails does not stop the others, but makes the exit code 1. AZIMUTH names another binary than
 # build/release/azimuth, and STEPS="tls zones" runs only those steps.
 set -u
-readonly budget_s=3000 grace_s=15
+readonly budget_s=3300 grace_s=15
 
 if ! [[ $# -eq 1 || ($# -eq 3 && $2 == --predixy && -x $3) ]] || [[ $1 == -* ]]; then
   echo "usage: $0 DIR [--predixy PATH]" >&2
@@ -70,6 +70,7 @@ step shards 100 shards.py --rounds 5 --seconds 0.4 "$@"
 step zones 65 zones.py
 step failover 160 failover.py --only elsewhere sentinel --rounds 15 --sentinel-rounds 3
 step short_lease 40 failover.py --only machine --lease-ms 300 --rounds 15
+step sick_zones 320 sick_zones.py
 step reads 30 reads.py --seconds 3
 step pools 110 pools.py
 step compression 50 compression.py --rates 1,8 --seconds 6
