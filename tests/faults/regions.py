@@ -77,7 +77,7 @@ class Lines:
         self.line = subprocess.Popen([compiled("line.c"), *devices], text=True, pass_fds=list(sites),
                                      stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         with contextlib.suppress(OSError):  # a real line does not wait for the hosts' processors
-            os.setpriority(os.PRIO_PROCESS, self.line.pid, -5)
+            os.setpriority(os.PRIO_PROCESS, self.line.pid, os.nice(0) - 5)
 
     def shape_way(self, source: str, target: str, delay_ms: float = 0, jitter_ms: float = 0, loss: float = 0,
                   mbit: float = 0, queue_ms: float = 100, packet_bytes_max: float = 0) -> None:
