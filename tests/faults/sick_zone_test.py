@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """A zone that is slow but not dead: delay, loss, large packets that vanish, a thin line and slow disks."""
-# load: 120 s, 15 % of a core
+# load: 140 s, 15 % of a core
 # checks: release
 import os
 import re
@@ -14,6 +14,7 @@ from harness import Stage, in_time, only_azimuth, wait_until
 from load import Loops, Repeater, ask_anew
 from netns import PlacedNode
 from node import hang_up
+from resp import Client
 from sick_zone import MEMBERS, Zones, doctor
 from writers import Writers
 
@@ -163,6 +164,29 @@ def without_avoid_impaired_a_slow_zone_is_only_reported(stage: Stage) -> None:
 
 
 @only_azimuth
+def a_sentinel_port_sends_its_clients_out_of_a_slow_zone(stage: Stage) -> None:
+    with Zones(stage, start=False) as cluster:
+        for node in cluster.nodes:
+            node.more_text = (f'[[listen]]\naddress = "{node.place.address}:6380"\n'
+                              f'[[listen]]\naddress = "{node.place.address}:26380"\nprotocol = "sentinel"\n'
+                              '[sentinel]\nnames = ["main"]\nnames_itself = true\n')
+        cluster.start()
+        wait_lines_measured(cluster)
+        _, healthy, sick = cluster.nodes
+        with healthy.place.net.inside():
+            asker, subscriber = (Client((sick.place.address, 26380), timeout=PATIENCE_S) for _ in range(2))
+
+        def master() -> str:
+            return asker.cmd("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "main")[0].decode()
+        with asker, subscriber:
+            assert master() == sick.place.address
+            subscriber.cmd("SUBSCRIBE", "+switch-master")
+            cluster.shape(sick.id, round_trip_ms=200)
+            assert subscriber.read()[2].decode() == f"main {sick.place.address} 6380 {healthy.place.address} 6380"
+            assert master() == healthy.place.address
+
+
+@only_azimuth
 def the_primary_leaves_a_zone_whose_large_packets_vanish(stage: Stage) -> None:
     with Zones(stage) as cluster:
         sick, healthy, _ = cluster.nodes
@@ -260,6 +284,17 @@ def slow_saves_cost_the_leader_no_lease(stage: Stage) -> None:
             check_still_leads(cluster, leader, epoch)
         writers.stop()
         writers.audit(leader.redis)
+
+
+@only_azimuth
+def a_hanging_save_moves_the_primary(stage: Stage) -> None:
+    with Zones(stage) as cluster, cluster["eu1"].client() as operator:
+        old = cluster["eu1"]
+        cluster.disks[old.id].set_sync_ms(PATIENCE_S * 2000)
+        operator.send("ACL", "SETUSER", "reader", "on")
+        successor = wait_successor(cluster, old)
+        eventually(lambda: old.id in named_by_doctor(successor, "disk_slow"), "doctor names the disk")
+        old.kill(redis=True)
 
 
 if __name__ == "__main__":

@@ -142,7 +142,8 @@ TEST_CASE("a switchover does not time out while its successor is said to catch u
   node.switch_over("b1");
   for (int second = 0; second < 20; ++second) {
     node.operations.on_reply(node.now, {7, true, {}, WishStanding::kNotYet});
-    node.wait();
+    node.now = node.now + seconds(1);
+    node.round();
   }
   node.see(led_by("b1", 4));
   CHECK(node.answers == Texts{""});
