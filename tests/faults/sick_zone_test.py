@@ -169,7 +169,7 @@ def a_sentinel_port_sends_its_clients_out_of_a_slow_zone(stage: Stage) -> None:
         for node in cluster.nodes:
             node.more_text = (f'[[listen]]\naddress = "{node.place.address}:6380"\n'
                               f'[[listen]]\naddress = "{node.place.address}:26380"\nprotocol = "sentinel"\n'
-                              '[sentinel]\nnames = ["main"]\nnames_itself = true\n')
+                              '[sentinel]\nname = "main"\nnames_itself = true\n')
         cluster.start()
         wait_lines_measured(cluster)
         _, healthy, sick = cluster.nodes

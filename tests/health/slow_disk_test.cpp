@@ -150,6 +150,18 @@ TEST_CASE("a leader takes writes throughout its slow saves and those of its vote
   CHECK(world.node("b2").disk->electorate.removes("c3"));
 }
 
+TEST_CASE("no force is advised while a living voter's disk hangs") {
+  ConsensusState core({}, {}, Instant{});
+  PeerFacts& voter = core.peers["b2"].facts;
+  voter.alive = true;
+  const policy::Advice advice(core);
+  const Why why{"waiting for b2", "; or force"};
+  voter.slow_save = seconds(1);  // a merely slow disk is waited for, so it is not the obstacle
+  CHECK(advice.worded(why) == why.text());
+  voter.slow_save = kSaveHangs;
+  CHECK(advice.worded(why) == "waiting for b2; the disk of b2 hangs: fix that");
+}
+
 // Otherwise a voter that has lost its disk could be readmitted while its old promise still counts.
 TEST_CASE("I1: a promise counts only in the round in which it was asked for") {
   World world;

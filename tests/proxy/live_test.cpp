@@ -5,7 +5,6 @@
 #include <utility>
 #include <vector>
 
-#include "health/leadership/choice.h"
 #include "proxy/live/collector.h"
 #include "proxy/live/diagnosis.h"
 #include "proxy/live/documents.h"
@@ -170,16 +169,6 @@ TEST_CASE("the card of an impaired member gives the evidence") {
   CHECK(picture.tone == Tone::kWarning);
   CHECK(picture.cards.at(0).state == "impaired");
   CHECK(picture.cards.at(0).note == "35 % of the probes to other are lost");
-}
-
-TEST_CASE("no force is advised while an election waits for a slow disk") {
-  NodeReport node = report_of_two();
-  node.ready = false;
-  node.primary.reset();
-  node.not_ready_reason = "waiting for other; " + std::string(kForceCommand) + " viewer";
-  CHECK_THAT(diagnose(node).findings.at(0).advice, Catch::Contains("force"));
-  node.findings.push_back(warning_of("disk_slow", "other", "slow", "repair it"));
-  CHECK_THAT(diagnose(node).findings.at(0).advice, !Catch::Contains("force"));
 }
 
 TEST_CASE("the largest journal fits a datagram, and a cut one is refused") {
