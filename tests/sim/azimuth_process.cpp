@@ -28,6 +28,11 @@ AzimuthProcess::AzimuthProcess(Simulation& simulation, std::size_t machine, Node
   program_.on_spin = [&simulation, machine] {
     simulation.fail(machine, "restless", "a loop turns and turns, and never sleeps");
   };
+  program_.block_control = [this, &simulation](Time how_long) {
+    if (!control_ || program_.killed()) return;
+    Time& busy_until = Loop::of(control_.get()).busy_until;
+    busy_until = std::max(busy_until, simulation.scheduler.now()) + how_long;
+  };
   const auto write = [this, &simulation](std::string_view line) {
     line.remove_suffix(1);
     if (!program_.killed()) simulation.on_log(program_.machine, line);

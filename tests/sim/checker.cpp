@@ -357,7 +357,7 @@ void Checker::on_executed(std::size_t node, WriteId id, std::uint64_t epoch, con
   writes_[id].epoch = epoch;
   writes_[id].electorate = std::max<std::size_t>(electorates_[node].size(), 1) - 1;
   holdings_.on_executed(id, *world_.server(node).redis());
-  if (world_.plan.splits) world_.merges.on_executed(node, id);
+  if (world_.plan.checks_merges()) world_.merges.on_executed(node, id);
   world_.history.on_executed(node, id, epoch, before);
 }
 
@@ -392,7 +392,7 @@ void Checker::on_acked(std::size_t node, WriteId id, bool quorum) {
   last_ack_ = world_.scheduler.now();
   ++acked_;
   write.acked = true;
-  if (world_.plan.splits) world_.merges.on_acked(id);
+  if (world_.plan.checks_merges()) world_.merges.on_acked(id);
   if (!quorum) return;
   if (is_split_epoch(write.epoch)) world_.fail(node, "I3", "a split acknowledges a quorum write");
   ++quorum_acked_;

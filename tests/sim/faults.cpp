@@ -151,6 +151,7 @@ void Faults::undermine() {
 }
 
 void Faults::any() {
+  if (world_.plan.has_gray_faults && world_.random.chance(0.25)) return any_gray();
   const std::size_t machine = a_machine();
   const Time how_long = world_.random.mostly_little(ms(20), seconds_of(10));
   switch (world_.random.below(16)) {
@@ -209,6 +210,7 @@ void Faults::heal() {
   world_.network.weather.straggle = 0;
   for (std::size_t i = 0; i < world_.size(); ++i) {
     world_.node(i).disk().room = Disk::Room::kEnough;
+    world_.node(i).disk().sync_takes = world_.node(i).disk().hangs_until = 0;
     world_.node(i).links_down = false;
     world_.node(i).crash_at_save(0);
     world_.start(i);

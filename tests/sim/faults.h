@@ -5,6 +5,7 @@
 
 #include <cstddef>
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -57,6 +58,24 @@ class Faults {
   void any_of_disks();
   void any_of_disk(std::size_t machine, Time how_long, bool alone);
 
+  // Gray faults: everything runs, but badly.
+  enum class Sickness : std::uint8_t {
+    kDelay,
+    kLoss,
+    kShortCuts,
+    kStarved,
+    kLargePackets,
+    kThinLine
+  };
+  Sickness any_sickness();
+  void sicken(const std::set<std::size_t>& machines, Sickness sickness, Time how_long);
+  std::set<std::size_t> zone_of(std::size_t machine) const;
+  void slow_disk(std::size_t machine, Time sync_takes, Time how_long);
+  void hang_disk(std::size_t machine, Time how_long);
+  // At one machine, or at all.
+  void any_slow_disks(Time how_long);
+  void any_gray();
+
   // One of the other faults, anywhere.
   void any();
   // One of them, with this machine alone.
@@ -67,6 +86,7 @@ class Faults {
   void mend_after(Time how_long, std::function<void()> mend);
   void part_sides(const std::vector<bool>& side, Time how_long);
   void restart_after(Time down, std::size_t machine);
+  void starve(std::size_t machine, Time until);
   std::size_t a_machine();
 
   World& world_;

@@ -126,8 +126,8 @@ void Node::crash(Crash how) {
 
 // The process is in the middle of a call, so it is only cut off from the world here.
 void Node::on_disk_step() {
-  if (Thread::current != nullptr || steps_to_crash_ == 0 || --steps_to_crash_ != 0 || !running())
-    return;
+  if (Thread::current != nullptr && !Thread::current->awaited) return;
+  if (steps_to_crash_ == 0 || --steps_to_crash_ != 0 || !running()) return;
   process_->program().disk = nullptr;
   process_->program().kill(false);
   world_.scheduler.after(0, [this, generation = generation_] {
@@ -220,6 +220,8 @@ const GroupState* Node::state() const { return running() ? &group()->state() : n
 const LocalRedis& Node::facts() const {
   return running() && group()->pilot() != nullptr ? group()->pilot()->facts() : kNoRedis;
 }
+
+bool Node::impaired() const { return running() && group()->messenger().gossip().self().impairment; }
 
 bool Node::lease_holds(std::uint64_t epoch) const {
   if (!running() || epoch == 0) return false;

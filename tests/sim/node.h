@@ -58,7 +58,7 @@ class Node {
   void pause(Time until) { standstill_.stop(until); }
   // Only the control thread stands still, as when it waits for the disk.
   void keep_control_busy(Time until);
-  // After so many more changes that its control thread makes on the disk. 0: not at all.
+  // After so many more changes to the disk that its control thread waits for. 0: not at all.
   void crash_at_save(unsigned steps) { steps_to_crash_ = steps; }
   // Questions to and from it are lost.
   bool links_down = false;
@@ -89,6 +89,7 @@ class Node {
   const GroupView& view() const;
   const LocalRedis& facts() const;
   const GroupState* state() const;  // null: not running
+  bool impaired() const;            // by the verdict that it gossips
   // As its workers would find.
   bool lease_holds(std::uint64_t epoch) const;
   // The last epoch that this process was seen to lead; 0: none.

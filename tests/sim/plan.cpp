@@ -115,6 +115,7 @@ void vary_disks_and_leases(Plan& plan) {
     machine.redis.rewrite_takes = random.between(0, rewrites_take);
     if (plan.leases_differ) machine.node.lease = draw_lease(random);
   }
+  plan.has_gray_faults = faulty && random.chance(0.5);
 }
 
 }  // namespace
@@ -198,6 +199,7 @@ std::string describe(const Plan& plan) {
   for (const Procedure each : plan.procedures) text.append(", ").append(name_of(kProcedureNames, each));
   if (plan.changes_members) text += ", members change";
   if (plan.tries_disks) text += ", disks are tried";
+  if (plan.has_gray_faults) text += ", gray faults";
   if (plan.empties) text += ", keys are deleted";
   if (plan.leases_differ) text += ", leases differ";
   text += ", persistence";

@@ -57,6 +57,9 @@ struct Plan {
   bool has_far_regions = false;  // which are cut off, and to which operators move the primary
   bool tries_disks = false;  // orderly stops, the end of all machines, files that go back in time
   bool empties = false;      // at times all keys are deleted
+  bool has_gray_faults = false;  // sick zones and slow disks
+  bool audits_merges = false;    // I10 is checked even without `splits`
+  std::vector<SickLine> lines;   // from the start
   bool leases_differ = false;
   bool has_strong_reads = false;
   bool has_stateful_sessions = false;
@@ -66,6 +69,7 @@ struct Plan {
   std::vector<Procedure> procedures;
   const Scenario* scenario = nullptr;
 
+  bool checks_merges() const { return splits || audits_merges; }
   bool has_sides() const { return splits || loses_region; }
 };
 

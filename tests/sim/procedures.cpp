@@ -163,6 +163,7 @@ void Procedures::break_something(Stage& stage) {
                               : random.chance(0.6)         ? stepped_
                                                            : random.below(world_.size());
   const Time how_long = random.mostly_little(ms(20), seconds_of(5));
+  if (random.chance(0.15)) stage.faults.any_slow_disks(how_long);
   switch (random.below(8)) {
     case 0:
       return stage.faults.crash_at_save(machine, how_long);

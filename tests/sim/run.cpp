@@ -200,9 +200,15 @@ class Run {
       const auto leader = world_.leader();
       const std::size_t machine =
           leader && world_.random.chance(0.6) ? *leader : world_.random.below(world_.size());
-      const Time how_long = world_.random.mostly_little(ms(30), seconds_of(6));
+      const bool sick = plan_.has_gray_faults && world_.random.chance(0.2);
+      const Time how_long = sick ? world_.random.between(seconds_of(2), seconds_of(15))
+                                 : world_.random.mostly_little(ms(30), seconds_of(6));
       faults_.set_end(now() + how_long);
-      if (plan_.has_far_regions && world_.random.chance(0.4)) {
+      if (plan_.has_gray_faults && world_.random.chance(0.3)) faults_.any_slow_disks(how_long);
+      if (sick) {
+        world_.checker.expect_no_loss(machine);
+        faults_.sicken({machine}, faults_.any_sickness(), how_long);
+      } else if (plan_.has_far_regions && world_.random.chance(0.4)) {
         world_.checker.expect_no_loss({});
         any_region_trouble(stage_, how_long);
         expect_move_to_end(stage_);
@@ -308,7 +314,8 @@ class Run {
     if (!expect_whole("in peace")) return;
     if (plan_.changes_users) expect_alike(stage_);
     expect_stateful_service();
-    if (!wait_same() || !plan_.splits || forced_ || world_.checker.quorum_forgiven() > 0) return;
+    if (!wait_same() || !plan_.checks_merges() || forced_ || world_.checker.quorum_forgiven() > 0)
+      return;
     if (const auto leader = world_.leader()) world_.merges.audit(*leader);
   }
 

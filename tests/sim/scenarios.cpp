@@ -4,6 +4,7 @@
 
 #include "tests/sim/client_scenarios.h"
 #include "tests/sim/disk_scenarios.h"
+#include "tests/sim/gray_scenarios.h"
 #include "tests/sim/habit_scenarios.h"
 #include "tests/sim/lost_scenarios.h"
 #include "tests/sim/member_scenarios.h"
@@ -521,6 +522,7 @@ const std::vector<Scenario>& scenarios() {
     std::vector<Scenario> joined = fault_scenarios();
     std::ranges::copy(procedure_scenarios(), std::back_inserter(joined));
     std::ranges::copy(client_scenarios(), std::back_inserter(joined));
+    std::ranges::copy(gray_scenarios(), std::back_inserter(joined));
     return joined;
   }();
   return all;

@@ -11,6 +11,7 @@ namespace azimuth::sim {
 World::World(const Plan& of, bool verbose)
     : Simulation(of.seed, of.machines.size() + 1, verbose), checker(*this), plan(of) {
   network.weather = of.weather;
+  for (const SickLine& line : of.lines) network.sicken(line);
   for (std::size_t i = 0; i < of.machines.size(); ++i) {
     const MachinePlan& machine = of.machines[i];
     network.regions.push_back(machine.node.region);

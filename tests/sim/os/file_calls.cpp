@@ -1,10 +1,12 @@
 // The system calls for files, answered by the running Program's Disk, as in system_calls.cpp.
 #include <fcntl.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <cstdio>
 
 #include "tests/sim/os/program.h"
+#include "tests/sim/os/thread.h"
 
 namespace azimuth::sim {
 namespace {
@@ -53,6 +55,22 @@ int change_disk(const std::function<int(Disk&)>& change) {
   return 0;
 }
 
+// Spends the time of one fsync. The program may crash meanwhile, and then has no disk.
+void await_disk(Program& program) {
+  const auto hang_left = [&]() -> Time {
+    if (program.disk == nullptr) return 0;
+    return std::max<Time>(program.disk->hangs_until - program.tcp.scheduler.now(), 0);
+  };
+  const Time takes = program.disk != nullptr ? program.disk->sync_takes : 0;
+  if (takes + hang_left() == 0) return;
+  if (Thread::current == nullptr) {
+    ++program.disk->blocking_syncs;
+    return program.block_control(takes + hang_left());
+  }
+  Thread::current->sleep(takes);
+  while (hang_left() > 0 && !Thread::current->joined) Thread::current->sleep(ms(200));
+}
+
 }  // namespace
 
 // The build asks for 64-bit offsets, which gives some calls other names.
@@ -83,6 +101,7 @@ int __wrap_faccessat(int, const char* name, int, int) {
 int __wrap_flock(int, int) { return 0; }
 
 int __wrap_fsync(int fd) {
+  await_disk(*Program::current);
   return change_disk([fd](Disk&) {
     if (const auto* const file = Program::current->file<DiskFile>(fd))
       file->inode->synced = file->inode->bytes.size();

@@ -67,12 +67,16 @@ class Program {
   Standstill& standstill;
   std::vector<std::shared_ptr<Loop>> loops;
   std::map<std::thread::id, std::shared_ptr<Thread>> threads;
+  std::weak_ptr<Thread> newest_thread;
   std::map<const void*, Thread*> waiting;  // by condition variable
   Disk* disk = nullptr;                    // null: each call for a file fails
   std::unique_ptr<EventLog> log;
   std::function<void(Address to, std::string_view bytes)> on_datagram;
   // A loop turns again and again, and never sleeps.
   std::function<void()> on_spin;
+  // The control thread has made a call that blocks. No time can pass within a turn, so the thread
+  // loses that time before its next turn.
+  std::function<void(Time how_long)> block_control;
 
  private:
   // No real descriptor is so high, so a call that is not simulated fails with EBADF.

@@ -154,11 +154,15 @@ void Socket::await_front() {
 void Socket::receive() {
   const Time now = tcp_.scheduler.now();
   while (!on_the_way_.empty() && on_the_way_.front().due <= now) {
-    if (!tcp_.network.open(remote_.machine, local_.machine) && state_ != State::kClosed) {
-      on_the_way_.front().due = now + ms(50);
-      break;
+    Segment& front = on_the_way_.front();
+    if (!tcp_.network.open(remote_.machine, local_.machine, front.bytes) &&
+        state_ != State::kClosed) {
+      front.due = now + ms(50);
+    } else if (connected() && !std::exchange(front.queued, true)) {
+      front.due = now + tcp_.network.queue(remote_.machine, local_.machine, front.bytes);
     }
-    const Segment segment = on_the_way_.front();
+    if (front.due > now) break;
+    const Segment segment = front;
     on_the_way_.pop_front();
     if (state_ == State::kReset || state_ == State::kClosed) continue;
     if (segment.kind == Segment::Kind::kData) {

@@ -65,6 +65,7 @@ class Socket final : public File, public std::enable_shared_from_this<Socket> {
     enum class Kind : std::uint8_t { kAccept, kData, kEnd, kReset } kind;
     std::size_t bytes = 0;
     Time due = 0;
+    bool queued = false;  // see Network::queue()
   };
 
   void knock();

@@ -77,6 +77,7 @@ int __wrap_socket(int, int type, int) {
 
 int __wrap_connect(int fd, const sockaddr_in* to, socklen_t) {
   if (to->sin_family != AF_INET) return as_libc(-EAFNOSUPPORT);
+  if (caller().file<DatagramFile>(fd) != nullptr) return 0;  // only to ask for the MTU
   caller().file<Socket>(fd)->connect(address_in(to));
   return as_libc(-EINPROGRESS);
 }
@@ -123,6 +124,10 @@ int __wrap_setsockopt(int, int, int, const void*, socklen_t) { return 0; }
 
 int __wrap_getsockopt(int fd, int level, int option, int* value, socklen_t*) {
   if (level == IPPROTO_TCP && option == TCP_INFO) return describe_tcp(fd, value);
+  if (level == IPPROTO_IP && option == IP_MTU) {
+    *value = Network::kMtu;
+    return 0;
+  }
   if (level != SOL_SOCKET || option != SO_ERROR) return as_libc(-ENOPROTOOPT);
   *value = caller().file<Socket>(fd)->take_error();
   return 0;

@@ -1,10 +1,12 @@
 #include "tests/sim/os/thread.h"
 
+#include <chrono>
 #include <condition_variable>
 #include <ctime>
 #include <mutex>
 #include <thread>
 
+#include "conf/result.h"
 #include "tests/sim/os/program.h"
 
 namespace azimuth::sim {
@@ -82,14 +84,36 @@ void __wrap__ZNSt6thread15_M_start_threadESt10unique_ptrINS_6_StateESt14default_
   __real__ZNSt6thread15_M_start_threadESt10unique_ptrINS_6_StateESt14default_deleteIS1_EEPFvvE(
       handle, std::make_unique<ThreadBody>(thread, std::move(state)), depend);
   program.threads[handle->get_id()] = thread;
+  program.newest_thread = thread;
   thread->resume_after(program.tcp.random.mostly_little(us(20), ms(5)));
 }
 
 // No simulated time passes during a join, so the thread must already have been told to stop.
-void __wrap__ZNSt6thread4joinEv(std::thread* handle) {
+// std::async calls this through a pointer to a member, in which an odd address means "virtual".
+[[gnu::aligned(2)]] void __wrap__ZNSt6thread4joinEv(std::thread* handle) {
   const auto thread = Program::current->threads.extract(handle->get_id());
+  thread.mapped()->joined = true;
   while (!thread.mapped()->ended()) thread.mapped()->resume();
   __real__ZNSt6thread4joinEv(handle);
+}
+
+// std::chrono::steady_clock::now(), from which future::wait_for() computes its deadline.
+std::int64_t __wrap__ZNSt6chrono3_V212steady_clock3nowEv() {
+  return Program::current->tcp.scheduler.now() * 1000;
+}
+
+// future::wait_for(), which the product calls only for the thread that it has just started. That
+// thread runs at once. If it has to wait for the disk, the caller loses its whole timeout.
+bool __wrap__ZNSt28__atomic_futex_unsigned_base26_M_futex_wait_until_steadyEPjjbNSt6chrono8durationIlSt5ratioILl1ELl1EEEENS2_IlS3_ILl1ELl1000000000EEEE(
+    void*, unsigned*, unsigned, bool, std::chrono::seconds whole, std::chrono::nanoseconds rest) {
+  Program& program = *Program::current;
+  const std::shared_ptr<Thread> thread = std::exchange(program.newest_thread, {}).lock();
+  AZIMUTH_CHECK(thread != nullptr && Thread::current == nullptr);
+  thread->awaited = true;
+  thread->resume();
+  const Time deadline = (whole + rest) / std::chrono::microseconds(1);
+  if (!thread->ended()) program.block_control(deadline - program.tcp.scheduler.now());
+  return false;  // the caller looks at the result once more
 }
 
 void __wrap__ZNSt18condition_variable4waitERSt11unique_lockISt5mutexE(

@@ -36,6 +36,9 @@ class Thread : public std::enable_shared_from_this<Thread> {
   void resume_after(Time delay);
   bool ended() const { return ended_; }
 
+  bool awaited = false;  // the control thread has waited for its result, as it does for a save
+  bool joined = false;   // no more time passes until it has ended
+
  private:
   Program& program_;
   sem_t its_turn_{}, schedulers_turn_{};
