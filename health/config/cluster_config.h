@@ -86,6 +86,9 @@ class ClusterConfig {
   void set_login(const std::string& user, const std::string& password);
   // The content of cluster.users_dir, whenever that was read. Only for a member.
   void set_user_files(const Folder& folder);
+  // The users that a takeover may still copy from the source to the local Redis. A client's change
+  // of such a user would be overwritten, so it waits until the record has that user.
+  void set_owed_users(std::vector<Name> users) { owed_users_ = std::move(users); }
   // What the local Redis was started with, whenever that was read.
   void set_startup(Startup startup);
   const Startup& startup() const { return startup_; }
@@ -255,6 +258,7 @@ class ClusterConfig {
   Sight sight_;
   Instant now_{};  // of the last input
 
+  std::vector<Name> owed_users_;
   std::string disk_trouble_;
   Instant save_at_{};
   Stamp applied_;                 // the last version that Redis has had whole

@@ -117,6 +117,12 @@ Verdict ClusterConfig::serve(Instant now, std::uint64_t id, const Request& reque
     if (!disk_trouble_.empty()) why = settings_.node + ": " + disk_trouble_;
     if (!ready) why = "there is no primary";
     if (request.step == Step::kPrepare && view.handing_over) why = "the primary is moving";
+    const auto may_be_overwritten = [&](const Name& user) {
+      return record().find(user) == nullptr &&
+             (request.change.all_users || std::ranges::count(request.change.names, user) != 0);
+    };
+    if (request.step == Step::kPrepare && std::ranges::any_of(owed_users_, may_be_overwritten))
+      why = "the source's users are still being copied";
     if (jobs_.size() >= kJobsMax) why = "too many changes are under way";
     if (!why.empty()) return {Verdict::Kind::kWait, why};
     begin_job(now, id, request);

@@ -41,6 +41,22 @@ void first_primary_dies(Stage& stage) {
   });
 }
 
+// The first primary restarts, and so copies the source's users to its Redis once more. Operators
+// change one of them at about that moment.
+void users_change_at_takeover(Stage& stage) {
+  World& world = stage.world;
+  world.procedures.play(stage, [&] {
+    const auto first = await_leader_after(stage, 0);
+    if (!first) return;
+    stage.faults.crash_node(*first, ms(10));
+    if (!stage.wait_for(
+            seconds_of(10), [&] { return world.leader().has_value(); }, us(100)))
+      return;
+    stage.pass(world.random.between(ms(85), ms(110)));
+    for (std::size_t i = 0; i < 3; ++i) world.operators.set(i, {config::Kind::kUser, "app"});
+  });
+}
+
 // The last pod does not hear that the others commit. It goes back to the source, and is scaled
 // away.
 void pod_leaves_during_takeover(Stage& stage) {
@@ -107,6 +123,7 @@ std::vector<Scenario> procedure_scenarios() {
       {"restore_and_another", 6, with_any_other<kRestore>, run_procedures},
       {"leave_and_another", 6, with_any_other<kLeave>, run_procedures},
       {"first_primary_dies", 6, with_both<kTakeover, kSwitchover>, first_primary_dies},
+      {"users_change_at_takeover", 6, with_both<kTakeover, kUsers>, users_change_at_takeover},
       {"pod_leaves_during_takeover", 6, with_both<kTakeover, kScaling>, pod_leaves_during_takeover},
       {"primary_moves_during_restore", 6, with_slow_copies, primary_moves_during_restore},
       {"backup_is_read_at_once", 6, with_slow_copies, backup_is_read_at_once},

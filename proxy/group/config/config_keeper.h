@@ -68,6 +68,10 @@ class ConfigKeeper {
   std::string set_login(const RedisSettings& redis);
   // The content of cluster.users_dir.
   void set_user_files(const config::Folder& folder);
+  // The users that a takeover has yet to record.
+  void set_owed_users(std::vector<config::Name> users) {
+    machine_->set_owed_users(std::move(users));
+  }
   // What the local Redis was started with.
   void set_startup(config::Startup startup) { machine_->set_startup(std::move(startup)); }
   const config::Startup& startup() const { return machine_->startup(); }

@@ -57,6 +57,12 @@ void warn_of_unsaved_users(const std::string& why) {
   log_warning("source_users_not_saved", {{"reason", why}});
 }
 
+std::vector<config::Name> names_of_users(const UserRules& users) {
+  std::vector<config::Name> names;
+  for (const auto& user : users) names.push_back({config::Kind::kUser, user.first});
+  return names;
+}
+
 }  // namespace
 
 SourceWatch::SourceWatch(uv_loop_t* loop, const RedisSettings& source, const TlsContexts& tls,
@@ -169,6 +175,7 @@ SourceUsers::SourceUsers(uv_loop_t* loop, const Settings& settings, const TlsCon
            [this](const PolledServer&, const PolledServer::Round& round) { on_replies(round); }}) {
   const std::string text = file.read(saved::kSourceUsers);  // in the format of ACL LIST
   copied_ = owed_ = read_users(config::split(text, '\n'));
+  config_.set_owed_users(names_of_users(owed_));
 }
 
 void SourceUsers::set_login(const RedisSettings& redis) {
@@ -250,6 +257,7 @@ bool SourceUsers::owe(const UserRules& users) {
   }
   if (!file_.replace(saved::kSourceUsers, text).ok()) return false;
   owed_ = std::move(owed);
+  config_.set_owed_users(names_of_users(owed_));
   return true;
 }
 
@@ -287,7 +295,7 @@ void SourceUsers::record() {
   std::erase_if(left, [this](const auto& user) { return !listed_.contains(user.first); });
   if (left != owed_) warn_of_unsaved_users("the primary's Redis refuses a user: " + refusal_);
   if (!owe(left) || left.empty()) return;
-  for (const auto& user : left) request.change.names.push_back({config::Kind::kUser, user.first});
+  request.change.names = names_of_users(left);
   config_.request(std::move(request), kUsersRecordedWithin, [](const config::Verdict& verdict) {
     if (verdict.kind != config::Verdict::Kind::kDone) warn_of_unsaved_users(verdict.why);
   });
