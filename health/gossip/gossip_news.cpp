@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <cmath>
 #include <limits>
+#include <tuple>
 #include <utility>
 
 #include "conf/limits.h"
@@ -31,9 +32,12 @@ constexpr std::int64_t kSeedPatience = 5;
 // Copies the fields that a release without `answers_probes` drops. Returns true if `to` has
 // changed.
 bool copy_condition(const NodeRecord& from, NodeRecord& to) {
-  const bool differs = std::exchange(to.impairment, from.impairment) != from.impairment;
-  return std::exchange(to.slow_save_tenths, from.slow_save_tenths) != from.slow_save_tenths ||
-         differs;
+  const auto condition = [](auto& of) {
+    return std::tie(of.impairment, of.slow_save_tenths, of.was_busy);
+  };
+  const bool differs = condition(from) != condition(to);
+  condition(to) = condition(from);
+  return differs;
 }
 
 }  // namespace

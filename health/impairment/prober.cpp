@@ -57,7 +57,7 @@ void Prober::set_nodes(const NodeRecord& self, std::vector<const NodeRecord*> ot
     const bool matters = votes(node) || (votes_ && node->member && node->lives());
     return !matters || !node->answers_probes || node->region != self.region;
   });
-  std::ranges::stable_partition(others, votes);
+  std::stable_partition(others.begin(), others.end(), votes);
   // A verdict needs three nodes.
   others.resize(others.size() < 2 ? 0 : std::min(others.size(), kTargetsMax));
 

@@ -165,7 +165,8 @@ std::string Advice::worded(const Why& why) const {
     return why.fact +
            "; datagrams arrive with another cluster key: give all nodes the same cluster.key_file";
   }
-  if (!hanging.empty()) return why.fact + "; the disk of " + listed(hanging) + " hangs: fix that";
+  if (!hanging.empty() && core_.hears_majority())
+    return why.fact + "; the disk of " + listed(hanging) + " hangs: fix that";
   if (loading.empty()) return why.text();
   return why.fact + "; wait until the Redis of " + listed(loading) + " has loaded its data";
 }

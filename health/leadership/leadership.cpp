@@ -354,7 +354,8 @@ std::string Leadership::switch_by_hand(Instant now, std::string_view from, const
   const bool under_way = core_.hand_over || catch_up_;
   if (under_way && hands_over_for_ && hands_over_for_->by == from && hands_over_for_->wish == wish)
     return {};
-  if (core_.is_self(wish.node) && core_.leading(now) && core_.lead->ready && !under_way) {
+  if (core_.is_self(wish.node) && core_.leading(now) && core_.lead->ready && !core_.hand_over) {
+    if (catch_up_) abandon_catch_up(now, "an operator keeps the primary at " + wish.node);
     mover_.placement.pin();
     return {};
   }

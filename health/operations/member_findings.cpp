@@ -32,7 +32,7 @@ Finding disk_slow(const NodeRecord& node) {
 Finding primary_was_busy(const std::string& member) {
   return warning_of("redis_busy", member,
                     "the Redis of " + member + " " + std::string(kBusyText) +
-                        ", which caused a failover in the last ten minutes",
+                        ", or hung, and so caused an election in the last ten minutes",
                     "find the command with SLOWLOG GET at that Redis, and avoid it or raise the "
                     "setting on all nodes");
 }

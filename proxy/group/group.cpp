@@ -224,7 +224,7 @@ void Group::share_facts(Instant now) {
 }
 
 void Group::share_condition(Instant now, NodeRecord& record) {
-  const Duration slow_save = participation_.slow_save(now);
+  const Duration slow_save = has_left() ? Duration{} : participation_.slow_save(now);
   record.slow_save_tenths =
       static_cast<std::uint8_t>(std::min<std::int64_t>(slow_save.ms / 100, UINT8_MAX));
   topology_stale_ |= std::exchange(record.impairment, probes_.impairment()) != probes_.impairment();

@@ -11,7 +11,8 @@ constexpr Duration kSaveAgain = milliseconds(250);
 constexpr Duration kIdTakenFor = seconds(5);
 constexpr Duration kTryLasts = seconds(2);
 constexpr Duration kSlowSave = milliseconds(500);
-constexpr Duration kSlowSaveShown = seconds(600);
+// A cluster at rest saves nothing, so a slow disk is tried this often, to notice its recovery.
+constexpr Duration kTrySlowDiskEvery = seconds(30);
 constexpr Duration kSaveHangsMost = seconds(30);
 
 void log_not_saved(const std::string& reason) {
@@ -52,6 +53,7 @@ void Participation::save(Instant now, Instant other_save) {
     collect(now);
   }
   if (failing_) barrier_.end_save();
+  if (last_slow_save().ms != 0 && now >= last_.ended + kTrySlowDiskEvery) can_save(now);
 }
 
 bool Participation::can_save(Instant now) {
@@ -66,7 +68,7 @@ void Participation::collect(Instant now) {
   const Duration taken = now - disk_.since();
   const std::optional<Outcome> saved = disk_.take_result();
   if (!saved) return;
-  if (taken >= kSlowSave && last_slow_save(now).ms == 0)
+  if (taken >= kSlowSave && last_slow_save().ms == 0)
     log_warning("disk_slow", {{"file", file_.path()}, {"save_ms", taken.ms}});
   last_ = {now, taken, saved->ok()};
   std::optional<GroupState> written = std::exchange(writing_, std::nullopt);
@@ -86,7 +88,7 @@ void Participation::collect(Instant now) {
 
 // A disk that is known to be slow gets three times as long as its last save took.
 void Participation::watch_hanging(Instant now) {
-  const Duration limit = std::clamp({3 * last_slow_save(now).ms}, kSaveHangs, kSaveHangsMost);
+  const Duration limit = std::clamp({3 * last_slow_save().ms}, kSaveHangs, kSaveHangsMost);
   if (!std::exchange(hangs_, now >= busy_since_ + limit) && hangs_)
     log_not_saved("the disk of " + file_.path() + " hangs");
 }
@@ -95,14 +97,14 @@ Instant Participation::next_wakeup(Instant now) const {
   return queued_ && !disk_.pending() ? retry_at_ : disk_.next_wakeup(now);
 }
 
-Duration Participation::last_slow_save(Instant now) const {
-  return last_.took >= kSlowSave && now < last_.ended + kSlowSaveShown ? last_.took : Duration{};
+Duration Participation::last_slow_save() const {
+  return last_.took >= kSlowSave ? last_.took : Duration{};
 }
 
 Duration Participation::slow_save(Instant now) const {
   // Whole seconds for a save that still runs, because each change is news for all nodes.
   const Duration running = seconds((now - earlier_of(now, busy_since_)).ms / 1000);
-  return std::max(running, last_slow_save(now));
+  return std::max(running, last_slow_save());
 }
 
 // Two nodes with one id are a voter that can vote twice, so the one that gossip silences loses its

@@ -39,7 +39,7 @@ class Participation {
   bool can_save(Instant now);
   // When save() should be called again.
   Instant next_wakeup(Instant now) const;
-  // How long a save takes, if the disk has been slow of late or hangs; otherwise 0.
+  // How long a save takes, if the disk is slow or hangs; otherwise 0.
   Duration slow_save(Instant now) const;
 
   // Call in every turn. `conflict` is whether gossip currently sees another node with this `id`.
@@ -57,7 +57,7 @@ class Participation {
  private:
   void collect(Instant now);
   void watch_hanging(Instant now);
-  Duration last_slow_save(Instant now) const;
+  Duration last_slow_save() const;
 
   StateFile& file_;
   SaveBarrier& barrier_;

@@ -8,7 +8,7 @@
 //   has no copy, or a later request has overtaken it   fails     fails
 //
 // A request that fails is uncertain if it may have run. A read that has probably stalled its
-// primary counts as a write, or it would take one server after the other out of service.
+// primary is not repeated, or it would take one server after the other out of service.
 #pragma once
 
 #include <cstdint>

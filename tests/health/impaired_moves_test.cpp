@@ -83,7 +83,18 @@ TEST_CASE("I17: the primary leaves its zone although only its impaired neighbour
   world.lags = {{"b3", 600'000}, {"c4", 600'000}, {"d5", 600'000}};
   REQUIRE(world.write("only in the zone"));
   world.impaired = {"a1", "a2"};
-  CHECK(comes_to_lead(world, "b3", 20'000));
+  SECTION("with fast disks") { CHECK(comes_to_lead(world, "b3", 20'000)); }
+  SECTION("with slow disks elsewhere") {
+    for (const char* id : {"b3", "c4", "d5"}) world.slow_down_disk(id, 2000);
+    CHECK(comes_to_lead(world, "b3", 30'000));
+    CHECK(world.count("elected") == 2);
+  }
+  SECTION("but if it dies, the neighbour keeps those writes") {
+    world.filter = [](auto& from, auto&, auto&) { return from != "a1"; };
+    world.run(400);  // so gossip learns of the death only just before the election
+    world.kill("a1");
+    CHECK(comes_to_lead(world, "a2", 2000));
+  }
 }
 
 TEST_CASE("I17: an impaired primary steps down only when its writes reach no healthy member") {
@@ -149,7 +160,7 @@ TEST_CASE(
   }
   CHECK(world.node("c3").results.back().standing == WishStanding::kNotYet);
   SECTION("it arrives") {
-    lag = 0;
+    world.rewrite = nullptr;
     CHECK(comes_to_lead(world, "b2"));
   }
   SECTION("it stands still") {
@@ -179,6 +190,10 @@ TEST_CASE("a catch-up gives way to a more urgent request, and ends with its caus
     REQUIRE(results.size() == 2);
     CHECK(results.front().text == "to c3: the primary stops");
     CHECK(results.back().accepted);
+  }
+  SECTION("an operator calls it off") {
+    CHECK(world.switch_over("a1", "a1").ok());
+    CHECK_FALSE(primary.awaits_successor());
   }
   SECTION("recovery") {
     world.impaired = {};

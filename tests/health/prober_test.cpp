@@ -119,7 +119,7 @@ TEST_CASE("I17: the members of a sick zone are found impaired, and no others") {
   zones.run(22'000);
   zones.sent = 0;
   CHECK(zones.run(5000).empty());
-  CHECK(zones.sent == 5 * 4 * all.size());  // two probes a second, and their answers
+  CHECK(zones.sent == all.size() * 5 * 4);  // two probes a second, and their answers
 }
 
 TEST_CASE("I17: a member without a vote is judged too, and so is one where no zones are set") {

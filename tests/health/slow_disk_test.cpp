@@ -152,6 +152,7 @@ TEST_CASE("a leader takes writes throughout its slow saves and those of its vote
 
 TEST_CASE("no force is advised while a living voter's disk hangs") {
   ConsensusState core({}, {}, Instant{});
+  core.state.electorate.voters = {"b2"};
   PeerFacts& voter = core.peers["b2"].facts;
   voter.alive = true;
   const policy::Advice advice(core);
@@ -160,6 +161,8 @@ TEST_CASE("no force is advised while a living voter's disk hangs") {
   CHECK(advice.worded(why) == why.text());
   voter.slow_save = kSaveHangs;
   CHECK(advice.worded(why) == "waiting for b2; the disk of b2 hangs: fix that");
+  core.state.electorate.voters = {"b2", "dead", "lost"};
+  CHECK(advice.worded(why) == why.text());
 }
 
 // Otherwise a voter that has lost its disk could be readmitted while its old promise still counts.

@@ -52,7 +52,7 @@ void quiet_with_splits(Plan& plan, Random& random) {
 // Lets the members learn their usual round trips first.
 std::optional<Stage::Cast> settled_cast(Stage& stage) {
   stage.pass(seconds_of(12) + stage.world.random.between(0, seconds_of(3)));
-  const auto cast = stage.cast();
+  auto cast = stage.cast();
   if (!cast) stage.world.fail(0, "liveness", "not whole: " + stage.world.why_not_whole());
   return cast;
 }

@@ -339,8 +339,7 @@ Instant Consensus::next_wakeup() const {
       at(ballot_->since + times.hearing);
     }
   } else if (!lead && votes()) {
-    const Instant free = later_of(later_of(held_until_, quiet_until_), resting_until);
-    at(later_of(earlier_of(search_.next, search_.ballot_at), free));
+    at(later_of(earlier_of(search_.next, search_.ballot_at), may_search_at()));
   }
   if (!in_group()) at(later_of(next_bootstrap_, last_now + times.renew));
   return due;

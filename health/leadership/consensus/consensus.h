@@ -177,6 +177,7 @@ class Consensus : private ConsensusState {
   // The last epoch that an earlier process of this node has promised. See still_holds().
   const std::uint64_t promised_before_start_ = state.promised;
   Instant quiet_until_{};  // this node starts no election before this time
+  Instant aside_until_ = kLongAgo;  // until then it does not vote either: see stand_aside()
 
   // --- a coordinator ---
 
@@ -341,6 +342,9 @@ class Consensus : private ConsensusState {
 
   // --- election.cpp ---
 
+  Instant may_search_at() const {
+    return std::max({held_until_, quiet_until_, resting_until, aside_until_});
+  }
   bool may_search(Instant now) const;
   void search_progress(Instant now);
   void on_probe_reply(Instant now, std::string_view from, const ProbeReply& reply);

@@ -29,8 +29,7 @@ Duration told_wait(std::uint64_t ms, Duration most) {
 }  // namespace
 
 bool Consensus::may_search(Instant now) const {
-  return votes() && !lead && !ballot_ &&
-         now >= later_of(later_of(held_until_, quiet_until_), resting_until);
+  return votes() && !lead && !ballot_ && now >= may_search_at();
 }
 
 // Sends Probes to ask whether the other voters have also lost the leader, and starts a ballot if a

@@ -16,15 +16,18 @@ void Consensus::transfer(Instant now, const Transfer& plan) {
 // Steps down and stays out of elections for about three leases, so that another node wins.
 void Consensus::stand_aside(Instant now, std::string_view reason) {
   end_lead(now, reason);
-  resting_until = now + times.grant + times.lease + times.lease;
+  aside_until_ = now + times.grant + times.lease + times.lease;
 }
 
 // An impaired leader that lives but has stopped renewing its lease has stood aside. Its impaired
 // neighbours do the same. They may hold more than the healthy members, and would otherwise win.
 void Consensus::stand_aside_with_leader(Instant now) {
+  if (is_self(state.leader)) return;
   const PeerFacts& leader = known_of(state.leader).facts;
-  if (impaired && leader.impaired && leader.alive && now >= held_until_ - times.renew)
-    resting_until = later_of(resting_until, held_until_ + times.lease + times.lease);
+  if (!impaired || !leader.impaired || !leader.alive)
+    aside_until_ = kLongAgo;  // a dead leader merges nothing, so this node's data must count
+  else if (now >= held_until_ - times.renew)
+    aside_until_ = later_of(aside_until_, held_until_ + times.lease + times.lease);
 }
 
 void Consensus::on_drained(Instant now) {

@@ -124,7 +124,7 @@ Duration Consensus::busy(Instant now, std::string_view asker, std::uint64_t rele
   if (!given_up) {
     if (!defective(Defect::kVoteDuringLease)) until = later_of(until, held_until_);
     if (is_pledged()) until = later_of(until, now + times.grant);
-    until = later_of(until, resting_until);
+    until = std::max({until, resting_until, aside_until_});
     if (lead && !is_self(asker) && !in_split()) until = later_of(until, lead->lease_until);
   }
   return until - now;
@@ -205,6 +205,9 @@ std::optional<Reject> Consensus::objection(Instant now, std::string_view from,
   if (forgot && now < started_ + times.grant)
     return reject(RejectReason::kWaiting, started_ + times.grant - now);
   const Duration wait = busy(now, from, prepare.released);
+  // Standing aside ends early if the leader turns out to be dead, so the coordinator should ask
+  // again.
+  if (wait.ms > 0 && now < aside_until_) return reject(RejectReason::kWaiting, times.again);
   if (wait.ms > 0)
     return reject(now < resting_until ? RejectReason::kWaiting : RejectReason::kLease, wait);
   return std::nullopt;

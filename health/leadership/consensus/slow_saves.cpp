@@ -7,7 +7,7 @@
 namespace azimuth {
 namespace {
 
-// A shorter save fits into the usual deadlines, and postpones none.
+// The time between two notices. A save that ends sooner fits into the usual deadlines.
 constexpr Duration kTellSavingEvery = milliseconds(100);
 // An election that could go on without a saving node waits only so long for it, unless this node's
 // disk is slow too. Clients' writes are held meanwhile, by default for five seconds at most.
@@ -34,8 +34,8 @@ bool Consensus::set_saving(Instant now, bool waits, std::uint64_t saved_promise)
   return true;
 }
 
-// During a save, neither Redis nor the workers nor other nodes learn of a decision. So whatever
-// counts from the moment at which they have learned of it must not begin yet.
+// During a save, neither Redis nor the workers nor other nodes learn of a decision. So the timers
+// that wait for their reaction start again.
 void Consensus::await_own_save(Instant now) {
   if (pending_) pending_->since = now;
   if (ballot_ && ballot_->epoch > saving_.saved_promise) ballot_->since = now;
@@ -64,6 +64,9 @@ void Consensus::on_saving(Instant now, std::string_view from, const Saving& savi
   // A later ballot is about to begin. A rival one would cost everybody another save.
   if (saving.epoch > state.promised && is_worth_waiting)
     quiet_until_ = later_of(quiet_until_, now + kAfterLastNotice);
+  // A node that stands aside would win after all if it joined a slow election halfway.
+  if (saving.epoch > state.promised && now < aside_until_)
+    aside_until_ = later_of(aside_until_, now + times.ballot);
   if (saving.epoch != state.promised || std::cmp_less(saving.for_ms, kTellSavingEvery.ms)) return;
 
   last_saving_ = now;

@@ -192,8 +192,7 @@ void RedisControl::on_timer() {
   carry_out();
 }
 
-// A busy Redis and a frozen one look the same from its socket, but not from its machine. (Only for
-// a primary is there no time to lose: a replica that stands still is one that lags.)
+// A busy Redis and a frozen one look the same from its socket, but not from its machine.
 void RedisControl::look_at_process() {
   const Instant now = clock_now();
   if (now < look_at_) return;
@@ -202,6 +201,7 @@ void RedisControl::look_at_process() {
   const std::optional<ProcessSight> sight = read_process(process_id_);
   // A forked child outlives a Redis that is killed, and keeps its connections open.
   if (sight ? sight->state == 'Z' : is_gone(process_id_)) return lost("its process has ended");
+  // Only for a primary is there no time to lose: a replica that stands still is one that lags.
   const bool leads = pilot_.facts().done == OrderKind::kLead;
   if (!leads || !sight || !pulse_.on_look(*sight)) return;
   stands_still_ = true;
