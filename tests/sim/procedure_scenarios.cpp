@@ -41,8 +41,8 @@ void first_primary_dies(Stage& stage) {
   });
 }
 
-// The first primary restarts, and so copies the source's users to its Redis once more. Operators
-// change one of them at about that moment.
+// The first primary restarts, and so copies the source's users to its Redis once more. An operator
+// changes one of them just before, and the request to record that change is delayed.
 void users_change_at_takeover(Stage& stage) {
   World& world = stage.world;
   world.procedures.play(stage, [&] {
@@ -52,8 +52,13 @@ void users_change_at_takeover(Stage& stage) {
     if (!stage.wait_for(
             seconds_of(10), [&] { return world.leader().has_value(); }, us(100)))
       return;
-    stage.pass(world.random.between(ms(85), ms(110)));
-    for (std::size_t i = 0; i < 3; ++i) world.operators.set(i, {config::Kind::kUser, "app"});
+    const config::Name user{config::Kind::kUser, "app"};
+    world.operators.set((*first + 1) % 3, user);
+    const auto has_run = [&] { return world.server(*first).users.table().at(user) != 0; };
+    stage.wait_for(seconds_of(5), has_run, us(20));
+    const Time usual = std::exchange(world.network.weather.delay, ms(150));
+    stage.pass(ms(200));
+    world.network.weather.delay = usual;
   });
 }
 
