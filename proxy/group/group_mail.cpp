@@ -100,6 +100,7 @@ std::set<std::string> Group::readers() const {
   return nodes;
 }
 
+// GroupView::counted leaves out the voters that are silent or out of sync, but not the witnesses.
 bool Group::is_short_of_replicas() const {
   const auto others = std::ranges::count_if(published_.counted, [&](const std::string& node) {
     const NodeRecord* const record = gossip_.find(node);

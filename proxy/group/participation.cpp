@@ -40,7 +40,8 @@ Participation::~Participation() {
 
 void Participation::save(Instant now, Instant other_save) {
   collect(now);
-  busy_since_ = earlier_of(disk_.since(), other_save);
+  // A mere try of the disk may hang without harm, as long as no state waits behind it.
+  busy_since_ = earlier_of(is_saving() || queued_ ? disk_.since() : kNever, other_save);
   watch_hanging(now);
   // Without a say nothing is sent anyway, and the node's clients should learn of a new primary. So
   // the barrier then holds nothing back.
