@@ -491,11 +491,11 @@ def an_address_that_only_sentinel_can_reach(stage):
 
 
 @only_azimuth
-def a_read_that_stalls_its_server_is_repeated_once(stage: harness.Stage) -> None:
+def a_read_that_stalls_its_server_is_repeated_once(stage: harness.Stage):
     class Stalling(ServiceEndpoint):
         stalls = 0
 
-        def before(self, request: list[bytes], previous: list[bytes]) -> None:
+        def before(self, request: list[bytes], previous: list[bytes]):
             if request[0] == b"KEYS":
                 self.stalls += 1
                 time.sleep(0.5)  # the fault itself

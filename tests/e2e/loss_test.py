@@ -283,7 +283,7 @@ def the_primary_of_another_node_dies(stage):
 
 
 @only_azimuth
-def a_read_that_stalls_the_primary_is_not_sent_to_the_next(stage: Stage) -> None:
+def a_read_that_stalls_the_primary_is_not_sent_to_the_next(stage: Stage):
     with Cluster(stage, sidecars=1, text="redis_silence_ms = 1000\n") as cluster:  # the test waits for it
         primary = cluster.wait_whole()
         others = [node for node in cluster.nodes if node is not primary]

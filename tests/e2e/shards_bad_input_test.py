@@ -147,7 +147,7 @@ def i7_a_reply_of_the_wrong_length_or_type_fails_only_its_command(stage):
 
 @only_azimuth
 @only_plain
-def a_read_that_stalls_its_server_is_repeated_once(stage: harness.Stage) -> None:
+def a_read_that_stalls_its_server_is_repeated_once(stage: harness.Stage):
     cluster = SimulatedCluster(stage, 2)
     site = Sharded(stage, cluster)
     for node in cluster.nodes:
