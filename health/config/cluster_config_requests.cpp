@@ -130,7 +130,8 @@ Verdict ClusterConfig::serve(Instant now, std::uint64_t id, const Request& reque
   }
   Job& job = found->second;
   job.expires = now + kJobTimeout;
-  // ACL LOAD may run only when the names of the present users are in the file.
+  // ACL LOAD waits until the present users' names are saved in cluster.config. They are needed to
+  // find the users that it drops, also after a crash.
   if (request.step == Step::kPrepare && request.change.all_users && store_.saving())
     return {Verdict::Kind::kWait, "the disk of " + settings_.node + " is slow"};
   // A sidecar may have asked a replica just before that applied the change.

@@ -21,7 +21,8 @@ constexpr Duration kReportLasts = seconds(3);
 
 // A verdict must stand for this long, so that reports of different ages cannot bring it about.
 constexpr Duration kConfirmedAfter = seconds(2);
-// It outlasts its evidence, which a failover may take away just when an election needs the verdict.
+// A verdict outlasts its evidence by this long. A voter's death ends its reports, just when the
+// election needs the verdict.
 constexpr Duration kVerdictLasts = seconds(10);
 // New figures are news for all nodes, so they are given out only this often.
 constexpr Duration kEvidenceEvery = seconds(5);

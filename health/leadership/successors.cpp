@@ -17,12 +17,13 @@ namespace {
 // How long a peer's report of the nodes that it cannot reach stays valid. This covers three of the
 // peer's connection attempts, which are two seconds apart (proxy/group/network/port_watch.h).
 constexpr Duration kReportLasts = seconds(6);
-// A hand-over holds writes for a second at most. On a thin line, far less than
-// kHandOverLagBytesMax takes longer. So a successor is close only if it lacks next to nothing of
-// what is this old.
+// A hand-over waits about a second for its successor, and a thin line cannot carry
+// kHandOverLagBytesMax in that time. So a successor is close only if it also lacks at most
+// kNextToNothing bytes of the writes that are older than kCloseAge.
 constexpr Duration kCloseAge = milliseconds(300);
 constexpr std::uint64_t kNextToNothing = 64 * kKiB;
-// A member that was impaired must be well for so long. Each relapse doubles that time.
+// A member that was impaired counts as recovered once it has been well for kRecoveryLeast. Each
+// relapse doubles that time, up to kRecoveryMost.
 constexpr Duration kRecoveryLeast = seconds(60), kRecoveryMost = seconds(1920);
 constexpr Duration kRelapsesForgotten = seconds(3600);
 
@@ -181,7 +182,7 @@ std::string Successors::unready(Instant now, const std::string& node, Lag lag) c
 Successors::Pick Successors::best(Instant now, Need need, Lag lag) const {
   const auto rank = [&](const std::string& node) {
     const Peer& known = core_.peers.at(node);
-    // The neighbour of an impaired primary may only lack its verdict.
+    // A member in an impaired primary's zone is probably sick too, even without a verdict yet.
     const bool shares_trouble = core_.impaired && known.facts.zone == core_.settings.zone;
     return std::tuple(!known.grant->priority_zero, !known.facts.impaired, !shares_trouble,
                       -std::ssize(unreached_by(node)), -std::ssize(too_old_for(core_, node)),

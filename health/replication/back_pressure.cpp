@@ -108,7 +108,8 @@ void BackPressure::on_progress(Instant now, std::uint64_t own_offset,
 
 double BackPressure::wanted_pressure() const {
   if (ramp_.delay_ms_max == 0U) return 0;
-  // The first `needed_` are the replicas that `quorum` writes wait for.
+  // Sort the replicas by lag. A `quorum` write waits only for the best `needed_` of them, so the
+  // others are stragglers.
   std::vector<const Replica*> best_first;
   for (const auto& [id, replica] : replicas_)
     if (replica.standing != ReplicaStanding::kAway) best_first.push_back(&replica);

@@ -205,8 +205,8 @@ std::optional<Reject> Consensus::objection(Instant now, std::string_view from,
   if (forgot && now < started_ + times.grant)
     return reject(RejectReason::kWaiting, started_ + times.grant - now);
   const Duration wait = busy(now, from, prepare.released);
-  // Standing aside ends early if the leader turns out to be dead, so the coordinator should ask
-  // again.
+  // This node may stop standing aside at any moment, if its leader turns out to be dead
+  // (stand_aside_with_leader()). So it names a short wait, and the coordinator soon asks again.
   if (wait.ms > 0 && now < aside_until_) return reject(RejectReason::kWaiting, times.again);
   if (wait.ms > 0)
     return reject(now < resting_until ? RejectReason::kWaiting : RejectReason::kLease, wait);
