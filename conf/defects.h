@@ -95,6 +95,9 @@ enum class Defect : std::uint8_t {
   kStandbysNotAwaited,     // a Redis is promoted before the subscribers have moved to it
   kTailOverwritten,        // a former primary replicates before its own writes are saved
   kPledgeIgnored,          // a node that has pledged to leave still takes part in elections
+  kTransactionRepeated,    // a whole transaction that writes counts as repeatable
+  // Other clients' requests follow a socket's first transaction at once.
+  kSentBehindFirstTransaction,
 };
 
 #ifdef AZIMUTH_DEFECTS

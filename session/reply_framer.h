@@ -58,6 +58,12 @@ class ReplyCursor {
   // Until reset(), a push inside the reply is one of its elements.
   void count_pushes() noexcept { counts_pushes_ = true; }
 
+  // At the start: the next `replies`, at least one, are skipped as one. It has no type().
+  void join(std::uint64_t replies) noexcept {
+    outstanding_ = replies;
+    settled_ = true;
+  }
+
   void reset() noexcept { *this = ReplyCursor(); }
 
  private:

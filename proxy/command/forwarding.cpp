@@ -4,7 +4,6 @@
 #include "proxy/command/handlers.h"
 #include "proxy/data/judge.h"
 #include "proxy/data/loss.h"
-#include "session/own_command.h"
 
 namespace azimuth {
 namespace {
@@ -29,6 +28,11 @@ uint32_t inflight_max(const Upstream& upstream) {
   return upstream.bulk ? uint32_t{kUpstreamInflightMax / 2} : kClientInflightMax;
 }
 
+bool admitted_or_wait(Client& client, Upstream& upstream) {
+  if (client.owed.count() >= inflight_max(upstream) && !drained_or_wait(client)) return false;
+  return room_or_wait(client, upstream);
+}
+
 // Counts a read that follows earlier requests of the client to the primary.
 void count_follower(Worker& worker, const Client& client, const Upstream& primary,
                     const CommandRow& row) {
@@ -39,6 +43,26 @@ void count_follower(Worker& worker, const Client& client, const Upstream& primar
                                                        : Reason::kPrimaryOnly);
 }
 
+// Where a request of that role goes for a client that wants a quorum. The reads behind such a write
+// may follow it, but only so many, since they wait there for other clients' quorums, too.
+Role role_with_quorum(const Backend& backend, Client& client, Role role) {
+  if (role != Role::kReads || backend.is_strong(client)) {
+    client.mixed_credit = kMixedCredit;
+    return Role::kQuorum;
+  }
+  const Upstream* const current = client.owed.upstream();
+  if (current == nullptr || current->role() != Role::kQuorum || client.mixed_credit == 0)
+    return role;
+  --client.mixed_credit;
+  return Role::kQuorum;
+}
+
+// A request may follow a write or a script on its connection; only a read may follow a read.
+bool may_follow(const Upstream& current, Role role) {
+  const bool takes_any = current.role() == Role::kWrites || current.role() == Role::kScripts;
+  return !current.retired() && (current.role() == role || (takes_any && role != Role::kQuorum));
+}
+
 // Chooses the connection for a stateless command of `size` bytes. Null: the client waits.
 Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t size, bool more) {
   Backend& backend = worker.backend();
@@ -47,8 +71,7 @@ Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t siz
   // A read-only script is counted among the reads, whether or not a replica may run it.
   const bool counts_as_read = reads || (role == Role::kScripts && has_flag(*row, kReadonly));
   const bool quorum = backend.wants_quorum(client);
-  const bool strong = backend.is_strong(client);
-  if (quorum && (!reads || strong)) role = Role::kQuorum;
+  if (quorum) role = role_with_quorum(backend, client, role);
   if (reads && row->place != Place::kAnywhere && backend.clustered()) [[unlikely]] {
     // Behind a request that is on its way to the primary, it goes there too.
     const bool follows = client.owed.any() && !client.owed.upstream()->traits().at_replica;
@@ -70,17 +93,12 @@ Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t siz
   if (client.owed.any()) {
     Upstream* current = client.owed.upstream();
     if (current == client.dedicated) return follow(*current);
-    if (reads && current->role() == role && backend.replica().takes_back(client, *row)) {
+    if (role == Role::kReads && current->role() == role &&
+        backend.replica().takes_back(client, *row)) {
       park(client, Wait::kDrain);
       return nullptr;
     }
-    // A request may follow a write or a script on its connection; only a read may follow a read.
-    // With `quorum`, a read does not follow a write, because its reply would be withheld, too.
-    if (!current->retired() &&
-        (current->role() == role ||
-         (!quorum && (current->role() == Role::kWrites || current->role() == Role::kScripts)))) {
-      return follow(*current);
-    }
+    if (may_follow(*current, role)) return follow(*current);
     if (current->traits().reads_only()) {
       client.mixed_credit = kMixedCredit;
     }
@@ -159,21 +177,6 @@ Upstream* by_load(Pool& pool, Client& client, Upstream& picked, const Request& r
   return Step::kDone;
 }
 
-// Not inside MULTI, where EXEC is told: the transaction would go on without this command.
-bool may_be_told(Worker& worker, const Client& client) {
-  return worker.backend().clustered() && !client.session.in_multi && reply_wanted(client.session);
-}
-
-// It may be forwarded before it has arrived whole. For scripts, not buffering a large request is
-// worth more than remembering its body. `row` may be null.
-bool may_stream(const CommandRow* row) {
-  using enum Handling;
-  if (row == nullptr) return true;
-  if (row->handling == kPinned) return has_flag(*row, kUnfamiliar);
-  return is_handled_as(*row, kForward, kPing, kEcho, kEval, kEvalsha, kScriptLoad) &&
-         !is(*row, CommandId::kConfigGet);
-}
-
 bool may_begin_run(Backend& backend, Client& client, const Upstream& upstream) {
   if (!reply_wanted(client.session) || client.session.in_multi || upstream.retired() ||
       upstream.connector().failing_fast() || upstream.full()) {
@@ -250,13 +253,23 @@ Step forward_plain(Worker& worker, Client& client, const Request& request, const
     }
     if (upstream == nullptr) return Step::kWait;
   }
-  if (client.owed.count() >= inflight_max(*upstream) && !drained_or_wait(client))
-    return Step::kWait;
-  if (!room_or_wait(client, *upstream)) return Step::kWait;
+  if (!admitted_or_wait(client, *upstream)) return Step::kWait;
   if (client.session.in_multi) ++client.session.multi_commands;
   worker.record_command(row, upstream->traits().route);
   upstream->forward(client, entry_for(client, row, kind, topic), request.block, request.bytes);
   return Step::kDone;
+}
+
+Upstream* primary_or_wait(Worker& worker, Client& client, const Request& request, Role role) {
+  Backend& backend = worker.backend();
+  if (backend.wants_quorum(client)) role = role_with_quorum(backend, client, role);
+  Upstream* upstream = client.owed.upstream();
+  if (upstream == nullptr || !may_follow(*upstream, role)) {
+    if (!drained_or_wait(client)) return nullptr;
+    upstream = &backend.pool().shared(*client.identity, role);
+  }
+  if (backend.distant()) upstream = by_load(backend.pool(), client, *upstream, request);
+  return upstream != nullptr && admitted_or_wait(client, *upstream) ? upstream : nullptr;
 }
 
 void await_reply(Client& client, Upstream& upstream, Entry entry, std::string_view bytes,
@@ -350,61 +363,6 @@ std::vector<std::string_view> keep(Client& client, std::string_view request) {
   return args_of(client.extra().kept.assign(request));
 }
 
-StreamDecision stream_decision(Worker& worker, Client& client, const RequestFrame& beginning,
-                               uint64_t needed) {
-  Backend& backend = worker.backend();
-  if (worker.shards() != nullptr) return StreamDecision::kGather;  // a redirect needs it again
-  if (backend.distant() && needed <= kDistantRetainedRequestBytesMax) {
-    return StreamDecision::kGather;  // so may a switchover
-  }
-  if (beginning.stored == 0) return StreamDecision::kGather;  // the name has not arrived
-  const Args args(beginning.args.data(), beginning.stored);
-  const CommandRow* row = resolve(args, worker.extra_commands());
-  if (is_own_name(args[0])) return StreamDecision::kGather;  // to be respelled
-  const auto name_unclear = [&] {
-    return (row != nullptr && row->has_subcommands && args.size() < 2) || hides_a_name(args, row);
-  };
-  if (name_unclear()) return StreamDecision::kGather;
-  // pass_on() checks whole requests, and only a whole one can be refused.
-  if (client.opaque || client.behind_loss) return StreamDecision::kGather;
-  if (backend.login().lets(client) != true || !may_stream(row)) return StreamDecision::kGather;
-  if (may_be_told(worker, client) && backend.floors().owes_notice(client)) {
-    if (needed <= kGatheredRequestBytesMax) return StreamDecision::kGather;  // for tell_of_loss()
-    const std::optional<Step> told = tell_of_lost_write(worker, client);
-    // The rest of the request cannot be skipped.
-    if (told == Step::kDone) worker.clients().close_when_flushed(client);
-    if (told) return StreamDecision::kWait;
-  }
-  if (row != nullptr && backend.replica().may_take(client, routed_as(worker, *row, args), needed))
-    return StreamDecision::kGather;
-  if (row == nullptr && !find_real_name(worker, client, args, row)) return StreamDecision::kWait;
-  if (name_unclear() || !may_stream(row) || (row != nullptr && is_local_only(*row))) {
-    return StreamDecision::kGather;
-  }
-  const bool unnamed = row == nullptr && is_unnamed(client, args[0]);
-  if (unnamed && !may_stream_unnamed(client, args)) return StreamDecision::kGather;
-  if (backend.pace().on() && !paced_or_wait(worker, client, row, needed))
-    return StreamDecision::kWait;
-  if (!own_connection(worker, client)) return StreamDecision::kWait;
-  // Distrust a script of which too little has arrived for may_forge() to judge.
-  const bool may =
-      row != nullptr && has_flag(*row, kNoScript) && (args.size() < 3 || may_forge(*row, args));
-  if (may) client.dedicated->distrust();
-  if (row != nullptr && keeps_apart(worker, *row, args[0])) keep_connection(client);
-  if (unnamed) {
-    lose_name(client);
-    client.dedicated->distrust();
-  }
-  Entry entry = entry_for(client, row);
-  entry.repeatable = false;
-  if (entry.is_evalsha() && args.size() > 1) note_script_use(worker, args[1]);
-  if (entry.runs_evalsha()) client.dedicated->load_lost_script(encode_request(args));
-  worker.record_command(row, CommandRoute::kDedicated);
-  client.dedicated->forward(client, entry, {}, {});
-  client.paced_bytes = 0;  // the delay covered this request only
-  return StreamDecision::kStream;
-}
-
 // --- the fast path for pipelines ----------------------------------------------------------------
 // The plain commands behind one that was just forwarded follow it in one piece, without going
 // through dispatch().
@@ -417,7 +375,6 @@ const char* forward_run(Worker& worker, Client& client, RequestFrame& frame, con
   const RoleTraits traits = upstream.traits();
   const bool at_replica = upstream.role() == Role::kReplica;
   const bool strong = traits.quorum && backend.is_strong(client);
-  const bool no_reads = traits.quorum && !strong;
   const bool paced = backend.pace().on();
   const bool clustered = backend.clustered();
   const char* const begin = p;
@@ -436,7 +393,7 @@ const char* forward_run(Worker& worker, Client& client, RequestFrame& frame, con
     const CommandRow* const row = find_command(frame.args[0]);
     if (row == nullptr || !is_plain(*row, {frame.args.data(), frame.stored})) break;
     const bool reads = backend.plain_role(*row) == Role::kReads;
-    if (reads ? no_reads : traits.reads_only()) break;
+    if (!reads && traits.reads_only()) break;
     const bool anywhere = row->place == Place::kAnywhere;
     if (at_replica && (!anywhere || !upstream.can_retain(frame.size))) break;
     if (!anywhere && worker.audit().concerns(row->id)) break;

@@ -23,6 +23,7 @@ struct Request {
   const BlockRef& block;         // holds `bytes`; empty if they lie elsewhere
   bool more;                     // the client has sent more behind it
   std::string_view behind = {};  // that, if it is at hand
+  mutable size_t taken_along = 0;  // bytes of `behind` that dispatch() has forwarded with it
 
   // The first few arguments; all_args() has the rest.
   Args args() const { return {frame.args.data(), frame.stored}; }
@@ -62,6 +63,9 @@ Entry entry_on_behalf(Client& client, Topic topic = Topic::kNone);
 // On the client's own connection if it must keep one, otherwise on a shared one.
 Step forward_plain(Worker& worker, Client& client, const Request& request, const CommandRow* row,
                    EntryKind kind = EntryKind::kReply, Topic topic = Topic::kNone);
+// The shared connection to the primary for a request of that role, with room for it. Null: the
+// client waits. It must have no connection of its own.
+Upstream* primary_or_wait(Worker& worker, Client& client, const Request& request, Role role);
 // On the connection that the client has for itself already.
 Step forward_dedicated(Worker& worker, Client& client, const Request& request,
                        const CommandRow& row, EntryKind kind = EntryKind::kReply,
@@ -117,6 +121,11 @@ inline Step close_in_turn(Worker& worker, Client& client) {
 // Gives the client the reply as it is. A command is awaited so that the next one meets its effect.
 inline Continuation pass_reply(Worker& worker, Client& client) {
   return [&worker, &client](const std::string& reply) { answer(worker, client, reply); };
+}
+// Whether a notice may replace the client's present request. Inside MULTI only EXEC is replaced,
+// because the transaction would go on without any other command.
+inline bool may_be_told(Worker& worker, const Client& client) {
+  return worker.backend().clustered() && !client.session.in_multi && reply_wanted(client.session);
 }
 // Gives the notice of a lost write, once nothing is outstanding. Returns nothing if none is owed.
 std::optional<Step> tell_of_lost_write(Worker& worker, Client& client);

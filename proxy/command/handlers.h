@@ -34,6 +34,12 @@ void lose_name(Client& client);
 // A reply of names and values, with `id` instead of Redis's client id behind the name `key`.
 std::string with_client_id(const std::string& reply, std::string_view key, uint64_t id);
 
+// --- whole_transactions.cpp
+// Forwards `multi` together with the rest of its transaction on a shared connection. Returns
+// nothing if the transaction needs a connection of its own.
+std::optional<Step> share_transaction(Worker& worker, Client& client, const Request& multi,
+                                      const CommandRow& row);
+
 // --- transactions.cpp
 // SUBSCRIBE, or one of its kin, is about to be queued inside MULTI.
 void note_queued_pubsub(Client& client, const Request& request, const CommandRow& row);

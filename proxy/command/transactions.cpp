@@ -116,6 +116,8 @@ Step handle_transaction(Worker& worker, Client& client, const Request& request,
   Session& session = client.session;
   switch (row.handling) {
     case Handling::kMulti:
+      if (const auto step = share_transaction(worker, client, request, row)) return *step;
+      [[fallthrough]];
     case Handling::kWatch:
       if (session.in_multi) return forward_plain(worker, client, request, &row);
       if (!own_connection(worker, client)) return Step::kWait;

@@ -166,6 +166,7 @@ void Control::start_watch(const SocketAddress& redis) {
   hooks.on_commands = [this](const std::shared_ptr<const ExtraCommands>& extra) {
     process_.post_to_workers([extra](Worker& each) { each.set_extra_commands(extra); });
   };
+  hooks.on_free_connections = [this](uint32_t count) { process_.free_connections = count; };
   if (group_) {
     hooks.on_direct_clients = std::bind_front(&Group::on_direct_clients, group_);
     hooks.on_startup = [this](const std::vector<ParsedReply>& replies) {

@@ -234,7 +234,15 @@ size_t Clients::bytes_held(const Client& client) {
 }
 
 void Clients::count_memory() {
-  std::map<const Upstream*, std::map<ClientRef, size_t>> withheld;
+  std::map<ClientRef, size_t> withheld;
+  worker_.backend().pool().for_each([&](Upstream& from) {
+    if (!from.withholds()) return;
+    for (const auto& [client, bytes] : from.withheld_bytes()) {
+      withheld[client] += bytes;
+      // Short replies stay, because azimuth reads some even if their client has left.
+      if (bytes > kKiB && worker_.client(client) == nullptr) from.free_memory_of(client);
+    }
+  });
   for_each([&](Client& each) {
     ClientMemory use{.client = each.self.index,
                      .bytes = bytes_held(each),
@@ -242,10 +250,8 @@ void Clients::count_memory() {
                      .traffic = each.totals[static_cast<size_t>(Total::kBytesIn)] +
                                 each.totals[static_cast<size_t>(Total::kBytesOut)],
                      .unfinished = each.want_write || (each.input && each.input->scanned)};
-    if (Upstream* const from = each.owed.upstream(); from != nullptr && from->withholds()) {
-      if (!withheld.contains(from)) withheld[from] = from->withheld_bytes();
-      use.bytes += withheld[from][each.self];
-    }
+    if (const auto found = withheld.find(each.self); found != withheld.end())
+      use.bytes += found->second;
     if (memory_.measures(use)) use.socket_bytes = each.wire.kernel_bytes().out;
     // What Redis has sent for a client that keeps up is about to be read.
     if (use.socket_bytes != 0 && each.dedicated != nullptr)

@@ -34,7 +34,7 @@ void DedicatedUpstream::end_loan() {
   bound_epoch_ = 0;
 }
 
-bool DedicatedUpstream::take_back(bool pool_has_room) {
+bool DedicatedUpstream::take_back() {
   Client* const client = owner();
   if (std::exchange(wrote_untagged_, false) && ready() && client != nullptr)
     backend_.floors().tag_later(*client);
@@ -45,7 +45,7 @@ bool DedicatedUpstream::take_back(bool pool_has_room) {
   // An idle connection's memory counts for nobody.
   if (done && transaction_.bytes_held() > kIdleBytesMax) std::exchange(transaction_, {});
   const bool long_name = name_ && name_->capacity() > kIdleBytesMax;
-  if (done && !tainted_ && !long_name && pool_has_room) return true;
+  if (done && !tainted_ && !long_name && !is_old()) return true;
   // The position of the client's last write may still be on its way.
   done && !queue_.empty() ? retire() : close();
   return false;
@@ -319,6 +319,9 @@ void DedicatedUpstream::begin_reply(char type) {
     finish_subscribe();
   }
   const bool execs = queue_.front_is(Topic::kExec);
+  // A connection with other state may have another user by now.
+  if (execs && type == '*' && !tainted_)
+    identity_->share_transactions(connector_.aborts_refused_exec());
   if (execs && std::exchange(confirmations_due_, false)) intake_.count_pushes();
   plan_front(type, queue_.front_is(Topic::kBlocking) && !wait_.trusted());
 }

@@ -36,7 +36,7 @@ class DedicatedUpstream final : public Upstream {
   // The connection takes the client's name.
   void lend_to(Client& client);
   // Ends the loan. True: it can be lent again. Otherwise it closes.
-  bool take_back(bool pool_has_room);
+  bool take_back();
   uint64_t idle_since_ms() const { return idle_since_ms_; }
   void taint() { tainted_ = true; }
   // The same, and the owner keeps the connection: it has state that azimuth does not track.

@@ -89,6 +89,17 @@ struct Identity : std::enable_shared_from_this<Identity> {
   bool accepted = false;
   uint64_t judged_ms = 0;
 
+  // Where its whole transactions go (transactions.md).
+  enum class Transactions : uint8_t {
+    kDedicated,  // until Redis has executed one
+    kShared,
+    kNeverShared,  // a server has left one open
+  } transactions = Transactions::kDedicated;
+  void share_transactions(bool shares) {
+    if (transactions == Transactions::kNeverShared) return;
+    transactions = shares ? Transactions::kShared : Transactions::kDedicated;
+  }
+
   // The user may not ask ROLE, so azimuth's own login does (redis/position_stamps.h).
   bool needs_stamps = false;
   // If that fails, too, the user has no positions and reads at the primary. The question is

@@ -56,7 +56,8 @@ bool bears_notice(const Entry& entry) {
   if (entry.silent || entry.injected || entry.answered()) return false;
   if (entry.bound) return entry.topic == Topic::kExec || entry.topic == Topic::kExecLost;
   return entry.topic == Topic::kNone || entry.topic == Topic::kToken ||
-         entry.topic == Topic::kBlocking || entry.topic == Topic::kScan;
+         entry.topic == Topic::kBlocking || entry.topic == Topic::kScan ||
+         entry.topic == Topic::kTransaction;
 }
 
 }  // namespace
@@ -133,9 +134,7 @@ bool Losses::gets_error(const Client& client, uint16_t command, bool blocks) con
 bool Losses::ends(const Upstream& upstream, const Entry& entry, Canned canned) {
   Client* const client = worker_.client(entry.client);
   // Reconnecting does not help against a limit on connections, at Redis or at the primary's node.
-  const Connector& connector = upstream.connector();
-  const bool limited =
-      canned == Canned::kClusterDown && (connector.over_limit() || is_full(connector.refusal()));
+  const bool limited = canned == Canned::kClusterDown && upstream.connector().turned_away();
   if (client == nullptr || !means_loss(canned) || limited) return false;
   if (gets_error(*client, entry.command, entry.topic == Topic::kBlocking)) {
     if (canned == Canned::kUncertain && entry.changes_data()) stop_writes(*client);

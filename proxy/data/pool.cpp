@@ -15,17 +15,19 @@ namespace {
 // Among so few users, of a worker or of all workers together, no identity is lone. Their spare
 // connections cost little, and let their clients go on after a password has changed.
 constexpr size_t kFewUsersOfWorker = 5, kFewUsersOfNode = 16;
-constexpr size_t kLoginConnectionsMax = 32;
+// A worker's connections for logins: at most so many, and those of all workers take at most one in
+// so many of the connections that Redis has left.
+constexpr size_t kLoginConnectionsMax = 32, kLoginShareOfFree = 8;
 // How long a user who may not TOUCH is not tried again.
 constexpr uint64_t kTouchDeniedMs = 60'000;
 
 // A connection that carries nothing but logins and questions about rights. It needs no lease.
 // Without a primary it leads to this node's own Redis, once that may judge (judge.h).
 //
-// The one without an identity judges every client's AUTH. One with an identity asks on behalf of
+// Those without an identity judge the clients' AUTH. One with an identity asks on behalf of
 // that user, and sleeps between questions. The handshake of the default user's shows whether
 // clients may come in without AUTH (login_rule.h).
-class LoginUpstream final : public Upstream {
+class LoginUpstream : public Upstream {
  public:
   LoginUpstream(Backend& backend, Identity* identity) : Upstream(backend, identity, Role::kAuth) {}
 
@@ -81,6 +83,23 @@ class LoginUpstream final : public Upstream {
 
   bool asleep_ = false;  // disconnected on purpose until it is needed again
   uint64_t dialed_ms_ = 0;
+};
+
+// Judges logins while the first such connection is busy. It closes when it is not needed, and when
+// Redis runs out of connections: its logins then go to the first.
+class ExtraLoginUpstream final : public LoginUpstream {
+ public:
+  explicit ExtraLoginUpstream(Backend& backend) : LoginUpstream(backend, nullptr) {
+    traits_.essential = false;
+  }
+
+  void on_tick(uint64_t now_ms) override {
+    const bool unneeded = queue_.empty() && (!ready() || unused_for(kSurplusIdleMsMax));
+    if (!unneeded && !backend_.pool().crowded()) return LoginUpstream::on_tick(now_ms);
+    disconnect();
+    requeue_outstanding(Cause::kCrowded);
+    close();
+  }
 };
 
 }  // namespace
@@ -266,19 +285,31 @@ Upstream& Pool::bulk(const Upstream& shared) {
   return *slot;
 }
 
+// Each judges one login in a round trip. The first free one is taken, so that the last ones expire.
 Upstream& Pool::login_judge() {
-  if (login_judge_ == nullptr) login_judge_ = &make<LoginUpstream>(nullptr);
-  if (!backend_.distant() || login_judge_->outstanding() == 0) return *login_judge_;
-  // Each judges one login in a round trip, so a distant primary gets several.
-  Upstream* shortest = login_judge_;
-  size_t count = 0;
-  for (const auto& each : open_) {
-    if (each->identity() != nullptr) continue;
-    ++count;
-    if (each->outstanding() < shortest->outstanding()) shortest = each.get();
+  if (login_judges_.empty()) login_judges_.push_back(&make<LoginUpstream>(nullptr));
+  Upstream* shortest = login_judges_.front();
+  if (crowded() || shortest->connector().failing_fast()) return *shortest;
+  for (Upstream* each : login_judges_) {
+    if (each->outstanding() == 0) return *each;
+    if (each->outstanding() < shortest->outstanding()) shortest = each;
   }
-  const bool grows = shortest->outstanding() != 0 && count < kLoginConnectionsMax;
-  return grows ? make<LoginUpstream>(nullptr) : *shortest;
+  const Process& process = worker_.process();
+  const size_t share = process.free_connections.load(std::memory_order_relaxed) /
+                       kLoginShareOfFree / process.workers.size();
+  if (login_judges_.size() >= std::min(share, kLoginConnectionsMax)) return *shortest;
+  return *login_judges_.emplace_back(&make<ExtraLoginUpstream>());
+}
+
+bool Pool::crowded() const { return worker_.now_ms() < crowded_until_ms_; }
+
+// With TLS, Redis cannot say why it closes a new connection. But it is there if the first
+// connection for logins is ready.
+bool Pool::is_turned_away(const Upstream& upstream) const {
+  const Connector& connector = upstream.connector();
+  if (upstream.traits().at_replica || !connector.down()) return false;
+  const bool is_there = !login_judges_.empty() && login_judges_.front()->ready();
+  return connector.turned_away() || (is_there && connector.idle() && upstream.outstanding() != 0);
 }
 
 ChangeUpstream& Pool::for_changes(Identity& identity, const Member& server) {
@@ -305,9 +336,9 @@ void Pool::take_back(Client& client) {
   DedicatedUpstream* const own = client.dedicated;
   if (own == nullptr) return;
   auto& idle = own->identity()->idle;
-  // Replies from a distant primary come in waves, so that many connections are idle for a moment.
-  const bool room = idle.size() < idle_max() || backend_.distant();
-  if (own->take_back(room && !own->is_old())) idle.push_back(own);
+  // Replies come in waves, so that many connections are idle for a moment. expire() closes those
+  // that stay so.
+  if (own->take_back()) idle.push_back(own);
 }
 
 size_t Pool::idle_max() const {
@@ -353,6 +384,7 @@ void Pool::flush() {
 
 void Pool::bury(Upstream& upstream) {
   std::erase(dirty_, &upstream);
+  std::erase(login_judges_, &upstream);
   backend_.voters().forget(upstream);
   std::erase(backend_.replica().connections(), &upstream);
   if (Identity* const identity = upstream.identity()) {
@@ -368,6 +400,8 @@ void Pool::bury(Upstream& upstream) {
 // --- time --------------------------------------------------------------------------------------
 
 void Pool::on_tick(uint64_t now_ms) {
+  if (any_of([this](Upstream& each) { return is_turned_away(each); }))
+    crowded_until_ms_ = now_ms + kSurplusIdleMsMax;
   for_each([now_ms](Upstream& each) { each.on_tick(now_ms); });
   retire_stuck();
   publish_counts();
@@ -425,9 +459,10 @@ bool Pool::expire(Identity& identity, uint64_t now_ms) {
   keep_one(identity);
   const size_t spares = backend_.sparing() || identity.lone ? 0 : 1;
   const size_t most = identity.lone ? 0 : idle_max();
-  while (identity.idle.size() > spares &&
-         now_ms - identity.idle.front()->idle_since_ms() >
-             (identity.idle.size() > most ? kSurplusIdleMsMax : kDedicatedIdleMsMax)) {
+  while (identity.idle.size() > spares) {
+    const uint64_t idle_ms = now_ms - identity.idle.front()->idle_since_ms();
+    const uint64_t most_ms = identity.idle.size() > most ? kSurplusIdleMsMax : kDedicatedIdleMsMax;
+    if (idle_ms <= most_ms && !crowded()) break;
     identity.idle.front()->close();
   }
   if (identity.clients != 0 || &identity == &default_identity()) {

@@ -73,8 +73,10 @@ class Pool {
   Upstream& for_questions(Identity& identity);
   // The one beside `shared`, a shared connection to the primary, for clients with much in flight.
   Upstream& bulk(const Upstream& shared);
-  // The connection that judges every client's AUTH.
+  // A connection that judges a client's AUTH.
   Upstream& login_judge();
+  // Redis has lately had no connection left, so the pool keeps none that it can do without.
+  bool crowded() const;
   // The identity's connection to that followed server, for changes of users and settings.
   ChangeUpstream& for_changes(Identity& identity, const Member& server);
   // Gives the client a connection of its own, in exchange for the one it may have.
@@ -109,6 +111,7 @@ class Pool {
   template <class Kind, class... Terms>
   Kind& make(Terms&&... terms);
   size_t idle_max() const;
+  bool is_turned_away(const Upstream& upstream) const;
   void retire_stuck();
   void publish_counts();
   void keep_one(Identity& identity);
@@ -120,7 +123,8 @@ class Pool {
   OwnedList<Upstream> open_;
   std::vector<std::unique_ptr<Upstream>> closed_;
   std::vector<Upstream*> dirty_, flushing_;
-  Upstream* login_judge_ = nullptr;
+  std::vector<Upstream*> login_judges_;  // the first one stays
+  uint64_t crowded_until_ms_ = 0;
   ConnectQueue connects_;
   bool many_users_ = false;
 };

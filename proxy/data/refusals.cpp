@@ -54,7 +54,7 @@ bool Refusals::is_temporary(const Client& client, const Reply& reply) {
   if (reply.request.empty()) return false;
   const uint64_t timeout_ms = worker_.settings().hold.timeout_ms;
   const bool script = reply.entry.runs_script() && !reply.entry.bound;
-  const Transient kind = transient_of(reply.text, script);
+  const Transient kind = transient_of(error_in(reply), script);
   if (kind == Transient::kLoading) {
     return loading_since_ms_ == 0 || worker_.now_ms() - loading_since_ms_ < timeout_ms;
   }
@@ -96,7 +96,7 @@ bool Refusals::begin(Upstream& from, Client& client, const Reply& reply) {
   const Entry& entry = reply.entry;
   if (!entry.refused) client.refused.reset();  // left over from an earlier request
   const bool loads =
-      !reply.request.empty() && transient_of(reply.text, false) == Transient::kLoading;
+      !reply.request.empty() && transient_of(error_in(reply), false) == Transient::kLoading;
   if (loads && !loading()) loading_since_ms_ = worker_.now_ms();
   if (!is_temporary(client, reply) || (entry.pinned && !state_allows_retry(client, from, entry))) {
     return false;

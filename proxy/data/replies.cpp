@@ -12,7 +12,7 @@
 namespace azimuth {
 namespace {
 
-// After a reply this large, a client's next reads go on a connection of its own.
+// After a reply this large, a client's next reads and transactions go on a connection of its own.
 constexpr size_t kLargeReplyBytes = kStreamThresholdBytes;
 constexpr uint8_t kLargeCredit = 16;
 
@@ -182,7 +182,8 @@ void on_replied(Worker& worker, const Entry& entry, char type, size_t bytes) {
     // The error may mean that an earlier transaction is still open there.
     if (error && client->dedicated != nullptr) client->dedicated->taint();
   }
-  if (bytes > kLargeReplyBytes && !entry.write) client->large_credit = kLargeCredit;
+  const bool may_read = !entry.write || entry.topic == Topic::kTransaction;
+  if (bytes > kLargeReplyBytes && may_read) client->large_credit = kLargeCredit;
   if (entry.kind == EntryKind::kNotify) change_session(*client, entry, error);
   if (!client->owed.any()) on_drained(worker, *client);
 }
@@ -199,12 +200,13 @@ void on_whole_reply(Worker& worker, const Entry& entry, const std::string& text)
   // on.
   const bool shown = entry.kind != EntryKind::kCollect || entry.topic == Topic::kInfo ||
                      entry.topic == Topic::kReplicas;
-  if (shown && text.starts_with('-')) worker.audit().on_error(*client, entry.command, text);
+  const std::string_view error = error_in(entry, text);
+  if (shown && !error.empty()) worker.audit().on_error(*client, entry.command, error);
   if (entry.kind != EntryKind::kCollect) {
     if (!entry.silent) worker.clients().reply(*client, text);
-    return on_replied(worker, entry, text[0], text.size());
+    return on_replied(worker, entry, error.empty() ? text[0] : '-', text.size());
   }
-  count_reply(worker, *client, entry, text.starts_with('-'));
+  count_reply(worker, *client, entry, !error.empty());
   read_reply(worker, *client, entry, text);
   if (!client->closing && !client->owed.any()) on_drained(worker, *client);
 }
@@ -221,9 +223,9 @@ void on_canned(Worker& worker, const Connector& connector, const Entry& entry) {
   const bool relied_on = entry.topic == Topic::kSessionChange ||
                          (entry.topic == Topic::kBegin && (session.in_multi || session.watching));
   if (relied_on && entry.canned != Canned::kHandshake) worker.clients().close_when_flushed(*client);
-  on_whole_reply(
-      worker, entry,
-      canned_text(entry.canned, worker.backend().topology(), connector, session.authenticated));
+  on_whole_reply(worker, entry,
+                 failing_with(entry, canned_text(entry.canned, worker.backend().topology(),
+                                                 connector, session.authenticated)));
 }
 
 void on_drained(Worker& worker, Client& client) {

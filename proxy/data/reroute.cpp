@@ -51,6 +51,8 @@ Upstream& destination(Backend& backend, Cause cause, Upstream& from, Client& cli
       Upstream* const replica = as_client ? substitute(backend, client, requests) : nullptr;
       return replica != nullptr ? *replica : from;
     }
+    case Cause::kCrowded:
+      return pool.login_judge();
     case Cause::kLoginStranded:
       return identity == nullptr ? ReplicaLoginUpstream::for_login(backend)
                                  : ReplicaLoginUpstream::for_session(backend, *identity);
@@ -62,7 +64,8 @@ Upstream& destination(Backend& backend, Cause cause, Upstream& from, Client& cli
 void note_move(Entry& entry, Cause cause, uint32_t now_us) {
   if (cause == Cause::kRefused) {
     entry.refused = true;
-  } else if (cause != Cause::kReplicaFailed && entry.moves < kMovesMax) {
+  } else if (cause != Cause::kReplicaFailed && cause != Cause::kCrowded &&
+             entry.moves < kMovesMax) {
     ++entry.moves;
   }
   if (cause == Cause::kReadStranded || cause == Cause::kRefused) entry.start_us = now_us;

@@ -37,10 +37,13 @@ struct RoleTraits {
   CommandRoute route = CommandRoute::kWrites;  // the label of its commands in the metrics
   bool shared = true;                          // pipelines the commands of many clients
   bool leased = true;          // leads to the primary, and is only used under its lease (I2)
-  bool quorum = false;         // every reply waits for the voters
+  bool quorum = false;         // its writes and `strong` reads wait for the voters
   bool one_at_a_time = false;  // a request leaves only when the one before it is answered
   bool at_replica = false;     // says nothing of the primary, and needs no hand-over
   bool tagged = true;          // its replies show data, so they may need a position (I4)
+  // Many clients depend on it. So it may use a far node's reserve of connections, and its loss
+  // means that Redis is away.
+  bool essential = true;
   // Unsent bytes above which clients wait, and below which they go on.
   size_t queue_high_bytes = kUpstreamQueueHighBytes;
   size_t queue_low_bytes = kUpstreamQueueLowBytes;
@@ -65,6 +68,7 @@ constexpr RoleTraits traits_of(Role role) {
       // The queue must run empty, so that a large request can be spliced again.
       return {.route = CommandRoute::kDedicated,
               .shared = false,
+              .essential = false,
               .queue_high_bytes = kDedicatedQueueHighBytes,
               .queue_low_bytes = 1};
     case Role::kAuth:

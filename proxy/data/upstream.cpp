@@ -3,6 +3,7 @@
 
 #include <algorithm>
 
+#include "conf/defects.h"
 #include "proxy/data/worker.h"
 #include "session/own_command.h"
 
@@ -88,6 +89,7 @@ void Upstream::send_exchange(const Entry& entry, const BlockRef& block, std::str
   const bool streams = bytes.empty();
   const bool accompanied = entry.runs_evalsha() || entry.topic != Topic::kNone || may_load_;
   if (accompanied && !streams) [[unlikely]] {
+    if (entry.topic == Topic::kTransaction) exec_check_.on_queued();
     send_preamble(entry, bytes);
     entry.topic == Topic::kScan ? send_scan(entry, block, bytes) : send(entry, block, bytes);
     if (entry.dry_run) send(own_entry(), {}, "*1\r\n$7\r\ndiscarD\r\n");
@@ -107,7 +109,7 @@ void Upstream::send(const Entry& entry, const BlockRef& block, std::string_view 
   if (keep && traits_.at_replica) queued.repeatable = true;
   // CLIENT CACHING is about the next command, so no question of azimuth's may follow it.
   const bool may_ask = !entry.injected && !entry.is(CommandId::kClientCaching);
-  queued.quorum = may_ask && (entry.quorum || traits_.quorum);
+  queued.quorum = may_ask && (entry.quorum || (traits_.quorum && !entry.is_ordinary_read()));
   queued.plain = entry.kind == EntryKind::kReply && entry.topic == Topic::kNone && !entry.silent &&
                  !entry.bound && !queued.quorum;
   quorum_.on_queued(queued);
@@ -117,7 +119,6 @@ void Upstream::send(const Entry& entry, const BlockRef& block, std::string_view 
 
 void Upstream::end_run(const BlockRef& block, std::string_view bytes, bool writes) {
   queue_.end_run(block, bytes);
-  quorum_.on_queued(queue_.back());
   if (backend_.may_be_clustered()) {
     Entry run = queue_.back();
     run.write = writes;
@@ -265,6 +266,8 @@ void Upstream::flush() {
   if (hand_over_.held()) hand_over_.find_fence(unfinished().any());
   uint64_t limit = std::min({queue_.fence(), quorum_.send_limit(), stopped_at_});
   if (one_at_a_time_ && !queue_.empty()) limit = std::min(limit, queue_.place_of(1));
+  if (exec_check_.pending() && !defective(Defect::kSentBehindFirstTransaction))
+    limit = std::min(limit, exec_check_.send_limit(queue_));
   while (queue_.unsent_bytes() != 0 && queue_.sent() < limit && may_use_redis()) {
     hand_over_.on_sending();
     iovec pieces[kIovecsMax];

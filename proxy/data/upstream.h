@@ -36,6 +36,7 @@
 #include "proxy/redis/reply_intake.h"
 #include "proxy/redis/request_queue.h"
 #include "proxy/redis/salvage.h"
+#include "proxy/redis/whole_transaction.h"
 #include "session/scan_cursor.h"
 
 namespace azimuth {
@@ -81,8 +82,10 @@ class Upstream : public ServerConnection, protected StreamUser {
   // The fast path for the plain requests behind it: an entry for each, then all their bytes.
   void add_to_run(const Entry& entry, bool clustered) {
     Entry& queued = queue_.push_of_run(entry, keeps_copy(entry, entry.size, clustered));
-    queued.quorum = traits_.quorum;
-    queued.plain = !traits_.quorum;
+    queued.plain = !traits_.quorum || entry.is_ordinary_read();
+    if (queued.plain) return;
+    queued.quorum = true;
+    quorum_.on_queued(queued);
   }
   void end_run(const BlockRef& block, std::string_view bytes, bool writes);
   // Queues a single command, without counting it for a client.
@@ -302,7 +305,7 @@ class Upstream : public ServerConnection, protected StreamUser {
   // A copy is kept of requests that may have to be sent again, after a loss or a refusal.
   bool keeps_copy(const Entry& entry, size_t size, bool clustered) const {
     const bool wanted = entry.repeatable || entry.bound || traits_.at_replica || may_load_ ||
-                        (entry.write && clustered);
+                        (entry.write && clustered) || entry.topic == Topic::kTransaction;
     return wanted && queue_.has_room_for_copy(size);
   }
   // Gives a request that is answered() its place among the replies.
@@ -310,6 +313,7 @@ class Upstream : public ServerConnection, protected StreamUser {
 
   void on_readable() final;
   const char* consume_run(const BlockRef& block, const char* p, const char* end);
+  bool begin_transaction_reply(std::string_view bytes);
   bool take_piece(const BlockRef& block, std::string_view bytes);
   bool pass_on_long_reply();
   bool splice_reply();
@@ -365,6 +369,7 @@ class Upstream : public ServerConnection, protected StreamUser {
   bool may_load_ = true;  // no command on this socket has touched data: Redis may be loading
   bool loading_ = false;  // it has said so on this socket, in a reply that no script has made up
   bool bulky_ = false;    // a large body has just passed, so the next reply may be large, too
+  ExecCheck exec_check_;
   WaitList waiting_;      // for room in the queue
   std::set<std::string, std::less<>> loaded_scripts_;  // sent here and not confirmed, by SHA1
   // Of the process at this socket. Nothing: it was not asked. 0: it has not told.

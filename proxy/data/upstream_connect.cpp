@@ -59,15 +59,13 @@ void Upstream::dial_near() { dial_server(backend_.redis_address(), backend_.redi
 void Upstream::dial_far(const SocketAddress& address, const std::string& node, StreamKind kind,
                         uint64_t epoch) {
   start_deadline();
-  const bool serves_many = role_ != Role::kDedicated;
-  io_.open(worker_.peers().links()->open(address, node, kind, epoch, *this, serves_many));
+  io_.open(worker_.peers().links()->open(address, node, kind, epoch, *this, traits_.essential));
 }
 
 void Upstream::schedule_connect() {
   connector_.set_refusal({});
   if (!connector_.down()) {
-    // The loss of one client's connection is no evidence that Redis is away.
-    if (role_ != Role::kDedicated) backend_.note_redis_away();
+    if (traits_.essential) backend_.note_redis_away();
     connector_.count_outage_from(backend_.away_since_ms());
   }
   backend_.retry_in(connector_.back_off(worker_.now_ms(), worker_.random()));
@@ -459,6 +457,7 @@ void Upstream::disconnect() {
   positions_.end_stamps();
   ends_at_ms_ = UINT64_MAX;
   may_load_ = true;
+  exec_check_ = {};
   loading_ = awaits_end_ = limit_noted_ = waits_for_lease_ = false;
 }
 

@@ -45,7 +45,7 @@ void Upstream::end_replies() {
   intake_ = ReplyIntake();
   // A write that too few voters are known to have may be lost with the primary.
   for (const Reply& each : quorum_.replies()) {
-    const bool ran = !each.entry.answered() && !each.text.starts_with('-');
+    const bool ran = !each.entry.answered() && error_in(each).empty();
     if (ran && each.entry.quorum) backend_.losses().ends(*this, each.entry, Canned::kUncertain);
   }
   release_withheld(false);

@@ -141,7 +141,9 @@ const char* Upstream::consume_run(const BlockRef& block, const char* p, const ch
 const char* Upstream::consume_frame(const BlockRef& block, const char* p, const char* end,
                                     bool subscribed) {
   using Frame = ReplyIntake::Frame;
-  if (intake_.frame() == Frame::kNone) {
+  if (intake_.frame() == Frame::kNone && *p != '>' && queue_.front_is(Topic::kTransaction)) {
+    if (!begin_transaction_reply({p, end})) return end;
+  } else if (intake_.frame() == Frame::kNone) {
     const Frame frame = ReplyIntake::classify(p, end, subscribed, protocol_);
     const bool scans = frame == Frame::kReply && queue_.front_is(Topic::kScan);
     const ScanHead head = scans ? read_scan_head({p, end}) : ScanHead();
@@ -196,6 +198,35 @@ void Upstream::plan_front(char type, bool inspected) {
   intake_.begin_reply(type, plan_reply(entry, type, now));
 }
 
+// All replies to a whole transaction pass as one, whose fate depends on EXEC's. False: `bytes` wait
+// for that, or the connection has ended.
+bool Upstream::begin_transaction_reply(std::string_view bytes) {
+  using enum TransactionHead::Outcome;
+  Entry& entry = queue_.front();
+  const TransactionHead head = read_transaction_head(bytes, entry.replies);
+  if (head.outcome == kUnfinished) {
+    intake_.put_back(bytes.data(), bytes.data() + bytes.size());
+    return false;
+  }
+  if (head.outcome == kLeftOpen) {
+    identity_->transactions = Identity::Transactions::kNeverShared;
+    entry.repeatable = false;
+    lost("it has refused EXEC and not ended the transaction", false);
+    return false;
+  }
+  if (exec_check_.pending()) mark_dirty();
+  const bool passed = head.outcome != kNotBegun && connector_.aborts_refused_exec();
+  passed ? exec_check_.on_passed() : identity_->share_transactions(false);
+  // The audit log names the command that was refused.
+  entry.command = head.error.empty() ? static_cast<uint16_t>(CommandId::kExec)
+                                     : command_in_transaction(queue_.copy_of_front(), head.refused);
+  plan_front(head.outcome == kAborted ? '-' : '*', false);
+  intake_.join(entry.replies);
+  if (!head.error.empty() && (head.outcome != kAborted || !is_kept(intake_.fate())))
+    audit_error(worker_, entry, head.error);
+  return true;
+}
+
 // False: the reply has to be whole, and is too long for that.
 bool Upstream::take_piece(const BlockRef& block, std::string_view bytes) {
   const Entry& entry = queue_.front();
@@ -212,7 +243,10 @@ bool Upstream::take_piece(const BlockRef& block, std::string_view bytes) {
     case Fate::kDrop:
       break;
     case Fate::kWithhold:
-      quorum_.bound(intake_, entry.client);
+      // Clients counts these bytes for their client, so none may be kept for one that has left
+      // (I8).
+      if (intake_.kept_bytes() > kStreamThresholdBytes && worker_.client(entry.client) == nullptr)
+        intake_.stop_keeping(Fate::kDrop);
       break;
     case Fate::kCollect:
     case Fate::kInspect:
@@ -306,14 +340,14 @@ void Upstream::note_served(const Entry& entry) {
   const CommandRow* const row = entry.row();
   const bool touches_data =
       row != nullptr && ((row->flags & (kReadonly | kWrite)) != 0 || is_script(*row));
-  if (!touches_data && entry.topic != Topic::kLoaded) return;
+  if (!touches_data && entry.topic != Topic::kLoaded && entry.topic != Topic::kTransaction) return;
   may_load_ = false;
   backend_.refusals().on_loaded();
 }
 
 void Upstream::after_replies() {
   deliver_canned();
-  if (hand_over_.held() || one_at_a_time_) mark_dirty();
+  if (hand_over_.held() || one_at_a_time_ || exec_check_.pending()) mark_dirty();
   check_room();
 }
 

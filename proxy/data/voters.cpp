@@ -160,17 +160,4 @@ void QuorumWaiter::await(Upstream& upstream) {
   backend_.voters().await(upstream, awaited()->offset);
 }
 
-// Withheld replies have the same bound as unread ones (I8). Only the client that holds the most is
-// cut, so that the others still learn what became of their writes.
-void QuorumWaiter::bound(ReplyIntake& intake, ClientRef arriving_for) {
-  const uint64_t bytes_max = backend_.worker().settings().limits.client_output_bytes_max;
-  const bool left = backend_.worker().client(arriving_for) == nullptr;
-  if (left && intake.kept_bytes() > kStreamThresholdBytes) intake.stop_keeping(Fate::kDrop);
-  while (intake.kept_bytes() + bytes() > bytes_max) {
-    const ClientRef largest = drop_largest(arriving_for, intake.kept_bytes());
-    if (largest == arriving_for) intake.stop_keeping(Fate::kDrop);
-    backend_.worker().clients().cut(largest, CutReason::kOutputLimit);
-  }
-}
-
 }  // namespace azimuth

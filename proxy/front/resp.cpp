@@ -126,7 +126,7 @@ const char* RespFront::dispatch_all(Client& client, const BlockRef& block, const
         worker_.sampler().on_request(client, frame_, p);
         if (worker_.audit().concerns(client.last_command)) [[unlikely]]
           worker_.audit().on_command(client, frame_, p);
-        p += size;
+        p += size + request.taken_along;
         if (!client.awaits_answer()) end_request(client.session);
         if (p != end && client.owed.any() && client.wait == Wait::kNone && !worker_.shards()) {
           p = forward_run(worker_, client, frame_, block, p, end);

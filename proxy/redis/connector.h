@@ -40,7 +40,7 @@ class Connector {
   }
   void on_ready() {
     state_ = State::kReady;
-    client_id_ = handshake_->client_id();
+    hello_ = handshake_->hello();
     handshake_.reset();
     refusal_.clear();
     over_limit_ = false;
@@ -55,14 +55,16 @@ class Connector {
   void on_disconnected() {
     if (state_ != State::kClosed) state_ = State::kIdle;
     handshake_.reset();
-    client_id_ = 0;
+    hello_ = {};
   }
   void close() { state_ = State::kClosed; }
 
   // In kHandshake only.
   Handshake& handshake() { return *handshake_; }
   // Redis's id for the connection; 0 unless it is ready.
-  uint64_t client_id() const { return client_id_; }
+  uint64_t client_id() const { return hello_.client_id; }
+  // See ServerHello; false unless it is ready.
+  bool aborts_refused_exec() const { return hello_.aborts_refused_exec; }
   bool due(uint64_t now_ms) const { return opening() && now_ms >= deadline_ms_; }
   // Whether the attempt under way has missed its deadline. A caller that is itself late gets one
   // more turn, because the answer may be waiting in the socket.
@@ -110,6 +112,8 @@ class Connector {
   // The primary's node had no connection left (limits.peer_connections_max).
   bool over_limit() const { return over_limit_; }
   void set_over_limit(bool over) { over_limit_ = over; }
+  // That, or Redis had none left (`maxclients`).
+  bool turned_away() const { return over_limit_ || is_full(refusal_); }
 
  private:
   // Deadlines are checked ten times a second. A check that is later than this comes from a busy
@@ -123,7 +127,7 @@ class Connector {
   uint64_t deadline_ms_ = 0;
   uint64_t retry_at_ms_ = 0;
   uint64_t down_since_ms_ = 0;  // 0: no outage
-  uint64_t client_id_ = 0;
+  ServerHello hello_;
   std::unique_ptr<Handshake> handshake_;
   Backoff backoff_;
   std::string refusal_;

@@ -33,6 +33,7 @@ enum class EntryKind : uint8_t {
 // What a request is about, where that matters after it is queued.
 enum class Topic : uint8_t {
   kNone,
+  kTransaction,  // MULTI to EXEC as one request (whole_transaction.h)
   // Commands that change the state of the client's own connection.
   kSubscribe,  // SUBSCRIBE, UNSUBSCRIBE and their kin
   kBlocking,   // BLPOP, WAIT and their kin
@@ -139,6 +140,9 @@ struct Entry {
   // Its SCRIPT LOAD must stand in front of the MULTI, or Redis would only queue it.
   bool queues_evalsha() const { return bound && !answered() && is_evalsha(); }
   bool changes_data() const { return write || topic == Topic::kExec; }
+
+  // On the connection for `quorum` writes, a read that has followed them needs no quorum itself.
+  bool is_ordinary_read() const { return repeatable && !strong; }
 
   // Azimuth answers it, and nothing is sent for it.
   bool answered() const { return canned != Canned::kNone; }

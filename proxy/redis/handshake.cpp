@@ -13,13 +13,17 @@
 namespace azimuth {
 namespace {
 
-uint64_t id_in_hello(std::string_view reply) {
+ServerHello read_server_hello(std::string_view reply) {
   ReplyReader reader(reply);
   ReplyElement element;
-  while (reader.next(element)) {
-    if (element.text == "id" && reader.next(element)) return static_cast<uint64_t>(element.integer);
+  std::string_view version, mode;
+  uint64_t id = 0;
+  while (reader.next(element) && element.text != "modules") {
+    if (element.text == "version" && reader.next(element)) version = element.text;
+    if (element.text == "mode" && reader.next(element)) mode = element.text;
+    if (element.text == "id" && reader.next(element)) id = static_cast<uint64_t>(element.integer);
   }
-  return 0;
+  return {id, mode == "standalone" && !version.empty() && !version.starts_with("6.0.")};
 }
 
 }  // namespace
@@ -61,7 +65,7 @@ Handshake::Progress Handshake::feed(const char*& p, const char* end) {
     p += taken;
     if (cursor_.failed() || reply_.size() > kCollectedBytesMax) return Progress::kGarbage;
     if (!whole) continue;
-    if (client_id_ == 0) client_id_ = id_in_hello(reply_);
+    if (hello_.client_id == 0) hello_ = read_server_hello(reply_);
     if (--replies_due_ == 0 || reply_.starts_with('-')) return Progress::kAnswered;
     reply_.clear();
     cursor_.reset();

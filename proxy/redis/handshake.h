@@ -82,6 +82,14 @@ inline std::string_view error_text(std::string_view reply) {
   return reply.substr(1, reply.find('\r') - 1);
 }
 
+// What a server says of itself and of the connection in its reply to HELLO.
+struct ServerHello {
+  uint64_t client_id = 0;  // 0: it has named none
+  // It answers every EXEC that it refuses with -EXECABORT, and ends the transaction. Early releases
+  // of Redis 6.0 leave the transaction open, and in cluster mode there are other errors.
+  bool aborts_refused_exec = false;
+};
+
 class Handshake {
  public:
   struct Terms {
@@ -108,15 +116,14 @@ class Handshake {
 
   const RedisProof& proof() const { return *proof_; }
   const std::string& reply() const { return reply_; }
-  // Redis's id for this connection; 0 if HELLO named none.
-  uint64_t client_id() const { return client_id_; }
+  const ServerHello& hello() const { return hello_; }
 
  private:
   std::optional<RedisProof> proof_;
   std::string request_, after_proof_, reply_;
   ReplyCursor cursor_;
   int replies_due_ = 1;
-  uint64_t client_id_ = 0;
+  ServerHello hello_;
 };
 
 }  // namespace azimuth

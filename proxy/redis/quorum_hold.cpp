@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "conf/result.h"
+#include "proxy/redis/whole_transaction.h"
 #include "session/reply_framer.h"
 #include "session/request_framer.h"
 
@@ -179,7 +180,7 @@ void QuorumHold::on_count(unsigned replicas) {
 
 void QuorumHold::keep(Reply reply) {
   bytes_ += reply.text.size();
-  has_error_ = has_error_ || reply.text.starts_with('-');
+  has_error_ = has_error_ || !error_in(reply).empty();
   replies_.push_back(std::move(reply));
 }
 
@@ -196,20 +197,12 @@ void QuorumHold::drop(ClientRef client) {
   }
 }
 
-ClientRef QuorumHold::drop_largest(ClientRef arriving_for, size_t arriving_bytes) {
-  const std::map<ClientRef, size_t> held = bytes_by_client(arriving_for, arriving_bytes);
-  const auto fewer = [](const auto& a, const auto& b) { return a.second < b.second; };
-  const ClientRef largest = std::max_element(held.begin(), held.end(), fewer)->first;
-  drop(largest);
-  return largest;
-}
-
 std::vector<Reply> QuorumHold::release(bool enough) {
   bytes_ = 0;
   has_error_ = false;
   for (Reply& each : replies_) {
     Entry& entry = each.entry;
-    if (enough || entry.answered() || each.text.starts_with('-')) continue;
+    if (enough || entry.answered() || !error_in(each).empty()) continue;
     if (entry.changes_data()) {
       entry.canned = Canned::kNoQuorum;
     } else if (entry.strong) {

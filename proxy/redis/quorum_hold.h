@@ -85,9 +85,8 @@ class QuorumHold {
   size_t bytes() const { return bytes_; }
   // A reply that is still arriving counts, too.
   std::map<ClientRef, size_t> bytes_by_client(ClientRef arriving_for, size_t arriving_bytes) const;
-  // Frees the texts of one client; of the one that holds the most bytes, which it returns.
+  // Frees the texts of one client.
   void drop(ClientRef client);
-  ClientRef drop_largest(ClientRef arriving_for, size_t arriving_bytes);
   // Returns all replies in order. Without `enough` copies, writes and `strong` reads get a canned
   // error. Redis's own errors stay: they say that the command did not run.
   std::vector<Reply> release(bool enough);

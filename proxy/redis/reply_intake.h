@@ -47,7 +47,7 @@ struct ReplyPlan {
   friend bool operator==(const ReplyPlan&, const ReplyPlan&) = default;
 };
 
-// `type` is the reply's first byte.
+// `type` is the reply's first byte; of a whole transaction, '-' if it was aborted.
 inline ReplyPlan plan_reply(const Entry& entry, char type, const Moment& now) {
   const bool collected = entry.kind == EntryKind::kCollect;
   if (entry.injected) return {collected ? Fate::kCollect : Fate::kDrop};
@@ -100,9 +100,10 @@ class ReplyIntake {
   }
   // For the current frame: see ReplyCursor.
   void count_pushes() { cursor_.count_pushes(); }
+  void join(uint32_t replies) { cursor_.join(replies); }
   // Takes the bytes that belong to the current frame. Nothing: they are not RESP.
   std::optional<Piece> feed(const char* p, const char* end) {
-    Piece piece{current_.size == 0 ? ReplyCursor::quick(p, end) : 0, true};
+    Piece piece{cursor_.at_start() ? ReplyCursor::quick(p, end) : 0, true};
     if (piece.size == 0) {
       piece.last = false;
       piece.size = cursor_.feed(p, static_cast<size_t>(end - p), piece.last);

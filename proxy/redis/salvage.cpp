@@ -17,7 +17,7 @@ constexpr size_t kTransactionLogBytesMax = 64 * kKiB;
 
 bool reads_keys(const Entry& entry) {
   const CommandRow* const row = entry.row();
-  return row == nullptr || has_flag(*row, kReadonly);
+  return row == nullptr || has_flag(*row, kReadonly) || entry.topic == Topic::kTransaction;
 }
 
 uint64_t age_ms_of(const Entry& entry, const SalvageRules& rules) {
@@ -41,7 +41,9 @@ bool is_suspect(const RequestQueue::Outstanding& request, uint64_t silent_ms,
                 const SalvageRules& rules) {
   const Entry& entry = request.entry;
   const bool reads =
-      entry.row() != nullptr && repeatable(*entry.row(), entry.topic == Topic::kBlocking);
+      entry.topic == Topic::kTransaction
+          ? !entry.write
+          : entry.row() != nullptr && repeatable(*entry.row(), entry.topic == Topic::kBlocking);
   if (!rules.at_primary || request.left != Left::kWhole || !reads || entry.dry_run) return false;
   return entry.runs_script() || may_have_stalled(age_ms_of(entry, rules), silent_ms);
 }

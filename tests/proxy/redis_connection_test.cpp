@@ -58,7 +58,7 @@ TEST_CASE("Handshake takes its replies in pieces of any size, and no byte more")
     REQUIRE(handshake.proof().process() == process_of(run_id));
     REQUIRE(feed(handshake, bytes, step) == Progress::kAnswered);
     REQUIRE(handshake.reply() == "+OK\r\n");
-    REQUIRE(handshake.client_id() == 42);
+    REQUIRE(handshake.hello().client_id == 42);
     REQUIRE(bytes == ":1\r\n");
   }
 }

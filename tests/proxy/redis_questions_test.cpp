@@ -180,10 +180,12 @@ TEST_CASE_METHOD(Holds, "I3: QuorumHold releases no success of a write without e
   }
 }
 
-TEST_CASE_METHOD(Holds, "QuorumHold frees the replies of the client that holds the most") {
+TEST_CASE_METHOD(Holds, "QuorumHold counts and frees the replies of each client") {
   for (const uint32_t client : {1, 2, 1, 3}) quorum.keep({a_read(client), "+OK\r\n", ""});
-  CHECK(quorum.drop_largest({2, 0}, 6).index == 2);
-  CHECK(quorum.drop_largest({3, 0}, 4).index == 1);
+  CHECK(quorum.bytes_by_client({2, 0}, 6).at({2, 0}) == 11);
+  CHECK(quorum.bytes_by_client({2, 0}, 6).at({1, 0}) == 10);
+  quorum.drop({2, 0});
+  quorum.drop({1, 0});
   CHECK(quorum.bytes() == 5);
   CHECK(quorum.replies().at(3).text == "+OK\r\n");
 }

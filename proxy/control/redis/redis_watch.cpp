@@ -10,6 +10,7 @@
 #include "health/redis/server_release.h"
 #include "proxy/base/log.h"
 #include "proxy/net/silence_watch.h"
+#include "session/info_fields.h"
 
 namespace azimuth {
 namespace {
@@ -210,6 +211,11 @@ void RedisWatch::drop_connection() {
 // After MODULE LOAD or UNLOAD, the commands are asked for again.
 void RedisWatch::on_usage_reply(std::string_view info) {
   usage_ = read_usage(info);
+  const auto most = parse_integer(info_value(info, "maxclients"));
+  const auto taken = parse_integer(info_value(info, "connected_clients"));
+  if (most > 0 && taken >= 0 && hooks_.on_free_connections)
+    hooks_.on_free_connections(
+        static_cast<uint32_t>(std::clamp<int64_t>(*most - *taken, 0, UINT32_MAX)));
   const size_t at = info.find("# Modules");
   if (at == info.npos) return;
   const std::string_view modules = info.substr(at, info.find("\r\n\r\n", at) - at);

@@ -1,0 +1,76 @@
+// Decides whether a large request is forwarded before it has arrived whole.
+#include "proxy/command/dispatch.h"
+#include "proxy/command/handlers.h"
+#include "session/own_command.h"
+
+namespace azimuth {
+namespace {
+
+// It may be forwarded before it has arrived whole. For scripts, not buffering a large request is
+// worth more than remembering its body. `row` may be null.
+bool may_stream(const CommandRow* row) {
+  using enum Handling;
+  if (row == nullptr) return true;
+  if (row->handling == kPinned) return has_flag(*row, kUnfamiliar);
+  return is_handled_as(*row, kForward, kPing, kEcho, kEval, kEvalsha, kScriptLoad) &&
+         !is(*row, CommandId::kConfigGet);
+}
+
+}  // namespace
+
+StreamDecision stream_decision(Worker& worker, Client& client, const RequestFrame& beginning,
+                               uint64_t needed) {
+  Backend& backend = worker.backend();
+  if (worker.shards() != nullptr) return StreamDecision::kGather;  // a redirect needs it again
+  if (backend.distant() && needed <= kDistantRetainedRequestBytesMax) {
+    return StreamDecision::kGather;  // so may a switchover
+  }
+  if (beginning.stored == 0) return StreamDecision::kGather;  // the name has not arrived
+  const Args args(beginning.args.data(), beginning.stored);
+  const CommandRow* row = resolve(args, worker.extra_commands());
+  if (is_own_name(args[0])) return StreamDecision::kGather;  // to be respelled
+  const auto name_unclear = [&] {
+    return (row != nullptr && row->has_subcommands && args.size() < 2) || hides_a_name(args, row);
+  };
+  if (name_unclear()) return StreamDecision::kGather;
+  // pass_on() checks whole requests, and only a whole one can be refused.
+  if (client.opaque || client.behind_loss) return StreamDecision::kGather;
+  if (backend.login().lets(client) != true || !may_stream(row)) return StreamDecision::kGather;
+  if (may_be_told(worker, client) && backend.floors().owes_notice(client)) {
+    if (needed <= kGatheredRequestBytesMax) return StreamDecision::kGather;  // for tell_of_loss()
+    const std::optional<Step> told = tell_of_lost_write(worker, client);
+    // The rest of the request cannot be skipped.
+    if (told == Step::kDone) worker.clients().close_when_flushed(client);
+    if (told) return StreamDecision::kWait;
+  }
+  if (row != nullptr && backend.replica().may_take(client, routed_as(worker, *row, args), needed))
+    return StreamDecision::kGather;
+  if (row == nullptr && !find_real_name(worker, client, args, row)) return StreamDecision::kWait;
+  if (name_unclear() || !may_stream(row) || (row != nullptr && is_local_only(*row))) {
+    return StreamDecision::kGather;
+  }
+  const bool unnamed = row == nullptr && is_unnamed(client, args[0]);
+  if (unnamed && !may_stream_unnamed(client, args)) return StreamDecision::kGather;
+  if (backend.pace().on() && !paced_or_wait(worker, client, row, needed))
+    return StreamDecision::kWait;
+  if (!own_connection(worker, client)) return StreamDecision::kWait;
+  // Distrust a script of which too little has arrived for may_forge() to judge.
+  const bool may =
+      row != nullptr && has_flag(*row, kNoScript) && (args.size() < 3 || may_forge(*row, args));
+  if (may) client.dedicated->distrust();
+  if (row != nullptr && keeps_apart(worker, *row, args[0])) keep_connection(client);
+  if (unnamed) {
+    lose_name(client);
+    client.dedicated->distrust();
+  }
+  Entry entry = entry_for(client, row);
+  entry.repeatable = false;
+  if (entry.is_evalsha() && args.size() > 1) note_script_use(worker, args[1]);
+  if (entry.runs_evalsha()) client.dedicated->load_lost_script(encode_request(args));
+  worker.record_command(row, CommandRoute::kDedicated);
+  client.dedicated->forward(client, entry, {}, {});
+  client.paced_bytes = 0;  // the delay covered this request only
+  return StreamDecision::kStream;
+}
+
+}  // namespace azimuth

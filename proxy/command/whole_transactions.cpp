@@ -1,0 +1,105 @@
+// Finds the transactions that need no connection of their own (data/transactions.md).
+#include "conf/defects.h"
+#include "proxy/command/handlers.h"
+
+namespace azimuth {
+namespace {
+
+// Calls visit(frame, row, begin) for each request in `bytes`, until that returns false, or a
+// request is incomplete, unknown or in need of a new encoding.
+void walk_requests(std::string_view bytes, auto visit) {
+  RequestFrame frame;
+  ProtocolError error;
+  const char* const end = bytes.data() + bytes.size();
+  for (const char* p = bytes.data(); p != end; p += frame.size) {
+    if (frame_request(p, end, kAuthenticatedLimits, frame, error) != FrameStatus::kComplete) return;
+    const CommandRow* const row = frame.rewritten ? nullptr : find_command(frame.args[0]);
+    if (row == nullptr || !visit(frame, *row, p)) return;
+  }
+}
+
+// What follows a MULTI, up to and with its EXEC.
+struct TransactionBody {
+  size_t size = 0;
+  uint32_t commands = 0;
+  bool repeatable = true;
+  const CommandRow* slowed = nullptr;  // one of its commands that back-pressure concerns
+};
+
+// If MULTI is refused, the commands run one by one. So each must be fit for a shared connection.
+std::optional<TransactionBody> find_plain_body(Worker& worker, std::string_view bytes) {
+  TransactionBody body;
+  bool ended = false, touches_data = false;
+  walk_requests(bytes, [&](const RequestFrame& frame, const CommandRow& row, const char*) {
+    body.size += frame.size;
+    ++body.commands;
+    ended = row.handling == Handling::kExec && frame.argc == 1;
+    if (!is_plain(row, {frame.args.data(), frame.stored})) return false;
+    touches_data = touches_data || (row.flags & (kReadonly | kWrite)) != 0;
+    body.repeatable = body.repeatable && repeatable(row);
+    if (is_slowed(&row)) body.slowed = &row;
+    return !is_script(row) && !worker.audit().concerns(row.id);
+  });
+  return ended && touches_data ? std::optional(body) : std::nullopt;
+}
+
+// WAIT takes the client's own connection, and would cost a round trip if it could not follow there.
+bool begins_with_wait(std::string_view bytes) {
+  bool waits = false;
+  walk_requests(bytes, [&](const RequestFrame&, const CommandRow& row, const char*) {
+    waits = row.handling == Handling::kWait;
+    return false;
+  });
+  return waits;
+}
+
+bool may_share_transactions(Backend& backend, Client& client) {
+  if (client.identity->transactions != Identity::Transactions::kShared) return false;
+  if (client.dedicated != nullptr || client.pinned() || !reply_wanted(client.session)) return false;
+  return !client.behind_loss && !backend.floors().owes_notice(client);
+}
+
+}  // namespace
+
+std::optional<Step> share_transaction(Worker& worker, Client& client, const Request& multi,
+                                      const CommandRow& row) {
+  Backend& backend = worker.backend();
+  if (!may_share_transactions(backend, client)) return std::nullopt;
+  if (client.large_credit != 0) {  // large replies would delay other clients
+    if (!drained_or_wait(client)) return Step::kWait;
+    --client.large_credit;
+    return std::nullopt;
+  }
+  const std::optional<TransactionBody> body = find_plain_body(
+      worker, multi.behind.substr(0, kRetainedRequestBytesMax - multi.bytes.size()));
+  if (!body || begins_with_wait(multi.behind.substr(body->size))) return std::nullopt;
+
+  const std::string_view bytes(multi.bytes.data(), multi.bytes.size() + body->size);
+  const bool paced = body->slowed != nullptr && backend.pace().on();
+  if (paced && !paced_or_wait(worker, client, body->slowed, bytes.size())) return Step::kWait;
+  Upstream* const upstream =
+      primary_or_wait(worker, client, multi, body->repeatable ? Role::kReads : Role::kWrites);
+  if (upstream == nullptr) return Step::kWait;
+  if (!upstream->can_retain(bytes.size())) return std::nullopt;
+
+  worker.record_command(&row, upstream->traits().route);
+  walk_requests(multi.behind.substr(0, body->size),
+                [&](const RequestFrame& frame, const CommandRow& each, const char* begin) {
+                  worker.record_command(&each, upstream->traits().route);
+                  worker.sampler().on_request(client, frame, begin);
+                  return true;
+                });
+  worker.clients().add_to(client, Total::kCommands, body->commands);
+  multi.taken_along = body->size;
+
+  Entry entry = entry_for(client, &row, EntryKind::kReply, Topic::kTransaction);
+  entry.command = client.last_command = static_cast<uint16_t>(CommandId::kExec);
+  entry.replies = 1 + body->commands;
+  entry.write = !body->repeatable;
+  entry.repeatable = body->repeatable || defective(Defect::kTransactionRepeated);
+  entry.anywhere = false;
+  upstream->forward(client, entry, multi.block, bytes);
+  return Step::kDone;
+}
+
+}  // namespace azimuth
