@@ -43,8 +43,9 @@ void count_follower(Worker& worker, const Client& client, const Upstream& primar
                                                        : Reason::kPrimaryOnly);
 }
 
-// Where a request of that role goes for a client that wants a quorum. The reads behind such a write
-// may follow it, but only so many, since they wait there for other clients' quorums, too.
+// Where a request of that role goes for a client that wants a quorum. Reads follow its writes. The
+// credit brings back a client that always has reads in flight, which would otherwise wait there for
+// other clients' quorums for ever.
 Role role_with_quorum(const Backend& backend, Client& client, Role role) {
   if (role != Role::kReads || backend.is_strong(client)) {
     client.mixed_credit = kMixedCredit;
@@ -184,8 +185,9 @@ bool may_begin_run(Backend& backend, Client& client, const Upstream& upstream) {
   }
   if (upstream.role() == Role::kReplicaSession || client.behind_loss) return false;
   if (backend.floors().owes_notice(client) || backend.floors().watches_keys(client)) return false;
-  // On the client's own connection, each request decides whether it needs a quorum.
-  return upstream.role() != Role::kDedicated || !backend.wants_quorum(client);
+  // Only on the connection for `quorum` does a run of writes wait for the voters.
+  return !backend.wants_quorum(client) || upstream.traits().quorum ||
+         upstream.traits().reads_only();
 }
 
 }  // namespace

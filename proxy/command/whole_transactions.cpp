@@ -29,17 +29,20 @@ struct TransactionBody {
 // If MULTI is refused, the commands run one by one. So each must be fit for a shared connection.
 std::optional<TransactionBody> find_plain_body(Worker& worker, std::string_view bytes) {
   TransactionBody body;
-  bool ended = false, touches_data = false;
+  bool ended = false, touches_data = false, reads_much = false;
   walk_requests(bytes, [&](const RequestFrame& frame, const CommandRow& row, const char*) {
     body.size += frame.size;
     ++body.commands;
     ended = row.handling == Handling::kExec && frame.argc == 1;
     if (!is_plain(row, {frame.args.data(), frame.stored})) return false;
     touches_data = touches_data || (row.flags & (kReadonly | kWrite)) != 0;
+    reads_much = reads_much || (has_flag(row, kReadonly) && !has_flag(row, kFast));
     body.repeatable = body.repeatable && repeatable(row);
     if (is_slowed(&row)) body.slowed = &row;
     return !is_script(row) && !worker.audit().concerns(row.id);
   });
+  // Other clients' writes cannot move away from behind a long reply.
+  if (reads_much && !body.repeatable) return std::nullopt;
   return ended && touches_data ? std::optional(body) : std::nullopt;
 }
 

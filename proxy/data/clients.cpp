@@ -239,7 +239,7 @@ void Clients::count_memory() {
     if (!from.withholds()) return;
     for (const auto& [client, bytes] : from.withheld_bytes()) {
       withheld[client] += bytes;
-      // Short replies stay, because azimuth reads some even if their client has left.
+      // A few bytes stay, because azimuth reads the reply to a change of users in any case.
       if (bytes > kKiB && worker_.client(client) == nullptr) from.free_memory_of(client);
     }
   });

@@ -53,6 +53,9 @@ class OutputBufferLimit {
   // A client with more than kClientOutputHighBytes of output has sent another request. Returns
   // false if it has to wait.
   bool admits(Client& client);
+  // The client has got its withheld replies all at once. It had no chance to read them, so it has
+  // the higher limit of a pipeline.
+  void on_released(const Client& client);
 
   // This worker's part of limits.buffered_bytes_max.
   uint64_t share() const;
@@ -64,7 +67,7 @@ class OutputBufferLimit {
   struct Slow {
     ClientRef client;
     uint64_t taken_ms = 0;  // when it last read anything
-    bool sends = false;     // it has sent more requests while slow
+    bool sends = false;     // it has sent more requests while slow; see also on_released()
   };
 
   uint64_t now_ms() const;

@@ -228,7 +228,7 @@ uint64_t OutputBufferLimit::most_for(const Client& client) const {
 
 void OutputBufferLimit::note(Client& client, size_t left) {
   const size_t before = std::exchange(client.unread, left);
-  if (left == before && left == 0) return;
+  if (left == 0 && before == 0 && slow_.empty()) return;
   bytes_ += left - before;
   worker_.process().unread_bytes.fetch_add(left - before, std::memory_order_relaxed);
   if (client.unread > kClientOutputHighBytes) {
@@ -278,6 +278,11 @@ bool OutputBufferLimit::admits(Client& client) {
   const bool shares = !client.owed.allows(client.dedicated);
   shares ? void(park(client, Wait::kDrain)) : unpark(client);
   return !shares;
+}
+
+void OutputBufferLimit::on_released(const Client& client) {
+  if (client.output_size() <= kClientOutputHighBytes) return;
+  slow_.try_emplace(client.self.index, Slow{client.self, now_ms()}).first->second.sends = true;
 }
 
 void OutputBufferLimit::resume_reading(Client& client) const {

@@ -94,10 +94,12 @@ class ExtraLoginUpstream final : public LoginUpstream {
   }
 
   void on_tick(uint64_t now_ms) override {
-    const bool unneeded = queue_.empty() && (!ready() || unused_for(kSurplusIdleMsMax));
-    if (!unneeded && !backend_.pool().crowded()) return LoginUpstream::on_tick(now_ms);
+    const bool full = backend_.pool().redis_full();
+    const bool ends =
+        queue_.empty() ? full || !ready() || unused_for(kSurplusIdleMsMax) : full && !ready();
+    if (!ends) return LoginUpstream::on_tick(now_ms);
     disconnect();
-    requeue_outstanding(Cause::kCrowded);
+    requeue_outstanding(Cause::kRedisFull);
     close();
   }
 };
@@ -289,7 +291,7 @@ Upstream& Pool::bulk(const Upstream& shared) {
 Upstream& Pool::login_judge() {
   if (login_judges_.empty()) login_judges_.push_back(&make<LoginUpstream>(nullptr));
   Upstream* shortest = login_judges_.front();
-  if (crowded() || shortest->connector().failing_fast()) return *shortest;
+  if (redis_full() || shortest->connector().failing_fast()) return *shortest;
   for (Upstream* each : login_judges_) {
     if (each->outstanding() == 0) return *each;
     if (each->outstanding() < shortest->outstanding()) shortest = each;
@@ -301,15 +303,16 @@ Upstream& Pool::login_judge() {
   return *login_judges_.emplace_back(&make<ExtraLoginUpstream>());
 }
 
-bool Pool::crowded() const { return worker_.now_ms() < crowded_until_ms_; }
+bool Pool::redis_full() const { return worker_.now_ms() < full_until_ms_; }
 
-// With TLS, Redis cannot say why it closes a new connection. But it is there if the first
-// connection for logins is ready.
+// With TLS, Redis cannot say why it closes a new connection. The sign is then that one connection
+// for logins has failed while the first is ready.
 bool Pool::is_turned_away(const Upstream& upstream) const {
   const Connector& connector = upstream.connector();
   if (upstream.traits().at_replica || !connector.down()) return false;
-  const bool is_there = !login_judges_.empty() && login_judges_.front()->ready();
-  return connector.turned_away() || (is_there && connector.idle() && upstream.outstanding() != 0);
+  const bool has_logins = upstream.identity() == nullptr && upstream.outstanding() != 0;
+  return connector.turned_away() ||
+         (has_logins && connector.idle() && login_judges_.front()->ready());
 }
 
 ChangeUpstream& Pool::for_changes(Identity& identity, const Member& server) {
@@ -401,7 +404,7 @@ void Pool::bury(Upstream& upstream) {
 
 void Pool::on_tick(uint64_t now_ms) {
   if (any_of([this](Upstream& each) { return is_turned_away(each); }))
-    crowded_until_ms_ = now_ms + kSurplusIdleMsMax;
+    full_until_ms_ = now_ms + kSurplusIdleMsMax;
   for_each([now_ms](Upstream& each) { each.on_tick(now_ms); });
   retire_stuck();
   publish_counts();
@@ -462,7 +465,7 @@ bool Pool::expire(Identity& identity, uint64_t now_ms) {
   while (identity.idle.size() > spares) {
     const uint64_t idle_ms = now_ms - identity.idle.front()->idle_since_ms();
     const uint64_t most_ms = identity.idle.size() > most ? kSurplusIdleMsMax : kDedicatedIdleMsMax;
-    if (idle_ms <= most_ms && !crowded()) break;
+    if (idle_ms <= most_ms && !redis_full()) break;
     identity.idle.front()->close();
   }
   if (identity.clients != 0 || &identity == &default_identity()) {

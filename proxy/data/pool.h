@@ -76,7 +76,7 @@ class Pool {
   // A connection that judges a client's AUTH.
   Upstream& login_judge();
   // Redis has lately had no connection left, so the pool keeps none that it can do without.
-  bool crowded() const;
+  bool redis_full() const;
   // The identity's connection to that followed server, for changes of users and settings.
   ChangeUpstream& for_changes(Identity& identity, const Member& server);
   // Gives the client a connection of its own, in exchange for the one it may have.
@@ -124,7 +124,7 @@ class Pool {
   std::vector<std::unique_ptr<Upstream>> closed_;
   std::vector<Upstream*> dirty_, flushing_;
   std::vector<Upstream*> login_judges_;  // the first one stays
-  uint64_t crowded_until_ms_ = 0;
+  uint64_t full_until_ms_ = 0;
   ConnectQueue connects_;
   bool many_users_ = false;
 };

@@ -51,7 +51,7 @@ Upstream& destination(Backend& backend, Cause cause, Upstream& from, Client& cli
       Upstream* const replica = as_client ? substitute(backend, client, requests) : nullptr;
       return replica != nullptr ? *replica : from;
     }
-    case Cause::kCrowded:
+    case Cause::kRedisFull:
       return pool.login_judge();
     case Cause::kLoginStranded:
       return identity == nullptr ? ReplicaLoginUpstream::for_login(backend)
@@ -64,7 +64,7 @@ Upstream& destination(Backend& backend, Cause cause, Upstream& from, Client& cli
 void note_move(Entry& entry, Cause cause, uint32_t now_us) {
   if (cause == Cause::kRefused) {
     entry.refused = true;
-  } else if (cause != Cause::kReplicaFailed && cause != Cause::kCrowded &&
+  } else if (cause != Cause::kReplicaFailed && cause != Cause::kRedisFull &&
              entry.moves < kMovesMax) {
     ++entry.moves;
   }

@@ -24,7 +24,7 @@ enum class Cause : uint8_t {
   kSlowReader,     // they are behind a client that does not read: to another connection
   kReadStranded,   // the node is cut off: to a replica, if it may answer all of a client's reads
   kLoginStranded,  // the node is cut off: to a replica that may judge logins
-  kCrowded,        // Redis has no connection to spare for logins: to the first one that judges them
+  kRedisFull,      // Redis has no connection to spare for logins: to the first one that judges them
 };
 
 // `requests` are all that their clients are owed by `from`. Those of clients that have gone are

@@ -234,7 +234,12 @@ void Upstream::settle_quorum(QuorumHold::Verdict verdict) {
 }
 
 void Upstream::release_withheld(bool enough) {
-  for (Reply& each : quorum_.release(enough)) offer(std::move(each));
+  for (Reply& each : quorum_.release(enough)) {
+    const ClientRef ref = each.entry.client;
+    offer(std::move(each));
+    if (const Client* const client = worker_.client(ref))
+      worker_.clients().output_limit().on_released(*client);
+  }
 }
 
 // --- writing -----------------------------------------------------------------------------------
@@ -263,7 +268,7 @@ void Upstream::flush() {
     if (!ready()) return;
   }
   if (quorum_.due() && !ask_quorum()) return;
-  if (hand_over_.held()) hand_over_.find_fence(unfinished().any());
+  if (hand_over_.held()) hand_over_.find_fence(quorum_, unfinished().any());
   uint64_t limit = std::min({queue_.fence(), quorum_.send_limit(), stopped_at_});
   if (one_at_a_time_ && !queue_.empty()) limit = std::min(limit, queue_.place_of(1));
   if (exec_check_.pending() && !defective(Defect::kSentBehindFirstTransaction))

@@ -290,7 +290,7 @@ void Upstream::renew_login() {
 void Upstream::hold() {
   if (hand_over_.held() || traits_.at_replica) return;
   hand_over_.hold(worker_.now_ms());
-  hand_over_.find_fence(unfinished().any());
+  hand_over_.find_fence(quorum_, unfinished().any());
   mark_dirty();
 }
 

@@ -205,7 +205,8 @@ bool Upstream::begin_transaction_reply(std::string_view bytes) {
   Entry& entry = queue_.front();
   const TransactionHead head = read_transaction_head(bytes, entry.replies);
   if (head.outcome == kUnfinished) {
-    intake_.put_back(bytes.data(), bytes.data() + bytes.size());
+    bytes.size() > kCollectedBytesMax ? lost("a reply longer than it may be", false)
+                                      : intake_.put_back(bytes.data(), bytes.data() + bytes.size());
     return false;
   }
   if (head.outcome == kLeftOpen) {
@@ -217,7 +218,7 @@ bool Upstream::begin_transaction_reply(std::string_view bytes) {
   if (exec_check_.pending()) mark_dirty();
   const bool passed = head.outcome != kNotBegun && connector_.aborts_refused_exec();
   passed ? exec_check_.on_passed() : identity_->share_transactions(false);
-  // The audit log names the command that was refused.
+  // Logs and metrics name the command that was refused, if there is one.
   entry.command = head.error.empty() ? static_cast<uint16_t>(CommandId::kExec)
                                      : command_in_transaction(queue_.copy_of_front(), head.refused);
   plan_front(head.outcome == kAborted ? '-' : '*', false);
@@ -243,8 +244,7 @@ bool Upstream::take_piece(const BlockRef& block, std::string_view bytes) {
     case Fate::kDrop:
       break;
     case Fate::kWithhold:
-      // Clients counts these bytes for their client, so none may be kept for one that has left
-      // (I8).
+      // Only the memory of present clients is counted (I8).
       if (intake_.kept_bytes() > kStreamThresholdBytes && worker_.client(entry.client) == nullptr)
         intake_.stop_keeping(Fate::kDrop);
       break;
@@ -340,7 +340,8 @@ void Upstream::note_served(const Entry& entry) {
   const CommandRow* const row = entry.row();
   const bool touches_data =
       row != nullptr && ((row->flags & (kReadonly | kWrite)) != 0 || is_script(*row));
-  if (!touches_data && entry.topic != Topic::kLoaded && entry.topic != Topic::kTransaction) return;
+  const bool executed = entry.topic == Topic::kTransaction && entry.is(CommandId::kExec);
+  if (!touches_data && !executed && entry.topic != Topic::kLoaded) return;
   may_load_ = false;
   backend_.refusals().on_loaded();
 }

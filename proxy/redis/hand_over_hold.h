@@ -26,13 +26,18 @@ class HandOverHold {
   }
   // Sets the queue's fence if a clean place exists by now. `unfinished`: the client is still
   // sending the last request or transaction.
-  void find_fence(bool unfinished) {
+  void find_fence(const QuorumHold& quorum, bool unfinished) {
     if (!lacks_fence()) return;
-    const auto clean = queue_.find([this](const Entry& entry, uint64_t place) {
+    bool question_ahead = quorum.asking();
+    bool needs_question = !quorum.empty();
+    const auto clean = queue_.find([&](const Entry& entry, uint64_t place) {
       // Somebody else's failover may lose writes, so the last ones need their position.
       const bool places = entry.topic == Topic::kTag && queue_.followed();
-      const bool continues =
-          places || entry.topic == Topic::kQuorum || (entry.bound && entry.topic != Topic::kBegin);
+      const bool continues = places || entry.topic == Topic::kQuorum ||
+                             (needs_question && question_ahead) ||
+                             (entry.bound && entry.topic != Topic::kBegin);
+      needs_question = needs_question || entry.quorum;
+      question_ahead = question_ahead && entry.topic != Topic::kQuorum;
       return place >= queue_.sent() && !continues;
     });
     if (!unfinished || clean.index != queue_.size()) queue_.set_fence(clean.place);
@@ -60,8 +65,8 @@ class HandOverHold {
     if (queue_.empty()) return true;
     if (quorum.awaited()) return false;
     const Topic front = queue_.front().topic;
-    // Withheld replies may wait for a repeated question that has not been sent yet.
-    if (front == Topic::kQuorum && !quorum.empty() && queue_.begin() < queue_.fence()) return false;
+    // Withheld replies may wait for a question that has not been sent yet.
+    if (quorum.asking() && !quorum.empty() && queue_.begin() < queue_.fence()) return false;
     if (queue_.begin() >= std::min(queue_.sent(), queue_.fence())) return true;
     return front == Topic::kBlocking || front == Topic::kSubscribe;
   }

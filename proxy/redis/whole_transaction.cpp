@@ -52,13 +52,14 @@ uint16_t command_in_transaction(std::string_view request, uint32_t index) {
 }
 
 uint64_t ExecCheck::send_limit(RequestQueue& queue) {
-  pending_ = false;
-  const RequestQueue::Spot behind = queue.find([this](const Entry& entry, uint64_t) {
+  bool found = false;
+  const RequestQueue::Spot behind = queue.find([&found](const Entry& entry, uint64_t) {
     if (entry.injected || entry.answered()) return false;
-    if (pending_) return true;
-    pending_ = entry.topic == Topic::kTransaction;
+    if (found) return true;
+    found = entry.topic == Topic::kTransaction;
     return false;
   });
+  pending_ = found;
   return behind.index != queue.size() ? behind.place : RequestQueue::kNoFence;
 }
 

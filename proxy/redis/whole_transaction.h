@@ -45,7 +45,8 @@ class ExecCheck {
   }
   // A transaction may be holding later requests back.
   bool pending() const { return pending_; }
-  // The place in the queue up to which requests may be sent. Only while pending().
+  // The place in the queue up to which requests may be sent. Only while pending(), which
+  // ends here if no transaction is queued.
   uint64_t send_limit(RequestQueue& queue);
 
  private:

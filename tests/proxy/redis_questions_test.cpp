@@ -194,8 +194,8 @@ TEST_CASE_METHOD(Holds, "QuorumHold counts and frees the replies of each client"
 
 TEST_CASE("HandOverHold stops at the next clean place, wherever sending has got to") {
   const size_t role = kRole.size();
-  const size_t clean[] = {0, 4, 19, 23 + role, 27 + role};
-  for (size_t sent = 0, next = 0; sent <= clean[4]; ++sent) {
+  const size_t clean[] = {0, 4, 23 + role, 27 + role};  // EXEC needs the question behind the SET
+  for (size_t sent = 0, next = 0; sent <= clean[3]; ++sent) {
     CAPTURE(sent);
     if (sent > clean[next]) ++next;
     Holds holds;
@@ -204,9 +204,21 @@ TEST_CASE("HandOverHold stops at the next clean place, wherever sending has got 
     holds.client_sends("get;");
     holds.send(sent);
     holds.hand_over.hold(1);
-    holds.hand_over.find_fence(false);
+    holds.hand_over.find_fence(holds.quorum, false);
     CHECK(holds.queue.fence() == clean[next]);
   }
+}
+
+TEST_CASE_METHOD(Holds, "I16: HandOverHold awaits the question of a batch that has left in part") {
+  client_sends("set;set;");
+  quorum.ask_offset(Line::kShared, 0);
+  client_sends("set;");
+  send(4);
+  quorum.keep({pop(), "+OK\r\n", ""});
+  hand_over.hold(1);
+  hand_over.find_fence(quorum, false);
+  CHECK_FALSE(hand_over.quiet(quorum));
+  CHECK(send() == "set;" + kRole);
 }
 
 TEST_CASE_METHOD(Holds, "HandOverHold lets a transaction that has begun go on") {
@@ -215,12 +227,12 @@ TEST_CASE_METHOD(Holds, "HandOverHold lets a transaction that has begun go on") 
   pop();
   pop();
   hand_over.hold(1);
-  hand_over.find_fence(true);
+  hand_over.find_fence(quorum, true);
   CHECK_FALSE(hand_over.quiet(quorum));
 
   SECTION("to its end") {
     client_sends("exec;get;");
-    hand_over.find_fence(false);
+    hand_over.find_fence(quorum, false);
     CHECK(flush() == "exec;");
     CHECK_FALSE(hand_over.quiet(quorum));
     pop();
@@ -242,7 +254,7 @@ TEST_CASE_METHOD(Holds, "HandOverHold's fence makes way for the questions of wit
   client_sends("get;");
   flush();
   hand_over.hold(1);
-  hand_over.find_fence(false);
+  hand_over.find_fence(quorum, false);
   quorum.keep({pop(), "+OK\r\n", ""});
 
   SECTION("an offset") {
@@ -265,7 +277,7 @@ TEST_CASE_METHOD(Holds, "HandOverHold does not wait for a blocked command, nor s
   client_sends("blpop;");
   flush();
   hand_over.hold(1);
-  hand_over.find_fence(false);
+  hand_over.find_fence(quorum, false);
   CHECK(hand_over.quiet(quorum));
   queue.take_all();
   CHECK(queue.fence() == RequestQueue::kNoFence);
