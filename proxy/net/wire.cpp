@@ -16,8 +16,9 @@ namespace azimuth {
 
 namespace {
 
-// Moving to the ring and back costs four system calls, which a short connection would not regain.
-constexpr uint8_t kSmallReadsBeforeRing = 3;
+// Moving to the ring and back costs seven system calls. A connection that logs in, sends a few
+// commands and closes would not regain them.
+constexpr uint8_t kSmallReadsBeforeRing = 8;
 // Half of what makes a wire leave the ring, so that input near that size does not move it each
 // time.
 constexpr size_t kSmallReadBytesMax = IoRing::kSmallInputBytes / 2;

@@ -32,7 +32,7 @@ def _redis_connections(redis_port):
 
 
 def idle(starter, name, redis_port, count):
-    """A fresh proxy with `count` clients, all but the first counted, that each sent four GETs.
+    """A fresh proxy with `count` clients, all but the first counted, that each sent nine GETs.
 
     Returns (KiB a client, connections to Redis before, after). The GET runs before the first
     reading too, so that what is made once (pools, buffers of the loop) is not counted.
@@ -50,7 +50,7 @@ def idle(starter, name, redis_port, count):
             for _ in range(count - 1):  # the first is there already; proxies stop at 10,000
                 link = connect(target.port)
                 links.append(link)
-                for _ in range(4):  # enough for azimuth to move it to the ring
+                for _ in range(9):  # enough for azimuth to move it to the ring
                     _ask(link, _GET)
             time.sleep(_SETTLE_S)
             target.daemon.check_alive()

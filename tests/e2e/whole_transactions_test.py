@@ -99,7 +99,7 @@ def i9_nobody_follows_into_a_transaction_that_the_next_server_cannot_end(stage: 
     with front.connect() as client, front.connect() as other:
         begin_sharing(client)
         redis.kill()
-        wait_until(lambda: front.log().count("upstream_lost") > 1, what="azimuth misses Redis")
+        wait_until(lambda: front.log().count(b"upstream_lost") > 1, what="azimuth misses Redis")
         send(client, *whole(INCR))
         other.send("INCR", "others")
         redis.options += ["--rename-command", "EXEC", "COMMIT"]

@@ -89,7 +89,7 @@ class Script {
   }
   // Sends small messages until the ring receives for every wire.
   void warm_up() {
-    for (size_t round = 1; round <= 4; ++round) {
+    for (size_t round = 1; round <= 9; ++round) {
       then([this] { std::ranges::for_each(ends, [](End& end) { end.say("w"); }); });
       until([this, round] { return all([=](End& end) { return end.heard.size() == round; }); });
     }
