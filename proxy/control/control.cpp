@@ -166,6 +166,10 @@ void Control::start_watch(const SocketAddress& redis) {
   hooks.on_commands = [this](const std::shared_ptr<const ExtraCommands>& extra) {
     process_.post_to_workers([extra](Worker& each) { each.set_extra_commands(extra); });
   };
+  // Clients come back at once after a restart, so only a few count as free until Redis has
+  // answered.
+  constexpr uint32_t kFreeAtFirst = 32;
+  process_.free_connections = kFreeAtFirst;
   hooks.on_free_connections = [this](uint32_t count) { process_.free_connections = count; };
   if (group_) {
     hooks.on_direct_clients = std::bind_front(&Group::on_direct_clients, group_);

@@ -244,9 +244,7 @@ bool Upstream::take_piece(const BlockRef& block, std::string_view bytes) {
     case Fate::kDrop:
       break;
     case Fate::kWithhold:
-      // Only the memory of present clients is counted (I8).
-      if (intake_.kept_bytes() > kStreamThresholdBytes && worker_.client(entry.client) == nullptr)
-        intake_.stop_keeping(Fate::kDrop);
+      quorum_.bound(intake_, entry.client);
       break;
     case Fate::kCollect:
     case Fate::kInspect:

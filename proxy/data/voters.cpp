@@ -160,4 +160,18 @@ void QuorumWaiter::await(Upstream& upstream) {
   backend_.voters().await(upstream, awaited()->offset);
 }
 
+// A client's withheld replies have the same bound as those of a pipeline that it has not read (I8).
+// Clients::count_memory() bounds those of all clients.
+void QuorumWaiter::bound(ReplyIntake& intake, ClientRef arriving_for) {
+  Worker& worker = backend_.worker();
+  if (intake.kept_bytes() + bytes_of(arriving_for) > worker.settings().limits.pipeline_bytes_max) {
+    drop(arriving_for);
+    intake.stop_keeping(Fate::kDrop);
+    worker.clients().cut(arriving_for, CutReason::kOutputLimit);
+  } else if (intake.kept_bytes() > kStreamThresholdBytes &&
+             worker.client(arriving_for) == nullptr) {
+    intake.stop_keeping(Fate::kDrop);
+  }
+}
+
 }  // namespace azimuth

@@ -11,6 +11,7 @@
 #include "proxy/data/server_connection.h"
 #include "proxy/redis/position_stamps.h"
 #include "proxy/redis/quorum_hold.h"
+#include "proxy/redis/reply_intake.h"
 
 namespace azimuth {
 
@@ -65,6 +66,8 @@ class QuorumWaiter : public QuorumHold {
   bool is_reached() { return is_reached_by(safe_position().value_or(Position{})); }
   // Has upstream.check_voters() called when they may have.
   void await(Upstream& upstream);
+  // Cuts that client if its withheld replies exceed their limit, with the one that `intake` reads.
+  void bound(ReplyIntake& intake, ClientRef arriving_for);
 
  private:
   std::optional<Position> safe_position();

@@ -180,18 +180,25 @@ void QuorumHold::on_count(unsigned replicas) {
 
 void QuorumHold::keep(Reply reply) {
   bytes_ += reply.text.size();
+  bytes_of_[reply.entry.client] += reply.text.size();
   has_error_ = has_error_ || !error_in(reply).empty();
   replies_.push_back(std::move(reply));
 }
 
 std::map<ClientRef, size_t> QuorumHold::bytes_by_client(ClientRef arriving_for,
                                                         size_t arriving_bytes) const {
-  std::map<ClientRef, size_t> held = {{arriving_for, arriving_bytes}};
-  for (const Reply& each : replies_) held[each.entry.client] += each.text.size();
+  std::map<ClientRef, size_t> held = bytes_of_;
+  held[arriving_for] += arriving_bytes;
   return held;
 }
 
+size_t QuorumHold::bytes_of(ClientRef client) const {
+  const auto found = bytes_of_.find(client);
+  return found != bytes_of_.end() ? found->second : 0;
+}
+
 void QuorumHold::drop(ClientRef client) {
+  bytes_of_.erase(client);
   for (Reply& each : replies_) {
     if (each.entry.client == client) bytes_ -= std::exchange(each.text, {}).size();
   }
@@ -199,6 +206,7 @@ void QuorumHold::drop(ClientRef client) {
 
 std::vector<Reply> QuorumHold::release(bool enough) {
   bytes_ = 0;
+  bytes_of_.clear();
   has_error_ = false;
   for (Reply& each : replies_) {
     Entry& entry = each.entry;

@@ -83,6 +83,7 @@ class QuorumHold {
   bool empty() const { return replies_.empty(); }
   bool has_error() const { return has_error_; }
   size_t bytes() const { return bytes_; }
+  size_t bytes_of(ClientRef client) const;
   // A reply that is still arriving counts, too.
   std::map<ClientRef, size_t> bytes_by_client(ClientRef arriving_for, size_t arriving_bytes) const;
   // Frees the texts of one client.
@@ -111,6 +112,7 @@ class QuorumHold {
   uint64_t stalled_since_ms_ = 0;
   std::optional<Position> awaited_;
   std::vector<Reply> replies_;
+  std::map<ClientRef, size_t> bytes_of_;
   size_t bytes_ = 0;
 };
 

@@ -717,6 +717,15 @@ def who_holds_too_much_for_a_quorum_is_cut_alone(stage):
 
 
 @only_azimuth
+def large_reads_behind_a_quorum_write_are_delivered(stage):
+    """They are withheld with it, and together exceed limits.client_output_bytes_max."""
+    with stage.azimuth(stage.redis()).connect() as client:
+        value = b"v" * (1 << 20)
+        assert client.cmd("SET", "large", value) == client.cmd("AZIMUTH", "DURABILITY", "quorum") == "OK"
+        assert client.pipeline(["INCR", "n"], *[["GET", "large"]] * 90) == [1] + [value] * 90
+
+
+@only_azimuth
 def a_redirect_to_a_client_without_a_connection_of_its_own(stage):
     """Its connection is made then, and has to stand before Redis can be told of it."""
     redis = stage.redis()

@@ -29,6 +29,15 @@ int small_int(const ParsedReply& reply) {
   return static_cast<int>(std::clamp(reply.integer, -kMost, kMost));
 }
 
+uint32_t free_connections_in(std::string_view info) {
+  const auto count = [info](std::string_view key) {
+    return std::clamp<int64_t>(parse_integer(info_value(info, key)).value_or(0), 0, UINT32_MAX);
+  };
+  const int64_t most = count("maxclients");
+  const int64_t taken = count("connected_clients") + count("cluster_connections");
+  return most == 0 ? UINT32_MAX : static_cast<uint32_t>(most - std::min(most, taken));
+}
+
 void append_commands(const ParsedReply& list, std::vector<BackendCommand>& out) {
   for (const ParsedReply& entry : list.elements) {
     const std::vector<ParsedReply>& fields = entry.elements;
@@ -211,11 +220,7 @@ void RedisWatch::drop_connection() {
 // After MODULE LOAD or UNLOAD, the commands are asked for again.
 void RedisWatch::on_usage_reply(std::string_view info) {
   usage_ = read_usage(info);
-  const auto most = parse_integer(info_value(info, "maxclients"));
-  const auto taken = parse_integer(info_value(info, "connected_clients"));
-  if (most > 0 && taken >= 0 && hooks_.on_free_connections)
-    hooks_.on_free_connections(
-        static_cast<uint32_t>(std::clamp<int64_t>(*most - *taken, 0, UINT32_MAX)));
+  hooks_.on_free_connections(free_connections_in(info));
   const size_t at = info.find("# Modules");
   if (at == info.npos) return;
   const std::string_view modules = info.substr(at, info.find("\r\n\r\n", at) - at);
@@ -239,7 +244,7 @@ void RedisWatch::on_probe_reply(const ParsedReply& reply) {
   }
   ask_commands();
   ask_clients();
-  if (probe_.state().refusal != RedisRefusal::kNone) return;
+  if (probe_.state().refusal != RedisRefusal::kNone) return hooks_.on_free_connections(UINT32_MAX);
   client_.ask({{"INFO"}}, [this](const ParsedReply& info) { on_usage_reply(info.text); });
 }
 

@@ -47,8 +47,9 @@ class RedisWatch {
     std::function<void(DirectClients)> on_direct_clients;
     // The replies to config::startup_questions(). Without this hook Redis is not asked.
     std::function<void(const std::vector<ParsedReply>&)> on_startup = {};
-    // After each round, if Redis tells: how many more connections its `maxclients` allows.
-    std::function<void(uint32_t)> on_free_connections = {};
+    // After each round: how many more connections `maxclients` allows; UINT32_MAX if it is not
+    // told.
+    std::function<void(uint32_t)> on_free_connections = [](uint32_t) {};
   };
 
   // `address`: where Redis was found at start-up; none if it was not.
