@@ -155,7 +155,7 @@ void Control::supervise(SupervisedRedis& redis) {
 void Control::start_watch(const SocketAddress& redis) {
   watch_.reset();
   const std::optional<RedisSettings> watched = watched_redis();
-  if (!watched) return;
+  if (!watched) return process_.free_connections.store(UINT32_MAX);
   RedisWatch::Hooks hooks;
   hooks.on_event = [this](const RedisEvent& event) { on_redis_event(event); };
   hooks.on_news = [this] {
@@ -166,10 +166,6 @@ void Control::start_watch(const SocketAddress& redis) {
   hooks.on_commands = [this](const std::shared_ptr<const ExtraCommands>& extra) {
     process_.post_to_workers([extra](Worker& each) { each.set_extra_commands(extra); });
   };
-  // Clients come back at once after a restart, so only a few count as free until Redis has
-  // answered.
-  constexpr uint32_t kFreeAtFirst = 32;
-  process_.free_connections = kFreeAtFirst;
   hooks.on_free_connections = [this](uint32_t count) { process_.free_connections = count; };
   if (group_) {
     hooks.on_direct_clients = std::bind_front(&Group::on_direct_clients, group_);

@@ -43,7 +43,8 @@ struct Process {
   std::atomic<uint64_t> slowlog_ids{0};
   std::atomic<uint64_t> unread_bytes{0};  // replies that the clients of all workers have not taken
   // How many more the watched Redis would accept, as of its last INFO; the most if it does not say.
-  std::atomic<uint32_t> free_connections{UINT32_MAX};
+  // Clients come back at once after a restart, so only a few count as free until then.
+  std::atomic<uint32_t> free_connections{32};
   uint64_t memory_bytes = UINT64_MAX;     // of the machine, or of the control group if that is less
   bool ends_with_redis = false;           // `azimuth wrap` outside a cluster
   MemoryBoard memory;
