@@ -17,7 +17,7 @@ ShardConnection** sharing(const ShardConnection& connection) {
 
 // A shared connection stays as long as its identity: after a change of password no new one could be
 // made.
-bool is_needless(ShardConnection& connection, uint64_t now_ms) {
+bool is_needless(ShardConnection& connection, size_t idle_max, uint64_t now_ms) {
   if (connection.outstanding() != 0 || connection.borrower != nullptr || connection.is_feed())
     return false;
   const Via via = connection.via();
@@ -27,7 +27,11 @@ bool is_needless(ShardConnection& connection, uint64_t now_ms) {
       idle_ms > (via == Via::kReplica ? kSparingIdleMsMax : kSurplusIdleMsMax)) {
     return true;
   }
-  if (via == Via::kOwn) return connection.is_old() || idle_ms > kDedicatedIdleMsMax;
+  if (via == Via::kOwn) {
+    if (connection.is_old() || connection.server().full) return true;
+    const bool surplus = connection.account().at(connection.server()).idle.size() > idle_max;
+    return idle_ms > (surplus ? kSurplusIdleMsMax : kDedicatedIdleMsMax);
+  }
   return sharing(connection) == nullptr || !connection.identity()->account;
 }
 
@@ -78,10 +82,8 @@ ShardConnection* ConnectionPool::open_feed(Account& account, Server& server,
 void ConnectionPool::take_back(ShardConnection& connection) {
   connection.borrower = nullptr;
   if (connection.single_use || connection.is_old()) return connection.close();
-  std::vector<ShardConnection*>& idle = connection.account().at(connection.server()).idle;
-  const bool tls = shards_.worker().settings().redis->tls;
-  idle.size() < (tls ? kTlsDedicatedIdleMax : kDedicatedIdleMax) ? idle.push_back(&connection)
-                                                                 : connection.close();
+  // Replies come in waves, so many connections are idle for a moment. on_tick() closes a surplus.
+  connection.account().at(connection.server()).idle.push_back(&connection);
 }
 
 void ConnectionPool::on_paused(ShardConnection& connection) {
@@ -116,11 +118,14 @@ void ConnectionPool::flush() {
 }
 
 void ConnectionPool::on_tick(uint64_t now_ms) {
+  const size_t idle_max =
+      shards_.worker().settings().redis->tls ? kTlsDedicatedIdleMax : kDedicatedIdleMax;
   for (ShardConnection* each : open_.snapshot()) {
     // The other kinds carry only what can be sent again.
     const bool writes = each->via() == Via::kShared || each->via() == Via::kPublish;
     if (writes && each->is_old()) stop_sharing(*each);
-    if (!each->closed()) is_needless(*each, now_ms) ? each->close() : each->on_tick(now_ms);
+    if (!each->closed())
+      is_needless(*each, idle_max, now_ms) ? each->close() : each->on_tick(now_ms);
   }
   // The pool has just set these to the home server's figures.
   WorkerMetrics& metrics = shards_.worker().metrics();

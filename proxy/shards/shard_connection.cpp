@@ -21,6 +21,13 @@ constexpr size_t kConnectionScriptsMax = 1024;
 // A former primary that is alive redirects what it was sent well within this time.
 constexpr uint64_t kDeposedSilenceMsMax = 1000;
 constexpr uint64_t kRedialMs = 50;
+constexpr std::string_view kUnknownCommand = "-ERR unknown command";
+
+// A refused EXEC ends its transaction, unless EXEC is renamed and MULTI is not. That server would
+// queue all later calls of the connection.
+bool stays_in_multi(std::string_view queue_error, std::string_view exec_reply) {
+  return exec_reply.starts_with(kUnknownCommand) && !queue_error.starts_with(kUnknownCommand);
+}
 
 }  // namespace
 
@@ -217,7 +224,11 @@ const char* ShardConnection::consume(const char* p, const char* end) {
   size_t size = begins ? ReplyCursor::quick(p, end) : 0;
   bool whole = size != 0;
   if (!whole) size = cursor_.feed(p, static_cast<size_t>(end - p), whole);
-  if (call != nullptr && call->pipeline != nullptr) call->pipeline->on_piece(*call, {p, size});
+  if (call != nullptr && call->pipeline != nullptr) {
+    call->pipeline->on_piece(*call, {p, size});
+  } else if (call != nullptr && call->reply.size() < kUnknownCommand.size()) {
+    call->reply.append(p, std::min(size, kUnknownCommand.size()));  // for stays_in_multi()
+  }
   if (whole) finish_front();
   return p + size;
 }
@@ -264,10 +275,12 @@ void ShardConnection::finish_front() {
   Call& call = *sent_.front();
   sent_.pop();
   if (!call.scripts.empty() && call.reply.starts_with("-NOSCRIPT")) scripts_.clear();
+  const bool in_multi = call.queued != 0 && stays_in_multi(queue_error_, call.reply);
   call.pipeline != nullptr ? call.pipeline->on_reply(call, queue_error_)
                            : shards_.calls().give(call);
   if (!defective(Defect::kQueuedCountKept)) queued_ = 0;
   queue_error_.clear();
+  if (in_multi) fail("it knows MULTI, but not EXEC");
 }
 
 // Replies that a client has no room for stay in Redis. Other clients' replies wait behind them for

@@ -87,6 +87,41 @@ def i9_a_user_without_transactions_is_refused_multi(stage):
 
 
 @only_azimuth
+def a_refused_exec_takes_no_other_clients_command_with_it(stage):
+    site = Sharded(stage, workers=1)
+    login, b, server = add_user(site, "both"), site.keys[1], site.cluster.primaries[1]
+    client, other = site.connect(*login), site.connect(*login)
+    expect(client.cmd("SET", b, 0), "OK")
+    for command, refusing, usual in ((["ACL", "SETUSER", "both"], "-exec", "+exec"),
+                                     (["CONFIG", "SET", "maxmemory"], 1, 0),
+                                     (["CONFIG", "SET", "min-replicas-to-write"], 9, 0)):
+        expect(client.pipeline(["MULTI"], ["INCR", b]), ["OK", "QUEUED"])
+        server.do(*command, refusing)
+        replies = client.cmd("EXEC"), other.cmd("GET", b)
+        server.do(*command, usual)
+        expect_error(replies[0], "EXECABORT")
+        expect(replies[1], b"0")
+
+
+@only_azimuth
+def a_server_without_exec_queues_no_other_clients_command(stage):
+    site = Sharded(stage, RedisCluster.of(stage, "--rename-command", "EXEC", "", shards=1), workers=1)
+    expect_error(site.connect().cmd("MULTI"), "ERR unknown command")
+    expect(site.connect().cmd("INCR", "a"), 1)
+
+
+@only_azimuth
+def idle_connections_make_room_at_a_full_shard(stage):
+    site = Sharded(stage, RedisCluster.of(stage, shards=2), workers=1)
+    key, server = site.keys[1], site.cluster.primaries[1]
+    clients = [site.connect() for _ in range(12)]
+    for command in (["WATCH", key], ["UNWATCH"]):
+        expect([client.cmd(*command) for client in clients], ["OK"] * 12)
+    server.do("CONFIG", "SET", "maxclients", 12)
+    expect(site.connect(*add_user(site, "late")).cmd("INCR", key, timeout=20), 1)
+
+
+@only_azimuth
 def a_client_whose_password_was_changed_runs_no_part_of_a_transaction(stage):
     site = Sharded(stage)
     b = site.keys[1]
