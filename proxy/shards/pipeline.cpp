@@ -122,6 +122,7 @@ void Pipeline::send(Call& call) {
     call.untracked = tracker->skips(*call.row);
   }
   call.held = needs_copies(client_.session, call);
+  if (call.held) awaits_copies_ = true;
   fences_.enter(call);
   append(call);
   if (!client_.behind_loss || !has_effect(call)) [[likely]]
@@ -265,6 +266,7 @@ void Pipeline::advance() {
   if (gone_) return;
   Worker& worker = shards_.worker();
   if (empty()) {
+    awaits_copies_ = false;
     fences_.lift();
     retries_.on_drained();
     connections_.on_drained();

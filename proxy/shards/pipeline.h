@@ -100,6 +100,8 @@ class Pipeline {
   bool between_replies() const { return calls_.reply_bytes() == 0 && !torn_; }
   // Its last call is a PUBLISH, and so are all in front of that.
   bool only_publishes() const { return !empty() && calls_.back()->publishes; }
+  // A call has needed replicas' copies since the pipeline was last empty.
+  bool awaits_copies() const { return awaits_copies_; }
 
   // --- a command: each `_or_wait` returns true if it may go on, and else makes the client wait
   // Must precede a command's first call.
@@ -154,6 +156,7 @@ class Pipeline {
   uint32_t version_ = 0;     // of Servers, when the first outstanding call left
   size_t passed_bytes_ = 0;  // of the front call's reply, while it is torn
   bool torn_ = false;        // the client has got part of the front call's reply
+  bool awaits_copies_ = false;
   bool dirty_ = false;
   bool gone_ = false;
 };

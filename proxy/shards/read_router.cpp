@@ -57,7 +57,9 @@ ReadRouter::Verdict ReadRouter::judge(ClientContext& context, uint16_t slot) {
   const bool in_flight =
       !context.pipeline.empty() && (underway(context.client, slot).at_primary != 0 ||
                                     underway(context.client, kSlotCount).at_primary != 0);
-  if (in_flight) return {connection, Reason::kWriteInFlight};
+  // Behind a read at the replica, a write of this slot would wait until all earlier writes have
+  // their copies. The pipeline would then wait once for each such write.
+  if (in_flight || context.pipeline.awaits_copies()) return {connection, Reason::kWriteInFlight};
 
   const Session& session = context.client.session;
   // It asks for no proof, so none is renewed for it.

@@ -8,6 +8,7 @@ import harness
 from harness import only_azimuth, wait_until
 from reading import route, whole_pipeline_counts
 from redis_cluster import RedisCluster, slot_of
+from resp import encode
 from sharded import MIB, Sharded, add_user, expect, expect_error
 
 
@@ -155,6 +156,19 @@ def levels_decide_whether_a_replica_that_lags_is_read(stage):
         for client in (bounded, causal):
             wait_until(lambda: client.cmd("GET", key) == b"new", what="the replica is passed over")
         harness.held(all(causal.cmd("GET", key) == b"new" for _ in range(20)), "a session went back in time")
+
+
+@only_azimuth
+def a_quorum_pipeline_that_reads_each_key_first_waits_once(stage):
+    site = beside_replicas(stage)
+    client, last = session(site), site.keys[-1]
+    fill(client, site.keys, "old")
+    wait_for_local_reads(site, client, site.keys)
+    expect(client.cmd("AZIMUTH", "DURABILITY", "quorum"), "OK")
+    with lagging(site.cluster):
+        client.send_raw(b"".join(encode(["GET", key]) + encode(["SET", key, "new"]) for key in site.keys))
+        wait_until(lambda: site.cluster.shard_of(last).primary.do("GET", last) == b"new", what="the last write")
+    expect(client.read_n(6), [b"old", "OK"] * 3)
 
 
 @only_azimuth
