@@ -68,6 +68,7 @@ step counts 80 run.py --parts instructions,syscalls --targets nutcracker,azimuth
 step tls 115 tls.py
 step shards 100 shards.py --rounds 5 --seconds 0.4 "$@"
 step zones 65 zones.py
+step workloads 115 workloads.py
 step failover 160 failover.py --only elsewhere sentinel --rounds 15 --sentinel-rounds 3
 step short_lease 40 failover.py --only machine --lease-ms 300 --rounds 15
 step sick_zones 320 sick_zones.py

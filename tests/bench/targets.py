@@ -87,9 +87,9 @@ bench:
     return _start(stack, "nutcracker", argv, directory, port, wrapper, timeout_s)
 
 
-def start_haproxy(stack, directory, redis_port, wrapper=(), timeout_s=15):
-    port = free_port()
-    settings = _write(directory, f"haproxy-{port}.cfg", f"""\
+def haproxy_settings(servers):
+    """`servers`: for each port on loopback, the HOST:PORT that it leads to."""
+    return """\
 global
     nbthread 1
     maxconn 5000
@@ -98,10 +98,16 @@ defaults
     timeout connect 5s
     timeout client 1h
     timeout server 1h
-listen bench
+""" + "".join(f"""\
+listen bench{port}
     bind 127.0.0.1:{port} backlog 4096
-    server redis 127.0.0.1:{redis_port}
-""")
+    server redis {server}
+""" for port, server in servers.items())
+
+
+def start_haproxy(stack, directory, redis_port, wrapper=(), timeout_s=15):
+    port = free_port()
+    settings = _write(directory, f"haproxy-{port}.cfg", haproxy_settings({port: f"127.0.0.1:{redis_port}"}))
     argv = ["haproxy", "-db", "-q", "-f", settings]
     return _start(stack, "haproxy", argv, directory, port, wrapper, timeout_s)
 

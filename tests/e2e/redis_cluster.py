@@ -35,10 +35,11 @@ def fields(text):
 
 
 class ClusterNode(RedisServer):
-    def __init__(self, options, password):
+    def __init__(self, options, password, host="127.0.0.1"):
         super().__init__("--cluster-enabled", "yes", "--cluster-node-timeout", str(PATIENT_MS),
                          "--cluster-replica-validity-factor", "0", "--cluster-migration-barrier", "99",
-                         "--cluster-replica-no-failover", "yes", "--repl-diskless-sync", "no", *options, start=False)
+                         "--cluster-replica-no-failover", "yes", "--repl-diskless-sync", "no", *options,
+                         host=host, start=False)
         self.password = password
         self.promoted_at = 0.0
         self._idle = queue.SimpleQueue()  # connections, since a TLS handshake for each question is slow
@@ -141,10 +142,11 @@ class RedisCluster:
 
     _shared = {}
 
-    def __init__(self, *options, shards=3, replicas=0, password=None):
+    def __init__(self, *options, shards=3, replicas=0, password=None, host="127.0.0.1"):
         """`options` are those of every server, such as `--user`. `password` is the default user's."""
         self.options, self.password = options, password
-        self.shards = [Shard([ClusterNode(options, password) for _ in range(1 + replicas)]) for _ in range(shards)]
+        self.shards = [Shard([ClusterNode(options, password, host) for _ in range(1 + replicas)])
+                       for _ in range(shards)]
         self.azimuth_identity = self.nodes[0].identity
         self.owners = [slot * shards // SLOTS for slot in range(SLOTS)]
         for epoch, node in enumerate(self.nodes, 1):
