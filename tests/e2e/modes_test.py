@@ -6,32 +6,25 @@ A test's name is that of the mode and that of the scenario. Each mode has one st
 # load: 125 s, 40 % of a core
 # checks: release --server valkey-9 --only lock_library
 # full: dev --long
-import contextlib
 import importlib
 import pathlib
 import re
 import sys
-from collections.abc import Callable, Iterator
-from typing import Any, NamedTuple
+from collections.abc import Callable
+from typing import NamedTuple
 
 import harness
-from cluster import Cluster
 from conversations import steps
-from followed import Follower, group, info
+from followed import info
 from harness import RedisServer, Stage, wait_until
-from redis_cluster import RedisCluster
-from resp import Client, Closed, encode
+from modes import MODES, OWN_USER, Mode, add_test, in_mode
+from resp import Closed, encode
 from scenario import SCENARIOS, Site, compare, play
-from sharded import Sharded
 
 PROGRAMS = ("blocking", "client_command", "connections", "pubsub", "users")
 LONG = ("long_pipelines", "a_connection_of_ones_own", "selects_of_many")  # a round trip for each command
-MODES = ("single", "cluster", "following", "shards")
 PAGE = pathlib.Path(__file__).parents[2] / "examples/manual/commands.md"
 MODE_BY_WORD = dict(zip(("standalone", "cluster", "follow", "Redis Cluster"), MODES, strict=True))
-# Azimuth and the replicas keep their login when a scenario gives the default user a password.
-OWN_USER = ("--user", "own", "on", ">own", "~*", "+@all", "--masteruser", "own", "--masterauth", "own")
-OWN_LOGIN = ('username="own"', 'password="own"')
 
 
 class Row(NamedTuple):
@@ -51,66 +44,6 @@ def read_table() -> dict[str, Row]:
 TABLE = read_table()
 
 
-class Mode:
-    """An azimuth with two workers, which reads at replicas if the mode has any. All its clients are one session."""
-
-    def __init__(self, name: str, options: Any) -> None:
-        self.name, self.stage = name, Stage(options)
-        self.servers: list[RedisServer] = []
-        self.cluster: Cluster | None = None
-        self.address = getattr(self, f"_start_{name}")()
-
-    def _start_single(self) -> tuple[str, int]:
-        self.servers = [self.stage.redis(*OWN_USER)]
-        return self.stage.azimuth(self.servers[0], workers=2).address
-
-    def _start_cluster(self) -> tuple[str, int]:
-        self.cluster = Cluster(self.stage, workers=2, redis=OWN_USER, start=False, listen='session_scope = "node"')
-        for node in self.cluster.nodes:
-            node.redis_text = "\n".join(OWN_LOGIN)
-            node.start()
-        primary = self.cluster.wait_whole()
-        self.servers = [node.redis for node in self.cluster.nodes]
-        return "127.0.0.1", next(node for node in self.cluster.nodes if node is not primary).listen_port
-
-    def _start_following(self) -> tuple[str, int]:
-        self.servers = group(self.stage, 2, *OWN_USER)
-        follower = Follower(self.stage, self.servers, near=self.servers[1:], redis="\n".join(OWN_LOGIN))
-        follower.wait_primary(self.servers[0])
-        return "127.0.0.1", int(follower.addresses[0].rsplit(":", 1)[1])
-
-    def _start_shards(self) -> tuple[str, int]:
-        shards = RedisCluster.of(self.stage, *OWN_USER, replicas=1)
-        self.servers = shards.nodes
-        near = [shard.replicas[0] for shard in shards.shards]
-        return Sharded(self.stage, shards, near, [f"redis.{each}" for each in OWN_LOGIN]).front.address
-
-    def connect(self, **options: Any) -> Client:
-        return Client(self.address, **options)
-
-    def close(self, failed: bool) -> None:
-        if self.cluster:
-            self.cluster.stop()
-        self.stage.close(failed)
-
-    @contextlib.contextmanager
-    def prepared(self, options: tuple) -> Iterator[None]:
-        """With these options of redis-server. Afterwards it is as new."""
-        with self.connect(timeout=60) as admin:
-            wanted = {name[2:]: value for name, value in zip(options[::2], options[1::2])}
-            before = {name: admin.cmd("CONFIG", "GET", name)[1] for name in wanted}
-            for name, value in wanted.items():
-                assert admin.cmd("CONFIG", "SET", name, value) == "OK"
-        yield
-        with self.connect(timeout=60) as admin:
-            assert admin.cmd("AUTH", "own", "own") == "OK"
-            for name, value in before.items():
-                assert admin.cmd("CONFIG", "SET", name, value) == "OK"
-            for user in set(admin.cmd("ACL", "USERS")) - {b"default", b"own"}:
-                admin.cmd("ACL", "DELUSER", user)
-            assert admin.pipeline(["FLUSHALL"], ["SCRIPT", "FLUSH"], ["FUNCTION", "FLUSH"])[:2] == ["OK", "OK"]
-
-
 class ModeSite(Site):
     """There is no one redis-server: `admin` is a client of azimuth, and all servers are counted."""
 
@@ -118,31 +51,6 @@ class ModeSite(Site):
         def blocked() -> int:
             return sum(int(info(each, "clients")["blocked_clients"]) for each in self.front.servers)
         wait_until(lambda: blocked() == count, what=f"{count} blocked clients")
-
-
-_open: list[Mode] = []
-
-
-@contextlib.contextmanager
-def in_mode(name: str, stage: Stage, last: bool = False) -> Iterator[Mode]:
-    """A stage ends with its mode's last test, or with one that fails."""
-    if _open and _open[0].name != name:
-        _open.pop().close(False)
-    mode = _open.pop() if _open else Mode(name, stage.options)
-    try:
-        yield mode
-    except Exception:
-        mode.close(True)
-        raise
-    if last:
-        mode.close(False)
-    else:
-        _open.append(mode)
-
-
-def add_test(name: str, body: Callable[[Stage], None], needs: Any = None) -> None:
-    body.__name__ = name
-    harness.only_azimuth(harness.needs(*needs)(body) if needs else body)
 
 
 def differences_of(name: str) -> frozenset[str]:

@@ -1,0 +1,164 @@
+"""What keeps transactions, pops, logins and `quorum` pipelines fast in all four modes, judged by counts at Redis.
+
+tests/bench/workloads.py measures their speed.
+"""
+# load: 10 s, 45 % of a core
+import contextlib
+import pathlib
+from collections.abc import Callable, Iterator, Sequence
+
+import harness
+from followed import ask, info
+from harness import RedisServer, Stage, in_time, wait_until
+from modes import MODES, Mode, add_test, in_mode
+from redis_cluster import fields
+from resp import Client, encode
+
+CLIENTS, WAVES = 100, 5
+KEYS = [f"{{one}}:{number}" for number in range(CLIENTS)]  # of one shard
+
+
+def with_role(mode: Mode, role: str) -> list[RedisServer]:
+    return [server for server in mode.servers if info(server)["role"] == role]
+
+
+@contextlib.contextmanager
+def connected(mode: Mode, count: int = CLIENTS) -> Iterator[list[Client]]:
+    with contextlib.ExitStack() as stack:
+        yield [stack.enter_context(mode.connect()) for _ in range(count)]
+
+
+@contextlib.contextmanager
+def frozen(servers: Sequence[RedisServer]) -> Iterator[None]:
+    with contextlib.ExitStack() as stack:
+        for server in servers:
+            server.freeze()
+            stack.callback(server.thaw)
+        yield
+
+
+class Primaries(contextlib.ExitStack):
+    """Keeps a connection to each, so that asking adds nothing to their counts."""
+
+    def __init__(self, mode: Mode) -> None:
+        super().__init__()
+        self.servers = with_role(mode, "master")
+        self.clients = [self.enter_context(server.connect()) for server in self.servers]
+
+    def count(self, field: str) -> int:
+        return sum(int(fields(client.cmd("INFO"))[field]) for client in self.clients)
+
+
+def transactions(clients: list[Client], primaries: Primaries) -> None:
+    with frozen(primaries.servers):  # so that all are under way together
+        for client, key in zip(clients, KEYS):
+            client.send_raw(b"".join(map(encode, (["MULTI"], ["SET", key, 1], ["EXEC"]))))
+    for client in clients:
+        assert client.read_n(3) == ["OK", "QUEUED", ["OK"]]
+
+
+def watched_transactions(clients: list[Client], primaries: Primaries) -> None:
+    for client, key in zip(clients, KEYS):
+        assert client.cmd("WATCH", key) == "OK"
+    transactions(clients, primaries)
+
+
+def pops(clients: list[Client], primaries: Primaries) -> None:
+    for client in clients[1:]:
+        client.send("BRPOP", "{one}:jobs", 0)
+    wait_until(lambda: primaries.count("blocked_clients") == CLIENTS - 1, what="all workers are blocked")
+    assert clients[0].cmd("LPUSH", "{one}:jobs", *["job"] * (CLIENTS - 1)) == CLIENTS - 1
+    for client in clients[1:]:
+        assert client.read() == [b"{one}:jobs", b"job"]
+
+
+def check_waves(mode: Mode, wave: Callable[[list[Client], Primaries], None], connections_max: float) -> None:
+    with connected(mode) as clients, Primaries(mode) as primaries:
+        before = primaries.count("total_connections_received")
+        for _ in range(WAVES):
+            wave(clients, primaries)
+        accepted = primaries.count("total_connections_received") - before
+    in_time(accepted <= connections_max, f"Redis has accepted {accepted} connections")  # idle ones expire in a stall
+
+
+def whole_transactions_share_connections(mode: Mode) -> None:
+    with connected(mode) as clients:  # each worker must have seen one transaction end
+        for client in clients:
+            assert client.pipeline(["MULTI"], ["SET", KEYS[0], 1], ["EXEC"])[-1] == ["OK"]
+    check_waves(mode, transactions, CLIENTS / 4)
+
+
+def watched_transactions_reuse_connections(mode: Mode) -> None:
+    check_waves(mode, watched_transactions, 1.5 * CLIENTS)
+
+
+def pops_reuse_connections(mode: Mode) -> None:
+    check_waves(mode, pops, 1.5 * CLIENTS)
+
+
+def unread_bytes(servers: Sequence[RedisServer]) -> list[int]:
+    """For each connection of these servers."""
+    ports = tuple(f":{server.port:04X}" for server in servers)
+    rows = map(str.split, pathlib.Path("/proc/net/tcp").read_text().splitlines())
+    return [int(row[4].split(":")[1], 16) for row in rows if row[1].endswith(ports)]
+
+
+def logins_travel_side_by_side_and_each_alone(mode: Mode) -> None:
+    """A login is known by its size, while it waits in the socket of a frozen server."""
+    password, primaries = "p" * 8000, with_role(mode, "master")
+
+    def side_by_side() -> bool:
+        with frozen(primaries):
+            for client in clients:
+                client.send("AUTH", "own", password)
+            waiting = [size // len(password) for size in unread_bytes(primaries)]
+        assert all(client.read().startswith("WRONGPASS") for client in clients)
+        assert max(waiting) <= 1, "two logins share a connection"
+        return sum(waiting) >= 16
+
+    with connected(mode) as clients:
+        wait_until(side_by_side, 10, "16 logins are under way at once")
+
+
+def a_quorum_pipeline_waits_once(mode: Mode) -> None:
+    """All its writes reach the primary before a replica has confirmed the first."""
+    keys, primaries = [f"{key}:quorum" for key in KEYS[:10]], with_role(mode, "master")
+    with mode.connect() as client:
+        assert client.pipeline(["AZIMUTH", "DURABILITY", "quorum"], ["DEL", *keys]) == ["OK", 0]
+        with frozen(with_role(mode, "slave")):
+            client.send_raw(b"".join(encode(["SET", key, 1]) + encode(["GET", key]) for key in keys))
+            wait_until(lambda: any(ask(each, "EXISTS", *keys) == len(keys) for each in primaries), 4, "all writes")
+            assert client.silent(0.01), "a write is acknowledged without a copy"
+        assert client.read_n(2 * len(keys)) == ["OK", b"1"] * len(keys)
+
+
+def a_storm_of_logins_leaves_room(mode: Mode) -> None:
+    """Each WATCH needs a new connection to Redis while the logins are under way."""
+    with connected(mode, 3 * CLIENTS) as storm, connected(mode, WAVES) as others, Primaries(mode) as primaries:
+        for other in others:
+            with frozen(primaries.servers):
+                for number, client in enumerate(storm):
+                    client.send("AUTH", "own", "wrong" if number % 2 else "own")
+            assert other.cmd("WATCH", KEYS[0]) == "OK"
+            assert [client.read().split()[0] for client in storm] == ["OK", "WRONGPASS"] * (len(storm) // 2)
+        assert primaries.count("rejected_connections") == 0
+
+
+def add(name: str, check: Callable[[Mode], None], *redis_options: str, last: bool = False) -> None:
+    def body(stage: Stage) -> None:
+        with in_mode(name, stage, *redis_options, last=last) as mode:
+            check(mode)
+    add_test(f"{name}_{check.__name__}", body)
+
+
+for each_mode in MODES:
+    add(each_mode, whole_transactions_share_connections)
+    add(each_mode, watched_transactions_reuse_connections)
+    add(each_mode, pops_reuse_connections)
+    add(each_mode, logins_travel_side_by_side_and_each_alone)
+    if each_mode != "single":
+        add(each_mode, a_quorum_pipeline_waits_once)
+    add(each_mode, a_storm_of_logins_leaves_room, "--maxclients", "64", last=True)
+
+if __name__ == "__main__":
+    harness.run(__doc__)
