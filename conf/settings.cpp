@@ -170,8 +170,11 @@ class Parser {
         !origins_.given("limits", 0, "pipeline_bytes_max")) {
       settings_.limits.pipeline_bytes_max = settings_.limits.client_output_bytes_max;
     }
-    if (settings_.peer && settings_.peer->advertise == Endpoint{}) {
-      settings_.peer->advertise = settings_.peer->address;
+    if (settings_.peer) {
+      PeerSettings& peer = *settings_.peer;
+      if (peer.advertise == Endpoint{}) peer.advertise = peer.address;
+      peer.compression_level_max = peer.written_level_max.value_or(peer.compression_level_max);
+      peer.compression_delay_ms = peer.written_delay_ms.value_or(peer.compression_delay_ms);
     }
     for (OriginError& error : check_settings(settings_, origins_, unread_)) {
       errors_.push_back(std::move(error));

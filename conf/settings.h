@@ -144,8 +144,10 @@ struct PeerSettings {
   bool plaintext = false;
   Compression compression = Compression::kAuto;
   std::uint32_t compression_level_min = 1;
+  // These two apply between regions. Inside a region, each applies only if it was written.
   std::uint32_t compression_level_max = 6;
   std::uint32_t compression_delay_ms = 5;
+  std::optional<std::uint32_t> written_level_max, written_delay_ms;
   // All three or none; none: links are made by the cluster key alone.
   std::string tls_cert_file;
   std::string tls_key_file;

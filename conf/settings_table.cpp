@@ -444,17 +444,20 @@ constexpr SettingRow kRows[] = {
      .range = {1, kPackLevelMost},
      .needs_restart = true},
     {.name = "peer.compression_level_max",
-     .field = field<&Settings::peer, &PeerSettings::compression_level_max>,
+     .field = field<&Settings::peer, &PeerSettings::written_level_max>,
      .doc = "The level that auto rises to where it takes less than an eighth, or where the "
-            "network is what everybody waits for.",
+            "network is what everybody waits for. Unset: 6, but inside a region auto rises only "
+            "for the network's sake, and leaves bytes uncompressed rather than slow writes down.",
+     .sample = "6",
      .range = {1, kPackLevelMost},
      .needs_restart = true},
     {.name = "peer.compression_delay_ms",
-     .field = field<&Settings::peer, &PeerSettings::compression_delay_ms>,
+     .field = field<&Settings::peer, &PeerSettings::written_delay_ms>,
      .doc = "How long replication to another zone may wait for more of it, which compresses better "
             "together and shares its packets. It waits only where enough is to be expected, and "
-            "never when a write waits for its copies, or anything else goes the same way. 0: not "
-            "at all.",
+            "never when a write waits for its copies, or that region sends commands. 0: not at "
+            "all. Unset: 5 between regions, and 0 inside a region.",
+     .sample = "5",
      .range = {0, kPackDelayMsMost},
      .needs_restart = true},
     {.name = "peer.tls_cert_file",

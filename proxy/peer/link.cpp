@@ -156,7 +156,7 @@ void Link::flush() {
       if (errno != EAGAIN && errno != EWOULDBLOCK) {
         return die(LinkFault::kClosed, std::strerror(errno));
       }
-      want_write_ = true;
+      set_want_write(true);
       break;
     }
     links_.metrics().writes.add();
@@ -180,9 +180,14 @@ void Link::put_on_channel() {
   plain_.clear();
 }
 
+void Link::set_want_write(bool wanted) {
+  want_write_ = wanted;
+  if (packing_ != nullptr) packing_->set_blocked(wanted);
+}
+
 void Link::on_writable() {
   if (want_write_) {
-    want_write_ = false;
+    set_want_write(false);
     flush();
   }
   if (!dead() && !want_write_) feed_starved();
@@ -337,10 +342,12 @@ void Link::meet_peer() {
                 {{"peer", name_}, {"node", peer_.node}, {"says", peer_.zone}, {"record", zone}});
   }
   meter_.set_peer(links_.metrics().traffic.of(peer_.node, zone, place.has_value()));
-  const bool crosses = zone != own.zone || region != own.region;
-  if (!crosses || own.compression == Compression::kOff || (peer_.packs & kPackFormat) == 0) return;
-  packing_ =
-      std::make_unique<LinkPacking>(own, opener_, links_.pack_, meter_.peer(), links_.now_ms());
+  const bool same_region = region == own.region;
+  if (same_region && zone == own.zone) return;
+  commands_ms_ = &own.command_times->of(region);
+  if (own.compression == Compression::kOff || (peer_.packs & kPackFormat) == 0) return;
+  packing_ = std::make_unique<LinkPacking>(own, opener_, same_region, links_.pack_, meter_.peer(),
+                                           links_.now_ms());
   // Straight to the channel: what waits in plain_ is the first to be packed.
   FrameWriter frame;
   frame.put(FrameType::kPacked, 0, encode_number(kPackFormat));
@@ -369,18 +376,19 @@ void Link::note_tunnel() {
 bool Link::holds_back() {
   const bool waits =
       packing_->holds_back(links_.now_ms(), meter_.unbooked_out(), plain_.size(),
-                           channel_->wire().empty() && !links_.news().awaits_copies());
-  if (waits) links_.wake_at(*this, packing_->due_ms());
+                           channel_->wire().empty() && !links_.news().awaits_copies(),
+                           commands_ms_->load(std::memory_order_relaxed));
+  if (waits) links_.flush_later(*this);
   return waits;
 }
 
-// A reply to a write has left on `other`. Its client may read next, so the replication of that
-// write is to reach the same node with it.
-void Link::go_with(const Link& other) {
-  if (!up() || !other.up() || other.opener_ || other.tunnels_ || plain_.empty()) return;
-  if (other.peer_.node != peer_.node) return;
-  packing_->hurry();
-  flush();
+// A client that gets a reply may read next, so replication to its region must not wait. The command
+// counts too, because another worker may see its replication before this one sees its reply.
+void Link::note_commands(const Stream& stream) {
+  if (opener_ || stream.kind_ != StreamKind::kCommands || commands_ms_ == nullptr) return;
+  if (commands_ms_->load(std::memory_order_relaxed) < links_.now_ms()) {
+    commands_ms_->store(links_.now_ms(), std::memory_order_relaxed);
+  }
 }
 
 void Link::pack_turn() {

@@ -19,6 +19,7 @@
 #include <sys/uio.h>
 #include <uv.h>
 
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -241,7 +242,8 @@ class Link {
   void meet_peer();
   void on_packed(std::string_view payload);
   bool holds_back();
-  void go_with(const Link& other);
+  void note_commands(const Stream& stream);
+  void set_want_write(bool wanted);
   void pack_turn();
   void tick_packing(std::uint64_t now_ms);
   void note_tunnel();
@@ -281,6 +283,8 @@ class Link {
   bool tunnels_ = false;                      // it carries, or has carried, replication
   std::unique_ptr<LinkPacking> packing_;      // null: what goes out is not packed
   std::unique_ptr<LinkUnpacking> unpacking_;  // null: what comes in is not packed
+  // The CommandTimes of the peer's region; null inside a zone.
+  std::atomic<std::uint64_t>* commands_ms_ = nullptr;
 };
 
 }  // namespace azimuth

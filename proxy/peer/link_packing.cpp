@@ -4,6 +4,7 @@
 
 #include <numeric>
 
+#include "proxy/base/clock.h"
 #include "proxy/peer/links.h"
 
 namespace azimuth {
@@ -16,6 +17,9 @@ constexpr std::string_view kAsksForAck = "\r\nGETACK\r\n";
 // Frames that keep an idle link alive are no use of it.
 constexpr std::size_t kHeartbeatBytesMax = 64;
 
+constexpr std::size_t kTimedBytesLeast = 4 * kKiB;
+constexpr unsigned kSmallCallsPerTimed = 17;  // a prime, so that it follows no pattern of traffic
+
 std::uint64_t thread_cpu_ns() {
   timespec now{};
   ::clock_gettime(CLOCK_THREAD_CPUTIME_ID, &now);
@@ -27,19 +31,43 @@ int level_first(const LinkSettings& own) {
   return static_cast<int>(own.compression == Compression::kAuto ? own.level_min : own.level_max);
 }
 
+std::optional<PackChoice> choice_for(const LinkSettings& own, bool same_region, PackWork& work) {
+  const bool light = own.compression == Compression::kAuto && same_region && own.light_in_region;
+  return light ? std::optional(PackChoice(work.budget)) : std::nullopt;
+}
+
+std::uint32_t delay_ms_for(const LinkSettings& own, bool same_region) {
+  return same_region ? own.delay_in_region_ms : own.delay_ms;
+}
+
 }  // namespace
+
+void ZstdTimer::start(std::size_t bytes) {
+  // The first call also allocates zstd's memory, so it stands for no other.
+  if (bytes >= kTimedBytesLeast || began_ns_ == 0) {
+    weight_ = 1;
+  } else {
+    weight_ = ++small_calls_ % kSmallCallsPerTimed == 0 ? kSmallCallsPerTimed : 0;
+  }
+  if (weight_ != 0) began_ns_ = thread_cpu_ns();
+}
+
+std::uint64_t ZstdTimer::stop() const {
+  return weight_ == 0 ? 0 : (thread_cpu_ns() - began_ns_) * weight_;
+}
 
 // --- sending -----------------------------------------------------------------------------------
 
-LinkPacking::LinkPacking(const LinkSettings& own, bool made_here, PackWork& work,
+LinkPacking::LinkPacking(const LinkSettings& own, bool made_here, bool same_region, PackWork& work,
                          PeerTraffic& traffic, std::uint64_t now_ms)
     : work_(work),
       traffic_(traffic),
       adapts_(own.compression == Compression::kAuto),
-      level_(level_first(own), static_cast<int>(own.level_max)),
-      packer_({.level = level_.level()}, adapts_),
+      choice_(choice_for(own, same_region, work)),
+      level_(level_first(own), static_cast<int>(own.level_max), choice_.has_value()),
+      packer_({.level = level_.level(), .long_distance = level_.long_distance()}, adapts_),
       // Replication flows out of the side that did not make the link.
-      delay_(made_here ? 0 : own.delay_ms),
+      delay_(made_here ? 0 : delay_ms_for(own, same_region)),
       share_(work.memory),
       work_ns_seen_(work.zstd_ns),
       used_ms_(now_ms) {
@@ -58,6 +86,11 @@ void LinkPacking::set_starved(bool starved) {
   traffic_.starved.add(starved ? 1 : -1);
 }
 
+void LinkPacking::set_blocked(bool blocked) {
+  if (!choice_) return;
+  blocked ? choice_->on_blocked(monotonic_ns()) : choice_->on_unblocked(monotonic_ns());
+}
+
 void LinkPacking::note(StreamKind kind, std::uint64_t now_ms, std::string_view plain,
                        std::size_t taken) {
   if (kind != StreamKind::kTunnel || !delay_.delays()) return;
@@ -68,12 +101,12 @@ void LinkPacking::note(StreamKind kind, std::uint64_t now_ms, std::string_view p
 }
 
 bool LinkPacking::holds_back(std::uint64_t now_ms, const KindBytes& turn, std::size_t bytes,
-                             bool nothing_before) {
+                             bool nothing_before, std::uint64_t commands_ms) {
   constexpr auto kTunnels = static_cast<std::size_t>(LinkKind::kTunnels);
   const std::size_t all = std::accumulate(turn.begin(), turn.end(), std::size_t{0});
   const bool may_wait =
       delay_.delays() && !urgent_ && all != 0 && turn[kTunnels] == all && nothing_before;
-  if (may_wait && delay_.wait(now_ms, bytes)) return true;
+  if (may_wait && delay_.wait(now_ms, bytes, commands_ms)) return true;
   delay_.sent();
   urgent_ = false;
   return false;
@@ -102,16 +135,22 @@ void LinkPacking::pack(std::uint64_t now_ms, std::string_view plain, std::string
     traffic_.passed.add(plain.size());
     return packer_.pass(plain, out);
   }
+  // Decisions go by elapsed time: a worker that gets little of a processor has little to spare.
+  const std::uint64_t began_ns = monotonic_ns();
+  if (choice_ && (plain.size() <= kHeartbeatBytesMax || !choice_->packs(began_ns, plain.size()))) {
+    return packer_.pass(plain, out);
+  }
   const std::uint64_t skipped = packer_.skipped();
   const std::size_t out_before = out.size();
-  const std::uint64_t began_ns = thread_cpu_ns();
+  timer_.start(plain.size());
   packer_.pack(plain, out);
-  const std::uint64_t took_ns = thread_cpu_ns() - began_ns;
+  const std::uint64_t took_ns = monotonic_ns() - began_ns;
+  traffic_.out.zstd_ns.add(timer_.stop());
+  if (choice_) choice_->on_packed(began_ns, took_ns, plain.size(), out.size() - out_before);
   load_.own_ns += took_ns;
   load_.plain_bytes += plain.size();
   load_.packed_bytes += out.size() - out_before;
   work_.zstd_ns += took_ns;
-  traffic_.out.zstd_ns.add(took_ns);
   traffic_.skipped.add(packer_.skipped() - skipped);
 }
 
@@ -147,15 +186,16 @@ void LinkUnpacking::give(std::string_view wire) {
   // Frames that are much alike shrink to little, by themselves to hardly less than this.
   by_wire_ = kPackUnpaidRatioMax * static_cast<std::int64_t>(wire.size());
   given_ = true;
+  given_bytes_ = wire.size();
   unpacker_.give(wire);
 }
 
 // (The read in which a stream begins is not measured.)
 std::size_t LinkUnpacking::read(char* to, std::size_t size) {
   const bool measured = unpacker_.awake();
-  const std::uint64_t began_ns = measured ? thread_cpu_ns() : 0;
+  if (measured) timer_.start(given_bytes_);
   const std::size_t got = unpacker_.read(to, size);
-  if (measured) traffic_.in.zstd_ns.add(thread_cpu_ns() - began_ns);
+  if (measured) traffic_.in.zstd_ns.add(timer_.stop());
   share_.hold(unpacker_.awake() ? promise_.bytes() : 0);
   return got;
 }

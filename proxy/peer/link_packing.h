@@ -8,8 +8,11 @@
 #pragma once
 
 #include <algorithm>
+#include <array>
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -85,28 +88,54 @@ struct PackWork {
   PackMemory memory;
   PackMemory promised;          // what it takes to read from all peers that pack, all at once
   std::uint64_t zstd_ns = 0;    // that all compressors have taken
+  PackBudget budget;
   std::vector<char> packed_in;  // scratch: bytes from a channel, before they are unpacked
   std::string packed_out;       // scratch: one turn, packed
+};
+
+// When each region last sent this node a command or was sent a reply, in the loops' milliseconds.
+// Regions may share an entry, which only ends a delay early. Shared by all workers.
+class CommandTimes {
+ public:
+  std::atomic<std::uint64_t>& of(std::string_view region) {
+    return ms_[std::hash<std::string_view>{}(region) % ms_.size()];
+  }
+
+ private:
+  std::array<std::atomic<std::uint64_t>, 256> ms_{};
+};
+
+// Measures the CPU time of calls of zstd. Reading that clock is a system call, so of the calls with
+// few bytes only a sample is measured, which stands for the others.
+class ZstdTimer {
+ public:
+  void start(std::size_t bytes);
+  // The nanoseconds to count for the call.
+  std::uint64_t stop() const;
+
+ private:
+  std::uint64_t began_ns_ = 0;
+  unsigned weight_ = 0;  // how many calls this one stands for
+  unsigned small_calls_ = 0;
 };
 
 // Sending.
 class LinkPacking {
  public:
-  LinkPacking(const LinkSettings& own, bool made_here, PackWork& work, PeerTraffic& traffic,
-              std::uint64_t now_ms);
+  LinkPacking(const LinkSettings& own, bool made_here, bool same_region, PackWork& work,
+              PeerTraffic& traffic, std::uint64_t now_ms);
   ~LinkPacking();
 
   // Replication leaves this way from here on.
   void carry_replication() { purpose_ = PackFor::kReplication; }
-  // What waits for more of its kind goes with the next flush.
-  void hurry() { urgent_ = true; }
+  // The socket takes no more, or takes bytes again.
+  void set_blocked(bool blocked);
   // `taken` bytes of a stream were put at the end of `plain`.
   void note(StreamKind kind, std::uint64_t now_ms, std::string_view plain, std::size_t taken);
-  // Whether a turn's `bytes`, by kind in `turn`, wait for more until due_ms(): replication alone,
-  // with `nothing_before` it unsent.
+  // Whether a turn's `bytes`, by kind in `turn`, wait for more: replication alone, with
+  // `nothing_before` it unsent. `commands_ms`: the CommandTimes of the peer's region.
   bool holds_back(std::uint64_t now_ms, const KindBytes& turn, std::size_t bytes,
-                  bool nothing_before);
-  std::uint64_t due_ms() const { return delay_.due_ms(); }
+                  bool nothing_before, std::uint64_t commands_ms);
   // Appends `plain` to `out`, packed where it is worth it and there is memory.
   void pack(std::uint64_t now_ms, std::string_view plain, std::string& out);
   // The first time that there was no memory.
@@ -121,7 +150,9 @@ class LinkPacking {
   PackWork& work_;
   PeerTraffic& traffic_;
   const bool adapts_;
+  std::optional<PackChoice> choice_;  // only on a light link (README.md)
   PackLevel level_;
+  ZstdTimer timer_;
   Packer packer_;
   PackDelay delay_;
   PackShare share_;
@@ -159,6 +190,8 @@ class LinkUnpacking {
  private:
   PeerTraffic& traffic_;
   Unpacker unpacker_{kPackWindowLog};
+  ZstdTimer timer_;
+  std::size_t given_bytes_ = 0;  // by the last give()
   PackShare promise_, share_;
   std::int64_t by_wire_ = 0;  // what may be unpacked uncounted of what was given
   // ... and of all, filled up at each tick.

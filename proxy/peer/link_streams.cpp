@@ -143,6 +143,7 @@ std::size_t Link::room() const {
 
 void Link::put_data(Stream& stream, const iovec* pieces, int count, std::size_t n) {
   plain_.put_data(stream.id_, pieces, count, n);
+  note_commands(stream);
   meter_.count_out(counted_as(stream.kind_), n);
   if (packing_ != nullptr) packing_->note(stream.kind_, links_.now_ms(), plain_.bytes(), n);
   mark_dirty();
@@ -250,6 +251,7 @@ void Link::on_data(const BlockRef& block, std::uint32_t id, std::string_view byt
     return;
   }
   if (!stream->window_.admit(bytes.size())) return protocol_error("DATA beyond the window");
+  note_commands(*stream);
   meter_.count_in(counted_as(stream->kind_), bytes.size());
   stream->user_->on_stream_data(block, bytes);
   stream->window_.on_given(bytes.size());

@@ -251,9 +251,7 @@ void Links::flush() {
   if (host_ != nullptr) host_->flush();
   // A link that dies here tells nobody before the next turn, so the list does not grow.
   for (Link* link : dirty_) link->flush();
-  for (Link* held : waiting_) {
-    for (const Link* link : dirty_) held->go_with(*link);
-  }
+  for (Link* held : waiting_) held->flush();  // a reply of this turn may have ended the wait
   dirty_.clear();
   if (!buried_links_.empty()) std::erase_if(waiting_, [](Link* link) { return link->dead(); });
   buried_links_.clear();
@@ -310,9 +308,10 @@ void Links::on_tick() {
 
 // --- packing -----------------------------------------------------------------------------------
 
-void Links::wake_at(Link& link, std::uint64_t due_ms) {
+// Another worker's reply ends the wait too, and wakes nobody here.
+void Links::flush_later(Link& link) {
   add_once(waiting_, &link);
-  wake_.start_within(due_ms > now_ms() ? due_ms - now_ms() : 0);
+  wake_.start_within(1);
 }
 
 // Whose time it is not yet comes back.

@@ -43,7 +43,10 @@ struct LinkSettings {
   bool plaintext = false;  // peer.plaintext: no encryption; the key is still asked for
   Compression compression = Compression::kAuto;
   std::uint32_t level_min = 1, level_max = 6;
-  std::uint32_t delay_ms = 0;
+  bool light_in_region = true;  // kAuto puts the worker's time before bytes there (README.md)
+  std::uint32_t delay_ms = 0, delay_in_region_ms = 0;  // to other regions, and to other zones
+  // Copies of these settings share it, and so all workers do.
+  std::shared_ptr<CommandTimes> command_times = std::make_shared<CommandTimes>();
   std::size_t pack_memory_bytes_max = kPackMemoryBytesMax;
   // peer.tls_cert_file and so on: asked for beside the key. None: the key alone.
   std::shared_ptr<const LinkCertificates> certificates;
@@ -168,8 +171,8 @@ class Links {
   void on_link_up(Link& link);
   void count_fault(LinkFault fault, bool was_up);
   void make_room_for_handshake();
-  // The link shall be flushed at that time.
-  void wake_at(Link& link, std::uint64_t due_ms);
+  // The link holds replication back, and shall be flushed again soon.
+  void flush_later(Link& link);
   void on_wake();
   void make_channels();
   const std::shared_ptr<SecureChannelMaker>& channels_for(const std::string& address) const;

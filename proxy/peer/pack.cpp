@@ -21,6 +21,11 @@ constexpr std::size_t kSampleBytesLeast = 512;
 constexpr std::size_t kPauseBytesLeast = 256 * kKiB;
 constexpr std::size_t kPauseBytesMost = 4 * kMiB;
 
+// The tables of zstd's lowest levels remember little of a wide window. A larger one finds more in
+// common data than long-distance matching does, in less time.
+constexpr int kSmallTableLevelMost = 2;
+constexpr int kWideTableLog = 17;
+
 constexpr std::uint32_t kModeBits = 2;
 constexpr unsigned kHeaderBitsMax = 21;  // three bytes
 // A chunk that does not shrink is a little longer when it is packed.
@@ -102,6 +107,9 @@ bool Packer::begin() {
   if (shape_.window_log > kPackWindowLog) {
     // Replication says again what it said megabytes ago.
     set(ZSTD_c_enableLongDistanceMatching, shape_.long_distance ? 1 : 0);
+    if (!shape_.long_distance && shape_.level <= kSmallTableLevelMost) {
+      set(ZSTD_c_hashLog, kWideTableLog);
+    }
   } else {
     set(ZSTD_c_hashLog, kPackSmallTableLog);
     set(ZSTD_c_chainLog, kPackSmallTableLog);

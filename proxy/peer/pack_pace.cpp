@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <utility>
 
 #include "conf/limits.h"
 
@@ -36,13 +37,38 @@ constexpr std::array<double, kPackLevelMost + 1> kCost = {0,   0.65, 0.75, 1,   
                                                           1.5, 2,    2.4,  2.9, 3.5};
 
 constexpr std::uint64_t kRateMs = 50;
+// A write's reply and its replication reach their workers at about the same time, in either order.
+constexpr std::uint64_t kReplySkewMs = 2;
+
+constexpr std::uint64_t kNsPerMs = 1'000'000;
+// Light links pack for this share of the time, and may use the share of kBudgetAheadNs at once.
+constexpr std::uint64_t kBudgetPercent = 40;
+constexpr std::uint64_t kBudgetAheadNs = 25 * kNsPerMs;
+// Bytes that find the budget spent are charged about half of what packing takes. Otherwise packing
+// would keep its whole share however far the worker is behind.
+constexpr std::uint64_t kPassedNsPerByte = 4;
+// A single long wait for a processor must not use up the budget.
+constexpr std::uint64_t kPackedNsPerByteMost = 50;
+// A call of zstd takes about as long as sending a packet, however few its bytes. After a pause its
+// tables have left the processor's caches, and it takes longer.
+constexpr std::size_t kSmallTurnBytes = 384, kSmallColdTurnBytes = 1024;
+constexpr std::uint64_t kColdNs = 5 * kNsPerMs;
+constexpr std::uint64_t kSmallTurnRatio = 4;
+// One turn is packed this often in any case, to learn how well the stream shrinks.
+constexpr std::uint64_t kTrialNs = 100 * kNsPerMs;
+// A link packs everything for a multiple of the time that it has waited for the network. So a short
+// stall of the peer changes little, and a thin line is compressed throughout.
+constexpr std::uint64_t kFullPerWaitedMost = 4;
+constexpr std::uint64_t kFullNsMost = 1000 * kNsPerMs;
 
 }  // namespace
 
-PackLevel::PackLevel(int least, int most)
+PackLevel::PackLevel(int least, int most, bool light)
     : least_(std::clamp(least, 1, static_cast<int>(kPackLevelMost))),
       most_(std::clamp(most, least_, static_cast<int>(kPackLevelMost))),
-      level_(std::clamp(kLevelFirst, least_, most_)),
+      light_(light),
+      level_(light ? least_ : std::clamp(kLevelFirst, least_, most_)),
+      long_distance_(!light),
       ceiling_(most_) {}
 
 bool PackLevel::on_tick(std::uint64_t now_ms, const PackLoad& load) {
@@ -65,6 +91,10 @@ bool PackLevel::on_tick(std::uint64_t now_ms, const PackLoad& load) {
 }
 
 bool PackLevel::decide(std::uint64_t now_ms, double worker, bool slow_network) {
+  if (light_ && !slow_network) {
+    const bool raised = level_ != least_ || long_distance_;
+    return raised && now_ms - changed_ms_ >= kRiseMs && set(least_, false, now_ms);
+  }
   // The share of the worker's time that another level would take. The other links, which see the
   // same, are expected to do the same.
   const auto share_at = [&](int level) {
@@ -106,6 +136,42 @@ bool PackLevel::set(int level, bool long_distance, std::uint64_t now_ms) {
   return true;
 }
 
+bool PackBudget::is_spent(std::uint64_t now_ns) const {
+  return repaid_at_ns_ > now_ns + kBudgetAheadNs;
+}
+
+// The debt is bounded, so that packing resumes soon after a burst.
+void PackBudget::spend(std::uint64_t now_ns, std::uint64_t took_ns) {
+  repaid_at_ns_ = std::min(std::max(repaid_at_ns_, now_ns) + took_ns * 100 / kBudgetPercent,
+                           now_ns + 2 * kBudgetAheadNs);
+}
+
+bool PackChoice::packs(std::uint64_t now_ns, std::size_t bytes) {
+  if (now_ns < full_until_ns_ || now_ns - packed_ns_ >= kTrialNs) return true;
+  const std::size_t small = now_ns - packed_ns_ < kColdNs ? kSmallTurnBytes : kSmallColdTurnBytes;
+  if (bytes < small && ratio_ < kSmallTurnRatio) return false;
+  // Packing a repetitive stream takes less time than encrypting and sending all of it.
+  if (ratio_ >= kRepetitiveRatio || !budget_.is_spent(now_ns)) return true;
+  budget_.spend(now_ns, bytes * kPassedNsPerByte);
+  return false;
+}
+
+void PackChoice::on_packed(std::uint64_t began_ns, std::uint64_t took_ns, std::size_t plain_bytes,
+                           std::size_t packed_bytes) {
+  const auto cost_ns = std::min<std::uint64_t>(took_ns, plain_bytes * kPackedNsPerByteMost);
+  // Time that saves less than a third of the bytes, as with base64, counts double.
+  budget_.spend(began_ns, packed_bytes * 3 > plain_bytes * 2 ? 2 * cost_ns : cost_ns);
+  packed_ns_ = began_ns;
+  ratio_ = plain_bytes / std::max<std::size_t>(packed_bytes, 1);
+}
+
+void PackChoice::on_unblocked(std::uint64_t now_ns) {
+  const std::uint64_t left_ns = full_until_ns_ - std::min(full_until_ns_, blocked_ns_);
+  // The better a stream shrinks, the more bytes must be packed to fill the line.
+  const std::uint64_t multiple = std::clamp<std::uint64_t>(ratio_, 1, kFullPerWaitedMost);
+  full_until_ns_ = now_ns + std::min(left_ns + multiple * (now_ns - blocked_ns_), kFullNsMost);
+}
+
 void PackDelay::note(std::uint64_t now_ms, std::size_t bytes) {
   const std::uint64_t elapsed_ms = now_ms - counted_from_ms_;
   if (elapsed_ms >= kRateMs) {
@@ -116,7 +182,9 @@ void PackDelay::note(std::uint64_t now_ms, std::size_t bytes) {
   counted_ += bytes;
 }
 
-bool PackDelay::wait(std::uint64_t now_ms, std::size_t bytes) {
+bool PackDelay::wait(std::uint64_t now_ms, std::size_t bytes, std::uint64_t commands_ms) {
+  const std::uint64_t asked_ms = std::exchange(asked_ms_, now_ms);
+  const bool awaited = commands_ms != 0 && commands_ms + kReplySkewMs > asked_ms;
   if (!waiting_) {
     if (bytes >= kPackBatchBytes || bytes_per_s_ * delay_ms_ < kPackBatchWorthBytes * 1000) {
       return false;
@@ -124,7 +192,7 @@ bool PackDelay::wait(std::uint64_t now_ms, std::size_t bytes) {
     waiting_ = true;
     since_ms_ = now_ms;
   }
-  waiting_ = bytes < kPackBatchBytes && now_ms < due_ms();
+  waiting_ = !awaited && bytes < kPackBatchBytes && now_ms < since_ms_ + delay_ms_;
   return waiting_;
 }
 

@@ -309,6 +309,12 @@ TEST_CASE("a cluster has what it needs") {
   CHECK(parsed(kCluster + three, {"peer.plaintext=true"}).peer->plaintext);
   CHECK(parsed(kCluster + three).peer->compression == Compression::kAuto);
   CHECK(parsed(kCluster + three, {"peer.compression=off"}).peer->compression == Compression::kOff);
+  CHECK_FALSE(parsed(kCluster + three).peer->written_delay_ms);
+  const PeerSettings written =
+      *parsed(kCluster + three, {"peer.compression_level_max=9", "peer.compression_delay_ms=20"})
+           .peer;
+  CHECK((written.written_level_max == 9U && written.compression_level_max == 9));
+  CHECK((written.written_delay_ms == 20U && written.compression_delay_ms == 20));
   CHECK(errors_of(kCluster + three, {"peer.compression_level_min=7"}) ==
         Errors{"--set peer.compression_level_min=7: compression_level_min = 7 is above "
                "compression_level_max = 6: write a lower or a higher one"});

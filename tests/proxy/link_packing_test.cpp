@@ -169,9 +169,9 @@ TEST_CASE("replication waits for more of its kind, not when a write waits for it
   Pair pair(stands_elsewhere);
   Host host;
   LinkSettings settings = settings_of("primary");
-  settings.delay_ms = 100;
+  settings.delay_in_region_ms = 100;
   Node primary(pair.loop, settings, &host, true);
-  User tunnel, other;
+  User tunnel;
   pair.near.open(tunnel, primary.address, StreamKind::kTunnel);
   REQUIRE(pair.loop.until([&] { return tunnel.opens == 1; }));
   User& source = *host.users[0];
@@ -218,19 +218,56 @@ TEST_CASE("replication waits for more of its kind, not when a write waits for it
   };
   const std::string getack = "*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n";
   CHECK(skips_delay([&] { return waits_for(write + getack); }));
-  // Nor does it wait when a reply goes to the same node, on the link for commands.
-  pair.near.open(other, primary.address);
-  REQUIRE(pair.loop.until([&] { return other.opens == 1; }));
-  CHECK(skips_delay([&] {
-    const std::uint64_t began = now();
-    other.heard.clear();
-    source.say(write);
-    said += write.size();
+}
+
+TEST_CASE(
+    "replication waits only between regions, and not behind any worker's reply to its region") {
+  const auto [replica_region, sidecar_region, waits] =
+      GENERATE(table<std::string, std::string, bool>(
+          {{"r1", "r3", false}, {"r2", "r3", true}, {"r2", "r2", false}}));
+  const auto placed = [](const std::string& node, const std::string& region) {
+    LinkSettings settings = settings_of(node);
+    settings.zone = node;
+    settings.region = region;
+    settings.delay_ms = 100;
+    return settings;
+  };
+  Loop loop;
+  Host host;
+  const LinkSettings primary = placed("primary", "r1");
+  Node worker(loop, primary, &host, true), other_worker(loop, primary, &host, true);
+  Node replica(loop, placed("replica", replica_region));
+  Node sidecar(loop, placed("sidecar", sidecar_region));
+  User tunnel, commands;
+  replica.open(tunnel, worker.address, StreamKind::kTunnel);
+  REQUIRE(loop.until([&] { return tunnel.opens == 1; }));
+  sidecar.open(commands, other_worker.address);
+  REQUIRE(loop.until([&] { return commands.opens == 1; }));
+  // The link needs some time to learn its rate.
+  const std::uint64_t until_ms = uv_now(&loop.loop) + 200;
+  int held = 0;
+  REQUIRE(loop.until([&, expected = waits] {
+    const std::uint64_t writes = worker.metrics.writes.get();
+    host.users[0]->say(lines(600));
     host.users[1]->say("+OK\r\n");
-    REQUIRE(pair.loop.until([&] { return other.heard == "+OK\r\n"; }));
-    REQUIRE(pair.loop.until([&] { return tunnel.heard_bytes == said; }));
-    return now() - began;
+    worker.links.flush();
+    held += worker.metrics.writes.get() == writes ? 1 : 0;
+    return expected ? held != 0 : uv_now(&loop.loop) > until_ms;
   }));
+  CHECK((held != 0) == waits);
+}
+
+TEST_CASE("a link begins at the lowest level only inside a region, and only with auto") {
+  const bool far = GENERATE(false, true), always = GENERATE(false, true);
+  Pair pair([&](LinkSettings& settings) {
+    (far ? settings.region : settings.zone) = "elsewhere";
+    settings.light_in_region = true;
+    settings.compression = always ? Compression::kOn : Compression::kAuto;
+  });
+  pair.host.on_new = echo;
+  there_and_back(pair, "PING\r\n");
+  CHECK(traffic(pair.near, "far")->level.get() == (always ? 6 : far ? 3 : 1));
+  there_and_back(pair, lines(1 << 20));
 }
 
 TEST_CASE("I8: a peer whose bytes unpack to more than windows allow loses its link, and no more") {

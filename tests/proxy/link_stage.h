@@ -153,6 +153,7 @@ inline LinkSettings settings_of(const std::string& node) {
   settings.zone = "z1";
   settings.boot = 7;
   settings.psks = {kKey};
+  settings.light_in_region = false;  // so that what is packed does not depend on the machine's load
   return settings;
 }
 

@@ -43,7 +43,84 @@ struct Machine {
   }
 };
 
+// A light link, whose compressor takes 7 ms for a megabyte.
+struct LightLink {
+  PackBudget budget;
+  PackChoice choice{budget};
+  std::uint64_t now_ns = 1'000'000'000;
+  std::uint64_t ns_per_byte = 7;
+  std::size_t ratio = 3;
+  bool blocks = false;  // the socket is full between turns
+
+  // How many of 1,000 turns are packed, if one is offered each millisecond.
+  int packed_of_1000(std::size_t turn_bytes) {
+    int packed = 0;
+    for (int turn = 0; turn < 1000; ++turn) {
+      const std::uint64_t next_ns = now_ns + 1'000'000;
+      if (choice.packs(now_ns, turn_bytes)) {
+        choice.on_packed(now_ns, turn_bytes * ns_per_byte, turn_bytes, turn_bytes / ratio);
+        now_ns += turn_bytes * ns_per_byte;
+        ++packed;
+      }
+      if (blocks) choice.on_blocked(now_ns);
+      now_ns = std::max(now_ns, next_ns);
+      if (blocks) choice.on_unblocked(now_ns);
+    }
+    return packed;
+  }
+};
+
 }  // namespace
+
+TEST_CASE("a light link packs while its worker has the time") {
+  LightLink link;
+  CHECK(link.packed_of_1000(30'000) == 1000);
+  SECTION("a burst is sent as it is, and packing resumes behind it") {
+    CHECK(link.packed_of_1000(200'000) < 40);
+    CHECK(link.packed_of_1000(8000) > 900);
+  }
+  SECTION("a worker that gets little of a processor packs less") {
+    link.ns_per_byte = 70;
+    CHECK(link.packed_of_1000(30'000) < 400);
+  }
+  SECTION("a stream that hardly shrinks gets less time") {
+    CHECK(link.packed_of_1000(50'000) == 1000);
+    link.ratio = 1;
+    CHECK(link.packed_of_1000(50'000) < 500);
+  }
+  SECTION("a full line is packed beyond the budget, small turns too") {
+    link.blocks = true;
+    CHECK(link.packed_of_1000(100'000) == 1000);
+    CHECK(link.packed_of_1000(150) == 1000);
+  }
+  SECTION("a stream that turns repetitive is packed again") {
+    link.packed_of_1000(200'000);
+    link.ratio = 50;
+    CHECK(link.packed_of_1000(200'000) >= 900);
+  }
+  SECTION("small turns are packed only if they shrink much") {
+    link.ratio = 1;
+    CHECK(link.packed_of_1000(150) <= 11);
+    link.ratio = 20;
+    CHECK(link.packed_of_1000(150) >= 900);
+  }
+}
+
+TEST_CASE("the level of a light link rises only while the network is the limit") {
+  Machine machine{.level = PackLevel(2, 6, true)};
+  machine.share_at_3 = 0.01;
+  machine.run(60'000);
+  CHECK(machine.level.level() == 2);
+  CHECK(machine.changes == 0);
+  machine.stuck = true;
+  machine.run(15'000);
+  CHECK(machine.level.level() == 6);
+  CHECK(machine.level.long_distance());
+  machine.stuck = false;
+  machine.run(15'000);
+  CHECK(machine.level.level() == 2);
+  CHECK_FALSE(machine.level.long_distance());
+}
 
 TEST_CASE("the level rises where there is time, and keeps to its bounds") {
   Machine idle{.level = PackLevel(1, 6)};
@@ -191,11 +268,11 @@ TEST_CASE("replication waits where enough is coming, and no longer than it may")
   SECTION("a stream waits for the delay at most") {
     feed(1000, 500);
     CHECK(delay.wait(now, 1000));
-    CHECK(delay.due_ms() == now + 5);
     CHECK(delay.wait(now + 4, 5000));
     CHECK_FALSE(delay.wait(now + 5, 6000));
     CHECK(delay.wait(now + 6, 1000));  // the next
-    CHECK(delay.due_ms() == now + 11);
+    CHECK(delay.wait(now + 10, 2000));
+    CHECK_FALSE(delay.wait(now + 11, 3000));
   }
   SECTION("and for a batch at most") {
     feed(8000, 500);
@@ -208,7 +285,14 @@ TEST_CASE("replication waits where enough is coming, and no longer than it may")
     CHECK(delay.wait(now, 1000));
     delay.sent();
     CHECK(delay.wait(now + 3, 1000));
-    CHECK(delay.due_ms() == now + 8);
+    CHECK(delay.wait(now + 7, 2000));
+    CHECK_FALSE(delay.wait(now + 8, 3000));
+  }
+  SECTION("a reply ends the wait, also if it is noticed late") {
+    feed(1000, 500);
+    CHECK(delay.wait(now, 1000));
+    CHECK_FALSE(delay.wait(now + 4, 1000, now));
+    CHECK(delay.wait(now + 5, 1000, now));
   }
   SECTION("a stream that has ended is forgotten") {
     feed(1000, 500);
