@@ -185,6 +185,7 @@ void GroupWiring::mail_relay(const CopyQueue::Outbox::Send& order) const {
 
 void GroupWiring::serve_workers() {
   process_.await_copies = process_.posted([this] { group_.await_copies(); });
+  process_.on_reading = process_.posted([this](bool begun) { group_.on_reading(begun); });
   process_.worker_quiet = process_.posted(std::bind_front(&GroupWiring::on_worker_quiet, this));
   process_.ping = process_.posted([this](const std::string& node) { group_.ping(node); });
   process_.list_peers = process_.posted([this](const auto& take) { take(group_.peers()); });

@@ -55,6 +55,10 @@ void Worker::end_turn() {
   if (backend_.holding()) backend_.check_quiet();
   if (backend_.succession().announces()) backend_.succession().check_ready();
   if (Links* const links = peers_.links()) links->flush();
+  if (process_.on_reading && reading_ != backend_.replica().awake()) {
+    reading_ = !reading_;
+    process_.on_reading(reading_);
+  }
   pool.free_closed();
   if (draining_) [[unlikely]]
     end_if_drained();

@@ -142,6 +142,7 @@ class Worker {
   Mailbox<Worker> mailbox_;
   uint32_t turn_us_ = 0;
   bool turn_timed_ = false;
+  bool reading_ = false;  // as last told to Process::on_reading
   bool draining_ = false;
   bool ended_ = false;
 

@@ -151,6 +151,7 @@ void Group::run_round(Instant now) {
   topology_stale_ |= merges_.news().tails() != topology_->merged;
   publish(now);
   apply_back_pressure(now);
+  pace_tap(now);
 }
 
 // Passes the state of the local Redis to leadership, and updates this node's gossip record.
@@ -409,6 +410,7 @@ void Group::apply_back_pressure(Instant now) {
 }
 
 void Group::on_tick() {
+  catch_up();
   const Instant now = clock_now();
   if (gossip_.next_wakeup() <= now) gossip_.on_tick(now, random());
   if (!has_left() && leadership_.next_wakeup() <= now) {

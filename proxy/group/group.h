@@ -118,6 +118,8 @@ class Group {
   bool is_short_of_replicas() const;
   // Asks the voters to report their offsets at once, because `quorum` writes are waiting here.
   void await_copies();
+  // A worker's clients have begun, or ceased, to read at replicas.
+  void on_reading(bool begun);
   // Call during a hand-over (the topology says `holding`) once no worker has a write in flight.
   void on_drained();
   void on_direct_clients(DirectClients found);
@@ -251,6 +253,10 @@ class Group {
   // Returns true if a turn should follow.
   bool on_message(Instant now, std::string_view from, const Envelope& envelope);
   void on_applied(std::string_view replid, std::uint64_t offset);
+  void announce();
+  void catch_up();
+  bool is_offset_awaited(Instant now) const;
+  void pace_tap(Instant now);
   void on_gossip_event(Instant now, const GossipOutbox::Event& event);
   void watch_ports(Instant now);
 
@@ -292,6 +298,7 @@ class Group {
   std::unique_ptr<StatefulSet> stateful_set_;  // null unless this node is a StatefulSet's pod
   // Shutdown has begun. has_say() is unaffected, so a primary can still switch over.
   bool will_stop_ = false;
+  int reading_workers_ = 0;  // see on_reading()
 
   // What was last published through the hooks, which are called only for changes.
   GroupView published_;  // leadership's view, except that a node without a say never leads

@@ -16,8 +16,7 @@ Announcer::Hooks Group::announcer_hooks(const Settings& settings) {
 }
 
 void Group::start_redis(const TlsContexts& tls) {
-  announcer_timer_.open(turns_.loop(),
-                        [this] { announcer_.on_tick(*topology_, lease_.holds(published_.epoch)); });
+  announcer_timer_.open(turns_.loop(), [this] { announce(); });
   RedisControl::Hooks hooks;
   // A busy primary's offset grows thousands of times a second, and only a hand-over waits for it
   // in a turn. A `quorum` write learns of it through on_applied().
@@ -51,6 +50,34 @@ void Group::on_applied(std::string_view replid, std::uint64_t offset) {
   if (replid == published_.replid && !published_.leader.empty() && has_say()) {
     copies_.on_applied(clock_now(), published_.leader, applied);
   }
+}
+
+void Group::announce() {
+  catch_up();
+  announcer_.on_tick(*topology_, lease_.holds(published_.epoch));
+  // The turn for a batch's offset would otherwise wake this thread once more.
+  redis_.control().tap_batching() ? turns_.run() : pace_tap(clock_now());
+}
+
+void Group::catch_up() {
+  if (redis_.started()) redis_.control().catch_up();
+}
+
+// Whether anything must hear of each write at once. Timers and messages call catch_up() instead.
+bool Group::is_offset_awaited(Instant now) const {
+  if (!published_.leading)
+    return !published_.leader_ready || reading_workers_ != 0 || copies_.asked(now);
+  return !leads_steadily() || !announcer_.ticking() || merges_.times_writes() ||
+         published_.quorum_copies <= 1;
+}
+
+void Group::pace_tap(Instant now) {
+  if (redis_.started()) redis_.control().allow_tap_batches(!is_offset_awaited(now));
+}
+
+void Group::on_reading(bool begun) {
+  reading_workers_ += begun ? 1 : -1;
+  pace_tap(clock_now());
 }
 
 void Group::on_tunnel_port(std::uint64_t epoch, std::uint16_t port) {
@@ -122,7 +149,8 @@ void Group::on_envelope(Instant now, std::string_view from, const Envelope& enve
       gossip_.on_packet(now, from, envelope.body, random());
       break;
     case DatagramKind::kLeadership:
-      if (!on_message(now, from, envelope)) return;
+      catch_up();  // this may run a turn, which outdates `now`
+      if (!on_message(clock_now(), from, envelope)) return pace_tap(now);
       break;
     case DatagramKind::kMerge:
       merges_.on_message(now, envelope.body);

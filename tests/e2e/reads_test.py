@@ -37,6 +37,22 @@ def i4_a_session_reads_its_own_writes_next_door(stage):
 
 
 @only_azimuth
+def writes_that_nobody_reads_do_not_each_wake_the_control_threads(stage):
+    def wake_ups(node):
+        with open(f"/proc/{node.process.pid}/status") as status:  # of the first thread
+            return int(re.search(r"\nvoluntary_ctxt_switches:\s*(\d+)", status.read())[1])
+
+    with Cluster(stage) as cluster, cluster.wait_whole().client() as client:
+        begun, before = time.monotonic(), sum(map(wake_ups, cluster.nodes))
+        for i in range(3000):
+            assert client.cmd("SET", "k", str(i)) == "OK"
+        woken = sum(map(wake_ups, cluster.nodes)) - before
+        # Timers wake them too, and so do writes that are far apart. A slow run therefore allows more.
+        allowed = 200 + 700 * len(cluster.nodes) * (time.monotonic() - begun)
+        assert woken < allowed, (woken, allowed)
+
+
+@only_azimuth
 def i4_a_pipeline_of_write_and_read_returns_what_it_wrote(stage):
     with Cluster(stage) as cluster:
         cluster.wait_whole()

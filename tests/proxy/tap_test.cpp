@@ -1,6 +1,7 @@
 // A tap beside a Redis that answers when the test says so.
 #include "proxy/group/redis/tap.h"
 
+#include <poll.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -78,6 +79,61 @@ TEST_CASE_METHOD(Tapped, "a refused tap asks for the same position again, not fo
     say(refusal);
     accept_psync();
   }
+}
+
+// A tap that has seen writes in quick succession.
+struct Batching : Tapped {
+  Batching() {
+    accept_psync();
+    tune(redis, 0);
+    say("+CONTINUE id\r\n");
+    tap.allow_batches(true);
+    REQUIRE(loop.until([&] {
+      if (!tap.batching()) write(1);
+      return tap.batching();
+    }));
+  }
+  void write(std::size_t bytes) {
+    say(std::string(bytes, 'x'));
+    written += bytes;
+  }
+  // Whether a socket would wake the loop. The loop does not turn, so no timer interferes.
+  bool wakes(int within_ms) const {
+    pollfd epoll{uv_backend_fd(&loop.loop), POLLIN, 0};
+    return ::poll(&epoll, 1, within_ms) == 1;
+  }
+
+  std::uint64_t written = 100;
+};
+
+TEST_CASE_METHOD(Batching, "small writes that nobody waits for do not wake the tap") {
+  for (int i = 0; i < 5; ++i) write(100);
+  CHECK_FALSE(wakes(0));
+  SECTION("they are read on demand") {
+    for (int i = 0; i < 1'000'000 && applied != written; ++i) tap.catch_up();
+  }
+  SECTION("they are read unasked, and silence ends the batches") {
+    REQUIRE(loop.until([&] { return applied == written && !tap.batching(); }));
+  }
+  SECTION("once somebody waits, each write wakes it again") {
+    tap.allow_batches(false);
+    loop.turn();
+    CHECK_FALSE(tap.batching());
+    write(1);
+    CHECK(wakes(60'000));
+    REQUIRE(loop.until([&] { return applied == written; }));
+  }
+  SECTION("a large write wakes it") {
+    write(20'000);
+    CHECK(wakes(60'000));
+    REQUIRE(loop.until([&] { return applied == written; }));
+  }
+  SECTION("I10: the end of Redis wakes it, and the last writes are counted") {
+    ::close(std::exchange(redis, -1));
+    CHECK(wakes(60'000));
+    REQUIRE(loop.until([&] { return !tap.attached(); }));
+  }
+  CHECK(applied == written);
 }
 
 }  // namespace azimuth::tap_test

@@ -62,6 +62,8 @@ class Merges {
   RedisOrder on_round(const RedisOrder& wanted, const Sight& sight);
   // The tap has seen the local Redis reach `offset`.
   void on_written(std::uint64_t offset) { marks_.on_written(offset); }
+  // Whether the time of each on_written() is recorded.
+  bool times_writes() const { return marks_.wanted(); }
   void set_keys(std::vector<std::string> keys) { keys_ = std::move(keys); }
   Instant next_wakeup(Instant now) const;
   merge::MergeReport report() const { return progress_.get(); }

@@ -27,6 +27,7 @@ class TimeMarks {
   void on_round(Instant now, bool apart, const GroupView& view, const RedisControl& redis);
   // The tap has seen the stream reach `offset`.
   void on_written(std::uint64_t offset);
+  bool wanted() const { return writer_.has_value(); }
   Instant next_wakeup(Instant now) const;
   void close();
 

@@ -87,6 +87,8 @@ class RedisClient {
   // Like send(), but calls `take` with each reply. `take` is not called for replies that are lost
   // with the connection. Requires that all commands passed to send() have been answered.
   void ask(const Commands& commands, const TakeReply& take);
+  // Reads the input that has arrived, without waiting for the loop to report it.
+  void read() { socket_.read(); }
 
   bool connected() const { return socket_.connected(); }
   const RedisSocket& socket() const { return socket_; }

@@ -69,8 +69,12 @@ RedisClient::Hooks RedisControl::client_hooks() {
   const auto on_refused = [this](const std::string& error) {
     hooks_.on_event({"redis_login_refused", error, LogLevel::kError});
   };
+  const auto on_lost = [this](std::string_view reason, int) {
+    catch_up();  // the pilot takes no offset from a Redis that it knows to be gone
+    lost(reason);
+  };
   return {.on_open = [this] { on_open(); },
-          .on_lost = [this](std::string_view reason, int) { lost(reason); },
+          .on_lost = on_lost,
           .on_reply = [this](const ParsedReply& reply) { on_reply(reply); },
           .on_login_refused = on_refused,
           .on_wake = [this] { on_timer(); },

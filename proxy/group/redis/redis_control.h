@@ -97,6 +97,10 @@ class RedisControl {
     };
   }
   bool tap_attached() const { return tap_.attached(); }
+  // See Tap::allow_batches() and Tap::catch_up().
+  void allow_tap_batches(bool allowed) { tap_.allow_batches(allowed); }
+  void catch_up() { tap_.catch_up(); }
+  bool tap_batching() const { return tap_.batching(); }
 
  private:
   RedisClient::Hooks client_hooks();

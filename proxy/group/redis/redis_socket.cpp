@@ -44,6 +44,10 @@ void RedisSocket::pause(bool paused) {
   if (connected_ && std::exchange(paused_, paused) != paused) update_poll();
 }
 
+void RedisSocket::set_wake_bytes(int bytes) const {
+  if (connected_) ::setsockopt(fd(), SOL_SOCKET, SO_RCVLOWAT, &bytes, sizeof(bytes));
+}
+
 void RedisSocket::close() {
   socket_.close();
   connected_ = paused_ = false;
@@ -69,7 +73,7 @@ void RedisSocket::on_poll(int status, int events) {
   const ssize_t sent = (events & Wire::kWritable) != 0 ? flush() : 0;
   if ((events & Wire::kWritable) != 0 && !has_unsent() && hooks_.on_sent) hooks_.on_sent();
   // Redis's last words come first. A hook may close the connection, or open the next one.
-  if (status < 0 || (events & Wire::kReadable) != 0) on_readable();
+  if (status < 0 || (events & Wire::kReadable) != 0) read();
   if (connected_ && sent < 0) return lost(sent);
   if (connected_ && status < 0) lost(socket_->take_error(status));
 }
@@ -82,7 +86,7 @@ ssize_t RedisSocket::flush() {
   return n;
 }
 
-void RedisSocket::on_readable() {
+void RedisSocket::read() {
   std::array<char, kReadBytes> bytes;
   for (int i = 0; i < kReadsPerTurn && connected_ && !paused_; ++i) {
     const ssize_t n = socket_->read(bytes.data(), bytes.size());

@@ -39,6 +39,11 @@ class RedisSocket {
   void send(std::string_view bytes);
   // Nothing is read while it is paused. A new connection is not.
   void pause(bool paused);
+  // Input wakes the loop only once `bytes` have gathered, or the connection ends. A new connection
+  // starts at 1, and a UNIX socket stays there.
+  void set_wake_bytes(int bytes) const;
+  // Reads the input that has arrived, and calls the hooks.
+  void read();
   void close();
   bool closed() const { return !socket_.is_open(); }
   bool connected() const { return connected_; }
@@ -53,7 +58,6 @@ class RedisSocket {
 
  private:
   void on_poll(int status, int events);
-  void on_readable();
   ssize_t flush();
   void update_poll();
   void lost(ssize_t error);

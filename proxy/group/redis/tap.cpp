@@ -7,6 +7,7 @@
 #include "conf/limits.h"
 #include "health/base/numbers.h"
 #include "health/redis/redis_pilot_settings.h"
+#include "proxy/base/clock.h"
 
 namespace azimuth {
 namespace {
@@ -14,6 +15,12 @@ namespace {
 // A third of min-replicas-max-lag's second, and far below repl-timeout.
 constexpr Duration kAckInterval = milliseconds(300);
 constexpr Duration kStartInterval = milliseconds(20);
+// Slower writes gain too little from batches to pay for the timer.
+constexpr Duration kBatchGapMax = milliseconds(2);
+// Longer than the announcer's tick, whose wake-ups then read all batches (replication/proofs.h).
+constexpr std::uint64_t kBatchMs = 10;
+// Far less than a socket holds, so that the stream never backs up into Redis.
+constexpr int kBatchBytes = 16 * kKiB;
 
 // The n-th word of a line, counted from 0.
 std::string_view word(std::string_view line, int n) {
@@ -29,7 +36,8 @@ Tap::Tap(uv_loop_t* loop, Hooks hooks)
                      .on_lost = [this](std::string_view, int) { end(); },
                      .on_stream = [this](std::string_view bytes) { on_bytes(bytes); },
                      .on_wake = [this] { on_timer(); }}),
-      backoff_(milliseconds(10), milliseconds(500)) {}
+      backoff_(milliseconds(10), milliseconds(500)),
+      batch_timer_(loop, [this] { on_batch_due(); }) {}
 
 void Tap::set_target(const SocketAddress& address, const std::string& username,
                      const std::string& password) {
@@ -58,7 +66,40 @@ void Tap::close() {
   wanted_ = false;
   closing_ = true;
   client_.stop();
+  stop_batching();
+  batch_timer_.close();
   phase_ = Phase::kAway;
+}
+
+// --- batches -----------------------------------------------------------------------------------
+
+void Tap::allow_batches(bool allowed) {
+  batches_allowed_ = allowed;
+  if (batching_ && !allowed) batch_timer_.start(0);
+}
+
+void Tap::catch_up() {
+  if (batching_) client_.read();
+}
+
+void Tap::plan_next_read() {
+  const Instant before = std::exchange(read_at_, clock_now());
+  if (!batches_allowed_ || (!batching_ && read_at_ - before > kBatchGapMax)) return;
+  if (!std::exchange(batching_, true)) client_.socket().set_wake_bytes(kBatchBytes);
+  batch_timer_.start(kBatchMs);
+}
+
+void Tap::on_batch_due() {
+  const std::uint64_t before = applied_;
+  if (batches_allowed_) catch_up();
+  if (applied_ != before) return;
+  stop_batching();
+  if (attached()) client_.read();  // before Linux 4.18, epoll misses input that is there already
+}
+
+void Tap::stop_batching() {
+  if (std::exchange(batching_, false)) client_.socket().set_wake_bytes(1);
+  batch_timer_.stop();
 }
 
 // --- connecting --------------------------------------------------------------------------------
@@ -99,6 +140,7 @@ void Tap::end() {
 void Tap::leave_stream() {
   const bool was_attached = phase_ == Phase::kStream;
   phase_ = Phase::kAway;
+  stop_batching();
   if (was_attached) hooks_.on_detached();
 }
 
@@ -122,6 +164,7 @@ void Tap::on_bytes(std::string_view bytes) {
   if (phase_ != Phase::kStream || bytes.empty()) return;
   awaiting_start_ = false;
   applied_ += bytes.size();
+  plan_next_read();
   hooks_.on_applied(applied_);
 }
 

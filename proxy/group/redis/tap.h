@@ -4,6 +4,10 @@
 //   kAway -> kConnecting -> kGreeting (AUTH, REPLCONF) -> kAsking (PSYNC) -> [kCopy] -> kStream
 //     ^__________ lost, refused: again after a while, as long as it is wanted ____|
 //
+// While writes come fast and nobody waits for the offset, the tap reads in batches: the stream
+// gathers in the socket until catch_up(), for 10 ms or 16 KiB at most. The end of the connection is
+// noticed at once.
+//
 // Invariants: it ACKs offset 0 and nothing else, so that it never counts as a durable copy; it ACKs
 // only while may_ack says so, so that a Redis whose azimuth is frozen, or has no lease, falls
 // behind its dead man's switch (min-replicas-max-lag); the copy of a full sync, empty by
@@ -50,10 +54,15 @@ class Tap {
   // Where the stream is known to be, so that a partial sync will do; for the next connection.
   void set_lineage(std::string_view replid, std::uint64_t offset);
   void set_wanted(bool wanted);
+  // Whether the stream may gather. If not, a batch is read before the loop sleeps. Calls no hook.
+  void allow_batches(bool allowed);
+  // Reads the batch that has gathered, if any, and calls the hooks.
+  void catch_up();
   // Idempotent.
   void close();
 
   bool attached() const { return phase_ == Phase::kStream; }
+  bool batching() const { return batching_; }
 
  private:
   enum class Phase : std::uint8_t {
@@ -82,6 +91,9 @@ class Tap {
   void command(std::vector<std::string> words) { client_.send({std::move(words)}); }
   void end();
   void leave_stream();
+  void plan_next_read();
+  void stop_batching();
+  void on_batch_due();
 
   Hooks hooks_;
   RedisClient client_;
@@ -105,6 +117,11 @@ class Tap {
   // that the copy is over: until a byte has come, ACKs come fast.
   bool awaiting_start_ = false;
   bool settled_ = false;  // the stream has lasted for a while
+
+  bool batches_allowed_ = false;
+  bool batching_ = false;
+  Instant read_at_{};  // when the stream was last read
+  Timer batch_timer_;
 };
 
 }  // namespace azimuth

@@ -41,7 +41,7 @@ std::vector<std::string> Copies::await() {
 
 void Copies::on_applied(Instant now, const std::string& leader, Position applied) {
   applied_ = applied;
-  if (now < asked_until_) send_(leader, HasApplied{applied_});
+  if (asked(now)) send_(leader, HasApplied{applied_});
 }
 
 void Copies::on_redis(const LocalRedis& redis) {

@@ -46,6 +46,8 @@ class Copies {
   void on_applied(Instant now, const std::string& leader, Position applied);
   // A local Redis that is down or loading may lose data, so its last offset is no longer reported.
   void on_redis(const LocalRedis& redis);
+  // Whether the primary's node wants to hear of each new offset.
+  bool asked(Instant now) const { return now < asked_until_; }
 
   // True: the message was for this, and nothing else follows from it.
   bool on_message(Instant now, const std::string& from, const GroupMessage& message);

@@ -107,6 +107,8 @@ class Announcer {
   void on_written(std::string_view replid, std::uint64_t offset);
   // `leased`: this node holds the lease of the view's epoch.
   void on_tick(const Topology& topology, bool leased);
+  // Whether on_tick() is due. Until then, only the last offset of on_written() matters.
+  bool ticking() const { return due_.has_value(); }
   // True: the message was for this, and nothing else follows from it.
   bool on_message(const std::string& from, const GroupMessage& message) const;
 

@@ -47,7 +47,7 @@ Time Socket::latency() {
 int Socket::events() const {
   if (state_ == State::kConnecting) return 0;
   if (state_ != State::kConnected) return POLLIN | POLLOUT | POLLRDHUP | (error_ ? POLLERR : 0);
-  return (arrived_ > read_ ? POLLIN : 0) | (ended_ ? POLLIN | POLLRDHUP : 0) |
+  return (arrived_ - read_ >= wake_bytes_ ? POLLIN : 0) | (ended_ ? POLLIN | POLLRDHUP : 0) |
          (room() > 0 ? POLLOUT : 0);
 }
 

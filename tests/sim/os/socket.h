@@ -5,6 +5,7 @@
 // a reset.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <deque>
 #include <memory>
@@ -36,6 +37,8 @@ class Socket final : public File, public std::enable_shared_from_this<Socket> {
   Address remote() const { return remote_; }
   bool connected() const { return state_ == State::kConnected; }
   bool was_accepted() const { return window_ != 0; }
+  // SO_RCVLOWAT: less input is no event, unless it fills half of the window.
+  void set_wake_bytes(std::size_t bytes) { wake_bytes_ = std::min(bytes, window_ / 2); }
 
   int events() const override;
   std::string_view input() const override { return {buffer_.data() + read_, arrived_ - read_}; }
@@ -88,6 +91,7 @@ class Socket final : public File, public std::enable_shared_from_this<Socket> {
   bool broken_ = false;  // see break_off()
   bool spared_ = false;
   std::size_t window_ = 0;
+  std::size_t wake_bytes_ = 1;
   double choppiness_ = 0;  // the chance that a write is short, or that it arrives in two pieces
   std::string buffer_;     // consumed, then arrived, then on its way
   std::size_t read_ = 0, arrived_ = 0;

@@ -120,7 +120,11 @@ int __wrap_getpeername(int fd, sockaddr* to, socklen_t* size) {
   return give_address(socket->remote(), to, size);
 }
 
-int __wrap_setsockopt(int, int, int, const void*, socklen_t) { return 0; }
+int __wrap_setsockopt(int fd, int level, int option, const int* value, socklen_t) {
+  if (level == SOL_SOCKET && option == SO_RCVLOWAT)
+    caller().file<Socket>(fd)->set_wake_bytes(static_cast<std::size_t>(*value));
+  return 0;
+}
 
 int __wrap_getsockopt(int fd, int level, int option, int* value, socklen_t*) {
   if (level == IPPROTO_TCP && option == TCP_INFO) return describe_tcp(fd, value);
