@@ -20,8 +20,11 @@ void Group::start_redis(const TlsContexts& tls) {
   RedisControl::Hooks hooks;
   // A busy primary's offset grows thousands of times a second, and only a hand-over waits for it
   // in a turn. A `quorum` write learns of it through on_applied().
+  // A replica in sync needs no turn for its offset: on_message() takes it before each answer.
   hooks.on_facts = [this](bool only_offset) {
     if (only_offset && leads_steadily()) return turns_.run_soon();
+    const bool in_sync = !published_.leading && published_.leader_ready && gossip_.self().readable;
+    if (only_offset && in_sync) return;
     turns_.run();
   };
   hooks.on_woken = [this] {
