@@ -22,6 +22,8 @@ LinkSettings link_settings(const Settings& settings, const Membership& membershi
   link.level_min = settings.peer->compression_level_min;
   link.level_max = settings.peer->compression_level_max;
   link.delay_ms = settings.peer->compression_delay_ms;
+  link.light_in_region = !settings.peer->written_level_max;
+  link.delay_in_region_ms = settings.peer->written_delay_ms.value_or(0);
   return link;
 }
 

@@ -29,13 +29,7 @@ Peers::Peers(Worker& worker) : worker_(worker) {
     });
     apply_settings();
   }
-  LinkSettings link = *process.link;
-  if (const auto& peer = worker.settings().peer) {
-    link.light_in_region = !peer->written_level_max;
-    link.delay_in_region_ms = peer->written_delay_ms.value_or(0);
-  }
-  links_.emplace(worker.loop(), std::move(link), relays(), metrics_,
-                 [&] { return worker.random(); });
+  links_.emplace(worker.loop(), *process.link, relays(), metrics_, [&] { return worker.random(); });
   links_->set_places([&](std::string_view node) -> std::optional<PeerPlace> {
     for (const Member& each : backend.topology().members) {
       if (each.id == node) return PeerPlace{each.zone, each.region};
