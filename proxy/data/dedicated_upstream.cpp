@@ -318,12 +318,24 @@ void DedicatedUpstream::begin_reply(char type) {
   while (queue_.front_is(Topic::kSubscribe) && (type != '-' || queue_.front().confirmed)) {
     finish_subscribe();
   }
+  if (type == '-' && !queue_.empty() && queue_.front().opens_transaction()) on_multi_refused();
+  if (closed()) return;
   const bool execs = queue_.front_is(Topic::kExec);
   // A connection with other state may have another user by now.
   if (execs && type == '*' && !tainted_)
     identity_->share_transactions(connector_.aborts_refused_exec());
   if (execs && std::exchange(confirmations_due_, false)) intake_.count_pushes();
   plan_front(type, queue_.front_is(Topic::kBlocking) && !wait_.trusted());
+}
+
+// The commands behind it run at once, so their replies need the quorum that was meant for EXEC
+// (I3). They are withheld behind this one if that question has been asked. Otherwise nobody may see
+// them.
+void DedicatedUpstream::on_multi_refused() {
+  Client* const client = owner();
+  if (client == nullptr || !backend_.wants_quorum(*client) || client->owed.count() == 1) return;
+  if (!quorum_.asking() || queue_.front().refused) return backend_.losses().end(*client);
+  queue_.front().quorum = true;
 }
 
 void DedicatedUpstream::finish_reply() {

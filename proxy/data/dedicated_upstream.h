@@ -162,6 +162,7 @@ class DedicatedUpstream final : public Upstream {
   void finish_subscribe();
   void end_pubsub(size_t from_index);
   void pass_on_count(const std::optional<Reply>& reply);
+  void on_multi_refused();
   void end_loan();
   void unblock();
   void ask_last_entries(std::string_view xread);
