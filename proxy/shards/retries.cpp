@@ -44,6 +44,15 @@ bool is_refusal(std::string_view reply) {
          (transient != Transient::kNone && transient != Transient::kNoReplicas);
 }
 
+// Whether a server's refusal shows that the `doubted` one before it was the server's too. MOVED is
+// final, and ASK turns into MOVED when the move ends. Any refusal may follow the other kinds.
+bool confirms(std::string_view refusal, std::string_view doubted) {
+  const Redirect first = redirect_of(doubted), second = redirect_of(refusal);
+  if (first.kind == Redirect::Kind::kNone || refusal == doubted) return true;
+  return second.kind == Redirect::Kind::kMoved && second.slot == first.slot &&
+         second.host == first.host && second.port == first.port;
+}
+
 std::string slot_name(const Call& call) { return "slot " + std::to_string(call.slot); }
 
 }  // namespace
@@ -57,27 +66,27 @@ bool Retries::learn_slot(Call& call, uint16_t slot) {
   return true;
 }
 
-// What is known already counts, since the server's state may change before it can be asked.
+// A known reason for a refusal counts, since the server may recover before it can be asked. A
+// redirect is always doubted: the map may be older or newer than the script's run.
 bool Retries::doubts(Call& call) {
   if (!call.writes || !is_script(*call.row) || !is_refusal(call.reply)) return false;
-  const bool redirects = redirect_of(call.reply).kind != Redirect::Kind::kNone;
-  const bool confirmed =
-      redirects ? !call.asking && !call.pinned && shards_.servers().owner(call.slot) != call.server
-                : call.asking || call.server->refusing.lasts(shards_.worker().now_ms()) ||
-                      shards_.lost().any_lately();
-  if (confirmed) return false;
+  const Transient refusal = transient_of(call.reply, true);
+  const bool explained =
+      refusal == Transient::kTryAgain
+          ? call.asking
+          : call.server->refusing.lasts(shards_.worker().now_ms()) || shards_.lost().any_lately();
+  if (refusal != Transient::kNone && explained) return false;
   call.doubted = call.reply;
   calls_.set_reply(call, {});
   return true;
 }
 
-// Only MOVED is final, so another refusal may follow a true one of any other kind.
 void Retries::on_answer(Call& call) {
   const std::string doubted = std::exchange(call.doubted, {});
   if (!is_refusal(call.reply)) {
     shards_.worker().metrics().count_error(ErrorKind::kRedis);
     calls_.set_reply(call, doubted);
-  } else if (doubted.starts_with("-MOVED ") && call.reply != doubted) {
+  } else if (!confirms(call.reply, doubted)) {
     give_up(call, kUncertainReply, ErrorKind::kUncertain);
   } else {
     on_error(call, {});
