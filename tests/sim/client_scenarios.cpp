@@ -1,6 +1,9 @@
 #include "tests/sim/client_scenarios.h"
 
+#include <deque>
+#include <map>
 #include <memory>
+#include <sstream>
 #include <string>
 
 #include "tests/sim/habit_scenarios.h"
@@ -203,6 +206,120 @@ void watch_follows_moved_transaction(Stage& stage) {
   expect_staged(world, world.ledger.machine_of(write.id) == successor, "the successor runs it");
 }
 
+// --- transactions on a shared connection ---------------------------------------------------------
+
+// MULTI, two writes and EXEC.
+struct ScriptedTransaction {
+  explicit ScriptedTransaction(Simulation& simulation) : first(simulation), second(simulation) {
+    simulation.ledger.on_transaction({{0, first.id}, {0, second.id}});
+  }
+  std::vector<ScriptedClient::Command> commands() const {
+    return {{"MULTI"}, first.set(), second.set(), {"EXEC"}};
+  }
+
+  ScriptedWrite first, second;
+};
+
+constexpr std::string_view kCommitted = "+OK +QUEUED +QUEUED *2 +OK +OK";
+
+// `expected` has the first word of each line.
+void expect_replies(Simulation& simulation, ScriptedClient& client, std::string_view expected) {
+  std::istringstream lines(client.receive());
+  std::string got;
+  for (std::string line; std::getline(lines, line);)
+    got.append(got.empty() ? "" : " ").append(line, 0, line.find_first_of(" \r"));
+  if (got != expected)
+    simulation.fail(0, "I7", "a client gets " + got + " instead of " + std::string(expected));
+}
+
+// So many that some have the same worker. Each has run a transaction, so its next may be shared.
+std::deque<ScriptedClient> transacting_clients(FrontWorld& world) {
+  world.tcp.whole_bytes = 4096;
+  world.pass(seconds_of(1));
+  std::deque<ScriptedClient> clients;
+  while (clients.size() < 12) {
+    clients.emplace_back(world, 0).ask({ScriptedWrite(world).set()});
+    clients.back().send(ScriptedTransaction(world).commands());
+    expect_replies(world, clients.back(), kCommitted);
+  }
+  return clients;
+}
+
+// For 20 ms. Azimuth stands still at first, so it reads whole what clients send now.
+void pause_primary(FrontWorld& world) {
+  world.pause_proxy(0, world.scheduler.now() + ms(3));
+  world.server(world.shards[0].primary()).pause(world.scheduler.now() + ms(20));
+}
+
+// Redis stands still until the first client has sent the transaction, and each other one a write.
+void expect_among_writes(FrontWorld& world, std::deque<ScriptedClient>& clients,
+                         const ScriptedTransaction& transaction, std::string_view expected) {
+  pause_primary(world);
+  clients[0].send(transaction.commands());
+  world.pass(ms(5));
+  for (std::size_t i = 1; i < clients.size(); ++i) clients[i].send({ScriptedWrite(world).set()});
+  for (std::size_t i = 0; i < clients.size(); ++i)
+    expect_replies(world, clients[i], i == 0 ? expected : "+OK");
+}
+
+void transactions_share_a_connection(FrontWorld& world) {
+  std::deque<ScriptedClient> clients = transacting_clients(world);
+  const std::size_t connections = world.items.sessions.size();
+  pause_primary(world);
+  for (ScriptedClient& each : clients) each.send(ScriptedTransaction(world).commands());
+  world.pass(ms(25));
+  expect_staged(world, world.items.sessions.size() < connections + clients.size() / 2,
+                "most transactions need no new connection");
+  for (ScriptedClient& each : clients) expect_replies(world, each, kCommitted);
+}
+
+void shared_transaction_is_refused(FrontWorld& world) {
+  using enum Obstacle;
+  struct Case {
+    std::map<std::size_t, Obstacle> refusals;  // once each, by the command's place
+    std::string_view replies;
+  };
+  const Case cases[] = {
+      {{{1, kLoading}}, kCommitted},
+      {{{2, kFenced}}, kCommitted},
+      {{{3, kLoading}}, kCommitted},
+      {{{3, kFenced}}, kCommitted},
+      {{{1, kOutOfMemory}}, "+OK -OOM +QUEUED -EXECABORT"},
+      {{{2, kKeysRevoked}}, "+OK +QUEUED -NOPERM -EXECABORT"},
+      {{{3, kBusy}}, "+OK +QUEUED +QUEUED -EXECABORT"},
+      {{{3, kExecRevoked}}, "+OK +QUEUED +QUEUED -EXECABORT"},
+      {{{0, kMultiRevoked}}, "-NOPERM +OK +OK -ERR"},
+      // A write has run in spite of -EXECABORT.
+      {{{0, kMultiRevoked}, {1, kLoading}, {3, kExecRevoked}}, "-NOPERM -LOADING +OK -EXECABORT"},
+  };
+  for (Case each : cases) {
+    std::deque<ScriptedClient> clients = transacting_clients(world);
+    const ScriptedTransaction transaction(world);
+    world.obstacles = [&](Obstacle obstacle, const ScriptedClient::Command& command) {
+      const auto applies = [&](const auto& refusal) {
+        return refusal.second == obstacle && transaction.commands()[refusal.first] == command;
+      };
+      return std::erase_if(each.refusals, applies) != 0;
+    };
+    expect_among_writes(world, clients, transaction, each.replies);
+    expect_staged(world, each.refusals.empty(), "the transaction is refused");
+    world.obstacles = nullptr;
+  }
+}
+
+// Redis restarts without EXEC, after azimuth has seen that command succeed.
+void exec_is_renamed(FrontWorld& world) {
+  std::deque<ScriptedClient> clients = transacting_clients(world);
+  const std::size_t primary = world.shards[0].primary();
+  world.server(primary).kill();
+  world.obstacles = [](Obstacle each, const auto&) { return each == Obstacle::kExecRenamed; };
+  world.shards[0].rejoin(primary);
+  world.watch_redis();
+  world.pass(seconds_of(1));
+  for (ScriptedClient& each : clients) each.ask({ScriptedWrite(world).set()});
+  expect_among_writes(world, clients, ScriptedTransaction(world), "+OK +QUEUED +QUEUED -ERR");
+}
+
 // --- over shards ---------------------------------------------------------------------------------
 
 // A read and a later write follow their key to another shard, which runs both. The replies are
@@ -229,6 +346,53 @@ void read_is_lost_while_slot_moves(FrontWorld& world) {
   expect_staged(world, replies.find("-UNCERTAIN") != std::string::npos, "the replies are lost");
 }
 
+// Sends a script that writes in the slot of `key` and then returns `error`. Waits until it has run.
+void run_failing_script(FrontWorld& world, ScriptedClient& client, std::size_t key,
+                        const std::string& error) {
+  const ScriptedWrite write(world);
+  client.send({{"EVAL", std::string(kErrorScript.body), "1", std::string(kItemNames[key]),
+                value_of(write.id), error}});
+  const auto has_run = [&] { return world.ledger.has_run(write.id); };
+  expect_staged(world, world.wait_for(ms(500), has_run), "the script runs");
+}
+
+// The script's own redirect is under way while its slot moves to another shard than it names.
+void script_redirects_while_slot_moves(FrontWorld& world) {
+  constexpr std::size_t kKey = 2;
+  world.tcp.whole_bytes = 512;
+  world.pass(seconds_of(1));
+  ScriptedClient client(world, 0);
+  for (const char* const verb : {"MOVED", "ASK"}) {
+    const std::size_t shard = world.sharding->shard_of(kKey);
+    const std::size_t named = world.shards[(shard + 1) % world.shards.size()].primary();
+    run_failing_script(world, client, kKey, "ERR this opens the connection");
+    client.receive();
+    world.network.cut(world.shards[shard].primary(), 0, true);
+    run_failing_script(world, client, kKey, Sharding::redirect_to(verb, kKey, named));
+    world.sharding->begin_move(kKey, (shard + 2) % world.shards.size());
+    world.sharding->end_move();
+    world.pass(seconds_of(2));
+    world.network.heal();
+    expect_replies(world, client, "-UNCERTAIN");
+  }
+}
+
+// A failover explains -CLUSTERDOWN, but not an error about a slot that moves.
+void script_refuses_after_a_failover(FrontWorld& world) {
+  world.pass(seconds_of(1));
+  ScriptedClient client(world, 0);
+  const std::size_t old = world.shards[1].primary();
+  world.fail_over(1, world.shards[1].any_replica());
+  world.shards[1].rejoin(old);
+  world.pass(ms(1500));
+  run_failing_script(world, client, 2, "TRYAGAIN Multiple keys request during rehashing of slot");
+  expect_replies(world, client, "-TRYAGAIN");
+}
+
+Scenario in_front(const char* name, Mode mode, void (*play)(FrontWorld&)) {
+  return {name, 0, nullptr, nullptr, play, mode};
+}
+
 }  // namespace
 
 std::vector<Scenario> client_scenarios() {
@@ -239,7 +403,13 @@ std::vector<Scenario> client_scenarios() {
        transaction_awaits_first_epoch},
       {"write_at_source_is_lost", 6, takeover_without_disks, write_at_source_is_lost},
       {"watch_follows_moved_transaction", 4, three_and_a_sidecar, watch_follows_moved_transaction},
-      {"read_is_lost_while_slot_moves", 0, nullptr, nullptr, read_is_lost_while_slot_moves},
+      in_front("transactions_share_a_connection", Mode::kSingle, transactions_share_a_connection),
+      in_front("shared_transaction_is_refused", Mode::kFollowing, shared_transaction_is_refused),
+      in_front("exec_is_renamed", Mode::kSingle, exec_is_renamed),
+      in_front("read_is_lost_while_slot_moves", Mode::kShards, read_is_lost_while_slot_moves),
+      in_front("script_redirects_while_slot_moves", Mode::kShards,
+               script_redirects_while_slot_moves),
+      in_front("script_refuses_after_a_failover", Mode::kShards, script_refuses_after_a_failover),
   };
 }
 

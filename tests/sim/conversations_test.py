@@ -28,6 +28,15 @@ FOLLOWING = """
 4 HELLO 3; 4 GET {a}3; 4 MGET {a}3 {b}0; 4 INFO replication; 4 HELLO
 """
 
+# Each obstacle meets a whole transaction, one that only reads, only a queued command, and only EXEC.
+OBSTACLES = "".join(f"""
+obstacles {names}; 2 MULTI; 2 SET s{{b}}0 #{800 + 8 * index}; 2 EXEC; 2 MULTI; 2 GET s{{b}}0; 2 EXEC; 2 EXEC; 2 DISCARD
+2 MULTI; 2 SET s{{b}}0 #{801 + 8 * index}; obstacles; 2 EXEC
+2 MULTI; 2 SET s{{b}}0 #{802 + 8 * index}; obstacles {names}; 2 EXEC; obstacles; 2 GET s{{b}}0
+""" for index, names in enumerate(("multi", "exec", "multi exec", "keys", "memory", "fence", "busy")))
+# The third server has no EXEC.
+OBSTACLES += "obstacles renamed; 4 MULTI; 4 GET {b}0; 4 EXEC; 4 GET {b}0; 4 MULTI; 4 DISCARD; 4 GET {b}0"
+
 SHARDS = """
 2 HELLO 2; 2 CLUSTER SLOTS; 2 CLUSTER NODES; 2 SET {b}0 #8; 2 SET {b}4 #12; 2 GET {c}1; 6 GET {d}2; 6 GET {a}3
 2 MGET {b}0 {c}1; 3 GET {b}0; 3 READONLY; 3 GET {b}0; 3 SET {b}0 #16; 3 GET {c}1
@@ -90,8 +99,8 @@ STATEFUL_SHARDS = with_scripts("""
 
 def gist(words: list[str], reply: Any, addresses: list[str]) -> Any:
     """A reply without what differs from one server to the next: ids, offsets and addresses."""
-    if isinstance(reply, resp.RespError) and reply.startswith("NOPERM"):  # its words differ between releases
-        return "NOPERM"
+    if isinstance(reply, resp.RespError) and (found := re.match(".*?(NOPERM|BUSY|unknown command)", reply)):
+        return found[0]  # the further words differ between releases
     if isinstance(reply, str):
         return type(reply), re.sub(r"\d[\d.]+:\d+", lambda found: str(addresses.index(found[0])), reply)
     if words[0] == "INFO":
@@ -124,21 +133,25 @@ def simulated(sim: str, mode: str, lines: list[list[str]]) -> list[Any]:
 class RealServers:
     """Plays the lines against redis-servers."""
 
-    def __init__(self, mode: str) -> None:
+    def __init__(self, mode: str, has_obstacles: bool) -> None:
         self.shards: list[Any]
+        self.replicates = not has_obstacles  # a busy primary would not tell its offset
         if mode == "shards":
             self.cluster = redis_cluster.RedisCluster(shards=3, replicas=1)
             self.shards = self.cluster.shards
         else:
             options = ("--cluster-enabled", "no", "--repl-diskless-sync", "no")
-            self.shards = [redis_cluster.Shard([Standalone(options, None) for _ in range(3)])]
-            self.promote(self.shards[0].nodes[0])
+            extras = ((), (), ("--rename-command", "EXEC", "COMMIT") if has_obstacles else ())
+            self.shards = [redis_cluster.Shard([Standalone(options + extra, None) for extra in extras])]
+            if self.replicates:
+                self.promote(self.shards[0].nodes[0])
         self.nodes = [node for shard in self.shards for node in shard.nodes]
         for node in self.nodes:
             for user in USERS:
                 node.do("ACL", "SETUSER", *user.split())
         self.clients: dict[str, Any] = {}
         self.move: Any = None
+        self.looping: Any = None  # the client whose script keeps the primary busy
 
     def promote(self, heir: Any) -> None:
         self.shards[0].primary = heir
@@ -146,14 +159,31 @@ class RealServers:
         for replica in self.shards[0].replicas:
             replica.do("REPLICAOF", heir.host, heir.port)
 
+    def set_obstacles(self, names: tuple[str, ...]) -> None:
+        primary = self.shards[0].primary
+        if self.looping:
+            primary.do("SCRIPT", "KILL")
+            self.looping.read()
+            self.looping = None
+        rights = [("-" if each in names else "+") + each for each in ("multi", "exec")]
+        primary.do("ACL", "SETUSER", "default", *rights, "resetkeys" if "keys" in names else "allkeys")
+        primary.do("CONFIG", "SET", "maxmemory", int("memory" in names), "lua-time-limit", 1,
+                   "min-replicas-to-write", 9 * ("fence" in names))
+        if "busy" in names:
+            self.looping = primary.connect(timeout=60)
+            self.looping.send("EVAL", "while true do end", 0)
+            harness.wait_until(lambda: str(primary.ask("PING")).startswith("BUSY"), 60, "the script runs")
+
     def play(self, verb: str, *words: str) -> list[Any]:
         """The frame that the line reads, if any."""
-        for shard in self.shards:
+        for shard in self.shards if self.replicates else ():
             shard.wait_in_sync()
         if words == ("CLUSTER", "NODES"):  # after CLUSTER MEET it lists a known node twice, until they have talked
             harness.wait_until(lambda: b"handshake" not in self.nodes[int(verb) - 2].do(*words), 60, "the handshakes")
         if verb == "promote":
             self.promote(self.nodes[int(words[0]) - 2])
+        elif verb == "obstacles":
+            self.set_obstacles(words)
         elif verb == "begin_move":
             self.move = self.cluster.move(redis_cluster.slot_of(KEYS[int(words[0])]), int(words[1]))
         elif verb == "move_key":
@@ -181,7 +211,7 @@ class Standalone(redis_cluster.ClusterNode):
 
 def differences(sim: str, mode: str, conversation: str) -> int:
     lines = [line.split() for line in re.split(r"[;\n]", conversation) if line.strip()]
-    servers = RealServers(mode)
+    servers = RealServers(mode, ["obstacles"] in lines)
     real = [reply for line in lines for reply in servers.play(*line)]
     fake = simulated(sim, mode, lines)
     commands = [line for line in lines if line[0][0].isdigit() and "&" not in line]
@@ -205,7 +235,8 @@ def main() -> int:
     if not harness.server_has(redis=(7, 0)):
         print("skipped: the simulated Redis is compared with Redis 7.0 or later")
         return harness.SKIP
-    conversations = (("following", FOLLOWING), ("following", STATEFUL), ("shards", SHARDS + STATEFUL_SHARDS))
+    conversations = (("following", FOLLOWING), ("following", STATEFUL), ("following", OBSTACLES),
+                     ("shards", SHARDS + STATEFUL_SHARDS))
     return 1 if sum(differences(sim, *each) for each in conversations) else 0
 
 

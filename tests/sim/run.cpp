@@ -77,6 +77,7 @@ class Run {
       world_.traffic.floods = random.chance(0.2) ? 1 : 0;
       cut_every_ = random.chance(0.5) ? ms(100) : seconds_of(1);
       cut_connections();
+      draw_obstacles(world_, !plan_.has_stateful_sessions, [this] { return !healed_; });
     }
     for (std::size_t i = 0; i < plan_.sessions; ++i) {
       Promises promises;
@@ -418,7 +419,8 @@ RunResult result_of(const Simulation& simulation) {
 RunResult run(const RunOptions& options) {
   if (options.mode != Mode::kCluster) return run_in_front(options);
   const Scenario* scenario = options.scenario;
-  if (scenario != nullptr && scenario->play_over_shards != nullptr) return run_over_shards(options);
+  if (scenario != nullptr && scenario->play_in_front != nullptr)
+    return run_scenario_in_front(options);
   if (scenario == nullptr && options.seed % 5 == 4 && options.nodes == 0 && !options.stateful)
     scenario = scenario_named("any_two_procedures");
   Plan plan = scenario != nullptr ? draw_plan(options.seed, *scenario)

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "tests/sim/faults.h"
+#include "tests/sim/modes/mode.h"
 #include "tests/sim/plan.h"
 #include "tests/sim/world.h"
 
@@ -58,8 +59,9 @@ struct Scenario {
   unsigned members;
   void (*prepare)(Plan& plan, Random& random);
   void (*play)(Stage& stage);  // null if `prepare` plans another kind of trouble
-  // A scenario in front of a Redis Cluster has only a name and this function.
-  void (*play_over_shards)(FrontWorld& world) = nullptr;
+  // A scenario in one of the other modes has only a name and these two.
+  void (*play_in_front)(FrontWorld& world) = nullptr;
+  Mode mode = Mode::kCluster;
 };
 
 const std::vector<Scenario>& scenarios();

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -18,6 +19,7 @@
 #include "tests/sim/stream_bytes.h"
 #include "tests/sim/traffic/item_store.h"
 #include "tests/sim/traffic/ledger.h"
+#include "tests/sim/traffic/obstacles.h"
 #include "tests/sim/traffic/wait_judge.h"
 
 namespace azimuth::sim {
@@ -56,6 +58,8 @@ class Simulation {
   Time kept_until = 0;
   // The share of SELECTs that get -LOADING. If there is one, all do while a server loads.
   double refused_selects = 0;
+  Obstacles obstacles;                    // null: there are none
+  std::set<std::string> obstacle_errors;  // that servers have given so far
   bool deleting = false;  // each write deletes its key, so that the data set becomes empty
 
   RedisServer& server(std::size_t machine) { return *servers_[machine]; }

@@ -33,6 +33,17 @@ class Talk {
   std::string unread_;
 };
 
+Obstacles obstacles_named(const RedisSession::Words& names) {
+  static const std::map<std::string, Obstacle> all = {
+      {"busy", Obstacle::kBusy},          {"memory", Obstacle::kOutOfMemory},
+      {"exec", Obstacle::kExecRevoked},   {"keys", Obstacle::kKeysRevoked},
+      {"multi", Obstacle::kMultiRevoked}, {"fence", Obstacle::kFenced},
+      {"renamed", Obstacle::kExecRenamed}};
+  std::set<Obstacle> named;
+  for (const std::string& name : names) named.insert(all.at(name));
+  return [named](Obstacle each, const auto&) { return named.contains(each); };
+}
+
 }  // namespace
 
 int converse(Mode mode) {
@@ -50,6 +61,8 @@ int converse(Mode mode) {
       world.sharding->move_key(std::stoul(words[0]));
     } else if (first == "end_move") {
       world.sharding->end_move();
+    } else if (first == "obstacles") {
+      world.obstacles = obstacles_named(words);
     } else if (first == "promote") {
       const std::size_t old = world.shards[0].primary();
       world.fail_over(0, std::stoul(words[0]));

@@ -6,6 +6,7 @@
 //   CONNECTION             only reads
 //   begin_move KEY SHARD   and move_key KEY, end_move: see sharding.h
 //   promote MACHINE        a switchover in the first shard
+//   obstacles NAME...      from now on, commands meet these (traffic/obstacles.h) and no others
 //
 // The word #N stands for the value of write N, and '' is empty. Replicas catch up after each line.
 #pragma once

@@ -50,7 +50,7 @@ class FrontRun {
     for (std::size_t i = 0; i < traffic.proxies; ++i) world_.start_proxy(i);
     for (std::size_t i = 0; i < (stateful_ ? 1 : kFrontSessions); ++i) {
       Promises promises;
-      promises.quorum = i == 0 && world_.mode != Mode::kSingle && random_.chance(0.3);
+      promises.quorum = i == 0 && world_.mode != Mode::kSingle && random_.chance(0.5);
       promises.order_by_key = world_.mode == Mode::kShards;
       world_.sessions.emplace_back(world_, traffic, promises, true);
     }
@@ -58,6 +58,7 @@ class FrontRun {
       start_stateful_sessions(world_, traffic, world_.sharding.has_value(),
                               world_.stateful_sessions);
     end_ = now() + kFrontTroubleFor;
+    draw_obstacles(world_, !stateful_ && !world_.sharding, [this] { return now() < end_; });
     disturb(random_.chance(0.5) ? ms(40) : ms(400));
   }
 
@@ -114,7 +115,7 @@ class FrontRun {
   void any_trouble() {
     const std::size_t shard = random_.below(world_.shards.size());
     if (random_.chance(0.05)) return restart_proxy();
-    if (stateful_ && random_.chance(0.25)) return reload(world_.shards[shard].primary());
+    if (random_.chance(stateful_ ? 0.25 : 0.1)) return reload(world_.shards[shard].primary());
     if (world_.mode == Mode::kSingle) return restart(shard, world_.shards[0].primary());
     const std::size_t replica = world_.shards[shard].any_replica();
     switch (random_.below(world_.sharding ? 8 : 5)) {
@@ -217,11 +218,11 @@ class FrontRun {
 
 RunResult run_in_front(const RunOptions& options) { return FrontRun(options).go(); }
 
-RunResult run_over_shards(const RunOptions& options) {
-  FrontWorld world(Mode::kShards, options.seed, options.verbose);
+RunResult run_scenario_in_front(const RunOptions& options) {
+  FrontWorld world(options.scenario->mode, options.seed, options.verbose);
   world.wait_for(kServedWithin, [&] { return world.whole(); });
   world.start_proxy(0);
-  options.scenario->play_over_shards(world);
+  options.scenario->play_in_front(world);
   RunResult result = result_of(world);
   result.plan = options.scenario->name;
   return result;

@@ -13,6 +13,15 @@ void Ledger::fail(std::size_t machine, WriteId id, std::string_view what) {
   simulation_.fail(machine, "I6", "write " + std::to_string(id) + " " + std::string(what));
 }
 
+void Ledger::on_transaction(const std::vector<Step>& steps) {
+  std::vector<WriteId>& writes = transactions_.emplace_back();
+  for (const Step& step : steps) {
+    if (step.write == 0) continue;
+    writes.push_back(step.write);
+    entry(step.write).transaction = transactions_.size() - 1;
+  }
+}
+
 void Ledger::expect(WriteId id, Context context) {
   entry(id).expected = context;
   check_context(id);
@@ -41,12 +50,24 @@ void Ledger::on_refused(std::size_t machine, WriteId id) {
   entry(id).refused = true;
 }
 
+void Ledger::on_queued(std::size_t machine, const std::vector<WriteId>& queue) {
+  const std::size_t open = entry(queue.front()).transaction;
+  if (entry(queue.back()).transaction == open) return;
+  fail(machine, queue.back(), "is queued in the transaction of " + std::to_string(queue.front()));
+}
+
+void Ledger::on_exec(std::size_t machine, const std::vector<WriteId>& queue) {
+  const std::size_t open = queue.empty() ? 0 : entry(queue.front()).transaction;
+  if (open != 0 && queue != transactions_[open])
+    fail(machine, queue.front(), "runs in a transaction that is not whole");
+}
+
 void Ledger::on_run(WriteId id, const Execution& execution) {
   Entry& write = entry(id);
   const std::size_t machine = execution.machine;
   if (write.run != 0) fail(machine, id, "runs twice");
   if (write.refused) fail(machine, id, "runs after its client was told that it did not");
-  if (write.queued && !execution.in_transaction)
+  if (write.transaction >= first_atomic_ && !execution.in_transaction)
     fail(machine, id, "runs outside of its transaction");
   write.run = ++runs_;
   write.execution = execution;

@@ -2,7 +2,8 @@
 //
 // Invariants that it checks: no write runs twice. One that was acknowledged has run. One that was
 // said not to have run never does. One that was sent inside MULTI runs in a transaction or not at
-// all. Each runs as its client's user, in its client's database.
+// all. A transaction runs with all of its writes, and no other write is queued among them. Each
+// write runs as its client's user, in its client's database.
 #pragma once
 
 #include <cstdint>
@@ -11,6 +12,7 @@
 #include <vector>
 
 #include "tests/sim/traffic/catalog.h"
+#include "tests/sim/traffic/request.h"
 
 namespace azimuth::sim {
 
@@ -28,7 +30,8 @@ class Ledger {
   explicit Ledger(Simulation& simulation) : simulation_(simulation) {}
 
   // --- at a client; `machine` is its azimuth's
-  void on_queued(WriteId id) { entry(id).queued = true; }
+  // Before its MULTI is sent.
+  void on_transaction(const std::vector<Step>& steps);
   // Before or after the write has run.
   void expect(WriteId id, Context context);
   // False: it has not run.
@@ -40,6 +43,11 @@ class Ledger {
   std::size_t machine_of(WriteId id) { return entry(id).execution.machine; }
 
   // --- at a Redis
+  // Redis runs the commands behind it singly. It may belong to any transaction made so far.
+  void on_multi_refused() { first_atomic_ = transactions_.size(); }
+  // `queue`: the writes that a connection has been sent since MULTI.
+  void on_queued(std::size_t machine, const std::vector<WriteId>& queue);
+  void on_exec(std::size_t machine, const std::vector<WriteId>& queue);
   void on_run(WriteId id, const Execution& execution);
 
   std::uint64_t acked() const { return acked_; }
@@ -49,7 +57,8 @@ class Ledger {
     std::uint64_t run = 0;  // counts all runs; 0: it has not run
     Execution execution;
     std::optional<Context> expected;
-    bool queued = false, refused = false;
+    std::size_t transaction = 0;  // in `transactions_`; 0: none
+    bool refused = false;
   };
 
   Entry& entry(WriteId id);
@@ -58,6 +67,8 @@ class Ledger {
 
   Simulation& simulation_;
   std::vector<Entry> entries_;
+  std::vector<std::vector<WriteId>> transactions_{1};
+  std::size_t first_atomic_ = 1;  // of those
   std::uint64_t runs_ = 0, acked_ = 0;
 };
 

@@ -15,6 +15,10 @@ constexpr const char* kWaitAtReplica =
     "ERR WAIT cannot be used with replica instances. Please also note that since Redis 4.0 if a "
     "replica is configured to be writable (which is not the default) writes to replicas are just "
     "local and are not propagated.";
+constexpr const char* kRevokedSinceQueued =
+    "NOPERM ACLs rules changed between the moment the transaction was accumulated and the EXEC "
+    "call. This command is no longer allowed for the following reason: no permission to touch the "
+    "specified keys";
 // A large value takes little of the replication backlog, whose size the scenarios rely on.
 constexpr std::size_t kStreamedBytesMax = 200;
 
@@ -40,6 +44,7 @@ std::string RedisSession::transaction(const Words& words) {
   if (words[0] == "MULTI") {
     if (transaction_) return resp::error("ERR MULTI calls can not be nested");
     transaction_.emplace();
+    queued_writes_.clear();
     aborted_ = false;
   } else if (words[0] == "WATCH") {
     if (transaction_) return resp::error("ERR WATCH inside MULTI is not allowed");
@@ -67,7 +72,12 @@ std::string RedisSession::exec(const Words&) {
   } else if (std::ranges::any_of(watched_, changed)) {
     reply = nil('*');
   } else {
-    for (const Words& each : *transaction_) reply += run(each);
+    simulation_.ledger.on_exec(machine_, queued_writes_);
+    for (const Words& each : *transaction_) {
+      const std::string denied =
+          keys_in(each).empty() ? "" : error_if(Obstacle::kKeysRevoked, each, kRevokedSinceQueued);
+      reply += denied.empty() ? run(each) : resp::error(denied);
+    }
   }
   transaction_.reset();
   watched_.clear();

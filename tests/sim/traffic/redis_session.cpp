@@ -2,6 +2,7 @@
 #include "tests/sim/traffic/redis_session.h"
 
 #include <algorithm>
+#include <tuple>
 
 #include "tests/sim/modes/sharding.h"
 #include "tests/sim/simulation.h"
@@ -18,6 +19,8 @@ constexpr unsigned kSubscribers = 16;  // a RESP2 subscriber may send it
 constexpr unsigned kNotQueued = 32;
 
 constexpr const char* kLoadingError = "LOADING Redis is loading the dataset in memory";
+constexpr const char* kFencedError = "NOREPLICAS Not enough good replicas to write.";
+constexpr const char* kUnknownExecError = "ERR unknown command 'EXEC', with args beginning with: ";
 
 std::string in_lower_case(std::string word) {
   for (char& each : word) each = static_cast<char>(std::tolower(each));
@@ -114,13 +117,14 @@ std::string RedisSession::execute(Words words, std::uint64_t epoch, bool behind_
   std::vector<Words> alone;
   const Words& command = alone.emplace_back(std::move(words));
 
+  if (transaction_) note_queued(command);
   std::string why_not = denial(command);
   if (why_not.empty()) why_not = redirect(alone);
   if (why_not.empty()) why_not = refusal(alone);
+  if (why_not.empty()) why_not = obstacle(command);
   std::string reply = std::exchange(pushes_, {});
   if (!why_not.empty()) {
-    aborted_ = true;
-    reply += resp::error(why_not);
+    reply += reject(command, why_not);
   } else if (!transaction_ || (row_of(command).flags & kNotQueued) != 0) {
     reply += run(command);
   } else {
@@ -130,6 +134,25 @@ std::string RedisSession::execute(Words words, std::uint64_t epoch, bool behind_
   asking_ = command[0] == "ASKING" || (asking_ && (transaction_ || blocked_));
   caching_ = caching_ && (transaction_ || command[0] == "CLIENT");
   return reply += std::exchange(pushes_, {});
+}
+
+void RedisSession::note_queued(const Words& words) {
+  for (const std::string& word : words) {
+    const WriteId id = write_in(word);
+    if (id == 0) continue;
+    queued_writes_.push_back(id);
+    simulation_.ledger.on_queued(machine_, queued_writes_);
+  }
+}
+
+// A refused EXEC says -EXECABORT even if no transaction was open.
+std::string RedisSession::reject(const Words& words, const std::string& error) {
+  aborted_ = true;
+  if (words[0] == "MULTI") simulation_.ledger.on_multi_refused();
+  if (words[0] != "EXEC" || error == kUnknownExecError) return resp::error(error);
+  transaction_.reset();
+  watched_.clear();
+  return resp::error("EXECABORT Transaction discarded because of: " + error);
 }
 
 std::string RedisSession::run(const Words& words) { return (this->*row_of(words).run)(words); }
@@ -182,7 +205,45 @@ std::string RedisSession::refusal(const std::vector<Words>& commands) const {
 
 std::string RedisSession::write_refusal() const {
   if (!redis().master()) return "READONLY You can't write against a read only replica.";
-  return redis().fenced() ? "NOREPLICAS Not enough good replicas to write." : "";
+  return redis().fenced() ? kFencedError : "";
+}
+
+std::string RedisSession::obstacle(const Words& words) const {
+  if (!simulation_.obstacles) return {};
+  const Row& row = row_of(words);
+  const bool is_exec = words[0] == "EXEC", may_queue = (row.flags & kNotQueued) == 0;
+  const bool has_keys = row.first_key != 0 && may_queue;
+  unsigned flags = row.flags;
+  if (is_exec && transaction_) {
+    for (const Words& each : *transaction_) flags |= row_of(each).flags;
+  }
+  const bool writes = (flags & kWrites) != 0;
+  const std::tuple<Obstacle, bool, const char*> checks[] = {
+      {Obstacle::kExecRenamed, is_exec, kUnknownExecError},
+      {Obstacle::kMultiRevoked, words[0] == "MULTI",
+       "NOPERM this user has no permissions to run the 'multi' command"},
+      {Obstacle::kExecRevoked, is_exec,
+       "NOPERM this user has no permissions to run the 'exec' command"},
+      {Obstacle::kKeysRevoked, has_keys,
+       "NOPERM this user has no permissions to access one of the keys used as arguments"},
+      {Obstacle::kOutOfMemory, (writes && words[0] != "BLPOP") || (transaction_ && may_queue),
+       "OOM command not allowed when used memory > 'maxmemory'."},
+      {Obstacle::kFenced, writes, kFencedError},
+      {Obstacle::kLoading, (flags & kNeedsData) != 0, kLoadingError},
+      {Obstacle::kBusy, has_keys || is_exec,
+       "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE."},
+  };
+  for (const auto& [each, applies, error] : checks) {
+    if (applies && !error_if(each, words, error).empty()) return error;
+  }
+  return {};
+}
+
+std::string RedisSession::error_if(Obstacle obstacle, const Words& words,
+                                   std::string_view error) const {
+  if (!simulation_.obstacles || !simulation_.obstacles(obstacle, words)) return {};
+  simulation_.say(machine_, "refuses " + words[0] + " with " + std::string(error));
+  return *simulation_.obstacle_errors.emplace(error).first;
 }
 
 // --- between commands ----------------------------------------------------------------------------

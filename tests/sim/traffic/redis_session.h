@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "tests/sim/traffic/item_store.h"
+#include "tests/sim/traffic/obstacles.h"
 
 namespace azimuth::sim {
 
@@ -70,6 +71,11 @@ class RedisSession {
   std::string redirect(const std::vector<Words>& commands);
   std::string refusal(const std::vector<Words>& commands) const;
   std::string write_refusal() const;
+  std::string obstacle(const Words& words) const;
+  // Returns `error` if the command meets that obstacle.
+  std::string error_if(Obstacle obstacle, const Words& words, std::string_view error) const;
+  std::string reject(const Words& words, const std::string& error);
+  void note_queued(const Words& words);
 
   // --- commands, in redis_commands.cpp
   std::string run(const Words& words);
@@ -125,6 +131,7 @@ class RedisSession {
   Context context_;
   std::string name_, pushes_;
   std::optional<std::vector<Words>> transaction_;
+  std::vector<WriteId> queued_writes_;         // since MULTI, with the refused ones
   std::map<ItemStore::Key, WriteId> watched_;  // with their values
   std::optional<Blocked> blocked_;
   std::set<std::size_t> channels_, tracked_;  // items

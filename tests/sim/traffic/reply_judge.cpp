@@ -33,7 +33,6 @@ void ReplyJudge::on_request(const Request& request, bool alone) {
   for (const Step& step : request.steps) {
     if (step.write == 0 || request.kind == Request::Kind::kExec) continue;
     unanswered_.push_back(step.write);
-    if (request.kind == Request::Kind::kQueued) simulation_.ledger.on_queued(step.write);
     // Behind another request, it may run before the client has heard that one tell of a loss.
     if (alone && promises_.bound_ms == 0 && !promises_.order_by_key)
       simulation_.history.on_send(promises_.session, step.write);
@@ -83,7 +82,9 @@ bool ReplyJudge::take_error(const Request& request, std::string_view error) {
   if (request.kind == Request::Kind::kGiveToken && error.starts_with("ERR azimuth:")) return true;
   if (request.kind == Request::Kind::kTakeToken && error.starts_with("ERR azimuth: no token"))
     return simulation_.lacks_key_of(machine_, request.words[2]);
-  if (!says_not_run(error)) return false;
+  if (error == "ERR EXEC without MULTI")
+    return request.kind == Request::Kind::kExec && request.steps.empty();
+  if (!says_not_run(error) && !is_from_obstacle(simulation_, error)) return false;
   if (error.find("lost in a failover") != std::string_view::npos) take_notice();
   for (const Step& step : request.steps) {
     if (step.write != 0) simulation_.ledger.on_refused(machine_, step.write);
@@ -100,6 +101,10 @@ void ReplyJudge::take_notice() {
 }
 
 bool ReplyJudge::take_step(const Request& request, const Step& step, const resp::Value& reply) {
+  if (reply.is_error()) {  // EXEC checks the rights of each command again
+    if (step.write != 0) simulation_.ledger.on_refused(machine_, step.write);
+    return request.kind == Request::Kind::kExec && is_from_obstacle(simulation_, reply.text);
+  }
   if (step.write != 0) {
     if (reply.is_status("OK")) take_ack(step);
     return reply.is_status("OK");

@@ -33,7 +33,7 @@ std::string Request::text() const {
 std::vector<Request> Workload::batch(bool may_write) {
   Random& random = simulation_.random;
   std::vector<Request> requests;
-  for (auto left = random.chance(0.7) ? 1 : random.mostly_little(2, 16); left > 0; --left)
+  for (auto left = random.chance(pipelined_) ? random.mostly_little(2, 16) : 1; left > 0; --left)
     add_any(requests, may_write);
   return requests;
 }
@@ -50,18 +50,20 @@ void Workload::add_any(std::vector<Request>& batch, bool may_write) {
   const auto writes = [&](double chance) { return may_write && random.chance(chance); };
   const std::size_t key = any_key();
   const std::uint64_t which = random.below(100);
-  if (which < 80) {
+  if (which < 72) {
     batch.push_back({Kind::kSingle, {step_at(key, writes(0.3))}, {}});
-  } else if (which < 86) {
+  } else if (which < 77) {
     batch.push_back({Kind::kEcho, {}, {"ECHO", std::to_string(random.next())}});
-  } else if (which < 93) {
+  } else if (which < 84) {
     const bool sets = writes(0.3);
     const std::size_t other = (key + 1 + random.below(kKeys - 1)) % kKeys;
     batch.push_back(
         {sets ? Kind::kMset : Kind::kMget, {step_at(key, sets), step_at(other, sets)}, {}});
   } else {
-    const std::vector<Step> steps = {step_at(key, writes(0.7)),
-                                     step_at((key + kKeySlots) % kKeys, writes(0.5))};
+    std::vector<Step> steps = {step_at(key, writes(0.45))};
+    const std::size_t other = (key + kKeySlots) % kKeys;
+    if (random.chance(other == kLargeKey ? 0.4 : 0.9)) steps.push_back(step_at(other, writes(0.4)));
+    simulation_.ledger.on_transaction(steps);
     batch.push_back({Kind::kMulti, {}, {"MULTI"}});
     for (const Step& step : steps) batch.push_back({Kind::kQueued, {step}, {}});
     batch.push_back({Kind::kExec, steps, {"EXEC"}});

@@ -45,9 +45,11 @@ struct Request {
 // The requests of one client, which come back to the key that it wrote last.
 class Workload {
  public:
-  explicit Workload(Simulation& simulation) : simulation_(simulation) {}
+  // `pipelined`: the share of batches that are pipelines.
+  Workload(Simulation& simulation, double pipelined)
+      : simulation_(simulation), pipelined_(pipelined) {}
 
-  // Mostly one request, sometimes a pipeline of a dozen with transactions in it.
+  // One request or transaction, or a pipeline of up to 16.
   std::vector<Request> batch(bool may_write);
   // So many reads of about 100 kB each, behind a write that gives them something to read.
   std::vector<Request> large_reads(std::size_t count, bool may_write);
@@ -58,6 +60,7 @@ class Workload {
   Step step_at(std::size_t key, bool writes);
 
   Simulation& simulation_;
+  const double pipelined_;
   std::size_t last_key_ = 0;
 };
 

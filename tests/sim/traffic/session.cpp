@@ -10,6 +10,13 @@ namespace {
 constexpr unsigned kTokenUsesMax = 4;
 constexpr std::size_t kFloodReplies = 1500;
 
+// Redis has refused the MULTI at the front, so it runs the commands behind it one by one.
+void dissolve_transaction(std::deque<Request>& unanswered) {
+  auto each = unanswered.begin() + 1;
+  for (; each->kind == Request::Kind::kQueued; ++each) each->kind = Request::Kind::kSingle;
+  each->steps.clear();
+}
+
 }  // namespace
 
 // With its token, or as one that has seen nothing yet.
@@ -64,6 +71,8 @@ void Session::read_late(std::size_t replies, bool ever) {
 }
 
 bool Session::goes_on(const Request& request, const resp::Value& reply) {
+  if (request.kind == Request::Kind::kMulti && is_from_obstacle(simulation_, reply.text))
+    dissolve_transaction(connection_->unanswered);
   if (reply.is_error())
     return request.kind != Request::Kind::kSetting && request.kind != Request::Kind::kTakeToken;
   if (request.kind == Request::Kind::kSingle) served_at_ = simulation_.scheduler.now();

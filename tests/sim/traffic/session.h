@@ -28,7 +28,7 @@ class Session final : public Application {
   bool goes_on(const Request& request, const resp::Value& reply) override;
 
   const bool writes_;
-  Workload workload_{simulation_};
+  Workload workload_{simulation_, promises_.quorum ? 0.6 : 0.3};
   std::optional<ReplyJudge> judge_;  // of the present connection
   std::optional<std::string> token_;
   unsigned token_uses_ = 0;

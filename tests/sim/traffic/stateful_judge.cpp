@@ -67,7 +67,6 @@ void StatefulJudge::on_request(const Request& request, bool alone) {
     if (step.write == 0 || request.kind == Request::Kind::kExec) continue;
     unanswered_.push_back(step.write);
     unsettled_.push_back(step.write);
-    if (request.kind == Request::Kind::kQueued) simulation_.ledger.on_queued(step.write);
   }
   settle();
 }
@@ -141,7 +140,7 @@ bool StatefulJudge::take_error(const Request& request, std::string_view error) {
   if (error.starts_with("WRONGPASS ")) return logs_in(request) && !has_right_password(request);
   if (error.starts_with("NOSCRIPT ")) return request.words[0] == "EVALSHA";
   if (error.starts_with("ERR azimuth: there is no primary")) return request.words[0] == "AZIMUTH";
-  return says_not_run(error);
+  return says_not_run(error) || is_from_obstacle(simulation_, error);
 }
 
 void StatefulJudge::refuse(const Request& request) {

@@ -127,11 +127,11 @@ void StatefulSession::publish_directly(std::size_t channel) {
 
 void StatefulSession::add_any(Batch& batch) {
   const std::uint64_t which = random_.below(100);
-  if (which < 58) {
+  if (which < 52) {
     batch.push_back(command(any_slot()));
-  } else if (which < 66) {
+  } else if (which < 60) {
     batch.push_back(login());
-  } else if (which < 86) {
+  } else if (which < 80) {
     batch.push_back(setting());
   } else if (which < 93) {
     const std::size_t slot = any_slot();
@@ -158,13 +158,17 @@ void StatefulSession::add_last(Batch& batch) {
 void StatefulSession::add_transaction(Batch& batch, std::size_t slot) {
   Request exec = {Request::Kind::kExec, {}, {"EXEC"}};
   batch.push_back({Request::Kind::kMulti, {}, {"MULTI"}});
-  const bool runs_script = random_.chance(0.5);
-  for (Request each :
-       {write("SET", slot), runs_script ? script(slot) : write("RPUSH", kFirstList + slot)}) {
+  Batch commands = {about("GET", slot)};
+  if (habit_ != Habit::kAll || random_.chance(0.75)) {
+    commands = {write("SET", slot),
+                random_.chance(0.5) ? script(slot) : write("RPUSH", kFirstList + slot)};
+  }
+  for (Request& each : commands) {
     each.kind = Request::Kind::kQueued;
     exec.steps.push_back(each.steps[0]);
     batch.push_back(std::move(each));
   }
+  simulation_.ledger.on_transaction(exec.steps);
   batch.push_back(std::move(exec));
 }
 

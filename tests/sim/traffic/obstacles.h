@@ -1,0 +1,36 @@
+// Reasons for which the simulated servers refuse a command although their state is in order. Each
+// may begin or end between any two commands, so also inside a transaction that was sent whole.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace azimuth::sim {
+
+class Simulation;
+
+enum class Obstacle : std::uint8_t {
+  kBusy,  // with a script; only EXEC and commands with keys meet it
+  kOutOfMemory,
+  kExecRevoked,
+  kKeysRevoked,
+  kMultiRevoked,
+  kLoading,
+  kFenced,
+  kExecRenamed,  // the only refusal of EXEC that leaves the transaction open
+};
+
+// Whether this command meets that obstacle now.
+using Obstacles = std::function<bool(Obstacle, const std::vector<std::string>& command)>;
+
+// In half of the runs, obstacles come and go as long as `wanted` is true.
+// `revokes`: rights are among them.
+void draw_obstacles(Simulation& simulation, bool revokes, std::function<bool()> wanted);
+
+// Whether a server has given this error because of an obstacle.
+bool is_from_obstacle(const Simulation& simulation, std::string_view error);
+
+}  // namespace azimuth::sim
