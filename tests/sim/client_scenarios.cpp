@@ -307,6 +307,25 @@ void shared_transaction_is_refused(FrontWorld& world) {
   }
 }
 
+// Redis runs both transactions, and their replies are lost. Only the one that reads is repeated.
+void shared_transaction_is_lost(FrontWorld& world) {
+  std::deque<ScriptedClient> clients = transacting_clients(world);
+  const std::size_t primary = world.shards[0].primary();
+  const ScriptedClient::Command get_missing = {"GET", std::string(kKeyNames[1])};
+  clients[1].ask({get_missing});  // opens the connection for reads
+  world.network.cut(primary, 0, true);
+  pause_primary(world);
+  const ScriptedTransaction transaction(world);
+  clients[0].send(transaction.commands());
+  clients[1].send({{"MULTI"}, get_missing, {"EXEC"}});
+  world.pass(ms(30));
+  expect_staged(world, world.ledger.has_run(transaction.first.id), "the transaction runs");
+  world.tcp.cut_before_reply(0, {primary, kRedisPort});
+  world.network.heal();
+  expect_replies(world, clients[0], "+OK +QUEUED +QUEUED -UNCERTAIN");
+  expect_replies(world, clients[1], "+OK +QUEUED *1 $-1");
+}
+
 // Redis restarts without EXEC, after azimuth has seen that command succeed.
 void exec_is_renamed(FrontWorld& world) {
   std::deque<ScriptedClient> clients = transacting_clients(world);
@@ -317,7 +336,7 @@ void exec_is_renamed(FrontWorld& world) {
   world.watch_redis();
   world.pass(seconds_of(1));
   for (ScriptedClient& each : clients) each.ask({ScriptedWrite(world).set()});
-  expect_among_writes(world, clients, ScriptedTransaction(world), "+OK +QUEUED +QUEUED -ERR");
+  expect_among_writes(world, clients, ScriptedTransaction(world), "+OK +QUEUED +QUEUED -UNCERTAIN");
 }
 
 // --- over shards ---------------------------------------------------------------------------------
@@ -405,6 +424,7 @@ std::vector<Scenario> client_scenarios() {
       {"watch_follows_moved_transaction", 4, three_and_a_sidecar, watch_follows_moved_transaction},
       in_front("transactions_share_a_connection", Mode::kSingle, transactions_share_a_connection),
       in_front("shared_transaction_is_refused", Mode::kFollowing, shared_transaction_is_refused),
+      in_front("shared_transaction_is_lost", Mode::kSingle, shared_transaction_is_lost),
       in_front("exec_is_renamed", Mode::kSingle, exec_is_renamed),
       in_front("read_is_lost_while_slot_moves", Mode::kShards, read_is_lost_while_slot_moves),
       in_front("script_redirects_while_slot_moves", Mode::kShards,

@@ -82,6 +82,8 @@ constexpr auto kRows = std::to_array<Row>({
     {Defect::kLostLinkRepeats, "lost_link_repeats", "cluster", 3},
     {Defect::kHalfReplyKept, "half_reply_kept", "single", 1},
     {Defect::kUncertainAsUnsent, "uncertain_as_unsent", "single", 11},
+    {Defect::kSentBehindFirstTransaction, "sent_behind_first_transaction", "exec_is_renamed", 1},
+    {Defect::kTransactionRepeated, "transaction_repeated", "shared_transaction_is_lost", 1},
     {Defect::kOutputUnbounded, "output_unbounded", "single", 40},
     {Defect::kSentCallRepeats, "sent_call_repeats", "shards", 1},
     {Defect::kQueuedCountKept, "queued_count_kept", "shards", 1},
