@@ -144,7 +144,7 @@ struct PeerSettings {
   bool plaintext = false;
   Compression compression = Compression::kAuto;
   std::uint32_t compression_level_min = 1;
-  // These two apply between regions. Inside a region, each applies only if it was written.
+  // Inside a region, links save CPU before bytes unless these two were written (proxy/peer).
   std::uint32_t compression_level_max = 6;
   std::uint32_t compression_delay_ms = 5;
   std::optional<std::uint32_t> written_level_max, written_delay_ms;

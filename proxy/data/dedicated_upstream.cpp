@@ -318,8 +318,8 @@ void DedicatedUpstream::begin_reply(char type) {
   while (queue_.front_is(Topic::kSubscribe) && (type != '-' || queue_.front().confirmed)) {
     finish_subscribe();
   }
-  if (type == '-' && !queue_.empty() && queue_.front().opens_transaction()) on_multi_refused();
-  if (closed()) return;
+  if (quorum_.asking() && runs_without_multi(type) && !queue_.front().refused)
+    queue_.front().quorum = true;
   const bool execs = queue_.front_is(Topic::kExec);
   // A connection with other state may have another user by now.
   if (execs && type == '*' && !tainted_)
@@ -328,20 +328,21 @@ void DedicatedUpstream::begin_reply(char type) {
   plan_front(type, queue_.front_is(Topic::kBlocking) && !wait_.trusted());
 }
 
-// The commands behind it run at once, so their replies need the quorum that was meant for EXEC
-// (I3). They are withheld behind this one if that question has been asked. Otherwise nobody may see
-// them.
-void DedicatedUpstream::on_multi_refused() {
-  Client* const client = owner();
-  if (client == nullptr || !backend_.wants_quorum(*client) || client->owed.count() == 1) return;
-  if (!quorum_.asking() || queue_.front().refused) return backend_.losses().end(*client);
-  queue_.front().quorum = true;
+// Whether this reply refuses the MULTI of a `quorum` client, whose next commands have thus run one
+// by one. Their replies need the quorum that was meant for EXEC (I3). If that question has been
+// asked, they are withheld behind this reply. Otherwise the client is disconnected.
+bool DedicatedUpstream::runs_without_multi(char reply_type) {
+  if (reply_type != '-' || queue_.empty() || !queue_.front().opens_transaction()) return false;
+  const Client* const client = owner();
+  return client != nullptr && backend_.wants_quorum(*client) && client->owed.count() > 1;
 }
 
 void DedicatedUpstream::finish_reply() {
   const Entry& entry = queue_.front();
   if (entry.topic == Topic::kBlocking && intake_.kept().starts_with(kUnblockedReply))
     return on_unblocked();
+  if (intake_.fate() != Fate::kWithhold && runs_without_multi(intake_.type()))
+    return backend_.losses().end(*owner());
   if (entry.opens_transaction() && entry.refused && std::exchange(one_at_a_time_, false))
     mark_dirty();
   if (!entry.injected && !is_kept(intake_.fate())) {

@@ -162,7 +162,7 @@ class DedicatedUpstream final : public Upstream {
   void finish_subscribe();
   void end_pubsub(size_t from_index);
   void pass_on_count(const std::optional<Reply>& reply);
-  void on_multi_refused();
+  bool runs_without_multi(char reply_type);
   void end_loan();
   void unblock();
   void ask_last_entries(std::string_view xread);

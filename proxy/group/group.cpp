@@ -414,7 +414,8 @@ void Group::on_tick() {
   const Instant now = clock_now();
   if (gossip_.next_wakeup() <= now) gossip_.on_tick(now, random());
   if (!has_left() && leadership_.next_wakeup() <= now) {
-    if (leads_steadily()) share_facts(now);  // so that a renewal carries Redis's latest offset
+    // A renewal or a candidacy must carry Redis's latest offset, for which no turn may have run.
+    if (leads_steadily() || !published_.leading) share_facts(now);
     leadership_.on_tick(now, random());
   }
   if (seeds_.on_tick(now, gossip_.nodes().empty())) gossip_.set_seeds(seeds_.addresses());

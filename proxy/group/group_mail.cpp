@@ -20,7 +20,7 @@ void Group::start_redis(const TlsContexts& tls) {
   RedisControl::Hooks hooks;
   // A busy primary's offset grows thousands of times a second, and only a hand-over waits for it
   // in a turn. A `quorum` write learns of it through on_applied().
-  // A replica in sync needs no turn for its offset: on_message() takes it before each answer.
+  // A replica in sync needs no turn for its offset: on_message() and on_tick() fetch it.
   hooks.on_facts = [this](bool only_offset) {
     if (only_offset && leads_steadily()) return turns_.run_soon();
     const bool in_sync = !published_.leading && published_.leader_ready && gossip_.self().readable;
@@ -58,7 +58,7 @@ void Group::on_applied(std::string_view replid, std::uint64_t offset) {
 void Group::announce() {
   catch_up();
   announcer_.on_tick(*topology_, lease_.holds(published_.epoch));
-  // The turn for a batch's offset would otherwise wake this thread once more.
+  // A batch that was just read has scheduled a turn. Running it now saves a wake-up.
   redis_.control().tap_batching() ? turns_.run() : pace_tap(clock_now());
 }
 
@@ -66,7 +66,8 @@ void Group::catch_up() {
   if (redis_.started()) redis_.control().catch_up();
 }
 
-// Whether anything must hear of each write at once. Timers and messages call catch_up() instead.
+// Whether anything must hear of each write at once. Whatever needs the offset only now and
+// then calls catch_up() instead.
 bool Group::is_offset_awaited(Instant now) const {
   if (!published_.leading)
     return !published_.leader_ready || reading_workers_ != 0 || copies_.asked(now);

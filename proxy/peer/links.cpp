@@ -251,7 +251,8 @@ void Links::flush() {
   if (host_ != nullptr) host_->flush();
   // A link that dies here tells nobody before the next turn, so the list does not grow.
   for (Link* link : dirty_) link->flush();
-  for (Link* held : waiting_) held->flush();  // a reply of this turn may have ended the wait
+  // A reply of this turn may have ended a wait. A link that waits on is in the list already.
+  for (Link* held : waiting_) held->flush();
   dirty_.clear();
   if (!buried_links_.empty()) std::erase_if(waiting_, [](Link* link) { return link->dead(); });
   buried_links_.clear();

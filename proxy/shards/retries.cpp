@@ -44,8 +44,9 @@ bool is_refusal(std::string_view reply) {
          (transient != Transient::kNone && transient != Transient::kNoReplicas);
 }
 
-// Whether a server's refusal shows that the `doubted` one before it was the server's too. MOVED is
-// final, and ASK turns into MOVED when the move ends. Any refusal may follow the other kinds.
+// Whether a server's refusal shows that the `doubted` one before it was the server's too. A
+// redirect must be repeated, but ASK turns into MOVED when the move ends. Any refusal confirms the
+// other kinds.
 bool confirms(std::string_view refusal, std::string_view doubted) {
   const Redirect first = redirect_of(doubted), second = redirect_of(refusal);
   if (first.kind == Redirect::Kind::kNone || refusal == doubted) return true;

@@ -93,7 +93,9 @@ void RedisSocket::read() {
     if (n == -EAGAIN) return;
     if (n <= 0) return lost(n);
     hooks_.on_bytes({bytes.data(), static_cast<std::size_t>(n)});
-    if (static_cast<std::size_t>(n) < bytes.size()) return;
+    // A read of TLS also stops short after many small records.
+    if (static_cast<std::size_t>(n) < bytes.size() && (!connected_ || socket_->tls() == nullptr))
+      return;
   }
 }
 

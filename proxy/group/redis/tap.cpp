@@ -17,7 +17,8 @@ constexpr Duration kAckInterval = milliseconds(300);
 constexpr Duration kStartInterval = milliseconds(20);
 // Slower writes gain too little from batches to pay for the timer.
 constexpr Duration kBatchGapMax = milliseconds(2);
-// Longer than the announcer's tick, whose wake-ups then read all batches (replication/proofs.h).
+// Longer than the announcer's default tick, whose wake-ups then read all batches
+// (replication/proofs.h).
 constexpr std::uint64_t kBatchMs = 10;
 // Far less than a socket holds, so that the stream never backs up into Redis.
 constexpr int kBatchBytes = 16 * kKiB;
