@@ -68,6 +68,10 @@ Group::Hooks GroupWiring::group_hooks() {
   hooks.on_write_delay = [this](std::uint32_t delay_us) {
     process_.post_to_workers([delay_us](Worker& each) { each.backend().pace().set_own(delay_us); });
   };
+  hooks.allow_batches = [this, told = false](bool allowed) mutable {
+    if (std::exchange(told, allowed) == allowed) return;
+    process_.post_to_workers([allowed](Worker& each) { each.peers().allow_batches(allowed); });
+  };
   hooks.on_proof = [this](Instant asked, Position position) {
     process_.post_to_workers(
         [=](Worker& each) { each.backend().replica().on_proof(asked, position); });

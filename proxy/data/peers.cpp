@@ -117,7 +117,13 @@ void Peers::pass_on_floor(Position floor) {
   if (relays_) relays_->raise_floor(floor, worker_.process().applied.of(floor.epoch));
 }
 
+void Peers::allow_batches(bool allowed) {
+  batches_allowed_ = allowed;
+  if (tunnel_) tunnel_->allow_batches(allowed);
+}
+
 void Peers::on_tick() {
+  allow_batches(batches_allowed_);  // the tunnel may be new
   if (relays_) relays_->on_tick();
   if (tunnel_) tunnel_->accept_again();
   std::erase_if(askers_, [](const auto& each) { return each.use_count() == 1; });

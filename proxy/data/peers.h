@@ -48,6 +48,10 @@ class Peers {
   void prepare_for_successor();
   // The local replica lacks an offset that the primary's node has announced.
   void pass_on_floor(Position floor);
+  // See Relays::has_readers().
+  bool has_readers() const { return relays_ && relays_->has_readers(); }
+  // See TunnelListener::allow_batches(). It also holds for later tunnels.
+  void allow_batches(bool allowed);
   void on_tick();
   void close();
 
@@ -61,6 +65,7 @@ class Peers {
   std::unique_ptr<TunnelListener> tunnel_;
   CommandPipes command_pipes_;
   uint64_t prepared_ms_ = 0;
+  bool batches_allowed_ = false;
 };
 
 }  // namespace azimuth

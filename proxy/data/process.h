@@ -91,8 +91,8 @@ struct Process {
   std::function<void(unsigned worker, uint64_t hand_over)> worker_quiet;
   // `quorum` writes are waiting: the voters should report their progress without delay.
   std::function<void()> await_copies;
-  // A worker's clients have begun, or ceased, to read at replicas. Meanwhile `applied` must follow
-  // each write without delay.
+  // A worker's clients, or other nodes through it, have begun or ceased to read at the replica.
+  // Meanwhile the replica and `applied` must follow each write without delay.
   std::function<void(bool begun)> on_reading;
   // News of a replication tunnel that ends at the local Redis.
   std::function<void(unsigned worker, CopyNews news)> on_copy;

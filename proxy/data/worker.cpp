@@ -55,7 +55,7 @@ void Worker::end_turn() {
   if (backend_.holding()) backend_.check_quiet();
   if (backend_.succession().announces()) backend_.succession().check_ready();
   if (Links* const links = peers_.links()) links->flush();
-  if (process_.on_reading && reading_ != backend_.replica().awake()) {
+  if (process_.on_reading && reading_ != (backend_.replica().awake() || peers_.has_readers())) {
     reading_ = !reading_;
     process_.on_reading(reading_);
   }

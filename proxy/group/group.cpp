@@ -151,7 +151,7 @@ void Group::run_round(Instant now) {
   topology_stale_ |= merges_.news().tails() != topology_->merged;
   publish(now);
   apply_back_pressure(now);
-  pace_tap(now);
+  decide_batches(now);
 }
 
 // Passes the state of the local Redis to leadership, and updates this node's gossip record.

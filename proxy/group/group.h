@@ -72,6 +72,8 @@ class Group {
     std::function<void()> on_news;
     // On the leader: how long to delay each write, because a replica is lagging.
     std::function<void(std::uint32_t delay_us)> on_write_delay;
+    // Whether the local replica may get its writes in batches. Also called if that is unchanged.
+    std::function<void(bool allowed)> allow_batches = [](bool) {};
     // On the leader: the nodes that should get their full copy from a nearer member instead.
     std::function<void(const std::set<std::string>& nodes)> on_elsewhere;
     // Opens the tunnel port for `epoch` and closes all others (0: all). Reply by on_tunnel_port().
@@ -118,7 +120,7 @@ class Group {
   bool is_short_of_replicas() const;
   // Asks the voters to report their offsets at once, because `quorum` writes are waiting here.
   void await_copies();
-  // A worker's clients have begun, or ceased, to read at replicas.
+  // Reads at the replica have begun, or ceased, at one worker.
   void on_reading(bool begun);
   // Call during a hand-over (the topology says `holding`) once no worker has a write in flight.
   void on_drained();
@@ -256,7 +258,7 @@ class Group {
   void announce();
   void catch_up();
   bool is_offset_awaited(Instant now) const;
-  void pace_tap(Instant now);
+  void decide_batches(Instant now);
   void on_gossip_event(Instant now, const GossipOutbox::Event& event);
   void watch_ports(Instant now);
 

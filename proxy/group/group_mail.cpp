@@ -59,7 +59,7 @@ void Group::announce() {
   catch_up();
   announcer_.on_tick(*topology_, lease_.holds(published_.epoch));
   // A batch that was just read has scheduled a turn. Running it now saves a wake-up.
-  redis_.control().tap_batching() ? turns_.run() : pace_tap(clock_now());
+  redis_.control().tap_batching() ? turns_.run() : decide_batches(clock_now());
 }
 
 void Group::catch_up() {
@@ -75,13 +75,16 @@ bool Group::is_offset_awaited(Instant now) const {
          published_.quorum_copies <= 1;
 }
 
-void Group::pace_tap(Instant now) {
-  if (redis_.started()) redis_.control().allow_tap_batches(!is_offset_awaited(now));
+void Group::decide_batches(Instant now) {
+  if (!redis_.started()) return;
+  const bool allowed = !is_offset_awaited(now);
+  redis_.control().allow_tap_batches(allowed);
+  hooks_.allow_batches(allowed && !published_.leading);
 }
 
 void Group::on_reading(bool begun) {
   reading_workers_ += begun ? 1 : -1;
-  pace_tap(clock_now());
+  decide_batches(clock_now());
 }
 
 void Group::on_tunnel_port(std::uint64_t epoch, std::uint16_t port) {
@@ -154,7 +157,7 @@ void Group::on_envelope(Instant now, std::string_view from, const Envelope& enve
       break;
     case DatagramKind::kLeadership:
       catch_up();  // this may run a turn, which outdates `now`
-      if (!on_message(clock_now(), from, envelope)) return pace_tap(now);
+      if (!on_message(clock_now(), from, envelope)) return decide_batches(now);
       break;
     case DatagramKind::kMerge:
       merges_.on_message(now, envelope.body);

@@ -6,13 +6,10 @@
 
 #include "proxy/base/clock.h"
 #include "proxy/peer/links.h"
+#include "proxy/peer/relay_sync.h"
 
 namespace azimuth {
 namespace {
-
-// What the primary's Redis says at the end of its stream where somebody waits for copies of what
-// stands before it: that is not held back. (Where it is cut in two, it goes with the delay.)
-constexpr std::string_view kAsksForAck = "\r\nGETACK\r\n";
 
 // Frames that keep an idle link alive are no use of it.
 constexpr std::size_t kHeartbeatBytesMax = 64;
@@ -97,7 +94,7 @@ void LinkPacking::note(StreamKind kind, std::uint64_t now_ms, std::string_view p
   delay_.note(now_ms, taken);
   // What is as long as a batch does not wait in any case.
   if (urgent_ || taken >= kPackBatchBytes) return;
-  urgent_ = plain.substr(plain.size() - taken).find(kAsksForAck) != std::string_view::npos;
+  urgent_ = asks_for_ack(plain.substr(plain.size() - taken));
 }
 
 bool LinkPacking::holds_back(std::uint64_t now_ms, const KindBytes& turn, std::size_t bytes,

@@ -126,6 +126,9 @@ class Relays::Relay final : public Pipe, private StampListener {
 
   // Until PSYNC everything passes; that waits for the judgement, and for its turn.
   void on_stream_data(const BlockRef& block, std::string_view bytes) override {
+    constexpr std::uint64_t kReadersStayMs = 2000;
+    if (kind == StreamKind::kReads)
+      owner_.reads_.active_until_ms = uv_now(owner_.loop_) + kReadersStayMs;
     if (!sync_) return queue(block, bytes);
     if (sync_->through()) return pass(bytes);
     pass(sync_->on_replica(bytes));

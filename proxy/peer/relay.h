@@ -127,6 +127,8 @@ class Relays final : public StreamHost {
   void refuse(StreamKind kind, std::uint64_t epoch);
   // While set, the lease counts as missing: Redis may still be fenced, or have another history.
   void set_lapsed(bool lapsed) { lead_.lapsed = lapsed; }
+  // Other nodes have lately read at the local replica, or replicate from it.
+  bool has_readers() const { return tunnels_ != 0 || uv_now(loop_) < reads_.active_until_ms; }
   // At most so many, tunnels apart.
   void set_most(std::size_t relays) { most_ = relays; }
   // The machine of the local Redis is gone without a word: as if that had closed them all.
@@ -158,6 +160,7 @@ class Relays final : public StreamHost {
   struct {
     std::uint64_t epoch = 0;
     bool detached = false, vacant = false;
+    std::uint64_t active_until_ms = 0;
     Position floor;  // see raise_floor()
     // Others never hear of an epoch whose winner was not promoted.
     bool serves(std::uint64_t asked) const {

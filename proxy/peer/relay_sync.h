@@ -22,6 +22,12 @@ namespace azimuth {
 // Of progress, at most so often.
 inline constexpr std::uint64_t kSyncNewsEveryMs = 500;
 
+// Whether these bytes of replication show that a WAIT at the primary is waiting for them. A request
+// that is cut in two is missed.
+inline bool asks_for_ack(std::string_view bytes) {
+  return bytes.find("\r\nGETACK\r\n") != std::string_view::npos;
+}
+
 // What becomes of a tunnel at the primary's side.
 struct CopyNews {
   enum class Kind : std::uint8_t {

@@ -12,6 +12,9 @@ namespace azimuth {
 namespace {
 
 constexpr unsigned kNotesPerSecondMax = 20;
+// Shorter than the age of an announced offset, so that a healthy replica never lacks that.
+constexpr std::uint64_t kTunnelBatchMs = 3;
+constexpr std::size_t kTunnelBatchBytes = 16 * kKiB;
 constexpr const char* kGivenUp =
     "its own Redis gave it up; that one's log says why, for example that its disk is full";
 
@@ -53,6 +56,7 @@ class TunnelListener::Tunnel final : public Pipe {
       watch(released);
     }
     queue(block, bytes.substr(0, n));
+    if (!watched_ || !port_.joins_batch(bytes)) port_.write_batch();
     watch(bytes.substr(0, n));
     if (gate_->verdict() != SyncVerdict::kRefused) return;
     const std::string why = gate_->why();
@@ -78,6 +82,7 @@ class TunnelListener::Tunnel final : public Pipe {
 
  private:
   bool may_write() override { return !port_.cut_; }
+  void on_queued() override {}  // on_stream_data() decides when to write
   void on_connected() override { port_.begin_all(); }
   void on_not_connected(const Wire& wire) override {
     const std::string& fault = wire.tls()->fault();
@@ -188,6 +193,7 @@ Result<std::uint16_t> TunnelListener::open(std::shared_ptr<const TlsContext> tls
   tls_ = std::move(tls);
   socket_.open(links_.loop(), fd, [this](int accepted) { on_accept(accepted); });
   retry_timer_.open(links_.loop(), [this] { begin_all(); });
+  batch_.timer.open(links_.loop(), [this] { write_batch(); });
   return local_address(fd).port();
 }
 
@@ -240,13 +246,37 @@ void TunnelListener::set_release(const ServerRelease& release) {
   begin_all();
 }
 
+void TunnelListener::allow_batches(bool allowed) {
+  if (std::exchange(batch_.allowed, allowed) && !allowed) write_batch();
+}
+
+// The next bytes normally end a batch that is due. The timer only ends the last one.
+bool TunnelListener::joins_batch(std::string_view bytes) {
+  const std::uint64_t now_ms = links_.now_ms();
+  const bool quick = now_ms - std::exchange(batch_.last_ms, now_ms) < kTunnelBatchMs;
+  if (batch_.bytes == 0) batch_.first_ms = now_ms;
+  batch_.bytes += bytes.size();
+  const bool due = now_ms - batch_.first_ms >= kTunnelBatchMs || batch_.bytes >= kTunnelBatchBytes;
+  if (!batch_.allowed || !quick || due || asks_for_ack(bytes)) return false;
+  batch_.timer.start_within(kTunnelBatchMs + 1);
+  return true;
+}
+
+void TunnelListener::write_batch() {
+  batch_.bytes = 0;
+  batch_.timer.stop();
+  for (const auto& each : tunnels_) each->flush();  // which ends none before cut()
+}
+
 void TunnelListener::end_all() {
   while (tunnels_.size() != 0) (*tunnels_.begin())->call_off();
 }
 
 void TunnelListener::cut() {
   if (cut_) return;
+  write_batch();
   cut_ = true;
+  batch_.timer.close();
   socket_.close();
   retry_timer_.close();
   end_all();

@@ -57,6 +57,9 @@ class TunnelListener {
   void set_release(const ServerRelease& release);
   // Where it could accept nothing, for want of descriptors, it tries again.
   void accept_again();
+  // Whether small writes that come in quick succession may gather for up to 4 ms, so that Redis
+  // wakes once for all of them. If not, those that have gathered are written now.
+  void allow_batches(bool allowed);
   // Closes everything at once; accepts nothing any more.
   void cut();
 
@@ -69,6 +72,8 @@ class TunnelListener {
   class Tunnel;
   void on_accept(int fd);
   void end_all();
+  bool joins_batch(std::string_view bytes);
+  void write_batch();
   // Those that are held go on, as soon as they may.
   void begin_all();
 
@@ -84,6 +89,12 @@ class TunnelListener {
   TlsRefusalLog tls_refusals_;
   CopyRetry retry_;
   Timer retry_timer_;
+  struct {
+    bool allowed = false;
+    std::size_t bytes = 0;
+    std::uint64_t first_ms = 0, last_ms = 0;  // when its first bytes came, and when any last did
+    Timer timer;
+  } batch_;
   std::mt19937_64 random_{std::random_device{}()};
   SocketAddress source_;
   std::string node_;

@@ -53,6 +53,27 @@ def writes_that_nobody_reads_do_not_each_wake_the_control_threads(stage):
 
 
 @only_azimuth
+def a_replica_gets_writes_in_batches_only_while_nobody_waits_for_them(stage):
+    """Judged by how often its Redis reads. Writes that come far apart form no batch, so a busy machine tries again."""
+    with Cluster(stage) as cluster:
+        primary = cluster.wait_whole()
+        node = next(each for each in cluster.nodes if each is not primary)
+        with primary.client() as writer, node.client() as reader, node.redis.connect() as replica:
+            def socket_reads():
+                return int(re.search(rb"total_reads_processed:(\d+)", replica.cmd("INFO", "stats"))[1])
+
+            def reads_for_writes():
+                before = socket_reads()
+                last = [writer.cmd("INCR", "n") for _ in range(30)][-1]
+                taken = socket_reads() - before
+                wait_until(lambda: replica.cmd("GET", "n") == b"%d" % last, what="the last batch arrives")
+                return taken
+
+            wait_until(lambda: reads_for_writes() < 12, what="batches")
+            wait_until(lambda: reader.cmd("GET", "n") and reads_for_writes() > 18, what="single writes for a reader")
+
+
+@only_azimuth
 def i4_a_pipeline_of_write_and_read_returns_what_it_wrote(stage):
     with Cluster(stage) as cluster:
         cluster.wait_whole()

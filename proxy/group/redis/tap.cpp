@@ -16,7 +16,7 @@ namespace {
 constexpr Duration kAckInterval = milliseconds(300);
 constexpr Duration kStartInterval = milliseconds(20);
 // Slower writes gain too little from batches to pay for the timer.
-constexpr Duration kBatchGapMax = milliseconds(2);
+constexpr Duration kBatchGapMax = milliseconds(4);
 // Longer than the announcer's default tick, whose wake-ups then read all batches
 // (replication/proofs.h).
 constexpr std::uint64_t kBatchMs = 10;
