@@ -283,6 +283,7 @@ bool OutputBufferLimit::admits(Client& client) {
 void OutputBufferLimit::on_released(const Client& client) {
   if (client.output_size() <= kClientOutputHighBytes) return;
   slow_.try_emplace(client.self.index, Slow{client.self, now_ms()}).first->second.sends = true;
+  if (!timer_.running()) timer_.start(kStandsStillMs, kStandsStillMs);
 }
 
 void OutputBufferLimit::resume_reading(Client& client) const {

@@ -290,7 +290,8 @@ void Upstream::renew_login() {
 void Upstream::hold() {
   if (hand_over_.held() || traits_.at_replica) return;
   hand_over_.hold(worker_.now_ms());
-  hand_over_.find_fence(quorum_, unfinished().any());
+  // A question that is due must stand in front of the fence, and flush() asks it first.
+  if (!quorum_.due() || !ready()) hand_over_.find_fence(quorum_, unfinished().any());
   mark_dirty();
 }
 

@@ -12,7 +12,7 @@ namespace azimuth {
 namespace {
 
 constexpr unsigned kNotesPerSecondMax = 20;
-// Shorter than the age of an announced offset, so that a healthy replica never lacks that.
+// Shorter than the age of an announced offset, so that batches alone do not make a replica lag.
 constexpr std::uint64_t kTunnelBatchMs = 3;
 constexpr std::size_t kTunnelBatchBytes = 16 * kKiB;
 constexpr const char* kGivenUp =
@@ -45,6 +45,7 @@ class TunnelListener::Tunnel final : public Pipe {
   }
   void call_off() {
     called_off_ = true;
+    if (!port_.cut_) flush();
     finish(StreamEnd::kDone);
   }
 
