@@ -344,22 +344,25 @@ def hold_back_for_many_writes(cluster, load):
 
 
 def find_out(stage, guarantees, judge=broken_in, workers=1, **options):
-    """Lets replicas lag until `judge` has seen each of the guarantees broken. A busy machine needs several histories."""
+    """Lets replicas lag until `judge` has seen each of the guarantees broken. A busy machine needs several histories.
+    Inside a region, announced offsets hide a lag after 20 ms, in which a slow client may not take two steps. So the later
+    histories have a region for each node."""
     missing = set(guarantees)
-    with Cluster(stage, workers=workers) as cluster:
-        for _ in range(8):
-            with cluster.wait_whole().client() as client:
-                assert client.cmd("FLUSHALL") == "OK"
-            cluster.wait_same_data()
-            with Load(stage, cluster.nodes, **options) as load:
-                lag(stage, cluster, load)
-                if STALENESS_WRITES in missing:
-                    hold_back_for_many_writes(cluster, load)
-                history = load.stop()
-            missing -= (found := set(judge(history)))
-            print(f"       found: {sorted(found)}; {summary(history)}", flush=True)
-            if not missing:
-                return
+    for regions, histories in ((False, 3), (True, 5)):
+        with Cluster(stage, workers=workers, regions=regions) as cluster:
+            for _ in range(histories):
+                with cluster.wait_whole().client() as client:
+                    assert client.cmd("FLUSHALL") == "OK"
+                cluster.wait_same_data()
+                with Load(stage, cluster.nodes, **options) as load:
+                    lag(stage, cluster, load)
+                    if STALENESS_WRITES in missing:
+                        hold_back_for_many_writes(cluster, load)
+                    history = load.stop()
+                missing -= (found := set(judge(history)))
+                print(f"       found: {sorted(found)}; {summary(history)}", flush=True)
+                if not missing:
+                    return
     staged(not missing, f"lag was injected, and {missing} was never broken")
 
 
