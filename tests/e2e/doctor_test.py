@@ -290,7 +290,8 @@ def an_outage_comes_first_everywhere_and_its_advice_works(stage: Stage) -> None:
         lost = [node for node in cluster.nodes if node is not last]
         for node in lost:
             node.kill()
-        wait_until(lambda: "no majority" in str(document(last, "now")["notes"][:1]), 60, "the outage")
+        wait_until(lambda: re.search("no majority.*no word from", str(document(last, "now")["notes"][:1])), 60,
+                   "the outage, with the voters that are missing")
         for words in (["status"], ["doctor"], ["top", "--once"]):
             said = " ".join(said_by(stage, *words, "--config", last.file)[1].split())
             assert re.search(r"Clients (are not served|get only).*no majority.*o do: start azimuth at", said), said
