@@ -1,11 +1,12 @@
 """What tests of reads at replicas have in common: where a read goes, and how a write gets lost."""
 import contextlib
+import re
 import time
 import os
 import signal
 from collections.abc import Callable
 
-from harness import Late, promptly, wait_until
+from harness import Late, promptly, staged, wait_until
 from holding import HOLD_MS
 from resp import Client, Closed
 
@@ -33,6 +34,20 @@ def replicas_of(cluster, primary):
     return [node for node in cluster.members() if node is not primary]
 
 
+def unpause_replica(direct: Client) -> None:
+    """Redis 7.0 has a fault of its own: if a paused replica's link closes in the same turn as the pause ends, it keeps
+    the postponed command's flag, and applies nothing ever again although it reconnects. No test can go on from there."""
+    def link_and_offset(*then: list[str]) -> tuple[bytes, list[bytes]]:
+        link, info, *_ = direct.pipeline(["CLIENT", "LIST", "TYPE", "master"], ["INFO", "replication"], *then)
+        return (link, re.findall(rb"slave_repl_offset:\d+", info)) if isinstance(link, bytes) else (b"", [])
+
+    for _ in range(3):  # a server that was stopped needs some turns to read what has gathered
+        direct.cmd("PING")
+    (link, offset), (link_now, offset_now) = link_and_offset(["CLIENT", "UNPAUSE"]), link_and_offset()
+    same_link = link.partition(b" fd=")[0] == link_now.partition(b" fd=")[0]
+    staged(b"flags=Mb" not in link or same_link or offset != offset_now, "a replica lost its link as its pause ended")
+
+
 @contextlib.contextmanager
 def lagging(*servers):
     """These servers answer reads, and apply no write."""
@@ -40,7 +55,7 @@ def lagging(*servers):
         for server in servers:
             direct = stack.enter_context(server.connect())
             assert direct.cmd("CLIENT", "PAUSE", 60_000, "WRITE") == "OK"
-            stack.callback(direct.cmd, "CLIENT", "UNPAUSE")
+            stack.callback(unpause_replica, direct)
         yield
 
 
