@@ -283,7 +283,9 @@ void RedisPilot::leave(Instant now) {
   }
   // The fence stays: without its azimuth this Redis must not become a second primary.
   const bool is_fenced = fenced() && fence_sent_ != kLeadingCount;
-  const bool spared = spares();
+  // A Redis that azimuth has fenced and made a replica, as of a takeover's source, is no longer the
+  // server that it found.
+  const bool spared = spares() && !(fence_moved_ && is_fenced && known_.role != RedisRole::kMaster);
   if (spared && fence_moved_ && found_fence_) set_fence(now, *found_fence_);
   if (!spared && !is_fenced && is_supported()) set_fence(now, kFencedCount);
   for (PilotSettings::Change& change : settings_.former()) {

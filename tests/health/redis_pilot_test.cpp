@@ -643,6 +643,21 @@ TEST_CASE("settings: changed once, told, and given back on leaving") {
   CHECK_FALSE(s.out.want_tap);
 }
 
+TEST_CASE("I2: a Redis that was made a replica is left fenced, also before it is adopted") {
+  Story s;
+  s.pass(0);
+  s.pilot.on_tunnel_port(s.now, {3, 1234});
+  s.order(OrderKind::kFollow, 3, "source", "A");
+  s.pass(1000);
+  REQUIRE(s.sent("REPLICAOF 127.0.0.1 1234"));
+  s.pilot.set_order(s.now, {OrderKind::kFence, 0, {}, {}, true});
+  s.pass(1000);
+  s.pilot.leave(s.now);
+  s.settle();
+  CHECK(s.pilot.left());
+  CHECK(s.redis.config["min-replicas-to-write"] == "999999");
+}
+
 TEST_CASE("copies over two connections are turned off before the first one is asked for") {
   for (const std::string name : {"repl-rdb-channel", "dual-channel-replication-enabled"}) {
     Story s;
