@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "proxy/redis/handshake.h"
 #include "session/own_command.h"
 #include "session/replication_info.h"
 #include "session/reply_framer.h"
@@ -38,14 +39,7 @@ void ClientWait::prepare(std::span<const std::string_view> args, int protocol, u
 }
 
 void ClientWait::on_version(std::string_view hello) {
-  ReplyReader reader(hello);
-  ReplyElement element;
-  std::string_view server, version;
-  while (reader.next(element)) {
-    if (element.text == "server" && reader.next(element)) server = element.text;
-    if (element.text == "version" && reader.next(element)) version = element.text;
-  }
-  wait_.trusted = server == "redis" && (version.starts_with("6.") || version.starts_with("7.0."));
+  wait_.trusted = read_server_hello(hello).wait_covers_stream;
 }
 
 void ClientWait::on_mark(std::string_view answer) {

@@ -11,22 +11,21 @@
 #include "session/replication_info.h"
 
 namespace azimuth {
-namespace {
 
 ServerHello read_server_hello(std::string_view reply) {
   ReplyReader reader(reply);
   ReplyElement element;
-  std::string_view version, mode;
+  std::string_view server, version, mode;
   uint64_t id = 0;
   while (reader.next(element) && element.text != "modules") {
+    if (element.text == "server" && reader.next(element)) server = element.text;
     if (element.text == "version" && reader.next(element)) version = element.text;
     if (element.text == "mode" && reader.next(element)) mode = element.text;
     if (element.text == "id" && reader.next(element)) id = static_cast<uint64_t>(element.integer);
   }
-  return {id, mode == "standalone" && !version.empty() && !version.starts_with("6.0.")};
+  return {id, mode == "standalone" && !version.empty() && !version.starts_with("6.0."),
+          server == "redis" && (version.starts_with("6.") || version.starts_with("7.0."))};
 }
-
-}  // namespace
 
 Greeting greeting_of(std::string_view reply) {
   if (!reply.starts_with('-')) return Greeting::kAccepted;

@@ -88,7 +88,10 @@ struct ServerHello {
   // It answers every EXEC that it refuses with -EXECABORT, and ends the transaction. Early releases
   // of Redis 6.0 leave the transaction open, and in cluster mode there are other errors.
   bool aborts_refused_exec = false;
+  // Any command in front of WAIT makes it cover the whole stream, as up to Redis 7.0.
+  bool wait_covers_stream = false;
 };
+ServerHello read_server_hello(std::string_view reply);
 
 class Handshake {
  public:
