@@ -252,12 +252,10 @@ void DedicatedUpstream::carry_over(Client& client) {
   if (owner() == nullptr) return;
   bool open = transaction_is_open(client.session, rest);
   if (open && !begun.empty()) {
-    // If the new primary refuses MULTI, the commands behind it must not run.
     std::vector<Salvaged> again;
     again.reserve(begun.size());
     for (const Reply& each : begun) again.push_back({each.entry, each.request});
     if (defective(Defect::kQueuedForgotten) && again.size() > 1) again.pop_back();
-    one_at_a_time_ = again.front().entry.refused = true;
     rest.insert(rest.begin(), again.begin(), again.end());
     client.owed.add(this, static_cast<uint32_t>(again.size()));
     open = false;
@@ -338,8 +336,12 @@ void DedicatedUpstream::requeue_transactions(Client& client, std::vector<Salvage
   }
   client.extra().lost = lost;
   if (open) {
-    requests.insert(requests.begin(), {own_entry(), "*1\r\n$5\r\nMULTI\r\n"});
-    requests.front().entry.client = client.self;
+    Entry multi = own_entry();
+    multi.client = client.self;
+    multi.command = static_cast<uint16_t>(CommandId::kMulti);
+    multi.topic = Topic::kBegin;
+    multi.must_pass = true;
+    requests.insert(requests.begin(), {multi, "*1\r\n$5\r\nMULTI\r\n"});
   }
   reroute(backend_, Cause::kLost, *this, std::move(requests));
 }

@@ -4,6 +4,7 @@
 
 #include "conf/defects.h"
 #include "proxy/data/worker.h"
+#include "proxy/redis/refused_multi.h"
 #include "session/pubsub.h"
 
 namespace azimuth {
@@ -148,6 +149,14 @@ Upstream::Unfinished DedicatedUpstream::unfinished() {
           .transaction = client->session.in_multi,
           .portable =
               queue_.empty() && transaction_.complete() && !watched() && !client->keep_dedicated};
+}
+
+uint64_t DedicatedUpstream::multi_limit() {
+  const auto stops_exec = [this] {
+    Client* const client = owner();
+    return client != nullptr && (client->behind_loss || backend_.floors().owes_notice(*client));
+  };
+  return guard_multi(queue_, stops_exec);
 }
 
 void DedicatedUpstream::note_sent(const Entry& entry) {
@@ -318,8 +327,6 @@ void DedicatedUpstream::begin_reply(char type) {
   while (queue_.front_is(Topic::kSubscribe) && (type != '-' || queue_.front().confirmed)) {
     finish_subscribe();
   }
-  if (quorum_.asking() && runs_without_multi(type) && !queue_.front().refused)
-    queue_.front().quorum = true;
   const bool execs = queue_.front_is(Topic::kExec);
   // A connection with other state may have another user by now.
   if (execs && type == '*' && !tainted_)
@@ -328,23 +335,39 @@ void DedicatedUpstream::begin_reply(char type) {
   plan_front(type, queue_.front_is(Topic::kBlocking) && !wait_.trusted());
 }
 
-// Whether this reply refuses the MULTI of a `quorum` client, whose next commands have thus run one
-// by one. Their replies need the quorum that was meant for EXEC (I3). If that question has been
-// asked, they are withheld behind this reply. Otherwise the client is disconnected.
-bool DedicatedUpstream::runs_without_multi(char reply_type) {
-  if (reply_type != '-' || queue_.empty() || !queue_.front().opens_transaction()) return false;
-  const Client* const client = owner();
-  return client != nullptr && backend_.wants_quorum(*client) && client->owed.count() > 1;
+// The commands behind the MULTI at the front run one by one, so each needs the position (I4) and
+// the quorum (I3) that were meant for EXEC. The owner is disconnected if they must not run, or if
+// they have left without the question for that quorum.
+void DedicatedUpstream::on_multi_refused() {
+  Client& client = *owner();
+  if (multi_limit() != RequestQueue::kNoFence && queue_.front().must_pass) {
+    backend_.floors().take_notice(client);  // the disconnect tells of a lost write, too
+    return backend_.losses().end(client);
+  }
+  const size_t end = dissolve_transaction(queue_);
+  const bool has_exec = queue_[end - 1].topic == Topic::kExec;
+  if (!queue_[end - 1].ends_transaction()) client.session.in_multi = false;
+  for (size_t i = 1; i < end; ++i) {
+    Entry& each = queue_[i];
+    if (each.injected) continue;
+    if (backend_.wants_quorum(client) && (each.write || each.strong)) {
+      if (!quorum_.asking()) return backend_.losses().end(client);
+      each.quorum = true;
+    }
+    if (!has_exec && backend_.may_be_clustered()) note_sent(each);
+  }
+  if (!client.stream) ask_tag();
 }
 
 void DedicatedUpstream::finish_reply() {
+  if (queue_.front().opens_transaction()) {
+    if (intake_.type() == '-' && owner() != nullptr) on_multi_refused();
+    if (closed()) return;
+    if (has_unsent()) mark_dirty();
+  }
   const Entry& entry = queue_.front();
   if (entry.topic == Topic::kBlocking && intake_.kept().starts_with(kUnblockedReply))
     return on_unblocked();
-  if (intake_.fate() != Fate::kWithhold && runs_without_multi(intake_.type()))
-    return backend_.losses().end(*owner());
-  if (entry.opens_transaction() && entry.refused && std::exchange(one_at_a_time_, false))
-    mark_dirty();
   if (!entry.injected && !is_kept(intake_.fate())) {
     transaction_.note(entry, intake_.type(), queue_.copy_of_front());
   }

@@ -143,6 +143,7 @@ class DedicatedUpstream final : public Upstream {
 
  private:
   Unfinished unfinished() override;
+  uint64_t multi_limit() override;
   void send_preamble(const Entry& entry, std::string_view request) override;
   void note_sent(const Entry& entry) override;
   const char* consume_next(const BlockRef& block, const char* p, const char* end) override;
@@ -162,7 +163,7 @@ class DedicatedUpstream final : public Upstream {
   void finish_subscribe();
   void end_pubsub(size_t from_index);
   void pass_on_count(const std::optional<Reply>& reply);
-  bool runs_without_multi(char reply_type);
+  void on_multi_refused();
   void end_loan();
   void unblock();
   void ask_last_entries(std::string_view xread);

@@ -269,7 +269,7 @@ void Upstream::flush() {
   }
   if (quorum_.due() && !ask_quorum()) return;
   if (hand_over_.held()) hand_over_.find_fence(quorum_, unfinished().any());
-  uint64_t limit = std::min({queue_.fence(), quorum_.send_limit(), stopped_at_});
+  uint64_t limit = std::min({queue_.fence(), quorum_.send_limit(), stopped_at_, multi_limit()});
   if (one_at_a_time_ && !queue_.empty()) limit = std::min(limit, queue_.place_of(1));
   if (exec_check_.pending() && !defective(Defect::kSentBehindFirstTransaction))
     limit = std::min(limit, exec_check_.send_limit(queue_));

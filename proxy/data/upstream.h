@@ -195,6 +195,8 @@ class Upstream : public ServerConnection, protected StreamUser {
   bool may_use_redis();
   void choose_copies();
   virtual Unfinished unfinished() { return {}; }
+  // The place behind a MULTI that must pass before more is sent (redis/refused_multi.h).
+  virtual uint64_t multi_limit() { return RequestQueue::kNoFence; }
   // Queues a client's request with azimuth's commands in front of it and behind it. These follow
   // from the entry alone, so a request that is repeated or moved gets them anew.
   void send_exchange(const Entry& entry, const BlockRef& block, std::string_view bytes);

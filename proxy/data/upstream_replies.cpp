@@ -204,6 +204,7 @@ bool Upstream::begin_transaction_reply(std::string_view bytes) {
   using enum TransactionHead::Outcome;
   Entry& entry = queue_.front();
   const TransactionHead head = read_transaction_head(bytes, entry.replies);
+  entry.confirmed = head.outcome == kUnfinished && bytes.starts_with('+');
   if (head.outcome == kUnfinished) {
     bytes.size() > kCollectedBytesMax ? lost("a reply longer than it may be", false)
                                       : intake_.put_back(bytes.data(), bytes.data() + bytes.size());

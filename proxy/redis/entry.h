@@ -1,5 +1,7 @@
 // One request on a connection to Redis, from when it is queued until it is answered: whose it is,
 // what its reply means, and what may be done with it if the connection is lost. Pure.
+//
+// Large because all that is known of a request must move with it to another connection.
 #pragma once
 
 #include <compare>
@@ -106,7 +108,8 @@ struct Entry {
   bool silent : 1 = false;      // the client wants no reply
   bool bound : 1 = false;       // part of a transaction, and meaningless on another connection
   bool pinned : 1 = false;      // sent while the client had state on its own connection
-  bool confirmed : 1 = false;   // SUBSCRIBE: the first confirmation has come
+  bool confirmed : 1 = false;   // SUBSCRIBE has had a confirmation, or kTransaction its +OK
+  bool must_pass : 1 = false;   // MULTI: nothing follows it before Redis has accepted it
   uint8_t moves : 2 = 0;        // how often it has left a connection to the primary; at most 3
   bool tried : 1 = false;       // sent again although it may have stalled a primary
   bool refused : 1 = false;     // sent again after Redis refused it, or a request in front of it
@@ -132,6 +135,12 @@ struct Entry {
   uint32_t scan_state() const { return replies - 1; }
   void set_scan_state(uint32_t state) { replies = state + 1; }
   bool opens_transaction() const { return topic == Topic::kBegin && is(CommandId::kMulti); }
+  bool is_aborted_exec() const {
+    return bound && kind == EntryKind::kCollect && is(CommandId::kExec);
+  }
+  bool ends_transaction() const {
+    return topic == Topic::kExec || topic == Topic::kDiscard || is_aborted_exec();
+  }
   // It may need SCRIPT LOAD in front.
   bool is_evalsha() const {
     return !injected && (is(CommandId::kEvalsha) || is(CommandId::kEvalshaRo));

@@ -13,10 +13,7 @@ namespace azimuth {
 namespace {
 
 bool unpins(const Entry& entry) {
-  return entry.topic == Topic::kExec || entry.topic == Topic::kExecLost ||
-         entry.topic == Topic::kExecBroken || entry.topic == Topic::kExecAfterLoss ||
-         entry.topic == Topic::kUncounted || entry.topic == Topic::kDiscard ||
-         entry.topic == Topic::kUnwatch;
+  return entry.ends_transaction() || entry.topic == Topic::kUnwatch;
 }
 
 }  // namespace

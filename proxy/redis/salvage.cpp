@@ -55,19 +55,44 @@ bool gets_second_try(const Entry& suspect, uint64_t silent_ms, const SalvageRule
   return !suspect.tried && (!caused_failover || has_flag(*suspect.row(), kFast));
 }
 
+bool left_whole(const std::vector<RequestQueue::Outstanding>& all, size_t index,
+                const SalvageRules& rules) {
+  return all[index].left == Left::kWhole && !(rules.last_streams && index + 1 == all.size());
+}
+
+// A write that has left behind an unanswered MULTI has run if Redis has refused that MULTI. Marks
+// each such write, and the rest of its transaction.
+std::vector<bool> find_unguarded(const std::vector<RequestQueue::Outstanding>& all,
+                                 const SalvageRules& rules) {
+  std::vector<bool> unguarded(all.size());
+  bool awaits_multi = false, wrote = false;
+  for (size_t i = 0; i < all.size(); ++i) {
+    const Entry& entry = all[i].entry;
+    if (entry.topic == Topic::kTransaction)
+      unguarded[i] = entry.write && !entry.confirmed && all[i].left != Left::kNothing;
+    if (!entry.bound || entry.answered()) continue;
+    awaits_multi = awaits_multi || entry.opens_transaction();
+    unguarded[i] = wrote = wrote || (awaits_multi && entry.write && left_whole(all, i, rules));
+    if (entry.ends_transaction()) awaits_multi = wrote = false;
+  }
+  return unguarded;
+}
+
 // Goes from the back, because later requests decide about earlier ones. A transaction has not run
-// unless its EXEC left whole. A read is not repeated in front of its client's uncertain write,
-// since it might then show the effect of that later write.
+// unless its EXEC left whole, or one of its writes is unguarded. A read is not repeated in front of
+// its client's uncertain write, since it might then show the effect of that later write.
 std::vector<Disposition> dispositions_of(const std::vector<RequestQueue::Outstanding>& all,
                                          uint64_t silent_ms, const SalvageRules& rules) {
+  const std::vector<bool> unguarded = find_unguarded(all, rules);
   std::vector<Disposition> dispositions(all.size());
   std::unordered_set<uint32_t> writes_later;
   bool executed = false;
   for (size_t i = all.size(); i-- > 0;) {
     const Entry& entry = all[i].entry;
-    const bool whole = all[i].left == Left::kWhole && !(rules.last_streams && i + 1 == all.size());
-    if (entry.topic == Topic::kExec || entry.topic == Topic::kDiscard) executed = whole;
-    Interruption request{.may_have_run = whole, .has_copy = all[i].complete};
+    const bool may_have_run = unguarded[i] || left_whole(all, i, rules);
+    if (unguarded[i] || entry.topic == Topic::kExec || entry.topic == Topic::kDiscard)
+      executed = may_have_run;
+    Interruption request{.may_have_run = may_have_run, .has_copy = all[i].complete};
     if (entry.bound) {
       request.repeatable = !executed;
       request.has_copy = request.has_copy && rules.transactions;
@@ -77,8 +102,9 @@ std::vector<Disposition> dispositions_of(const std::vector<RequestQueue::Outstan
       request.overtaken = writes_later.contains(entry.client.index) && reads_keys(entry);
     }
     dispositions[i] = disposition_of(request);
-    const bool writes = (entry.write && !entry.bound) || entry.topic == Topic::kExec;
-    if (writes && whole && !entry.answered()) writes_later.insert(entry.client.index);
+    const bool writes =
+        (entry.write && !entry.bound) || entry.topic == Topic::kExec || unguarded[i];
+    if (writes && may_have_run && !entry.answered()) writes_later.insert(entry.client.index);
   }
   return dispositions;
 }
@@ -114,6 +140,7 @@ std::vector<Salvaged> salvage(RequestQueue& queue, const SalvageRules& rules) {
     if (entry.answered()) continue;
     if (dispositions[i] == Disposition::kResend) {
       each.bytes = std::move(all[i].bytes);
+      if (entry.topic == Topic::kTransaction) entry.confirmed = false;
       entry.tried = entry.tried || is_suspect(all[i], silent_ms, rules);
     } else {
       entry.answer_with(dispositions[i] == Disposition::kUncertain ? Canned::kUncertain
@@ -170,6 +197,7 @@ std::vector<Reply> TransactionLog::take() {
   size_t offset = 0;
   for (Entry entry : entries_) {
     entry.silent = true;
+    entry.must_pass = entry.opens_transaction();
     replies.push_back({entry, "+OK\r\n", bytes_.substr(offset, entry.size)});
     offset += entry.size;
   }

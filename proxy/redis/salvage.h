@@ -59,6 +59,7 @@ class TransactionLog {
   bool complete() const { return !entries_.empty(); }
   size_t bytes_held() const { return entries_.capacity() * sizeof(Entry) + bytes_.capacity(); }
   // Empties the log. The entries are silent, because the client must not get their replies twice.
+  // The MULTI must pass, because the client takes its commands for queued.
   std::vector<Reply> take();
 
  private:

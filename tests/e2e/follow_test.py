@@ -208,6 +208,32 @@ def i4_nothing_that_waits_or_blocks_runs_behind_a_lost_write(stage):
 
 
 @only_azimuth
+def i4_nothing_runs_behind_a_lost_write_and_a_refused_multi(stage):
+    a, b = group(stage, 2)
+    node = Follower(stage, [a, b], hold_ms=120_000)
+    waits, later, large, singly = (node.session(errors=True) for _ in range(4))
+    cut_off(stage, b)
+    assert large.pipeline(["MULTI"], ["SET", "k", "v" * 5000]) == ["OK", "QUEUED"]  # too large to be sent again
+    for server in (a, b):
+        assert ask(server, "ACL", "SETUSER", "default", "-multi") == "OK"
+    for each in (waits, later):
+        write(each, "k", "lost")
+    assert singly.pipeline(["MULTI"], ["SET", "k", "lost"])[1] == "OK"
+    a.kill()
+    node.wait_not_ready("there is no primary")
+    rest = encode(["INCR", "n"]) + encode(["EXEC"])
+    waits.send_raw(encode(["MULTI"]) + rest)
+    large.send_raw(rest)
+    promote(b)
+    node.wait_primary(b)
+    later.send_raw(encode(["MULTI"]) + rest)
+    assert str(singly.cmd("GET", "k")).startswith(LOST)
+    for each in (waits, later, large):
+        assert b":1" not in each.read_to_end()
+    assert ask(b, "GET", "n") is None
+
+
+@only_azimuth
 def i7_a_wait_that_tells_of_a_lost_write_leaves_the_next_blocking_command_alone(stage):
     """From Redis 7.2 on, azimuth counts the replicas itself for a user who may not publish."""
     a, b = group(stage, 2, *"--user app on >secret ~* +@all -@pubsub".split())

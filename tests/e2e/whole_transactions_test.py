@@ -9,6 +9,7 @@ import re
 import harness
 from cluster import Cluster
 from fence import FENCE, refusals
+from followed import Follower
 from harness import RedisServer, Stage, needs, only_azimuth, wait_until
 from resp import Client, encode
 from scenario import Site, both
@@ -123,6 +124,20 @@ def i6_a_lost_transaction_is_not_repeated_and_stops_the_next(stage: Stage) -> No
         replies = [str(client.reply()).split()[0] for _ in range(8)]
         assert replies == ["OK", "QUEUED", "QUEUED", "UNCERTAIN", "None", "OK", "QUEUED", "CLUSTERDOWN"], replies
         assert client.cmd("GET", "n") is None
+
+
+@shares
+@only_azimuth
+def i6_a_lost_write_behind_a_refused_multi_is_not_repeated_and_stops_the_next(stage: Stage) -> None:
+    redis = stage.redis(*"--user app on >pw ~* +@all -multi".split())
+    with Follower(stage, [redis]).session("app", "pw", errors=True) as client, redis.connect() as admin:
+        assert admin.cmd("CLIENT", "PAUSE", "20000", "WRITE") == "OK"
+        send(client, ["MULTI"], INCR, ["CLIENT", "GETNAME"], *whole(INCR))
+        assert str(client.reply()).startswith("NOPERM")
+        assert admin.pipeline(["CLIENT", "KILL", "ID", paused_connection(admin)], ["CLIENT", "UNPAUSE"]) == [1, "OK"]
+        assert str(client.reply()).startswith("UNCERTAIN")
+        client.read_to_end(timeout=20)
+        assert admin.cmd("GET", "n") is None
 
 
 @shares

@@ -94,17 +94,33 @@ TEST_CASE_METHOD(Losing, "salvage knows that a refused or unfinished write has n
   CHECK(lose({.last_streams = true}) == "get;ANSWERED;NOT-SENT;");
 }
 
-TEST_CASE_METHOD(Losing, "salvage repeats a transaction unless its EXEC has left whole") {
-  const auto lose_after = [this](std::string_view sent, bool transactions) {
+TEST_CASE_METHOD(Losing, "salvage repeats a transaction unless a write of it may have run") {
+  const auto lose_after = [this](std::string_view sent, bool transactions, bool begun = false) {
     push(a_multi(), "multi;");
     push(in_multi(a_write()), "set;");
     push(an_exec(), "exec;");
     send(sent.size());
+    if (begun) pop();
     return lose({.transactions = transactions});
   };
-  CHECK(lose_after("multi;set;exec", true) == "multi;set;exec;");
-  CHECK(lose_after("multi;set;exec;", true) == "UNCERTAIN;UNCERTAIN;UNCERTAIN;");
+  CHECK(lose_after("multi;set", true) == "multi;set;exec;");
+  CHECK(lose_after("multi;set;exec", true, true) == "set;exec;");
+  CHECK(lose_after("multi;set;exec;", true, true) == "UNCERTAIN;UNCERTAIN;");
+  CHECK(lose_after("multi;set;", true) == "UNCERTAIN;UNCERTAIN;UNCERTAIN;");
+  CHECK(lose_after("multi;set;", false) == "UNCERTAIN;UNCERTAIN;UNCERTAIN;");
   CHECK(lose_after("", false) == "NOT-SENT;NOT-SENT;NOT-SENT;");
+}
+
+TEST_CASE_METHOD(Losing, "salvage repeats a part of a shared transaction only behind MULTI's +OK") {
+  Entry entry = command(CommandId::kExec, Topic::kTransaction);
+  entry.write = entry.confirmed = true;
+  push(entry, "multi;set;exec;");
+  send(10);
+  const Salvaged again = salvage(queue, {}).at(0);
+  REQUIRE(outcome(again) == "multi;set;exec;");
+  push(again.entry, again.bytes);
+  send(10);
+  CHECK(lose() == "UNCERTAIN;");
 }
 
 TEST_CASE_METHOD(Losing, "salvage does not pass an endless script from Redis to Redis") {
@@ -214,12 +230,12 @@ struct Pipeline : Queued {
     push(entry, requests.back().bytes, below(4) != 0);
   }
   // The indexes of the writes and EXECs that Redis runs when it gets `received`.
-  std::set<size_t> run(const std::string& received) const {
+  std::set<size_t> run(const std::string& received, bool refuses_multi) const {
     std::set<size_t> ran, queued;
     for (size_t i = 0; i < requests.size(); ++i) {
       if (received.find(requests[i].bytes) == std::string::npos) break;
       const Entry& entry = requests[i].entry;
-      if (entry.changes_data()) (entry.bound ? queued : ran).insert(i);
+      if (entry.changes_data()) (entry.bound && !refuses_multi ? queued : ran).insert(i);
       if (entry.topic == Topic::kExec) ran.merge(queued);
       if (entry.topic == Topic::kDiscard) queued.clear();
     }
@@ -237,7 +253,7 @@ TEST_CASE("I6: salvage neither repeats nor denies a write that may have run") {
       line.queue.sent_only_to(received.size());
     }
     CAPTURE(seed, received);
-    const std::set<size_t> ran = line.run(received);
+    const std::set<size_t> ran = line.run(received, seed % 2 == 0);
     const auto salvaged = salvage(line.queue, {.transactions = line.below(2) == 0});
     REQUIRE(line.queue.empty());
     REQUIRE(salvaged.size() == line.requests.size());
