@@ -1,6 +1,7 @@
 // What the commands of a simulated redis-server do, once redis_session.cpp has let them run.
 #include <algorithm>
 
+#include "conf/fnv.h"
 #include "tests/sim/modes/sharding.h"
 #include "tests/sim/simulation.h"
 #include "tests/sim/traffic/redis_session.h"
@@ -210,10 +211,11 @@ std::string RedisSession::try_now(const Words& words) {
   return resp::command({words[1], value_of(element)});
 }
 
-// Each process has its own order, as it has its own seed for hashing.
+// Each process has its own order, as it has its own seed for hashing. A cursor has room to tell
+// 16,383 processes apart, a limit that the manual states, so there are as many orders.
 std::string RedisSession::scan(const Words& words) {
   if (words.size() != 4 || words[2] != "COUNT") return unknown(words);
-  Random hash(std::stoull(redis().run_id().substr(0, 15), nullptr, 16));
+  Random hash(fnv1a(redis().run_id()) % 16'383);
   const std::uint64_t first = hash.below(kScannedKeys), step = hash.below(kScannedKeys) | 1;
   std::uint64_t cursor = std::stoull(words[1]) % kScannedKeys;
   Words keys;
