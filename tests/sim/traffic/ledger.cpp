@@ -22,6 +22,23 @@ void Ledger::on_transaction(const std::vector<Step>& steps) {
   }
 }
 
+void Ledger::on_said_queued(const std::vector<Step>& steps) {
+  for (const Step& step : steps) {
+    if (step.write == 0) continue;
+    entry(step.write).said_queued = true;
+    check_atomic(step.write);
+  }
+}
+
+void Ledger::check_atomic(WriteId id) {
+  const Entry& write = entry(id);
+  if (write.run == 0 || write.execution.in_transaction || write.execution.behind_refused_multi)
+    return;
+  // The commands that arrive after the refusal may take any connection.
+  if (write.said_queued || write.transaction >= first_atomic_)
+    fail(write.execution.machine, id, "runs outside of its transaction");
+}
+
 void Ledger::expect(WriteId id, Context context) {
   entry(id).expected = context;
   check_context(id);
@@ -67,10 +84,9 @@ void Ledger::on_run(WriteId id, const Execution& execution) {
   const std::size_t machine = execution.machine;
   if (write.run != 0) fail(machine, id, "runs twice");
   if (write.refused) fail(machine, id, "runs after its client was told that it did not");
-  if (write.transaction >= first_atomic_ && !execution.in_transaction)
-    fail(machine, id, "runs outside of its transaction");
   write.run = ++runs_;
   write.execution = execution;
+  check_atomic(id);
   check_context(id);
 }
 

@@ -23,6 +23,7 @@ struct Execution {
   std::size_t machine = 0;
   Context context;
   bool in_transaction = false;
+  bool behind_refused_multi = false;  // on the same connection, and in front of its EXEC
 };
 
 class Ledger {
@@ -32,6 +33,8 @@ class Ledger {
   // --- at a client; `machine` is its azimuth's
   // Before its MULTI is sent.
   void on_transaction(const std::vector<Step>& steps);
+  // The reply to these is +QUEUED. Before or after they have run.
+  void on_said_queued(const std::vector<Step>& steps);
   // Before or after the write has run.
   void expect(WriteId id, Context context);
   // False: it has not run.
@@ -43,7 +46,7 @@ class Ledger {
   std::size_t machine_of(WriteId id) { return entry(id).execution.machine; }
 
   // --- at a Redis
-  // Redis runs the commands behind it singly. It may belong to any transaction made so far.
+  // It may belong to any transaction made so far, until that one's client gets +QUEUED.
   void on_multi_refused() { first_atomic_ = transactions_.size(); }
   // `queue`: the writes that a connection has been sent since MULTI.
   void on_queued(std::size_t machine, const std::vector<WriteId>& queue);
@@ -59,10 +62,12 @@ class Ledger {
     std::optional<Context> expected;
     std::size_t transaction = 0;  // in `transactions_`; 0: none
     bool refused = false;
+    bool said_queued = false;
   };
 
   Entry& entry(WriteId id);
   void check_context(WriteId id);
+  void check_atomic(WriteId id);
   void fail(std::size_t machine, WriteId id, std::string_view what);
 
   Simulation& simulation_;

@@ -101,7 +101,7 @@ void RedisSession::expect_default_context(const std::string& key) {
 
 void RedisSession::record(WriteId id) {
   if (epoch_ == 0) simulation_.fail(machine_, "I2", "a write goes to Redis without the lease");
-  simulation_.ledger.on_run(id, {machine_, context_, transaction_.has_value()});
+  simulation_.ledger.on_run(id, {machine_, context_, transaction_.has_value(), multi_refused_});
 }
 
 WriteId RedisSession::record(const std::string& value) {

@@ -122,6 +122,8 @@ std::string RedisSession::execute(Words words, std::uint64_t epoch, bool behind_
   if (why_not.empty()) why_not = redirect(alone);
   if (why_not.empty()) why_not = refusal(alone);
   if (why_not.empty()) why_not = obstacle(command);
+  if (command[0] == "MULTI") multi_refused_ = !why_not.empty();
+  if (command[0] == "EXEC") multi_refused_ = false;
   std::string reply = std::exchange(pushes_, {});
   if (!why_not.empty()) {
     reply += reject(command, why_not);

@@ -137,6 +137,7 @@ class RedisSession {
   std::set<std::size_t> channels_, tracked_;  // items
   bool resp3_ = false, asking_ = false, readonly_ = false, tracking_ = false;
   bool opts_in_ = false, caching_ = false;
+  bool multi_refused_ = false;  // until the next EXEC or MULTI
   bool aborted_ = false, behind_reply_ = false, ended_ = false;
 };
 

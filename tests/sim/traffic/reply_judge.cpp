@@ -61,6 +61,7 @@ bool ReplyJudge::fits(const Request& request, const resp::Value& reply) {
     case Kind::kEcho:
       return reply.text == request.words[1];
     case Kind::kQueued:
+      simulation_.ledger.on_said_queued(request.steps);
       return reply.is_status("QUEUED");
     case Kind::kSingle:
     case Kind::kMset:
