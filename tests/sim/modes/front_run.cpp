@@ -58,7 +58,7 @@ class FrontRun {
       start_stateful_sessions(world_, traffic, world_.sharding.has_value(),
                               world_.stateful_sessions);
     end_ = now() + kFrontTroubleFor;
-    draw_obstacles(world_, !stateful_ && !world_.sharding, [this] { return now() < end_; });
+    draw_obstacles(world_, !stateful_, [this] { return now() < end_; });
     disturb(random_.chance(0.5) ? ms(40) : ms(400));
   }
 
