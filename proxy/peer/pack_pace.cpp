@@ -47,6 +47,8 @@ constexpr std::uint64_t kBudgetAheadNs = 25 * kNsPerMs;
 // Bytes that find the budget spent are charged about half of what packing takes. Otherwise packing
 // would keep its whole share however far the worker is behind.
 constexpr std::uint64_t kPassedNsPerByte = 4;
+// A stream that shrinks by less than a third, such as base64, is charged this many times as much.
+constexpr std::uint64_t kPoorStreamWeight = 4;
 // A single long wait for a processor must not use up the budget.
 constexpr std::uint64_t kPackedNsPerByteMost = 50;
 // A call of zstd takes about as long as sending a packet, however few its bytes. After a pause its
@@ -152,15 +154,15 @@ bool PackChoice::packs(std::uint64_t now_ns, std::size_t bytes) {
   if (bytes < small && ratio_ < kSmallTurnRatio) return false;
   // Packing a repetitive stream takes less time than encrypting and sending all of it.
   if (ratio_ >= kRepetitiveRatio || !budget_.is_spent(now_ns)) return true;
-  budget_.spend(now_ns, bytes * kPassedNsPerByte);
+  budget_.spend(now_ns, bytes * kPassedNsPerByte * weight_);
   return false;
 }
 
 void PackChoice::on_packed(std::uint64_t began_ns, std::uint64_t took_ns, std::size_t plain_bytes,
                            std::size_t packed_bytes) {
   const auto cost_ns = std::min<std::uint64_t>(took_ns, plain_bytes * kPackedNsPerByteMost);
-  // Time that saves less than a third of the bytes, as with base64, counts double.
-  budget_.spend(began_ns, packed_bytes * 3 > plain_bytes * 2 ? 2 * cost_ns : cost_ns);
+  weight_ = packed_bytes * 3 > plain_bytes * 2 ? kPoorStreamWeight : 1;
+  budget_.spend(began_ns, cost_ns * weight_);
   packed_ns_ = began_ns;
   ratio_ = plain_bytes / std::max<std::size_t>(packed_bytes, 1);
 }

@@ -79,6 +79,7 @@ class PackChoice {
   PackBudget& budget_;
   std::uint64_t packed_ns_ = 0;  // when a turn was last packed
   std::uint64_t ratio_ = 0;      // by which that turn shrank
+  std::uint64_t weight_ = 1;     // multiplies what this link charges to the budget
   std::uint64_t blocked_ns_ = 0;
   std::uint64_t full_until_ns_ = 0;  // the network counts as the limit until then
 };

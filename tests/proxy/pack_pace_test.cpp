@@ -86,7 +86,8 @@ TEST_CASE("a light link packs while its worker has the time") {
   SECTION("a stream that hardly shrinks gets less time") {
     CHECK(link.packed_of_1000(50'000) == 1000);
     link.ratio = 1;
-    CHECK(link.packed_of_1000(50'000) < 500);
+    CHECK(link.packed_of_1000(50'000) < 40);
+    CHECK(link.packed_of_1000(8000) > 900);
   }
   SECTION("a full line is packed beyond the budget, small turns too") {
     link.blocks = true;
