@@ -149,19 +149,22 @@ class FrameWriter {
     last_data_at_ = kNoData;
   }
 
-  // Appends the first `n` bytes of `pieces` as DATA. Requires n <= kLinkFrameBytesMax.
+  // Appends the first `n` bytes of `pieces` as DATA. They stay in one frame if one can hold them.
   void put_data(std::uint32_t stream, const iovec* pieces, int count, std::size_t n) {
-    if (last_data_at_ == kNoData || last_data_stream_ != stream ||
-        last_data_size() + n > kLinkFrameBytesMax) {
-      last_data_at_ = bytes_.size();
-      last_data_stream_ = stream;
-      bytes_.append(kFrameHeaderBytes, '\0');
-    }
-    write_frame_header(&bytes_[last_data_at_], FrameType::kData, stream, last_data_size() + n);
+    std::size_t frame_left = 0;
     for (int i = 0; i < count && n != 0; ++i) {
-      const std::size_t part = std::min(n, pieces[i].iov_len);
-      bytes_.append(static_cast<const char*>(pieces[i].iov_base), part);
-      n -= part;
+      std::string_view piece(static_cast<const char*>(pieces[i].iov_base), pieces[i].iov_len);
+      while (!piece.empty() && n != 0) {
+        if (frame_left == 0) {
+          frame_left = std::min(n, kLinkFrameBytesMax);
+          announce_data(stream, frame_left);
+        }
+        const std::string_view part = piece.substr(0, frame_left);
+        bytes_ += part;
+        piece.remove_prefix(part.size());
+        frame_left -= part.size();
+        n -= part.size();
+      }
     }
   }
 
@@ -179,6 +182,16 @@ class FrameWriter {
  private:
   static constexpr std::size_t kNoData = SIZE_MAX;
   std::size_t last_data_size() const { return bytes_.size() - last_data_at_ - kFrameHeaderBytes; }
+  // Lengthens the last frame by `n` bytes, or begins a new one. The caller appends those bytes.
+  void announce_data(std::uint32_t stream, std::size_t n) {
+    if (last_data_at_ == kNoData || last_data_stream_ != stream ||
+        last_data_size() + n > kLinkFrameBytesMax) {
+      last_data_at_ = bytes_.size();
+      last_data_stream_ = stream;
+      bytes_.append(kFrameHeaderBytes, '\0');
+    }
+    write_frame_header(&bytes_[last_data_at_], FrameType::kData, stream, last_data_size() + n);
+  }
 
   std::string bytes_;
   std::size_t last_data_at_ = kNoData;  // where the last frame starts, if it is DATA

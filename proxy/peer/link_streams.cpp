@@ -53,7 +53,8 @@ std::size_t Stream::room() const {
   if (gone_ || credit_ == 0 || is_held()) return 0;
   const std::size_t used = turn_ == link_->turn_ ? turn_bytes_ : 0;
   // A handshake is written in one piece, however thin the line is.
-  const std::size_t share = sent_ == 0 ? kStreamTurnBytes : link_->share_.bytes();
+  std::size_t share = sent_ == 0 ? kStreamTurnBytes : link_->share_.bytes();
+  if (kind_ == StreamKind::kTunnel) share = kTunnelTurnBytes;
   return std::min({credit_, share - std::min(share, used), link_->room()});
 }
 

@@ -401,6 +401,7 @@ void Relays::on_stream_offered(Stream& stream) {
   Relay& made = relays_.add(std::make_unique<Relay>(*this, stream));
   commands_ += made.kind == StreamKind::kCommands;
   tunnels_ += made.kind == StreamKind::kTunnel;
+  if (made.kind == StreamKind::kTunnel) scratch_.resize(kTunnelTurnBytes);
   metrics_.relays_opened.add();
   metrics_.relays.add(1);
   waits ? made.wait_for_turn() : made.begin(fd);

@@ -46,8 +46,13 @@ inline std::size_t unused_credit(std::size_t credit, std::size_t first, std::uin
   return credit <= kept ? 0 : (credit - kept) / first * first;
 }
 
-// What a stream may put on its link in one turn, and the kernel may hold unsent twice over. A small
-// frame waits behind about four times this, so on a full, thin line it follows the rate.
+// What a tunnel may put on its link in one turn. No command waits behind it there, and larger turns
+// need fewer system calls and packets.
+inline constexpr std::size_t kTunnelTurnBytes = 2 * kStreamTurnBytes;
+static_assert(kTunnelTurnBytes <= kLinkOutBytesMax);
+
+// What another stream may put on its link in one turn, and the kernel may hold unsent twice over. A
+// small frame waits behind about four times this, so on a full, thin line it follows the rate.
 class TurnShare {
  public:
   std::size_t bytes() const { return bytes_; }

@@ -58,6 +58,16 @@ TEST_CASE("frames read back in whatever pieces they come") {
   for (std::size_t step = 1; step <= bytes.size(); ++step) REQUIRE(read(bytes, step) == expected);
 }
 
+TEST_CASE("data that is too long for one frame is written as several") {
+  std::string first(kLinkFrameBytesMax - 1, 'a'), second = "bcde";
+  const iovec pieces[] = {{first.data(), first.size()}, {second.data(), second.size()}};
+  FrameWriter writer;
+  writer.put_data(1, pieces, 2, first.size() + 3);
+  writer.put_data(1, pieces, 2, 1);
+  CHECK(writer.bytes() ==
+        framed(FrameType::kData, 1, first + "b") + framed(FrameType::kData, 1, "cda"));
+}
+
 TEST_CASE("frames of a newer release's types are passed over") {
   const std::string bytes = framed(200, 5, std::string(kLinkFrameBytesMax, 'x')) +
                             framed(std::uint8_t{0}, 0, "") + framed(FrameType::kPing, 0, "");
