@@ -144,9 +144,12 @@ struct PeerSettings {
   bool plaintext = false;
   Compression compression = Compression::kAuto;
   std::uint32_t compression_level_min = 1;
-  // Inside a region, links save CPU before bytes unless these two were written (proxy/peer).
+  // The values in effect: as the user wrote them, or these defaults.
   std::uint32_t compression_level_max = 6;
   std::uint32_t compression_delay_ms = 5;
+  // The same two settings, empty unless the user wrote them. By default, a link inside a region
+  // saves CPU by compressing less, and does not delay replication. Writing a setting makes it apply
+  // there as it does between regions (proxy/peer/README.md).
   std::optional<std::uint32_t> written_level_max, written_delay_ms;
   // All three or none; none: links are made by the cluster key alone.
   std::string tls_cert_file;

@@ -15,9 +15,11 @@ namespace {
 // Among so few users, of a worker or of all workers together, no identity is lone. Their spare
 // connections cost little, and let their clients go on after a password has changed.
 constexpr size_t kFewUsersOfWorker = 5, kFewUsersOfNode = 16;
-// A worker's connections for logins: at most so many, and those of all workers take at most one in
-// so many of the connections that Redis has left.
-constexpr size_t kLoginConnectionsMax = 32, kLoginShareOfFree = 8;
+// The most connections that one worker opens to Redis to check clients' passwords side by side.
+constexpr size_t kLoginConnectionsMax = 32;
+// For those checks, all workers together use at most an eighth of the connections that Redis's
+// maxclients still allows.
+constexpr size_t kLoginShareOfFree = 8;
 // How long a user who may not TOUCH is not tried again.
 constexpr uint64_t kTouchDeniedMs = 60'000;
 

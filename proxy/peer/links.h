@@ -45,7 +45,8 @@ struct LinkSettings {
   std::uint32_t level_min = 1, level_max = 6;
   bool light_in_region = true;  // kAuto puts the worker's time before bytes there (README.md)
   std::uint32_t delay_ms = 0, delay_in_region_ms = 0;  // to other regions, and to other zones
-  // Copies of these settings share it, and so all workers do.
+  // When each region's clients were last active here, which ends the delay of replication to that
+  // region. A pointer, so that every worker's copy of these settings refers to the same table.
   std::shared_ptr<CommandTimes> command_times = std::make_shared<CommandTimes>();
   std::size_t pack_memory_bytes_max = kPackMemoryBytesMax;
   // peer.tls_cert_file and so on: asked for beside the key. None: the key alone.
