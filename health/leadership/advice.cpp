@@ -167,6 +167,9 @@ std::string Advice::worded(const Why& why) const {
   }
   if (!hanging.empty() && core_.hears_majority())
     return why.fact + "; the disk of " + listed(hanging) + " hangs: fix that";
+  // All awaited nodes run, so their data can be repaired, or given up there.
+  if (loading.empty() && why.fact.starts_with("waiting for the Redis of"))
+    return why.fact + "; start that Redis as `azimuth doctor` advises at its node";
   if (loading.empty()) return why.text();
   return why.fact + "; wait until the Redis of " + listed(loading) + " has loaded its data";
 }

@@ -90,14 +90,14 @@ TEST_CASE("the primary stays where no member is reached by more") {
   CHECK_FALSE(world.saw("primary_unreached"));
 }
 
-TEST_CASE("force is not advised while a Redis loads, nor for a wrong key") {
+TEST_CASE("force is not advised while a Redis is down or loads, nor for a wrong key") {
   World world;
   three(world);
   REQUIRE(world.write("x"));
   world.run(1000);
   for (const char* id : {"a1", "b2", "c3"}) world.kill_redis(id);
   world.run(5000);
-  CHECK_THAT(why_at(world, "b2"), Catch::Contains("ELECT FORCE"));
+  CHECK_THAT(why_at(world, "b2"), Catch::Contains("azimuth doctor") && !Catch::Contains("FORCE"));
   world.start_redis("c3");
   world.node("c3").redis.loading = world.node("c3").redis.copying = true;
   world.run(5000);
