@@ -262,6 +262,10 @@ Finding redis_unreachable(const std::string& address, const std::string& error,
     text += ", but something listens at " + listening;
     advice = "add the host of redis.address to bind in redis.conf, or set redis.address = \"" +
              listening + "\"";
+  } else if (is_loopback_address(address)) {
+    advice +=
+        ". If its log says `Bad file format`, as after a power cut, first run `sudo azimuth "
+        "trim-aof DIR` with its `dir`; other damage needs `redis-check-aof --fix`";
   }
   return problem_of("redis_down", address, text, advice);
 }

@@ -14,12 +14,13 @@ void add_run_commands(Commands& commands);      // run, check, wrap, dev
 void add_status_commands(Commands& commands);   // status, top, doctor
 void add_cluster_commands(Commands& commands);  // switchover, member, region and their kin
 void add_data_commands(Commands& commands);     // backup, restore, conflicts, leave
+void add_trim_command(Commands& commands);
 void add_keygen_command(Commands& commands);
 
 // In the order of --help.
 inline constexpr std::array kFamilies = {
-    add_program,          add_setup_commands, add_run_commands,   add_status_commands,
-    add_cluster_commands, add_data_commands,  add_keygen_command,
+    add_program,          add_setup_commands, add_run_commands, add_status_commands,
+    add_cluster_commands, add_data_commands,  add_trim_command, add_keygen_command,
 };
 
 }  // namespace azimuth::cli

@@ -166,14 +166,17 @@ NodeReport Control::status_without_secrets() {
 Findings Control::findings() const {
   Findings all = group_ ? group_->findings() : Findings{};
   if (wiring_) wiring_->syncs().add_findings(clock_now(), all);
+  if (supervised_ != nullptr && group_) {
+    for (Finding& each : supervised_->file_findings()) all.push_back(std::move(each));
+  }
   const RedisPilot* const pilot = group_ ? group_->pilot() : nullptr;
   const std::optional<RedisSettings> redis = watched_redis();
   if (!redis || !watch_) return all;
   const std::string address = to_string(redis->address);
   if (watch_->probe().status() == RedisStatus::kDown) {
     if (watch_->trouble().empty()) return all;  // no connection attempt has failed yet
-    all.push_back(runs_redis(*settings_)
-                      ? own_redis_down(redis->command.front(), true, true)
+    all.push_back(supervised_ != nullptr
+                      ? supervised_->down_finding()
                       : redis_unreachable(address, watch_->trouble(), redis_listens_at_));
   } else if (lent_.used) {
     const std::string& error = watch_->login_error();

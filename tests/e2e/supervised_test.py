@@ -498,5 +498,18 @@ def a_cluster_replaces_a_killed_or_frozen_redis_and_stops_in_order(stage: Stage)
             node.end()
 
 
+@only_azimuth
+def outside_a_cluster_zeros_are_cut_off_the_aof_too(stage: Stage) -> None:
+    node = Alone(stage).start()
+    eventually(lambda: node.ask("SET", "key", "value"), "OK")
+    node.stop()
+    aof, = pathlib.Path(node.data).rglob("*.aof")
+    aof.write_bytes(aof.read_bytes() + bytes(700))
+    node.start()
+    eventually(lambda: node.ask("GET", "key"), b"value")
+    node.stop()
+    assert "event=aof_trimmed" in node.log()
+
+
 if __name__ == "__main__":
     harness.run(__doc__)

@@ -99,7 +99,7 @@ def every_help_begins_with_examples(stage: Stage) -> None:
                               check=True).stdout
         assert text.splitlines()[2] == "Examples:" and not JARGON.search(text), text
         below = text.partition("\nCommands:\n")[2].partition("\n\n")[0]
-        commands += [[*command, word] for word in re.findall(r"^  ([a-z]+) ", below, re.M)]
+        commands += [[*command, word] for word in re.findall(r"^  ([a-z-]+) ", below, re.M)]
     assert ["member", "remove"] in commands
 
 

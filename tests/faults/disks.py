@@ -125,6 +125,16 @@ def save(node: ClusterNode) -> None:
         wait_until(lambda: client.cmd("SAVE") == "OK", what=f"a snapshot at {node.id}")
 
 
+def wait_appending(nodes: Sequence[ClusterNode]) -> None:
+    """Until their writes reach an append-only file that a start would load."""
+    def appends(node: ClusterNode) -> bool:
+        with node.redis.connect() as client:
+            fields = set(client.cmd("INFO", "persistence").split())
+        return {b"aof_enabled:1", b"aof_rewrite_in_progress:0", b"aof_rewrite_scheduled:0"} <= fields and not (
+            pathlib.Path(node.redis.dir, "aof.off").exists())
+    wait_until(lambda: all(map(appends, nodes)), 60, "whole append-only files")
+
+
 def copy_of(folder: str) -> str:
     """For put_back(). Nothing may write there meanwhile."""
     return shutil.copytree(folder, tempfile.mkdtemp(dir=harness.directory()), dirs_exist_ok=True,

@@ -345,7 +345,7 @@ def output_of(*command):
 def check_reference_of_the_command_line(azimuth):
     def uses(*words):
         text = output_of(azimuth, *words, "--help")
-        below = re.findall(r"^  (\w+)", text.partition("\nCommands:\n")[2].partition("\n\n")[0], re.M)
+        below = re.findall(r"^  ([\w-]+)", text.partition("\nCommands:\n")[2].partition("\n\n")[0], re.M)
         if below:
             return [use for word in below for use in uses(*words, word)]
         return [" ".join([*words, option]).strip() for option in ["", *re.findall(r"^  (--(?!help)[\w-]+)", text, re.M)]]
@@ -397,7 +397,7 @@ def check_troubleshooting_quotes_the_code():
         if not all(piece.strip() in strings for piece in quote.split("...")):
             find("examples/manual/troubleshooting.md", f"quotes what the code does not say: {quote}")
     names = in_source(r'Level::k\w+, "(\w+)"', "health/operations/scaling.cpp")
-    for file in ("findings.cpp", "file_findings.cpp", "member_findings.cpp"):
+    for file in ("findings.cpp", "file_findings.cpp", "member_findings.cpp", "damaged_data.cpp"):
         names += in_source(r'\b(?:problem_of|warning_of|split_at|found)\(\s*"(\w+)"', f"health/operations/{file}")
     told = listed(table_rows("troubleshooting.md", "Findings of status and doctor"), column=1)
     compare("troubleshooting.md", "finding", names, told, 20)

@@ -26,21 +26,17 @@ struct AofFiles {
   std::uintmax_t bytes = 0;
 };
 
-std::filesystem::path snapshot_path(const RedisConf& conf) {
-  return data_directory(conf) / value_in(conf, "dbfilename", "dump.rdb");
-}
-
 // Until its first AOF is whole, Redis 7 has no manifest, and Redis 6 has an empty file.
 std::optional<AofFiles> find_aof(const RedisConf& conf) {
-  const fs::path directory = data_directory(conf);
+  const DataPaths data = data_paths(conf);
   std::error_code error;
-  const std::string name = value_in(conf, "appendfilename", "appendonly.aof");
-  const fs::path parts = directory / value_in(conf, "appenddirname", "appendonlydir");
-  AofFiles aof{parts, fs::last_write_time(parts / (name + ".manifest"), error)};
+  const std::string name = data.single_aof.filename();
+  const fs::path parts = data.manifest.parent_path();
+  AofFiles aof{parts, fs::last_write_time(data.manifest, error)};
   if (error) {
-    const std::uintmax_t bytes = fs::file_size(directory / name, error);
+    const std::uintmax_t bytes = fs::file_size(data.single_aof, error);
     if (bytes == 0 || error) return std::nullopt;
-    return AofFiles{directory / name, fs::last_write_time(directory / name, error), bytes};
+    return AofFiles{data.single_aof, fs::last_write_time(data.single_aof, error), bytes};
   }
   // An unfinished first rewrite leaves "temp-" files, which Redis does not load.
   for (const fs::directory_entry& part : fs::directory_iterator(parts, error)) {
@@ -85,7 +81,7 @@ AofUse aof_use(std::string_view info) {
 
 Result<bool> must_load_snapshot(const RedisConf& conf, AofUse last) {
   std::error_code error;
-  const fs::file_time_type saved = fs::last_write_time(snapshot_path(conf), error);
+  const fs::file_time_type saved = fs::last_write_time(data_paths(conf).snapshot, error);
   const bool has_snapshot = !error;
   const std::optional<AofFiles> aof = find_aof(conf);
   if (!aof) return has_snapshot && has_aof(conf);
@@ -136,7 +132,7 @@ DataStamps stamp_data(const RedisConf& conf) {
   };
   DataStamps stamps;
   std::error_code error;
-  const fs::path snapshot = snapshot_path(conf);
+  const fs::path snapshot = data_paths(conf).snapshot;
   const std::uintmax_t bytes = fs::file_size(snapshot, error);
   if (!error) stamps.snapshot = stamp(bytes, fs::last_write_time(snapshot, error));
   if (const auto aof = find_aof(conf)) stamps.aof = stamp(aof->bytes, aof->appended);
@@ -149,6 +145,13 @@ std::filesystem::path data_directory(const RedisConf& conf) {
     if (line[0] == "dir" && line.size() > 1) directory /= line[1];
   }
   return directory;
+}
+
+DataPaths data_paths(const RedisConf& conf) {
+  const fs::path directory = data_directory(conf);
+  const std::string name = value_in(conf, "appendfilename", "appendonly.aof");
+  return {directory / value_in(conf, "dbfilename", "dump.rdb"), directory / name,
+          directory / value_in(conf, "appenddirname", "appendonlydir") / (name + ".manifest")};
 }
 
 int lock_redis_files(const std::string& directory) {

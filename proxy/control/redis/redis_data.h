@@ -48,6 +48,13 @@ DataStamps stamp_data(const RedisConf& conf);
 
 std::filesystem::path data_directory(const RedisConf& conf);
 
+struct DataPaths {
+  std::filesystem::path snapshot;
+  std::filesystem::path single_aof;  // of Redis 6
+  std::filesystem::path manifest;    // of later releases, in one folder with the parts of the AOF
+};
+DataPaths data_paths(const RedisConf& conf);
+
 inline constexpr const char* kRedisLockName = "/redis.pid";
 // Locks redis.pid in `directory`. Returns the descriptor that holds the lock, or -errno.
 int lock_redis_files(const std::string& directory);

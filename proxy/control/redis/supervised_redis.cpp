@@ -136,6 +136,10 @@ Outcome SupervisedRedis::read_command() {
   return Done{};
 }
 
+bool SupervisedRedis::has_left() const {
+  return plan_.member && ::access(files_->path_of(kLeftInDataDir).c_str(), F_OK) == 0;
+}
+
 // After `azimuth leave`, write_conf() calls this to reuse the existing redis.conf (`found`).
 Outcome SupervisedRedis::keep_conf(const RedisConf& found) {
   // Without redis.conf, Redis could start empty, and as a primary it would wipe its replicas.
@@ -170,8 +174,7 @@ Outcome SupervisedRedis::write_conf() {
   const Result<RedisConf> before = load(kPlannedConfFile), left = load(kRedisConfFile);
   if (!before.ok()) return before.error();
   if (!left.ok()) return left.error();
-  if (plan_.member && ::access(files_->path_of(kLeftInDataDir).c_str(), F_OK) == 0)
-    return keep_conf(*left);
+  if (has_left()) return keep_conf(*left);
   plan_.memory_bytes = memory_limit_bytes();
   const RedisConf planned = planned_conf(command_.conf, plan_);
   conf_ = with_kept_changes(planned, *before, *left, load(kUnchangedConfFile).value_or({}));
@@ -221,12 +224,19 @@ void SupervisedRedis::on_users(std::string_view list) {
   (void)files_->replace(kUnchangedConfFile, conf_text(users));
 }
 
+// The start of what the last Redis has written to its `logfile`.
+std::string SupervisedRedis::logged_to_file() const {
+  std::string log;
+  if (value_in(conf_, "logfile").empty()) return log;
+  const OwnedFd file(::open(log_file(conf_).c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
+  if (::lseek(file.fd, logged_, SEEK_SET) >= 0) read_up_to(file.fd, kRedisLogPipeBytes, log);
+  return log;
+}
+
 // True: the next start goes without a rule that Redis has just refused.
 bool SupervisedRedis::drop_refused_rules() {
   if (!has_conf()) return false;  // it has run, and rewritten the file
-  std::string log = joined(last_lines_, "");
-  const OwnedFd file(::open(log_file(conf_).c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
-  if (::lseek(file.fd, logged_, SEEK_SET) >= 0) read_up_to(file.fd, kRedisLogPipeBytes, log);
+  const std::string log = joined(last_lines_, "") + logged_to_file();
   const auto dropped = drop_refused_rule(conf_, planned_conf(command_.conf, plan_), log);
   for (const auto& [user, rule, closes] : dropped) {
     log_warning("redis_rule_dropped", {{"user", user}, {"rule", rule}, {"switched_off", closes}});
@@ -240,6 +250,14 @@ bool SupervisedRedis::drop_last_save(const Child::End& end) const {
          ::unlink(files_->path_of(kLastSaveFile).c_str()) == 0;
 }
 
+// True: the next start differs from the one that has ended. Otherwise `repair_` judges that end.
+bool SupervisedRedis::prepare_retry(const Child::End& end) {
+  if ((end.exit_code != 0 && drop_refused_rules()) || drop_last_save(end)) return true;
+  repair_.on_log(logged_to_file());
+  repair_.on_end(conf_);
+  return false;
+}
+
 void SupervisedRedis::note_aof(AofUse use) {
   const bool off = use == AofUse::kOff;
   if (use == AofUse::kUnknown || std::exchange(aof_off_, off) == off) return;
@@ -247,7 +265,6 @@ void SupervisedRedis::note_aof(AofUse use) {
 }
 
 Outcome SupervisedRedis::spawn() {
-  started_at_ = clock_now();
   const OwnedFd lock(lock_redis_files(plan_.directory));
   if (lock.fd < 0) {
     return system_fault("cannot lock " + printable(plan_.directory + kRedisLockName) + ": " +
@@ -259,6 +276,8 @@ Outcome SupervisedRedis::spawn() {
                         "redis.address");
   }
   if (Outcome written = write_conf(); !written.ok()) return written;
+  repair_.before_start(conf_, has_aof(conf_) && !awaits_aof_);
+  started_at_ = clock_now();
   std::vector<std::string> words = command_.program;
   words.push_back(files_->path_of(kRedisConfFile));
   if (awaits_aof_) words.insert(words.end(), {"--appendonly", "no"});
@@ -315,7 +334,11 @@ Result<bool> SupervisedRedis::start() {
     const std::optional<std::string> reply = ask_briefly(plan_.redis.address, "PING\r\n", "\n");
     const std::optional<Child::End> end = child_.take_end();
     pass_log_on();
-    if (end && (drop_refused_rules() || drop_last_save(*end))) continue;
+    if (end && prepare_retry(*end)) continue;
+    if (end && repair_.is_damaged() && plan_.member && !has_left()) {
+      restart_later(*end, false);
+      return true;
+    }
     const std::string name = printable(command_.program.back());
     if (end) return system_fault(name + " " + end->text() + " at its start" + last_lines());
     const bool late = clock_now() - started_at_ > kRedisListensWithin;
@@ -329,10 +352,10 @@ Result<bool> SupervisedRedis::start() {
 
 // --- running
 
-void SupervisedRedis::turn() {
+void SupervisedRedis::turn(bool has_primary) {
   const std::optional<Child::End> end = child_.take_end();
   pass_log_on();
-  if (end) on_end(*end);
+  if (end) on_end(*end, has_primary);
   if (child_.running() || clock_now() < start_at_) return;
   if (files_in_use()) {
     ask_to_end();
@@ -349,7 +372,7 @@ void SupervisedRedis::turn() {
   }
 }
 
-void SupervisedRedis::on_end(const Child::End& end) {
+void SupervisedRedis::on_end(const Child::End& end, bool has_primary) {
   // Under `azimuth wrap` without a cluster, a clean exit of Redis ends azimuth too.
   if (plan_.as_stock() && end.exit_code == 0 && end.signal == 0) {
     start_at_ = kNever;
@@ -358,11 +381,25 @@ void SupervisedRedis::on_end(const Child::End& end) {
   }
   // A child that it had forked to save would hold the files, perhaps for minutes.
   if (end.signal != 0 && end.signal != SIGTERM && files_in_use()) child_.signal(SIGKILL);
-  if (end.exit_code != 1 || !drop_refused_rules()) drop_last_save(end);
+  restart_later(end, !prepare_retry(end) && has_primary);
+}
+
+// Files are set aside right after the start that refused them, so none that an operator has
+// repaired since is among them.
+void SupervisedRedis::restart_later(const Child::End& end, bool has_primary) {
+  if (repair_.is_damaged() && plan_.member) {
+    const OwnedFd lock(lock_redis_files(plan_.directory));
+    if (lock.fd >= 0 && repair_.set_aside(conf_, has_primary && !has_left())) backoff_.reset();
+  }
   if (clock_now() - started_at_ >= kRedisSteadyAfter) backoff_.reset();
   const Duration delay = backoff_.next(static_cast<std::uint64_t>(clock_now().ms));
   start_at_ = clock_now() + delay;
   log_error("redis_ended", {{"pid", child_.pid()}, {"how", end.text()}, {"again_ms", delay.ms}});
+}
+
+Finding SupervisedRedis::down_finding() const {
+  return repair_.is_damaged() ? repair_.damage_finding(conf_)
+                              : own_redis_down(plan_.redis.command.front(), true, true);
 }
 
 void SupervisedRedis::pass_log_on() {
@@ -379,6 +416,7 @@ void SupervisedRedis::pass_log_on() {
       if (partial_line_.empty() || (c != '\n' && partial_line_.size() < kLogValueBytesMax))
         continue;
       log_event(level_of_line(partial_line_), kRedisLogEvent, {{"text", partial_line_}});
+      repair_.on_log(partial_line_);
       last_lines_.push_back(std::exchange(partial_line_, {}));
       if (last_lines_.size() > kLastLinesMax) last_lines_.pop_front();
     }

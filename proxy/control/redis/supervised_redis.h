@@ -18,6 +18,7 @@
 #include "health/base/backoff.h"
 #include "health/config/record.h"
 #include "health/config/redis_conf.h"
+#include "proxy/control/redis/data_repair.h"
 #include "proxy/control/redis/redis_data.h"
 #include "proxy/control/system/child.h"
 #include "proxy/group/data_dir/state_file.h"
@@ -38,11 +39,12 @@ class SupervisedRedis {
 
   // Starts Redis and waits until it answers, though it may still be loading. False: SIGTERM or
   // SIGINT came first. Call stop() whatever the result. Only while there is no other thread, as
-  // stop().
+  // stop(). A member goes on without a Redis whose files are damaged, since it may get a copy.
   Result<bool> start();
   // Copies Redis's log into azimuth's, and restarts a Redis that has died. Under `azimuth wrap`
   // without a cluster, a clean exit of Redis ends the node instead. Call many times a second.
-  void turn();
+  // `has_primary`: as has_primary_to_copy() says.
+  void turn(bool has_primary);
   // Call just before stop(). Asks Redis whether its AOF is on, and whether it will save at exit.
   // May block for a second. `login` is the encoded command that authenticates azimuth.
   void take_last_look(std::string login);
@@ -52,6 +54,11 @@ class SupervisedRedis {
 
   // 0 while it does not run.
   int pid() const { return child_.running() ? child_.pid() : 0; }
+  // Call when Redis is seen to have loaded its data.
+  void on_loaded() { repair_.on_loaded(); }
+  // Why Redis does not answer.
+  Finding down_finding() const;
+  Findings file_findings() const { return aside_findings(conf_); }
   // Redis was started without its AOF, so that it loads a snapshot, and needs it switched on.
   bool awaits_aof() const { return awaits_aof_; }
   void on_aof_started() { awaits_aof_ = false; }
@@ -75,7 +82,11 @@ class SupervisedRedis {
   void ask_to_end() const;
   void pass_log_on();
   std::string last_lines() const;
-  void on_end(const Child::End& end);
+  std::string logged_to_file() const;
+  bool has_left() const;
+  bool prepare_retry(const Child::End& end);
+  void on_end(const Child::End& end, bool has_primary);
+  void restart_later(const Child::End& end, bool has_primary);
   bool drop_last_save(const Child::End& end) const;
   bool has_conf() const;
   bool drop_refused_rules();
@@ -88,6 +99,7 @@ class SupervisedRedis {
   std::set<std::string> changed_;  // of the users in `command_`, and default
   std::unique_ptr<StateFile> files_;
   Child child_;
+  DataRepair repair_;
   bool awaits_aof_ = false, awaits_users_ = false;
   bool aof_off_ = false;
   bool parked_ = false;  // at the last start

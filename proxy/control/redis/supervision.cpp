@@ -19,9 +19,11 @@ constexpr Duration kStartAofEvery = seconds(5);
 
 }  // namespace
 
-Supervision::Supervision(uv_loop_t* loop, SupervisedRedis& redis, const RedisSettings& login)
+Supervision::Supervision(uv_loop_t* loop, SupervisedRedis& redis, const RedisSettings& login,
+                         std::function<bool()> has_primary)
     : loop_(loop),
       redis_(redis),
+      has_primary_(std::move(has_primary)),
       access_{login.username, login.password, [](const Endpoint&) { return TlsTarget{}; },
               seconds(10), kUserListBytesMax},
       pid_(redis.pid()) {
@@ -65,7 +67,7 @@ void Supervision::require_password(const std::string& password) {
 }
 
 void Supervision::turn() {
-  redis_.turn();
+  redis_.turn(has_primary_());
   if (std::exchange(pid_, redis_.pid()) != redis_.pid()) {
     server_.reset();
     password_.reset();
@@ -107,6 +109,7 @@ std::vector<std::string> Supervision::questions() {
 
 void Supervision::on_round(const PolledServer::Round& round) {
   loaded_ = info_value(round.replies[1], "loading") != "1";
+  if (info_value(round.replies[1], "loading") == "0") redis_.on_loaded();
   const auto failed = std::find_if(round.replies.begin() + 1, round.replies.end(),
                                    [](auto& each) { return each.starts_with('-'); });
   const std::string fault(failed == round.replies.end() ? "" : error_text(*failed));

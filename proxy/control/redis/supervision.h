@@ -26,7 +26,9 @@ class Supervision {
   using TakeVerdict = std::function<void(const config::Verdict&)>;
 
   // `redis` has started, and must outlive this object. `login` is azimuth's own.
-  Supervision(uv_loop_t* loop, SupervisedRedis& redis, const RedisSettings& login);
+  // `has_primary` answers as has_primary_to_copy() does.
+  Supervision(uv_loop_t* loop, SupervisedRedis& redis, const RedisSettings& login,
+              std::function<bool()> has_primary);
   // Looks at Redis once more, for its stop, and may block for a second to do so.
   void close();
 
@@ -53,6 +55,7 @@ class Supervision {
 
   uv_loop_t* loop_;
   SupervisedRedis& redis_;
+  const std::function<bool()> has_primary_;
   Timer timer_;
   PolledServer::Access access_;
   std::unique_ptr<PolledServer> server_;  // null while Redis does not run

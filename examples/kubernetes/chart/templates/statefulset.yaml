@@ -61,6 +61,9 @@ spec:
           command: [sh, -ec]
           args:
             - |
+              {{- if not (regexMatch "(?i)--aof-load-truncated no" (join " " .Values.redis.args)) }}
+              azimuth trim-aof . || true    # after a power cut; fails on a new volume, and in an older image
+              {{- end }}
               written() { stat -c %Y "$@" 2>/dev/null | sort -n | tail -n 1 | grep . || echo 0; }
               [ $$(written dump.rdb) -gt $$(($$(written appendonly.aof appendonlydir/*) + 300)) ] || exit 0
               cp dump.rdb copy

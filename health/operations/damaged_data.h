@@ -1,0 +1,58 @@
+// Decides whether a Redis has ended because its data files are damaged, and whether its member may
+// set them aside to take a full copy.
+//
+// Invariants: files are set aside only on Redis's own evidence from two starts in a row, and only
+// while a majority's primary holds every `quorum` write. No file is deleted or overwritten, so both
+// the number of kept folders and their rate are limited. Pure.
+#pragma once
+
+#include <cstddef>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "conf/instant.h"
+#include "conf/result.h"
+#include "health/leadership/leadership_types.h"
+#include "health/operations/findings.h"
+
+namespace azimuth {
+
+// What the log of one Redis process says about the loading of its files.
+class LoadEvidence {
+ public:
+  void on_line(std::string_view line);
+  // Redis has loaded its files, so they are not the cause of its end.
+  void on_loaded() { loaded_ = true; }
+  // Call after the process has ended. False for wrong settings, a lack of memory, or a kill.
+  // `valkeys_format`: a file has the format of Valkey 9, which Redis takes for damage.
+  bool blames_files(bool valkeys_format) const;
+
+ private:
+  bool loaded_ = false, refused_ = false, other_cause_ = false, is_valkey_ = false;
+  bool crashed_loading_ = false, crashed_as_primary_ = false;
+};
+
+// Whether another member's data may replace that of this node's Redis.
+bool has_primary_to_copy(const GroupView& view, const GroupState& state);
+
+inline constexpr std::size_t kAsideFoldersMax = 3;
+
+// One of the folders for damaged files.
+struct AsideFolder {
+  bool exists = false;
+  bool has_namesake = false;  // of a file that is to be set aside now
+  Duration age{};             // since its last change; negative if the clock was set back
+};
+
+// The index of the folder that takes the files, or why they stay. `failed_loads` counts the starts
+// in a row for which blames_files() held.
+Result<std::size_t> choose_aside_folder(unsigned failed_loads, bool has_primary,
+                                        const std::vector<AsideFolder>& folders);
+
+// The Redis of redis.command cannot load the files in `directory`. `why_kept` says why they are not
+// set aside, and is empty outside a cluster.
+Finding cannot_load(const std::string& directory, const std::string& why_kept);
+Finding data_set_aside(const std::string& folder);
+
+}  // namespace azimuth

@@ -1,0 +1,237 @@
+#include "proxy/control/redis/data_repair.h"
+
+#include <fcntl.h>
+#include <linux/magic.h>
+#include <sys/stat.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <csignal>
+#include <cstdio>
+#include <cstring>
+#include <ctime>
+#include <utility>
+
+#include "conf/letters.h"
+#include "conf/quoted.h"
+#include "health/operations/aof_end.h"
+#include "proxy/base/log.h"
+#include "proxy/net/files.h"
+
+namespace azimuth {
+namespace {
+
+namespace fs = std::filesystem;
+
+constexpr std::size_t kManifestBytesMax = 1 * kMiB;
+constexpr int kDataFileFlags = O_NONBLOCK | O_CLOEXEC;
+
+Error repair_fault(const char* verb, const fs::path& path) {
+  const std::string why = std::strerror(errno);
+  return system_fault(std::string("azimuth cannot ") + verb + " " + printable(path.string()) +
+                      " (" + why + ")");
+}
+
+// Returns false with errno set.
+bool read_start(const fs::path& path, std::size_t bytes_max, std::string& text) {
+  const int fd = ::open(path.c_str(), O_RDONLY | kDataFileFlags);
+  return fd >= 0 && read_up_to(OwnedFd(fd).fd, bytes_max, text);
+}
+
+// Finds a Redis that azimuth has not started, even in another container: the kernel grants no read
+// lease on a file that is open for writing. Network file systems refuse leases for other reasons.
+Outcome check_no_writer(const fs::path& path) {
+  const OwnedFd file(::open(path.c_str(), O_RDONLY | kDataFileFlags));
+  struct statfs disk {};
+  if (::fstatfs(file.fd, &disk) != 0) return Done{};
+  const auto kind = static_cast<std::uint32_t>(disk.f_type);
+  if (kind == NFS_SUPER_MAGIC || kind == CIFS_SUPER_MAGIC || kind == SMB2_SUPER_MAGIC)
+    return Done{};
+  ::fcntl(file.fd, F_SETSIG, SIGURG);  // a broken lease would otherwise end this process by SIGIO
+  if (::fcntl(file.fd, F_SETLEASE, F_RDLCK) == 0 || errno != EAGAIN) return Done{};
+  return system_fault("another process writes to " + printable(path.string()));
+}
+
+// Returns how many bytes are left.
+Result<std::uint64_t> trim_file(const fs::path& path, bool drops_writes,
+                                std::vector<TrimmedFile>& trimmed) {
+  if (Outcome unused = check_no_writer(path); !unused.ok()) return unused.error();
+  const OwnedFd file(::open(path.c_str(), O_RDWR | O_NOFOLLOW | kDataFileFlags));
+  struct stat found {};
+  if (file.fd < 0 || ::fstat(file.fd, &found) != 0) return repair_fault("open", path);
+  const ReadAt read = [&file](std::uint64_t offset, std::size_t wanted) {
+    std::string block;
+    if (::lseek(file.fd, static_cast<off_t>(offset), SEEK_SET) >= 0)
+      read_up_to(file.fd, wanted, block);
+    return block;
+  };
+  const auto bytes = static_cast<std::uint64_t>(found.st_size);
+  const std::uint64_t kept = aof_bytes_to_keep(bytes, read, drops_writes);
+  if (kept == bytes) return kept;
+  if (::ftruncate(file.fd, static_cast<off_t>(kept)) != 0) return repair_fault("shorten", path);
+  trimmed.push_back({path, kept, bytes - kept});
+  // The file's time tells whether the AOF or the snapshot has the later writes.
+  const timespec times[] = {found.st_atim, found.st_mtim};
+  ::futimens(file.fd, times);
+  if (::fsync(file.fd) != 0) return repair_fault("sync", path);
+  return kept;
+}
+
+// The snapshot comes first. Were the AOF moved first, a crash would let Redis load that older data.
+std::vector<fs::path> paths_to_move(const DataPaths& data) {
+  std::vector<fs::path> paths = {data.snapshot, data.single_aof, data.manifest.parent_path()};
+  std::erase_if(paths, [](const fs::path& each) { return ::access(each.c_str(), F_OK) != 0; });
+  return paths;
+}
+
+std::vector<fs::path> data_files(const DataPaths& data) {
+  std::vector<fs::path> files = {data.snapshot, data.single_aof};
+  std::error_code error;
+  for (fs::directory_iterator each(data.manifest.parent_path(), error), end; each != end;
+       each.increment(error)) {
+    files.push_back(each->path());
+  }
+  return files;
+}
+
+Outcome check_movable(const DataPaths& data) {
+  for (const fs::path& file : data_files(data)) {
+    if (Outcome unused = check_no_writer(file); !unused.ok()) return unused;
+    const std::string name = file.filename();
+    if (name.ends_with(".manifest") && !name.starts_with("temp-") && file != data.manifest)
+      return system_fault(printable(file.string()) + " belongs to another server");
+  }
+  for (const fs::path& path : paths_to_move(data)) {
+    struct stat own {};
+    struct stat parent {};
+    if (::lstat(path.c_str(), &own) != 0 || ::stat(path.parent_path().c_str(), &parent) != 0)
+      return repair_fault("find", path);
+    if (S_ISLNK(own.st_mode) || (S_ISDIR(own.st_mode) && own.st_dev != parent.st_dev))
+      return system_fault(printable(path.string()) + " is a link or a mount point");
+  }
+  return Done{};
+}
+
+fs::path aside_path(const RedisConf& conf, std::size_t index) {
+  return data_directory(conf) / ("damaged-" + std::to_string(index + 1));
+}
+
+AsideFolder look_at_aside(const fs::path& folder, const std::vector<fs::path>& paths) {
+  struct stat found {};
+  if (::stat(folder.c_str(), &found) != 0) return {};
+  const auto is_there = [&](const fs::path& each) {
+    return ::access((folder / each.filename()).c_str(), F_OK) == 0 || errno != ENOENT;
+  };
+  return {true, std::ranges::any_of(paths, is_there), seconds(std::time(nullptr) - found.st_mtime)};
+}
+
+bool syncs_folder(const fs::path& folder) {
+  const int fd = ::open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+  return fd >= 0 && ::fsync(OwnedFd(fd).fd) == 0;
+}
+
+// Returns the folder that has the files now.
+Result<std::string> move_aside(const RedisConf& conf, unsigned failed_loads, bool has_primary) {
+  const DataPaths data = data_paths(conf);
+  const std::vector<fs::path> paths = paths_to_move(data);
+  std::vector<AsideFolder> folders(kAsideFoldersMax);
+  for (std::size_t i = 0; i < folders.size(); ++i)
+    folders[i] = look_at_aside(aside_path(conf, i), paths);
+  const Result<std::size_t> index = choose_aside_folder(failed_loads, has_primary, folders);
+  if (!index.ok()) return index.error();
+  if (Outcome movable = check_movable(data); !movable.ok()) return movable.error();
+  const fs::path folder = aside_path(conf, *index);
+  if (::mkdir(folder.c_str(), 0700) != 0 && errno != EEXIST) return repair_fault("make", folder);
+  for (const fs::path& path : paths) {
+    if (::rename(path.c_str(), (folder / path.filename()).c_str()) != 0 || !syncs_folder(folder) ||
+        !syncs_folder(folder.parent_path()))
+      return repair_fault("move", path);
+  }
+  return folder.string();
+}
+
+}  // namespace
+
+// A rewrite begins a new file before the former one is synced, so the torn end may lie before an
+// empty file. A torn end before later writes stays: without it, Redis would load data with a gap.
+Outcome trim_aof(const DataPaths& data, bool drops_writes, std::vector<TrimmedFile>& trimmed) {
+  if (::access(data.single_aof.c_str(), F_OK) == 0) {
+    if (auto left = trim_file(data.single_aof, drops_writes, trimmed); !left.ok())
+      return left.error();
+  }
+  std::string manifest;
+  if (!read_start(data.manifest, kManifestBytesMax, manifest) && errno != ENOENT)
+    return repair_fault("read", data.manifest);
+  if (manifest.size() == kManifestBytesMax) return Done{};
+  for (auto names = appended_files_in(manifest); !names.empty(); names.pop_back()) {
+    const auto left = trim_file(data.manifest.parent_path() / names.back(), drops_writes, trimmed);
+    if (!left.ok()) return left.error();
+    if (*left > 0) break;
+  }
+  return Done{};
+}
+
+void DataRepair::before_start(const RedisConf& conf, bool loads_aof) {
+  evidence_ = {};
+  if (!loads_aof || !std::exchange(may_be_torn_, false)) return;
+  const bool drops_writes = !equal_ignoring_case(value_in(conf, "aof-load-truncated"), "no");
+  std::vector<TrimmedFile> trimmed;
+  if (const Outcome done = trim_aof(data_paths(conf), drops_writes, trimmed); !done.ok())
+    log_warning("aof_not_trimmed", {{"reason", done.error().message}});
+  for (const auto& [path, kept, cut] : trimmed)
+    log_warning("aof_trimmed", {{"file", path}, {"kept_bytes", kept}, {"cut_bytes", cut}});
+}
+
+void DataRepair::on_log(std::string_view lines) {
+  while (!lines.empty()) evidence_.on_line(take_until(lines, '\n'));
+}
+
+void DataRepair::on_loaded() {
+  evidence_.on_loaded();
+  failed_loads_ = 0;
+  may_be_torn_ = false;
+}
+
+void DataRepair::on_end(const RedisConf& conf) {
+  const auto is_valkeys = [](const fs::path& file) {
+    constexpr std::string_view kHead = "VALKEY";
+    std::string head;
+    return read_start(file, kHead.size(), head) && head == kHead;
+  };
+  // The first test keeps an ordinary failover from waiting for the disk.
+  const DataPaths data = data_paths(conf);
+  const bool blamed = evidence_.blames_files(false) && !paths_to_move(data).empty() &&
+                      evidence_.blames_files(std::ranges::any_of(data_files(data), is_valkeys));
+  failed_loads_ = blamed ? failed_loads_ + 1 : 0;
+  may_be_torn_ |= failed_loads_ == 1;
+}
+
+bool DataRepair::set_aside(const RedisConf& conf, bool has_primary) {
+  const Result<std::string> folder = move_aside(conf, failed_loads_, has_primary);
+  if (!folder.ok()) {
+    const std::string& why = folder.error().message;
+    if (std::exchange(why_kept_, why) != why || failed_loads_ == 1)
+      log_error("data_damaged", {{"dir", data_directory(conf).string()}, {"kept_because", why}});
+    return false;
+  }
+  log_error("data_set_aside", {{"folder", *folder}, {"effect", "this member takes a full copy"}});
+  failed_loads_ = 0;
+  return true;
+}
+
+Findings aside_findings(const RedisConf& conf) {
+  Findings all;
+  for (std::size_t i = 0; i < kAsideFoldersMax; ++i) {
+    const fs::path folder = aside_path(conf, i);
+    if (::access(folder.c_str(), F_OK) == 0) all.push_back(data_set_aside(folder));
+  }
+  return all;
+}
+
+Finding DataRepair::damage_finding(const RedisConf& conf) const {
+  return cannot_load(data_directory(conf), why_kept_);
+}
+
+}  // namespace azimuth
