@@ -37,6 +37,8 @@ if grep -qsx VERSION_CODENAME=bookworm /etc/os-release; then
 fi
 # To drop single connections without a word, in a network namespace.
 AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES nftables"
+# For disks that lose their power.
+AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES e2fsprogs"
 # The status page is tested in a browser, and its width is measured in the font that it asks for.
 AZIMUTH_TEST_PACKAGES="$AZIMUTH_TEST_PACKAGES chromium fonts-inter"
 

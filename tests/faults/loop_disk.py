@@ -1,0 +1,85 @@
+"""Disks that lose what was not synced: ext4 on a loop device, which is backed by memory.
+
+The kernel frees the memory, the device and the mount namespace with their last process, also if the test is killed.
+"""
+import contextlib
+import ctypes
+import errno
+import fcntl
+import os
+import shutil
+import struct
+import subprocess
+
+from netns import CLONE_NEWNS, MS_PRIVATE, MS_REC
+
+from harness import LIBC, Skipped, wait_until
+
+DISK_BYTES = 64 << 20
+LOOP_CTL_GET_FREE, LOOP_CONFIGURE, LO_FLAGS_AUTOCLEAR = 0x4C82, 0x4C0A, 4
+LOOP_CONFIG = struct.Struct("=I56xI240x")  # of struct loop_config, only `fd` and `info.lo_flags`
+EXT4_IOC_SHUTDOWN, WITHOUT_FLUSH = 0x8004587D, 2
+MNT_DETACH = 2
+
+
+def attach(image: int) -> int:
+    """Opens a free loop device for that file. Another program may take a free one first."""
+    with open("/dev/loop-control", "rb") as control:
+        for _ in range(100):
+            with open(f"/dev/loop{fcntl.ioctl(control, LOOP_CTL_GET_FREE)}", "r+b", buffering=0) as device:
+                try:
+                    fcntl.ioctl(device, LOOP_CONFIGURE, LOOP_CONFIG.pack(image, LO_FLAGS_AUTOCLEAR))
+                    return os.dup(device.fileno())
+                except OSError as error:
+                    if error.errno != errno.EBUSY:
+                        raise
+    raise OSError("all are busy")
+
+
+def enter_mount_namespace() -> None:
+    """For this thread, and for the threads and processes that it starts later."""
+    if LIBC.unshare(CLONE_NEWNS) != 0 or LIBC.mount(None, b"/", None, MS_REC | MS_PRIVATE, None) != 0:
+        raise Skipped("mounting a disk needs root")
+
+
+class LoopDisk:
+    """Mounted at the new `folder`. Call enter_mount_namespace() first."""
+
+    def __init__(self, folder: str) -> None:
+        self.folder = folder
+        if not shutil.which("mkfs.ext4"):
+            raise Skipped("there is no mkfs.ext4")
+        with open(os.memfd_create("disk"), "r+b") as image:
+            image.truncate(DISK_BYTES)
+            try:
+                self.device = attach(image.fileno())
+            except OSError as error:
+                raise Skipped(f"there is no loop device: {error}") from None
+        self.path = os.readlink(f"/proc/self/fd/{self.device}")
+        subprocess.run(["mkfs.ext4", "-q", "-b", "4096", self.path], stdin=subprocess.DEVNULL, check=True)
+        os.mkdir(folder)
+        if not self.mounts():
+            os.close(self.device)
+            raise Skipped(f"ext4 cannot be mounted: {os.strerror(ctypes.get_errno())}")
+        os.chmod(folder, 0o700)
+
+    def mounts(self) -> bool:
+        return bool(LIBC.mount(self.path.encode(), self.folder.encode(), b"ext4", 0, b"noinit_itable") == 0)
+
+    def lose_power(self) -> None:
+        """From now on neither data nor the journal reaches the device."""
+        with contextlib.ExitStack() as stack:
+            root = os.open(self.folder, os.O_RDONLY | os.O_DIRECTORY)
+            stack.callback(os.close, root)
+            if os.fstat(root).st_dev != os.fstat(self.device).st_rdev:  # it would stop a disk of the machine
+                raise RuntimeError(f"{self.folder} is not on {self.path}")
+            fcntl.ioctl(root, EXT4_IOC_SHUTDOWN, struct.pack("I", WITHOUT_FLUSH))
+
+    def recover(self) -> None:
+        """Drops the page cache and replays the journal, as a boot does."""
+        wait_until(lambda: LIBC.umount2(self.folder.encode(), 0) == 0, what="no process uses the disk")
+        wait_until(self.mounts, what="the disk is mounted")
+
+    def close(self) -> None:
+        LIBC.umount2(self.folder.encode(), MNT_DETACH)
+        os.close(self.device)
