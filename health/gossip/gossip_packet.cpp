@@ -36,6 +36,7 @@ constexpr std::pair<std::uint64_t, bool NodeRecord::*> kFlags[] = {
     {33554432, &NodeRecord::diverged},
     {67108864, &NodeRecord::marks_cursors},
     {134217728, &NodeRecord::answers_probes},
+    {4194304, &NodeRecord::aof_pending},
     {2097152, &NodeRecord::was_busy},
 };
 

@@ -60,6 +60,7 @@ struct NodeRecord {
   bool was_busy = false;        // its Redis has lately stalled as the primary (LocalRedis)
   CopyNeeds needs = {};         // of its Redis, if that leads or has diverged
   bool answers_probes = false;  // its release has the probes of health/impairment
+  bool aof_pending = false;     // no write reaches its append-only file yet (LocalRedis)
   Impairment impairment = {};
   // How long a save to its data_dir takes, in tenths of a second, if its disk is slow; otherwise 0.
   std::uint8_t slow_save_tenths = 0;

@@ -45,6 +45,10 @@ struct Renew {
   friend bool operator==(const Renew&, const Renew&) = default;
 };
 
+// Why a member may be reluctant to lead. For people, behind its name.
+inline constexpr const char* kReluctantText =
+    " has failed as primary, lacks users, or its disk fails or lacks its data yet";
+
 struct Grant {
   std::uint64_t epoch = 0;
   std::uint64_t leader_boot = 0;
@@ -53,7 +57,7 @@ struct Grant {
   bool forgetful = false;  // was a voter and has lost its state: waits to be readmitted
   std::uint64_t boot = 0;
   bool has_redis = false;
-  bool in_sync = false;      // its first sync of this epoch is over
+  bool in_sync = false;      // its first sync of this epoch is over, and it counts as a copy
   bool intact = false;       // its Redis holds all that it ever acknowledged
   std::uint64_t offset = 0;  // applied, of this epoch's lineage (if in_sync)
   std::uint64_t electorate_epoch = 0, electorate_version = 0;
@@ -68,7 +72,7 @@ struct Grant {
   std::uint64_t copies_broken = 0;  // on their way to its Redis, since its node has started
   std::uint32_t copy_format = 0;    // that its Redis writes and loads (server_release.h)
   std::uint32_t prefer_digest = 0;  // a hash of the sender's cluster.prefer setting
-  bool reluctant = false;           // its last promotion failed, or its disk does
+  bool reluctant = false;           // see kReluctantText
   std::uint32_t lease_ms = 0;       // how long the grant lasts; 0: an older release does not say
   bool priority_zero = false;       // its Redis has replica-priority 0
 
@@ -138,7 +142,7 @@ struct Promise {
   std::uint64_t accepted = 0;
   std::string trouble;     // why its Redis cannot lead; what it holds counts all the same
   bool rested = false;     // led `led`, and ended it in an orderly way
-  bool reluctant = false;  // its last promotion failed, it is impaired, or about to leave
+  bool reluctant = false;  // as in Grant, or it is impaired, or about to leave
   Position leader_at;      // the last offset of a leader that it heard of, and that leader's epoch
   Electorate electorate;   // version 0: none that is newer than the coordinator's
   std::uint32_t copy_format = 0;  // as in Grant

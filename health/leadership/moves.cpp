@@ -169,9 +169,8 @@ std::optional<Move> Mover::preferred_move(Instant now) {
     if (each.obstacle.empty()) {
       const Grant& its = *core_.peers.at(node).grant;
       each.digest = its.prefer_digest;
-      each.obstacle = its.reluctant
-                          ? node + " has failed as primary, lacks users, or its disk fails"
-                          : why_too_old(too_old_for(core_, node), node);
+      each.obstacle =
+          its.reluctant ? node + kReluctantText : why_too_old(too_old_for(core_, node), node);
     }
     better.push_back(std::move(each));
   }

@@ -186,7 +186,7 @@ Successors::Pick Successors::best(Instant now, Need need, Lag lag) const {
     const bool shares_trouble = core_.impaired && known.facts.zone == core_.settings.zone;
     return std::tuple(!known.grant->priority_zero, !known.facts.impaired, !shares_trouble,
                       -std::ssize(unreached_by(node)), -std::ssize(too_old_for(core_, node)),
-                      -recovery_of(now, node).ms, is_close(node),
+                      -recovery_of(now, node).ms, !known.grant->reluctant, is_close(node),
                       SIZE_MAX - place_rank(core_, node), -known.facts.slow_save.ms,
                       known.grant->offset);
   };
@@ -196,7 +196,7 @@ Successors::Pick Successors::best(Instant now, Need need, Lag lag) const {
   for (const std::string& node : inside ? members_in(core_, region) : core_.other_voters()) {
     std::string flaw = unfit(now, node, need, lag);
     if ((inside || need == Need::kWell) && flaw.empty() && core_.peers.at(node).grant->reluctant)
-      flaw = node + " has failed as primary, lacks users, or its disk fails";
+      flaw = node + kReluctantText;
     if (flaw.empty() && (pick.node.empty() || rank(node) > rank(pick.node))) pick.node = node;
     if (!flaw.empty() && !core_.is_self(node) && core_.has_redis(node))
       pick.obstacle = std::move(flaw);

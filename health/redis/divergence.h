@@ -32,10 +32,10 @@ class Divergence {
   bool found() const { return found_; }
   // Changes with found(), with the server's process, and with errors that are no evidence.
   const std::string& to_save() const { return saved_; }
-
- private:
+  // Whether a replica's `info` shows a full copy since the last observe().
   bool has_copied(const InfoFields& info) const;
 
+ private:
   std::string saved_, run_id_;
   std::uint64_t errors_ = 0, module_errors_ = 0;
   bool found_ = false;

@@ -114,7 +114,10 @@ struct LocalRedis {      // NOLINT(clang-analyzer-optin.performance.Padding): gr
   bool counts_reads = false;
   std::optional<AofMark> aof_mark;  // how far its append-only file reaches at least
   std::uint64_t aof_bytes = 0;      // that file's size, with what waits to be written
-  bool aof_uncertain = false;       // AofState::kUncertain
+  // It has an append-only file (AOF), but no write reaches that until a rewrite has ended. This is
+  // so after a full copy, and after the AOF was switched on.
+  bool aof_pending = false;
+  bool fsyncs_always = false;  // appendfsync always
   // The order that these facts show to be carried out, all of them measured after it was given:
   // kLead{epoch} only when promoted, its tap attached and the fence lifted; kFollow{epoch} only
   // when synced through that epoch's tunnel; kFence{epoch} and kStand{epoch} only when fenced, the
@@ -126,6 +129,9 @@ struct LocalRedis {      // NOLINT(clang-analyzer-optin.performance.Padding): gr
   AskedAt asked;
 
   Provenance provenance() const { return {replid, offset, primary, link_up, use}; }
+  // Whether it counts as a copy of a `quorum` write. With `appendfsync always`, an operator expects
+  // each copy to be on a disk.
+  bool counts_as_copy() const { return !(aof_pending && fsyncs_always); }
   // Whether waiting will end `loading`.
   bool is_reading_data() const { return alive && loading && copying; }
 

@@ -33,6 +33,7 @@ constexpr Duration kNudgeInterval = milliseconds(50);
 constexpr const char* kSaveName = "save";
 constexpr const char* kStopName = "stop-writes-on-bgsave-error";
 constexpr const char* kDatabasesName = "databases";
+constexpr const char* kFsyncName = "appendfsync";
 constexpr const char* kPriorityName = "replica-priority";
 
 }  // namespace
@@ -186,6 +187,7 @@ void RedisPilot::ask_round(Instant now, bool with_settings) {
     for (const std::string& name : settings_.names()) ask(name);
     for (const char* const name : {kSaveName, kStopName, kDatabasesName}) ask(name);
   }
+  if (with_settings || facts_.aof_pending) ask(kFsyncName);
   for (const char* const name : {kPriorityName, kLagName, kFenceName}) ask(name);
 }
 
@@ -288,7 +290,7 @@ void RedisPilot::answer_info(const RedisReply& reply) {
     tap_attached_ = false;
   }
   settings_.forget();
-  has_served_ = copy_broken_ = lead_done_ = false;
+  has_served_ = copy_broken_ = lead_done_ = appends_ = false;
   fence_moved_ = fence_sent_.has_value();
 }
 
@@ -297,8 +299,8 @@ void RedisPilot::answer_setting(std::string_view name, const RedisReply& reply) 
   std::optional<std::string_view> value;
   if (reply.elements.size() == 2) value = reply.elements[1];
   settings_.on_value(name, value);
-  const bool only_read =
-      name == kSaveName || name == kStopName || name == kDatabasesName || name == kPriorityName;
+  const bool only_read = name == kSaveName || name == kStopName || name == kDatabasesName ||
+                         name == kPriorityName || name == kFsyncName;
   if (value && !only_read) first_values_.emplace(name, *value);
   std::optional<std::int64_t> number;
   if (value) number = static_cast<std::int64_t>(leading_number(*value));
@@ -308,6 +310,7 @@ void RedisPilot::answer_setting(std::string_view name, const RedisReply& reply) 
   if (name == kPriorityName) priority_ = number;
   if (name == kDatabasesName) databases_ = number;
   if (name == kSaveName && value) saves_ = !value->empty();
+  if (name == kFsyncName) fsyncs_always_ = value == "always";
   if (name == kStopName) stops_unsaved_ = value == "yes";
 }
 
@@ -404,11 +407,11 @@ void RedisPilot::update_facts(Instant now) {
   if (!next.master) lead_done_ = false;
   if (leads()) lead_done_ = true;
   judge_done(next);
+  watch_aof(next);  // first, since it needs what divergence_ knows of the round before
   watch_divergence(now, next);
   next.aof_bytes = extras_.number("aof_current_size") + extras_.number("aof_buffer_length");
   aof_.observe(now, next, aof_state(), extras_.number("master_repl_offset") - next.aof_bytes);
   next.aof_mark = aof_.mark();
-  next.aof_uncertain = aof_state() == AofState::kUncertain;
   tell_persistence();
   if (std::exchange(told_down_, false) || !facts_.alive) {
     emit("redis_up", "it answers, " + known_.version_text());
@@ -426,7 +429,7 @@ Duration RedisPilot::give_up_after() const {
 
 Duration RedisPilot::poll_interval(Instant now) const {
   const bool follows = effective() == OrderKind::kFollow;
-  const bool settled = is_order_done() && !facts_.loading;
+  const bool settled = is_order_done() && !facts_.loading && !facts_.aof_pending;
   // Asking faster would not make it obey.
   if (!trouble_.empty()) return now < eager_until_ ? kAwaitInterval : kCalmInterval;
   if (!settled) return now < eager_until_ ? kEagerInterval : kAwaitInterval;
@@ -458,6 +461,7 @@ void RedisPilot::on_tap(Instant now, bool attached, std::string_view replid) {
   if (attached) accepted(now, kTapName);
   tap_replid_ = replid;
   tap_offset_ = 0;
+  if (may_have_copied_unseen()) set_fact(facts_.aof_pending, true);
   on_news(now);
 }
 

@@ -197,6 +197,8 @@ class RedisPilot {
   void tell_persistence();
   std::string disk_trouble() const;
   AofState aof_state() const;
+  bool may_have_copied_unseen() const;
+  void watch_aof(LocalRedis& next);
   void watch_divergence(Instant now, LocalRedis& next);
   bool parked() const;
   bool awaits_aof() const;
@@ -275,6 +277,8 @@ class RedisPilot {
   std::optional<std::int64_t> priority_, databases_;
   std::optional<bool> saves_;                   // snapshots, by itself
   bool stops_unsaved_ = false;                  // takes no writes once a snapshot has failed
+  bool fsyncs_always_ = false;
+  bool appends_ = false;                        // to an AOF that holds all of its data
   std::string told_unsaved_;                    // the process that was told to keep nothing
   bool info_read_ = false, role_read_ = false;  // in this round
   std::uint64_t round_orders_ = 0;              // given before it was asked

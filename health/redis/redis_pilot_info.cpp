@@ -59,6 +59,25 @@ AofState RedisPilot::aof_state() const {
   return extras_.number("aof_current_size") <= blank ? AofState::kBlank : AofState::kCurrent;
 }
 
+// A full copy ends the tap's connection, and a small one can be over before INFO is asked again.
+// Where that decides whether Redis counts as a copy, a new tap must wait for INFO.
+bool RedisPilot::may_have_copied_unseen() const {
+  return appends_ && fsyncs_always_ && !facts_.master && tap_attached_ && round_asked_ < tap_since_;
+}
+
+// INFO does not tell the first rewrite from a later one, during which Redis goes on appending. So a
+// rewrite counts as the first unless this data was seen with an AOF at rest. Redis schedules a
+// first rewrite again if it fails.
+void RedisPilot::watch_aof(LocalRedis& next) {
+  const bool enabled = extras_.number("aof_enabled") != 0;
+  const bool rewrites = extras_.number("aof_rewrite_in_progress") != 0 ||
+                        extras_.number("aof_rewrite_scheduled") != 0;
+  const bool copied = !next.master && divergence_.has_copied(extras_);
+  appends_ = enabled && !known_.loading && (!rewrites || (appends_ && !copied));
+  next.aof_pending = (enabled && !appends_) || awaits_aof() || may_have_copied_unseen();
+  next.fsyncs_always = fsyncs_always_;
+}
+
 void RedisPilot::watch_divergence(Instant now, LocalRedis& next) {
   divergence_.observe(extras_, next.done == OrderKind::kLead);
   next.diverged = divergence_.found();

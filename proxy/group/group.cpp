@@ -183,6 +183,7 @@ void Group::share_facts(Instant now) {
     record.release = release_number(facts.release);
     record.counts_reads = facts.counts_reads;
     record.diverged = facts.diverged;
+    record.aof_pending = facts.aof_pending;
     record.was_busy = facts.was_busy;
     record.needs = facts.diverged || published_.leading ? facts.needs : CopyNeeds{};
     record.outdated = config_.standing().outdated;
@@ -220,7 +221,8 @@ void Group::share_facts(Instant now) {
   topology_stale_ |= record.readable != known.readable || record.epoch != known.epoch ||
                      record.replica_port != known.replica_port || record.release != known.release ||
                      record.counts_reads != known.counts_reads || record.outdated != known.outdated;
-  topology_stale_ |= record.users_alike != known.users_alike || record.diverged != known.diverged;
+  topology_stale_ |= record.users_alike != known.users_alike || record.diverged != known.diverged ||
+                     record.aof_pending != known.aof_pending;
   if (record != known) gossip_.update_self(record);
 }
 

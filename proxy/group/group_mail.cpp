@@ -47,10 +47,12 @@ void Group::on_applied(std::string_view replid, std::uint64_t offset) {
     announcer_.on_written(replid, offset);
     return copies_.on_written(offset);
   }
-  if (!is_readable(redis_.control().pilot().facts(), published_)) return;
+  const LocalRedis& facts = redis_.control().pilot().facts();
+  if (!is_readable(facts, published_)) return;
   const Position applied{published_.epoch, offset};
   applied_.set(applied);
-  if (replid == published_.replid && !published_.leader.empty() && has_say()) {
+  if (replid == published_.replid && !published_.leader.empty() && has_say() &&
+      facts.counts_as_copy()) {
     copies_.on_applied(clock_now(), published_.leader, applied);
   }
 }

@@ -107,8 +107,9 @@ MemberStatus member_status(const GroupSight& sight, const NodeRecord& record,
   const bool own = &record == &sight.self;
   member.role = own ? role_of(sight) : primary ? "primary" : "replica";
   member.alive = is_shown_alive(sight, record);
-  member.ready =
-      member.alive && record.redis_ready && (member.role == "primary" || is_in_sync(sight, record));
+  member.aof_pending = is_in_sync(sight, record) && record.aof_pending;
+  const bool synced = is_in_sync(sight, record) && !record.aof_pending;
+  member.ready = member.alive && record.redis_ready && (member.role == "primary" || synced);
   member.position = {record.epoch, record.offset};
   if (is_heeded(sight, record)) member.impairment = record.impairment;
   member.impairment.avoided = std::ranges::count(avoided, record.id) != 0;

@@ -18,6 +18,7 @@ from writers import Writers
 import harness
 from cluster import Cluster, ClusterNode
 from harness import Stage, only_azimuth, wait_until
+from load import reply_or_disconnect
 from resp import Closed
 
 FOR_EVER_US = "600000000"  # for each key; a SIGTERM ends one such pause
@@ -265,6 +266,39 @@ def the_aof_of_a_killed_primary_beside_two_snapshots_needs_no_person(stage: Stag
         cut_power([primary])
         boot(cluster.nodes)
         assert ask(cluster.wait_whole(), "GET", "key") == b"value"
+
+
+@contextlib.contextmanager
+def endless_rewrite(node: ClusterNode, *start: list[str]) -> Iterator[None]:
+    """The commands in `start` must cause the rewrite."""
+    wait_for_aof(node)
+    with node.redis.connect() as client:
+        client.pipeline(["CONFIG", "SET", "rdb-key-save-delay", FOR_EVER_US], *start)
+        wait_info(node, aof_rewrite_in_progress="1")
+        yield
+        client.pipeline(["CONFIG", "SET", "rdb-key-save-delay", 0], ["CONFIG", "SET", "appendonly", "no"],
+                        ["CONFIG", "SET", "appendonly", "yes"])
+
+
+@only_azimuth
+def a_member_counts_only_once_writes_reach_its_disk(stage: Stage) -> None:
+    with owning_cluster(stage, options=("--appendfsync", "always")) as cluster:
+        primary = cluster.wait_whole()
+        member, other = (node for node in cluster.nodes if node is not primary)
+        with_quorum(primary, ["SET", "key", "old"])
+        other.end()
+        with endless_rewrite(member, ["BGREWRITEAOF"]):  # Redis goes on appending during this one
+            asked = int(member.redis_info("total_commands_processed"))
+            wait_until(lambda: int(member.redis_info("total_commands_processed")) > asked + 60, what="some rounds")
+            with_quorum(primary, ["SET", "key", "new"])
+        with primary.client() as client:
+            assert client.cmd("AZIMUTH", "DURABILITY", "quorum") == "OK"
+            with endless_rewrite(member, ["REPLICAOF", "NO", "ONE"]):  # its node has it take a full copy
+                wait_until(lambda: "append-only file" in str(member.get("/readyz/synced")), what="not synced")
+                assert reply_or_disconnect(client, "SET", "key", "on one disk") != "OK"
+                assert ask(member, "GET", "key") == b"on one disk"
+        wait_until(lambda: member.get("/readyz/synced")[0] == 200, what="synced")
+        with_quorum(primary, ["SET", "key", "on two disks"])
 
 
 if __name__ == "__main__":

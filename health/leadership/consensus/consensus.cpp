@@ -277,6 +277,7 @@ GroupView Consensus::present_view(Instant now) const {
   if (const Fork* fork = fork_of(state.accepted)) seen.replid = fork->replid;
 
   seen.quorum_copies = quorum_copies();
+  if (lead && !redis.counts_as_copy()) ++seen.quorum_copies;  // a replica must stand in for it
   if (lead) seen.counted = counted();
   std::erase_if(seen.counted, [&](const std::string& node) {
     const bool is_behind = counted_to(node) != Position{} || known_of(node).uncounted;

@@ -322,6 +322,10 @@ class Consensus : private ConsensusState {
   // If a minority wrote the offset during a split, returns the position where that split began.
   Position place(const std::string& replid, std::uint64_t offset) const;
   bool has_mark() const;
+  bool is_reluctant() const {
+    return last_now < reluctant_until_ || redis.refuses_users || redis.aof_pending;
+  }
+  bool is_copy() const { return in_sync() && redis.counts_as_copy(); }
   bool holds_untaken() const { return state.restoring && !own_position(); }
   bool holds_unplaced() const;
   bool intact() const;

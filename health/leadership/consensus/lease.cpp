@@ -280,16 +280,16 @@ void Consensus::send_grant(std::string_view leader, std::uint64_t epoch, bool le
   if (learned) {
     grant.granted = !state.forgetful;
     grant.forgetful = state.forgetful;
-    grant.in_sync = news.told_in_sync = in_sync();
+    grant.in_sync = news.told_in_sync = is_copy();
     grant.intact = news.told_intact = intact();
     grant.leaving = news.told_leaving = leaving;
     grant.knows_sources = true;
-    grant.copying = settings.has_redis && redis.alive && redis.copying;
+    grant.copying = settings.has_redis && redis.alive && (redis.copying || in_sync() != is_copy());
     grant.waits = settings.has_redis && redis.alive && redis.waits;
     grant.copies_broken = redis.copies_broken;
     grant.copy_format = copy_format(redis.release);
     grant.prefer_digest = settings.prefer.digest();
-    grant.reluctant = last_now < reluctant_until_ || redis.refuses_users;
+    grant.reluctant = is_reluctant();
     grant.priority_zero = redis.priority_zero;
     news.told_source = carried_source();
     grant.source_version = news.told_source.version;
@@ -307,7 +307,7 @@ void Consensus::send_grant(std::string_view leader, std::uint64_t epoch, bool le
 void Consensus::tell_sync() {
   if (lead || news.epoch == 0 || news.epoch != state.accepted || state.promised != state.accepted)
     return;
-  if (news.told_in_sync == in_sync() && news.told_intact == intact() &&
+  if (news.told_in_sync == is_copy() && news.told_intact == intact() &&
       news.told_leaving == leaving && news.told_source == carried_source())
     return;
   send_grant(state.leader, state.accepted, true);

@@ -112,7 +112,7 @@ void Consensus::reserve_for_restore() {
 void Consensus::finish_restore() {
   // After an abandoned restore, a full resync replaces the data in memory, but the AOF still holds
   // the backup. So clear `restoring` only when Redis is in sync and has rewritten its AOF.
-  if (!is_restoring() && in_sync() && !redis.aof_uncertain) state.restoring = false;
+  if (!is_restoring() && in_sync() && !redis.aof_pending) state.restoring = false;
   if (is_restoring() && !restore->replid.empty() && lead && lead->ready)
     restore->epoch = lead->epoch;
 }
@@ -327,7 +327,7 @@ Promise Consensus::stated(bool shown) const {
   promise.rested = promise.led != 0 && state.rested == promise.led && !promise.lost_aof_end();
   promise.copy_format = copy_format(redis.release);
   promise.trouble = redis.trouble.substr(0, kReasonBytesMax);
-  promise.reluctant = leaving || last_now < reluctant_until_ || redis.refuses_users || impaired;
+  promise.reluctant = is_reluctant() || leaving || impaired;
   promise.restored = holds_backup();
   if (holds_untaken() && !redis.empty && !pending_->prepare.forced)
     promise.trouble = "it holds the file of a restore that has not completed";

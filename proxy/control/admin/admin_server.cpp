@@ -103,7 +103,12 @@ bool lacks_copy(const NodeReport& node) {
 AdminResponse readiness_page(const NodeReport& node, bool needs_copy) {
   if (!node.ready) return {.status = 503, .body = "not ready: " + node.not_ready_reason + "\n"};
   if (needs_copy && lacks_copy(node)) {
-    return {.status = 503, .body = "not ready: its Redis is not in sync with the primary\n"};
+    const bool rewrites = std::ranges::any_of(node.members, [&](const MemberStatus& each) {
+      return each.id == node.id && each.aof_pending;
+    });
+    return {.status = 503,
+            .body = rewrites ? "not ready: its Redis has not written its append-only file yet\n"
+                             : "not ready: its Redis is not in sync with the primary\n"};
   }
   for (const MemberStatus& each : node.members) {
     if (!needs_copy || each.not_counted.empty()) continue;

@@ -45,7 +45,7 @@ void Copies::on_applied(Instant now, const std::string& leader, Position applied
 }
 
 void Copies::on_redis(const LocalRedis& redis) {
-  if (!redis.alive || redis.loading) applied_ = {};
+  if (!redis.alive || redis.loading || !redis.counts_as_copy()) applied_ = {};
 }
 
 bool Copies::on_message(Instant now, const std::string& from, const GroupMessage& message) {

@@ -53,6 +53,7 @@ struct MemberStatus {
   // From the reporting node. Unset for that node itself, and for one that is dead or not measured.
   std::optional<int64_t> round_trip_ms = {};
   Impairment impairment = {};  // `avoided` is set only in the worst zone (avoided_members)
+  bool aof_pending = false;    // a replica that will be `ready` once it has rewritten its AOF
 };
 
 // The cause as /status and /metrics name it; "none" if the member is not impaired.
