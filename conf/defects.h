@@ -22,7 +22,9 @@ enum class Defect : std::uint8_t {
   kEmptyIsLost,            // an empty Redis is taken for one that has lost its data
   kAnyLeaderAofWins,       // the last leader's AOF wins, however old it is known to be
   kRestedSnapshotWins,     // a leader that stopped in order wins with any snapshot
-  kMarksIgnored,           // any position wins over an AOF, however far that is known to reach
+  kCheckpointsIgnored,     // any offset wins over an AOF, whatever its checkpoint says
+  kUncoveredIsSafe,        // a `quorum` write is acknowledged before a checkpoint covers it
+  kAnyCheckpointTrusted,   // checkpoints decide although later writes went without one
   kForceNamesLastLeader,   // the advice to elect by force names the last leader
   kReadersForgotten,       // an absent member without a vote is not waited for
   kBehindStillCounted,     // a voter's copies count although the leader has saved that they do not

@@ -37,6 +37,7 @@ constexpr std::pair<std::uint64_t, bool NodeRecord::*> kFlags[] = {
     {67108864, &NodeRecord::marks_cursors},
     {134217728, &NodeRecord::answers_probes},
     {4194304, &NodeRecord::aof_pending},
+    {8388608, &NodeRecord::needs_checkpoints},
     {2097152, &NodeRecord::was_busy},
 };
 

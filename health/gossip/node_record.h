@@ -58,13 +58,15 @@ struct NodeRecord {
   std::uint32_t lease_ms = 0;   // its cluster.lease_ms, if it has a Redis; 0: not known
   bool diverged = false;        // its Redis has failed to apply a write (LocalRedis)
   bool was_busy = false;        // its Redis has lately stalled as the primary (LocalRedis)
-  CopyNeeds needs = {};         // of its Redis, if that leads or has diverged
+  CopyNeeds needs = {};         // of its Redis, if that leads, has diverged or has few databases
   bool answers_probes = false;  // its release has the probes of health/impairment
   bool aof_pending = false;     // no write reaches its append-only file yet (LocalRedis)
+  bool needs_checkpoints = false;  // its Redis does (LocalRedis)
   Impairment impairment = {};
   // How long a save to its data_dir takes, in tenths of a second, if its disk is slow; otherwise 0.
   std::uint8_t slow_save_tenths = 0;
 
+  unsigned release_major() const { return release >> 8U & 0xFFU; }
   bool lives() const { return status == NodeStatus::kAlive || status == NodeStatus::kSuspect; }
   bool takes_part() const { return member || wants_vote; }  // false for a client node
   friend bool operator==(const NodeRecord&, const NodeRecord&) = default;

@@ -12,8 +12,6 @@ namespace {
 
 using Names = std::vector<std::string>;
 
-constexpr unsigned kRedis6Format = 9;  // server_release.h
-
 template <class Predicate>
 Names voters_where(const Question& q, Predicate predicate) {
   Names names;
@@ -44,7 +42,7 @@ bool disobeys(const Promise* promise) {
   return promise != nullptr && promise->has_redis && !promise->trouble.empty();
 }
 
-// It has restarted from an AOF, so nobody can say where its data end.
+// It has restarted from a file that keeps no offset, such as an AOF.
 bool is_unplaced(const Promise* promise) {
   return answers(promise) && !promise->known && !promise->empty;
 }
@@ -100,15 +98,12 @@ bool majority_promised(const Question& q) {
 
 bool has_data(const Promise& promise) { return promise.known || !promise.empty; }
 
-// Two such Redises hold the same, wherever their histories end.
-bool has_no_key(const Promise& promise) { return promise.empty || promise.keyless; }
 bool has_no_key(const Holding& other) { return other.position == Position{} && !other.unplaced; }
 
 // What a Redis that answers is known to hold, at least.
 Position holds(const Promise& promise) {
   if (promise.known) return promise.position;
-  const bool marked = promise.marked && !promise.empty && !defective(Defect::kMarksIgnored);
-  return marked ? promise.appended : Position{};
+  return promise.empty || defective(Defect::kCheckpointsIgnored) ? Position{} : promise.checkpoint;
 }
 
 Position holds(const Holding& other) { return std::max(other.position, other.at_least); }
@@ -124,60 +119,16 @@ bool led_last(const Question& q, const Promise& promise) {
   return promise.has_redis && promise.led == last_epoch(q);
 }
 
-// Whether a voter's AOF was cut short by a power failure. `file` is that voter's Promise.
-// The evidence is another voter's snapshot that goes past the end of the AOF.
-bool is_cut_short(const Question& q, const Promise& file) {
-  const auto has_more = [&](const Promise* other) {
-    return answers(other) && other->known && other->restarted && other->position > file.aof_end;
-  };
-  return file.aof_end != Position{} && !file.rested && !voters_where(q, has_more).empty();
-}
-
-// The last leader, if it has restarted from the AOF that it appended its writes to; or null. A
-// snapshot of Redis 6 has no position either, and counts likewise after an orderly stop.
-const Promises::value_type* appending_leader(const Question& q) {
-  const auto found = std::ranges::find_if(q.promises, [&](const auto& entry) {
-    const Promise& promise = entry.second;
-    const bool appended = promise.marked ? promise.reached != Position{}
-                                         : promise.rested && promise.copy_format == kRedis6Format;
-    return led_last(q, promise) && is_unplaced(&promise) && !is_cut_short(q, promise) &&
-           (appended || defective(Defect::kAnyLeaderAofWins));
+// Where no checkpoints were written, only the file of a leader that has stopped in order is known
+// to hold everything. Returns that leader, or "". Its file may have lost its end since, so it is
+// not preferred to a Redis that has kept running.
+std::string rested_without_checkpoints(const Question& q) {
+  const Names found = voters_where(q, [&](const Promise* promise) {
+    return is_unplaced(promise) && led_last(q, *promise) &&
+           ((promise->rested && promise->checkpoints_from == kNoLimit) ||
+            defective(Defect::kAnyLeaderAofWins));
   });
-  return found == q.promises.end() ? nullptr : &*found;
-}
-
-// ... and has stopped in order, so that the file has all, whatever its mark says.
-bool has_rested_aof(const Question& q) {
-  const auto* leader = appending_leader(q);
-  return leader != nullptr && leader->second.rested;
-}
-
-// It is that leader, or is known to hold all that it had when it stopped.
-bool has_all_until_stop(const Question& q, const Promise& promise) {
-  if (promise.rested && led_last(q, promise)) return true;
-  return has_rested_aof(q) && holds(promise) >= appending_leader(q)->second.reached;
-}
-
-// The last leader has restarted from its AOF, which may lack writes unless the stop was orderly.
-// Returns whether `other` is known to hold more. If `other` has also restarted, the rules are:
-// - If the leader's AOF was cut short, `other` must hold data past the end of that AOF.
-// - Otherwise, the AOF mark of `other` (aof_mark.h) must be past the leader's last known position.
-bool outruns(const Holding& other, const Promise& leader) {
-  if (leader.rested || defective(Defect::kAnyLeaderAofWins)) return false;
-  if (!other.restarted) return holds(other) > holds(leader);
-  return leader.lost_aof_end() ? holds(other) > leader.aof_end : other.at_least > leader.reached;
-}
-
-// A replica that outlived its link has all in its AOF that it had in memory.
-bool ends_at_mark(const Promise& promise) {
-  return promise.marked && promise.led == 0 && promise.appended != Position{} &&
-         promise.reached == promise.appended;
-}
-
-Holding holding_of(const Promise& promise) {
-  const bool went_down = (promise.restarted || promise.marked) && !ends_at_mark(promise);
-  return {promise.known ? promise.position : Position{}, is_unplaced(&promise), went_down,
-          promise.marked ? holds(promise) : Position{}};
+  return found.empty() || !voters_where(q, is_whole).empty() ? "" : found.front();
 }
 
 // How far the history at `position` falls short of what the last leader is known to have had.
@@ -229,8 +180,8 @@ Position counted_to(const Question& q, const std::string& voter) {
 // The members on which a `quorum` write may rest that no Redis here is known to hold.
 Names uncertain_members(const Question& q) {
   Position most;
+  if (!rested_without_checkpoints(q).empty()) most = {last_epoch(q), UINT64_MAX};
   for (const std::string& voter : contenders(q)) most = std::max(most, holds(promise_of(q, voter)));
-  if (has_rested_aof(q)) most = std::max(most, {last_epoch(q) + 1, 0});
   Names members = q.electorate.voters;
   std::erase_if(members, [&](const std::string& voter) {
     return is_witness(q, voter) || counted_to(q, voter) <= most;
@@ -250,9 +201,7 @@ bool has_all(const Question& q, const Names& uncertain) {
   if (!majority_promised(q)) return false;
   if (std::ranges::any_of(q.promises, leader_is_whole)) return true;
   const std::size_t members = members_of(q), whole = voters_where(q, is_whole).size();
-  // What only such a file is known to hold, an intact member may lack.
-  const std::size_t others = has_rested_aof(q) ? members - whole : uncertain.size();
-  return whole > 0 && others < copies_for(q.electorate, members);
+  return whole > 0 && uncertain.size() < copies_for(q.electorate, members);
 }
 
 // --- who holds most ------------------------------------------------------------------------------
@@ -278,15 +227,7 @@ std::string fullest(const Question& q, bool whole) {
   const Names there = contenders(q), unplaced = voters_where(q, is_unplaced);
   if (there.empty()) return {};
   if (defective(Defect::kAnyDiskWins) && !whole && !unplaced.empty()) return unplaced.front();
-  if (const auto* leader = appending_leader(q); leader != nullptr && !whole) {
-    const auto has_more = [&](const std::string& voter) {
-      const Promise& other = promise_of(q, voter);
-      // Memory that has all up to an orderly stop is safer than a file that may be unflushed.
-      if (is_whole(&other) && has_all_until_stop(q, other)) return true;
-      return voter != leader->first && outruns(holding_of(other), leader->second);
-    };
-    if (std::ranges::none_of(there, has_more)) return leader->first;
-  }
+  if (std::string rested = rested_without_checkpoints(q); !rested.empty()) return rested;
   return *std::ranges::max_element(there, [&](const auto& a, const auto& b) {
     const auto one = rank(q, a, whole), other = rank(q, b, whole);
     const bool both_placed = promise_of(q, a).known && promise_of(q, b).known;
@@ -325,34 +266,22 @@ std::string force_advice(const std::string& node) {
 // last.
 Names others_with_more(const Question& q, const std::string& best) {
   const Promise its = best.empty() ? Promise{} : promise_of(q, best);
-  const auto* leader = appending_leader(q);
-  const bool appended = leader != nullptr && leader->first == best;
   Names holders;
-  for (const auto& [node, other] : q.others) holders.push_back(node);
+  if (!best.empty() && best == rested_without_checkpoints(q)) return holders;
+  for (const auto& [node, other] : q.others) {
+    // An offset always lies behind the same data's checkpoint, so like is compared with like.
+    const bool by_checkpoint = is_unplaced(&its) && other.at_least != Position{};
+    if ((by_checkpoint ? other.at_least : holds(other)) > holds(its)) holders.push_back(node);
+  }
   std::ranges::stable_sort(holders, {}, [&](const auto& node) { return holds(q.others.at(node)); });
-  const auto has_more = [&](const std::string& node) {
-    const Holding& other = q.others.at(node);
-    return appended ? outruns(other, its) : holds(other) > holds(its);
-  };
-  holders.erase(holders.begin(), std::ranges::find_if(holders, has_more));
   return holders;
 }
 
-// The member that an operator is advised to elect by force. Normally this is `best`, the top-ranked
-// voter. But a non-voter may be known to hold more than `best`. Then the advice is the member that
-// is known to hold the most. A voter wins a tie.
+// The member that an operator is advised to elect by force: `best`, the top-ranked voter, unless a
+// member without a vote is known to hold more.
 std::string advised(const Question& q, const std::string& best) {
   const Names more = others_with_more(q, best);
-  if (more.empty()) return best;
-  std::string name = more.back();
-  Position most = holds(q.others.at(name));
-  for (const std::string& voter : contenders(q)) {
-    const Promise& promise = promise_of(q, voter);
-    if (!obeys(&promise) || holds(promise) < most) continue;
-    name = voter;
-    most = holds(promise);
-  }
-  return name;
+  return more.empty() ? best : more.back();
 }
 
 // Who holds as much could lead in its place, and ranks higher.
@@ -363,42 +292,45 @@ Why cannot_lead(const Question& q, const std::string& best) {
           "; " + force_advice("<node>") + " goes on without what it alone holds"};
 }
 
-// I3: AOFs may hold a `quorum` write that `best` lacks, and nothing tells. Marks can be compared
-// only among Redises that went down together. The last leader's AOF is enough for doubt if `best`
-// has lost what it once acknowledged.
+// Whether a checkpoint covers every `quorum` write beyond `position`. Whoever has led without them
+// is among the `uncertain`, unless somebody is known to hold all of its writes.
+bool is_covered_from(const Question& q, Position position, const Names& uncertain) {
+  const auto has_gap = [&](const auto& entry) {
+    const auto& [voter, promise] = entry;
+    return std::ranges::count(uncertain, voter) != 0 &&
+           position < std::min(promise.checkpoints_from, {promise.accepted, UINT64_MAX});
+  };
+  return std::ranges::none_of(q.promises, has_gap) || defective(Defect::kAnyCheckpointTrusted);
+}
+
+// I3: a file may hold a `quorum` write that `best` lacks, and no checkpoint tells. The last
+// leader's is then the likeliest to hold all.
 Why held_by_files(const Question& q, const std::string& best, const Names& uncertain) {
-  const Promise& its = promise_of(q, best);
-  if (has_all_until_stop(q, its) || (led_last(q, its) && is_unplaced(&its))) return {};
-  if (holds(its) == Position{}) return {};  // nothing is known of any, so the epochs have decided
-  const auto* leader = appending_leader(q);
-  const Position seen =
-      leader != nullptr ? std::max(leader->second.reached, leader->second.aof_end) : Position{};
-  const bool runs = its.known && !its.restarted;
-  const bool together = !runs && !ends_at_mark(its) && counted_to(q, best) == kNoLimit;
+  if (best == rested_without_checkpoints(q)) return {};
+  const bool covered = is_covered_from(q, holds(promise_of(q, best)), uncertain);
   Names files = voters_where(q, is_unplaced);
   std::erase_if(files, [&](const std::string& voter) {
-    const Promise& file = promise_of(q, voter);
-    return voter == best || std::ranges::count(uncertain, voter) == 0 || ends_at_mark(file) ||
-           (together && holds(file) > seen) || (has_no_key(file) && has_no_key(its));
+    return voter == best || std::ranges::count(uncertain, voter) == 0 ||
+           (covered && promise_of(q, voter).checkpoint != Position{});
   });
-  const bool leader_alone = leader != nullptr && runs && voters_where(q, is_whole).empty();
-  if (files.empty() || (files.size() < copies_for(q.electorate, members_of(q)) && !leader_alone))
-    return {};
-  const bool ends_later = leader != nullptr && !leader->second.lost_aof_end() && its.restarted &&
-                          holds(its) < leader->second.aof_end;
-  return {
-      "the Redis of " + listed(files) +
-          " have restarted with data of unknown age, which may be more than that of " + best,
-      ": " + force_advice(advised(q, ends_later ? leader->first : best)) + " goes on from there"};
+  if (files.empty()) return {};
+  const auto leader = std::ranges::find_if(
+      files, [&](const std::string& voter) { return led_last(q, promise_of(q, voter)); });
+  const bool names_leader = leader != files.end() && !covered && !promise_of(q, best).known;
+  return {"the Redis of " + listed(files) +
+              " have restarted with data of unknown age, which may be more than that of " + best,
+          ": " + force_advice(names_leader ? *leader : advised(q, best)) + " goes on from there"};
 }
 
 // I5: the members without a vote would be made copies of `best`.
 Why held_by_others(const Question& q, const std::string& best) {
   const Promise& its = promise_of(q, best);
-  const bool rested = has_all_until_stop(q, its) && has_data(its);
+  const bool rested = std::ranges::any_of(q.promises, [&](const auto& entry) {
+    return entry.second.rested && led_last(q, entry.second) && has_data(entry.second);
+  });
   Names holders = others_with_more(q, best);
   const auto lacks_keys = [&](const std::string& node) { return has_no_key(q.others.at(node)); };
-  if (has_no_key(its) && std::ranges::all_of(holders, lacks_keys)) holders.clear();
+  if (its.empty && std::ranges::all_of(holders, lacks_keys)) holders.clear();
   Names unknown;
   for (const auto& [node, other] : q.others) {
     const bool is_a_file = other.restarted && (holds(other) != Position{} || is_unplaced(&its));
@@ -453,8 +385,8 @@ Choice await(const Question& q, std::string best, const Names& uncertain, const 
   const bool is_certain =
       !best.empty() && disobedient.empty() && doubt_about(q, best, uncertain).empty();
   const std::string without = is_certain ? best : std::string();
-  if (const auto* leader = appending_leader(q); leader && defective(Defect::kForceNamesLastLeader))
-    best = leader->first;
+  for (const auto& [voter, promise] : q.promises)
+    if (defective(Defect::kForceNamesLastLeader) && led_last(q, promise)) best = voter;
   std::string named = advised(q, best);
   if (named.empty() || std::ranges::count(disobedient, named) > 0) named = "<node>";
   const std::string force = "; " + force_advice(named) + " goes on without";

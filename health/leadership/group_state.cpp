@@ -163,6 +163,10 @@ bool read_members_line(std::string_view line, MembersState& members) {
            read_number(words[2], range.last) && read_number(words[3], range.digest) &&
            members.committed.size() <= kVersionRangesMax;
   }
+  if (what == "checkpoints_from") {
+    return words.size() == 3 && read_number(words[1], members.checkpoints_from.epoch) &&
+           read_number(words[2], members.checkpoints_from.offset);
+  }
   return what != "lease_ms" || read_number(words.back(), members.lease_ms);
 }
 
@@ -271,6 +275,7 @@ Result<GroupState> decode_group_state(std::string_view text) {
 }
 
 bool is_still_true(const MembersState& old, const MembersState& now) {
+  if (old.checkpoints_from < now.checkpoints_from) return false;
   return std::ranges::all_of(
       old.behind, [&](const Behind& one) { return std::ranges::count(now.behind, one) > 0; });
 }
@@ -286,6 +291,8 @@ std::string encode(const MembersState& members) {
   for (const auto& [first, last, digest] : members.committed)
     append_line(out, "committed", {to_string(first), to_string(last), to_string(digest)});
   append_line(out, "lease_ms", {to_string(members.lease_ms)});
+  if (const Position from = members.checkpoints_from; from != kNoLimit)
+    append_line(out, "checkpoints_from", {to_string(from.epoch), to_string(from.offset)});
   return with_checksum(std::move(out));
 }
 
@@ -325,6 +332,19 @@ std::optional<Position> position_of(const std::vector<Fork>& forks, std::string_
 
 std::optional<Position> position_of(const std::vector<Fork>& forks, const LocalRedis& redis) {
   return position_of(forks, redis.replid, redis.offset, redis.replid2, redis.second_offset);
+}
+
+std::optional<Checkpoint> checkpoint_of(const GroupState& state, const LocalRedis& redis) {
+  std::optional<Checkpoint> latest;
+  if (!state.adopted || state.restoring) return latest;
+  for (const Checkpoint& each : redis.checkpoints) {
+    // Redis follows an epoch only after the node has accepted it.
+    if (each.founding != state.founding || each.position.epoch > state.accepted) continue;
+    if (!latest ||
+        std::pair(each.position, each.offset) > std::pair(latest->position, latest->offset))
+      latest = each;
+  }
+  return latest;
 }
 
 std::vector<Fork> forked(std::vector<Fork> forks, const std::optional<Position>& from, Fork fork) {
@@ -367,14 +387,8 @@ Position base_of(const std::vector<Fork>& forks, Position position) {
 const std::vector<Fork>& history_of(const GroupState& state, const LocalRedis& redis) {
   const std::vector<Fork>& kept = state.split.kept;
   if (kept.empty()) return state.forks;
-  // After a restart from its AOF, Redis has a replication id that neither fork table lists. In that
-  // case, use the replication id and offset that azimuth recorded for the AOF (AofMark).
-  const bool by_mark =
-      redis.aof_mark && !position_of(kept, redis) && !position_of(state.forks, redis);
   const auto base_in = [&](const std::vector<Fork>& forks) -> std::optional<Position> {
-    const std::optional<Position> at =
-        by_mark ? position_of(forks, redis.aof_mark->replid, redis.aof_mark->offset, {}, -1)
-                : position_of(forks, redis);
+    const std::optional<Position> at = position_of(forks, redis);
     return at ? std::optional(base_of(forks, *at)) : std::nullopt;
   };
   // Choose the table that gives Redis the later position. The tables can disagree, because one

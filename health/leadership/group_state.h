@@ -95,13 +95,16 @@ struct Behind {
 };
 
 // What a node remembers of the others, in a file of its own. A node without that file is as safe as
-// release 0.3.0, which has none. An outdated `behind` would be unsafe.
+// release 0.3.0, which has none. An outdated `behind` or `checkpoints_from` would be unsafe.
 struct MembersState {
   // Other nodes with a Redis, and witnesses. Sorted; each at most kRememberedMax.
   std::vector<std::string> with_redis = {}, witnesses = {};
   std::vector<Behind> behind = {};           // of the last epoch, if this node led it
   std::vector<VersionRange> committed = {};  // the last ones, in order
   std::uint32_t lease_ms = 0;                // no longer grant of this node's may be alive
+  // A checkpoint covers every `quorum` write beyond this, in the epochs that this node has
+  // accepted. kNoLimit: that does not hold for the last of them.
+  Position checkpoints_from = kNoLimit;
 
   friend bool operator==(const MembersState&, const MembersState&) = default;
 };
@@ -159,6 +162,10 @@ std::optional<Position> position_of(const std::vector<Fork>& forks, std::string_
                                     std::uint64_t offset, std::string_view replid2,
                                     std::int64_t second_offset);
 std::optional<Position> position_of(const std::vector<Fork>& forks, const LocalRedis& redis);
+
+// The latest of this cluster's checkpoints in the data of `redis`. Nothing if there is none, or if
+// that data may be a backup.
+std::optional<Checkpoint> checkpoint_of(const GroupState& state, const LocalRedis& redis);
 
 // The table of a history that goes on from `from` (nothing: from the empty one) as `fork`.
 std::vector<Fork> forked(std::vector<Fork> forks, const std::optional<Position>& from, Fork fork);

@@ -58,6 +58,33 @@ void fields(auto& codec, MaybeConst<Provenance> auto& m) {
 
 namespace {
 
+void promise_fields(auto& codec, auto& m) {
+  bool alive = m.alive && !m.hidden_from_older;
+  codec(m.epoch, m.has_redis, alive, m.empty, m.intact);
+  codec(m.known, m.position, m.led, m.leader_at, m.electorate, m.accepted);
+  codec.clipped(m.trouble, kReasonBytesMax), codec(m.reluctant, m.rested);
+  removed_fields(codec, m.electorate);
+  if (codec.more()) codec(m.copy_format);
+  if (codec.more()) codec(m.restarted);
+  if (codec.more()) codec(m.hidden_from_older, m.checkpoint);
+  if constexpr (kDecodes<decltype(codec)>) m.alive = alive || m.hidden_from_older;
+  if (codec.more()) codec(m.apart);
+  if (codec.more()) codec(m.restored);
+  if (codec.more()) codec(m.provenance);
+  if (!codec.more()) return;
+  Position unused;  // these keep the wire format of release 0.4.0
+  bool unused_flag = false;
+  codec(unused, m.counted_to), codec.list(m.committed, kVersionRangesMax, codec);
+  codec.list(m.behind, kVotersMax, codec);
+  const bool checkpoints = m.checkpoints_from != kNoLimit;
+  const bool round = checkpoints || m.round != 0, boot = round || m.boot != 0;
+  if (!codec.more(boot || m.diverged_at != Position{} || m.priority_zero)) return;
+  codec(m.diverged_at, m.priority_zero, unused_flag, unused);
+  if (codec.more(boot)) codec(m.boot);
+  if (codec.more(round)) codec(m.round);
+  if (codec.more(checkpoints)) codec(m.checkpoints_from);
+}
+
 template <class Codec, class M>
 void message_fields(Codec& codec, M& m) {
   if constexpr (MaybeConst<M, Renew>) {
@@ -67,8 +94,10 @@ void message_fields(Codec& codec, M& m) {
     if (codec.more()) codec(m.source_version), codec.clipped(m.source, kNameBytesMax);
     if (codec.more()) codec(m.founding);
     if (codec.more()) codec(m.restored);
-    if (codec.more(m.counted_to != Position{} || !m.committed.empty()))
+    const bool checkpoints = m.checkpoints_from != kNoLimit;
+    if (codec.more(m.counted_to != Position{} || !m.committed.empty() || checkpoints))
       codec(m.counted_to), codec.list(m.committed, kVersionRangesMax, codec);
+    if (codec.more(checkpoints)) codec(m.checkpoints_from);
   } else if constexpr (MaybeConst<M, Grant>) {
     codec(m.epoch, m.leader_boot, m.asked_ms, m.granted, m.forgetful);
     codec(m.boot, m.has_redis, m.in_sync, m.intact, m.offset);
@@ -104,25 +133,7 @@ void message_fields(Codec& codec, M& m) {
     if (codec.more()) codec(m.founding);
     if (codec.more(m.round != 0)) codec(m.round);
   } else if constexpr (MaybeConst<M, Promise>) {
-    codec(m.epoch, m.has_redis, m.alive, m.empty, m.intact);
-    codec(m.known, m.position, m.led, m.leader_at, m.electorate, m.accepted);
-    codec.clipped(m.trouble, kReasonBytesMax), codec(m.reluctant, m.rested);
-    removed_fields(codec, m.electorate);
-    if (codec.more()) codec(m.copy_format);
-    if (codec.more()) codec(m.restarted);
-    if (codec.more()) codec(m.marked, m.appended);
-    if (codec.more()) codec(m.apart);
-    if (codec.more()) codec(m.restored);
-    if (codec.more()) codec(m.provenance);
-    if (!codec.more()) return;
-    codec(m.reached, m.counted_to), codec.list(m.committed, kVersionRangesMax, codec);
-    codec.list(m.behind, kVotersMax, codec);
-    if (!codec.more(m.diverged_at != Position{} || m.aof_end != Position{} || m.keyless ||
-                    m.priority_zero || m.boot != 0 || m.round != 0))
-      return;
-    codec(m.diverged_at, m.priority_zero, m.keyless, m.aof_end);
-    if (codec.more(m.boot != 0 || m.round != 0)) codec(m.boot);
-    if (codec.more(m.round != 0)) codec(m.round);
+    promise_fields(codec, m);
   } else if constexpr (MaybeConst<M, Reject>) {
     codec(m.epoch, m.promised), codec.clipped(m.promised_to, kNameBytesMax);
     codec.byte(m.reason, RejectReason::kNotReady);

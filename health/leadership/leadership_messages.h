@@ -19,8 +19,6 @@
 
 namespace azimuth {
 
-inline constexpr Position kNoLimit{UINT64_MAX, UINT64_MAX};
-
 // The leader asks for its lease to be renewed, and says what its followers must know.
 struct Renew {
   std::uint64_t epoch = 0;
@@ -41,6 +39,7 @@ struct Renew {
   bool restored = false;       // `forks` begins with a backup that an operator is restoring
   Position counted_to = {};    // the receiver's, as in Behind; {}: its copies count
   std::vector<VersionRange> committed = {};  // left out where there is no room
+  Position checkpoints_from = kNoLimit;      // as in MembersState
 
   friend bool operator==(const Renew&, const Renew&) = default;
 };
@@ -110,8 +109,7 @@ struct ProbeReply {
   bool restarted = false;             // its Redis: as in a Promise
   Position leader_at = {};            // likewise
   std::uint64_t leader_heard_ms = 0;  // how long ago that was
-  // What it is known to hold where `position` says nothing: by its AOF's mark, or while it is
-  // empty.
+  // Its checkpoint. Without one, the position of an empty Redis, which `position` leaves out.
   Position at_least = {};
 
   friend bool operator==(const ProbeReply&, const ProbeReply&) = default;
@@ -147,31 +145,25 @@ struct Promise {
   Electorate electorate;   // version 0: none that is newer than the coordinator's
   std::uint32_t copy_format = 0;  // as in Grant
   bool restarted = false;  // its Redis has taken no part since: it holds what its disk had kept
-  // Its Redis has restarted from an append-only file, which reaches at least to `appended`.
-  bool marked = false;
-  Position appended;
+  // Release 0.4.0 cannot compare this member's data. It is told that the Redis does not answer.
+  bool hidden_from_older = false;
+  // Unless `known`: it holds at least this. Release 0.4.0 sends a lower bound of its own.
+  Position checkpoint;
   // 1 + the bytes that a split wrote behind `position`; 0: its history does not end in a split.
   std::uint64_t apart = 0;
   bool restored = false;       // its Redis holds a backup that an operator is restoring
   Provenance provenance = {};  // of a node that is in no group yet
-  // If `marked`: AofMark::reached. {}: the file may lack a full copy.
-  Position reached = kNoLimit;
   Position counted_to = {};  // as its leader said; {}: not known
   std::vector<Behind> behind =
       {};  // as it saved them while it led; left out where there is no room
   std::vector<VersionRange> committed = {};  // likewise; only beside `electorate`
   // Its Redis has failed to apply a write, and no copy beyond this was counted (I15). {}: none.
   Position diverged_at = {};
-  bool keyless = false;        // if `marked`: all its keys have been deleted
   bool priority_zero = false;  // as in Grant
-  Position aof_end = {};  // if `marked`: where a primary's file ends, by its size; {}: not known
   std::uint64_t boot = 0;  // of the sender's process; 0: left out for lack of room, or by 0.4.0
   std::uint32_t round = 0;  // of the Prepare that this answers
+  Position checkpoints_from = kNoLimit;  // as in MembersState
 
-  // Whether the AOF has lost its end, as in a power cut. `reached` shows how far Redis had got.
-  bool lost_aof_end() const {
-    return aof_end != Position{} && reached != kNoLimit && aof_end < reached;
-  }
   friend bool operator==(const Promise&, const Promise&) = default;
 };
 

@@ -110,6 +110,7 @@ bool SaveBarrier::cut_down(Renew& renew) const {
   if (!renew.committed.empty()) renew.committed = state_.members.committed;
   if (renew.forks != state_.forks || !fits(renew)) renew.forks.clear();
   if (!fits(renew)) renew.committed.clear();
+  if (!fits(renew)) renew.checkpoints_from = kNoLimit;
   return true;
 }
 

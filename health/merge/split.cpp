@@ -10,6 +10,17 @@ namespace {
 // A primary pings through its stream, and every write is longer than that.
 constexpr std::uint64_t kPingBytes = 14;
 
+// The latest checkpoint in the data of `redis` that is of `history`.
+Checkpoint checkpoint_in(const std::vector<Fork>& history, const LocalRedis& redis) {
+  const auto place = [&](const Checkpoint& at) {
+    return Position{epoch_of(history, at.replid), at.offset};
+  };
+  Checkpoint latest;
+  for (const Checkpoint& each : redis.checkpoints)
+    if (place(each).epoch != 0 && place(each) > place(latest)) latest = each;
+  return latest;
+}
+
 // Which lineage the data of `redis` is of, where it ends, and what shows that.
 std::optional<Split> place_data(const std::vector<Fork>& forks, const LocalRedis& redis,
                                 const Reign& reign) {
@@ -29,7 +40,7 @@ std::optional<Split> place_data(const std::vector<Fork>& forks, const LocalRedis
     if (reach_of(forks, redis.replid2) >= end) return std::nullopt;
     return ends_at(0, Evidence::kNone);
   }
-  const AofMark mark = redis.aof_mark.value_or(AofMark{});
+  const Checkpoint mark = checkpoint_in(reign.forks, redis);
   return ends_at(mark.replid == led.replid ? mark.offset : 0, Evidence::kLog);
 }
 
@@ -110,7 +121,7 @@ std::optional<Split> find_split(const std::vector<Fork>& forks, const LocalRedis
 }
 
 std::optional<Split> find_unshared(const std::vector<Fork>& forks, const LocalRedis& redis,
-                                   bool intact, const Reign& reign, const Past& past) {
+                                   bool /*intact*/, const Reign& reign, const Past& past) {
   if (std::optional<Split> tail = find_split(forks, redis, reign)) return tail;
   if (!redis.master && reign.saved > reign.saved_before) return std::nullopt;
   const std::vector<Fork>& history = reign.forks.empty() ? past.history : reign.forks;
@@ -128,10 +139,10 @@ std::optional<Split> find_unshared(const std::vector<Fork>& forks, const LocalRe
     if (!redis.master) held.end = held.begin;
   } else if (!has_position) {
     // Redis 6 loads no position from any file. A replica holds what its primary had.
-    const bool is_own = redis.aof_mark || (redis.release.major == 6 && !history.empty());
+    const bool is_own = (redis.needs_checkpoints || redis.release.major == 6) && !history.empty();
     if (!is_own || redis.second_offset > 0 || redis.empty)
       return redis.master ? unplaced : std::nullopt;
-    const AofMark mark = redis.aof_mark.value_or(AofMark{});
+    const Checkpoint mark = checkpoint_in(history, redis);
     held = {.replid = mark.replid, .begin = mark.offset, .end = mark.offset};
   }
 
@@ -146,40 +157,24 @@ std::optional<Split> find_unshared(const std::vector<Fork>& forks, const LocalRe
     if (led) return unplaced;  // it may have writes that it never passed on
   } else if (origin.known != Origin::kRestored) {
     if (led && (!has_position || !is_known(origin.replid))) return unplaced;
-    if (at > (intact ? origin.known : origin.likely)) return unplaced;
+    if (at > origin.known) return unplaced;
   }
   held.evidence = Evidence::kCopied;
   return held.fork < held.end ? std::optional(held) : std::nullopt;
 }
 
-// The file grows by the commands of the stream, except pings and messages, which could hide writes.
-bool aof_ends_by_fork(const Split& split, const AofSize& before, std::uint64_t last_seen,
-                      const AofSize& now, bool has_expired) {
-  const std::uint64_t bytes = now.bytes - (before.base == 0 ? now.base : 0);
-  if (split.evidence != Evidence::kNone || split.shared_replid != before.replid ||
-      split.replid != before.replid || bytes < before.bytes) {
-    return false;
-  }
-  const std::uint64_t end = before.offset + (bytes - before.bytes);
-  if (last_seen == split.fork && (end <= split.fork || has_expired)) return true;
-  return end <= split.fork && (bytes == before.bytes || split.fork - end <= kPingBytes);
-}
-
 Origin origin_of(std::uint64_t epoch, const std::vector<Fork>& history, const LocalRedis& redis,
                  const GroupState& state) {
-  if (state.restoring) return {epoch, {}, Origin::kRestored, Origin::kRestored};
+  if (state.restoring) return {epoch, {}, Origin::kRestored};
   // After an orderly stop the file has all of its epoch, though the mark trails.
-  const bool has_file = redis.aof_mark || (redis.release.major == 6 && !redis.empty);
+  const bool has_file = redis.needs_checkpoints && state.members.checkpoints_from == kNoLimit;
   if (has_file && !history.empty() && history.back().epoch == state.rested) {
     const Position all{state.rested, UINT64_MAX};
-    return {epoch, history.back().replid, all, all};
+    return {epoch, history.back().replid, all};
   }
-  const AofMark mark = redis.aof_mark.value_or(AofMark{});
-  const auto place = [&](const auto& at) {
-    return position_of(history, at.replid, at.offset, {}, -1).value_or(Position{});
-  };
-  const Position reached = mark.reached ? place(*mark.reached) : Position{};
-  return {epoch, mark.replid, place(mark), std::max(place(mark), reached)};
+  const Checkpoint mark = checkpoint_in(history, redis);
+  return {epoch, mark.replid,
+          position_of(history, mark.replid, mark.offset, {}, -1).value_or(Position{})};
 }
 
 std::optional<std::uint64_t> fork_in(const std::vector<Fork>& forks, const Split& split) {
@@ -210,17 +205,17 @@ std::optional<Reign> reign_from(std::string_view text) {
 
 // The first word tells it from the messages of news.h.
 std::string to_text(const Past& past) {
-  const auto& [history, origin, aof] = past;
+  const auto& [history, origin] = past;
   return text_of(history, std::string("past"), origin.epoch, origin.replid, origin.known,
-                 origin.likely, aof.replid, aof.offset, aof.bytes, aof.base);
+                 origin.known, std::string(), 0, 0, 0);
 }
 
 std::optional<Past> past_from(std::string_view text) {
   Past past;
-  auto& [history, origin, aof] = past;
-  std::string title;
-  const bool ok = read_text(text, history, title, origin.epoch, origin.replid, origin.known,
-                            origin.likely, aof.replid, aof.offset, aof.bytes, aof.base);
+  auto& [history, origin] = past;
+  std::string title, unused;
+  const bool ok = read_text(text, history, title, origin.epoch, origin.replid, origin.known, unused,
+                            unused, unused, unused, unused, unused);
   return ok && title == "past" ? std::optional(past) : std::nullopt;
 }
 

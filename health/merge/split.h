@@ -37,26 +37,17 @@ struct Origin {
   static constexpr Position kRestored{UINT64_MAX, 0};  // a backup replaces all
   std::uint64_t epoch = 0;                             // the first of the new table
   std::string replid;                                  // the lineage of `known`
-  Position known, likely;  // its AOF's mark; where it was last seen, if it led
+  Position known;                                      // its checkpoint
 
   bool follows(const std::vector<Fork>& old) const {
     return !old.empty() && epoch > old.back().epoch;
   }
 };
 
-// The AOF of a primary had `bytes` when its stream was at `offset`.
-struct AofSize {
-  std::string replid;
-  std::uint64_t offset = 0, bytes = 0;
-  std::uint64_t base =
-      0;  // its base file's part of them; Redis counts none that it made at its start
-};
-
 // What this node remembers beside its reign.
 struct Past {
   std::vector<Fork> history;  // the table that its Redis last followed or led in
   Origin origin;              // the latest that it has heard of
-  AofSize aof;                // as last seen while it led
 };
 
 // For a file or a datagram. Nothing if the text is damaged.
@@ -102,7 +93,7 @@ class Custody {
 enum class Evidence : std::uint8_t {
   kProcess,   // it is the very process that led, and may still have its tail in the backlog
   kSnapshot,  // it has restarted from an RDB file that ends past the fork
-  kLog,       // ... from an append-only file whose mark (health/redis/aof_mark.h) is past the fork
+  kLog,       // ... from an append-only file whose checkpoint is past the fork
   kNone,      // ... from a file that may be older, or another group's
   // These are never merged.
   kCopied,    // it has copied from `fork` to `begin`, and may itself have written up to `end`
@@ -141,10 +132,6 @@ std::optional<Split> find_split(const std::vector<Fork>& forks, const LocalRedis
 // holds something; ask again once it has been promoted.
 std::optional<Split> find_unshared(const std::vector<Fork>& forks, const LocalRedis& redis,
                                    bool intact, const Reign& reign, const Past& past);
-// Whether a former primary that has restarted from its AOF has no tail after all.
-// `last_seen`: the offset of the process before, or 0. `has_expired`: it has appended deletions.
-bool aof_ends_by_fork(const Split& split, const AofSize& before, std::uint64_t last_seen,
-                      const AofSize& now, bool has_expired);
 // What `redis`, which has no position, brings from `history` if it leads `epoch`.
 Origin origin_of(std::uint64_t epoch, const std::vector<Fork>& history, const LocalRedis& redis,
                  const GroupState& state);

@@ -10,13 +10,16 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "conf/instant.h"
-#include "health/redis/aof_mark.h"
 #include "health/redis/divergence.h"
 #include "health/redis/server_release.h"
+#include "session/checkpoint.h"
 
 namespace azimuth {
+
+inline constexpr Position kNoLimit{UINT64_MAX, UINT64_MAX};
 
 // What a Redis was before azimuth came: a primary, a replica of one, or unused. The first ballot
 // goes by it, since there is no fork table yet.
@@ -82,7 +85,7 @@ struct LocalRedis {      // NOLINT(clang-analyzer-optin.performance.Padding): gr
   bool loading = false;  // reads its data set from disk, or takes a first copy
   bool master = false;
   bool link_up = false;  // a replica that hears from its primary
-  bool empty = true;     // no key in any database
+  bool empty = true;     // no key and no function, except for `checkpoints`
   bool fenced = true;    // min-replicas-to-write keeps writes out
   bool spared = false;   // RedisOrder::spare applies: it was found without a fence
   std::string run_id;    // another one: another process
@@ -112,8 +115,13 @@ struct LocalRedis {      // NOLINT(clang-analyzer-optin.performance.Padding): gr
   CopyNeeds needs;
   // It has a maxmemory, and evicts what is read least: reads elsewhere have to count here.
   bool counts_reads = false;
-  std::optional<AofMark> aof_mark;  // how far its append-only file reaches at least
-  std::uint64_t aof_bytes = 0;      // that file's size, with what waits to be written
+  bool has_appended = false;       // its AOF is more than the blank file that Redis starts with
+  bool needs_checkpoints = false;  // it has an AOF, or snapshots of Redis 6: they keep no offset
+  // Those in its data. They are read only while that stands still, and not once it leads.
+  std::vector<Checkpoint> checkpoints;
+  // Of a primary: the last checkpoint, once it covers every acknowledged `quorum` write. {}: there
+  // is none such yet. kNoLimit: none are written. Not the pilot's to know.
+  Position last_checkpoint;
   // It has an append-only file (AOF), but no write reaches that until a rewrite has ended. This is
   // so after a full copy, and after the AOF was switched on.
   bool aof_pending = false;

@@ -73,7 +73,8 @@ void RedisPilot::on_connected(Instant now) {
   extras_ = {};
   min_replicas_.reset();
   max_lag_.reset();
-  nudged_ = false;
+  nudged_ = checkpoints_asked_ = false;
+  checkpoints_.forget();
   fence_sent_.reset();
   std::erase_if(refusals_, [](const auto& entry) {
     return entry.first != kTapName && entry.first != kReleaseName;
@@ -254,6 +255,8 @@ void RedisPilot::answer(Instant now, const Asked& question, const RedisReply& re
     case Question::kTry:
       if (!error) emit("redis_ordered", question.text);
       return;
+    case Question::kCheckpoint:
+      return checkpoints_.on_reply(reply);
     case Question::kRewrite:
       out_.rewritten = error ? reply.text : std::string();
       return;
@@ -270,6 +273,7 @@ void RedisPilot::answer(Instant now, const Asked& question, const RedisReply& re
 void RedisPilot::answer_info(const RedisReply& reply) {
   info_read_ = reply.kind == RedisReply::Kind::kText;
   if (!info_read_) return;
+  const std::string seen_before = known_.run_id;  // the facts may be a round behind
   apply_info(known_, reply.text);
   extras_ = InfoFields(reply.text);
   const std::string unsupported = why_unsupported(known_.release());
@@ -279,7 +283,7 @@ void RedisPilot::answer_info(const RedisReply& reply) {
     refusals_[kReleaseName] = {unsupported, kNever};
   }
   if (lead_run_id_.empty() && lead_epoch_ != 0) lead_run_id_ = known_.run_id;
-  if (known_.run_id == facts_.run_id) return;
+  if (known_.run_id == facts_.run_id || known_.run_id == seen_before) return;
   // Another process: nothing of what the last one has shown is true of it.
   if (!facts_.run_id.empty()) {
     emit("redis_restarted", facts_.run_id + " -> " + known_.run_id);
@@ -331,6 +335,7 @@ void RedisPilot::finish_round(Instant now) {
     return;
   }
   backoff_.reset();
+  if (awaits_checkpoints(now)) return;
   // Whether the tap is still refused shows only when it is wanted again.
   if (refusals_.contains(kTapName) && !pending_refusal(now, kTapName)) refusals_.erase(kTapName);
   tell_trouble(now);
@@ -380,7 +385,9 @@ void RedisPilot::update_facts(Instant now) {
   next.copies_broken = facts_.copies_broken + (broke ? 1 : 0);
   next.master = known_.role == RedisRole::kMaster;
   next.link_up = link_up;
-  next.empty = extras_.keys() == 0 && extras_.number("number_of_functions") == 0;
+  next.needs_checkpoints = needs_checkpoints();
+  if (!loading) next.checkpoints = checkpoints_.found();
+  next.empty = extras_.keys() + extras_.number("number_of_functions") <= next.checkpoints.size();
   next.fenced = fenced();
   next.run_id = known_.run_id;
   if (replica) next.primary = known_.master_host + ":" + std::to_string(known_.master_port);
@@ -409,9 +416,6 @@ void RedisPilot::update_facts(Instant now) {
   judge_done(next);
   watch_aof(next);  // first, since it needs what divergence_ knows of the round before
   watch_divergence(now, next);
-  next.aof_bytes = extras_.number("aof_current_size") + extras_.number("aof_buffer_length");
-  aof_.observe(now, next, aof_state(), extras_.number("master_repl_offset") - next.aof_bytes);
-  next.aof_mark = aof_.mark();
   tell_persistence();
   if (std::exchange(told_down_, false) || !facts_.alive) {
     emit("redis_up", "it answers, " + known_.version_text());

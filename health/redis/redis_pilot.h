@@ -23,6 +23,7 @@
 #include "health/base/backoff.h"
 #include "health/base/event.h"
 #include "health/redis/backlog_size.h"
+#include "health/redis/checkpoint_reader.h"
 #include "health/redis/local_redis.h"
 #include "health/redis/redis_pilot_settings.h"
 #include "health/redis/redis_state.h"
@@ -62,9 +63,6 @@ struct RedisNumbers {
   double write_bytes_per_s = 0;
   double saved_share = 0;           // 0 to 1: of the snapshot that is being written, or copied
   std::uint64_t dataset_bytes = 0;  // in memory
-  std::uint64_t aof_bytes = 0, aof_offset = 0;  // its AOF's size, and its offset at that moment
-  std::uint64_t aof_base_bytes = 0;             // of its base file; Redis 6 has none
-  bool expired = false;                         // it has removed a key by its TTL
 };
 
 // The pilot polls Redis in rounds. A round reads INFO, ROLE and the settings that block writes. A
@@ -88,10 +86,9 @@ class RedisPilot {
   void set_backlog(const BacklogRules& rules);
   // See BacklogSizer::stretch().
   void stretch_backlog(bool wanted) { backlog_.stretch(wanted); }
-  // The owner saves the mark when the facts change, and restores it before the first connection.
-  void set_aof_mark(std::optional<AofMark> saved) { aof_ = AofTracker(std::move(saved)); }
-  const std::optional<AofMark>& aof_mark() const { return aof_.mark(); }
-  // Likewise Divergence::to_save().
+  // A parked Redis (parked.h) will have its AOF switched on.
+  void expect_aof() { expects_aof_ = true; }
+  // The owner saves Divergence::to_save(), and restores it before the first connection.
   void set_divergence(std::string_view saved) { divergence_ = Divergence(saved); }
   const std::string& divergence() const { return divergence_.to_save(); }
   // What found() has returned to earlier processes; before the first connection.
@@ -158,6 +155,7 @@ class RedisPilot {
     kCommand,  // REPLICAOF, or a setting given back: `name` for people
     kTry,      // what may be refused
     kRewrite,  // CONFIG REWRITE
+    kCheckpoint,
   };
   struct Asked {
     Question question;
@@ -196,7 +194,8 @@ class RedisPilot {
   void tell_trouble(Instant now);
   void tell_persistence();
   std::string disk_trouble() const;
-  AofState aof_state() const;
+  bool needs_checkpoints() const;
+  bool awaits_checkpoints(Instant now);
   bool may_have_copied_unseen() const;
   void watch_aof(LocalRedis& next);
   void watch_divergence(Instant now, LocalRedis& next);
@@ -244,7 +243,10 @@ class RedisPilot {
   std::map<std::string, std::string> first_values_;
   BacklogSizer backlog_;
   WriteRate writes_;
-  AofTracker aof_;
+  CheckpointReader checkpoints_;
+  bool checkpoints_asked_ = false;  // in front of this round
+  std::int64_t last_round_offset_ = -1;
+  bool expects_aof_ = false;
   std::string primary_replid_;  // of whom the group has heard, and how far that is
   std::uint64_t primary_offset_ = 0;
   CopyNeeds primary_needs_;

@@ -36,7 +36,7 @@ bool RedisPilot::parked() const {
 
 // Its AOF is about to be switched on. Meanwhile Redis follows nobody, so the file lacks nothing.
 bool RedisPilot::awaits_aof() const {
-  return parked() && aof_.mark() && extras_.number("aof_enabled") == 0 &&
+  return parked() && expects_aof_ && extras_.number("aof_enabled") == 0 &&
          round_asked_ < unserved_at_ + kAofSwitchedOnWithin;
 }
 
@@ -47,16 +47,30 @@ bool RedisPilot::prepares_aof() const {
                           extras_.text("aof_last_bgrewrite_status") == "ok");
 }
 
-AofState RedisPilot::aof_state() const {
-  if (awaits_aof()) return AofState::kUncertain;
-  if (extras_.number("aof_enabled") == 0) return AofState::kOff;
-  const bool rewrites = extras_.number("aof_rewrite_in_progress") != 0 ||
-                        extras_.number("aof_rewrite_scheduled") != 0;
-  if (rewrites || known_.append_failed) return AofState::kUncertain;
-  // A new file is the snapshot of an empty data set, with no command behind it.
-  constexpr std::uint64_t kEmptySnapshotBytesMax = 256;
-  const std::uint64_t blank = std::min(extras_.number("aof_base_size"), kEmptySnapshotBytesMax);
-  return extras_.number("aof_current_size") <= blank ? AofState::kBlank : AofState::kCurrent;
+bool RedisPilot::needs_checkpoints() const {
+  if (known_.loading) return facts_.needs_checkpoints;  // Redis reports aof_enabled:0 meanwhile
+  return extras_.number("aof_enabled") != 0 || awaits_aof() ||
+         (known_.release().major == 6 && saves_.value_or(false));
+}
+
+// Has the checkpoints read if that is due. The facts then come from one more round, so that nobody
+// sees loaded data without them.
+bool RedisPilot::awaits_checkpoints(Instant now) {
+  if (checkpoints_.waits()) return true;
+  if (std::exchange(checkpoints_asked_, false) || checkpoints_.has_read(extras_)) return false;
+  const bool linked = known_.role == RedisRole::kReplica && known_.link_up;
+  const bool moves = linked && known_.offset != std::exchange(last_round_offset_, known_.offset);
+  if (known_.loading || lead_done_ || moves) {
+    checkpoints_.forget();
+    return false;
+  }
+  if (effective() == OrderKind::kLead || effective() == OrderKind::kStand || leaving_) return false;
+  // A miss counts in the statistics, so the key is looked for only where an election may need it.
+  const int first_database = !needs_checkpoints() ? kCheckpointDatabaseMax : linked ? 1 : 0;
+  for (auto& words : checkpoints_.ask(extras_, first_database))
+    send(now, std::move(words), {Question::kCheckpoint});
+  if (checkpoints_.waits()) ask_round(now, false);
+  return checkpoints_asked_ = checkpoints_.waits();
 }
 
 // A full copy ends the tap's connection, and a small one can be over before INFO is asked again.
@@ -76,6 +90,10 @@ void RedisPilot::watch_aof(LocalRedis& next) {
   appends_ = enabled && !known_.loading && (!rewrites || (appends_ && !copied));
   next.aof_pending = (enabled && !appends_) || awaits_aof() || may_have_copied_unseen();
   next.fsyncs_always = fsyncs_always_;
+  // A new file is the snapshot of an empty data set, with no command behind it.
+  constexpr std::uint64_t kEmptySnapshotBytesMax = 256;
+  next.has_appended = extras_.number("aof_current_size") >
+                      std::min(extras_.number("aof_base_size"), kEmptySnapshotBytesMax);
 }
 
 void RedisPilot::watch_divergence(Instant now, LocalRedis& next) {
@@ -143,10 +161,6 @@ RedisNumbers RedisPilot::numbers() const {
   // Redis computes used_memory_dataset as used_memory minus overhead, which can underflow. Cap it.
   numbers.dataset_bytes =
       std::min(extras_.number("used_memory_dataset"), extras_.number("used_memory"));
-  numbers.aof_bytes = facts_.aof_bytes;
-  numbers.aof_offset = extras_.number("master_repl_offset");
-  numbers.aof_base_bytes = facts_.release.major > 6 ? extras_.number("aof_base_size") : 0;
-  numbers.expired = extras_.number("expired_keys") != 0;
   if (const std::uint64_t to_save = extras_.number("current_save_keys_total"); to_save != 0) {
     numbers.saved_share = static_cast<double>(extras_.number("current_save_keys_processed")) /
                           static_cast<double>(to_save);

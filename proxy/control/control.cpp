@@ -147,6 +147,7 @@ void Control::supervise(SupervisedRedis& redis) {
   supervision_ = std::make_unique<Supervision>(&loop_, redis, *settings_->redis, [this] {
     return group_ && !group_->after_leave() && has_primary_to_copy(group_->view(), group_->state());
   });
+  if (group_ != nullptr && redis.awaits_aof()) group_->expect_aof();
   if (group_) return;
   process_.shared_config.ask =
       process_.posted([this](const config::Request& request, Duration within, const auto& take) {

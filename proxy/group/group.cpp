@@ -90,8 +90,13 @@ Group::Group(uv_loop_t* loop, const Settings& settings, Membership membership, L
       redis_(settings.redis, *settings.cluster, lease),
       sidecar_(gossip_),
       seeds_(settings.cluster->seeds, membership_.address),
-      copies_(lease.safe, [this](const std::string& node,
-                                 const GroupMessage& message) { messenger_.send(node, message); }),
+      checkpoints_(loop, redis_, lease, {[this] { copies_.publish(); }, [this] { turns_.run(); }}),
+      copies_(
+          lease.safe,
+          [this](const std::string& node, const GroupMessage& message) {
+            messenger_.send(node, message);
+          },
+          [this](Position copied) { return checkpoints_.covered(copied); }),
       proofs_(published_, lease, applied, redis_, messenger_, hooks_.on_proof),
       announcer_(published_, announcer_hooks(settings)),
       merges_(loop, settings, membership_, hooks_.pipe_to_primary),
@@ -146,6 +151,7 @@ void Group::run_round(Instant now) {
   scale(now);
   if (!has_left()) take_leadership(now);
   take_leave(now);
+  if (has_left()) checkpoints_.close();
   messenger_.send_merge_news(merges_.news().on_tick(now));
   messenger_.send_merge_news(merges_.origin_to_tell(now));
   topology_stale_ |= merges_.news().tails() != topology_->merged;
@@ -185,7 +191,11 @@ void Group::share_facts(Instant now) {
     record.diverged = facts.diverged;
     record.aof_pending = facts.aof_pending;
     record.was_busy = facts.was_busy;
-    record.needs = facts.diverged || published_.leading ? facts.needs : CopyNeeds{};
+    record.needs_checkpoints = facts.needs_checkpoints;
+    const bool few_databases =
+        facts.needs.databases != 0 && facts.needs.databases <= kCheckpointDatabaseMax;
+    record.needs =
+        facts.diverged || published_.leading || few_databases ? facts.needs : CopyNeeds{};
     record.outdated = config_.standing().outdated;
     record.users_alike = config_.standing().users_alike;
     record.direct_clients = !redis_.bypass().found().clients.empty();
@@ -328,6 +338,8 @@ void Group::route_tunnel() {
 void Group::set_lease() {
   const GroupView& view = barrier_.view();
   if (!takeover_.forwards() && lease_.holds(0)) lease_.set_process(Lease::kNoProcess);
+  checkpoints_.on_round(view, barrier_.state(), leadership_.state(), gossip_);
+  if (will_stop_) checkpoints_.hurry();
   if (view.leading && has_say()) {
     lease_.quorum.set(view.epoch, std::max<std::size_t>(view.quorum_copies, 1) - 1, view.counted);
     copies_.lead(defective(Defect::kQuorumByOwnView) ? by_gossip(view, gossip_) : view,
@@ -492,6 +504,7 @@ void Group::close() {
   lease_.drop();
   operations_.end("the node stops");
   leave_.close();
+  checkpoints_.close();
   merges_.close();
   ports_.close();
   probes_.close();

@@ -47,6 +47,7 @@
 #include "proxy/group/network/seeds.h"
 #include "proxy/group/participation.h"
 #include "proxy/group/redis/member_redis.h"
+#include "proxy/group/replication/checkpoint_writer.h"
 #include "proxy/group/replication/copies.h"
 #include "proxy/group/replication/proofs.h"
 #include "proxy/group/scale/stateful_set.h"
@@ -120,6 +121,8 @@ class Group {
   bool is_short_of_replicas() const;
   // Asks the voters to report their offsets at once, because `quorum` writes are waiting here.
   void await_copies();
+  // See RedisPilot::expect_aof(). Call it before start().
+  void expect_aof() { redis_.expect_aof(); }
   // Reads at the replica have begun, or ceased, at one worker.
   void on_reading(bool begun);
   // Call during a hand-over (the topology says `holding`) once no worker has a write in flight.
@@ -254,7 +257,7 @@ class Group {
   bool may_leave_bad_disk(Instant now);
   // Returns true if a turn should follow.
   bool on_message(Instant now, std::string_view from, const Envelope& envelope);
-  void on_applied(std::string_view replid, std::uint64_t offset);
+  void on_applied(std::string_view replid, std::uint64_t offset, std::string_view bytes);
   void announce();
   void catch_up();
   bool is_offset_awaited(Instant now) const;
@@ -289,6 +292,7 @@ class Group {
   MemberRedis redis_;
   Sidecar sidecar_;
   Seeds seeds_;
+  CheckpointWriter checkpoints_;
   Copies copies_;
   Proofs proofs_;
   Announcer announcer_;

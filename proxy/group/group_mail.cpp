@@ -40,10 +40,11 @@ void Group::start_redis(const TlsContexts& tls) {
 // An offset means something in this epoch only if Redis follows this epoch's primary. Before it is
 // reported for a quorum, the tap's own `replid` must match too, because the pilot's facts may still
 // describe a previous Redis process.
-void Group::on_applied(std::string_view replid, std::uint64_t offset) {
+void Group::on_applied(std::string_view replid, std::uint64_t offset, std::string_view bytes) {
   if (has_left()) return;
   merges_.on_written(offset);
   if (published_.leading) {
+    if (replid == published_.replid) checkpoints_.on_stream(offset, bytes);
     announcer_.on_written(replid, offset);
     return copies_.on_written(offset);
   }
@@ -74,7 +75,7 @@ bool Group::is_offset_awaited(Instant now) const {
   if (!published_.leading)
     return !published_.leader_ready || reading_workers_ != 0 || copies_.asked(now);
   return !leads_steadily() || !announcer_.ticking() || merges_.times_writes() ||
-         published_.quorum_copies <= 1;
+         checkpoints_.hurries(now) || published_.quorum_copies <= 1;
 }
 
 void Group::decide_batches(Instant now) {
@@ -105,6 +106,8 @@ void Group::on_tunnel_source(std::uint64_t epoch, const std::string& node) {
 
 void Group::await_copies() {
   if (turns_.closing() || has_left() || !leadership_.view().leading) return;
+  checkpoints_.hurry();
+  decide_batches(clock_now());
   const std::vector<std::string> silent = copies_.await();
   for (const std::string& voter : silent) leadership_.ask_again(clock_now(), voter);
   if (!silent.empty()) turns_.run();
@@ -182,6 +185,7 @@ void Group::on_envelope(Instant now, std::string_view from, const Envelope& enve
 // The pilot's facts, less the reasons to hand over that must wait.
 LocalRedis Group::facts_to_share(Instant now) {
   LocalRedis facts = redis_.current_facts();
+  facts.last_checkpoint = checkpoints_.last();
   facts.refuses_users = config_.standing().reluctant;
   if (!facts.disk_trouble.empty() && !may_leave_bad_disk(now)) facts.disk_trouble.clear();
   // While an application moves in, its clients could not follow the first primary to another.
@@ -301,6 +305,16 @@ Findings Group::findings() const {
   }
   for (Finding& each : health_findings(sight())) all.push_back(std::move(each));
   merges_.add_findings(all);
+  if (const std::string trouble = checkpoints_.trouble(); !trouble.empty()) {
+    all.push_back(problem_of(
+        "no_checkpoints", gossip_.self().id,
+        "the primary cannot store its position in Redis, so a crash of all members will need an "
+        "operator: " +
+            trouble,
+        "if azimuth's user lacks a right, add `+function ~azimuth:* +select +get +set +del "
+        "+persist "
+        "+eval` to it; none of these commands may be renamed"));
+  }
   std::vector<const NodeRecord*> nodes = gossip_.nodes();
   nodes.push_back(&gossip_.self());
   const auto leader = std::ranges::find(nodes, published_.leader, &NodeRecord::id);

@@ -180,7 +180,8 @@ void Consensus::on_followed(Instant now, std::uint64_t epoch) {
 }
 
 void Consensus::on_rest(Instant now) {
-  const bool whole = ready_redis() && redis.run_id == state.intact_run_id && !redis.spared;
+  const bool whole =
+      ready_redis() && redis.run_id == state.intact_run_id && !redis.spared && !redis.aof_pending;
   end_lead(now, "the node leaves");
   if (whole && is_self(state.leader)) state.rested = state.accepted;
 }

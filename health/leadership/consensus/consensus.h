@@ -320,8 +320,8 @@ class Consensus : private ConsensusState {
 
   // Converts a replication id and offset to a Position. Returns {} if the id is unknown.
   // If a minority wrote the offset during a split, returns the position where that split began.
-  Position place(const std::string& replid, std::uint64_t offset) const;
-  bool has_mark() const;
+  Position checkpoint() const;
+  void watch_checkpoints(Instant now);
   bool is_reluctant() const {
     return last_now < reluctant_until_ || redis.refuses_users || redis.aof_pending;
   }

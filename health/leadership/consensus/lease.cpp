@@ -228,11 +228,13 @@ void Consensus::send_renew(Instant now, std::string_view node) {
   if (!in_split()) {
     renew.counted_to = counted_to(node);
     renew.committed = state.members.committed;
+    renew.checkpoints_from = state.members.checkpoints_from;
   }
   // Long node names can overfill the datagram. A later Renew then carries what is dropped here.
   if (renew.electorate.version != 0 || !renew.forks.empty()) {
     if (!fits(renew)) renew.forks.clear();
     if (!fits(renew)) renew.committed.clear();
+    if (!fits(renew)) renew.checkpoints_from = kNoLimit;
   }
   if (in_split()) return send(node, SplitRenew{std::move(renew)});
   send(node, std::move(renew));
@@ -358,6 +360,9 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   // An earlier Renew may come late, from before this Redis's copies were counted again.
   const bool is_newest = renew.boot != news.leader_boot || renew.asked_ms >= news.asked_ms;
   if (is_newest && now > in_sync_at_ + times.grace) news.counted_to = renew.counted_to;
+  // The leader knows best about its own epoch, but may have missed a gap in an earlier one.
+  if (Position& own = state.members.checkpoints_from; is_newest && !in_split())
+    own = std::max(std::min(own, {renew.epoch, 0}), renew.checkpoints_from);
   if (state.forgetful && renew.readmitted == boot_) {
     state.forgetful = false;
     event("readmitted", "votes again from epoch " + std::to_string(renew.epoch));

@@ -22,6 +22,7 @@ void Consensus::memory_progress(Instant now) {
     if (its.alive && (its.member ? its.has_state : its.wants_vote)) remember(node, its.member);
   }
   if (!leading(now) || in_split()) return;
+  if (lead->ready) watch_checkpoints(now);
   if (lead->ready) watch_behind(now);
   // note_committed() causes a disk write, which would delay the failover. So a new leader first
   // waits until it has `settled`. That takes one round of Renews after the election's last save.
@@ -46,6 +47,17 @@ void Consensus::forget(const std::function<bool(const std::string&)>& is_gone) {
   std::erase_if(state.members.witnesses, is_gone);
 }
 
+// --- checkpoints ---------------------------------------------------------------------------------
+
+// A leader saves that checkpoints have ceased before it acknowledges a write without one.
+void Consensus::watch_checkpoints(Instant now) {
+  Position& from = state.members.checkpoints_from;
+  const Position last = redis.last_checkpoint;
+  if (from == kNoLimit ? last.epoch != lead->epoch : last != kNoLimit) return;
+  from = last;
+  lead->next_round = now;
+}
+
 // --- voters that are behind ----------------------------------------------------------------------
 
 // Records the voters that have fallen behind, in two steps. First, `quorum` writes stop counting
@@ -66,7 +78,10 @@ void Consensus::watch_behind(Instant now) {
     } else if (!known.uncounted) {
       known.uncounted = now;
     } else if (redis.asked.at > *known.uncounted + times.again && counted_to(voter) == Position{}) {
-      behind.push_back({voter, {lead->epoch, redis.offset}});
+      // Pings move the offset beyond anything that a file can show, so a checkpoint is better.
+      const Position last = redis.last_checkpoint;
+      behind.push_back(
+          {voter, last.epoch == lead->epoch ? last : Position{lead->epoch, redis.offset}});
     }
   }
 }

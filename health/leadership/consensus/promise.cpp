@@ -8,13 +8,9 @@
 
 namespace azimuth {
 
-Position Consensus::place(const std::string& replid, std::uint64_t offset) const {
-  return base_of(history(), position_of(history(), replid, offset, {}, -1).value_or(Position{}));
-}
-
-// Redis has restarted with the data of an AOF that azimuth has watched.
-bool Consensus::has_mark() const {
-  return redis.aof_mark && in_group() && restarted() && !state.restoring;
+// {} if Redis holds none.
+Position Consensus::checkpoint() const {
+  return ready_redis() ? checkpoint_of(state, redis).value_or(Checkpoint{}).position : Position{};
 }
 
 // Whether Redis may hold "unplaced" data: cluster data whose position is unknown. This happens when
@@ -162,8 +158,7 @@ ProbeReply Consensus::reply_to(Instant now, std::string_view from, const Probe& 
   reply.busy_ms = static_cast<std::uint64_t>(std::max<std::int64_t>(wait.ms, 0));
   if (const std::optional<Position> at = own_position(); at && ready_redis())
     (redis.empty ? reply.at_least : reply.position) = base_of(history(), *at);
-  else if (has_mark())
-    reply.at_least = place(redis.aof_mark->replid, redis.aof_mark->offset);
+  if (checkpoint() != Position{}) reply.at_least = checkpoint();
   // A founder that has given way still has the table of another history.
   if (state.forgetful && is_self(state.leader)) reply.position = reply.at_least = {};
   reply.unplaced = holds_unplaced();
@@ -289,42 +284,28 @@ Promise Consensus::stated(bool shown) const {
   promise.epoch = pending_->prepare.epoch;
   promise.has_redis = settings.has_redis;
   promise.alive = ready_redis();
-  promise.marked = has_mark() && !(redis.empty && defective(Defect::kEmptyIsLost));
-  promise.empty = (redis.empty && !promise.marked) || holds_untaken();
   const std::optional<Position> at = own_position();
   promise.known = at.has_value();
+  if (!at) promise.checkpoint = checkpoint();
+  promise.checkpoints_from = state.members.checkpoints_from;
+  // Without a key, only a checkpoint or an AOF with commands shows that the data was not lost.
+  const bool emptied =
+      promise.checkpoint != Position{} || (redis.has_appended && state.adopted && restarted());
+  promise.empty = (redis.empty && (!emptied || defective(Defect::kEmptyIsLost))) || holds_untaken();
+  promise.hidden_from_older =
+      promise.alive && !at && !promise.empty && in_group() && !pending_->prepare.forced;
   if (at) promise.position = base_of(history(), *at);
   if (at && *at != promise.position) promise.apart = 1 + at->offset - promise.position.offset;
   promise.intact = shown && intact();
   promise.restarted = shown && restarted();
-  if (promise.marked) {
-    const AofMark& mark = *redis.aof_mark;
-    promise.keyless = redis.empty;
-    promise.appended = place(mark.replid, mark.offset);
-    if (mark.start) {
-      // Estimate from the AOF's size at which replication offset it ends. The AOF is known to reach
-      // `promise.appended`, so discard a lower estimate: a rewrite may have shrunk the file.
-      const std::uint64_t end = mark.start->offset + redis.aof_bytes;
-      const Position at_end = end <= INT64_MAX ? place(mark.start->replid, end) : Position{};
-      if (at_end >= promise.appended) promise.aof_end = at_end;
-    }
-    if (mark.reached) {
-      // An older release leaves `reached` as it was while the mark goes on.
-      const Position reached = place(mark.reached->replid, mark.reached->offset);
-      if (mark.reached->replid.empty() || (reached != Position{} && reached >= promise.appended))
-        promise.reached = reached;
-      // An AOF that has won holds the start of the table that it began, while its mark is older.
-      if (promise.appended == Position{} && !mark.replid.empty())
-        promise.appended = place(mark.reached->replid, 0);
-    }
-  }
   promise.diverged_at = diverged_at_;
   promise.priority_zero = redis.priority_zero;
   promise.counted_to = news.counted_to;
   promise.behind = state.members.behind;
   promise.accepted = majority_epoch();
   if (in_split() ? state.split.led : is_self(state.leader)) promise.led = promise.accepted;
-  promise.rested = promise.led != 0 && state.rested == promise.led && !promise.lost_aof_end();
+  promise.rested =
+      promise.led != 0 && state.rested == promise.led && (at || redis.needs_checkpoints);
   promise.copy_format = copy_format(redis.release);
   promise.trouble = redis.trouble.substr(0, kReasonBytesMax);
   promise.reluctant = is_reluctant() || leaving || impaired;
@@ -344,8 +325,9 @@ Promise Consensus::stated(bool shown) const {
   if (!fits(promise)) promise.behind.clear();
   if (!fits(promise)) promise.committed.clear();
   if (!fits(promise)) {
-    promise.diverged_at = promise.aof_end = {};
-    promise.keyless = promise.priority_zero = false;
+    promise.diverged_at = {};
+    promise.priority_zero = false;
+    promise.checkpoints_from = kNoLimit;
   }
   return promise;
 }

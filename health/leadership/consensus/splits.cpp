@@ -167,10 +167,6 @@ void Consensus::add_fork(std::vector<Fork> forks, const std::optional<Position>&
 // A Redis that is in sync holds its leader's history and nothing else.
 void Consensus::note_rejoined() {
   if (lead || !in_sync()) return;
-  // Do not drop the old fork table (split.kept) while it alone lists the AOF's replication id.
-  if (redis.aof_mark && epoch_of(state.forks, redis.aof_mark->replid) == 0 &&
-      epoch_of(state.split.kept, redis.aof_mark->replid) != 0)
-    return;
   state.split.kept.clear();
   state.split.wrote = false;
 }

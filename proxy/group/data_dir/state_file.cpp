@@ -127,6 +127,16 @@ Result<std::optional<GroupState>> StateFile::load(const std::string& cluster,
   }
   state->members = decode_members(read(saved::kMembers));
   keep_spares(directory_.fd);
+  // An older release has run here. It has written no checkpoints, and may have left their line in
+  // group.members. Its own files would be outdated if it returned.
+  if (!read(saved::kAofMark).empty()) {
+    if (std::exchange(state->members.checkpoints_from, kNoLimit) != kNoLimit) {
+      if (Outcome done = replace(saved::kMembers, encode(state->members)); !done.ok())
+        return done.error();
+    }
+    for (const SavedFile& file : {saved::kAofReached, saved::kAofSize, saved::kAofMark})
+      (void)remove(file);
+  }
   return std::optional<GroupState>(std::move(*state));
 }
 

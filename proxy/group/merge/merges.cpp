@@ -85,11 +85,6 @@ std::vector<EpochStart> last_epochs(const merge::Split& split, const merge::Reig
   return starts;
 }
 
-merge::AofSize aof_of(const RedisPilot& pilot) {
-  const RedisNumbers numbers = pilot.numbers();
-  return {pilot.facts().replid, numbers.aof_offset, numbers.aof_bytes, numbers.aof_base_bytes};
-}
-
 bool has_ended(const auto& future) {
   return future.wait_for(std::chrono::seconds(0)) != std::future_status::timeout;
 }
@@ -170,7 +165,7 @@ void Merges::on_message(Instant now, std::string_view message) {
 std::string Merges::origin_to_tell(Instant now) {
   if (now < notes_.tell_at || !std::exchange(notes_.tells, false)) return {};
   notes_.tell_at = now + milliseconds(100);
-  return to_text(merge::Past{{}, past_.origin, {}});
+  return to_text(merge::Past{{}, past_.origin});
 }
 
 void Merges::add_findings(Findings& all) const {
@@ -231,9 +226,7 @@ void Merges::note_past(const RedisOrder& wanted, bool has_begun, const Sight& si
     if (redis.done != OrderKind::kFence && redis.done_epoch == wanted.epoch)
       past_.history = sight.forks;
   }
-  if (redis.replid == past_.aof.replid) notes_.seen = redis.offset;
   if (std::exchange(notes_.asked, redis.asked.at) == redis.asked.at) return;
-  if (const auto aof = aof_of(sight.redis.pilot()); leads && aof.bytes != 0) past_.aof = aof;
   if (notes_.writer.valid() && !has_ended(notes_.writer)) return;  // leases wait for no disk
   if (notes_.writer.valid() && !notes_.writer.get().ok()) notes_.text.clear();
   if (const std::string was = std::exchange(notes_.text, to_text(past_)); was == notes_.text)
@@ -301,8 +294,6 @@ bool Merges::has_nothing_to_save(const Sight& sight) {
   }
   if (!split || is_discarded(*split)) return true;
   if (redis.loading || !redis.fenced) return false;
-  if (aof_ends_by_fork(*split, past_.aof, notes_.seen, aof_of(pilot), pilot.numbers().expired))
-    return true;
   rejoin_.found = earlier_of(rejoin_.found, sight.now);
   const bool will_merge =
       failures_ == 0 && !quorum_only_ && split->evidence != merge::Evidence::kNone;

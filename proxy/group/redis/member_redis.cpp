@@ -62,8 +62,7 @@ void MemberRedis::start(uv_loop_t* loop, const Endpoint& announced, const StateF
                                             std::move(hooks));
   control_->set_silence(silence_);
   control_->pilot().set_backlog(backlog_);
-  aof_mark_ = std::make_unique<AofMarkFile>(state);
-  control_->pilot().set_aof_mark(aof_mark_->mark());
+  if (expects_aof_) control_->pilot().expect_aof();
   constexpr const char* kNotSavedEvent = "divergence_not_saved";
   divergence_file_ = std::make_unique<BackgroundFile>(state, saved::kDivergence, kNotSavedEvent);
   divergence_ = state.read(saved::kDivergence);
@@ -90,7 +89,6 @@ MemberRedis::Changes MemberRedis::refresh_facts(const LocalRedis& facts) {
   if (facts == reported_ && facts.asked.at == reported_.asked.at) return {};
   Changes changed{.any = true, .release = facts.release != reported_.release};
   reported_ = facts;
-  aof_mark_->set(control_->pilot().aof_mark());
   if (divergence_ != control_->pilot().divergence()) {
     divergence_ = control_->pilot().divergence();
     divergence_file_->replace(divergence_);

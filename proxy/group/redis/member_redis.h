@@ -20,7 +20,6 @@
 #include "health/operations/direct_clients.h"
 #include "health/redis/backlog_size.h"
 #include "proxy/base/lease.h"
-#include "proxy/group/data_dir/aof_mark_file.h"
 #include "proxy/group/data_dir/background_file.h"
 #include "proxy/group/network/messenger.h"
 #include "proxy/group/redis/redis_control.h"
@@ -56,10 +55,12 @@ class MemberRedis {
   MemberRedis(std::optional<RedisSettings> settings, const ClusterSettings& cluster, Lease& lease);
 
   // Connects to Redis, unless this node has none. The primary will list this replica as
-  // `announced`. The hooks `on_event` and `may_ack` are supplied here. The AOF mark and the pilot's
-  // divergence() are kept beside `state`, which must outlive this object.
+  // `announced`. The hooks `on_event` and `may_ack` are supplied here. The pilot's divergence() is
+  // kept beside `state`, which must outlive this object.
   void start(uv_loop_t* loop, const Endpoint& announced, const StateFile& state,
              const TlsContexts& tls, RedisControl::Hooks hooks);
+  // See RedisPilot::expect_aof(). Call it before start().
+  void expect_aof() { expects_aof_ = true; }
   // False before start(), and always on a node without a Redis.
   bool started() const { return control_ != nullptr; }
   // Requires started(), as do current_facts(), order() and on_tunnel_port().
@@ -119,13 +120,12 @@ class MemberRedis {
   const BacklogRules backlog_;
   Lease& lease_;
   Bypass bypass_;
-  std::unique_ptr<AofMarkFile> aof_mark_;
   std::unique_ptr<BackgroundFile> divergence_file_;
   std::string divergence_;  // as last given to that file
   std::unique_ptr<RedisControl> control_;
 
   LocalRedis reported_;
-  bool waits_ = false;
+  bool waits_ = false, expects_aof_ = false;
   RedisOrder ordered_;
   bool ordered_once_ = false;
   std::uint64_t followed_epoch_ = 0;  // of the last order to follow that Redis carried out

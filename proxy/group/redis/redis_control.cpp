@@ -93,9 +93,9 @@ Tap::Hooks RedisControl::tap_hooks() {
     tap_lost_ = true;
     carry_out();
   };
-  hooks.on_applied = [this](std::uint64_t offset) {
+  hooks.on_applied = [this](std::uint64_t offset, std::string_view bytes) {
     pilot_.on_applied(clock_now(), offset);
-    hooks_.on_applied(tap_replid_, offset);
+    hooks_.on_applied(tap_replid_, offset, bytes);
     carry_out(true);
   };
   hooks.may_ack = [this] {

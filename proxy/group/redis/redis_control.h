@@ -4,7 +4,8 @@
 // Owned by the control thread, and never blocks. Commands and replies keep their order, and a
 // reply's size is limited. When a connection is lost, its unanswered commands are dropped, and the
 // pilot sends them again. Other components also change this Redis, over their own connections:
-// ConfigKeeper, Supervision, TimeMarks, merges, restores, takeovers and `azimuth leave`.
+// ConfigKeeper, Supervision, CheckpointWriter, TimeMarks, merges, restores, takeovers and `azimuth
+// leave`.
 #pragma once
 
 #include <uv.h>
@@ -40,7 +41,8 @@ class RedisControl {
     std::function<void(std::uint64_t epoch)> on_want_tunnel;
     // What the local Redis has applied of its lineage; after each bite of
     // the stream.
-    std::function<void(std::string_view replid, std::uint64_t offset)> on_applied;
+    std::function<void(std::string_view replid, std::uint64_t offset, std::string_view bytes)>
+        on_applied;
     // The dead man's switch, asked before each ACK of the tap: a leader says whether its lease
     // holds, anybody else yes.
     std::function<bool()> may_ack;

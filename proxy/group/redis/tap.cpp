@@ -166,7 +166,7 @@ void Tap::on_bytes(std::string_view bytes) {
   awaiting_start_ = false;
   applied_ += bytes.size();
   plan_next_read();
-  hooks_.on_applied(applied_);
+  hooks_.on_applied(applied_, bytes);
 }
 
 void Tap::on_line(const std::string& line) {
@@ -235,7 +235,7 @@ void Tap::start_stream() {
   phase_ = Phase::kStream;
   acknowledge();
   hooks_.on_attached(replid_);
-  if (phase_ == Phase::kStream) hooks_.on_applied(applied_);
+  if (phase_ == Phase::kStream) hooks_.on_applied(applied_, {});
 }
 
 void Tap::acknowledge() {

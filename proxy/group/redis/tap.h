@@ -37,8 +37,8 @@ class Tap {
   struct Hooks {
     std::function<void(std::string_view replid)> on_attached;
     std::function<void()> on_detached;
-    // After each bite of the stream.
-    std::function<void(std::uint64_t offset)> on_applied;
+    // After each bite of the stream. `bytes` end at `offset`.
+    std::function<void(std::uint64_t offset, std::string_view bytes)> on_applied;
     std::function<bool()> may_ack;
     std::function<std::uint64_t()> random;
     // Why Redis refuses it and what to do.

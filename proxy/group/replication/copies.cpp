@@ -63,7 +63,7 @@ bool Copies::on_message(Instant now, const std::string& from, const GroupMessage
 }
 
 void Copies::publish() {
-  Position safe = offset_.get();
+  Position safe = limit_(offset_.get());
   if (defective(Defect::kSafeBeforeFirstCopy)) safe.epoch = offset_.epoch();
   if (safe != safe_.get()) safe_.set(safe);
 }

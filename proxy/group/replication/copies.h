@@ -27,8 +27,11 @@ namespace azimuth {
 class Copies {
  public:
   using Send = std::function<void(const std::string& node, const GroupMessage& message)>;
+  // Returns how much of the history that enough members hold may be acknowledged.
+  using Limit = std::function<Position(Position copied)>;
 
-  Copies(Applied& safe, Send send) : safe_(safe), send_(std::move(send)) {}
+  Copies(Applied& safe, Send send, Limit limit = std::identity{})
+      : safe_(safe), send_(std::move(send)), limit_(std::move(limit)) {}
 
   // --- as the primary's node
   // `view` says whose copies count; the local Redis had written `offset` when it was last asked.
@@ -40,6 +43,8 @@ class Copies {
   // `quorum` writes are under way. Returns the voters that have never said how far they are: those
   // of a release that does not know the question, whose Grants have to do.
   std::vector<std::string> await();
+  // Tells the workers what is safe. Call it when the limit has risen.
+  void publish();
 
   // --- as another member's node
   // The local Redis has applied that much of what `leader` writes.
@@ -53,10 +58,9 @@ class Copies {
   bool on_message(Instant now, const std::string& from, const GroupMessage& message);
 
  private:
-  void publish();
-
   Applied& safe_;
   Send send_;
+  Limit limit_;
   SafeOffset offset_;
   std::vector<std::string> voters_;  // that are asked: those that count, but for this node
   std::set<std::string, std::less<>> talking_;  // those that have answered

@@ -1,0 +1,61 @@
+#include "health/redis/checkpoint_reader.h"
+
+#include <utility>
+
+namespace azimuth {
+namespace {
+
+std::string state_of_data(const InfoFields& info) {
+  std::string state = std::to_string(info.keys());
+  for (const char* const field : {"run_id", "master_replid", "master_repl_offset",
+                                  "master_link_status", "number_of_functions"})
+    state += " " + info.text(field);
+  return state;
+}
+
+}  // namespace
+
+bool CheckpointReader::has_read(const InfoFields& info) const {
+  return read_ == state_of_data(info);
+}
+
+CheckpointReader::Commands CheckpointReader::ask(const InfoFields& info, int first_database) {
+  found_.clear();
+  read_ = state_of_data(info);
+  Commands commands;
+  for (const auto& [database, keys] : info.keyspace()) {
+    if (database < first_database || database > kCheckpointDatabaseMax) continue;
+    if (database != 0) commands.push_back({"SELECT", std::to_string(database)});
+    commands.push_back({"GET", kCheckpointKey});
+  }
+  if (commands.size() > 1) commands.push_back({"SELECT", "0"});
+  if (info.number("number_of_functions") != 0)
+    commands.push_back({"FUNCTION", "LIST", "LIBRARYNAME", kCheckpointLibrary});
+  // All of this leaves in one piece, so no client reads stale data meanwhile.
+  if (std::exchange(serves_no_stale_data_, false)) {
+    commands.insert(commands.begin(), {"CONFIG", "SET", "replica-serve-stale-data", "yes"});
+    commands.push_back({"CONFIG", "SET", "replica-serve-stale-data", "no"});
+  }
+  unanswered_ = commands.size();
+  return commands;
+}
+
+void CheckpointReader::on_reply(const RedisReply& reply) {
+  --unanswered_;
+  if (reply.kind == RedisReply::Kind::kError) {
+    using enum RedisRefusal;
+    const RedisRefusal refusal = refusal_of(reply.text);
+    serves_no_stale_data_ |= refusal == kMasterDown;
+    if (refusal == kMasterDown || refusal == kBusy || refusal == kLoading) read_.clear();
+  }
+  const auto take = [&](const std::string& text) {
+    if (auto checkpoint = checkpoint_from(text)) found_.push_back(std::move(*checkpoint));
+  };
+  take(reply.text);
+  for (const std::string& element : reply.elements) take(element);
+  if (read_.empty()) found_.clear();  // a part might show only the older of two
+}
+
+void CheckpointReader::forget() { *this = {}; }
+
+}  // namespace azimuth

@@ -1,0 +1,215 @@
+#include "health/replication/checkpoints.h"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "conf/letters.h"
+#include "conf/limits.h"
+#include "health/base/lookup.h"
+#include "session/info_fields.h"
+#include "session/own_command.h"
+
+namespace azimuth {
+namespace {
+
+// More would make no `quorum` write faster by much, and would slow the others down.
+constexpr std::size_t kHurriedUncopiedMax = 2;
+constexpr std::size_t kCheckpointsKeptMax = 256;
+constexpr std::size_t kQuietBytesMax = 4 * kKiB;
+constexpr Duration kCheckpointPause = milliseconds(20);
+constexpr unsigned kCheckpointLossesMax = 25;
+
+// A script that has called a write command may go on writing when memory is full.
+constexpr const char* kSetDespiteFullMemory =
+    "redis.call('persist',KEYS[1]) return redis.call('set',KEYS[1],ARGV[1])";
+
+// Clients' writes are refused likewise, so nothing is gained by going on without checkpoints.
+bool refuses_all_for_now(std::string_view error) {
+  return std::ranges::any_of(std::array{"NOREPLICAS", "READONLY", "BUSY", "LOADING"},
+                             [&](const char* code) { return error.find(code) != error.npos; });
+}
+
+}  // namespace
+
+CheckpointNeeds checkpoint_needs(const std::vector<const NodeRecord*>& nodes,
+                                 const std::vector<std::string>& voters, bool written_so_far) {
+  CheckpointNeeds needs;
+  std::size_t members = 0, known_voters = 0;
+  for (const NodeRecord* node : nodes) {
+    if (is_in(node->id, voters) && (!node->member || node->redis_ready)) ++known_voters;
+    if (!node->member) continue;
+    ++members;
+    needs.wanted |= node->needs_checkpoints;
+    needs.library &= node->release_major() != 6;
+    if (const std::uint32_t count = node->needs.databases;
+        count != 0 && std::cmp_less_equal(count, needs.database))
+      needs.database = static_cast<int>(count) - 1;
+  }
+  needs.wanted = (needs.wanted && members > 1) || (written_so_far && known_voters < voters.size());
+  return needs;
+}
+
+QuietStream::QuietStream(std::uint64_t offset, const std::vector<std::string>& own, int database)
+    : end_(offset),
+      own_(lower_case(own_request(std::vector<std::string_view>(own.begin(), own.end())))),
+      select_(lower_case(own_request({"select", std::to_string(database)}))) {}
+
+bool QuietStream::feed(std::uint64_t offset, std::string_view bytes) {
+  const std::uint64_t fresh = offset - std::min(offset, end_ + partial_.size());
+  if (fresh > std::min(bytes.size(), kQuietBytesMax)) return false;
+  partial_ += lower_case(bytes.substr(bytes.size() - fresh));
+  const std::array<std::string_view, 7> harmless = {
+      own_,
+      select_,
+      "*2\r\n$6\r\nselect\r\n$1\r\n0\r\n",
+      "*1\r\n$4\r\nping\r\n",
+      "*1\r\n$5\r\nmulti\r\n",
+      "*1\r\n$4\r\nexec\r\n",
+      "*3\r\n$8\r\nreplconf\r\n$6\r\ngetack\r\n$1\r\n*\r\n"};
+  while (true) {
+    const auto* const next = std::ranges::find_if(harmless, [&](std::string_view command) {
+      return partial_.starts_with(command) || command.starts_with(partial_);
+    });
+    if (next == harmless.end()) return false;
+    if (partial_.size() < next->size()) return true;
+    partial_.erase(0, next->size());
+    end_ += next->size();
+  }
+}
+
+void Checkpoints::set_needs(const CheckpointNeeds& needs) {
+  if (std::exchange(needs_, needs) != needs) restart_at_ = {};
+  if (!needs.wanted) trouble_.clear();
+}
+
+void Checkpoints::on_stream(std::uint64_t offset, std::string_view bytes) {
+  seen_ = std::max(seen_, offset);
+  if (!quiet_) return;
+  const bool is_quiet = quiet_->feed(offset, bytes);
+  (sent_ ? *sent_ : written_.back()).covers = quiet_->end();
+  if (!is_quiet) quiet_.reset();
+}
+
+Instant Checkpoints::due_at(Instant now) const {
+  if (!needs_.wanted || unanswered_ != 0) return kNever;
+  if (step_ == Step::kDeleteKey) return pause_until_;
+  if (quiet_) return kNever;
+  const bool at_once = hurries(now) && written_.size() <= kHurriedUncopiedMax;
+  return at_once ? pause_until_ : later_of(pause_until_, next_at_);
+}
+
+Checkpoints::Commands Checkpoints::take(Instant now) {
+  if (now >= restart_at_) {
+    restart_at_ = kNever;
+    if (step_ != Step::kIdentify) step_ = first_step();
+  }
+  Commands commands = commands_of_step(now);
+  unanswered_ = commands.size();
+  error_.clear();
+  return commands;
+}
+
+Checkpoints::Commands Checkpoints::commands_of_step(Instant now) {
+  const auto with_key = [&](const char* name) {
+    return Commands{{"SELECT", std::to_string(needs_.database)}, {name, kCheckpointKey}};
+  };
+  if (step_ == Step::kIdentify) return {{"INFO", "server"}};
+  if (step_ == Step::kReadLibrary) return {{"FUNCTION", "LIST", "LIBRARYNAME", kCheckpointLibrary}};
+  if (step_ == Step::kReadKey) return with_key("GET");
+  if (step_ == Step::kDeleteKey) {
+    Commands commands = with_key("DEL");
+    commands.push_back({"SELECT", "0"});  // or each checkpoint would put two SELECTs in the stream
+    return commands;
+  }
+  const Position position = lead_.base.value_or(Position{lead_.epoch, seen_});
+  const std::string text = to_text(Checkpoint{lead_.founding, position, lead_.replid, seen_});
+  std::vector<std::string> write =
+      step_ == Step::kLibrary ? load_checkpoint_library(text) : set_checkpoint_key(text);
+  sent_ = Written{seen_, seen_};
+  quiet_.emplace(seen_, write, needs_.database);
+  next_at_ = now + kEvery;
+  may_have_key_ |= step_ != Step::kLibrary;
+  if (step_ == Step::kScript) write = {"EVAL", kSetDespiteFullMemory, "1", kCheckpointKey, text};
+  return {std::move(write), {"ROLE"}};
+}
+
+bool Checkpoints::on_reply(Instant now, const RedisReply& reply) {
+  if (unanswered_ == 0) return false;
+  if (reply.kind == RedisReply::Kind::kError && error_.empty()) error_ = reply.text;
+  if (--unanswered_ != 0) return true;
+  // A Redis that has restarted may hold less than the next checkpoint would claim.
+  if (step_ == Step::kIdentify && !refuses_all_for_now(error_) &&
+      info_value(reply.text, "run_id") != lead_.run_id)
+    return false;
+  RedisState role;
+  if (!error_.empty()) {
+    on_refused(now, error_);
+  } else if (sent_ && (!apply_role(role, reply) || role.role != RedisRole::kMaster)) {
+    return false;
+  } else {
+    on_done(role.offset_or_zero());
+  }
+  return true;
+}
+
+void Checkpoints::on_done(std::uint64_t offset) {
+  if (!sent_) {
+    may_have_key_ &= step_ != Step::kDeleteKey;
+    const Step write = step_ == Step::kReadKey ? Step::kKey : Step::kLibrary;
+    step_ = step_ == Step::kIdentify ? first_step() : write;
+    return;
+  }
+  sent_->end = offset;
+  seen_ = std::max(seen_, offset);
+  if (written_.size() == kCheckpointsKeptMax) written_.pop_back();
+  written_.push_back(*std::exchange(sent_, std::nullopt));
+  trouble_.clear();
+  losses_ = 0;
+  if (step_ == Step::kLibrary && may_have_key_) step_ = Step::kDeleteKey;
+}
+
+void Checkpoints::on_refused(Instant now, const std::string& error) {
+  if (std::exchange(sent_, std::nullopt)) quiet_.reset();
+  next_at_ = {};
+  if (refuses_all_for_now(error)) {
+    pause_until_ = now + kCheckpointPause;
+    return;
+  }
+  if (step_ == Step::kDeleteKey) return on_done(0);  // who may not delete it has not set it
+  restart_at_ = now + kRetryAfter;
+  if (step_ == Step::kReadLibrary || step_ == Step::kLibrary) {
+    step_ = Step::kReadKey;
+  } else if (step_ == Step::kKey && error.starts_with("OOM")) {
+    step_ = Step::kScript;
+  } else {
+    give_up(now, error);
+  }
+}
+
+void Checkpoints::on_lost(Instant now, std::string_view reason) {
+  if (std::exchange(sent_, std::nullopt)) quiet_.reset();
+  unanswered_ = 0;
+  step_ = Step::kIdentify;
+  if (++losses_ > 1) pause_until_ = now + kCheckpointPause;
+  if (losses_ >= kCheckpointLossesMax) give_up(now, reason);
+}
+
+void Checkpoints::give_up(Instant now, std::string_view reason) {
+  trouble_ = reason.substr(0, kReasonBytesMax);
+  quiet_.reset();
+  pause_until_ = now + kRetryAfter;
+}
+
+std::optional<std::uint64_t> Checkpoints::covered(std::uint64_t copied) {
+  while (written_.size() > 1 && written_[1].end <= copied) written_.pop_front();
+  if (written_.empty() || written_.front().end > copied) return std::nullopt;
+  return std::min(copied, written_.front().covers);
+}
+
+Position Checkpoints::last_covering(std::uint64_t offset) const {
+  if (written_.empty() || written_.back().covers < offset) return {};
+  return {lead_.epoch, written_.back().offset};
+}
+
+}  // namespace azimuth
