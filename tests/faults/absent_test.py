@@ -7,8 +7,8 @@ with a longer lease than the others.
 import pathlib
 from collections.abc import Callable, Sequence
 
-from disks import (AOF, OLD_RDB, Ledger, advised, boot, copy_of, cut_power, force, mark_of, owning_cluster, put_back,
-                   save, shut_down, wait_marked, why, with_quorum)
+from disks import (AOF, OLD_RDB, Ledger, advised, boot, copy_of, cut_power, force, owning_cluster, put_back,
+                   save, shut_down, wait_behind, wait_checkpointed, why, with_quorum)
 
 import harness
 import netns
@@ -34,7 +34,7 @@ def a_voter_that_left_earlier_is_not_awaited_when_the_redis_of_the_primary_resta
         ledger.write(cluster.lead_by(a.id))
         shut_down([c])
         ledger.write(a)
-        wait_marked([a, b], a)  # which takes longer than a lease
+        wait_behind(c, a)
         ledger.write(a)
         epoch = a.status()["epoch"]
         a.redis.kill()
@@ -46,14 +46,16 @@ def one_is_still_copying(stage: Stage, fault: Callable[[ClusterNode], None]) -> 
         a, b, c = cluster.nodes
         ledger = Ledger()
         ledger.write(cluster.lead_by(a.id), 300)
-        wait_marked(cluster.nodes, a)
+        wait_checkpointed(cluster.nodes, a)
         with a.redis.connect() as client:
             assert client.cmd("CONFIG", "SET", "rdb-key-save-delay", 300_000) == "OK"  # as for a large data set
         cut_power([c])
         c.start()
         wait_until(lambda: a.redis_info("rdb_bgsave_in_progress") == "1", what="a full copy has begun")
         ledger.write(a)
-        wait_marked([b], a)  # which takes longer than a lease
+        wait_behind(c, a)
+        heard = c.status()["cluster"]["datagrams"]["received"]  # the next renewals tell c
+        wait_until(lambda: c.status()["cluster"]["datagrams"]["received"] > heard + 60, what="some renewals")
         ledger.write(a)
         epoch = a.status()["epoch"]
         fault(a)
@@ -78,7 +80,7 @@ def a_dead_witness_is_not_awaited_after_both_members_have_restarted(stage: Stage
         cluster.wait_whole()
         wait_until(lambda: all(witness.id in node.status()["cluster"]["voters"] for node in (a, b)), what="it votes")
         ledger.write(cluster.lead_by(a.id))
-        wait_marked([a, b], a)
+        wait_checkpointed([a, b], a)
         epoch = a.status()["epoch"]
         witness.kill()
         shut_down([b, a])
@@ -93,14 +95,13 @@ def i3_the_advice_to_force_names_the_member_that_has_run_all_the_time(stage: Sta
         a, b, c = cluster.nodes
         ledger = Ledger()
         ledger.write(cluster.lead_by(a.id))
-        wait_marked([a], a)
-        mark, flushed = mark_of(a).read_text(), copy_of(a.redis.dir)
+        wait_checkpointed([a], a)
+        flushed = copy_of(a.redis.dir)
         ledger.write(a)
         cluster.wait_same_data()
         epoch = a.status()["epoch"]
         cut_power([a, c])
         put_back(flushed, a.redis.dir)
-        mark_of(a).write_text(mark)
         boot([a])
         # Until a has promised, b knows of nobody else.
         winner = wait_until(lambda: f"{a.id} has restarted" in why(b) and advised(b), 30, "an advice")

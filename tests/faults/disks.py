@@ -146,18 +146,36 @@ def put_back(copy: str, folder: str) -> None:
     os.rename(copy, folder)
 
 
-def mark_of(node: ClusterNode) -> pathlib.Path:
-    return pathlib.Path(node.data_dir, "aof.mark")
+def checkpoint_of(node: ClusterNode) -> tuple[int, int]:
+    """The epoch and the offset of the latest checkpoint in its Redis; zeros without one."""
+    with node.redis.connect() as client:
+        said = client.pipeline(["FUNCTION", "LIST"], ["SELECT", 15], ["GET", "azimuth:checkpoint"])
+    return max([(int(epoch), int(offset)) for epoch, offset in re.findall(r"azimuth_\d+_(\d+)_(\d+)_", str(said))],
+               default=(0, 0))
 
 
-def wait_marked(nodes: Sequence[ClusterNode], primary: ClusterNode) -> None:
-    """Until these have recorded that their append-only files hold all that the primary has now."""
-    replid, offset = primary.redis_info("master_replid"), int(primary.redis_info("master_repl_offset"))
+def members_file(node: ClusterNode) -> str:
+    file = pathlib.Path(node.data_dir, "group.members")
+    return file.read_text() if file.exists() else ""
 
-    def is_marked(node: ClusterNode) -> bool:
-        words = mark_of(node).read_text().split() if mark_of(node).exists() else []
-        return replid in words and int(words[0]) >= offset  # an offset of another history says nothing
-    wait_until(lambda: all(map(is_marked, nodes)), 60, "the marks of the append-only files")
+
+def wait_checkpointed(nodes: Sequence[ClusterNode], primary: ClusterNode) -> None:
+    """Until the append-only files of these show that they hold all that the primary has now."""
+    before = checkpoint_of(primary)
+    offset = int(primary.redis_info("master_repl_offset"))
+    with primary.redis.connect() as client:
+        client.cmd("PUBLISH", "nobody", "")  # an idle primary writes no checkpoint
+    goal = wait_until(lambda: (at := checkpoint_of(primary)) > before and at[1] >= offset and at, what="a checkpoint")
+
+    def has_it(node: ClusterNode) -> bool:
+        return (checkpoint_of(node) >= goal and "checkpoints_from" in members_file(node)
+                and node.redis_info("aof_rewrite_in_progress") == node.redis_info("aof_rewrite_scheduled") == "0")
+    wait_until(lambda: all(map(has_it, nodes)), 60, "the checkpoint in the append-only files")
+
+
+def wait_behind(voter: ClusterNode, primary: ClusterNode) -> None:
+    """Until the primary has saved that it no longer counts this voter's copies."""
+    wait_until(lambda: re.search(rf"^behind .* {voter.id}$", members_file(primary), re.M), what=f"{voter.id} is behind")
 
 
 def why(node: ClusterNode) -> str:

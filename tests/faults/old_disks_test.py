@@ -9,8 +9,8 @@ import pathlib
 import signal
 from collections.abc import Callable, Sequence
 
-from disks import (AOF, OLD_RDB, Ledger, advised, boot, copy_of, cut_power, force, mark_of, owning_cluster, put_back,
-                   save, shut_down, start_with, wait_marked, why, with_quorum)
+from disks import (AOF, OLD_RDB, Ledger, advised, boot, copy_of, cut_power, force, owning_cluster, put_back,
+                   save, shut_down, start_with, wait_checkpointed, why, with_quorum)
 
 import harness
 import netns
@@ -18,8 +18,6 @@ from cluster import Cluster, ClusterNode
 from cluster_config import command_line
 from harness import RedisServer, Skipped, Stage, held, needs, only_azimuth, wait_until
 from resp import RespError
-
-NOTES = (".mark", ".reached", ".size")  # what azimuth saves about an append-only file
 
 
 def rewrite(node: ClusterNode) -> None:
@@ -34,11 +32,11 @@ def popped_jobs_stay_popped(stage: Stage, crash: bool, rewritten: bool = False) 
         a, b, c = cluster.nodes
         cluster.lead_by(a.id)
         with_quorum(a, ["DEL", "jobs"], ["RPUSH", "jobs", *range(50)])
-        wait_marked([c], a)
+        wait_checkpointed([c], a)
         shut_down([c])
         with_quorum(a, ["LTRIM", "jobs", 50, -1])
         if crash:
-            wait_marked([a, b], a)
+            wait_checkpointed([a, b], a)
             if rewritten:
                 rewrite(a)
                 rewrite(b)
@@ -71,7 +69,7 @@ def i5_the_last_primary_loses_if_its_file_is_from_before_its_full_copy(stage: St
         a, b, c = cluster.nodes
         ledger = Ledger()
         ledger.write(cluster.lead_by(a.id))
-        wait_marked([c], a)
+        wait_checkpointed([c], a)
         cut_power([c])
         ledger.write(a, 300)
         c.redis.restart()
@@ -87,7 +85,7 @@ def i5_the_last_primary_loses_if_its_file_is_from_before_its_full_copy(stage: St
             b.start()
             assert cluster.wait_primary(but=a) is c
             ledger.write(c)
-            wait_marked([b], c)
+            wait_checkpointed([b], c)
         finally:
             cut_power(cluster.nodes)  # which also ends the rewrite
         boot(cluster.nodes)
@@ -104,7 +102,7 @@ def i5_a_primary_whose_redis_did_not_save_at_the_stop_loses_to_append_only_files
         ledger.write(cluster.lead_by(a.id))
         save(a)
         ledger.write(a)
-        wait_marked([b, c], a)
+        wait_checkpointed([b, c], a)
         shut_down([c, b])
         a.end()
         a.redis.kill()
@@ -120,8 +118,7 @@ def i5_a_snapshot_beats_the_file_of_the_primary_if_that_has_lost_its_end(stage: 
         a, b, _ = cluster.nodes
         ledger = Ledger()
         ledger.write(cluster.lead_by(a.id))
-        wait_marked([a], a)
-        noted = {path: path.read_text() for path in pathlib.Path(a.data_dir).glob("aof.*") if path.suffix in NOTES}
+        wait_checkpointed([a], a)
         flushed = {path: path.stat().st_size for path in pathlib.Path(a.redis.dir).glob("*/*.incr.aof")}
         ledger.write(a)
         cluster.wait_same_data()
@@ -129,8 +126,6 @@ def i5_a_snapshot_beats_the_file_of_the_primary_if_that_has_lost_its_end(stage: 
         cut_power(cluster.nodes)
         for path, size in flushed.items():
             os.truncate(path, size)
-        for path, text in noted.items():
-            path.write_text(text)
         boot(cluster.nodes)
         ledger.check(cluster.wait_whole())
 
@@ -148,7 +143,7 @@ def a_file_beats_the_member_that_was_cut_off(stage: Stage, primary: Sequence[str
         cluster.wait_same_data()
         c.kill()
         ledger.write(a)
-        wait_marked([appends], a)
+        wait_checkpointed([appends], a)
         cut_power([a, b])
         c.start()
         boot([a, b])
@@ -173,13 +168,12 @@ def i5_the_last_primary_loses_if_its_file_was_replaced_by_an_older_one(stage: St
         a, b, c = cluster.nodes
         ledger = Ledger()
         ledger.write(cluster.lead_by(a.id))
-        wait_marked([a], a)
+        wait_checkpointed([a], a)
         older = copy_of(a.redis.dir)
         ledger.write(a)
-        wait_marked(cluster.nodes, a)
+        wait_checkpointed(cluster.nodes, a)
         shut_down([c, b, a])
         put_back(older, a.redis.dir)
-        mark_of(a).unlink()  # as the manual says
         boot(cluster.nodes)
         ledger.check(cluster.wait_whole())
 
@@ -223,7 +217,7 @@ def i5_a_founder_from_an_old_disk_that_starts_first_does_not_overwrite_the_other
         roll_back = grow(cluster, ledger)
         founder, *others = cluster.nodes
         epoch = founder.status()["epoch"]
-        wait_marked(others, founder)
+        wait_checkpointed(others, founder)
         shut_down([*others, founder])
         roll_back()
         boot([founder])

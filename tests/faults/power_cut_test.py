@@ -9,7 +9,7 @@ import os
 import shutil
 import time
 
-from disks import AOF, OLD_RDB, boot, cut_power, force, owning_cluster, save, start_with, wait_marked
+from disks import AOF, OLD_RDB, boot, cut_power, force, owning_cluster, save, start_with, wait_checkpointed
 from writers import Writers
 
 import harness
@@ -136,7 +136,7 @@ def survives_in_a_mix(stage, *persistences, saved_last=False):
             if persistences[0]:
                 save(primary)
             assert client.cmd("SET", "key", "newer" if saved_last else "last") == "OK"
-            wait_marked([node for node in replicas if AOF[0] in node.redis.options], primary)
+            wait_checkpointed([node for node in replicas if AOF[0] in node.redis.options], primary)
             if saved_last:
                 for node in replicas:
                     node.redis.freeze()
@@ -183,7 +183,7 @@ def the_append_only_file_of_a_primary_that_stopped_in_order_wins_beside_one_inta
         primary = cluster.wait_whole()
         restarted, intact = (node for node in cluster.nodes if node is not primary)
         cluster.write(primary, "key", "value")
-        wait_marked(cluster.nodes, primary)
+        wait_checkpointed(cluster.nodes, primary)
         restarted.kill(redis=True)
         intact.kill()
         primary.end()

@@ -12,7 +12,7 @@ import signal
 from collections.abc import Iterator
 from typing import Any
 
-from disks import OwningNode, boot, cut_power, mark_of, owning_cluster, wait_marked, with_quorum
+from disks import OwningNode, boot, cut_power, owning_cluster, wait_checkpointed, with_quorum
 from writers import Writers
 
 import harness
@@ -132,8 +132,7 @@ class Pair:
         self.node.end()
         self.node.redis.command += ["--rdb-key-save-delay", FOR_EVER_US]
         self.node.start()
-        wait_in_sync(self.cluster, self.node)
-        wait_info(self.node, aof_rewrite_in_progress="1")
+        wait_info(self.node, master_link_status="up", aof_rewrite_in_progress="1")
 
     @contextlib.contextmanager
     def until_logged(self, said: str) -> Iterator[None]:
@@ -161,12 +160,9 @@ def a_kill_at_any_moment_leaves_what_the_disk_held(stage: Stage) -> None:
             cut_power([node])
             assert pair.start_alone() == pair.count, "while it loads"
 
-            wait_marked([node], pair.primary)
-            offset = int(mark_of(node).read_text().split()[0])
             pair.restart_into_rewrite()
             pair.write()
             cut_power([node])
-            assert int(mark_of(node).read_text().split()[0]) >= offset
             assert pair.start_alone() >= pair.count - 1, "while it writes its AOF"
 
         pair.write()
@@ -259,7 +255,7 @@ def the_aof_of_a_killed_primary_beside_two_snapshots_needs_no_person(stage: Stag
     with owning_cluster(stage) as cluster:
         primary = cluster.wait_whole()
         others = [node for node in cluster.nodes if node is not primary]
-        wait_marked(cluster.nodes, primary)
+        wait_checkpointed(cluster.nodes, primary)
         others[0].end()
         with_quorum(primary, ["SET", "key", "value"])
         others[1].end()

@@ -20,14 +20,14 @@ Electorate largest_electorate() {
 // By kind, how many bytes shorter what an older release writes may be: before each field that was
 // appended.
 const std::map<std::size_t, std::set<std::size_t>> kAppended{
-    {0, {11, 10, 8, 7, 6}},
+    {0, {13, 12, 10, 9, 8, 2}},
     {1, {12, 11, 7, 5, 4, 2, 1}},
     {4, {12, 10, 9, 8, 7, 6, 5, 2}},
     {5, {3, 2, 1}},
-    {6, {1, 2, 8, 22, 28, 29, 30, 33, 34, 35, 36}},
+    {6, {2, 3, 4, 10, 24, 30, 31, 32, 35, 36, 37, 38}},
     {8, {4, 3, 2, 1}},
     {10, {1}},
-    {15, {11, 10, 8, 7, 6}},
+    {15, {13, 12, 10, 9, 8, 2}},
     {19, {1}}};
 
 std::vector<GroupMessage> one_of_each() {
@@ -39,21 +39,21 @@ std::vector<GroupMessage> one_of_each() {
   renew.restored = true;
   renew.counted_to = {3, 70};
   renew.committed = {{1, 4, 9}};
+  renew.checkpoints_from = {2, 58};
   Promise promise;
   promise.epoch = 9;
   promise.known = promise.alive = true;
   promise.position = {3, 77};
-  promise.marked = true;
-  promise.appended = {2, 55};
+  promise.hidden_from_older = true;
+  promise.checkpoint = {2, 55};
   promise.apart = 12;
   promise.restored = true;
   promise.provenance.replid = "r";
-  promise.reached = {2, 60};
   promise.counted_to = {2, 50};
   promise.committed = {{1, 4, 9}};
   promise.behind = {{"b2", {2, 40}}};
   promise.diverged_at = {3, 66};
-  promise.aof_end = {2, 58};
+  promise.checkpoints_from = {2, 58};
   promise.boot = 8;
   promise.round = 2;
   promise.electorate = largest_electorate();

@@ -910,10 +910,9 @@ TEST_CASE("a Redis that keeps nothing on its disk is told of, once a process") {
                       [](const auto& event) { return event.name == "redis_keeps_nothing"; }) == 1);
 }
 
-TEST_CASE("a parked Redis keeps its mark, and is loading until it has an AOF or follows") {
+TEST_CASE("a parked Redis is loading until it has an AOF or follows") {
   Story s;
-  const AofMark mark{"A", 7};
-  s.pilot.set_aof_mark(mark);
+  s.pilot.expect_aof();
   s.redis.master = false;
   s.redis.master_host = "127.0.0.1";
   s.redis.master_port = "0";
@@ -928,7 +927,7 @@ TEST_CASE("a parked Redis keeps its mark, and is loading until it has an AOF or 
     CHECK(s.pilot.facts().is_reading_data());
     s.redis.extra_info = "aof_enabled:1\r\n";
     s.pass(1000);
-    CHECK(s.pilot.aof_mark() == mark);
+    CHECK_FALSE(s.pilot.facts().aof_pending);
   }
   SECTION("it follows once the rewrite has begun") {
     s.pilot.on_tunnel_port(s.now, {3, 1234});
@@ -937,7 +936,7 @@ TEST_CASE("a parked Redis keeps its mark, and is loading until it has an AOF or 
     s.redis.extra_info = rewrites + "aof_last_bgrewrite_status:ok\r\n";
     s.pass(1000);
     CHECK(s.sent("REPLICAOF 127.0.0.1 1234"));
-    CHECK(s.pilot.aof_mark().value_or(AofMark{}).offset == mark.offset);
+    CHECK(s.pilot.facts().aof_pending);
   }
   SECTION("its rewrites fail") {
     s.redis.extra_info = rewrites + "aof_last_bgrewrite_status:err\r\n";
@@ -945,7 +944,7 @@ TEST_CASE("a parked Redis keeps its mark, and is loading until it has an AOF or 
   }
   SECTION("its AOF stays off") {
     s.pass(5000);
-    CHECK_FALSE(s.pilot.aof_mark());
+    CHECK_FALSE(s.pilot.facts().aof_pending);
   }
   CHECK_FALSE(s.pilot.facts().loading);
   CHECK(s.pilot.facts().copies_broken == 0);

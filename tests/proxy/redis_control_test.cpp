@@ -213,7 +213,7 @@ struct Control {
       wanted_tunnel = epoch;
       if (epoch != 0 && tunnel_port != 0) control->on_tunnel_port({epoch, tunnel_port});
     };
-    hooks.on_applied = [this](std::string_view, std::uint64_t offset) { applied = offset; };
+    hooks.on_applied = [this](std::string_view, std::uint64_t offset, auto) { applied = offset; };
     hooks.may_ack = [this] { return acks; };
     control =
         std::make_unique<RedisControl>(&loop.loop, settings, "10.9.8.7", 7380, std::move(hooks));

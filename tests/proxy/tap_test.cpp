@@ -59,7 +59,7 @@ struct Tapped {
   Tap tap{&loop.loop,
           {.on_attached = [](std::string_view) {},
            .on_detached = [] {},
-           .on_applied = [this](std::uint64_t offset) { applied = offset; },
+           .on_applied = [this](std::uint64_t offset, auto) { applied = offset; },
            .may_ack = [] { return true; },
            .random = [] { return std::uint64_t{1}; },
            .on_trouble = [](std::string_view) {}}};

@@ -126,7 +126,7 @@ std::vector<GroupMessage> group_messages(Values v) {
   const auto renew = [&v] {
     return Renew{v.n(), v.n(), v.n(), v.n(), v.flag(), v.n(), v.electorate(),
                  {{v.n(), v.text(), v.n()}}, v.n(), v.n(), v.text(), v.n(), v.flag(), v.position(),
-                 {{v.n(), v.n(), v.n()}}};
+                 {{v.n(), v.n(), v.n()}}, v.position()};
   };
   add(renew());
   add(SplitRenew{renew()});
@@ -141,9 +141,9 @@ std::vector<GroupMessage> group_messages(Values v) {
   add(Promise{v.n(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.position(), v.n(), v.n(),
               v.text(), v.flag(), v.flag(), v.position(), v.electorate(), v.n(), v.flag(), v.flag(),
               v.position(), v.n(), v.flag(),
-              {v.text(), v.n(), v.text(), v.flag(), Provenance::Use::kWritten}, v.position(),
+              {v.text(), v.n(), v.text(), v.flag(), Provenance::Use::kWritten},
               v.position(), {{v.text(), v.position()}}, {{v.n(), v.n(), v.n()}}, v.position(),
-              v.flag(), v.flag(), v.position(), v.n(), v.n()});
+              v.flag(), v.n(), v.n(), v.position()});
   add(Reject{v.n(), v.n(), v.text(), RejectReason::kNotReady, v.n()});
   add(Elected{v.n(), v.text(), v.flag(), v.electorate(), v.n(), v.flag(), v.n()});
   add(Wish{Wish::Kind::kResetRegion, v.n(), v.text()});

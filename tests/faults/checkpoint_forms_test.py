@@ -1,0 +1,110 @@
+"""Checkpoints decide an election in each of their forms, and stale ones decide none."""
+# load: 30 s, 20 % of a core
+# full: release --server redis-6.0
+# full: release --server redis-8.8
+# full: release --server valkey-9
+from typing import Any
+
+from disks import (AOF, Ledger, advised, boot, checkpoint_of, copy_of, cut_power, force, members_file, put_back,
+                   shut_down, wait_checkpointed, with_quorum)
+
+import harness
+from cluster import Cluster, ClusterNode
+from harness import Stage, held, needs, only_azimuth, wait_until
+
+
+def ask(node: ClusterNode, *command: Any) -> Any:
+    with node.redis.connect() as client:
+        return client.cmd(*command)
+
+
+def lose_the_end_of_the_primary(cluster: Cluster, *writes: list[str]) -> ClusterNode:
+    """The first member leads. Only the last one keeps `writes` through a crash of all. Returns the new primary."""
+    a, b, _ = cluster.nodes
+    wait_checkpointed(cluster.nodes, a)
+    older = copy_of(a.redis.dir)
+    b.kill()
+    with_quorum(a, *writes)
+    cut_power(cluster.nodes)
+    put_back(older, a.redis.dir)
+    boot(cluster.nodes)
+    return cluster.wait_whole()
+
+
+@only_azimuth
+def i18_one_file_is_enough_for_the_very_last_write(stage: Stage) -> None:
+    with Cluster(stage, redis=(*AOF, "--appendfsync", "always")) as cluster:
+        cluster.lead_by("a1")
+        primary = lose_the_end_of_the_primary(cluster, ["FLUSHALL"], ["SET", "key", "value"])
+        held(ask(primary, "KEYS", "*") == [b"key"], f"{primary.id} lacks the write")
+
+
+@only_azimuth
+def i5_deletions_stay_when_memory_is_full(stage: Stage) -> None:
+    with Cluster(stage, redis=AOF) as cluster:
+        with_quorum(cluster.lead_by("a1"), ["MSET", "gone", 1, "kept", 1])
+        assert ask(cluster.nodes[0], "CONFIG", "SET", "maxmemory", 1) == "OK"
+        primary = lose_the_end_of_the_primary(cluster, ["DEL", "gone"])
+        held(ask(primary, "KEYS", "*") == [b"kept"], f"{primary.id} has the deleted key")
+        if isinstance(ask(primary, "FUNCTION", "LIST"), list):
+            wait_until(lambda: b"db15" not in ask(primary, "INFO", "keyspace"), what="the library replaces the key")
+
+
+@only_azimuth
+def an_idle_cluster_writes_nothing(stage: Stage) -> None:
+    with Cluster(stage, redis=(*AOF, "--repl-ping-replica-period", "1")) as cluster:
+        primary = cluster.wait_whole()
+        wait_checkpointed(cluster.nodes, primary)
+        with_quorum(primary, ["SET", "key", "value"])
+        last, offsets = checkpoint_of(primary), set()
+
+        def has_pinged_twice() -> bool:
+            with_quorum(primary, ["GET", "key"])
+            offsets.add(primary.redis_info("master_repl_offset"))
+            return len(offsets) > 2
+        wait_until(has_pinged_twice, what="pings")
+        assert checkpoint_of(primary) == last
+
+
+def write_without_checkpoints(cluster: Cluster) -> Ledger:
+    """The second member misses the writes, but has the same checkpoint as the others."""
+    a, b, _ = cluster.nodes
+    wait_checkpointed(cluster.nodes, cluster.lead_by(a.id))
+    assert ask(a, "ACL", "SETUSER", "default", "-function", "resetkeys", "~written:*") == "OK"
+    b.kill()
+    ledger = Ledger()
+    ledger.write(a)
+    assert "checkpoints_from" not in members_file(a)
+    return ledger
+
+
+@only_azimuth
+@needs(redis=(7, 0))
+def i5_stale_checkpoints_decide_no_election(stage: Stage) -> None:
+    with Cluster(stage, redis=AOF) as cluster:
+        ledger = write_without_checkpoints(cluster)
+        a, b, c = cluster.nodes
+        wait_until(lambda: "no_checkpoints" in str(a.status()), what="a finding")
+        cut_power([a, c])  # the Redis of b runs on, with an offset behind its checkpoint
+        boot([a, c])
+        b.start()
+        wait_until(lambda: cluster.agreed() or "unknown age" in str(a.status()) and advised(a), 30, "a decision")
+        held(not cluster.agreed(), "a primary was elected by stale checkpoints")
+        force(a, a)
+        ledger.check(cluster.wait_whole())
+
+
+@only_azimuth
+@needs(redis=(7, 0))
+def an_orderly_stop_needs_no_checkpoints(stage: Stage) -> None:
+    with Cluster(stage, redis=AOF) as cluster:
+        ledger = write_without_checkpoints(cluster)
+        a, b, c = cluster.nodes
+        b.redis.kill()
+        shut_down([c, a])
+        boot(cluster.nodes)
+        ledger.check(cluster.wait_whole())
+
+
+if __name__ == "__main__":
+    harness.run(__doc__)

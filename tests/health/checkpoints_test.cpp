@@ -1,0 +1,196 @@
+#include "health/replication/checkpoints.h"
+
+#include <map>
+
+#include "health/redis/checkpoint_reader.h"
+#include "session/own_command.h"
+#include "tests/catch.h"
+
+namespace azimuth::checkpoints_test {
+namespace {
+
+using Command = std::vector<std::string>;
+
+constexpr std::string_view kPing = "*1\r\n$4\r\nPING\r\n";
+constexpr std::string_view kWrite = "*2\r\n$3\r\nDEL\r\n$1\r\na\r\n";
+
+RedisReply text_reply(std::string text) {
+  return {RedisReply::Kind::kText, std::move(text), 0, {}};
+}
+RedisReply error_reply(std::string text) {
+  return {RedisReply::Kind::kError, std::move(text), 0, {}};
+}
+
+// A primary's Redis, whose stream reaches the tap one byte at a time.
+struct Primary {
+  Instant now{1000};
+  std::uint64_t offset = 100;
+  Checkpoints machine{{7, 3, {}, "abc", "run"}, offset};
+  std::string run_id = "run";
+  std::map<std::string, std::string> refusals;  // by command
+  std::string library, key;
+  int stored = 0;
+
+  Primary() { machine.set_needs({.wanted = true}); }
+
+  void stream(std::string_view bytes) {
+    for (const char& byte : bytes) machine.on_stream(++offset, {&byte, 1});
+  }
+  RedisReply run(Command words) {
+    if (refusals.contains(words[0])) return error_reply(refusals[words[0]]);
+    if (words[0] == "INFO") return text_reply("run_id:" + run_id + "\r\n");
+    if (words[0] == "ROLE")
+      return {RedisReply::Kind::kList, {}, 0, {"master", std::to_string(offset)}};
+    if (words[0] == "EVAL") words = set_checkpoint_key(words.back());
+    if (words[0] == "SET" || words[1] == "LOAD") {
+      (words[0] == "SET" ? key : library) = words.back();
+      ++stored;
+    } else if (words[0] != "DEL" || std::exchange(key, {}).empty()) {
+      return text_reply("OK");
+    }
+    stream(own_request(std::vector<std::string_view>(words.begin(), words.end())));
+    return text_reply("OK");
+  }
+  void pass(Duration time) {
+    const Instant until = now + time;
+    while (machine.due_at(now) <= until) {
+      now = later_of(now, machine.due_at(now));
+      for (const Command& words : machine.take(now))
+        if (!machine.on_reply(now, run(words))) machine.on_lost(now, "of no use");
+    }
+    now = until;
+  }
+};
+
+}  // namespace
+
+TEST_CASE("a checkpoint's text comes back, and no other text is one") {
+  const Checkpoint checkpoint{UINT32_MAX, {3, UINT64_MAX}, "abc", 9};
+  CHECK(checkpoint_from(to_text(checkpoint)) == checkpoint);
+  CHECK(checkpoint_from(to_text(checkpoint) + "_later") == checkpoint);
+  for (const char* text : {"", kCheckpointLibrary, "azimuth_1_2_3_abc", "azimuth_1_2_-3_abc_4",
+                           "other_1_2_3_abc_4", "azimuth_4294967296_2_3_abc_4"})
+    CHECK_FALSE(checkpoint_from(text));
+}
+
+TEST_CASE("an idle primary writes one checkpoint, which covers its pings") {
+  Primary primary;
+  for (int i = 0; i < 10; ++i) {
+    primary.machine.hurry(kNever);
+    primary.pass(seconds(10));
+    primary.stream(kPing);
+  }
+  CHECK(primary.stored == 1);
+  CHECK(primary.machine.covered(primary.offset) == primary.offset);
+}
+
+TEST_CASE("I5: a write is covered only once the checkpoint behind it is copied") {
+  Primary primary;
+  primary.pass({});
+  CHECK_FALSE(primary.machine.covered(primary.offset - 1));
+  const std::uint64_t before = primary.offset;
+  primary.stream(kWrite);
+  const std::uint64_t written = primary.offset;
+  CHECK(primary.machine.covered(written) == before);
+  CHECK(primary.machine.last_covering(written) == Position{});
+  primary.pass(Checkpoints::kEvery);
+  CHECK(primary.machine.covered(primary.offset - 1) == before);
+  CHECK(primary.machine.covered(primary.offset) == primary.offset);
+  CHECK(primary.machine.last_covering(written) == Position{3, written});
+}
+
+TEST_CASE("bytes that the tap has missed count as writes") {
+  Primary primary;
+  primary.pass({});
+  primary.machine.on_stream(primary.offset += kPing.size(), {});
+  primary.pass(seconds(1));
+  CHECK(primary.stored == 2);
+}
+
+TEST_CASE("checkpoints hurry only for waiting replies, and no faster than they are copied") {
+  Primary primary;
+  primary.pass({});
+  const auto after_ten_writes = [&](bool copied) {
+    primary.stored = 0;
+    for (int i = 0; i < 10; ++i) {
+      primary.stream(kWrite);
+      primary.pass(milliseconds(1));
+      if (copied) primary.machine.covered(primary.offset);
+    }
+    return primary.stored;
+  };
+  CHECK(after_ten_writes(true) == 0);
+  primary.machine.hurry(kNever);
+  CHECK(after_ten_writes(true) == 10);
+  CHECK(after_ten_writes(false) == 2);
+}
+
+TEST_CASE("the key serves while the library is refused, and is deleted afterwards") {
+  Primary primary;
+  SECTION("no right") { primary.refusals = {{"FUNCTION", "NOPERM"}}; }
+  SECTION("full memory") { primary.refusals = {{"FUNCTION", "OOM"}, {"SET", "OOM"}}; }
+  primary.pass({});
+  CHECK(checkpoint_from(primary.key) == Checkpoint{7, {3, 100}, "abc", 100});
+  primary.refusals.clear();
+  primary.pass(Checkpoints::kRetryAfter);
+  primary.stream(kWrite);
+  primary.pass(seconds(60));
+  CHECK(primary.key.empty());
+  CHECK_FALSE(primary.library.empty());
+  CHECK(primary.stored == 3);
+}
+
+TEST_CASE("a lasting refusal of checkpoints is trouble, and the fence is none") {
+  Primary primary;
+  primary.refusals = {{"FUNCTION", "NOREPLICAS Not enough good replicas to write."}};
+  primary.pass(seconds(60));
+  CHECK(primary.machine.writes());
+  primary.refusals = {{"FUNCTION", "NOPERM"}, {"GET", "NOPERM get"}};
+  primary.pass(seconds(60));
+  CHECK(primary.machine.trouble() == "NOPERM get");
+  CHECK(primary.stored == 0);
+  primary.refusals.clear();
+  primary.pass(Checkpoints::kRetryAfter);
+  CHECK(primary.machine.writes());
+}
+
+TEST_CASE("I5: a Redis that has restarted gets no checkpoint") {
+  Primary primary;
+  primary.pass({});
+  primary.stream(kWrite);
+  primary.machine.on_lost(primary.now, "reset");
+  primary.run_id = "another";
+  primary.pass(seconds(60));
+  CHECK(primary.stored == 1);
+}
+
+TEST_CASE("checkpoints are written where they are of use, in a form that all members take") {
+  NodeRecord a, b;
+  a.id = "a", b.id = "b";
+  a.redis_ready = b.redis_ready = true;
+  CHECK_FALSE(checkpoint_needs({&a, &b}, {"a", "b"}, true).wanted);
+  CHECK(checkpoint_needs({&a}, {"a", "b"}, true).wanted);
+  b.needs_checkpoints = true;
+  CHECK_FALSE(checkpoint_needs({&b}, {"b"}, false).wanted);
+  CHECK(checkpoint_needs({&a, &b}, {"a"}, false) == CheckpointNeeds{true, true, 15});
+  b.release = 6U << 8U;
+  b.needs.databases = 4;
+  CHECK(checkpoint_needs({&a, &b}, {"a"}, false) == CheckpointNeeds{true, false, 3});
+}
+
+TEST_CASE("a replica that serves no stale data is read all the same") {
+  const InfoFields info("run_id:a\r\ndb0:keys=1\r\n");
+  CheckpointReader reader;
+  REQUIRE(reader.ask(info, 0).size() == 1);
+  reader.on_reply(error_reply("MASTERDOWN Link with MASTER is down"));
+  CHECK_FALSE(reader.has_read(info));
+  const auto again = reader.ask(info, 0);
+  REQUIRE(again.size() == 3);
+  CHECK(again.back() == Command{"CONFIG", "SET", "replica-serve-stale-data", "no"});
+  for (const char* text : {"OK", "azimuth_7_3_100_abc_100", "OK"})
+    reader.on_reply(text_reply(text));
+  CHECK(reader.has_read(info));
+  CHECK(reader.found().size() == 1);
+}
+
+}  // namespace azimuth::checkpoints_test
