@@ -119,16 +119,32 @@ bool led_last(const Question& q, const Promise& promise) {
   return promise.has_redis && promise.led == last_epoch(q);
 }
 
-// Where no checkpoints were written, only the file of a leader that has stopped in order is known
-// to hold everything. Returns that leader, or "". Its file may have lost its end since, so it is
-// not preferred to a Redis that has kept running.
-std::string rested_without_checkpoints(const Question& q) {
+// The last leader, if it has stopped in order and is back with data; otherwise "".
+std::string rested_leader(const Question& q) {
   const Names found = voters_where(q, [&](const Promise* promise) {
-    return is_unplaced(promise) && led_last(q, *promise) &&
-           ((promise->rested && promise->checkpoints_from == kNoLimit) ||
-            defective(Defect::kAnyLeaderAofWins));
+    return answers(promise) && has_data(*promise) && led_last(q, *promise) &&
+           (promise->rested || defective(Defect::kAnyLeaderAofWins));
   });
-  return found.empty() || !voters_where(q, is_whole).empty() ? "" : found.front();
+  return found.empty() ? "" : found.front();
+}
+
+// Whether its position shows all of its `quorum` writes.
+bool has_position(const Promise& promise) {
+  return promise.known || promise.checkpoint >= promise.checkpoints_from;
+}
+
+// That leader, if it has written no checkpoints: only its file is then known to hold everything.
+// The file may have lost its end since, so it yields to a running Redis and to a later checkpoint.
+std::string rested_without_checkpoints(const Question& q) {
+  std::string leader = rested_leader(q);
+  if (leader.empty() || promise_of(q, leader).known) return {};
+  const Promise& its = promise_of(q, leader);
+  const Names better = voters_where(q, [&](const Promise* other) {
+    return is_whole(other) ||
+           (is_unplaced(other) && has_position(*other) && other->checkpoint > its.checkpoint);
+  });
+  const bool wins = its.checkpoints_from == kNoLimit && better.empty();
+  return wins || defective(Defect::kAnyLeaderAofWins) ? leader : "";
 }
 
 // How far the history at `position` falls short of what the last leader is known to have had.
@@ -270,7 +286,8 @@ Names others_with_more(const Question& q, const std::string& best) {
   if (!best.empty() && best == rested_without_checkpoints(q)) return holders;
   for (const auto& [node, other] : q.others) {
     // An offset always lies behind the same data's checkpoint, so like is compared with like.
-    const bool by_checkpoint = is_unplaced(&its) && other.at_least != Position{};
+    const bool by_checkpoint =
+        is_unplaced(&its) && has_position(its) && other.at_least != Position{};
     if ((by_checkpoint ? other.at_least : holds(other)) > holds(its)) holders.push_back(node);
   }
   std::ranges::stable_sort(holders, {}, [&](const auto& node) { return holds(q.others.at(node)); });
@@ -306,7 +323,8 @@ bool is_covered_from(const Question& q, Position position, const Names& uncertai
 // I3: a file may hold a `quorum` write that `best` lacks, and no checkpoint tells. The last
 // leader's is then the likeliest to hold all.
 Why held_by_files(const Question& q, const std::string& best, const Names& uncertain) {
-  if (best == rested_without_checkpoints(q)) return {};
+  const std::string rested = rested_leader(q);
+  if (best == rested || (!rested.empty() && has_position(promise_of(q, rested)))) return {};
   const bool covered = is_covered_from(q, holds(promise_of(q, best)), uncertain);
   Names files = voters_where(q, is_unplaced);
   std::erase_if(files, [&](const std::string& voter) {
@@ -325,9 +343,7 @@ Why held_by_files(const Question& q, const std::string& best, const Names& uncer
 // I5: the members without a vote would be made copies of `best`.
 Why held_by_others(const Question& q, const std::string& best) {
   const Promise& its = promise_of(q, best);
-  const bool rested = std::ranges::any_of(q.promises, [&](const auto& entry) {
-    return entry.second.rested && led_last(q, entry.second) && has_data(entry.second);
-  });
+  const bool rested = !rested_leader(q).empty();
   Names holders = others_with_more(q, best);
   const auto lacks_keys = [&](const std::string& node) { return has_no_key(q.others.at(node)); };
   if (its.empty && std::ranges::all_of(holders, lacks_keys)) holders.clear();
@@ -363,9 +379,23 @@ Why held_by_others(const Question& q, const std::string& best) {
           ": " + force_advice(best) + " goes on without"};
 }
 
+// I15: after a restart, nobody knows since when `best` has failed to apply writes.
+Why has_diverged(const Question& q, const std::string& best) {
+  const Promise& its = promise_of(q, best);
+  const Names sound = voters_where(q, [](const Promise* other) {
+    return obeys(other) && other->diverged_at == Position{} && holds(*other) != Position{};
+  });
+  if (its.diverged_at == Position{} || !its.restarted || sound.empty()) return {};
+  const std::string next =
+      std::ranges::max(sound, {}, [&](const auto& one) { return rank(q, one, false); });
+  return {best + " is the most current, but has failed to apply a write",
+          ": " + force_advice(next) + " goes on without what it alone holds"};
+}
+
 // Where nobody is known to hold each `quorum` write.
 Why doubt_about(const Question& q, const std::string& best, const Names& uncertain) {
   Why why = cannot_lead(q, best);
+  if (why.empty()) why = has_diverged(q, best);
   if (why.empty()) why = held_by_files(q, best, uncertain);
   return why.empty() ? held_by_others(q, best) : why;
 }

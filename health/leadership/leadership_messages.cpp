@@ -59,15 +59,21 @@ void fields(auto& codec, MaybeConst<Provenance> auto& m) {
 namespace {
 
 void promise_fields(auto& codec, auto& m) {
+  // The trouble keeps cluster.force_after_ms of release 0.4.0 from going on without this member.
+  constexpr const char* kNewer = "a newer release";
+  std::string trouble = m.hidden_from_older && m.trouble.empty() ? kNewer : m.trouble;
   bool alive = m.alive && !m.hidden_from_older;
   codec(m.epoch, m.has_redis, alive, m.empty, m.intact);
   codec(m.known, m.position, m.led, m.leader_at, m.electorate, m.accepted);
-  codec.clipped(m.trouble, kReasonBytesMax), codec(m.reluctant, m.rested);
+  codec.clipped(trouble, kReasonBytesMax), codec(m.reluctant, m.rested);
   removed_fields(codec, m.electorate);
   if (codec.more()) codec(m.copy_format);
   if (codec.more()) codec(m.restarted);
   if (codec.more()) codec(m.hidden_from_older, m.checkpoint);
-  if constexpr (kDecodes<decltype(codec)>) m.alive = alive || m.hidden_from_older;
+  if constexpr (kDecodes<decltype(codec)>) {
+    m.alive = alive || m.hidden_from_older;
+    m.trouble = trouble == kNewer ? "" : trouble;
+  }
   if (codec.more()) codec(m.apart);
   if (codec.more()) codec(m.restored);
   if (codec.more()) codec(m.provenance);

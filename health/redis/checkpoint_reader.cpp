@@ -45,6 +45,7 @@ void CheckpointReader::on_reply(const RedisReply& reply) {
   if (reply.kind == RedisReply::Kind::kError) {
     using enum RedisRefusal;
     const RedisRefusal refusal = refusal_of(reply.text);
+    denied_ |= refusal == kNoPerm;
     serves_no_stale_data_ |= refusal == kMasterDown;
     if (refusal == kMasterDown || refusal == kBusy || refusal == kLoading) read_.clear();
   }
@@ -57,5 +58,9 @@ void CheckpointReader::on_reply(const RedisReply& reply) {
 }
 
 void CheckpointReader::forget() { *this = {}; }
+
+void CheckpointReader::retry_if_denied() {
+  if (std::exchange(denied_, false)) read_.clear();
+}
 
 }  // namespace azimuth

@@ -29,12 +29,14 @@ class CheckpointReader {
   // One for each library or key. A restored backup may have brought some of another cluster.
   const std::vector<Checkpoint>& found() const { return found_; }
   void forget();
+  // Has the data read again if a right was missing, since it may have been granted by now.
+  void retry_if_denied();
 
  private:
   std::string read_;  // identifies the data that was read
   std::size_t unanswered_ = 0;
   std::vector<Checkpoint> found_;
-  bool serves_no_stale_data_ = false;
+  bool serves_no_stale_data_ = false, denied_ = false;
 };
 
 }  // namespace azimuth

@@ -185,6 +185,7 @@ void RedisPilot::ask_round(Instant now, bool with_settings) {
   send(now, {"ROLE"}, {Question::kRole});
   if (with_settings) {
     settings_asked_ = now;
+    checkpoints_.retry_if_denied();
     for (const std::string& name : settings_.names()) ask(name);
     for (const char* const name : {kSaveName, kStopName, kDatabasesName}) ask(name);
   }

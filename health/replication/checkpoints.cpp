@@ -41,7 +41,7 @@ CheckpointNeeds checkpoint_needs(const std::vector<const NodeRecord*>& nodes,
     if (!node->member) continue;
     ++members;
     needs.wanted |= node->needs_checkpoints;
-    needs.library &= node->release_major() != 6;
+    needs.library &= node->release_major() != 6 && !node->diverged;
     if (const std::uint32_t count = node->needs.databases;
         count != 0 && std::cmp_less_equal(count, needs.database))
       needs.database = static_cast<int>(count) - 1;
@@ -79,8 +79,13 @@ bool QuietStream::feed(std::uint64_t offset, std::string_view bytes) {
 }
 
 void Checkpoints::set_needs(const CheckpointNeeds& needs) {
-  if (std::exchange(needs_, needs) != needs) restart_at_ = {};
-  if (!needs.wanted) trouble_.clear();
+  const CheckpointNeeds next{needs.wanted, needs.library && needs_.library,
+                             std::min(needs.database, needs_.database)};
+  if (std::exchange(needs_, next) == next) return;
+  if (written_.empty()) key_in_ = next.database;
+  restart_at_ = pause_until_ = {};
+  quiet_.reset();
+  trouble_.clear();
 }
 
 void Checkpoints::on_stream(std::uint64_t offset, std::string_view bytes) {
@@ -92,8 +97,9 @@ void Checkpoints::on_stream(std::uint64_t offset, std::string_view bytes) {
 }
 
 Instant Checkpoints::due_at(Instant now) const {
-  if (!needs_.wanted || unanswered_ != 0) return kNever;
-  if (step_ == Step::kDeleteKey) return pause_until_;
+  if (awaits_reply()) return reply_by_;
+  if (!needs_.wanted) return kNever;
+  if (!deletions_.empty()) return pause_until_;
   if (quiet_) return kNever;
   const bool at_once = hurries(now) && written_.size() <= kHurriedUncopiedMax;
   return at_once ? pause_until_ : later_of(pause_until_, next_at_);
@@ -104,32 +110,28 @@ Checkpoints::Commands Checkpoints::take(Instant now) {
     restart_at_ = kNever;
     if (step_ != Step::kIdentify) step_ = first_step();
   }
-  Commands commands = commands_of_step(now);
+  Commands commands = deletions_.empty() ? commands_of_step(now) : deletions_;
+  // Up to Redis 7.0, a connection that Redis has closed stays open in a forked child.
+  reply_by_ = now + seconds(1 + std::int64_t{losses_});
   unanswered_ = commands.size();
   error_.clear();
   return commands;
 }
 
 Checkpoints::Commands Checkpoints::commands_of_step(Instant now) {
-  const auto with_key = [&](const char* name) {
-    return Commands{{"SELECT", std::to_string(needs_.database)}, {name, kCheckpointKey}};
-  };
   if (step_ == Step::kIdentify) return {{"INFO", "server"}};
   if (step_ == Step::kReadLibrary) return {{"FUNCTION", "LIST", "LIBRARYNAME", kCheckpointLibrary}};
-  if (step_ == Step::kReadKey) return with_key("GET");
-  if (step_ == Step::kDeleteKey) {
-    Commands commands = with_key("DEL");
-    commands.push_back({"SELECT", "0"});  // or each checkpoint would put two SELECTs in the stream
-    return commands;
+  if (step_ == Step::kReadKey) {
+    selected_ = needs_.database;
+    return {{"SELECT", std::to_string(selected_)}, {"GET", kCheckpointKey}};
   }
   const Position position = lead_.base.value_or(Position{lead_.epoch, seen_});
   const std::string text = to_text(Checkpoint{lead_.founding, position, lead_.replid, seen_});
   std::vector<std::string> write =
       step_ == Step::kLibrary ? load_checkpoint_library(text) : set_checkpoint_key(text);
   sent_ = Written{seen_, seen_};
-  quiet_.emplace(seen_, write, needs_.database);
+  quiet_.emplace(seen_, write, selected_);
   next_at_ = now + kEvery;
-  may_have_key_ |= step_ != Step::kLibrary;
   if (step_ == Step::kScript) write = {"EVAL", kSetDespiteFullMemory, "1", kCheckpointKey, text};
   return {std::move(write), {"ROLE"}};
 }
@@ -138,6 +140,7 @@ bool Checkpoints::on_reply(Instant now, const RedisReply& reply) {
   if (unanswered_ == 0) return false;
   if (reply.kind == RedisReply::Kind::kError && error_.empty()) error_ = reply.text;
   if (--unanswered_ != 0) return true;
+  if (!std::exchange(deletions_, {}).empty()) return true;  // there may have been nothing to delete
   // A Redis that has restarted may hold less than the next checkpoint would claim.
   if (step_ == Step::kIdentify && !refuses_all_for_now(error_) &&
       info_value(reply.text, "run_id") != lead_.run_id)
@@ -155,7 +158,6 @@ bool Checkpoints::on_reply(Instant now, const RedisReply& reply) {
 
 void Checkpoints::on_done(std::uint64_t offset) {
   if (!sent_) {
-    may_have_key_ &= step_ != Step::kDeleteKey;
     const Step write = step_ == Step::kReadKey ? Step::kKey : Step::kLibrary;
     step_ = step_ == Step::kIdentify ? first_step() : write;
     return;
@@ -166,7 +168,20 @@ void Checkpoints::on_done(std::uint64_t offset) {
   written_.push_back(*std::exchange(sent_, std::nullopt));
   trouble_.clear();
   losses_ = 0;
-  if (step_ == Step::kLibrary && may_have_key_) step_ = Step::kDeleteKey;
+  delete_other_forms();
+}
+
+void Checkpoints::delete_other_forms() {
+  const bool library = step_ == Step::kLibrary;
+  const std::optional<int> before = key_in_;
+  key_in_ = library ? std::nullopt : std::optional(selected_);
+  if (before && before != key_in_) {
+    deletions_ = {{"SELECT", std::to_string(*before)},
+                  {"DEL", kCheckpointKey},
+                  {"SELECT", std::to_string(key_in_.value_or(0))}};
+  }
+  if (std::exchange(has_library_, library) && !library && needs_.library)
+    deletions_.push_back({"FUNCTION", "DELETE", kCheckpointLibrary});
 }
 
 void Checkpoints::on_refused(Instant now, const std::string& error) {
@@ -176,8 +191,8 @@ void Checkpoints::on_refused(Instant now, const std::string& error) {
     pause_until_ = now + kCheckpointPause;
     return;
   }
-  if (step_ == Step::kDeleteKey) return on_done(0);  // who may not delete it has not set it
-  restart_at_ = now + kRetryAfter;
+  // Each refused right is an entry in ACL LOG, so that is seldom tried again while the key works.
+  restart_at_ = now + (step_ == Step::kReadLibrary ? seconds(300) : kRetryAfter);
   if (step_ == Step::kReadLibrary || step_ == Step::kLibrary) {
     step_ = Step::kReadKey;
   } else if (step_ == Step::kKey && error.starts_with("OOM")) {
@@ -190,6 +205,7 @@ void Checkpoints::on_refused(Instant now, const std::string& error) {
 void Checkpoints::on_lost(Instant now, std::string_view reason) {
   if (std::exchange(sent_, std::nullopt)) quiet_.reset();
   unanswered_ = 0;
+  deletions_.clear();
   step_ = Step::kIdentify;
   if (++losses_ > 1) pause_until_ = now + kCheckpointPause;
   if (losses_ >= kCheckpointLossesMax) give_up(now, reason);

@@ -23,7 +23,7 @@ namespace azimuth {
 // What the members' servers need, and can all store.
 struct CheckpointNeeds {
   bool wanted = false;
-  bool library = true;  // false: one of them is Redis 6
+  bool library = true;  // false: one of them is Redis 6, or may have failed to load it
   int database = kCheckpointDatabaseMax;
 
   friend bool operator==(const CheckpointNeeds&, const CheckpointNeeds&) = default;
@@ -73,17 +73,18 @@ class Checkpoints {
   Checkpoints(Lead lead, std::uint64_t offset) : lead_(std::move(lead)), seen_(offset) {}
 
   const Lead& lead() const { return lead_; }
+  // A form that one member could not take is not used again, since gossip forgets that at restarts.
   void set_needs(const CheckpointNeeds& needs);
   // The tap has read `bytes`, which end at `offset`.
   void on_stream(std::uint64_t offset, std::string_view bytes);
   // Until then, each write is followed by a checkpoint at once.
   void hurry(Instant until) { hurry_until_ = later_of(hurry_until_, until); }
-  // Whether the stream has had no write of a client since the last checkpoint.
-  bool is_quiet() const { return quiet_.has_value(); }
   bool hurries(Instant now) const { return writes() && now < hurry_until_; }
 
-  // When take() is to be called; kNever while nothing is due or replies are outstanding.
+  // When take() is to be called, or if awaits_reply(), when to give the connection up. May be
+  // kNever.
   Instant due_at(Instant now) const;
+  bool awaits_reply() const { return unanswered_ != 0; }
   Commands take(Instant now);
   // Returns false if the connection is of no use. The owner then closes it, and calls on_lost().
   bool on_reply(Instant now, const RedisReply& reply);
@@ -101,15 +102,7 @@ class Checkpoints {
 
  private:
   // A form is used only if it can be read back. kScript sets the key when memory is full.
-  enum class Step : std::uint8_t {
-    kIdentify,
-    kReadLibrary,
-    kLibrary,
-    kDeleteKey,
-    kReadKey,
-    kKey,
-    kScript
-  };
+  enum class Step : std::uint8_t { kIdentify, kReadLibrary, kLibrary, kReadKey, kKey, kScript };
   struct Written {
     std::uint64_t offset = 0;  // that it names
     std::uint64_t covers = 0;  // QuietStream::end()
@@ -119,6 +112,7 @@ class Checkpoints {
   Step first_step() const { return needs_.library ? Step::kReadLibrary : Step::kReadKey; }
   Commands commands_of_step(Instant now);
   void on_done(std::uint64_t offset);
+  void delete_other_forms();
   void on_refused(Instant now, const std::string& error);
   void give_up(Instant now, std::string_view reason);
 
@@ -130,8 +124,13 @@ class Checkpoints {
   std::string error_;  // the first among the replies so far
   std::string trouble_;
   unsigned losses_ = 0;  // of the connection, in a row
-  bool may_have_key_ = true;
-  Instant pause_until_{}, next_at_{}, hurry_until_{};
+  int selected_ = 0;     // the database of the last kReadKey
+  // The forms that the data may hold. A stale one would pass for the position if the other were
+  // lost.
+  bool has_library_ = true;
+  std::optional<int> key_in_ = kCheckpointDatabaseMax;
+  Commands deletions_;  // of such forms, until Redis has answered
+  Instant pause_until_{}, next_at_{}, hurry_until_{}, reply_by_{};
   Instant restart_at_ = kNever;  // when to go back to first_step()
 
   std::optional<Written> sent_;

@@ -311,9 +311,9 @@ Findings Group::findings() const {
         "the primary cannot store its position in Redis, so a crash of all members will need an "
         "operator: " +
             trouble,
-        "if azimuth's user lacks a right, add `+function ~azimuth:* +select +get +set +del "
-        "+persist "
-        "+eval` to it; none of these commands may be renamed"));
+        "if azimuth's user lacks a right, add `~azimuth:* +select +get +set +del +persist +eval`, "
+        "and from Redis 7 on `+function|list +function|load +function|delete`; none of these may "
+        "be renamed"));
   }
   std::vector<const NodeRecord*> nodes = gossip_.nodes();
   nodes.push_back(&gossip_.self());

@@ -132,7 +132,7 @@ TEST_CASE("the key serves while the library is refused, and is deleted afterward
   primary.pass({});
   CHECK(checkpoint_from(primary.key) == Checkpoint{7, {3, 100}, "abc", 100});
   primary.refusals.clear();
-  primary.pass(Checkpoints::kRetryAfter);
+  primary.pass(seconds(600));
   primary.stream(kWrite);
   primary.pass(seconds(60));
   CHECK(primary.key.empty());

@@ -134,6 +134,7 @@ Result<std::optional<GroupState>> StateFile::load(const std::string& cluster,
       if (Outcome done = replace(saved::kMembers, encode(state->members)); !done.ok())
         return done.error();
     }
+    if (read(saved::kAofReached) == "0 \n") state->rested = 0;  // its AOF may lack a full copy
     for (const SavedFile& file : {saved::kAofReached, saved::kAofSize, saved::kAofMark})
       (void)remove(file);
   }

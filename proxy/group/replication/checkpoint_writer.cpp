@@ -25,6 +25,7 @@ CheckpointWriter::CheckpointWriter(uv_loop_t* loop, const MemberRedis& redis, co
               {.on_open = [this] { write_if_due(); },
                .on_lost = [this](std::string_view reason, int) { on_lost(reason); },
                .on_reply = [this](const ParsedReply& reply) { on_reply(reply); },
+               .on_login_refused = [](const std::string&) {},  // the next reply shows if it matters
                .on_wake = [this] { tell(); }},
               kControlReplyBytesMax, kRoleElementsMax) {}
 
@@ -96,7 +97,14 @@ void CheckpointWriter::write_if_due() {
   if (!lease_.holds(machine_->lead().epoch) || redis.pilot().facts().done != OrderKind::kLead)
     return;
   if (now < due) return client_.wake_in(ms_until(due, now));
-  if (client_.connected()) return client_.send(machine_->take(now));
+  if (machine_->awaits_reply()) {
+    client_.close();
+    return on_lost("Redis does not answer");
+  }
+  if (client_.connected()) {
+    client_.send(machine_->take(now));
+    return client_.wake_in(ms_until(machine_->due_at(now), now));
+  }
   if (!client_.socket().closed()) return;
   client_.set_login(redis.settings().username, redis.settings().password);
   redis.dial(client_);

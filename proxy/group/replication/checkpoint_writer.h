@@ -41,8 +41,6 @@ class CheckpointWriter {
   // Replies wait for checkpoints, or the node is about to stop. Lasts for kTellCopiesMs.
   void hurry();
   bool hurries(Instant now) const { return machine_ && machine_->hurries(now); }
-  // See Checkpoints::is_quiet().
-  bool is_quiet() const { return machine_ && machine_->is_quiet(); }
   void close();
 
   // Enough members hold the history up to `copied`. Returns how far `quorum` writes may be
