@@ -1,8 +1,10 @@
 """Real power cuts: all members lose what their file systems had not synced, under `quorum` writes.
 
-The cluster returns without a person. With `appendfsync always` it has every acknowledged write.
+The cut comes under steady load, or during a failover, a switchover, a rewrite, a full copy or a rolling restart. The
+cluster returns without a person, and with every acknowledged write that a disk holds, but for that disk's last moment.
+With `appendfsync always` it has every acknowledged write, even if one disk is lost.
 """
-# load: 30 s, 15 % of a core
+# load: 50 s, 15 % of a core
 # checks: release
 # full: release --rounds 32
 # full: release --rounds 16 --server redis-6.0
@@ -11,25 +13,29 @@ The cluster returns without a person. With `appendfsync always` it has every ack
 import argparse
 import contextlib
 import itertools
+import shutil
+import subprocess
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
-from disks import boot, cut_power, owning_cluster, wait_appending, wait_marked
+from disks import AOF, advised, boot, cut_power, force, owning_cluster, wait_appending, why, with_quorum
 from loop_disk import LoopDisk, enter_mount_namespace
 
 import harness
 from cluster import Cluster, ClusterNode
-from harness import Stage, held, only_azimuth
+from harness import RedisServer, Stage, held, only_azimuth, wait_until
 from load import Loops, Repeater
 from resp import Client
 
 ALWAYS = ("--appendfsync", "always")
+SLOW_SAVES = ("--rdb-key-save-delay", "1000")  # microseconds for each key
+BALLAST_KEYS = 700
 # A Redis that outlived a killed test would keep its loop device.
 ENDS_WITH_ITS_NODE = ["setpriv", "--pdeathsig", "KILL"]
 
 
 def rounds_option(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--rounds", type=int, default=2)
+    parser.add_argument("--rounds", type=int, default=1)
 
 
 class Rack:
@@ -38,14 +44,14 @@ class Rack:
     def __init__(self, stage: Stage, cluster: Cluster, disks: dict[ClusterNode, LoopDisk]) -> None:
         self.random, self.cluster, self.disks = stage.random, cluster, disks
         self.serials = itertools.count()
-        self.acknowledged: dict[bytes, float] = {}  # when, by key
+        self.acknowledged: dict[bytes, tuple[float, float]] = {}  # by key: when sent, and when answered
 
     def write(self, client: Client) -> bool:
         """A transaction, so that a file may end inside one. Its value ends in zeros."""
-        key = b"key:%d" % next(self.serials)
+        key, sent = b"key:%d" % next(self.serials), time.monotonic()
         replies = client.pipeline(["MULTI"], ["SET", key, bytes(100)], ["INCR", "count"], ["EXEC"])
         if isinstance(replies[-1], list):
-            self.acknowledged[key] = time.monotonic()
+            self.acknowledged[key] = sent, time.monotonic()
         return key in self.acknowledged
 
     def writers(self) -> Loops:
@@ -61,7 +67,7 @@ class Rack:
 
     def come_back(self) -> set[bytes]:
         """Returns the acknowledged keys that the cluster has then."""
-        boot(self.random.sample(self.cluster.nodes, 3))
+        boot([node for node in self.random.sample(self.cluster.nodes, 3) if not node.runs()])
         with self.cluster.wait_whole(60).redis.connect() as client:
             keys, count = client.pipeline(["MULTI"], ["KEYS", "key:*"], ["GET", "count"], ["EXEC"])[-1]
         held(len(keys) == int(count or 0), f"half a transaction: {len(keys)} keys, and a count of {count}")
@@ -82,31 +88,131 @@ def new_rack(stage: Stage, options: Sequence[str]) -> Iterator[Rack]:
         yield Rack(stage, cluster, disks)
 
 
-def lost_in_a_cut(stage: Stage, options: Sequence[str]) -> int:
-    with new_rack(stage, options) as rack:
-        nodes = rack.cluster.nodes
+def on_disk(stage: Stage, node: ClusterNode) -> set[bytes]:
+    """The keys that a plain server loads from a copy of its files."""
+    plain = RedisServer(start=False)
+    shutil.copytree(node.redis.dir, plain.dir, dirs_exist_ok=True, ignore=shutil.ignore_patterns("redis.*"))
+    if subprocess.run([stage.binary, "trim-aof", plain.dir], capture_output=True).returncode == 0:
+        plain.options += AOF
+    with plain.start(), plain.connect() as client:
+        return set(client.cmd("KEYS", "key:*"))
+
+
+def wait_synced(node: ClusterNode) -> None:
+    wait_until(lambda: node.get("/readyz/synced")[0] == 200, 60, f"{node.id} is in sync")
+
+
+# Each of these leads up to the cut. It gets the members, with the primary first.
+Moment = Callable[[Rack, list[ClusterNode]], None]
+
+
+def steady_load(rack: Rack, nodes: list[ClusterNode]) -> None:
+    pass
+
+
+def failover(rack: Rack, nodes: list[ClusterNode]) -> None:
+    rack.cut(nodes[:1])
+
+
+def switchover(rack: Rack, nodes: list[ClusterNode]) -> None:
+    rack.cluster.switch_over(nodes[0], nodes[1].id)
+
+
+def rewrite(rack: Rack, nodes: list[ClusterNode]) -> None:
+    for node in rack.random.sample(nodes, rack.random.randint(1, 3)):
+        with node.redis.connect() as client:
+            client.cmd("BGREWRITEAOF")
+
+
+def full_copy(rack: Rack, nodes: list[ClusterNode]) -> None:
+    rack.cut([nodes[1]])
+    boot([nodes[1]])
+
+
+def failover_after_full_copy(rack: Rack, nodes: list[ClusterNode]) -> None:
+    full_copy(rack, nodes)
+    wait_synced(nodes[1])
+    failover(rack, nodes)
+
+
+def rolling_restart(rack: Rack, nodes: list[ClusterNode]) -> None:
+    for node in nodes[::-1][:rack.random.randint(2, 3)]:
+        node.end()
+        wait_synced(node.start())
+
+
+MOMENTS = [steady_load, failover, switchover, rewrite, full_copy, failover_after_full_copy, rolling_restart]
+
+
+def moments(stage: Stage) -> Iterator[Moment]:
+    return itertools.islice(itertools.cycle(stage.random.sample(MOMENTS, len(MOMENTS))), stage.options.rounds)
+
+
+@contextlib.contextmanager
+def after_a_cut(stage: Stage, moment: Moment, *options: str) -> Iterator[Rack]:
+    with new_rack(stage, [*SLOW_SAVES, *options]) as rack:
+        primary = rack.cluster.wait_whole()
+        nodes = sorted(rack.cluster.nodes, key=lambda node: node is not primary)
+        with_quorum(primary, *[["SET", f"ballast:{number}", 1] for number in range(BALLAST_KEYS)])
         with rack.writers() as writers:
-            writers.progress(5)
-            wait_marked(nodes, rack.cluster.wait_whole())
-            writers.progress(stage.random.randint(1, 30))
+            writers.progress(40)
+            moment(rack, nodes)
+            time.sleep(stage.random.uniform(0, 2.5))  # any moment is right
             rack.cut(nodes)
             writers.stop()
-        lost = len(rack.acknowledged) - len(rack.come_back())
-        torn = sum(len(node.events("aof_trimmed")) for node in nodes)
-        print(f"       {lost} of {len(rack.acknowledged)} writes lost, {torn} files torn", flush=True)
-        return lost
+        print(f"       {moment.__name__}: {len(rack.acknowledged)} writes", flush=True)
+        yield rack
 
 
 @only_azimuth
-def the_cluster_returns_unaided(stage: Stage) -> None:
-    for _ in range(stage.options.rounds):
-        lost_in_a_cut(stage, ())
+def the_cluster_returns_with_all_that_a_disk_holds(stage: Stage) -> None:
+    """A file may end between a write and the position that covers it. That position precedes the write's reply, so a
+    disk has it if it has a write that was sent after the reply."""
+    for moment in moments(stage):
+        with after_a_cut(stage, moment) as rack:
+            times, due = rack.acknowledged, set()
+            for node in rack.cluster.nodes:
+                keys = on_disk(stage, node) & set(times)
+                last_sent = max((times[key][0] for key in keys), default=0.0)
+                due |= {key for key in keys if times[key][1] < last_sent}
+            lost = due - rack.come_back()
+            held(not lost, f"{len(lost)} of {len(due)} writes on the disks are lost")
+
+
+def check_all_return(rack: Rack) -> None:
+    lost = set(rack.acknowledged) - rack.come_back()
+    held(not lost, f"{len(lost)} acknowledged writes are lost")
 
 
 @only_azimuth
 def with_always_no_acknowledged_write_is_lost(stage: Stage) -> None:
-    for _ in range(stage.options.rounds):
-        held(lost_in_a_cut(stage, ALWAYS) == 0, "acknowledged writes are lost")
+    for moment in moments(stage):
+        with after_a_cut(stage, moment, *ALWAYS) as rack:
+            check_all_return(rack)
+
+
+@only_azimuth
+def with_always_the_files_of_one_redis_may_be_lost_too(stage: Stage) -> None:
+    for moment in moments(stage):
+        with after_a_cut(stage, moment, *ALWAYS) as rack:
+            shutil.rmtree(stage.random.choice(rack.cluster.nodes).redis.dir)
+            check_all_return(rack)
+
+
+@only_azimuth
+def with_always_one_whole_disk_may_be_lost_too(stage: Stage) -> None:
+    """That voter has lost its votes, so the others may wait for it. Their advice must then lose nothing."""
+    for moment in moments(stage):
+        with after_a_cut(stage, moment, *ALWAYS) as rack:
+            emptied, *others = stage.random.sample(rack.cluster.nodes, 3)
+            shutil.rmtree(emptied.data_dir, ignore_errors=True)  # the mount point stays
+            boot(others)
+            both = f"the Redis of {' and '.join(sorted(node.id for node in others))} has restarted"
+            winner = wait_until(lambda: rack.cluster.agreed() or next(
+                (advised(node) for node in others if both in why(node)), None), 60, "a primary or advice")
+            if isinstance(winner, str):
+                force(others[0], rack.cluster.by_id(winner))
+            check_all_return(rack)
 
 
 if __name__ == "__main__":
