@@ -151,14 +151,13 @@ void Checker::check_lead(std::size_t index) {
     world_.fail(index, "I1",
                 "leads epoch " + std::to_string(view.epoch) + ", which " + found->second + " led");
   }
-  if (view.leader_ready && !view.replid.empty()) holdings_.on_lineage(view.replid, server.redis());
+  if (view.leader_ready && !view.replid.empty()) holdings_.on_lineage(view.replid);
   if (is_split_epoch(view.epoch)) {
     if (view.leader_ready && server.redis() != nullptr && ready_splits_.insert(view.epoch).second) {
       world_.history.on_leader(view.epoch, server.redis()->data());
     }
     return;
   }
-  if (fresh) last_with_lease_ = index;
   for (std::size_t other = 0; other < world_.size(); ++other) {
     if (other == index || !world_.node(other).running() || strays_.contains(other)) continue;
     const std::uint64_t its_epoch = world_.node(other).led_epoch();
@@ -197,22 +196,26 @@ bool Checker::has_intact_holder(WriteId id, const Electorate& electorate) const 
 std::string Checker::keeper_of(WriteId id, const Electorate& electorate,
                                const DataSet& data) const {
   if (has_intact_holder(id, electorate)) return "an intact voter";
-  std::size_t copies = 0;
   for (std::size_t machine = 0; machine < world_.size(); ++machine) {
     const std::string& node = world_.node(machine).setup().id;
     const FakeRedis* const redis = world_.server(machine).redis();
     const bool both_empty = redis != nullptr && redis->data().present.none() && data.present.none();
     const bool reads = readers_.contains(machine) && !electorate.removes(node) && !both_empty;
-    if ((electorate.has(node) || reads) && holdings_.is_known_to_keep(machine, id)) return node;
-    if (electorate.has(node) && !both_empty && holdings_.keeps(machine, id)) ++copies;
+    if (reads && holdings_.shows(machine, id)) return node;
+    if (electorate.has(node) && holdings_.keeps(machine, id) && !holdings_.hides(machine, id))
+      return node;
   }
-  const std::string& last = world_.node(last_leader_).setup().id;
-  const RedisServer& server = world_.server(last_leader_);
-  const std::optional<AppendOnlyFile>& file = server.disk().file();
-  const bool in_its_aof = file && file->has_content() && holdings_.keeps(last_leader_, id) &&
-                          (file->data.present.any() || data.present.any());
-  if (!in_its_aof || !electorate.has(last) || copies < copies_needed(electorate)) return {};
-  return "the AOF of the last leader, " + last + ",";
+  return {};
+}
+
+// I18: all of its copies were synced, and fewer disks than that have been lost or removed since.
+bool Checker::is_on_sound_disks(WriteId id, const Electorate& electorate) const {
+  const Write& write = writes_[id];
+  const auto gone = std::ranges::count_if(write.disks, [&](std::size_t machine) {
+    return world_.server(machine).files_harmed_at() >= write.ran_at ||
+           !electorate.has(world_.node(machine).setup().id);
+  });
+  return std::cmp_less(gone, write.synced_copies);
 }
 
 bool Checker::held_elsewhere(std::size_t node, WriteId id) const {
@@ -280,6 +283,8 @@ void Checker::on_ready(std::size_t index, std::uint64_t epoch) {
                              std::to_string(id) + " of epoch " + std::to_string(write.epoch) +
                              ", which " + keeper + " keeps");
     }
+    if (is_on_sound_disks(id, electorate))
+      return world_.fail(index, "I18", "leads without the synced write " + std::to_string(id));
     // A paused primary may run a write when its successor leads already.
     const bool was_in_file = write.carried || write.epoch == before;
     const bool survives =
@@ -356,7 +361,8 @@ void Checker::on_restored() {
 void Checker::on_executed(std::size_t node, WriteId id, std::uint64_t epoch, const Values& before) {
   writes_[id].epoch = epoch;
   writes_[id].electorate = std::max<std::size_t>(electorates_[node].size(), 1) - 1;
-  holdings_.on_executed(id, *world_.server(node).redis());
+  writes_[id].ran_at = world_.scheduler.now();
+  holdings_.on_executed(id, {epoch, world_.server(node).redis()->offset()});
   if (world_.plan.checks_merges()) world_.merges.on_executed(node, id);
   world_.history.on_executed(node, id, epoch, before);
 }
@@ -377,12 +383,20 @@ void Checker::check_copies(std::size_t leader, WriteId id) {
   std::size_t needed = 0;
   for (std::size_t i = writes_[id].electorate; i < electorates.size(); ++i) {
     copies = 0;
-    for (const std::string& voter : electorates[i].voters)
-      copies += world_.server(world_.index_of(voter)).has_held(id) ? 1 : 0;
+    std::vector<std::size_t> disks;
+    for (const std::string& voter : electorates[i].voters) {
+      const RedisServer& server = world_.server(world_.index_of(voter));
+      if (!(server.fsyncs_always() ? server.has_appended(id) : server.has_held(id))) continue;
+      ++copies;
+      if (server.fsyncs_always()) disks.push_back(world_.index_of(voter));
+    }
     needed = copies_needed(electorates[i]);
-    if (copies >= needed) return;
+    if (copies < needed) continue;
+    if (disks.size() == copies) writes_[id].synced_copies = needed;
+    writes_[id].disks = std::move(disks);
+    return;
   }
-  world_.fail(leader, "I3",
+  world_.fail(leader, world_.server(leader).fsyncs_always() ? "I18" : "I3",
               "acknowledges quorum write " + std::to_string(id) + " with " +
                   std::to_string(copies) + " of " + std::to_string(needed) + " copies");
 }
@@ -417,7 +431,7 @@ void Checker::on_shown(std::size_t node, WriteId id) {
 
 void Checker::make_safe(std::size_t node, WriteId id, const std::string& how) {
   Write& write = writes_[id];
-  write.safe = true;
+  if (!std::exchange(write.safe, true)) holdings_.on_safe(id);
   // (What was carried on, and is lost since, was lost with the memory of all that held it.)
   const bool later = !ready_.empty() && *ready_.rbegin() > write.epoch;
   if (write.forgiven) ++quorum_forgiven_;
@@ -461,7 +475,7 @@ void Checker::on_forced(bool advised) {
     Write& write = writes_[id];
     bool kept = false;
     for (std::size_t machine = 0; machine < world_.size() && advised && write.safe; ++machine)
-      kept = kept || (may_be_advised(machine) && holdings_.is_known_to_keep(machine, id));
+      kept = kept || (may_be_advised(machine) && holdings_.shows(machine, id));
     if (kept || write.forgiven) continue;
     if (write.acked || write.safe) write.forgiven = write.overruled = true;
   }

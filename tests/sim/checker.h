@@ -5,11 +5,12 @@
 //   I2  no write reaches a Redis without the lease, and none is opened for writes without it;
 //       no two leases of majorities live at one true instant in one era (health/leadership/era.h)
 //   I3  what is acknowledged with `quorum` has reached enough voters, and is in every later primary
-//       of a majority, in its era, while a member is known to keep it (holdings.h); so is what a
+//       of a majority, in its era, while a member keeps it (holdings.h); so is what a
 //       `strong` read has shown
 //   I4  no read shows a session less than it must see (history.h)
 //   I4  ... and tunnels of one epoch make no ring, in which all would be connected and stale
 //   I5  no full sync from a lineage that is no leader's; none wipes a quorum write
+//   I18 with `appendfsync always` each copy is on a disk, and only lost files lose a quorum write
 //
 // Owned by one simulation.
 #pragma once
@@ -79,8 +80,6 @@ class Checker {
   const TrueHoldings& holdings() const { return holdings_; }
   // The machine that led the newest epoch that was ready.
   std::size_t last_leader() const { return last_leader_; }
-  // The machine that was the last to get a lease, whether it became ready or not.
-  std::size_t last_with_lease() const { return last_with_lease_; }
 
   std::uint64_t elections() const { return elections_; }
   std::uint64_t acked() const { return acked_; }
@@ -101,9 +100,12 @@ class Checker {
   struct Write {
     std::uint64_t epoch = 0;
     std::size_t electorate = 0;  // when it ran: an index into its leader's `electorates_`
+    Time ran_at = 0;
+    std::vector<std::size_t> disks;  // the voters that had synced it when it was acknowledged
+    std::size_t synced_copies = 0;  // that it needed; 0 unless all holders were among `disks`
     bool acked = false;
     bool safe = false;         // acknowledged with `quorum`, or shown by a `strong` read
-    bool forgiven = false;     // nobody is known to keep it
+    bool forgiven = false;     // nobody keeps it
     bool overruled = false;    // it is `forgiven` only because of a forced election
     bool dropped = false;      // a later leader began without it
     bool carried = false;      // a later leader began with it
@@ -124,6 +126,7 @@ class Checker {
   bool has_intact_holder(WriteId id, const Electorate& electorate) const;
   // Who keeps the write, so that `data` of a leader of `electorate` must have it; empty: nobody.
   std::string keeper_of(WriteId id, const Electorate& electorate, const DataSet& data) const;
+  bool is_on_sound_disks(WriteId id, const Electorate& electorate) const;
   bool held_elsewhere(std::size_t node, WriteId id) const;
   bool held_anywhere(WriteId id) const;
   bool kept_anywhere(WriteId id) const;  // also in the files of a Redis that is down
@@ -148,7 +151,7 @@ class Checker {
   std::vector<WriteId> of_source_;
   DataSet first_;  // what the first epoch began with
   bool expects_source_ = false;
-  std::size_t last_leader_ = 0, last_with_lease_ = 0;
+  std::size_t last_leader_ = 0;
   // The replication ids that were opened for writes under a lease. Their leader may have crashed
   // before it was seen to be ready.
   std::set<std::string> opened_;

@@ -60,20 +60,13 @@ void Faults::put_back_disk(std::size_t machine, const Image& image, Time down) {
 void Faults::put_back_redis_files(std::size_t machine, const Image& image, Time down) {
   crash_machine(machine, down, false);
   world_.trace(machine, "its redis gets older files");
-  Disk::Files files = world_.node(machine).disk().files();
-  std::erase_if(files, [](const auto& each) { return each.first.starts_with("aof."); });
-  world_.node(machine).set_files(files);
   world_.server(machine).set_disk(image.redis);
 }
 
 void Faults::lose_redis_files(std::size_t machine, Time down) {
   kill_redis(machine, down);
   world_.trace(machine, "its redis loses its files");
-  RedisDisk left;
-  // Without a key, the file that Redis makes anew is the one that a rewrite would have made.
-  const std::optional<AppendOnlyFile>& file = world_.server(machine).disk().file();
-  if (file && file->data.present.none()) left.end_rewrite(file->data);
-  world_.server(machine).set_disk(left);
+  world_.server(machine).lose_disk();
 }
 
 void Faults::take_images() {

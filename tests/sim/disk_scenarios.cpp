@@ -11,8 +11,8 @@ namespace {
 using RedisEnd = Faults::RedisEnd;
 
 constexpr Time kUntilTheEnd = seconds_of(200);
-// By then the AOF marks cover what was written before.
-constexpr Time kMarkedAfter = seconds_of(5);
+// By then the disks hold what was written before.
+constexpr Time kFlushedAfter = seconds_of(2);
 
 void give_disks(Plan& plan, Random& random, Persistence persistence) {
   plan.weather.delay = random.between(us(50), ms(1));
@@ -51,6 +51,22 @@ bool recovers_unaided(Stage& stage, std::uint64_t epoch) {
   return stage.going();
 }
 
+void all_return_unaided(Stage& stage) {
+  stage.faults.heal();
+  recovers_unaided(stage, *stage.world.checker.ready_epochs().rbegin());
+}
+
+// The first replica misses the last writes, and would win among equals. Then the second one's file
+// is the only one that has them.
+void leave_one_file_with_all(Stage& stage, const Stage::Cast& cast) {
+  stage.origin = cast.leader;
+  stage.pass(ms(50));
+  stage.world.delay_stream(cast.others[0], seconds_of(1));
+  stage.pass(ms(300));
+  stage.faults.end_all(Faults::End::kProcesses, kUntilTheEnd);
+  stage.world.server(cast.leader).lose_disk();
+}
+
 }  // namespace
 
 void append_only(Plan& plan, Random& random) { give_disks(plan, random, Persistence::kAof); }
@@ -64,6 +80,16 @@ void append_only_and_a_witness(Plan& plan, Random& random) {
   append_only(plan, random);
   for (MachinePlan& machine : plan.machines) machine.node.bootstrap_expect = 2;
   plan.machines[2].node.member = false;
+}
+
+void append_only_and_strong_reads(Plan& plan, Random& random) {
+  append_only(plan, random);
+  plan.has_strong_reads = true;
+}
+
+void always_synced(Plan& plan, Random& random) {
+  append_only(plan, random);
+  for (MachinePlan& machine : plan.machines) machine.redis.fsyncs_always = true;
 }
 
 void first_has_snapshots(Plan& plan, Random& random) {
@@ -106,10 +132,10 @@ void long_leases(Plan& plan, Random& random) {
 void emptied_and_stopped(Stage& stage) {
   const auto cast = cast_led_by(stage, 2);
   if (!cast) return;
-  stage.pass(kMarkedAfter);
+  stage.pass(kFlushedAfter);
   stop_one_by_one(stage, {cast->others[0]});
   stage.world.deleting = true;
-  stage.pass(kMarkedAfter);
+  stage.pass(kFlushedAfter);
   const std::uint64_t epoch = stage.world.epoch_at(cast->leader);
   stop_one_by_one(stage, {cast->others[1], cast->leader});
   stage.faults.heal();
@@ -122,7 +148,7 @@ void leader_has_not_rewritten(Stage& stage) {
   const auto cast = stage.cast();
   if (!cast) return;
   const std::size_t absent = cast->others[0];
-  stage.pass(kMarkedAfter);
+  stage.pass(kFlushedAfter);
   stage.world.server(absent).rewrite_takes = seconds_of(30);
   stage.faults.crash_machine(absent, seconds_of(2), false);
   stage.pass(seconds_of(2));
@@ -132,8 +158,9 @@ void leader_has_not_rewritten(Stage& stage) {
   stage.faults.crash_node(cast->leader, seconds_of(2));
   stage.other_leads(cast->leader);
   stage.world.network.heal();
-  stage.pass(seconds_of(2) + kMarkedAfter);
+  stage.pass(seconds_of(2) + kFlushedAfter);
   stage.faults.end_all(Faults::End::kPowerCut, seconds_of(1));
+  all_return_unaided(stage);
 }
 
 // Its node stops in order, and all that its Redis leaves is an old snapshot.
@@ -141,19 +168,19 @@ void leader_is_killed_before_it_saves(Stage& stage) {
   const auto cast = cast_led_by(stage, 0);
   if (!cast) return;
   stage.world.server(cast->leader).save();
-  stage.pass(kMarkedAfter);
+  stage.pass(kFlushedAfter);
   stop_one_by_one(stage, cast->others);
   stage.faults.stop_in_order({cast->leader}, kUntilTheEnd, RedisEnd::kKilled);
 }
 
-// It is intact and far behind. Of the others one has an old snapshot, and one an AOF with a mark.
+// It is intact and far behind. Of the others one has an old snapshot, and one an AOF.
 void cut_off_one_outlives_the_others(Stage& stage) {
   const auto cast = cast_led_by(stage, 0);
   if (!cast) return;
   stage.world.server(cast->leader).save();
   stage.pass(seconds_of(1));
   stage.isolate(cast->others[0]);
-  stage.pass(kMarkedAfter);
+  stage.pass(kFlushedAfter);
   for (const std::size_t each : {cast->leader, cast->others[1]})
     stage.faults.crash_machine(each, kUntilTheEnd, false);
 }
@@ -163,9 +190,10 @@ void leader_gets_an_older_file(Stage& stage) {
   if (!cast) return;
   stage.pass(seconds_of(1));
   const Faults::Image older = stage.faults.image_of(cast->leader);
-  stage.pass(kMarkedAfter);
+  stage.pass(kFlushedAfter);
   stop_one_by_one(stage, {cast->others[0], cast->others[1], cast->leader});
   stage.faults.put_back_redis_files(cast->leader, older, kUntilTheEnd);
+  all_return_unaided(stage);
 }
 
 // Its disk is from when it was the only voter. It restarts until its epoch is the highest, and then
@@ -253,7 +281,7 @@ void advice_is_followed(Stage& stage) {
   World& world = stage.world;
   const auto cast = stage.cast();
   if (!cast) return;
-  stage.pass(kMarkedAfter);
+  stage.pass(kFlushedAfter);
   const Faults::Image flushed = stage.faults.image_of(cast->leader);
   stage.pass(ms(200));
   stage.faults.crash_machine(cast->others[0], kUntilTheEnd, false);
@@ -302,13 +330,126 @@ void lease_is_lowered(Stage& stage) {
   stage.pass(seconds_of(5));
 }
 
+// A power cut takes more from the leader's file than from the others.
+void leaders_file_is_shorter(Stage& stage) {
+  const auto cast = stage.cast();
+  if (!cast) return;
+  stage.pass(kFlushedAfter);
+  const Faults::Image flushed = stage.faults.image_of(cast->leader);
+  stage.pass(ms(200));
+  stage.faults.end_all(Faults::End::kProcesses, kUntilTheEnd);
+  stage.world.server(cast->leader).set_disk(flushed.redis);
+  all_return_unaided(stage);
+}
+
+// Its AOF is rewritten while there is no key, and is lost just after the next writes.
+void emptied_leader_loses_its_file(Stage& stage) {
+  const auto cast = stage.cast();
+  if (!cast) return;
+  stage.world.deleting = true;
+  stage.pass(kFlushedAfter);
+  stage.set_writing(false);
+  stage.world.server(cast->leader).save();
+  stage.pass(kFlushedAfter);
+  stage.world.deleting = false;
+  stage.set_writing(true);
+  leave_one_file_with_all(stage, *cast);
+  all_return_unaided(stage);
+}
+
+// Redis takes the clients' writes, and is busy whenever a checkpoint comes.
+void checkpoint_is_late(Stage& stage) {
+  const auto cast = stage.cast();
+  if (!cast) return;
+  stage.pass(kFlushedAfter);
+  stage.world.obstacles = [](Obstacle each, const auto& command) {
+    return each == Obstacle::kBusy && command[0] == "FUNCTION";
+  };
+  leave_one_file_with_all(stage, *cast);
+  stage.world.obstacles = nullptr;
+  all_return_unaided(stage);
+}
+
+// Both replicas have taken a full copy, and no write reaches their files yet. The leader's is lost.
+void power_cut_in_a_rolling_restart(Stage& stage) {
+  const auto cast = stage.cast();
+  if (!cast) return;
+  stage.pass(kFlushedAfter);
+  for (const std::size_t replica : cast->others) {
+    stage.world.server(replica).rewrite_takes = seconds_of(10);
+    stage.faults.stop_in_order({replica}, ms(100), RedisEnd::kSaves);
+    stage.pass(seconds_of(3));
+  }
+  stage.faults.end_all(Faults::End::kPowerCut, kUntilTheEnd);
+  stage.world.server(cast->leader).lose_disk();
+  for (const std::size_t replica : cast->others) stage.world.server(replica).rewrite_takes = 0;
+  all_return_unaided(stage);
+}
+
+// All files have the same stale checkpoint, so only an operator may choose.
+void crash_without_checkpoints(Stage& stage) {
+  World& world = stage.world;
+  const auto cast = stage.cast();
+  if (!cast) return;
+  stage.pass(kFlushedAfter);
+  world.refuse_checkpoints(RefusedCheckpoints::kAll);
+  stage.pass(ms(200));
+  const std::uint64_t acked = world.checker.quorum_acked();
+  stage.pass(seconds_of(1));
+  if (world.checker.quorum_acked() == acked)
+    return world.fail(cast->leader, "liveness", "no `quorum` write without checkpoints");
+  leave_one_file_with_all(stage, *cast);
+}
+
+void stop_without_checkpoints(Stage& stage) {
+  const auto cast = stage.cast();
+  if (!cast) return;
+  stage.world.refuse_checkpoints(RefusedCheckpoints::kAll);
+  stage.pass(kFlushedAfter);
+  stage.world.checker.expect_files_to_count();
+  stage.faults.end_all(Faults::End::kInOrder, kUntilTheEnd);
+  all_return_unaided(stage);
+}
+
+// The leader stops before it has given that member up.
+void one_stays_away_after_a_stop(Stage& stage) {
+  const auto cast = stage.cast();
+  if (!cast) return;
+  stage.pass(kFlushedAfter);
+  const std::uint64_t epoch = stage.world.epoch_at(cast->leader);
+  for (const std::size_t replica : cast->others) stage.world.node(replica).prepare_to_stop();
+  stage.pass(ms(20));
+  stage.faults.stop_in_order({0, 1, 2}, kUntilTheEnd, RedisEnd::kSaves);
+  stage.world.start(cast->leader);
+  stage.world.start(cast->others[0]);
+  recovers_unaided(stage, epoch);
+}
+
+// Clients go on reading, and Redis pings its replicas. That holds for the library and for the key.
+void idle_cluster_writes_nothing(Stage& stage) {
+  for (const auto refused : {RefusedCheckpoints::kNone, RefusedCheckpoints::kLibrary}) {
+    const auto cast = stage.cast();
+    if (!cast) return;
+    stage.world.refuse_checkpoints(refused);
+    stage.pass(seconds_of(1));
+    stage.set_writing(false);
+    stage.pass(seconds_of(2));
+    const DataSet& data = stage.world.server(cast->leader).redis()->data();
+    const std::uint64_t bytes = data.bytes;
+    stage.pass(seconds_of(12));
+    if (data.checkpoint() == Position{} || data.bytes != bytes)
+      return stage.world.fail(cast->leader, "calm", "has no checkpoint, or writes while idle");
+    stage.set_writing(true);
+  }
+}
+
 // In each of the three ways, under load.
 void all_end_again_and_again(Stage& stage) {
   using End = Faults::End;
   for (const End how : {End::kProcesses, End::kPowerCut, End::kInOrder, End::kProcesses}) {
     const auto cast = stage.cast();
     if (!cast) return;
-    stage.pass(stage.world.random.between(0, kMarkedAfter));
+    stage.pass(stage.world.random.between(0, kFlushedAfter));
     const std::uint64_t epoch = stage.world.epoch_at(cast->leader);
     if (how != End::kPowerCut) stage.world.checker.expect_files_to_count();
     stage.faults.end_all(how, seconds_of(2));

@@ -8,6 +8,8 @@ namespace azimuth::sim {
 void append_only(Plan& plan, Random& random);
 void append_only_and_slow_copies(Plan& plan, Random& random);
 void append_only_and_a_witness(Plan& plan, Random& random);
+void append_only_and_strong_reads(Plan& plan, Random& random);
+void always_synced(Plan& plan, Random& random);
 void first_has_snapshots(Plan& plan, Random& random);
 void snapshots_without_a_fence(Plan& plan, Random& random);
 void snapshots_and_a_reader(Plan& plan, Random& random);
@@ -29,6 +31,16 @@ void advice_is_followed(Stage& stage);
 void removed_one_gets_other_data(Stage& stage);
 
 void lease_is_lowered(Stage& stage);
+
+// Checkpoints.
+void leaders_file_is_shorter(Stage& stage);
+void emptied_leader_loses_its_file(Stage& stage);
+void checkpoint_is_late(Stage& stage);
+void power_cut_in_a_rolling_restart(Stage& stage);
+void crash_without_checkpoints(Stage& stage);
+void stop_without_checkpoints(Stage& stage);
+void one_stays_away_after_a_stop(Stage& stage);
+void idle_cluster_writes_nothing(Stage& stage);
 
 // No operator must be needed.
 void all_end_again_and_again(Stage& stage);

@@ -11,7 +11,7 @@ namespace azimuth::sim {
 
 namespace {
 
-constexpr std::uint64_t kPingBytes = 14, kGetackBytes = 37, kPublishBytes = 50;
+constexpr std::uint64_t kPublishBytes = 50;
 
 }  // namespace
 
@@ -84,6 +84,11 @@ void FakeRedis::append(StreamItem item) {
   feed(item);
 }
 
+void FakeRedis::propagate(const std::vector<std::string>& command) {
+  const std::string bytes = stream_command(command);
+  if (has_backlog_) append({.end = bytes.size(), .command = bytes});
+}
+
 // Into the backlog, and to whoever is attached.
 void FakeRedis::feed(const StreamItem& item) {
   backlog_.push_back(item);
@@ -111,8 +116,9 @@ WriteResult FakeRedis::write(WriteId id, std::uint64_t bytes) {
   if (fenced()) return WriteResult::kFenced;
   const bool deletes = host_.writes_delete();
   data_.add(id, deletes, bytes);
+  stream_database_ = 0;
   // Without a backlog the offset stands still.
-  if (has_backlog_) append({0, bytes, id, false, 0, false, deletes});
+  if (has_backlog_) append({.end = bytes, .write = id, .deletes = deletes});
   return WriteResult::kDone;
 }
 
@@ -123,7 +129,7 @@ void FakeRedis::publish(WriteId id) {
 
 void FakeRedis::erase(WriteId id) {
   data_.erase(id);
-  if (has_backlog_) append({0, 30, id, false, 0, true});
+  if (has_backlog_) append({.end = 30, .write = id, .erases = true});
 }
 
 bool FakeRedis::fenced() const {
@@ -138,7 +144,7 @@ std::size_t FakeRedis::replicas_with(std::uint64_t offset) const {
 }
 
 void FakeRedis::ask_for_acks() {
-  if (has_backlog_) append({0, kGetackBytes, 0, true, 0});
+  propagate({"REPLCONF", "GETACK", "*"});
 }
 
 void FakeRedis::count_good_replicas() {
@@ -255,7 +261,7 @@ void FakeRedis::on_cron() {
   if (linked()) ack_primary();
   if (master() && now >= next_ping_) {
     next_ping_ = now + seconds_of(10);
-    if (has_backlog_ && !replicas_.empty()) append({0, kPingBytes, 0, false, 0});
+    if (!replicas_.empty()) propagate({"ping"});
   }
 }
 

@@ -42,7 +42,12 @@ struct DataSet {
   std::uint32_t count = 0;
   std::uint64_t digest = 0;
   std::uint64_t bytes = 0;  // of all writes, as an AOF has them
+  // The text of azimuth's checkpoint, in its library and in its key. Empty: there is none.
+  std::string checkpoint_function, checkpoint_value;
 
+  // The later of the two; {}: there is none.
+  Position checkpoint() const;
+  void run(const std::string& command);  // a StreamItem's
   void add(WriteId id, bool deletes, std::uint64_t size);
   void erase(WriteId id) { values[key_of(id)] = 0; }
   bool holds(WriteId id) const { return id < has.size() && has[id]; }
@@ -58,12 +63,13 @@ struct Snapshot {
 
 struct StreamItem {
   std::uint64_t begin = 0, end = 0;  // offsets: the bytes after `begin`, up to `end`
-  WriteId write = 0;                 // 0: a PING, a GETACK or a PUBLISH
-  bool getack = false;
+  WriteId write = 0;                 // 0: a `command` or a PUBLISH
   std::uint64_t digest = 0;  // of the primary's data, behind this item
   bool erases = false;       // the key that `write` had set
   bool deletes = false;      // `write` itself deletes its key
   WriteId message = 0;       // of a PUBLISH
+  // The real bytes of a command that is no client's, since azimuth tells those from writes.
+  std::string command = {};
 };
 
 // What a replication connection carries.
@@ -115,6 +121,8 @@ class FakeRedis {
   WriteResult write(WriteId id, std::uint64_t bytes);
   // PUBLISH, which no fence stops. The replicas get it with the stream.
   void publish(WriteId id);
+  // Stores or deletes a checkpoint. The caller has checked that writes are allowed.
+  void change_checkpoint(const std::vector<std::string>& command, std::size_t database);
   // The key that has this value has moved to another shard.
   void erase(WriteId id);
   // ROLE, as a client gets it.
@@ -172,6 +180,7 @@ class FakeRedis {
   long number(const std::string& key) const;
   void make_backlog();
   void append(StreamItem item);
+  void propagate(const std::vector<std::string>& command);
   void trim_backlog();
   void feed(const StreamItem& item);
   void answer_psync(std::uint64_t wire, const std::string& replid, std::uint64_t from);
@@ -184,7 +193,7 @@ class FakeRedis {
   void start_handshake();
   void read_psync_reply(const std::string& text);
   void take_snapshot(const std::shared_ptr<const Snapshot>& snapshot);
-  void apply(const StreamItem& item);
+  void apply(StreamItem item);
   void ack_primary();
 
   RedisReply replicaof(const std::string& host, const std::string& port);
@@ -203,6 +212,7 @@ class FakeRedis {
   DataSet data_;
   Time loaded_at_ = 0;
 
+  std::size_t stream_database_ = 0;
   bool has_backlog_ = false;
   std::deque<StreamItem> backlog_;
   std::uint64_t backlog_begin_ = 0;  // the offset that the first kept byte follows

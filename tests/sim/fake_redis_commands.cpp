@@ -41,16 +41,12 @@ std::optional<RedisReply> FakeRedis::execute(const std::vector<std::string>& com
   if (name == "INFO") return text_reply(info(command.size() > 1 ? command[1] : "all"));
   if (name == "CONFIG") return config(command);
   if (name == "REPLICAOF" || name == "SLAVEOF") return replicaof(command.at(1), command.at(2));
-  if (name == "FUNCTION" && upper(command.at(1)) == "LIST") {
-    RedisReply none;
-    none.kind = RedisReply::Kind::kList;
-    return none;
-  }
   if (name == "FUNCTION" && upper(command.at(1)) == "STATS") {
+    const char* const count = data_.checkpoint_function.empty() ? "0" : "1";
     RedisReply stats;
     stats.kind = RedisReply::Kind::kList;
     stats.elements = {"running_script",  "",  "engines",         "LUA",
-                      "libraries_count", "0", "functions_count", "0"};
+                      "libraries_count", count, "functions_count", count};
     return stats;
   }
   if (name == "REPLCONF" && command.size() > 1 && upper(command[1]) == "GETACK") {
@@ -121,6 +117,10 @@ std::string FakeRedis::info(const std::string& section) const {
         "# Server\r\nredis_version:7.0.15\r\nredis_mode:standalone\r\ntcp_port:6379\r\nrun_id:" +
         run_id_ + "\r\nuptime_in_seconds:5\r\n";
   }
+  if (all || section == "memory") {
+    text += "# Memory\r\nnumber_of_functions:";
+    text += data_.checkpoint_function.empty() ? "0\r\n" : "1\r\n";
+  }
   if (all || section == "persistence") {
     const bool appends = config_is("appendonly", "yes") && !loading();
     text += "# Persistence\r\nloading:" + std::string(loading() ? "1" : "0") +
@@ -133,6 +133,7 @@ std::string FakeRedis::info(const std::string& section) const {
     if (data_.present.any()) {
       text += "db0:keys=" + std::to_string(data_.count) + ",expires=0,avg_ttl=0\r\n";
     }
+    if (!data_.checkpoint_value.empty()) text += "db15:keys=1,expires=0,avg_ttl=0\r\n";
   }
   return text;
 }

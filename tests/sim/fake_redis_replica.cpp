@@ -126,7 +126,14 @@ void FakeRedis::restore(const Snapshot& backup) {
   take_snapshot(std::make_shared<Snapshot>(backup));
 }
 
-void FakeRedis::apply(const StreamItem& item) {
+void FakeRedis::apply(StreamItem item) {
+  // Real bytes carry no offset and no digest. The next write shows whether they were in place.
+  if (!item.command.empty()) {
+    item.begin = offset_;
+    item.end = offset_ + item.command.size();
+    item.digest = data_.digest;
+    data_.run(item.command);
+  }
   if (item.begin != offset_) {
     host_.on_broken("a stream that goes on at " + std::to_string(item.begin) +
                     " reached a replica at " + std::to_string(offset_));
@@ -142,7 +149,7 @@ void FakeRedis::apply(const StreamItem& item) {
   offset_ = item.end;
   feed(item);
   if (item.message != 0) host_.on_message(item.message);
-  if (item.getack) ack_primary();
+  if (item.command.find("GETACK") != std::string::npos) ack_primary();
 }
 
 void FakeRedis::ack_primary() {

@@ -49,7 +49,6 @@ class Faults {
   };
   Image image_of(std::size_t machine) const;
   void put_back_disk(std::size_t machine, const Image& image, Time down);
-  // The operator deletes the AOF's mark, as the manual says.
   void put_back_redis_files(std::size_t machine, const Image& image, Time down);
   void lose_redis_files(std::size_t machine, Time down);
   // Of all machines, for the two functions that follow.

@@ -52,47 +52,16 @@ bool one_without_a_vote_has_data(const World& world, const Electorate& electorat
   return false;
 }
 
-// Every Redis has restarted, and nothing suggests that the last leader's AOF lacks a write: it was
-// being appended to, no replica outlived it with a later mark, and none is known to keep more.
-bool last_leader_has_most(const World& world, std::size_t last) {
-  const TrueHoldings& holdings = world.checker.holdings();
-  const std::optional<AofMark>& own = world.node(last).aof_mark();
-  if (!own || own->reached == StreamOffset{}) return false;
-  for (std::size_t i = 0; i < world.size(); ++i) {
-    const FakeRedis* const redis = world.server(i).redis();
-    if (redis == nullptr) continue;
-    const std::optional<AofMark>& mark = world.node(i).aof_mark();
-    const bool outlived = mark && mark->reached == StreamOffset{mark->replid, mark->offset};
-    if (i != last && outlived && mark->offset > own->offset) return false;
-    // It may have kept what a power cut took from the leader, and may lack what another copy has.
-    const bool same = mark && own->reached && mark->replid == own->reached->replid;
-    if (i != last && same && mark->offset > own->reached->offset) return false;
-    if (holdings.is_lineage(redis->replid())) return false;
-    for (WriteId id = 1; id < redis->data().has.size(); ++id) {
-      if (holdings.is_known_to_keep(i, id) && !holdings.keeps(last, id)) return false;
-    }
-  }
-  return true;
-}
-
-// A `quorum` write may be on files of unknown end alone: AOFs, or snapshots under an id of their
-// own.
-bool files_are_in_doubt(const World& world, const Electorate& electorate, std::size_t last) {
-  std::size_t files = 0;
-  bool of_last_leader = false;
-  for (const std::string& voter : electorate.voters) {
+// A voter has restarted with data of unknown end: it has no offset, and either no checkpoint, or
+// one that later writes may have gone without.
+bool files_are_in_doubt(const World& world, const Electorate& electorate) {
+  return std::ranges::any_of(electorate.voters, [&](const std::string& voter) {
     const std::size_t i = world.index_of(voter);
-    const std::optional<AppendOnlyFile>& file = world.server(i).disk().file();
-    const std::optional<Snapshot>& snapshot = world.server(i).disk().snapshot;
-    const std::optional<AofMark>& mark = world.node(i).aof_mark();
-    const bool has_aof_data = file && (file->has_content() || (mark && mark->empty));
-    const bool has_data = world.server(i).has_aof() ? has_aof_data : snapshot.has_value();
-    if (!has_data || world.checker.holdings().is_placed(i)) continue;
-    ++files;
-    of_last_leader = of_last_leader || i == last;
-  }
-  if (of_last_leader) return !last_leader_has_most(world, last);
-  return files >= world.checker.copies_needed(electorate);
+    const FakeRedis* const redis = world.server(i).redis();
+    if (redis == nullptr || redis->data().bytes == 0 || world.checker.holdings().is_placed(i))
+      return false;
+    return redis->data().checkpoint() == Position{} || world.has_refused_all_checkpoints();
+  });
 }
 
 // The group itself asks for an operator, and whom it waits for has lost its disk.
@@ -123,8 +92,7 @@ bool may_need_force(const World& world) {
   if (world.checker.majority_forgot() || waits_for_a_lost_disk(world)) return true;
   return too_few_are_fit(world, electorate) &&
          (one_without_a_vote_has_data(world, electorate) ||
-          files_are_in_doubt(world, electorate, world.checker.last_leader()) ||
-          files_are_in_doubt(world, electorate, world.checker.last_with_lease()));
+          files_are_in_doubt(world, electorate));
 }
 
 std::optional<std::size_t> advised_member(const World& world) {

@@ -4,14 +4,19 @@
 
 namespace azimuth::sim {
 
-void TrueHoldings::on_lineage(const std::string& replid, const FakeRedis* redis) {
-  const auto [found, fresh] = lineages_.try_emplace(replid);
-  if (fresh && redis != nullptr) found->second = {redis->data(), redis->offset()};
+void TrueHoldings::on_executed(WriteId id, Position end) {
+  if (writes_.size() <= id) writes_.resize(id + 1);
+  writes_[id].end = end;
 }
 
-void TrueHoldings::on_executed(WriteId id, const FakeRedis& redis) {
-  if (places_.size() <= id) places_.resize(id + 1);
-  places_[id] = {redis.replid(), redis.offset()};
+void TrueHoldings::on_safe(WriteId id) {
+  if (writes_.size() <= id) writes_.resize(id + 1);  // the source of a takeover has run it
+  std::size_t copies = 0;
+  for (std::size_t machine = 0; machine < world_.size(); ++machine) {
+    const RedisServer& server = world_.server(machine);
+    if (server.has_held(id) && server.latest_checkpoint() >= writes_[id].end) ++copies;
+  }
+  writes_[id].had_checkpoint = copies > 1;
 }
 
 bool TrueHoldings::is_placed(std::size_t machine) const {
@@ -19,31 +24,32 @@ bool TrueHoldings::is_placed(std::size_t machine) const {
   return redis != nullptr && (is_lineage(redis->replid()) || is_lineage(redis->former_replid()));
 }
 
+const DataSet* TrueHoldings::data_of(std::size_t machine) const {
+  const RedisServer& server = world_.server(machine);
+  if (server.redis() != nullptr) return &server.redis()->data();
+  const RedisDisk& disk = server.disk();
+  if (server.has_aof()) return disk.file() ? &disk.file()->data : nullptr;
+  return disk.snapshot ? &disk.snapshot->data : nullptr;
+}
+
 bool TrueHoldings::keeps(std::size_t machine, WriteId id) const {
-  const RedisServer& server = world_.server(machine);
-  if (server.redis() != nullptr) return server.redis()->data().holds(id);
-  const RedisDisk& disk = server.disk();
-  if (server.has_aof()) return disk.file() && disk.file()->data.holds(id);
-  return disk.snapshot && disk.snapshot->data.holds(id);
+  const DataSet* const data = data_of(machine);
+  return data != nullptr && data->holds(id);
 }
 
-bool TrueHoldings::is_known_to_keep(std::size_t machine, WriteId id) const {
+bool TrueHoldings::shows(std::size_t machine, WriteId id) const {
   if (!keeps(machine, id)) return false;
-  if (is_placed(machine)) return true;
+  if (is_placed(machine) || data_of(machine)->checkpoint() >= writes_.at(id).end) return true;
   const RedisServer& server = world_.server(machine);
-  const RedisDisk& disk = server.disk();
-  if (!server.has_aof()) return server.redis() == nullptr && is_lineage(disk.snapshot->replid);
-  const std::optional<AofMark>& mark = world_.node(machine).aof_mark();
-  return disk.file() && mark && (disk.file()->has_content() || mark->empty) && covers(*mark, id);
+  return !server.has_aof() && server.redis() == nullptr &&
+         is_lineage(server.disk().snapshot->replid);
 }
 
-bool TrueHoldings::covers(const AofMark& mark, WriteId id) const {
-  const auto found = lineages_.find(mark.replid);
-  if (found == lineages_.end() || id >= places_.size()) return false;
-  const Lineage& lineage = found->second;
-  const bool inherited = lineage.first.holds(id);
-  if (inherited && mark.offset >= lineage.begin) return true;
-  return (inherited || places_[id].replid == mark.replid) && places_[id].end <= mark.offset;
+bool TrueHoldings::hides(std::size_t machine, WriteId id) const {
+  if (!keeps(machine, id) || shows(machine, id)) return false;
+  const std::optional<AppendOnlyFile>& file = world_.server(machine).disk().file();
+  const bool is_blank = data_of(machine)->present.none() && !(file && file->has_content());
+  return writes_.at(id).had_checkpoint || is_blank;
 }
 
 }  // namespace azimuth::sim

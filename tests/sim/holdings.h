@@ -1,16 +1,16 @@
-// What the memory and the disk of each member hold, and how much of that azimuth can know.
+// What the memory and the disk of each member hold.
 //
-// Invariant: it goes by the true data and by the saved AOF marks, never by what a node reports.
+// Invariant: it goes by the true data, never by what a node reports.
 // Owned by the checker.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
-#include <map>
+#include <set>
 #include <string>
 #include <vector>
 
-#include "health/redis/aof_mark.h"
+#include "conf/position.h"
 #include "tests/sim/fake_redis.h"
 
 namespace azimuth::sim {
@@ -21,33 +21,35 @@ class TrueHoldings {
  public:
   explicit TrueHoldings(const World& world) : world_(world) {}
 
-  // `redis` is a ready leader's. Only the first call for a replication id counts.
-  void on_lineage(const std::string& replid, const FakeRedis* redis);
-  void on_executed(WriteId id, const FakeRedis& redis);
+  // A ready leader has this replication id.
+  void on_lineage(const std::string& replid) { lineages_.insert(replid); }
+  void on_executed(WriteId id, Position end);
+  // The write is acknowledged with `quorum`, or shown by a `strong` read.
+  void on_safe(WriteId id);
 
   bool is_lineage(const std::string& replid) const { return lineages_.contains(replid); }
   // Its Redis runs, under a replication id that a leader had, or right after one.
   bool is_placed(std::size_t machine) const;
   // Its Redis has the write, or would start with it.
   bool keeps(std::size_t machine, WriteId id) const;
-  // ... and a position or the AOF's mark shows that.
-  bool is_known_to_keep(std::size_t machine, WriteId id) const;
+  // ... and an offset or a checkpoint in that data shows it.
+  bool shows(std::size_t machine, WriteId id) const;
+  // It keeps the write, and no design could tell: its file ends between the write and the
+  // checkpoint that the acknowledgement waited for, or is as blank as a new one.
+  bool hides(std::size_t machine, WriteId id) const;
 
  private:
-  struct Lineage {
-    DataSet first;  // what it began with
-    std::uint64_t begin = 0;
-  };
-  struct Place {
-    std::string replid;
-    std::uint64_t end = 0;
+  struct Write {
+    Position end;
+    bool had_checkpoint = false;  // on a replica too, when it became safe
   };
 
-  bool covers(const AofMark& mark, WriteId id) const;
+  // What its Redis holds, or would start with. Null: nothing.
+  const DataSet* data_of(std::size_t machine) const;
 
   const World& world_;
-  std::map<std::string, Lineage> lineages_;  // by replication id
-  std::vector<Place> places_;                // by write
+  std::set<std::string> lineages_;
+  std::vector<Write> writes_;  // by id
 };
 
 }  // namespace azimuth::sim

@@ -71,7 +71,7 @@ Node::Node(World& world, std::size_t index, NodeSetup setup, NodeClock clock)
   disk_.on_step = [this] { on_disk_step(); };
   disk_.on_name = [this](const std::string& name) {
     if (name == "leave.state") world_.procedures.leaver().on_state(disk_.read(name));
-    if (!name.starts_with("group.") && !name.starts_with("aof.")) return;
+    if (!name.starts_with("group.")) return;
     const std::optional<GroupState> before = saved_;
     read_files();
     if (name == "group.state" && saved_)
@@ -202,8 +202,6 @@ void Node::lose_power() {
 
 void Node::read_files() {
   saved_ = state_of(disk_.read("group.state"), disk_.read("group.members"));
-  aof_mark_ =
-      decode_aof_mark(disk_.read("aof.mark"), disk_.read("aof.reached"), disk_.read("aof.size"));
 }
 
 // --- what can be seen of it ----------------------------------------------------------------------

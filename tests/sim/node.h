@@ -12,7 +12,6 @@
 
 #include "health/leadership/leadership.h"
 #include "health/operations/operations.h"
-#include "health/redis/aof_mark.h"
 #include "proxy/peer/cluster_key.h"
 #include "tests/sim/fake_redis.h"
 #include "tests/sim/node_clock.h"
@@ -78,7 +77,6 @@ class Node {
   void lose_power();
   // As its files say.
   const GroupState* on_disk() const { return saved_ ? &*saved_ : nullptr; }
-  const std::optional<AofMark>& aof_mark() const { return aof_mark_; }
 
   // --- what can be seen of it
   bool running() const { return group() != nullptr; }
@@ -130,7 +128,6 @@ class Node {
   ClusterKeys key_;
   bool lacks_old_key_ = false;
   std::optional<GroupState> saved_;
-  std::optional<AofMark> aof_mark_;
 
   std::unique_ptr<Settings> settings_;
   std::unique_ptr<SealedDatagrams> opener_;  // of its datagrams, for the checker

@@ -116,6 +116,9 @@ void vary_disks_and_leases(Plan& plan) {
     if (plan.leases_differ) machine.node.lease = draw_lease(random);
   }
   plan.has_gray_faults = faulty && random.chance(0.5);
+  const bool fsyncs_always = random.chance(0.3);
+  for (MachinePlan& machine : plan.machines) machine.redis.fsyncs_always = fsyncs_always;
+  plan.refuses_checkpoints = random.chance(0.15);
 }
 
 }  // namespace
@@ -202,13 +205,14 @@ std::string describe(const Plan& plan) {
   if (plan.has_gray_faults) text += ", gray faults";
   if (plan.empties) text += ", keys are deleted";
   if (plan.leases_differ) text += ", leases differ";
+  if (plan.refuses_checkpoints) text += ", checkpoints are refused";
   text += ", persistence";
   for (const MachinePlan& machine : plan.machines) {
     const Persistence persistence = machine.redis.persistence;
     if (!machine.node.member) continue;
     text += persistence == Persistence::kNone  ? " none"
             : persistence == Persistence::kRdb ? " rdb"
-                                               : " aof";
+                                            : machine.redis.fsyncs_always ? " always" : " aof";
   }
   text += ", delay " + std::to_string(plan.weather.delay) + "+" +
           std::to_string(plan.weather.jitter) + " us, loss " +

@@ -60,6 +60,7 @@ struct Plan {
   bool has_gray_faults = false;  // sick zones and slow disks
   bool audits_merges = false;    // I10 is checked even without `splits`
   std::vector<SickLine> lines;   // from the start
+  bool refuses_checkpoints = false;  // at times, in one form or in all
   bool leases_differ = false;
   bool has_strong_reads = false;
   bool has_stateful_sessions = false;

@@ -20,8 +20,8 @@ void RedisDisk::flush(const DataSet& memory) {
 }
 
 void RedisDisk::end_rewrite(const DataSet& memory) {
-  written_ = flushed_ = {memory, memory.count, static_cast<std::uint32_t>(memory.present.count()),
-                         memory.bytes};
+  const std::size_t keys = memory.present.count() + (memory.checkpoint() != Position{} ? 1 : 0);
+  written_ = flushed_ = {memory, static_cast<std::uint32_t>(keys), memory.bytes};
   appends_ = true;
   rewrites_ = false;
 }

@@ -1,4 +1,4 @@
-// The files of a redis-server, as Redis 7.0 keeps them with `appendfsync everysec`.
+// The files of a redis-server, as Redis 7.0 keeps them.
 //
 // Invariants: what is written survives the process, and only what is flushed survives a power cut.
 // After a full sync the old append-only file stays as it is until a rewrite has ended. Pure.
@@ -15,11 +15,11 @@ namespace azimuth::sim {
 struct AppendOnlyFile {
   DataSet data;
   // What the last rewrite put at its beginning.
-  std::uint32_t base_writes = 0, base_keys = 0;
+  std::uint32_t base_keys = 0;  // a checkpoint counts as one
   std::uint64_t base_bytes = 0;
 
   // Otherwise INFO cannot tell it from the file that Redis makes where it finds none.
-  bool has_content() const { return base_keys > 0 || data.count > base_writes; }
+  bool has_content() const { return base_keys > 0 || data.bytes > base_bytes; }
 };
 
 class RedisDisk {

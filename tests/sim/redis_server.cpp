@@ -37,6 +37,7 @@ void RedisServer::start() {
       {"replica-serve-stale-data", "yes"},
       {"save", setup_.persistence == Persistence::kRdb ? "3600 1" : ""},
       {"appendonly", has_aof() ? "yes" : "no"},
+      {"appendfsync", setup_.fsyncs_always ? "always" : "everysec"},
   };
   ++generation_;
   standstill_.reset();
@@ -76,11 +77,23 @@ bool RedisServer::has_held(WriteId id) const {
   return (redis_ && redis_->data().holds(id)) || (id < held_.size() && held_[id]);
 }
 
+bool RedisServer::has_appended(WriteId id) const {
+  return (redis_ && disk_.appends() && redis_->data().holds(id)) ||
+         (id < appended_.size() && appended_[id]);
+}
+
+Position RedisServer::latest_checkpoint() const {
+  return std::max(held_checkpoint_, redis_ ? redis_->data().checkpoint() : Position{});
+}
+
 void RedisServer::note_held() {
+  held_checkpoint_ = latest_checkpoint();
   const std::vector<bool>& has = redis_->data().has;
   if (held_.size() < has.size()) held_.resize(has.size());
+  appended_.resize(held_.size());
   for (std::size_t id = 0; id < has.size(); ++id) {
     if (has[id]) held_[id] = true;
+    if (has[id] && disk_.appends()) appended_[id] = true;
   }
 }
 
@@ -109,7 +122,7 @@ void RedisServer::shut_down() {
 // The kernel may have written the AOF's tail by itself.
 void RedisServer::lose_power() {
   kill();
-  if (has_aof() && world_.random.chance(0.8)) disk_.lose_tail();
+  if (has_aof() && !fsyncs_always() && world_.random.chance(0.8)) disk_.lose_tail();
 }
 
 void RedisServer::save() {
@@ -123,6 +136,7 @@ void RedisServer::save() {
 void RedisServer::pause(Time until) { standstill_.stop(until); }
 
 void RedisServer::set_disk(RedisDisk disk) {
+  files_harmed_at_ = world_.scheduler.now();
   disk_ = std::move(disk);
   disk_.lose_tail();
 }

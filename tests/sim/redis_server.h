@@ -35,6 +35,7 @@ struct RedisSetup {
   bool has_own_login = false;  // for its primary: kOwnLogin
   std::uint64_t backlog_bytes = 1 << 20;
   Time rewrite_takes = 0;  // of its AOF, at least
+  bool fsyncs_always = false;  // otherwise once a second
 };
 
 class RedisServer final : public RedisHost {
@@ -50,18 +51,25 @@ class RedisServer final : public RedisHost {
   void lose_power();
   void save();  // BGSAVE, or BGREWRITEAOF
   void pause(Time until);
-  void lose_disk() { disk_ = {}; }
+  void lose_disk() { set_disk({}); }
   // As after a power cut. Redis must not run.
   void set_disk(RedisDisk disk);
   // While Redis runs, its AOF here lacks up to a second.
   const RedisDisk& disk() const { return disk_; }
   bool has_aof() const { return setup_.persistence == Persistence::kAof; }
+  bool fsyncs_always() const { return has_aof() && setup_.fsyncs_always; }
+  // When its files were last lost or replaced; 0: never.
+  Time files_harmed_at() const { return files_harmed_at_; }
 
   FakeRedis* redis() { return redis_.get(); }
   const FakeRedis* redis() const { return redis_.get(); }
   std::uint64_t generation() const { return generation_; }
   // Whether this process or an earlier one holds the write, or has ever held it.
   bool has_held(WriteId id) const;
+  // The same of its AOF.
+  bool has_appended(WriteId id) const;
+  // The latest checkpoint that it holds, or has ever held.
+  Position latest_checkpoint() const;
   // When it will read its sockets: now, or at the end of its pause.
   Time resumes() const { return standstill_.resumes(); }
   // For what is on its way to this very process.
@@ -96,8 +104,10 @@ class RedisServer final : public RedisHost {
   std::uint64_t generation_ = 0;
   Standstill standstill_;
   RedisDisk disk_;
-  Time next_flush_ = 0, rewrite_ends_ = 0;
+  Time next_flush_ = 0, rewrite_ends_ = 0, files_harmed_at_ = 0;
   std::vector<bool> held_;  // by write: it was in data that a crash or a full sync has taken
+  std::vector<bool> appended_;  // ... and in the AOF then
+  Position held_checkpoint_;
   std::vector<std::shared_ptr<RedisConnection>> connections_;
   std::uint64_t accepted_ = 0;
 };

@@ -65,13 +65,16 @@ void Restorer::take_step(Group& group) {
   if (is_late) end(group, "a step takes too long");
 }
 
-// Each key of the backup has a value that no client has written.
+// Each key of the backup has a value that no client has written. Its checkpoint is a late one
+// of this very cluster, which is the most misleading.
 void Restorer::load() {
   for (std::size_t key = 0; key < kKeys; ++key) backup_.data.add(world_.new_write(), false, 30);
   backup_.replid = std::string(40, 'b');
   world_.checker.on_backup(backup_.data);
   RedisServer& server = world_.server(machine_);
   redis_ = server.generation();
+  if (const FakeRedis* const redis = server.redis())
+    backup_.data.checkpoint_function = redis->data().checkpoint_function;
   const bool is_bad = world_.random.chance(0.1);
   server.post(ms(1), [&server, copy = is_bad ? Snapshot{{}, std::string(40, 'e')}
                                              : backup_](FakeRedis& redis) {

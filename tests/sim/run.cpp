@@ -57,6 +57,14 @@ class Run {
     next_write();
     start_sessions();
     if (plan_.empties) delete_at_times();
+    if (plan_.refuses_checkpoints) refuse_checkpoints_at_times();
+  }
+
+  void refuse_checkpoints_at_times() {
+    world_.scheduler.after(world_.random.between(0, seconds_of(15)), [this] {
+      world_.refuse_checkpoints(static_cast<RefusedCheckpoints>(world_.random.below(3)));
+      refuse_checkpoints_at_times();
+    });
   }
 
   void delete_at_times() {
@@ -302,6 +310,7 @@ class Run {
     // can be acknowledged until the replicas have worked that backlog off.
     const bool has_large_writes = plan_.write_bytes_most > Plan().write_bytes_most;
     if (plan_.trouble == Trouble::kMild && has_large_writes && !wait_same()) return;
+    wait_for(kWholeWithin, [this] { return !awaits_a_rewrite(); });
     const std::uint64_t acked = world_.checker.acked();
     const std::uint64_t quorum_acked = world_.checker.quorum_acked();
     pass(seconds_of(3));
@@ -318,6 +327,14 @@ class Run {
     if (!wait_same() || !plan_.checks_merges() || forced_ || world_.checker.quorum_forgiven() > 0)
       return;
     if (const auto leader = world_.leader()) world_.merges.audit(*leader);
+  }
+
+  // With `appendfsync always`, a member is no copy until writes reach its AOF (I18).
+  bool awaits_a_rewrite() const {
+    for (std::size_t i = 0; i < world_.size(); ++i) {
+      if (world_.server(i).fsyncs_always() && world_.server(i).disk().rewrites()) return true;
+    }
+    return false;
   }
 
   void expect_stateful_service() {

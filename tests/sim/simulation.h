@@ -35,6 +35,9 @@ struct Failure {
   std::string machine, kind, what;
 };
 
+// The forms of checkpoint that azimuth lacks the right to write.
+enum class RefusedCheckpoints : std::uint8_t { kNone, kLibrary, kAll };
+
 class Simulation {
  public:
   Simulation(std::uint64_t seed, std::size_t machines, bool verbose);
@@ -60,6 +63,7 @@ class Simulation {
   double refused_selects = 0;
   Obstacles obstacles;                    // null: there are none
   std::set<std::string> obstacle_errors;  // that servers have given so far
+  RefusedCheckpoints refused_checkpoints = RefusedCheckpoints::kNone;
   bool deleting = false;  // each write deletes its key, so that the data set becomes empty
 
   RedisServer& server(std::size_t machine) { return *servers_[machine]; }

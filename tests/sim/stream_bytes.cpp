@@ -1,5 +1,7 @@
 #include "tests/sim/stream_bytes.h"
 
+#include "tests/sim/traffic/resp.h"
+
 namespace azimuth::sim {
 namespace {
 
@@ -24,6 +26,9 @@ void StreamBytes::encode(const StreamMessage& message, std::string& out) {
   if (message.snapshot) {
     out.append(kCopyBegin).append(index_text(snapshots_.size())).append(kCopyEnd);
     snapshots_.push_back(message.snapshot);
+  } else if (message.item && !message.item->command.empty()) {
+    const StreamItem& item = *message.item;
+    out.append(item.command, item.command.size() - (item.end - item.begin));
   } else if (message.item) {
     const std::size_t end = out.size() + (message.item->end - message.item->begin);
     // A tap may receive only the end of an item.
@@ -40,6 +45,12 @@ std::optional<StreamMessage> StreamBytes::decode(std::string_view& bytes) const 
     if (bytes.size() <= kIndexDigits) return std::nullopt;
     message.item = items_.at(index_at(bytes, 1));
     size = message.item->end - message.item->begin;
+  } else if (bytes.starts_with('*')) {
+    std::string_view rest = bytes;
+    resp::Value command;
+    if (resp::parse(rest, command) == resp::Parsed::kIncomplete) return std::nullopt;
+    size = bytes.size() - rest.size();
+    message.item = {.command = std::string(bytes.substr(0, size))};
   } else if (bytes.starts_with('$')) {
     size = kCopyBegin.size() + kIndexDigits + kCopyEnd.size();
     if (bytes.size() >= size) message.snapshot = snapshots_.at(index_at(bytes, kCopyBegin.size()));

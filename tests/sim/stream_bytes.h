@@ -1,5 +1,6 @@
 // Encodes a replication stream as the bytes that tunnels and taps carry. An item has its real
-// length, and a full copy its real framing, but their content is only an index into a table. Pure.
+// length, and a full copy its real framing, but their content is only an index into a table. Only
+// pings, checkpoints and the like have their real bytes. Pure.
 #pragma once
 
 #include <memory>

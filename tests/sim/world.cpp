@@ -23,6 +23,13 @@ World::World(const Plan& of, bool verbose)
   if (of.has_source) server(source()).start();
 }
 
+void World::refuse_checkpoints(RefusedCheckpoints which) {
+  constexpr std::array<std::string_view, 3> kNames = {"none", "libraries", "all"};
+  trace(0, "refused checkpoints: " + std::string(kNames.at(static_cast<std::size_t>(which))));
+  refused_checkpoints = which;
+  has_refused_all_checkpoints_ |= which == RefusedCheckpoints::kAll;
+}
+
 void World::start(std::size_t index) {
   if (procedures.is_away(index)) return;
   if (member(index)) server(index).start();
@@ -188,7 +195,8 @@ void World::trace_state() {
     text += ", done " + std::string(to_string(redis.done)) + " " +
             std::to_string(redis.done_epoch) + ", offset " + std::to_string(redis.offset);
     if (const FakeRedis* process = servers_[i]->redis()) {
-      text += ", holds " + std::to_string(process->data().count);
+      text += ", holds " + std::to_string(process->data().count) + ", checkpoint " +
+              process->data().checkpoint_function + " " + process->data().checkpoint_value;
     }
     trace(i, text);
   }

@@ -57,6 +57,9 @@ class World final : public Simulation {
   const Node& node(std::size_t index) const { return *nodes_[index]; }
   bool member(std::size_t index) const { return nodes_[index]->setup().member; }
 
+  void refuse_checkpoints(RefusedCheckpoints which);
+  bool has_refused_all_checkpoints() const { return has_refused_all_checkpoints_; }
+
   // A whole machine: its Redis, if it has one, and its azimuth.
   void start(std::size_t index);
   // The node that leads a majority with a live lease; the machine, or none.
@@ -107,6 +110,7 @@ class World final : public Simulation {
   std::map<std::size_t, std::weak_ptr<PrimaryLink>> streams_;  // by replica
   std::vector<std::unique_ptr<Node>> nodes_;
   std::uint64_t full_syncs_over_data_ = 0;
+  bool has_refused_all_checkpoints_ = false;
 };
 
 }  // namespace azimuth::sim

@@ -83,7 +83,8 @@ const RedisSession::Row& RedisSession::row_of(const Words& words) {
       {"READONLY", &Self::cluster},
       {"CLUSTER", &Self::cluster},
   };
-  static constexpr Row kOther = {"", &Self::unknown};
+  static constexpr Row kOther = {"", &Self::unknown}, kCheckpoint = {"", &Self::checkpoint};
+  if (is_for_checkpoints(words)) return kCheckpoint;
   const Row* const found = std::ranges::find(kCommands, words[0], &Row::name);
   return found != std::end(kCommands) ? *found : kOther;
 }

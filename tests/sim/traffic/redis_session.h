@@ -106,6 +106,11 @@ class RedisSession {
   std::string cluster(const Words& words);
   std::string reset_slowlog(const Words& words);
 
+  // --- in redis_checkpoints.cpp
+  static bool is_for_checkpoints(const Words& words);
+  std::string checkpoint_refusal(const std::string& verb, const Words& words) const;
+  std::string checkpoint(const Words& words);
+
   std::string get(const std::string& key);
   void set(const std::string& key, const std::string& value);
   void set_key(const std::string& key, WriteId id, std::uint64_t bytes);
