@@ -212,7 +212,7 @@ Names uncertain_members(const Question& q) {
 // a member makes this stricter, never laxer.
 bool has_all(const Question& q, const Names& uncertain) {
   const auto leader_is_whole = [&](const auto& entry) {
-    return led_last(q, entry.second) && is_whole(&entry.second);
+    return q.electorate.has(entry.first) && led_last(q, entry.second) && is_whole(&entry.second);
   };
   if (!majority_promised(q)) return false;
   if (std::ranges::any_of(q.promises, leader_is_whole)) return true;
@@ -320,8 +320,7 @@ bool is_covered_from(const Question& q, Position position, const Names& uncertai
   return std::ranges::none_of(q.promises, has_gap) || defective(Defect::kAnyCheckpointTrusted);
 }
 
-// I3: a file may hold a `quorum` write that `best` lacks, and no checkpoint tells. The last
-// leader's is then the likeliest to hold all.
+// I3: a file may hold a `quorum` write that `best` lacks, and no checkpoint tells.
 Why held_by_files(const Question& q, const std::string& best, const Names& uncertain) {
   const std::string rested = rested_leader(q);
   if (best == rested || (!rested.empty() && has_position(promise_of(q, rested)))) return {};
@@ -332,12 +331,9 @@ Why held_by_files(const Question& q, const std::string& best, const Names& uncer
            (covered && promise_of(q, voter).checkpoint != Position{});
   });
   if (files.empty()) return {};
-  const auto leader = std::ranges::find_if(
-      files, [&](const std::string& voter) { return led_last(q, promise_of(q, voter)); });
-  const bool names_leader = leader != files.end() && !covered && !promise_of(q, best).known;
   return {"the Redis of " + listed(files) +
               " have restarted with data of unknown age, which may be more than that of " + best,
-          ": " + force_advice(names_leader ? *leader : advised(q, best)) + " goes on from there"};
+          ": " + force_advice(advised(q, best)) + " goes on from there"};
 }
 
 // I5: the members without a vote would be made copies of `best`.
@@ -404,6 +400,27 @@ Why doubt_about(const Question& q, const std::string& best, const Names& uncerta
 Choice only_by_force(Why why, std::string without = {}) {
   why.force_advice += kForceCosts;
   return {{}, std::move(why), false, std::move(without)};
+}
+
+// A power cut takes more from some AOFs than from others, so a member without a vote often holds
+// most. If that is the only `doubt` about `best`, that member wins, and hands over to a voter
+// later.
+Choice invite_or_ask_operator(const Question& q, const std::string& best, const Names& uncertain,
+                              const Why& doubt) {
+  Choice choice = only_by_force(doubt);
+  const Names more = others_with_more(q, best);
+  const Promise& its = promise_of(q, best);
+  if (more.empty() || q.electorate.has(more.back()) || its.checkpoint == Position{}) return choice;
+  Question rest = q;
+  for (const std::string& node : more) rest.others.erase(node);
+  if (!is_covered_from(q, holds(its), uncertain) || !doubt_about(rest, best, uncertain).empty())
+    return choice;
+  choice.invited = more.back();
+  const auto found = q.promises.find(choice.invited);
+  const bool confirms = found != q.promises.end() && obeys(&found->second) &&
+                        found->second.diverged_at == Position{} &&
+                        holds(found->second) >= holds(q.others.at(choice.invited));
+  return confirms ? Choice{choice.invited, {}} : choice;
 }
 
 // `best` would win if `missing`, and the Redises of `unseen`, had lost all.
@@ -547,7 +564,7 @@ Choice choose(const Question& q) {
   const Promise& its = promise_of(q, best);
   if (!has_data(its) && !obeys(&its)) return nobody_can_lead(q);
   const Why doubt = whole ? cannot_lead(q, best) : doubt_about(q, best, uncertain);
-  if (!doubt.empty()) return only_by_force(doubt);
+  if (!doubt.empty()) return invite_or_ask_operator(q, best, uncertain, doubt);
   if (const std::uint64_t lag = behind(q, holds(its));
       lag > kElectionLagBytesMax && !away.empty()) {
     return only_by_force({best + " is the most current and lacks " + std::to_string(lag) +

@@ -76,6 +76,8 @@ struct Choice {
   // Where only those that are away are waited for: who has all that is there. Empty: nobody has
   // anything, or somebody may hold more, or more promises are needed.
   std::string without_absent = {};
+  // A member without a vote that will win if its Promise confirms what it has reported.
+  std::string invited = {};
 };
 
 // How many of an electorate's `members`, its voters with a Redis, hold each `quorum` write: so many

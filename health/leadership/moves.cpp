@@ -96,6 +96,8 @@ std::optional<Move> Mover::needed_move(Instant now, const Names& missing) const 
                 {kDiskEvent, "the Redis of " + self + ": " + redis.disk_trouble, LogLevel::kWarn}};
   if (redis.priority_zero && voters_outside(core_).empty() && has_better_successor(now))
     return Move{{}, {kPreferredEvent, "the Redis of " + self + " has replica-priority 0"}};
+  if (core_.lead->invited && !is_to_vote(core_, self) && has_better_successor(now))
+    return Move{{}, {kPreferredEvent, self + " has no vote, and has passed its data on"}};
   return std::nullopt;
 }
 

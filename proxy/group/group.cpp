@@ -481,6 +481,7 @@ void Group::prepare_to_stop() {
 
 void Group::stop() {
   if (participation_.stopping() || !turns_.started()) return;
+  share_facts(clock_now());  // on_rest() must know the very last checkpoint
   participation_.stop();
   lease_.drop();
   gossip_.leave(clock_now(), random());

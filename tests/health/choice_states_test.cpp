@@ -21,21 +21,20 @@ enum class Kind : std::uint8_t { kAway, kRedisDown, kIntact, kLost, kSnapshot, k
 // What an election can see of a member.
 struct Shown {
   Kind kind = Kind::kAway;
-  int known = kNone;       // its position, or its mark
-  int reached = kNone;     // of the leader's AOF
+  int known = kNone;       // its position, or its checkpoint
   int counted_to = kNone;  // the leader has saved that it counts this follower no further
 
   bool answers() const { return kind > Kind::kRedisDown; }
   friend bool operator<(const Shown& a, const Shown& b) {
-    return std::tie(a.kind, a.known, a.reached, a.counted_to) <
-           std::tie(b.kind, b.known, b.reached, b.counted_to);
+    return std::tie(a.kind, a.known, a.counted_to) <
+           std::tie(b.kind, b.known, b.counted_to);
   }
 };
 
 struct Member {
   Shown shown;
   int had = 0;  // before the trouble
-  int has = 0;
+  int has = 0;  // an AOF counts up to its last checkpoint, as an acknowledgement does
 };
 
 std::vector<Member> states_of(bool leader) {
@@ -47,11 +46,7 @@ std::vector<Member> states_of(bool leader) {
     if (had <= kShownMax) states.push_back({{Kind::kIntact, had}, had, had});
     for (int known = 0; known <= std::min(had, kShownMax); ++known) {
       states.push_back({{Kind::kSnapshot, known}, had, known});
-      for (const int has : {known, had}) {  // with and without a lost tail
-        states.push_back({{Kind::kAof, known}, had, has});
-        for (int reached = known; leader && reached <= std::min(had, kShownMax); ++reached)
-          states.push_back({{Kind::kAof, known, reached}, had, has});
-      }
+      states.push_back({{Kind::kAof, known}, had, known});
     }
   }
   for (std::size_t i = 0, count = leader ? 0 : states.size(); i < count; ++i) {
@@ -85,9 +80,8 @@ Choice choice_among(const Sight& sight, const Holdings& others = {}) {
     promise.intact = shown.kind == Kind::kIntact;
     promise.restarted = shown.kind > Kind::kIntact;
     promise.known = promise.intact || shown.kind == Kind::kSnapshot;
-    promise.marked = shown.kind == Kind::kAof;
-    (promise.marked ? promise.appended : promise.position) = at(shown.known);
-    promise.reached = at(shown.reached);
+    (promise.known ? promise.position : promise.checkpoint) = at(shown.known);
+    promise.checkpoints_from = {};
     if (shown.kind != Kind::kIntact) promise.counted_to = at(shown.counted_to);
   }
   const Electorate voters{1, 1, {kNames.begin(), kNames.end()}};
@@ -147,17 +141,14 @@ std::map<Sight, Truth> all_sights() {
   return sights;
 }
 
-// The last leader's AOF has all that another file has, unless a mark shows otherwise.
 bool is_known_to_hold_more(const Shown& other, const Shown& winner) {
-  if (!other.answers() || other.known <= winner.known) return false;
-  if (winner.reached == kNone || other.kind == Kind::kIntact) return true;
-  return other.kind == Kind::kAof && other.known > winner.reached;
+  return other.answers() && other.known > winner.known;
 }
 
 std::string text_of(const Sight& sight) {
   std::string text;
   for (const Shown& one : sight) {
-    for (const int number : {static_cast<int>(one.kind), one.known, one.reached, one.counted_to})
+    for (const int number : {static_cast<int>(one.kind), one.known, one.counted_to})
       text += std::to_string(number) + " ";
     text += "| ";
   }

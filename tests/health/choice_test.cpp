@@ -37,6 +37,22 @@ Promise empty_one() {
   return promise;
 }
 
+// It has followed epoch 5, and has restarted from an AOF.
+Promise aof(Position checkpoint) {
+  Promise promise = dead();
+  promise.alive = promise.restarted = true;
+  promise.accepted = 5;
+  promise.checkpoint = checkpoint;
+  promise.checkpoints_from = {1, 0};
+  return promise;
+}
+
+Promise leaders_aof(Position checkpoint) {
+  Promise promise = aof(checkpoint);
+  promise.led = 5;
+  return promise;
+}
+
 Choice choose_among(const Promises& promises, std::string_view preferred = {},
                     const Electorate& electorate = kThree) {
   return choose({electorate, promises, kForks, preferred, {}, false});
@@ -73,78 +89,43 @@ TEST_CASE("I3: a diverged member that is passed over does not vouch for the winn
              Catch::Contains("waiting for a1"));
 }
 
-TEST_CASE("I5: a snapshot beats the last leader's AOF if that ends before it") {
-  Promise leader = dead(), snapshot = restarted({5, 500});
-  leader.alive = leader.marked = leader.restarted = snapshot.restarted = true;
-  leader.led = leader.accepted = 5;
-  leader.appended = {5, 310};
-  leader.reached = {5, 520};
+TEST_CASE("I5: any file beats the last leader's AOF if that ends before it") {
+  const Promise file = GENERATE(restarted({5, 500}), aof({5, 500}));
   const auto winner = [&](Position end) {
-    leader.aof_end = end;
-    return choose_among({{"a1", leader}, {"b2", snapshot}, {"c3", empty_one()}}).winner;
+    return choose_among({{"a1", file}, {"b2", leaders_aof(end)}, {"c3", empty_one()}}).winner;
   };
-  CHECK(winner({5, 499}) == "b2");
-  CHECK(winner({5, 500}) == "a1");
-  CHECK(winner({}) == "a1");
-  // An operator must choose if the snapshot is that of a member without a vote.
-  leader.aof_end = {5, 499};
-  const Promises promises{{"a1", leader}, {"b2", empty_one()}, {"c3", empty_one()}};
+  CHECK(winner({5, 499}) == "a1");
+  CHECK(winner({5, 500}) == "b2");
+}
+
+TEST_CASE("I3: checkpoints do not decide if later writes may have gone without one") {
+  Promises promises{{"a1", aof({5, 500})}, {"b2", leaders_aof({5, 500})}, {"c3", aof({5, 450})}};
+  Promise& leader = promises["b2"];
+  leader.checkpoints_from = {5, 500};
+  CHECK(choose_among(promises).winner == "b2");
+  leader.checkpoints_from = GENERATE(Position{5, 501}, Position{kNoLimit});
+  CHECK(choose_among(promises).winner.empty());
+  CHECK_THAT(choose_among(promises).why.force_advice, Catch::Contains("FORCE b2"));
+  leader.checkpoint = {5, 499};
+  leader.rested = GENERATE(false, true);
+  CHECK_THAT(choose_among(promises).why.force_advice, Catch::Contains("FORCE a1"));
+}
+
+TEST_CASE("I5: a member without a vote wins if it proves to hold more than the voters' AOFs") {
+  Promises promises{{"a1", leaders_aof({5, 400})}, {"b2", aof({5, 410})}, {"c3", empty_one()}};
   Question question{kThree, promises, kForks, {}, {}, false};
-  question.others["d4"] = {.position = {5, 500}, .restarted = true};
-  CHECK_THAT(choose(question).why.force_advice, Catch::Contains("FORCE d4"));
-}
-
-TEST_CASE("I5: a mark beats the last leader's AOF only if that has lost its end before the mark") {
-  Promise leader = dead();
-  leader.alive = leader.marked = leader.restarted = true;
-  leader.accepted = 5;
-  Promise file = leader;
-  file.appended = {5, 500};
-  leader.led = 5;
-  leader.appended = {5, 310};
-  leader.reached = {5, 520};
-  const auto winner = [&](Position end) {
-    leader.aof_end = end;
-    return choose_among({{"a1", leader}, {"b2", file}, {"c3", empty_one()}}).winner;
-  };
-  CHECK(winner({5, 499}) == "b2");
-  CHECK(winner({5, 500}) == "a1");
-  CHECK(winner({}) == "a1");
-}
-
-TEST_CASE("I3: marks do not decide while the last leader's AOF is longer than all of them") {
-  Promise leader = dead();
-  leader.alive = leader.marked = leader.restarted = true;
-  leader.accepted = 5;
-  Promise high = leader, low = leader;
-  high.appended = {5, 500};
-  low.appended = {5, 450};
-  leader.led = 5;
-  leader.appended = {5, 310};
-  leader.aof_end = leader.reached = {5, 400};
-  CHECK(choose_among({{"a1", leader}, {"b2", high}, {"c3", low}}).winner == "b2");
-  leader.aof_end = {5, 600};
-  const Choice choice = choose_among({{"a1", leader}, {"b2", high}, {"c3", low}});
-  CHECK(choice.winner.empty());
-  CHECK_THAT(choice.why.force_advice, Catch::Contains("FORCE a1"));
-}
-
-TEST_CASE("the advice prefers the last leader's AOF to a higher mark only if the file is longer") {
-  Promise leader = dead();
-  leader.alive = leader.marked = leader.restarted = true;
-  leader.accepted = 5;
-  leader.appended = {5, 310};
-  Promise outlived = leader;
-  outlived.appended = outlived.reached = {5, 500};
-  const Promise file = leader;
-  leader.led = 5;
-  const auto advice = [&](Position end) {
-    leader.aof_end = end;
-    return choose_among({{"a1", leader}, {"b2", outlived}, {"c3", file}}).why.force_advice;
-  };
-  CHECK_THAT(advice({5, 501}), Catch::Contains("FORCE a1"));
-  CHECK_THAT(advice({5, 499}), Catch::Contains("FORCE b2"));
-  CHECK_THAT(advice({}), Catch::Contains("FORCE b2"));
+  question.others["d4"] = {{}, true, true, {5, 420}};
+  question.others["e5"] = {{}, true, true, {5, 415}};
+  CHECK(choose(question).winner.empty());
+  CHECK(choose(question).invited == "d4");
+  promises["d4"] = aof({5, 420});
+  CHECK(choose(question).winner == "d4");
+  SECTION("but not if it has restarted with less since") { promises["d4"] = aof({5, 412}); }
+  SECTION("nor if it cannot be controlled") { promises["d4"].trouble = "Redis refuses CONFIG"; }
+  SECTION("nor while a voter is away") { promises.erase("c3"); }
+  SECTION("nor while another such member is awaited") { question.awaited = {"f6"}; }
+  SECTION("nor if checkpoints have ceased") { promises["a1"].checkpoints_from = kNoLimit; }
+  CHECK(choose(question).winner.empty());
 }
 
 TEST_CASE("I5: the snapshot of a leader that stopped in order waits for a member without a vote") {
@@ -176,35 +157,12 @@ TEST_CASE("the advice to force names known data before data of unknown age") {
 }
 
 TEST_CASE("the advice to force names a restarted reader that holds more than a running one") {
-  Promise leader = dead();
-  leader.alive = leader.marked = leader.restarted = true;
-  leader.led = leader.accepted = 5;
-  leader.appended = {5, 310};
-  leader.reached = {5, 520};
+  const Promise leader = leaders_aof({5, 310});
   const Promises promises{{"a1", leader}, {"b2", empty_one()}, {"c3", empty_one()}};
   Question question{kThree, promises, kForks, {}, {}, false};
   question.others["d4"] = {.position = {5, 400}};
   question.others["e5"] = {.position = {5, 500}, .restarted = true};
   CHECK_THAT(choose(question).why.force_advice, Catch::StartsWith(": AZIMUTH ELECT FORCE e5"));
-}
-
-TEST_CASE("I3: the mark of a member that had fallen behind says nothing about the others' files") {
-  const auto file = [](std::uint64_t mark) {
-    Promise promise = dead();
-    promise.alive = promise.marked = promise.restarted = true;
-    promise.accepted = 5;
-    promise.appended = {5, mark};
-    return promise;
-  };
-  Promises promises{{"a1", file(400)}, {"b2", file(410)}, {"c3", file(420)}};
-  CHECK(choose_among(promises).winner == "c3");
-  Promises outlived = promises;  // c3's mark is its end, while the others' marks trail
-  outlived["c3"].reached = {5, 420};
-  CHECK(choose_among(outlived).winner.empty());
-  promises["c3"].counted_to = {5, 450};
-  CHECK(choose_among(promises).winner.empty());
-  for (auto& [voter, promise] : promises) promise.keyless = true;
-  CHECK(choose_among(promises).winner == "c3");
 }
 
 TEST_CASE(
@@ -227,24 +185,15 @@ TEST_CASE(
   const Choice disks = choose_among({{"a1", unplaced}, {"b2", whole({5, 310})}, {"c3", unplaced}});
   CHECK(disks.winner.empty());
   CHECK_THAT(disks.why.text(), Catch::Contains("a1 and c3 have restarted with data of unknown age"));
-  // Unless one of those led last, with an AOF, and ended in an orderly way.
+  // Unless one of those led last and ended in an orderly way, and no Redis has kept running.
   Promise leader = unplaced;
   leader.led = leader.accepted = 5;
-  leader.marked = true;
-  CHECK(choose_among({{"a1", unplaced}, {"b2", whole({5, 310})}, {"c3", leader}}).winner.empty());
   leader.rested = true;
-  CHECK(choose_among({{"a1", unplaced}, {"b2", whole({5, 310})}, {"c3", leader}}).winner == "c3");
-  // Memory that has all of that file is preferred to it.
-  for (const std::uint64_t end : {310, 311}) {
-    leader.reached = {5, end};
-    CHECK(choose_among({{"a1", unplaced}, {"b2", whole({5, 310})}, {"c3", leader}}).winner ==
-          (end == 310 ? "b2" : "c3"));
-  }
+  CHECK(choose_among({{"a1", unplaced}, {"b2", whole({5, 310})}, {"c3", leader}}).winner.empty());
   Promise copying = whole({5, 300});
   copying.intact = false;
   CHECK(choose_among({{"a1", copying}, {"b2", copying}, {"c3", leader}}).winner == "c3");
-  CHECK(choose_among({{"a1", unplaced}, {"b2", whole({5, 310})}, {"c3", empty_one()}}).winner ==
-        "b2");
+  CHECK(choose_among({{"a1", unplaced}, {"b2", whole({5, 310})}, {"c3", empty_one()}}).winner.empty());
   // A majority that is whole need not wait for it.
   CHECK(choose_among({{"a1", dead()}, {"b2", whole({5, 310})}, {"c3", whole({3, 400})}}).winner ==
         "b2");
@@ -319,8 +268,7 @@ TEST_CASE("without any lineage the one Redis that holds data wins, if all are se
 
 TEST_CASE("I5: all have restarted with append-only files: the disk of who led last has most") {
   const auto kept = [](std::uint64_t accepted, std::uint64_t led) {
-    Promise promise = empty_one();
-    promise.empty = false;
+    Promise promise = aof({accepted, 310});
     promise.accepted = accepted;
     promise.led = led;
     return promise;
@@ -330,6 +278,7 @@ TEST_CASE("I5: all have restarted with append-only files: the disk of who led la
   // Its own is empty, or it is no voter any more: then who has followed to the end.
   Promise nothing = empty_one();
   nothing.led = nothing.accepted = 5;
+  nothing.checkpoints_from = {1, 0};
   CHECK(choose_among({{"a1", kept(3, 3)}, {"b2", kept(5, 0)}, {"c3", nothing}}).winner == "b2");
   CHECK(choose_among({{"a1", kept(3, 3)}, {"b2", kept(5, 0)}, {"c3", kept(5, 0)}}).winner == "b2");
   // Not before all are back: who is away may be that one, or never have stopped.
@@ -346,40 +295,26 @@ TEST_CASE("I5: all have restarted with append-only files: the disk of who led la
 }
 
 TEST_CASE("I5: no older file wins over the append-only file of who led last") {
-  Promise last = empty_one();
-  last.empty = false;
-  last.led = last.accepted = 5;
-  last.marked = true;
+  const Promise last = leaders_aof({5, 311});
   Promise file = restarted({5, 310});
-  const Choice unsure = choose_among({{"a1", file}, {"b2", file}, {"c3", last}});
-  CHECK(unsure.winner.empty());
-  CHECK_THAT(unsure.why.text(), Catch::Contains("AZIMUTH ELECT FORCE a1"));  // it is known to hold most
-  // ... once it is certain that it is no more than a file.
   file.restarted = true;
   CHECK(choose_among({{"a1", file}, {"b2", file}, {"c3", last}}).winner == "c3");
-  // A reader's file does not speak against it; a reader that never stopped does.
+  // A reader speaks against it only if it holds more, or cannot say yet.
   const auto chosen = [&](const Holding& reader) {
     const Promises promises{{"a1", file}, {"b2", last}, {"c3", empty_one()}};
     return choose({kThree, promises, kForks, {}, {}, false, {{"d4", reader}}}).winner;
   };
   CHECK(chosen({{}, true, true}) == "b2");
   CHECK(chosen({{5, 311}, false, true}) == "b2");
-  CHECK(chosen({{5, 311}, false, false}).empty());
+  CHECK(chosen({{5, 312}, false, false}).empty());
+  CHECK(chosen({{5, 312}, false, false, {5, 311}}) == "b2");
   CHECK(chosen({{}, true, false}).empty());
 }
 
 TEST_CASE("I5: an append-only file beats the last leader's RDB file if it is known to hold more") {
-  const auto aof = [](Position reaches, bool marked = true) {
-    Promise promise = empty_one();
-    promise.empty = false;
-    promise.accepted = 5;
-    promise.restarted = true;
-    promise.marked = marked;
-    promise.appended = reaches;
-    return promise;
-  };
   Promise rdb = restarted({5, 310});
   rdb.restarted = true;
+  rdb.checkpoints_from = {1, 0};
   Promise last = rdb;
   last.led = last.accepted = 5;
   const auto winner = [&](const Promise& b2, const Promise& c3, const Holdings& others = {}) {
@@ -399,12 +334,9 @@ TEST_CASE("I5: an append-only file beats the last leader's RDB file if it is kno
     CHECK(winner(aof({5, 320}), whole({5, 315})) == "b2");
     CHECK(winner(aof({5, 320}), rdb, {{"d4", {{5, 330}}}}).empty());
   }
-  SECTION("files without marks need an operator") {
-    CHECK(winner(aof({}, false), aof({}, false)).empty());
+  SECTION("a file without a checkpoint needs an operator") {
     CHECK(winner(aof({}), aof({})).empty());
-  }
-  SECTION("one file without a mark is too few to hold a quorum write") {
-    CHECK(winner(aof({5, 320}), aof({}, false)) == "b2");
+    CHECK(winner(aof({5, 320}), aof({})).empty());
   }
   SECTION("a newer RDB file of a member without a vote is not overwritten") {
     CHECK(winner(aof({5, 320}), rdb, {{"d4", {{5, 330}, false, true}}}).empty());
@@ -424,53 +356,31 @@ TEST_CASE("I5: an append-only file beats the last leader's RDB file if it is kno
 }
 
 TEST_CASE("I5: the last leader's file does not win over one that is known to hold more") {
-  const auto aof = [](Position mark) {
-    Promise promise = dead();
-    promise.alive = promise.restarted = promise.marked = true;
-    promise.accepted = 5;
-    promise.appended = mark;
-    return promise;
-  };
-  Promise last = aof({5, 310});
-  last.led = 5;
-  last.reached = {5, 330};
+  Promise last = leaders_aof({5, 310});
   const auto winner = [&](Position b2) {
     return choose_among({{"a1", last}, {"b2", aof(b2)}, {"c3", aof(b2)}}).winner;
   };
-  SECTION("marks that were taken at different moments say nothing") {
-    CHECK(winner({5, 330}) == "a1");
-  }
-  SECTION("its disk is from before") { CHECK(winner({5, 331}) == "b2"); }
-  SECTION("others outlived it, and have all that it may not have flushed") {
-    Promise ended = aof({5, 330});
-    ended.reached = ended.appended;
-    CHECK(choose_among({{"a1", last}, {"b2", ended}, {"c3", ended}}).winner == "b2");
-    CHECK(choose_among({{"a1", last}, {"b2", ended}, {"c3", aof({5, 320})}}).winner.empty());
-  }
-  SECTION("its rewrite after a full copy had not ended") {
-    last.reached = {};
+  SECTION("its file is older, however it has stopped") {
+    last.rested = GENERATE(false, true);
     CHECK(winner({5, 311}) == "b2");
   }
-  SECTION("it has stopped in order, and a snapshot of Redis 6 has no position") {
-    last.marked = false;
+  SECTION("it has stopped in order, and wrote no checkpoints") {
+    last.checkpoint = {};
+    last.checkpoints_from = kNoLimit;
     last.rested = true;
-    last.copy_format = 9;
-    CHECK(winner({5, 300}) == "a1");
-  }
-  SECTION("its mark was deleted") {
-    last.marked = false;
-    last.rested = GENERATE(false, true);
-    CHECK(winner({5, 300}) == "b2");
+    CHECK(winner({}) == "a1");
   }
   SECTION("it stopped in order, and its Redis did not save") {
     last = restarted({5, 305});
     last.led = last.accepted = 5;
     last.rested = last.restarted = true;
+    last.checkpoints_from = {1, 0};
     CHECK(winner({5, 306}) == "b2");
     CHECK(winner({5, 304}) == "a1");
   }
   SECTION("it stopped in order, after a member that has more than the intact one") {
     last.rested = true;
+    last.checkpoint = {5, 325};
     last.behind = {{"c3", {5, 325}}};
     CHECK(choose_among({{"a1", last}, {"b2", whole({5, 320})}}).winner == "a1");
   }
@@ -495,10 +405,7 @@ TEST_CASE("who is away can be given up for the best of what is there, if that is
   CHECK(advised(two, {{"d4", {{5, 310}}}}) == "b2");
   CHECK(advised(two, {{"d4", {{5, 311}}}}).empty());
   CHECK(advised(two, {{"d4", {{}, true}}}).empty());
-  Promise unplaced = empty_one();
-  unplaced.empty = false;
-  unplaced.marked = true;
-  unplaced.appended = {5, 311};
+  const Promise unplaced = aof({5, 311});
   CHECK(advised({{"a1", unplaced}, {"b2", restarted({5, 310})}}) == "a1");
   Promise refusing = restarted({5, 320});
   refusing.trouble = "Redis refuses CONFIG";
@@ -572,7 +479,7 @@ TEST_CASE("I5: where no majority is whole, who has no vote and holds more is for
   CHECK(choose_among(one).winner == "a1");
   CHECK(chosen(one, {1, 1}).winner.empty());
   one.at("a1").led = one.at("a1").accepted = 5;
-  one.at("a1").rested = one.at("a1").marked = true;
+  one.at("a1").rested = true;
   CHECK(chosen(one, {1, 1}).winner == "a1");
   // A majority that is whole has all that was acknowledged.
   const Promises most{{"a1", whole({5, 310})}, {"b2", whole({5, 305})}};

@@ -545,6 +545,8 @@ TEST_CASE("a hand-over to a named node that leaves in the middle is over at once
 
 TEST_CASE("all ended and started again with what their disks kept: from who led last") {
   World world;
+  world.has_aofs = true;
+  world.writes_checkpoints = GENERATE(false, true);
   three(world);
   REQUIRE(world.write("x"));
   world.run(50);
@@ -558,7 +560,7 @@ TEST_CASE("all ended and started again with what their disks kept: from who led 
     }
     world.run(3000);
     for (const char* id : {"a1", "b2", "c3"}) {
-      world.start_redis(id, {"x"});
+      world.start_redis_from_aof(id, {"x"});
       world.start(id);
     }
   };
@@ -570,16 +572,18 @@ TEST_CASE("all ended and started again with what their disks kept: from who led 
     // Once: what was written since is not covered by it.
     CHECK(world.machine("a1").state().rested == 0);
   }
-  SECTION("killed, as by a power cut: nobody can know more than its disk") {
+  SECTION("killed, as by a power cut: without checkpoints, an operator must choose") {
     end(false);
-    REQUIRE(world.run_until_settled());
-    CHECK(world.leader() == "a1");
+    world.run(6000);
+    CHECK(world.leader() == (world.writes_checkpoints ? "a1" : ""));
   }
-  SECTION("not all of them: it waits") {
-    end(true);
+  SECTION("not all of them: it waits, unless it has stopped in order with a checkpoint") {
+    const bool orderly = GENERATE(false, true);
+    if (!orderly && !world.writes_checkpoints) return;
+    end(orderly);
     world.kill("c3");
     world.run(6000);
-    CHECK(world.leader().empty());
+    CHECK(world.leader().empty() != (orderly && world.writes_checkpoints));
     world.start("c3");
     REQUIRE(world.run_until_settled());
   }
@@ -587,6 +591,7 @@ TEST_CASE("all ended and started again with what their disks kept: from who led 
 
 TEST_CASE("a voter does not return from a power cut: an operator's word can be given in advance") {
   World world;
+  world.writes_checkpoints = true;
   three(world);
   REQUIRE(world.write("x"));
   world.run(50);
@@ -597,7 +602,7 @@ TEST_CASE("a voter does not return from a power cut: an operator's word can be g
   }
   world.run(3000);
   for (const char* id : {"a1", "b2"}) {
-    world.start_redis(id, {"x"});
+    world.start_redis_from_aof(id, {"x"});
     world.start(id);
   }
   world.run(5000);

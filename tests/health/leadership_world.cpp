@@ -96,6 +96,13 @@ void World::start_redis_from_snapshot(const std::string& id, FakeRedis saved) {
   redis.second_offset = std::ssize(redis.words) + 1;
 }
 
+void World::start_redis_from_aof(const std::string& id, Words words) {
+  start_redis(id, std::move(words));
+  Node& node = nodes_.at(id);
+  const Position end{node.disk->accepted, node.redis.words.size()};
+  node.redis.checkpoints = {{node.disk->founding, end, {}, end.offset}};
+}
+
 void World::cut(const std::string& a, const std::string& b) {
   cuts_.emplace(std::pair(a, b), now_);
   cuts_.emplace(std::pair(b, a), now_);
@@ -358,6 +365,10 @@ void World::report_redis(const std::string& id) {
     facts.diverged = redis.diverged;
     facts.priority_zero = redis.priority_zero;
     facts.release = redis.release;
+    facts.needs_checkpoints = has_aofs;
+    if (redis.replid.starts_with("own")) facts.checkpoints = redis.checkpoints;
+    if (writes_checkpoints && redis.done.kind == OrderKind::kLead)
+      facts.last_checkpoint = {redis.done.epoch, facts.offset};
     if (redis.done.kind == redis.order.kind && redis.done.epoch == redis.order.epoch) {
       facts.done = redis.done.kind;
       facts.done_epoch = redis.done.epoch;

@@ -38,6 +38,7 @@ struct FakeRedis {
   std::string disk_trouble;
   bool diverged = false, priority_zero = false;
   ServerRelease release;
+  std::vector<Checkpoint> checkpoints;  // that it has loaded
 };
 
 struct Node {
@@ -82,6 +83,8 @@ class World {
   void start_redis(const std::string& id, Words words = {});
   // Another process, from a snapshot of `saved`. As in Redis 7, a snapshot keeps its position.
   void start_redis_from_snapshot(const std::string& id, FakeRedis saved);
+  // Another process, from an AOF that ends with a checkpoint of the node's last epoch.
+  void start_redis_from_aof(const std::string& id, Words words);
   // From now on, each save of this running node takes `save_ms`.
   void slow_down_disk(const std::string& id, std::int64_t save_ms);
   void cut(const std::string& a, const std::string& b);  // both ways
@@ -128,6 +131,8 @@ class World {
   std::map<std::string, std::int64_t> away;  // who is further than `delay`, by how much each way
   std::map<std::string, std::int64_t> slow_orders;  // whose Redis needs so long for each order
   std::map<std::string, std::int64_t> lags;         // whose Redis gets each write so many ms late
+  bool has_aofs = false;
+  bool writes_checkpoints = false;
   std::set<std::string> unreached;                  // nobody can replicate from them
   std::set<std::string> impaired;
   std::optional<Words> backup;  // a leader with exactly these words need not have earlier writes

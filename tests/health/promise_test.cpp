@@ -61,37 +61,32 @@ struct Voter {
 
 }  // namespace
 
-TEST_CASE_METHOD(Voter, "I5: an AOF that has won holds its new table's start despite an old mark") {
-  disk.leader = "b2";
-  disk.forks = {{5, "r5", 0}};
-  redis.aof_mark = AofMark{"r3", 200, {{"r5", 40}}};
-  CHECK(promise().appended == Position{5, 0});
+TEST_CASE_METHOD(Voter, "I5: the later checkpoint counts, whatever the fork table lists") {
+  redis.checkpoints = {{disk.founding, {5, 400}, "r5", 400}, {disk.founding, {3, 900}, "r3", 900}};
+  follow({{7, "r7", 0}}, redis);
+  CHECK(promise().checkpoint == Position{5, 400});
 }
 
-TEST_CASE_METHOD(Voter, "I5: an orderly stop does not vouch for an AOF that has lost its end") {
+TEST_CASE_METHOD(Voter, "I5: a checkpoint of other data does not count") {
+  Checkpoint& found = redis.checkpoints.emplace_back(Checkpoint{disk.founding, {5, 400}, "r5", 400});
+  SECTION("of another cluster") { ++found.founding; }
+  SECTION("of an epoch that this node has never followed") { found.position.epoch = 6; }
+  SECTION("of a backup whose restore has broken off") { disk.restoring = true; }
+  CHECK(promise().checkpoint == Position{});
+}
+
+TEST_CASE_METHOD(Voter, "I5: a checkpoint tells deleted keys from lost ones") {
+  redis.empty = true;
+  CHECK(promise().empty);
+  redis.checkpoints = {{disk.founding, {5, 400}, "r5", 400}};
+  CHECK_FALSE(promise().empty);
+}
+
+TEST_CASE_METHOD(Voter, "I5: an orderly stop does not vouch for a snapshot of unknown origin") {
   disk.leader = "b2";
   disk.rested = 5;
-  redis.aof_mark = AofMark{"r5", 400, {{"r5", 500}}, false, {{"r5", 300}}};
-  redis.aof_bytes = 200;
-  CHECK(promise().rested);
-  redis.aof_bytes = 199;
-  CHECK_FALSE(promise().rested);
-}
-
-TEST_CASE_METHOD(Voter, "I5: after a full copy, an AOF's mark has a position in either table") {
-  redis.aof_mark = AofMark{"r5", 400};
-  LocalRedis in_sync = redis;
-  in_sync.run_id = "earlier";
-  in_sync.replid = "r7";
-  in_sync.link_up = true;
-  in_sync.done = OrderKind::kFollow;
-  in_sync.done_epoch = 7;
-  follow({{7, "r7", 0}}, in_sync);
-  SECTION("the AOF was not rewritten yet") { CHECK(promise().appended == Position{5, 400}); }
-  SECTION("the AOF was rewritten, and the old table is still saved") {
-    redis.aof_mark = AofMark{"r7", 50};
-    CHECK(promise().appended == Position{7, 50});
-  }
+  redis.needs_checkpoints = GENERATE(false, true);
+  CHECK(promise().rested == redis.needs_checkpoints);
 }
 
 TEST_CASE_METHOD(Voter, "I5: a snapshot keeps its position if the next leader skips its epoch") {

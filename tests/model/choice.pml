@@ -1,5 +1,5 @@
-/* Who wins among three members whose Redis may restart with less (choice.cpp, memory.cpp, aof_mark.cpp).
- * Asserted: the winner lacks no `quorum` write that any member, present or absent, is known to hold (I3, I5).
+/* Who wins among three members whose Redis may restart with less (choice.cpp, memory.cpp, checkpoints.cpp).
+ * Asserted: the winner lacks no `quorum` write that any member, present or absent, really holds (I3, I5).
  * README.md has the two exceptions.
  *
  * A ballot is one step, since a voter that has promised changes only by a restart. A former leader goes on until it
@@ -8,20 +8,25 @@
  * AOFS      the members with an AOF, as bits; the others have RDB files
  * FAULTS    restarts of one Redis or of all, and files that are put back
  * BEHIND    the first leader may stop counting the copies of member 2
- * OLD_DISK  the first leader's disk may be put back with its marks
+ * GAP       a leader's Redis may refuse checkpoints for a while
+ * ALWAYS    appendfsync always, and at most one file is put back: then no `quorum` write is lost at all (I18)
  * check: AOFS=0 WRITES=2 ELECTIONS=2 FAULTS=1
  * check: AOFS=0 WRITES=1 ELECTIONS=2 FAULTS=2 BEHIND
  * check: AOFS=7 WRITES=1 ELECTIONS=1 FAULTS=2 BEHIND
- * check: AOFS=7 WRITES=2 ELECTIONS=1 FAULTS=3 OLD_DISK
- * check: AOFS=7 WRITES=1 ELECTIONS=2 FAULTS=1
+ * check: AOFS=7 WRITES=2 ELECTIONS=1 FAULTS=3
+ * check: AOFS=7 WRITES=1 ELECTIONS=2 FAULTS=2
+ * check: AOFS=7 WRITES=1 ELECTIONS=2 FAULTS=3 ALWAYS
+ * check: AOFS=7 WRITES=1 ELECTIONS=1 FAULTS=2 GAP
  * check: AOFS=6 WRITES=2 ELECTIONS=1 FAULTS=3
  * check: AOFS=3 WRITES=2 ELECTIONS=1 FAULTS=3
  * finds: INTACT_IGNORED AOFS=0 WRITES=1 ELECTIONS=1 FAULTS=1
  * finds: BEHIND_STILL_COUNTED AOFS=0 WRITES=1 ELECTIONS=1 FAULTS=1 BEHIND
  * finds: LATE_RENEW_BELIEVED AOFS=0 WRITES=1 ELECTIONS=1 FAULTS=1 BEHIND
- * finds: RESTED_AOF_SPEAKS_FOR_ALL AOFS=7 WRITES=1 ELECTIONS=1 FAULTS=1 BEHIND
- * finds: MARKS_IGNORED AOFS=6 WRITES=1 ELECTIONS=1 FAULTS=2
- * finds: ANY_LEADER_AOF_WINS AOFS=7 WRITES=1 ELECTIONS=1 FAULTS=2 OLD_DISK
+ * finds: CHECKPOINTS_IGNORED AOFS=7 WRITES=1 ELECTIONS=1 FAULTS=1
+ * finds: UNCOVERED_IS_SAFE AOFS=7 WRITES=1 ELECTIONS=1 FAULTS=1
+ * finds: ANY_CHECKPOINT_TRUSTED AOFS=7 WRITES=1 ELECTIONS=1 FAULTS=1 GAP
+ * finds: REWRITING_ONE_COUNTED AOFS=7 WRITES=1 ELECTIONS=1 FAULTS=3 ALWAYS
+ * finds: ANY_LEADER_AOF_WINS AOFS=7 WRITES=1 ELECTIONS=1 FAULTS=1
  * finds: RESTED_SNAPSHOT_WINS AOFS=6 WRITES=1 ELECTIONS=1 FAULTS=2
  */
 #define NOBODY 3
@@ -41,8 +46,9 @@ byte data[3], at[3] = POSITION(1, 0);      /* Redis; without a position it has r
 bool intact[3] = true;                     /* or else it has restarted */
 byte file[3], file_at[3] = POSITION(1, 0); /* what outlasts a power cut */
 bool rewrites[3];                          /* the AOF lacks a full copy */
-byte marked[3], mark[3] = POSITION(1, 0);  /* aof.mark, and the writes that it stands for */
-byte reached[3] = NO_LIMIT;                /* aof.reached; 0: it is no AOF to rely on */
+byte checkpoint[3] = POSITION(1, 0), file_checkpoint[3] = POSITION(1, 0);
+byte covered[3], file_covered[3];          /* the writes before that checkpoint */
+byte checkpoints_from[3];
 byte table = 1;                            /* the epoch in which the fork table begins */
 
 bool counted = true; /* member 2, by the first leader */
@@ -51,16 +57,26 @@ byte copied;         /* what member 2 has told that leader that it holds */
 byte renew, told;    /* the record in a Renew on its way, and as member 2 has it */
 bool was_in_sync;    /* member 2, within the last two rounds */
 
-byte acknowledged, unflushed, writes, faults, epoch = 1;
+bool was_put_back;
+byte bare; /* acknowledged without a checkpoint */
+byte acknowledged, writes, faults, epoch = 1;
 
 #define HAS_AOF(n) IN(n, AOFS)
 #define IS_READY(n) (leads[n] && at[n] / 4 == accepted[n])
 #define FOLLOWS(n, leader) (IS_READY(leader) && promised[n] == accepted[leader] && accepted[n] == promised[n])
 
 hidden byte i, last, leader, most, limit, uncertain, files, rank, top_rank;
-hidden byte appended, whole, wins, runs, intact_ones, others;
+hidden byte trusted, whole, wins, gap, intact_ones, others;
 
 /* --- writes and copies --- */
+
+#define APPENDS(n) (HAS_AOF(n) && intact[n] && !rewrites[n])
+inline to_file(n) { file[n] = data[n]; file_at[n] = at[n]; file_checkpoint[n] = checkpoint[n]; file_covered[n] = covered[n] }
+#ifdef ALWAYS
+inline append(n) { if :: APPENDS(n) -> to_file(n) :: else fi; skip }
+#else
+inline append(n) { skip }
+#endif
 
 inline accept(n, new_epoch) {
   promised[n] = new_epoch; accepted[n] = new_epoch; led[n] = false; rested[n] = false; leads[n] = false;
@@ -71,20 +87,53 @@ inline accept(n, new_epoch) {
   fi
 }
 
-/* The first grant of an epoch lets the leader promote its Redis. An AOF that has won begins a new fork table. */
+inline learn(n, from) {
+  checkpoints_from[n] = MAX(MIN(checkpoints_from[n], POSITION(accepted[from], 0)), checkpoints_from[from])
+}
+inline hear(n, from) { d_step { FOLLOWS(n, from); learn(n, from) } }
+
+/* The first grant of an epoch lets the leader promote its Redis, and write a checkpoint.
+ * An AOF that has won begins a new fork table. */
 inline grant(n, to) {
   d_step {
     leads[to] && promised[n] <= accepted[to] && accepted[n] < accepted[to];
-    accept(n, accepted[to]);
+    accept(n, accepted[to]); learn(n, to);
     if
-    :: at[to] == 0 -> table = accepted[to]; mark[to] = 0; marked[to] = 0; reached[to] = NO_LIMIT
+    :: at[to] == 0 -> table = accepted[to]
     :: else
     fi;
-    at[to] = POSITION(accepted[to], at[to] % 4); intact[to] = true
+    at[to] = POSITION(accepted[to], at[to] % 4); intact[to] = true;
+    if
+    :: AOFS != 0 && checkpoints_from[to] != NO_LIMIT && checkpoint[to] / 4 < accepted[to] ->
+       checkpoint[to] = at[to]; covered[to] = data[to]
+    :: else
+    fi;
+    append(to)
   }
 }
 
-inline write(n) { d_step { IS_READY(n) && writes < WRITES; data[n] = data[n] | 1 << writes; writes++; at[n]++ } }
+inline write(n) { d_step { IS_READY(n) && writes < WRITES; data[n] = data[n] | 1 << writes; writes++; at[n]++; append(n) } }
+
+inline write_checkpoint(n) {
+  d_step {
+    AOFS != 0 && IS_READY(n); checkpoint[n] = at[n]; covered[n] = data[n]; append(n);
+    checkpoints_from[n] = (checkpoints_from[n] == NO_LIMIT -> at[n] : checkpoints_from[n])
+  }
+}
+inline cease(n) { d_step { IS_READY(n); checkpoints_from[n] = NO_LIMIT } }
+
+#ifdef UNCOVERED_IS_SAFE
+#define WAITS(n) false
+#else
+#define WAITS(n) (AOFS != 0 && checkpoints_from[n] != NO_LIMIT)
+#endif
+/* Only a checkpoint of the leader's own epoch counts. */
+#define SAFE_AT(n, by) (!WAITS(by) -> data[n] : (checkpoint[n] / 4 == accepted[by] -> covered[n] : 0))
+#if defined(ALWAYS) && !defined(REWRITING_ONE_COUNTED)
+#define ARE_COPIES(n, by) (!rewrites[n] && !rewrites[by])
+#else
+#define ARE_COPIES(n, by) true
+#endif
 
 #ifdef BEHIND_STILL_COUNTED
 #define IS_COUNTED(n, by) true
@@ -94,20 +143,15 @@ inline write(n) { d_step { IS_READY(n) && writes < WRITES; data[n] = data[n] | 1
 inline replicate(n, from) {
   d_step {
     FOLLOWS(n, from);
-    if
-    :: HAS_AOF(n) && (at[n] / 4 < table || data[n] & ~data[from]) -> /* a full copy */
-       rewrites[n] = true; reached[n] = 0;
-       if
-       :: mark[n] / 4 < table -> mark[n] = 0; marked[n] = 0
-       :: else
-       fi
-    :: else -> reached[n] = (rewrites[n] -> 0 : NO_LIMIT)
-    fi;
-    data[n] = data[from]; at[n] = at[from]; intact[n] = true;
-    acknowledged = acknowledged | (IS_COUNTED(n, from) -> data[n] : 0);
+    rewrites[n] = rewrites[n] || HAS_AOF(n) && (at[n] / 4 < table || data[n] & ~data[from]); /* a full copy */
+    data[n] = data[from]; at[n] = at[from]; checkpoint[n] = checkpoint[from]; covered[n] = covered[from];
+    intact[n] = true; append(n);
+    others = (IS_COUNTED(n, from) && ARE_COPIES(n, from) -> SAFE_AT(n, from) : 0);
+    bare = bare | (AOFS != 0 -> others & ~acknowledged & ~covered[n] : 0);
+    acknowledged = acknowledged | others;
 #ifdef BEHIND
     if
-    :: n == 2 && accepted[n] == 1 -> copied = data[n]; was_in_sync = true; told = 0
+    :: n == 2 && accepted[n] == 1 -> copied = SAFE_AT(n, from); was_in_sync = true; told = 0
     :: else
     fi
 #endif
@@ -117,58 +161,36 @@ inline replicate(n, from) {
 /* --- disks --- */
 
 /* An fsync, the end of a rewrite, or a snapshot. */
-inline flush(n) {
-  d_step {
-    faults < FAULTS && intact[n] && (file_at[n] != at[n] || rewrites[n]);
-    file[n] = data[n]; file_at[n] = at[n];
-    reached[n] = (rewrites[n] -> NO_LIMIT : reached[n]); rewrites[n] = false
-  }
-}
-
-#define APPENDS(n) (HAS_AOF(n) && intact[n] && !rewrites[n])
-inline note_reached(n) { d_step { faults < FAULTS && APPENDS(n) && IS_READY(n); reached[n] = at[n] } }
-
-/* A mark trails by more time than a leader that lives needs to flush, and to note where it is. */
-#define IS_BEFORE(m, position) (led[m] && APPENDS(m) && MIN(file_at[m], reached[m]) < position)
-inline note_mark(n) {
-  d_step {
-    faults < FAULTS && APPENDS(n) && mark[n] != file_at[n] && file_at[n] / 4 >= table &&
-        !IS_BEFORE(0, file_at[n]) && !IS_BEFORE(1, file_at[n]) && !IS_BEFORE(2, file_at[n]);
-    mark[n] = file_at[n]; marked[n] = file[n]
-  }
-}
-
-/* A replica outlives its link, so its AOF is known to end at the mark. */
-inline note_end(n) { d_step { faults < FAULTS && APPENDS(n) && !led[n] && mark[n] == at[n]; reached[n] = mark[n] } }
-#define ENDS_AT_MARK(n) (at[n] == 0 && !led[n] && mark[n] != 0 && reached[n] == mark[n])
+inline flush(n) { d_step { faults < FAULTS && intact[n]; to_file(n); rewrites[n] = false } }
 
 inline load(n) {
-  unflushed = unflushed | (led[n] && APPENDS(n) -> data[n] & ~file[n] : 0);
   leads[n] = false; intact[n] = false; rewrites[n] = false;
-  data[n] = file[n]; file_at[n] = (HAS_AOF(n) -> 0 : file_at[n]); at[n] = file_at[n]
+  data[n] = file[n]; file_at[n] = (HAS_AOF(n) -> 0 : file_at[n]); at[n] = file_at[n];
+  checkpoint[n] = file_checkpoint[n]; covered[n] = file_covered[n]
 }
 
 inline restart(n) { d_step { faults < FAULTS; faults++; load(n) } }
 inline restart_all() { d_step { faults < FAULTS; faults++; load(0); load(1); load(2) } }
 
-/* Azimuth stops in order. Its Redis may be killed before it saves a snapshot, but its AOF is flushed. */
+/* Azimuth stops in order, and its Redis may be killed before it saves. Without checkpoints, its AOF is flushed. */
 inline rest(n) {
-  d_step { faults < FAULTS && IS_READY(n) && (!APPENDS(n) || file[n] == data[n]); leads[n] = false; rested[n] = true }
-}
-
-/* An operator puts the AOF of the first day back, and deletes aof.mark. */
-inline put_back(n) {
   d_step {
-    faults < FAULTS && HAS_AOF(n) && !intact[n];
-    faults++; leads[n] = false; data[n] = 0; file[n] = 0; mark[n] = 0; marked[n] = 0; reached[n] = 0
+    faults < FAULTS && IS_READY(n) && (WAITS(n) || !APPENDS(n) || file[n] == data[n]);
+    leads[n] = false; rested[n] = !rewrites[n];
+#ifdef BEHIND
+    behind = (accepted[n] == 1 && behind == 0 && WAITS(n) -> checkpoint[n] : behind)
+#endif
   }
 }
 
-/* The first leader's whole disk is put back to an earlier time of its epoch. */
-inline put_back_all() {
+/* An operator puts the AOF of the first day back. */
+inline put_back(n) {
   d_step {
-    faults < FAULTS && !intact[0] && promised[0] == 1;
-    faults++; data[0] = 0; file[0] = 0; marked[0] = 0; mark[0] = POSITION(1, 0); reached[0] = mark[0]; rested[0] = false
+    faults < FAULTS && HAS_AOF(n) && !intact[n] && !was_put_back && (WAITS(n) || !rested[n]);
+#ifdef ALWAYS
+    was_put_back = true;
+#endif
+    faults++; file[n] = 0; file_checkpoint[n] = POSITION(1, 0); file_covered[n] = 0; load(n)
   }
 }
 
@@ -176,7 +198,7 @@ inline put_back_all() {
 
 #define FIRST_LEADS (leads[0] && accepted[0] == 1)
 inline stop_counting() { d_step { FIRST_LEADS && counted; counted = false } }
-inline record() { d_step { FIRST_LEADS && !counted && behind == 0; behind = at[0] } }
+inline record() { d_step { FIRST_LEADS && !counted && behind == 0; behind = (WAITS(0) -> checkpoint[0] : at[0]) } }
 inline send_renew() { d_step { FIRST_LEADS && promised[2] == 1; renew = behind } }
 
 /* By a Grant, which may come after the voter's Redis has restarted. */
@@ -207,28 +229,24 @@ inline fall_behind() {
 #else
 #define IS_WHOLE(n) intact[n]
 #endif
-#ifdef MARKS_IGNORED
+#ifdef CHECKPOINTS_IGNORED
 #define HOLDS(n) at[n]
 #else
-#define HOLDS(n) (at[n] != 0 -> at[n] : mark[n])
+#define HOLDS(n) (at[n] != 0 -> at[n] : checkpoint[n])
 #endif
-#define REACHED(n) (reached[n] != 0 && reached[n] < mark[n] -> NO_LIMIT : reached[n])
-#ifdef ANY_LEADER_AOF_WINS
-#define OUTRUNS(n) false
-#define HAS_APPENDED(n) (at[n] == 0)
-#else
-#define OUTRUNS(n) (!rested[leader] && \
-    (intact[n] || ENDS_AT_MARK(n) -> HOLDS(n) > HOLDS(leader) : at[n] == 0 && HOLDS(n) > REACHED(leader)))
-#define HAS_APPENDED(n) (at[n] == 0 && reached[n] != 0)
-#endif
+#define HAS_POSITION(n) (at[n] != 0 || checkpoint[n] >= checkpoints_from[n])
 
 /* uncertain_members() and has_all() */
 inline survey(voters) {
   last = 0; leader = NOBODY; most = 0; uncertain = 0; intact_ones = 0;
   EACH(i) { last = MAX(last, IN(i, voters) * accepted[i]); most = MAX(most, IN(i, voters) * HOLDS(i)) }
   EACH(i) { leader = (IN(i, voters) && led[i] && accepted[i] == last -> i : leader) }
-  appended = leader != NOBODY && HAS_APPENDED(leader);
-  most = (appended && rested[leader] -> POSITION(last + 1, 0) : most);
+  trusted = leader != NOBODY && at[leader] == 0; /* rested_without_checkpoints() */
+#ifndef ANY_LEADER_AOF_WINS
+  trusted = trusted && rested[leader] && checkpoints_from[leader] == NO_LIMIT;
+  EACH(i) { trusted = trusted && !(IN(i, voters) && (IS_WHOLE(i) || at[i] == 0 && HAS_POSITION(i) && HOLDS(i) > HOLDS(leader))) }
+#endif
+  most = (trusted -> POSITION(last + 1, 0) : most);
   EACH(i) {
     limit = (i == 2 && IN(2, voters) && told != 0 -> told : NO_LIMIT);
     limit = (i == 2 && IN(0, voters) && behind / 4 == last -> MIN(limit, behind) : limit);
@@ -237,9 +255,6 @@ inline survey(voters) {
     intact_ones = intact_ones + (IN(i, voters) && IS_WHOLE(i))
   }
   others = IN(0, uncertain) + IN(1, uncertain) + IN(2, uncertain);
-#ifndef RESTED_AOF_SPEAKS_FOR_ALL
-  others = (appended && rested[leader] -> 3 - intact_ones : others);
-#endif
   whole = leader != NOBODY && IS_WHOLE(leader) || intact_ones > 0 && others < COPIES
 }
 
@@ -252,26 +267,27 @@ inline rank_of(n) {
 
 /* fullest(), where any of equals may come first */
 inline is_fullest(voters, best) {
-  wins = appended && !whole; top_rank = 0;
-  EACH(i) {
-    wins = wins && (!IN(i, voters) || i == leader || !OUTRUNS(i));
-    rank_of(i); top_rank = MAX(top_rank, IN(i, voters) * rank)
-  }
+  top_rank = 0;
+  EACH(i) { rank_of(i); top_rank = MAX(top_rank, IN(i, voters) * rank) }
   rank_of(best);
-  wins = (wins -> best == leader : rank == top_rank)
+  wins = (trusted -> best == leader : rank == top_rank)
 }
 
 /* held_by_files(): a person decides */
 inline doubt_files(voters, best) {
-  runs = intact[best]; files = 0;
+  files = 0; gap = false;
   EACH(i) {
-    files = files + (IN(i, voters & uncertain) && i != best && at[i] == 0 && !ENDS_AT_MARK(i) &&
-                     (runs || HOLDS(i) <= (appended -> REACHED(leader) : 0)))
+    files = files + (IN(i, voters & uncertain) && i != best && at[i] == 0);
+#ifndef ANY_CHECKPOINT_TRUSTED
+    gap = gap || IN(i, voters & uncertain) && HOLDS(best) < MIN(checkpoints_from[i], POSITION(accepted[i] + 1, 0))
+#endif
   }
-  wins = wins && (whole || files < COPIES || HOLDS(best) == 0 || best == leader && (rested[best] || at[best] == 0))
+  trusted = trusted || leader != NOBODY && rested[leader] && (best == leader || HAS_POSITION(leader));
+  wins = wins && (whole || trusted || files == 0 || !gap)
 }
 
-#define KNOWN_AT(n) ((at[n] != 0 -> data[n] : data[n] & marked[n]) & ~(intact[n] || ENDS_AT_MARK(n) -> 0 : unflushed))
+/* All that it has, unless its file ends between a write and the checkpoint that the acknowledgement waited for. */
+#define KEPT_BY(n) (at[n] != 0 -> data[n] : data[n] & (covered[n] | bare))
 #define IS_EXCUSED(n, voters) (n == 2 && !IN(2, voters) && behind != 0 && !whole)
 inline elect(voters, best) {
   d_step {
@@ -280,7 +296,10 @@ inline elect(voters, best) {
     is_fullest(voters, best);
     doubt_files(voters, best);
     wins = wins && (whole || (uncertain & ~voters) == 0);
-    EACH(i) { assert(!wins || IS_EXCUSED(i, voters) || (acknowledged & KNOWN_AT(i) & ~data[best]) == 0) }
+    EACH(i) { assert(!wins || IS_EXCUSED(i, voters) || (acknowledged & KEPT_BY(i) & ~data[best]) == 0) }
+#ifdef ALWAYS
+    assert(!wins || (acknowledged & ~data[best]) == 0);
+#endif
     if
     :: wins && epoch < ELECTIONS -> /* nothing is asserted after the last one */
        acknowledged = acknowledged & data[best];
@@ -300,9 +319,12 @@ proctype member(byte n; byte p; byte q) {
   :: replicate(n, p)
   :: replicate(n, q)
   :: flush(n)
-  :: note_reached(n)
-  :: note_mark(n)
-  :: note_end(n)
+  :: write_checkpoint(n)
+#ifdef GAP
+  :: cease(n)
+  :: hear(n, p)
+  :: hear(n, q)
+#endif
   :: restart(n)
   :: rest(n)
   :: put_back(n)
@@ -316,9 +338,6 @@ init {
   atomic { led[0] = true; leads[0] = true; run member(0, 1, 2); run member(1, 0, 2); run member(2, 0, 1) }
   do
   :: restart_all()
-#ifdef OLD_DISK
-  :: put_back_all()
-#endif
 #ifdef BEHIND
   :: stop_counting()
   :: record()

@@ -102,7 +102,7 @@ class Checker {
     std::size_t electorate = 0;  // when it ran: an index into its leader's `electorates_`
     Time ran_at = 0;
     std::vector<std::size_t> disks;  // the voters that had synced it when it was acknowledged
-    std::size_t synced_copies = 0;  // that it needed; 0 unless all holders were among `disks`
+    std::size_t synced_copies = 0;   // that it needed; 0 unless all holders were among `disks`
     bool acked = false;
     bool safe = false;         // acknowledged with `quorum`, or shown by a `strong` read
     bool forgiven = false;     // nobody keeps it

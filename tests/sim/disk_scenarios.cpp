@@ -87,6 +87,13 @@ void append_only_and_strong_reads(Plan& plan, Random& random) {
   plan.has_strong_reads = true;
 }
 
+void append_only_and_a_distant_reader(Plan& plan, Random& random) {
+  append_only(plan, random);
+  make_last_a_reader(plan);
+  plan.machines.back().node.region = "us";
+  plan.weather.far_round_trip = random.between(ms(1), ms(600));
+}
+
 void always_synced(Plan& plan, Random& random) {
   append_only(plan, random);
   for (MachinePlan& machine : plan.machines) machine.redis.fsyncs_always = true;
@@ -340,6 +347,24 @@ void leaders_file_is_shorter(Stage& stage) {
   stage.faults.end_all(Faults::End::kProcesses, kUntilTheEnd);
   stage.world.server(cast->leader).set_disk(flushed.redis);
   all_return_unaided(stage);
+}
+
+// The reader leads until the voters have its data.
+void readers_file_is_longest(Stage& stage) {
+  World& world = stage.world;
+  if (!stage.cast()) return;
+  const std::size_t reader = world.size() - 1;
+  stage.pass(kFlushedAfter);
+  world.checker.count_readers();
+  std::vector<RedisDisk> flushed(reader);
+  for (std::size_t voter = 0; voter < reader; ++voter) flushed[voter] = world.server(voter).disk();
+  stage.pass(seconds_of(1));
+  stage.faults.end_all(Faults::End::kProcesses, kUntilTheEnd);
+  for (std::size_t voter = 0; voter < reader; ++voter) world.server(voter).set_disk(flushed[voter]);
+  all_return_unaided(stage);
+  const auto voter_leads = [&] { return world.leader().value_or(reader) != reader; };
+  if (!stage.wait_for(seconds_of(30), voter_leads) && stage.going())
+    world.fail(reader, "liveness", "does not hand over to a voter");
 }
 
 // Its AOF is rewritten while there is no key, and is lost just after the next writes.

@@ -9,6 +9,7 @@ void append_only(Plan& plan, Random& random);
 void append_only_and_slow_copies(Plan& plan, Random& random);
 void append_only_and_a_witness(Plan& plan, Random& random);
 void append_only_and_strong_reads(Plan& plan, Random& random);
+void append_only_and_a_distant_reader(Plan& plan, Random& random);
 void always_synced(Plan& plan, Random& random);
 void first_has_snapshots(Plan& plan, Random& random);
 void snapshots_without_a_fence(Plan& plan, Random& random);
@@ -34,6 +35,7 @@ void lease_is_lowered(Stage& stage);
 
 // Checkpoints.
 void leaders_file_is_shorter(Stage& stage);
+void readers_file_is_longest(Stage& stage);
 void emptied_leader_loses_its_file(Stage& stage);
 void checkpoint_is_late(Stage& stage);
 void power_cut_in_a_rolling_restart(Stage& stage);

@@ -143,9 +143,7 @@ std::size_t FakeRedis::replicas_with(std::uint64_t offset) const {
       replicas_, [=](const auto& each) { return each.second.online && each.second.acked >= offset; }));
 }
 
-void FakeRedis::ask_for_acks() {
-  propagate({"REPLCONF", "GETACK", "*"});
-}
+void FakeRedis::ask_for_acks() { propagate({"REPLCONF", "GETACK", "*"}); }
 
 void FakeRedis::count_good_replicas() {
   const long lag = number("min-replicas-max-lag");

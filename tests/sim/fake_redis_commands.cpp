@@ -45,7 +45,7 @@ std::optional<RedisReply> FakeRedis::execute(const std::vector<std::string>& com
     const char* const count = data_.checkpoint_function.empty() ? "0" : "1";
     RedisReply stats;
     stats.kind = RedisReply::Kind::kList;
-    stats.elements = {"running_script",  "",  "engines",         "LUA",
+    stats.elements = {"running_script",  "",    "engines",         "LUA",
                       "libraries_count", count, "functions_count", count};
     return stats;
   }

@@ -91,8 +91,7 @@ bool may_need_force(const World& world) {
   const Electorate electorate = newest_electorate(world);
   if (world.checker.majority_forgot() || waits_for_a_lost_disk(world)) return true;
   return too_few_are_fit(world, electorate) &&
-         (one_without_a_vote_has_data(world, electorate) ||
-          files_are_in_doubt(world, electorate));
+         (one_without_a_vote_has_data(world, electorate) || files_are_in_doubt(world, electorate));
 }
 
 std::optional<std::size_t> advised_member(const World& world) {

@@ -212,7 +212,8 @@ std::string describe(const Plan& plan) {
     if (!machine.node.member) continue;
     text += persistence == Persistence::kNone  ? " none"
             : persistence == Persistence::kRdb ? " rdb"
-                                            : machine.redis.fsyncs_always ? " always" : " aof";
+            : machine.redis.fsyncs_always      ? " always"
+                                               : " aof";
   }
   text += ", delay " + std::to_string(plan.weather.delay) + "+" +
           std::to_string(plan.weather.jitter) + " us, loss " +

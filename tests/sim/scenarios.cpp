@@ -478,6 +478,7 @@ std::vector<Scenario> fault_scenarios() {
       {"removed_one_gets_other_data", 4, snapshots_without_a_fence, removed_one_gets_other_data},
       {"lease_is_lowered", 3, long_leases, lease_is_lowered},
       {"leaders_file_is_shorter", 3, append_only, leaders_file_is_shorter},
+      {"readers_file_is_longest", 4, append_only_and_a_distant_reader, readers_file_is_longest},
       {"emptied_leader_loses_its_file", 3, append_only, emptied_leader_loses_its_file},
       {"checkpoint_is_late", 3, always_synced, checkpoint_is_late},
       {"power_cut_in_a_rolling_restart", 3, always_synced, power_cut_in_a_rolling_restart},

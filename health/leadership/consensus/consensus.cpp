@@ -182,6 +182,13 @@ void Consensus::on_followed(Instant now, std::uint64_t epoch) {
 void Consensus::on_rest(Instant now) {
   const bool whole =
       ready_redis() && redis.run_id == state.intact_run_id && !redis.spared && !redis.aof_pending;
+  // No later write rests on any voter, so a file with this checkpoint need wait for none of them.
+  if (lead && !in_split() && redis.last_checkpoint.epoch == lead->epoch) {
+    for (const std::string& voter : other_voters()) {
+      if (counted_to(voter) == Position{})
+        state.members.behind.push_back({voter, redis.last_checkpoint});
+    }
+  }
   end_lead(now, "the node leaves");
   if (whole && is_self(state.leader)) state.rested = state.accepted;
 }

@@ -210,9 +210,10 @@ class Consensus : private ConsensusState {
     Instant begun{};          // the start of the first round
     Instant last_promised{};  // when one more voter has last promised
     Instant preferred_saves_until = kLongAgo;
-    // An operator may name a member that does not vote.
-    bool asks(std::string_view node) const { return electorate.has(node) || node == forced; }
-    bool forces_non_voter() const { return !forced.empty() && !electorate.has(forced); }
+    // A member that is asked even if it does not vote: an operator's, or Choice::invited.
+    std::string named = forced;
+    bool asks(std::string_view node) const { return electorate.has(node) || node == named; }
+    bool names_non_voter() const { return !named.empty() && !electorate.has(named); }
     // Whether `node` is a voter that is able to vote. A promise to a rival does not rule it out.
     bool has_vote(std::string_view node) const {
       const auto refuser = refusers.find(node);

@@ -116,6 +116,7 @@ struct ConsensusState {
     Instant refused_since = kNever;
     std::optional<Electorate> before;  // the voters before this leader last changed them
     Why forced_while;  // why the cluster had no primary. Only a forced election sets this.
+    bool invited = false;  // it has won without a vote, only because it held most
   };
 
   // A proposed change of the electorate (the list of voters) that has not been saved yet.

@@ -132,7 +132,7 @@ void Consensus::start_ballot(Instant now, const BallotPlan& plan) {
 
 std::vector<std::string> Consensus::others_asked() const {
   std::vector<std::string> others = ballot_->electorate.voters;
-  if (ballot_->forces_non_voter()) others.push_back(ballot_->forced);
+  if (ballot_->names_non_voter()) others.push_back(ballot_->named);
   std::erase(others, settings.node);
   return others;
 }
@@ -226,6 +226,11 @@ void Consensus::ballot_progress(Instant now) {
   });
   if (now >= awaits_since_ + (rested ? times.patience : kAwaitNonVoters)) unheard.clear();
   const Choice choice = choose_winner(std::move(unheard));
+  // The invited member may be far away, so it gets a round of its own.
+  if (!choice.invited.empty() && ballot_->named.empty()) {
+    ballot_->named = choice.invited;
+    return next_round(now);
+  }
   // Wait for the non-voters' reports if the winner may lack a `quorum` write (is not `whole`).
   const bool waits = !choice.whole && any_unheard;
   if (!choice.winner.empty()) {
@@ -240,7 +245,7 @@ void Consensus::ballot_progress(Instant now) {
   if (last_saving_ > ballot_->since)
     return now >= ballot_->since + times.ballot ? next_round(now) : send_prepares(now);
   const bool complete =
-      ballot_->promises.size() == electorate.voters.size() + ballot_->forces_non_voter();
+      ballot_->promises.size() == electorate.voters.size() + ballot_->names_non_voter();
   const bool more = waits || std::ranges::any_of(ballot_->promises, [&](auto& one) {
                       return may_show_more(one.second);
                     });
@@ -416,6 +421,7 @@ void Consensus::take_over(Instant now, const Elected& elected) {
   }
   start_leading(now, elected.epoch, redis.run_id, elected.by_hand);
   lead->forced_while = std::move(awaited);
+  lead->invited = !elected.forced && !state.electorate.has(settings.node);
 }
 
 void Consensus::fail_ballot(Instant now, Why reason) {
