@@ -103,7 +103,7 @@ bool has_no_key(const Holding& other) { return other.position == Position{} && !
 // What a Redis that answers is known to hold, at least.
 Position holds(const Promise& promise) {
   if (promise.known) return promise.position;
-  return promise.empty || defective(Defect::kCheckpointsIgnored) ? Position{} : promise.checkpoint;
+  return promise.empty ? Position{} : promise.checkpoint;
 }
 
 Position holds(const Holding& other) { return std::max(other.position, other.at_least); }
@@ -227,6 +227,7 @@ bool has_all(const Question& q, const Names& uncertain) {
 auto rank(const Question& q, const std::string& voter, bool whole) {
   const Promise& promise = promise_of(q, voter);
   Position at = holds(promise);
+  if (defective(Defect::kCheckpointsIgnored) && !promise.known) at = {};
   if (defective(Defect::kLineagesCompared)) at.epoch = 0;
   if (defective(Defect::kHandOverWithoutTarget) && voter == q.preferred) at.epoch = UINT64_MAX;
   if (defective(Defect::kRestedSnapshotWins) && promise.rested && promise.known) at = kNoLimit;
@@ -297,7 +298,7 @@ Names others_with_more(const Question& q, const std::string& best) {
 // The member that an operator is advised to elect by force: `best`, the top-ranked voter, unless a
 // member without a vote is known to hold more.
 std::string advised(const Question& q, const std::string& best) {
-  const Names more = others_with_more(q, best);
+  const Names more = others_with_more(q, best.empty() ? fullest(q, false) : best);
   return more.empty() ? best : more.back();
 }
 

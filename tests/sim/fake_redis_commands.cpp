@@ -127,6 +127,7 @@ std::string FakeRedis::info(const std::string& section) const {
             "\r\nasync_loading:0\r\nrdb_bgsave_in_progress:0\r\naof_enabled:" +
             (appends ? "1\r\n" + host_.aof_info() : "0\r\n");
   }
+  if (all || section == "stats") text += "# Stats\r\nunexpected_error_replies:0\r\n";
   if (all || section == "replication") text += info_replication();
   if (all || section == "keyspace") {
     text += "# Keyspace\r\n";

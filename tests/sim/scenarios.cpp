@@ -335,10 +335,11 @@ void power_cut(Stage& stage) {
   }
 }
 
-// The last quorum writes are on two append-only files alone, which do not say how far they reach.
+// The last quorum writes are on two append-only files alone, and no checkpoint covers them.
 // The intact member lacks them and the newcomer has no vote yet, so an operator has to choose.
 void two_of_three_restart(Stage& stage) {
   World& world = stage.world;
+  world.refuse_checkpoints(RefusedCheckpoints::kAll);
   const auto cast = stage.cast();
   if (!cast) return;
   stage.pass(seconds_of(2));
