@@ -323,8 +323,10 @@ bool is_covered_from(const Question& q, Position position, const Names& uncertai
 
 // I3: a file may hold a `quorum` write that `best` lacks, and no checkpoint tells.
 Why held_by_files(const Question& q, const std::string& best, const Names& uncertain) {
-  const std::string rested = rested_leader(q);
-  if (best == rested || (!rested.empty() && has_position(promise_of(q, rested)))) return {};
+  if (const std::string rested = rested_leader(q); !rested.empty()) {
+    const Promise& its = promise_of(q, rested);
+    if (has_position(its) || (best == rested && its.checkpoints_from == kNoLimit)) return {};
+  }
   const bool covered = is_covered_from(q, holds(promise_of(q, best)), uncertain);
   Names files = voters_where(q, is_unplaced);
   std::erase_if(files, [&](const std::string& voter) {

@@ -106,8 +106,9 @@ TEST_CASE("I3: checkpoints do not decide if later writes may have gone without o
   leader.checkpoints_from = GENERATE(Position{5, 501}, Position{kNoLimit});
   CHECK(choose_among(promises).winner.empty());
   CHECK_THAT(choose_among(promises).why.force_advice, Catch::Contains("FORCE b2"));
-  leader.checkpoint = {5, 499};
   leader.rested = GENERATE(false, true);
+  if (leader.checkpoints_from != kNoLimit) CHECK(choose_among(promises).winner.empty());
+  leader.checkpoint = {5, 499};
   CHECK_THAT(choose_among(promises).why.force_advice, Catch::Contains("FORCE a1"));
 }
 

@@ -282,7 +282,8 @@ inline doubt_files(voters, best) {
     gap = gap || IN(i, voters & uncertain) && HOLDS(best) < MIN(checkpoints_from[i], POSITION(accepted[i] + 1, 0))
 #endif
   }
-  trusted = trusted || leader != NOBODY && rested[leader] && (best == leader || HAS_POSITION(leader));
+  trusted = trusted || leader != NOBODY && rested[leader] &&
+                       (HAS_POSITION(leader) || best == leader && checkpoints_from[leader] == NO_LIMIT);
   wins = wins && (whole || trusted || files == 0 || !gap)
 }
 
