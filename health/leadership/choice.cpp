@@ -328,7 +328,11 @@ Why held_by_files(const Question& q, const std::string& best, const Names& uncer
     if (has_position(its) || (best == rested && its.checkpoints_from == kNoLimit)) return {};
   }
   const bool covered = is_covered_from(q, holds(promise_of(q, best)), uncertain);
-  Names files = voters_where(q, is_unplaced);
+  // Data from before the cluster has no position either. Its Redis has kept running, or no leader
+  // has ever been ready.
+  if (q.forks.empty() && holds(promise_of(q, best)) == Position{}) return {};
+  Names files =
+      voters_where(q, [](const Promise* each) { return is_unplaced(each) && each->restarted; });
   std::erase_if(files, [&](const std::string& voter) {
     return voter == best || std::ranges::count(uncertain, voter) == 0 ||
            (covered && promise_of(q, voter).checkpoint != Position{});

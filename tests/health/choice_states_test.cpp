@@ -26,8 +26,7 @@ struct Shown {
 
   bool answers() const { return kind > Kind::kRedisDown; }
   friend bool operator<(const Shown& a, const Shown& b) {
-    return std::tie(a.kind, a.known, a.counted_to) <
-           std::tie(b.kind, b.known, b.counted_to);
+    return std::tie(a.kind, a.known, a.counted_to) < std::tie(b.kind, b.known, b.counted_to);
   }
 };
 

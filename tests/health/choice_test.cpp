@@ -182,7 +182,7 @@ TEST_CASE(
             .winner.empty());
   // Or what as many as a quorum takes have kept on their disks, nobody knows how much.
   Promise unplaced = dead();
-  unplaced.alive = true;
+  unplaced.alive = unplaced.restarted = true;
   const Choice disks = choose_among({{"a1", unplaced}, {"b2", whole({5, 310})}, {"c3", unplaced}});
   CHECK(disks.winner.empty());
   CHECK_THAT(disks.why.text(), Catch::Contains("a1 and c3 have restarted with data of unknown age"));
@@ -194,7 +194,8 @@ TEST_CASE(
   Promise copying = whole({5, 300});
   copying.intact = false;
   CHECK(choose_among({{"a1", copying}, {"b2", copying}, {"c3", leader}}).winner == "c3");
-  CHECK(choose_among({{"a1", unplaced}, {"b2", whole({5, 310})}, {"c3", empty_one()}}).winner.empty());
+  CHECK(choose_among({{"a1", unplaced}, {"b2", whole({5, 310})}, {"c3", empty_one()}})
+            .winner.empty());
   // A majority that is whole need not wait for it.
   CHECK(choose_among({{"a1", dead()}, {"b2", whole({5, 310})}, {"c3", whole({3, 400})}}).winner ==
         "b2");
@@ -261,6 +262,7 @@ TEST_CASE("without any lineage the one Redis that holds data wins, if all are se
   CHECK(choose_among({{"a1", dead()}, {"b2", full}, {"c3", empty_one()}}).winner.empty());
   // Of two that come to a first election nobody knows whose data they are.
   const Promises two{{"a1", full}, {"b2", full}, {"c3", empty_one()}};
+  CHECK(choose_among(two).winner == "a1");  // after that election, both are known to be copies
   const Choice first = choose({kThree, two, {}, {}, {}, true});
   CHECK(first.winner.empty());
   CHECK(first.without_absent.empty());
@@ -510,6 +512,7 @@ TEST_CASE("whoever is advised to elect by force is told what that may cost") {
   refusing.trouble = "Redis refuses CONFIG";
   Promise unknown = empty_one();
   unknown.empty = false;
+  unknown.restarted = true;
   const std::vector<Promises> advised{
       {{"a1", restarted({5, 300})}, {"b2", restarted({5, 310})}},
       {{"a1", restarted({5, 300})}, {"b2", restarted({5, 310})}, {"c3", dead()}},

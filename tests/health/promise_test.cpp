@@ -68,7 +68,8 @@ TEST_CASE_METHOD(Voter, "I5: the later checkpoint counts, whatever the fork tabl
 }
 
 TEST_CASE_METHOD(Voter, "I5: a checkpoint of other data does not count") {
-  Checkpoint& found = redis.checkpoints.emplace_back(Checkpoint{disk.founding, {5, 400}, "r5", 400});
+  Checkpoint& found =
+      redis.checkpoints.emplace_back(Checkpoint{disk.founding, {5, 400}, "r5", 400});
   SECTION("of another cluster") { ++found.founding; }
   SECTION("of an epoch that this node has never followed") { found.position.epoch = 6; }
   SECTION("of a backup whose restore has broken off") { disk.restoring = true; }

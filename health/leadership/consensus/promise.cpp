@@ -297,7 +297,7 @@ Promise Consensus::stated(bool shown) const {
   if (at) promise.position = base_of(history(), *at);
   if (at && *at != promise.position) promise.apart = 1 + at->offset - promise.position.offset;
   promise.intact = shown && intact();
-  promise.restarted = shown && restarted();
+  promise.restarted = (shown || !at) && restarted();
   promise.diverged_at = diverged_at_;
   promise.priority_zero = redis.priority_zero;
   promise.counted_to = news.counted_to;
