@@ -71,6 +71,8 @@ void promise_fields(auto& codec, auto& m) {
   if (codec.more()) codec(m.restarted);
   if (codec.more()) codec(m.hidden_from_older, m.checkpoint);
   if constexpr (kDecodes<decltype(codec)>) {
+    // Release 0.4.0 sends an estimate here, which cannot be compared with a checkpoint.
+    if (alive && std::exchange(m.hidden_from_older, false)) m.checkpoint = {};
     m.alive = alive || m.hidden_from_older;
     m.trouble = trouble == kNewer ? "" : trouble;
   }
