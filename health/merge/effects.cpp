@@ -11,6 +11,7 @@
 #include "conf/letters.h"
 #include "health/base/numbers.h"
 #include "health/merge/stream_entry.h"
+#include "session/checkpoint.h"
 
 namespace azimuth::merge {
 namespace {
@@ -254,6 +255,7 @@ class Reading {
 }  // namespace
 
 std::optional<std::vector<Effect>> effects_of(const Words& words, int db) {
+  if (is_about_checkpoint(words)) return std::vector<Effect>();
   std::string name = lower_case(words[0]);
   const Row* const row = row_for(name);
   if (row == nullptr || row->form == Form::kRewritten || row->form == Form::kUnseen ||

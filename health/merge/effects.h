@@ -68,7 +68,7 @@ struct Effect {
 };
 
 // The effects of `words`, which must not be empty, while `db` is selected. Nothing if the table
-// lacks the command, or it is too short.
+// lacks the command, or it is too short. A checkpoint has no effects.
 std::optional<std::vector<Effect>> effects_of(const Words& words, int db);
 
 // Whether the table has a row for the command, or knows that servers replicate it as another one.

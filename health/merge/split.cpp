@@ -2,23 +2,42 @@
 
 #include "conf/limits.h"
 #include "conf/split_epoch.h"
+#include "health/merge/aof_end.h"
 #include "health/merge/command.h"
 
 namespace azimuth::merge {
 namespace {
 
-// A primary pings through its stream, and every write is longer than that.
-constexpr std::uint64_t kPingBytes = 14;
+// The offset `end` of the lineage `replid`, less the checkpoint with which the data ends there. A
+// snapshot has no backlog that would show this.
+std::uint64_t before_checkpoint(const LocalRedis& redis, const std::string& replid,
+                                std::uint64_t end) {
+  for (const Checkpoint& each : redis.checkpoints) {
+    const std::string text = to_text(each);
+    const auto fills = [&](const Command& stores, int database) {
+      const std::uint64_t rest = end - each.offset - encode(stores).size();
+      const std::uint64_t select = encode({"SELECT", std::to_string(database)}).size();
+      return rest == 0 || rest == kPingBytes || rest == select || rest == select + kPingBytes;
+    };
+    if (each.replid == replid && (fills(load_checkpoint_library(text), 0) ||
+                                  fills(set_checkpoint_key(text), kCheckpointDatabaseMax))) {
+      return each.offset;
+    }
+  }
+  return end;
+}
 
-// The latest checkpoint in the data of `redis` that is of `history`.
-Checkpoint checkpoint_in(const std::vector<Fork>& history, const LocalRedis& redis) {
-  const auto place = [&](const Checkpoint& at) {
-    return Position{epoch_of(history, at.replid), at.offset};
-  };
-  Checkpoint latest;
-  for (const Checkpoint& each : redis.checkpoints)
-    if (place(each).epoch != 0 && place(each) > place(latest)) latest = each;
-  return latest;
+// Whether the data, which ends at `end` of `replid`, has more than a ping and a checkpoint beyond
+// `fork`.
+bool writes_beyond(std::uint64_t fork, const LocalRedis& redis, const std::string& replid,
+                   std::uint64_t end) {
+  const auto is_at_fork = [&](std::uint64_t at) { return at >= fork && at - fork <= kPingBytes; };
+  return end > fork && !is_at_fork(end) && !is_at_fork(before_checkpoint(redis, replid, end));
+}
+
+Position place_in(const std::vector<Fork>& history, const std::string& replid,
+                  std::uint64_t offset) {
+  return position_of(history, replid, offset, {}, -1).value_or(Position{});
 }
 
 // Which lineage the data of `redis` is of, where it ends, and what shows that.
@@ -40,8 +59,8 @@ std::optional<Split> place_data(const std::vector<Fork>& forks, const LocalRedis
     if (reach_of(forks, redis.replid2) >= end) return std::nullopt;
     return ends_at(0, Evidence::kNone);
   }
-  const Checkpoint mark = checkpoint_in(reign.forks, redis);
-  return ends_at(mark.replid == led.replid ? mark.offset : 0, Evidence::kLog);
+  const Checkpoint last = checkpoint_in(reign.forks, redis);
+  return ends_at(last.replid == led.replid ? last.offset : 0, Evidence::kLog);
 }
 
 // Finds where the loser's history leaves `forks`, and where the part begins that this node keeps.
@@ -70,6 +89,39 @@ bool place_fork(Split& split, const std::vector<Fork>& forks, const Reign& reign
     split.begin = split.fork = own->begin;
   }
   return is_split_epoch(split.epoch);
+}
+
+// A member's data, as seen from the fork table that it knew before.
+struct OldData {
+  const std::vector<Fork>& history;
+  const LocalRedis& redis;
+  const Split& held;  // ends at `begin` of `replid`
+  bool has_position;  // false: `held` is only its checkpoint
+  bool led;
+};
+
+// Whether the Redis that began a new table may lack some of `data`.
+bool exceeds(const OldData& data, const Origin& origin, const GroupState& state) {
+  const auto& [history, redis, held, has_position, led] = data;
+  const Checkpoint last = checkpoint_in(history, redis);
+  const Position from = state.members.checkpoints_from;
+  const Position checkpoint = place_in(history, last.replid, last.offset);
+  // Unless a checkpoint is stale, the data ends before the next one.
+  const bool is_fresh = !last.replid.empty() && last.position >= from;
+  if (!has_position) {
+    if (led)
+      return !is_fresh || origin.replid != history.back().replid || checkpoint >= origin.known;
+    if (is_fresh || !redis.needs_checkpoints) return checkpoint > origin.known;
+    const Position at_most = std::min(from, {history.back().epoch, UINT64_MAX});
+    return checkpoint > origin.known || at_most > origin.at_best();
+  }
+  if (led && epoch_of(history, origin.replid) == 0) return true;
+  if (held.replid != origin.replid)
+    return place_in(history, held.replid, held.begin - std::min(held.begin, kPingBytes)) >
+           origin.known;
+  // The offset of a replica's snapshot counts all pings since its checkpoint.
+  if (!led && is_fresh && redis.run_id != state.intact_run_id) return checkpoint > origin.known;
+  return writes_beyond(origin.known.offset, redis, held.replid, held.begin);
 }
 
 std::string text_of(const std::vector<Fork>& forks, const auto&... fields) {
@@ -103,14 +155,27 @@ std::optional<std::uint64_t> reach_of(const std::vector<Fork>& forks, const std:
   return reach;
 }
 
+Checkpoint checkpoint_in(const std::vector<Fork>& history, const LocalRedis& redis) {
+  const auto place = [&](const Checkpoint& at) {
+    return Position{epoch_of(history, at.replid), at.offset};
+  };
+  Checkpoint latest;
+  for (const Checkpoint& each : redis.checkpoints)
+    if (place(each).epoch != 0 && place(each) > place(latest)) latest = each;
+  return latest;
+}
+
 std::optional<Split> find_split(const std::vector<Fork>& forks, const LocalRedis& redis,
                                 const Reign& reign) {
   std::optional<Split> split = redis.master ? place_data(forks, redis, reign) : std::nullopt;
   if (!split || !place_fork(*split, forks, reign)) return std::nullopt;
   split->saved = reign.saved_before;
   split->begin = std::max(split->begin, reign.saved_before);
-  const std::uint64_t pings = split->evidence == Evidence::kProcess ? 0 : kPingBytes;
-  if (split->end > split->begin && split->end - split->begin > pings) return split;
+  if (split->evidence == Evidence::kProcess
+          ? split->end > split->begin
+          : writes_beyond(split->begin, redis, split->replid, split->end)) {
+    return split;
+  }
   // It has written nothing itself, but what it inherited has yet to be filed.
   const bool is_unsaved = split->end == split->begin && split->end > reign.saved_before;
   if (is_unsaved && split->inherits() && split->evidence == Evidence::kProcess) return split;
@@ -121,7 +186,7 @@ std::optional<Split> find_split(const std::vector<Fork>& forks, const LocalRedis
 }
 
 std::optional<Split> find_unshared(const std::vector<Fork>& forks, const LocalRedis& redis,
-                                   bool /*intact*/, const Reign& reign, const Past& past) {
+                                   const GroupState& state, const Reign& reign, const Past& past) {
   if (std::optional<Split> tail = find_split(forks, redis, reign)) return tail;
   if (!redis.master && reign.saved > reign.saved_before) return std::nullopt;
   const std::vector<Fork>& history = reign.forks.empty() ? past.history : reign.forks;
@@ -139,25 +204,31 @@ std::optional<Split> find_unshared(const std::vector<Fork>& forks, const LocalRe
     if (!redis.master) held.end = held.begin;
   } else if (!has_position) {
     // Redis 6 loads no position from any file. A replica holds what its primary had.
+    const bool is_foreign =
+        !redis.checkpoints.empty() &&
+        std::ranges::count(redis.checkpoints, state.founding, &Checkpoint::founding) == 0;
     const bool is_own = (redis.needs_checkpoints || redis.release.major == 6) && !history.empty();
-    if (!is_own || redis.second_offset > 0 || redis.empty)
+    if (!is_own || is_foreign || redis.second_offset > 0 || redis.empty)
       return redis.master ? unplaced : std::nullopt;
-    const Checkpoint mark = checkpoint_in(history, redis);
-    held = {.replid = mark.replid, .begin = mark.offset, .end = mark.offset};
+    const Checkpoint last = checkpoint_in(history, redis);
+    held = {.replid = last.replid, .begin = last.offset, .end = last.offset};
   }
 
-  const std::uint64_t written = held.begin - std::min(held.begin, kPingBytes);
-  const Position at = position_of(history, held.replid, written, {}, -1).value_or(Position{});
   const bool led = redis.master && !reign.forks.empty();
   held.fork = held.begin;
   if (Split shared = held; is_known(held.replid) && place_fork(shared, forks, {history})) {
     const std::uint64_t fork = std::max(shared.fork, reign.saved_before);
-    if (written > fork) held.fork = fork;
+    if (writes_beyond(fork, redis, held.replid, held.begin)) held.fork = fork;
   } else if (const Origin& origin = past.origin; !origin.follows(history)) {
     if (led) return unplaced;  // it may have writes that it never passed on
-  } else if (origin.known != Origin::kRestored) {
-    if (led && (!has_position || !is_known(origin.replid))) return unplaced;
-    if (at > origin.known) return unplaced;
+  } else if (origin.known != Origin::kRestored &&
+             exceeds({history, redis, held, has_position, led}, origin, state)) {
+    if (unplaced && has_position && held.replid == origin.replid) {
+      unplaced->shared_replid = held.replid;
+      unplaced->fork = origin.known.offset;
+      unplaced->shared_end = held.end;
+    }
+    return unplaced;
   }
   held.evidence = Evidence::kCopied;
   return held.fork < held.end ? std::optional(held) : std::nullopt;
@@ -166,15 +237,13 @@ std::optional<Split> find_unshared(const std::vector<Fork>& forks, const LocalRe
 Origin origin_of(std::uint64_t epoch, const std::vector<Fork>& history, const LocalRedis& redis,
                  const GroupState& state) {
   if (state.restoring) return {epoch, {}, Origin::kRestored};
-  // After an orderly stop the file has all of its epoch, though the mark trails.
-  const bool has_file = redis.needs_checkpoints && state.members.checkpoints_from == kNoLimit;
-  if (has_file && !history.empty() && history.back().epoch == state.rested) {
-    const Position all{state.rested, UINT64_MAX};
-    return {epoch, history.back().replid, all};
-  }
-  const Checkpoint mark = checkpoint_in(history, redis);
-  return {epoch, mark.replid,
-          position_of(history, mark.replid, mark.offset, {}, -1).value_or(Position{})};
+  // Without checkpoints, only an orderly stop shows how much the file holds: all of its epoch.
+  const bool has_file = redis.needs_checkpoints && (!redis.empty || redis.has_appended);
+  const bool rested = has_file && !history.empty() && history.back().epoch == state.rested;
+  if (rested && state.members.checkpoints_from == kNoLimit)
+    return {epoch, history.back().replid, {state.rested, UINT64_MAX}, true};
+  const Checkpoint last = checkpoint_in(history, redis);
+  return {epoch, last.replid, place_in(history, last.replid, last.offset), rested};
 }
 
 std::optional<std::uint64_t> fork_in(const std::vector<Fork>& forks, const Split& split) {
@@ -203,19 +272,24 @@ std::optional<Reign> reign_from(std::string_view text) {
   return ok ? std::optional(reign) : std::nullopt;
 }
 
-// The first word tells it from the messages of news.h.
+// The first word tells it from the messages of news.h. Release 0.4.0 expects two
+// sizes of the AOF behind `ended`. With sizes, that offset is not the stream's end.
 std::string to_text(const Past& past) {
-  const auto& [history, origin] = past;
+  const auto& [history, origin, ended] = past;
   return text_of(history, std::string("past"), origin.epoch, origin.replid, origin.known,
-                 origin.known, std::string(), 0, 0, 0);
+                 origin.at_best(), ended.replid, ended.offset, 0, 0);
 }
 
 std::optional<Past> past_from(std::string_view text) {
   Past past;
-  auto& [history, origin] = past;
-  std::string title, unused;
-  const bool ok = read_text(text, history, title, origin.epoch, origin.replid, origin.known, unused,
-                            unused, unused, unused, unused, unused);
+  auto& [history, origin, ended] = past;
+  std::string title;
+  Position second;
+  std::uint64_t aof_bytes = 0, base_bytes = 0;
+  const bool ok = read_text(text, history, title, origin.epoch, origin.replid, origin.known, second,
+                            ended.replid, ended.offset, aof_bytes, base_bytes);
+  origin.rested = second.offset == UINT64_MAX;
+  if (aof_bytes != 0) ended = {};
   return ok && title == "past" ? std::optional(past) : std::nullopt;
 }
 

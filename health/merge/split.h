@@ -37,17 +37,26 @@ struct Origin {
   static constexpr Position kRestored{UINT64_MAX, 0};  // a backup replaces all
   std::uint64_t epoch = 0;                             // the first of the new table
   std::string replid;                                  // the lineage of `known`
-  Position known;                                      // its checkpoint
+  Position known;                                      // its checkpoint, or all of an epoch
+  bool rested = false;                                 // it led that epoch, and stopped in order
 
+  // For comparison with a file that has no checkpoint to show.
+  Position at_best() const { return rested ? Position{known.epoch, UINT64_MAX} : known; }
   bool follows(const std::vector<Fork>& old) const {
     return !old.empty() && epoch > old.back().epoch;
   }
+};
+
+struct StreamEnd {
+  std::string replid;
+  std::uint64_t offset = 0;
 };
 
 // What this node remembers beside its reign.
 struct Past {
   std::vector<Fork> history;  // the table that its Redis last followed or led in
   Origin origin;              // the latest that it has heard of
+  StreamEnd ended = {};       // of the lineage that it led, if the node stopped behind the fence
 };
 
 // For a file or a datagram. Nothing if the text is damaged.
@@ -97,7 +106,7 @@ enum class Evidence : std::uint8_t {
   kNone,      // ... from a file that may be older, or another group's
   // These are never merged.
   kCopied,    // it has copied from `fork` to `begin`, and may itself have written up to `end`
-  kUnplaced,  // its data has no place in the history
+  kUnplaced,  // its data has no place in the history, or only up to `fork` of `shared_replid`
 };
 
 struct Split {
@@ -124,6 +133,9 @@ struct Split {
 // nothing for one that it does not know.
 std::optional<std::uint64_t> reach_of(const std::vector<Fork>& forks, const std::string& replid);
 
+// The latest checkpoint in the data of `redis` that is of `history`; {} if there is none.
+Checkpoint checkpoint_in(const std::vector<Fork>& history, const LocalRedis& redis);
+
 // `forks`: the history of the primary that `redis` is about to follow. `redis` must be fenced.
 std::optional<Split> find_split(const std::vector<Fork>& forks, const LocalRedis& redis,
                                 const Reign& reign);
@@ -131,7 +143,7 @@ std::optional<Split> find_split(const std::vector<Fork>& forks, const LocalRedis
 // hold beyond `forks`. Nothing if it is merely stale. For a replica the result tells only that it
 // holds something; ask again once it has been promoted.
 std::optional<Split> find_unshared(const std::vector<Fork>& forks, const LocalRedis& redis,
-                                   bool intact, const Reign& reign, const Past& past);
+                                   const GroupState& state, const Reign& reign, const Past& past);
 // What `redis`, which has no position, brings from `history` if it leads `epoch`.
 Origin origin_of(std::uint64_t epoch, const std::vector<Fork>& history, const LocalRedis& redis,
                  const GroupState& state);

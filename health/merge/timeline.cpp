@@ -4,6 +4,7 @@
 #include <iterator>
 
 #include "conf/letters.h"
+#include "session/checkpoint.h"
 
 // A mark's value is "OFFSET MS", and then the same pair for each further span, as differences.
 namespace azimuth::merge {
@@ -19,15 +20,31 @@ bool take_number(std::string_view& text, std::uint64_t& sum) {
   return true;
 }
 
+bool is_all_bookkeeping(std::string_view bytes) {
+  for (Words words; !bytes.empty();) {
+    const std::size_t size = parse_command(bytes, words);
+    if (size == 0 || size == kMalformed || !is_bookkeeping(words)) return false;
+    bytes.remove_prefix(size);
+  }
+  return true;
+}
+
 }  // namespace
 
 bool is_mark(const Words& words) {
   return words.size() == 3 && words[1] == kClockKey && equal_ignoring_case(words[0], "set");
 }
 
-void MarkWriter::on_written(std::uint64_t offset, std::uint64_t unix_ms) {
+bool is_bookkeeping(const Words& words) {
+  const auto is = [&](std::string_view name) { return equal_ignoring_case(words[0], name); };
+  return is("select") || is("multi") || is("exec") || is_about_checkpoint(words) ||
+         is_mark(words) || (words.size() == 2 && words[1] == kClockKey);
+}
+
+void MarkWriter::on_written(std::uint64_t offset, std::string_view bytes, std::uint64_t unix_ms) {
   if (offset <= end()) return;
   if (samples_.size() == kSamplesMax) take(unix_ms);
+  has_news_ = has_news_ || offset - end() > bytes.size() || !is_all_bookkeeping(bytes);
   if (samples_.empty() || samples_.back().unix_ms < unix_ms) samples_.push_back({offset, unix_ms});
   samples_.back().offset = offset;
 }
@@ -45,11 +62,9 @@ std::string MarkWriter::take(std::uint64_t unix_ms) {
     from_ = sample.offset;
   }
   samples_.clear();
+  has_news_ = false;
   const std::string key(kClockKey);
-  std::string mark =
-      encode({"MULTI"}) + encode({"SET", key, text}) + encode({"DEL", key}) + encode({"EXEC"});
-  news_at_ = from_ + mark.size() + 1;
-  return mark;
+  return encode({"MULTI"}) + encode({"SET", key, text}) + encode({"DEL", key}) + encode({"EXEC"});
 }
 
 void Timeline::add(const Words& words) {

@@ -31,6 +31,8 @@ constexpr bool is_timed(Stamp stamp) { return stamp > kBeforeMarks; }
 // A mark is a transaction in database 0 that sets and deletes this key.
 inline constexpr std::string_view kClockKey = "azimuth:merge:clock";
 bool is_mark(const Words& words);
+// Whether a command is part of a mark or a checkpoint, or only frames other commands.
+bool is_bookkeeping(const Words& words);
 
 // Makes the marks of one primary.
 class MarkWriter {
@@ -38,10 +40,12 @@ class MarkWriter {
   // The first mark covers what is written behind `offset`.
   explicit MarkWriter(std::uint64_t offset) : from_(offset) {}
 
-  // The stream has reached `offset`. If no marks are taken, old samples are dropped.
-  void on_written(std::uint64_t offset, std::uint64_t unix_ms);
-  // Whether the stream has grown by more than the last mark, or there has been none yet.
-  bool has_news() const { return end() >= news_at_; }
+  // The stream has reached `offset`, and ends with `bytes`. If no marks are taken, old samples are
+  // dropped.
+  void on_written(std::uint64_t offset, std::string_view bytes, std::uint64_t unix_ms);
+  // Whether the stream has grown by more than marks and checkpoints, or there has been no mark yet.
+  // A checkpoint follows each mark, so the two would otherwise never end.
+  bool has_news() const { return has_news_; }
   // The next mark, as requests in RESP.
   std::string take(std::uint64_t unix_ms);
 
@@ -52,7 +56,7 @@ class MarkWriter {
   std::uint64_t end() const { return samples_.empty() ? from_ : samples_.back().offset; }
 
   std::uint64_t from_;
-  std::uint64_t news_at_ = 0;
+  bool has_news_ = true;
   std::vector<Sample> samples_;
 };
 

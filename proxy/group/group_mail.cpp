@@ -42,7 +42,7 @@ void Group::start_redis(const TlsContexts& tls) {
 // describe a previous Redis process.
 void Group::on_applied(std::string_view replid, std::uint64_t offset, std::string_view bytes) {
   if (has_left()) return;
-  merges_.on_written(offset);
+  merges_.on_written(offset, bytes);
   if (published_.leading) {
     if (replid == published_.replid) checkpoints_.on_stream(offset, bytes);
     announcer_.on_written(replid, offset);

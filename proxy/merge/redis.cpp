@@ -8,6 +8,7 @@
 #include "conf/letters.h"
 #include "health/base/numbers.h"
 #include "proxy/base/clock.h"
+#include "session/checkpoint.h"
 #include "session/own_command.h"
 
 namespace azimuth::merge {
@@ -191,7 +192,7 @@ void Redis::scan(const std::function<bool(int, const std::string&)>& take) {
       const Reply page = ask({"SCAN", cursor, "COUNT", "1000"});
       cursor = page.elements.at(0).text.value_or("0");
       for (const Reply& key : page.elements.at(1).elements) {
-        if (!take(db, key.text.value_or(""))) return;
+        if (key.text != kCheckpointKey && !take(db, key.text.value_or(""))) return;
       }
     } while (cursor != "0");
   }

@@ -106,7 +106,8 @@ class Redis {
   std::vector<KeyFacts> look_up(const std::vector<std::string>& keys,
                                 const std::vector<Command>& first = {});
 
-  // Calls `take` with each key of each database, at least once, until it returns false.
+  // Calls `take` with each key of each database, at least once, until it returns false. Skips the
+  // checkpoint.
   void scan(const std::function<bool(int db, const std::string& key)>& take);
 
   std::unique_ptr<Channel> release() && { return std::move(channel_); }

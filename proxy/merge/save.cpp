@@ -12,9 +12,11 @@
 
 #include "conf/letters.h"
 #include "health/base/numbers.h"
+#include "health/merge/aof_end.h"
 #include "health/merge/rules.h"
 #include "health/merge/units.h"
 #include "proxy/base/log.h"
+#include "proxy/merge/appended.h"
 #include "proxy/merge/losers.h"
 #include "proxy/merge/survey.h"
 #include "proxy/merge/tail_file.h"
@@ -84,10 +86,10 @@ class Saver {
         has_tail_(split_.evidence == Evidence::kProcess && info_.backlog_reaches(split_.begin)),
         losers_(data_dir, split_.id()) {
     if (has_tail_) split_.end = info_.number("master_repl_offset");
-    if (split_.evidence == Evidence::kLog && !syncs_its_log()) split_.evidence = Evidence::kNone;
   }
 
   void run() {
+    if (has_aof_without_tail()) return;
     try {
       split_.evidence == Evidence::kCopied ? file_copied()
                                            : save(has_tail_ ? read_tail() : list_all_keys());
@@ -100,10 +102,19 @@ class Saver {
   }
 
  private:
-  // Otherwise a power cut may have taken more from the file than its mark allows for.
-  bool syncs_its_log() {
-    const Reply setting = redis_.ask({"CONFIG", "GET", "appendfsync"});
-    return setting.elements.size() == 2 && setting.elements[1].text != "no";
+  bool has_aof_without_tail() {
+    const bool from_aof = split_.evidence == Evidence::kLog || split_.evidence == Evidence::kNone;
+    if (!from_aof || info_.number("aof_enabled") == 0 || split_.inherits() ||
+        loser_.checkpoint.replid != split_.replid) {
+      return false;
+    }
+    const std::string bytes = last_appended(redis_);
+    return ends_by({.checkpoint = loser_.checkpoint,
+                    .bytes = bytes,
+                    .verbatim = !info_.text("redis_version").starts_with("6."),
+                    .has_expired = loser_.verified_info(redis_).number("expired_keys") != 0,
+                    .last_seen = loser_.last_seen},
+                   split_.begin);
   }
 
   // --- which keys --------------------------------------------------------------------------------

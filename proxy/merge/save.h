@@ -22,6 +22,8 @@ struct FormerPrimary {
   bool quorum_only = false;
   std::vector<EpochStart> history;  // its last epochs
   EpochStart successor;             // the epoch that it is about to follow
+  Checkpoint checkpoint = {};       // the latest in its data, of the history that it led
+  std::uint64_t last_seen = 0;      // the offset at which this node saw its stream end, or 0
 
   // Asks `redis`, a connection to it. Throws Failure unless that is still the same primary.
   Info verified_info(Redis& redis) const;
@@ -43,7 +45,8 @@ inline constexpr std::size_t kSnapshotsKept = 3;
 inline constexpr const char* kDiscardName = "merge.discard";
 
 // The last resort: writes all data to a snapshot (snapshot.cpp). Makes one attempt, or throws
-// Failure. Then it reports that the merge has failed because of `why`.
+// Failure. Then it reports that the merge has failed because of `why`. It does neither if the
+// backlog shows that the primary lacks no write.
 void keep_snapshot(const FormerPrimary& loser, const std::filesystem::path& data_dir,
                    const std::string& why, Progress& progress);
 

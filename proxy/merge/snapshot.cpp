@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "health/merge/effects.h"
 #include "proxy/base/log.h"
 #include "proxy/merge/output_file.h"
 #include "proxy/merge/redis.h"
@@ -16,6 +17,25 @@
 
 namespace azimuth::merge {
 namespace {
+
+// Whether all that the primary may lack is in the backlog, and is only checkpoints and pings.
+bool has_no_write_to_keep(const FormerPrimary& loser) {
+  const Split& split = loser.split;
+  if (split.evidence != Evidence::kUnplaced || split.shared_replid.empty()) return false;
+  Redis redis(loser.server);
+  if (!loser.verified_info(redis).backlog_reaches(split.fork)) return false;
+  bool writes = false;
+  try {
+    Feed(loser.server, split.shared_replid, split.fork)
+        .read_commands(split.shared_end, [&](const Words& words, std::uint64_t) {
+          const auto effects = effects_of(words, 0);
+          writes = writes || !effects || !effects->empty();
+        });
+  } catch (const Failure&) {
+    return false;  // a checkpoint's offset may lie inside a write
+  }
+  return !writes;
+}
 
 FullCopy begin_copy(const FormerPrimary& loser) {
   Redis redis(loser.server);
@@ -64,6 +84,7 @@ void drop_snapshots_before(const std::filesystem::path& newest) {
 
 void keep_snapshot(const FormerPrimary& loser, const std::filesystem::path& data_dir,
                    const std::string& why, Progress& progress) {
+  if (has_no_write_to_keep(loser)) return;
   const std::string id = loser.split.id();
   const std::filesystem::path path = data_dir / ("merge-" + id + ".rdb");
   progress.update([&](MergeReport& report) {

@@ -7,6 +7,7 @@
 
 #include "conf/letters.h"
 #include "health/merge/effects.h"
+#include "session/checkpoint.h"
 
 namespace azimuth::merge {
 
@@ -40,6 +41,10 @@ std::optional<int> Survey::find_database(const Server& server, std::uint64_t off
 std::optional<int> Survey::guess_database(const Server& server) const {
   Redis redis(server);
   std::map<int, std::uint64_t> candidates = redis.info().keyspace();
+  std::erase_if(candidates, [&](const auto& candidate) {
+    const Command select = {"SELECT", std::to_string(candidate.first)};
+    return candidate.second == 1 && redis.look_up({kCheckpointKey}, {select})[0].type != "none";
+  });
   if (candidates.size() > 1) {
     const std::vector<std::string> keys(keys_.begin(), keys_.end());
     std::erase_if(candidates, [&](const auto& candidate) {

@@ -7,6 +7,7 @@
 
 #include "conf/limits.h"
 #include "conf/split_epoch.h"
+#include "health/merge/aof_end.h"
 #include "health/merge/job_queues.h"
 #include "health/merge/news.h"
 #include "health/merge/rules.h"
@@ -75,19 +76,41 @@ LocalRedis replica(const char* replid, std::uint64_t offset) {
   return redis;
 }
 
-LocalRedis from_aof(const char* replid, std::uint64_t mark) {
+Checkpoint checkpoint_at(const std::string& replid, std::uint64_t offset) {
+  return {0, {replid == "b" ? 2U : 1U, offset}, replid, offset};
+}
+
+std::string as_library(const std::string& replid, std::uint64_t offset) {
+  return encode(load_checkpoint_library(to_text(checkpoint_at(replid, offset))));
+}
+
+std::string as_key(const std::string& replid, std::uint64_t offset) {
+  return encode({"SELECT", "15"}) +
+         encode(set_checkpoint_key(to_text(checkpoint_at(replid, offset))));
+}
+
+LocalRedis from_aof(const char* replid, std::uint64_t checkpoint) {
   LocalRedis redis = master("restarted", 0);
-  redis.aof_mark = AofMark{replid, mark};
+  redis.needs_checkpoints = true;
+  if (checkpoint != 0) redis.checkpoints = {checkpoint_at(replid, checkpoint)};
+  return redis;
+}
+
+LocalRedis from_snapshot(const char* replid, std::uint64_t checkpoint, std::uint64_t end) {
+  LocalRedis redis = master("restarted", end, replid, static_cast<std::int64_t>(end + 1));
+  redis.checkpoints = {checkpoint_at(replid, checkpoint)};
   return redis;
 }
 
 // "nothing", "all", "tail", or the offsets at which the copied writes begin and end, and its own
 // end.
 std::string kept(const std::vector<Fork>& forks, const LocalRedis& redis, const Past& past,
-                 const Reign& reign = {}) {
-  const bool intact = redis.replid != "restarted";
+                 const Reign& reign = {}, Position checkpoints_from = {1, 0}) {
+  GroupState state;
+  state.members.checkpoints_from = checkpoints_from;
+  if (redis.replid == "restarted") state.intact_run_id = "the process before";
   const Past stored = past_from(to_text(past)).value_or(Past{});
-  const auto split = find_unshared(forks, redis, intact, reign, stored);
+  const auto split = find_unshared(forks, redis, state, reign, stored);
   if (!split) return "nothing";
   if (split->evidence != Evidence::kCopied)
     return split->evidence == Evidence::kUnplaced ? "all" : "tail";
@@ -111,6 +134,10 @@ TEST_CASE("merge: a member keeps what it is known to hold beyond the fork") {
   CHECK(kept(forks, from_aof("", 0), past) == "nothing");
   CHECK(kept(forks, from_aof("a", 150), past) == "100 150 150");
 
+  LocalRedis another_clusters = from_aof("other", 50);
+  another_clusters.checkpoints[0].founding = 7;
+  CHECK(kept(forks, another_clusters, past) == "all");
+
   LocalRedis foreign = master("foreign", 0);
   CHECK(kept(forks, foreign, past) == "all");
   CHECK(kept(forks, master("foreign", 50, "other", 51), past) == "all");
@@ -133,17 +160,24 @@ TEST_CASE("merge: beside a new table, a member keeps more than the winner is kno
   CHECK(kept(forks, replica("b", 900), past) == "nothing");  // it has missed many elections
   CHECK(kept(forks, master("b", 900), past, reign) == "all");
 
-  LocalRedis winner = from_aof("b", 200);
-  winner.aof_mark = AofMark{"b", 200, StreamOffset{"b", 300}};
+  const LocalRedis winner = from_aof("b", 200);
   past.origin = origin_of(5, past.history, winner, {});
   CHECK(kept(forks, replica("a", 80), past) == "nothing");
   CHECK(kept(forks, replica("b", 200), past) == "nothing");
   CHECK(kept(forks, replica("b", 250), past) == "all");
   CHECK(kept(forks, master("promoted", 250, "b", 251), past) == "all");
-  CHECK(kept(forks, master("restarted", 250, "b", 251), past) == "nothing");
-  CHECK(kept(forks, from_aof("b", 300), past) == "nothing");
-  CHECK(kept(forks, from_aof("b", 350), past) == "all");
-  CHECK(kept(forks, from_aof("b", 100), past, reign) == "all");
+  CHECK(kept(forks, from_snapshot("b", 200, 900), past) == "nothing");
+  CHECK(kept(forks, from_snapshot("b", 250, 900), past) == "all");
+  CHECK(kept(forks, from_snapshot("b", 200, 900), past, reign) == "all");
+  CHECK(kept(forks, from_aof("b", 200), past) == "nothing");
+  CHECK(kept(forks, from_aof("b", 201), past) == "all");
+  CHECK(kept(forks, from_aof("b", 100), past, reign) == "nothing");
+  CHECK(kept(forks, from_aof("b", 200), past, reign) == "all");
+  CHECK(kept(forks, from_aof("", 0), past, reign) == "all");
+  // Stale checkpoints set no bound.
+  CHECK(kept(forks, from_aof("b", 100), past, reign, {5, 0}) == "all");
+  CHECK(kept(forks, from_aof("b", 100), past, {}, {5, 0}) == "all");
+  CHECK(kept(forks, from_snapshot("b", 200, 900), past, {}, {5, 0}) == "all");
   CHECK(kept(forks, master("restarted", 80, "a", 81), past, reign) == "nothing");
 
   GroupState state;
@@ -153,32 +187,83 @@ TEST_CASE("merge: beside a new table, a member keeps more than the winner is kno
   past.origin = origin_of(5, past.history, master("its file is lost", 0), state);
   CHECK(kept(forks, replica("b", 900), past) == "all");
 
+  state.members.checkpoints_from = {1, 0};
+  past.origin = origin_of(5, past.history, winner, state);
+  CHECK(kept(forks, from_aof("", 0), past, {}, {5, 0}) == "nothing");
+  CHECK(kept(forks, from_aof("b", 300), past) == "all");  // the rested file was an older one
+
   state.restoring = true;
   past.origin = origin_of(5, past.history, winner, state);
   CHECK(kept(forks, replica("b", 900), past) == "nothing");
   CHECK(kept(forks, master("b", 900), past, reign) == "nothing");
 }
 
-TEST_CASE("merge: the size of a former primary's AOF shows whether it ends by the fork") {
-  const std::vector<Fork> forks = {{1, "a", 0}, {3, "c", 500}};
-  const Split split = find_split(forks, from_aof("a", 200), {{forks[0]}, 1}).value_or(Split{});
-  const auto ends = [&](std::uint64_t last_seen, std::uint64_t bytes, bool has_expired) {
-    return aof_ends_by_fork(split, {"a", 400, 9000, 89}, last_seen, {"", 0, bytes, 89},
-                            has_expired);
+TEST_CASE("merge: a snapshot that is ahead by only a checkpoint has no tail") {
+  const std::vector<Fork> forks = {{1, "a", 0}, {3, "c", 100}};
+  const Past past{{forks[0]}, {}};
+  for (const std::size_t bytes : {as_library("a", 100).size(), as_key("a", 100).size()}) {
+    for (const Reign& reign : {Reign{}, Reign{{forks[0]}, 1}}) {
+      CHECK(kept(forks, from_snapshot("a", 100, 100 + bytes), past, reign) == "nothing");
+      CHECK(kept(forks, from_snapshot("a", 100, 114 + bytes), past, reign) == "nothing");
+      CHECK(kept(forks, from_snapshot("a", 100, 127 + bytes), past, reign) != "nothing");
+      CHECK(kept(forks, from_snapshot("a", 127, 127 + bytes), past, reign) != "nothing");
+    }
+  }
+}
+
+TEST_CASE("merge: checkpoints show where the writes of a former primary's AOF end") {
+  const std::string id(40, 'f'), write = encode({"INCR", "n"});
+  const std::string first = as_library(id, 1000);
+  const std::uint64_t idle = 1000 + first.size(), written = idle + write.size();
+  const auto ends = [&](const std::string& bytes, std::uint64_t checkpoint, std::uint64_t fork) {
+    return ends_by({checkpoint_at(id, checkpoint), bytes}, fork);
   };
-  CHECK(ends(0, 9000, false));
-  CHECK(ends(0, 9100, false));
-  CHECK_FALSE(ends(0, 9120, false));
-  CHECK_FALSE(ends(0, 9120, true));
-  CHECK_FALSE(ends(0, 9050, false));  // messages in the stream may hide a write
-  CHECK(ends(500, 9050, false));
-  CHECK_FALSE(ends(500, 9120, false));  // appended, but not sent
-  CHECK(ends(500, 9120, true));
-  CHECK_FALSE(ends(520, 9120, true));
-  CHECK_FALSE(ends(500, 8000, false));  // another file
-  CHECK_FALSE(aof_ends_by_fork(split, {"a", 550, 9000}, 0, {"", 0, 9000}, false));
-  CHECK_FALSE(aof_ends_by_fork(split, {"earlier", 400, 9000}, 0, {"", 0, 9000}, false));
-  CHECK(aof_ends_by_fork(split, {"a", 400, 9000, 0}, 0, {"", 0, 9089, 89}, false));
+  CHECK(ends("t of a value\r\n" + first, 1000, idle));
+  CHECK(ends(as_key(id, 1000), 1000, 9000));
+  CHECK(ends(as_library(id, 500).substr(9) + first, 1000, idle));
+  CHECK(ends(first + write, 1000, written));
+  CHECK_FALSE(ends(first + write, 1000, idle));
+  CHECK_FALSE(ends(first + write, 1000, written + 50));  // messages may hide a write
+  CHECK(ends(first + write + as_library(id, written), written, written));
+  // The second write has overtaken the checkpoint.
+  CHECK_FALSE(ends(first + write + write + as_library(id, written), written, written));
+  CHECK_FALSE(ends(first, 2000, 9000));  // another file
+  CHECK_FALSE(ends(first + "#TS:1\r\n" + write, 1000, idle));
+  CHECK_FALSE(ends("", 1000, idle));
+
+  AofEnd seen{.checkpoint = checkpoint_at(id, 1000), .last_seen = idle};
+  CHECK(ends_by(seen, idle));
+  CHECK_FALSE(ends_by(seen, idle - 1));
+  const std::string unsent = first + write;
+  seen.bytes = unsent;
+  CHECK_FALSE(ends_by(seen, idle));
+  seen.has_expired = true;
+  CHECK(ends_by(seen, idle));
+}
+
+TEST_CASE("merge: merge.past has the fields of release 0.4.0") {
+  const auto text = [](const char* second, const char* offset, const char* aof_bytes) {
+    return encode({"past", "5", "b", "2", "200", "2", second, *offset == '0' ? "" : "c", offset,
+                   aof_bytes, "0", "5", "c", "0"});
+  };
+  const auto rewritten = [](const std::string& old) {
+    return to_text(past_from(old).value_or(Past{}));
+  };
+  CHECK(rewritten(text("300", "400", "9000")) == text("200", "0", "0"));
+  CHECK(rewritten(text("-1", "400", "0")) == text("-1", "400", "0"));
+}
+
+TEST_CASE("merge: a checkpoint is no write") {
+  const std::string text = to_text(checkpoint_at("a", 100));
+  Touches tail = Touches::of_loser(0);
+  for (const Command& command :
+       Commands{load_checkpoint_library(text), set_checkpoint_key(text), {"DEL", kCheckpointKey}}) {
+    tail.add({command.begin(), command.end()}, 1, 3);
+  }
+  CHECK(tail.databases().empty());
+  CHECK(tail.skipped().empty());
+  tail.add({"FUNCTION", "LOAD", "#!lua name=own\n"}, 2, 3);
+  CHECK(tail.skipped().size() == 1);
 }
 
 TEST_CASE("merge: each write has one keeper") {
@@ -264,18 +349,18 @@ TEST_CASE("merge: a saved tail is merged only into a history that lacks all of i
 }
 
 TEST_CASE("merge: a restarted Redis is believed only if its file is known to be past the fork") {
-  const auto evidence = [](LocalRedis redis, const std::optional<AofMark>& mark) {
-    redis.aof_mark = mark;
+  const auto evidence = [](LocalRedis redis, const std::optional<Checkpoint>& checkpoint) {
+    if (checkpoint) redis.checkpoints = {*checkpoint};
     return find_split({{1, "a", 0}, {3, "c", 100}}, redis, {{{1, "a", 0}}, 1})
         .value_or(Split{})
         .evidence;
   };
-  CHECK(evidence(master("new", 0), AofMark{"a", 115}) == Evidence::kLog);
-  CHECK(evidence(master("new", 0), AofMark{"a", 114}) == Evidence::kNone);  // a ping
-  CHECK(evidence(master("new", 0), AofMark{"a", 100}) == Evidence::kNone);
-  CHECK(evidence(master("new", 0), AofMark{"older", 900}) == Evidence::kNone);
+  CHECK(evidence(master("new", 0), checkpoint_at("a", 115)) == Evidence::kLog);
+  CHECK(evidence(master("new", 0), checkpoint_at("a", 114)) == Evidence::kNone);  // a ping
+  CHECK(evidence(master("new", 0), checkpoint_at("a", 100)) == Evidence::kNone);
+  CHECK(evidence(master("new", 0), checkpoint_at("older", 900)) == Evidence::kNone);
   CHECK(evidence(master("new", 0), std::nullopt) == Evidence::kNone);
-  CHECK(evidence(master("new", 900, "foreign", 901), AofMark{"a", 115}) == Evidence::kNone);
+  CHECK(evidence(master("new", 900, "foreign", 901), checkpoint_at("a", 115)) == Evidence::kNone);
 }
 
 void read_mark(Timeline& timeline, std::string_view requests) {
@@ -287,12 +372,12 @@ void read_mark(Timeline& timeline, std::string_view requests) {
 TEST_CASE("merge: marks give each write its time") {
   MarkWriter writer(100);
   Timeline timeline;
-  writer.on_written(150, 1000);
-  writer.on_written(170, 1000);
-  writer.on_written(200, 1007);
+  writer.on_written(150, {}, 1000);
+  writer.on_written(170, {}, 1000);
+  writer.on_written(200, {}, 1007);
   read_mark(timeline, writer.take(1020));
-  writer.on_written(900, 5000);
-  writer.on_written(950, 4000);  // the clock was set back
+  writer.on_written(900, {}, 5000);
+  writer.on_written(950, {}, 4000);  // the clock was set back
   read_mark(timeline, writer.take(4001));
   timeline.add({"SET", kClockKey, "2000 99999999999999999999"});
   CHECK(timeline.at(100, 3) == 3);
@@ -342,14 +427,21 @@ TEST_CASE("merge: the news fits a datagram, and names the superseded keys for a 
   CHECK_FALSE(there.tails()->front().superseded.may_have("key:7"));
 }
 
-TEST_CASE("merge: a mark does not call for another") {
-  MarkWriter writer(100);
+TEST_CASE("merge: neither a mark nor a checkpoint calls for another mark") {
+  std::uint64_t end = 100;
+  MarkWriter writer(end);
+  const auto is_news = [&](const std::string& bytes) {
+    writer.on_written(end += bytes.size(), bytes, 1001);
+    return writer.has_news();
+  };
   CHECK(writer.has_news());
-  const std::uint64_t end = 100 + writer.take(1000).size();
-  writer.on_written(end, 1001);
-  CHECK_FALSE(writer.has_news());
-  writer.on_written(end + 1, 1002);
-  CHECK(writer.has_news());
+  CHECK_FALSE(is_news(as_library("a", 100) + writer.take(1000)));
+  CHECK_FALSE(is_news(as_key("a", 300)));
+  CHECK(is_news(as_key("a", 400) + encode({"INCR", "n"})));
+  CHECK(is_news(as_key("a", 500)));
+  CHECK_FALSE(is_news(writer.take(1002)));
+  ++end;  // the tap has missed something
+  CHECK(is_news(as_key("a", 600)));
 }
 
 TEST_CASE("merge: a later expiry on the loser leaves a key that the winner has renewed") {

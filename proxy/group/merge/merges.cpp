@@ -113,7 +113,9 @@ Merges::Merges(uv_loop_t* loop, const Settings& settings, const Membership& memb
       saved->forks.back().epoch == saved->accepted) {
     custody_.on_lead(saved->forks);
   }
-  if (saved) past_ = merge::past_from(directory_.read(saved::kPast)).value_or(past_);
+  if (saved) notes_.text = directory_.read(saved::kPast);
+  past_ = merge::past_from(notes_.text).value_or(past_);
+  notes_.seen = std::exchange(past_.ended, {});  // the file must not keep it if Redis leads again
   if (saved && past_.history.empty()) past_.history = saved->forks;
   if (pending_) progress_.update([](auto& report) { report.last.stage = merge::Stage::kWaiting; });
 }
@@ -189,6 +191,10 @@ void Merges::close() {
   marks_.close();
   stop_.request_stop();
   thread_ = {};
+  if (!std::exchange(notes_.has_ended, false)) return;
+  notes_.writer = {};
+  past_.ended = notes_.seen;
+  (void)directory_.replace(saved::kPast, to_text(past_));  // without it, the data is compared
 }
 
 // --- before a merge ------------------------------------------------------------------------------
@@ -226,6 +232,11 @@ void Merges::note_past(const RedisOrder& wanted, bool has_begun, const Sight& si
     if (redis.done != OrderKind::kFence && redis.done_epoch == wanted.epoch)
       past_.history = sight.forks;
   }
+  const std::vector<Fork>& led = custody_.reign().forks;
+  if (led.empty()) notes_.seen = {};
+  if (!led.empty() && redis.replid == led.back().replid) notes_.seen = {redis.replid, redis.offset};
+  notes_.has_ended =
+      notes_.seen.offset != 0 && (redis.fenced || redis.replid != notes_.seen.replid);
   if (std::exchange(notes_.asked, redis.asked.at) == redis.asked.at) return;
   if (notes_.writer.valid() && !has_ended(notes_.writer)) return;  // leases wait for no disk
   if (notes_.writer.valid() && !notes_.writer.get().ok()) notes_.text.clear();
@@ -274,8 +285,7 @@ bool Merges::awaits_origin(const Sight& sight) {
 
 // Starts to save the tail if there is one.
 bool Merges::has_nothing_to_save(const Sight& sight) {
-  const RedisPilot& pilot = sight.redis.pilot();
-  const LocalRedis& redis = pilot.facts();
+  const LocalRedis& redis = sight.redis.pilot().facts();
   if (!redis.alive) return false;
   if (sight.state.restoring || (redis.loading && !redis.copying)) return true;  // replaced by now
   // Only an offset that was measured behind the fence shows where a primary's tail ends.
@@ -286,8 +296,8 @@ bool Merges::has_nothing_to_save(const Sight& sight) {
   const merge::Reign& reign = custody_.reign();
   // To ask for a snapshot may cost Redis its position, so what was found before stays.
   std::optional<merge::Split>& split = rejoin_.split;
-  const bool intact = redis.run_id == sight.state.intact_run_id;
-  if (rejoin_.given_up == kNever) split = find_unshared(sight.forks, redis, intact, reign, past_);
+  if (rejoin_.given_up == kNever)
+    split = find_unshared(sight.forks, redis, sight.state, reign, past_);
   if (!split && redis.empty && redis.offset == 0 && ends_in_split(reign.forks)) {
     log_warning("merge_impossible", {{"epoch", reign.forks.back().epoch},
                                      {"reason", "the data of this former primary is gone"}});
@@ -342,7 +352,9 @@ void Merges::start_saving(const merge::Split& split, const Sight& sight) {
       split,
       quorum_only_,
       last_epochs(split, custody_.reign()),
-      {sight.forks.back().epoch, sight.forks.back().begin}};
+      {sight.forks.back().epoch, sight.forks.back().begin},
+      merge::checkpoint_in(custody_.reign().forks, sight.redis.pilot().facts()),
+      notes_.seen.replid == split.replid ? notes_.seen.offset : 0};
   if (!sight.redis.pilot().facts().master) {
     retry_at_ = sight.now + kMergeRetryStep;  // until the facts show it
     start(Job::kPromote, sight, [loser] {

@@ -60,8 +60,10 @@ class Merges {
 
   // Call in every round. Returns the order that Redis is to get in place of `wanted`.
   RedisOrder on_round(const RedisOrder& wanted, const Sight& sight);
-  // The tap has seen the local Redis reach `offset`.
-  void on_written(std::uint64_t offset) { marks_.on_written(offset); }
+  // The tap has read `bytes`, which end at `offset`.
+  void on_written(std::uint64_t offset, std::string_view bytes) {
+    marks_.on_written(offset, bytes);
+  }
   // Whether the time of each on_written() is recorded.
   bool times_writes() const { return marks_.wanted(); }
   void set_keys(std::vector<std::string> keys) { keys_ = std::move(keys); }
@@ -97,7 +99,8 @@ class Merges {
     merge::Origin claimed;  // if the epoch that this node is about to lead begins a table
     Instant asked{}, tell_at{};
     bool tells = false;      // the origin, which also asks for a later one
-    std::uint64_t seen = 0;  // the offset of the lineage that it led
+    merge::StreamEnd seen;   // of the lineage that it led
+    bool has_ended = false;  // that Redis takes no more writes
     std::string text;        // as it is on disk
     std::future<Outcome> writer;
   };

@@ -40,9 +40,9 @@ void TimeMarks::on_round(Instant now, bool apart, const GroupView& view,
   send_if_due(now);
 }
 
-void TimeMarks::on_written(std::uint64_t offset) {
+void TimeMarks::on_written(std::uint64_t offset, std::string_view bytes) {
   if (!writer_) return;
-  writer_->on_written(offset, mark_time());
+  writer_->on_written(offset, bytes, mark_time());
   send_if_due(clock_now());
 }
 

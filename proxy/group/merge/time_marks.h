@@ -25,8 +25,8 @@ class TimeMarks {
 
   // `apart`: a member is missing that may lead another side.
   void on_round(Instant now, bool apart, const GroupView& view, const RedisControl& redis);
-  // The tap has seen the stream reach `offset`.
-  void on_written(std::uint64_t offset);
+  // The tap has read `bytes`, which end at `offset`.
+  void on_written(std::uint64_t offset, std::string_view bytes);
   bool wanted() const { return writer_.has_value(); }
   Instant next_wakeup(Instant now) const;
   void close();

@@ -1,0 +1,68 @@
+#include "health/merge/aof_end.h"
+
+#include <algorithm>
+#include <optional>
+
+#include "conf/letters.h"
+#include "health/merge/command.h"
+#include "health/merge/timeline.h"
+
+namespace azimuth::merge {
+namespace {
+
+struct LastWrite {
+  std::uint64_t end = 0;  // in the stream, at least
+  bool has_checkpoint_behind = false;
+};
+
+std::optional<Checkpoint> stored_by(const Words& words) {
+  if (!is_about_checkpoint(words)) return std::nullopt;
+  std::string_view text = words.back();
+  if (text.starts_with('#')) take_until(text, '\'');  // a library quotes it
+  return checkpoint_from(take_until(text, '\''));
+}
+
+// The file has the commands of the stream, except for pings and messages. So each checkpoint gives
+// the least offset of all that follows it. Nothing unless the bytes belong to the loaded data.
+std::optional<LastWrite> last_write_in(const AofEnd& file) {
+  std::string_view rest = file.bytes;
+  const std::string& replid = file.checkpoint.replid;
+  const std::size_t named = file.verbatim ? rest.find(replid) : rest.rfind(replid);
+  if (named == rest.npos) return std::nullopt;
+  // The bytes may begin inside that checkpoint's command.
+  const std::size_t first = std::min(rest.rfind('*', named), rest.find('*', named));
+  rest.remove_prefix(std::min(first, rest.size()));
+
+  LastWrite last;
+  std::optional<Checkpoint> latest;
+  std::uint64_t offset = 0;
+  for (Words words; !rest.empty();) {
+    const std::size_t size = parse_command(rest, words);
+    if (size == 0 || size == kMalformed) return std::nullopt;
+    rest.remove_prefix(size);
+    offset += size;
+    if (const std::optional<Checkpoint> stored = stored_by(words)) {
+      // A write may lie between the offset that a checkpoint names and the checkpoint itself.
+      if (stored->offset + size > offset) last.end = offset = stored->offset + size;
+      last.has_checkpoint_behind = true;
+      latest = stored;
+    } else if (!is_bookkeeping(words) || !last.has_checkpoint_behind) {
+      last = {offset, false};
+    }
+  }
+  return latest == file.checkpoint ? std::optional(last) : std::nullopt;
+}
+
+}  // namespace
+
+bool ends_by(const AofEnd& file, std::uint64_t fork) {
+  const std::optional<LastWrite> last = last_write_in(file);
+  const bool fits = last && last->end <= fork;
+  // Redis appends a write before it sends it, so a file that can be read may overrule the tap.
+  if (file.last_seen == fork && fork > file.checkpoint.offset)
+    return fits || !last || file.has_expired;
+  // If the stream has more than the file, messages in it could hide a write.
+  return fits && (last->has_checkpoint_behind || fork - last->end <= kPingBytes);
+}
+
+}  // namespace azimuth::merge
