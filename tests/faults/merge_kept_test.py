@@ -1,5 +1,5 @@
 """Before a member's Redis is overwritten, what only it holds is kept, and nothing else is (I5, I10)."""
-# load: 37 s, 28 % of a core
+# load: 50 s, 28 % of a core
 # checks: release --server redis-8.8 --only a_crash
 # full: release --server valkey-9
 import os
@@ -10,8 +10,8 @@ import shutil
 import signal
 import subprocess
 
-from disks import cut_power, owning_cluster, with_quorum
-from splits import Split, ask, at_redis, losers_of, merge_of, restore, wait_merge, wait_settled
+from disks import boot, copy_of, cut_power, owning_cluster, put_back, shut_down, wait_checkpointed, with_quorum
+from splits import Split, ask, at_redis, losers_of, merge_of, next_checkpoint, restore, wait_merge, wait_settled
 
 import harness
 from cluster import Cluster, ClusterNode
@@ -31,7 +31,8 @@ def finding(node: ClusterNode, name: str) -> dict[str, str]:
 def assert_nothing_kept(cluster: Cluster) -> None:
     wait_settled(cluster)
     for node in cluster.members():
-        assert not (node.events("merge_failed") or snapshots(node) or losers_of(node)), node.log()[-3000:]
+        alarms = [name for name in ("merge_failed", "split_found", "writes_kept") if node.events(name)]
+        assert not (alarms or snapshots(node) or losers_of(node)), node.log()[-3000:]
 
 
 def in_snapshot(node: ClusterNode, command: str) -> object:
@@ -68,9 +69,10 @@ def elect(node: ClusterNode) -> None:
 
 def primary_with_aof(cluster: Cluster) -> ClusterNode:
     primary: ClusterNode = cluster.wait_whole()
-    wait_noted(primary, "merge.past", primary.redis_info("master_replid"))
+    for node in cluster.members():
+        wait_noted(node, "merge.past", primary.redis_info("master_replid"))
     ask(primary, "RPUSH list a b c")
-    wait_noted(primary, "merge.past", f"\n{primary.redis_info('aof_current_size')}\n")
+    wait_checkpointed(cluster.members(), primary)
     return primary
 
 
@@ -78,7 +80,11 @@ def primary_with_aof(cluster: Cluster) -> ClusterNode:
 def a_crash_of_node_and_redis_that_lost_nothing_reports_nothing(stage: Stage) -> None:
     with Cluster(stage, redis=AOF) as cluster:
         primary = primary_with_aof(cluster)
+        past = pathlib.Path(primary.data_dir, "merge.past")
+        noted = past.read_text()
         ask(primary, "INCR n")
+        wait_checkpointed(cluster.members(), primary)
+        assert past.read_text() == noted
         split = Split(cluster, primary)
         primary.redis.kill()
         ask(split.winner, "RPUSH list d")
@@ -98,6 +104,14 @@ def a_crash_of_redis_that_lost_nothing_reports_nothing(stage: Stage) -> None:
         ask(winner, "RPUSH list d")
         wait_until(lambda: ask(winner, "EXISTS brief") == [0], 60, "expired")
         primary.redis.restart()
+        assert_nothing_kept(cluster)
+
+
+@only_azimuth
+def a_tail_of_only_checkpoints_is_no_tail(stage: Stage) -> None:
+    with Cluster(stage, redis=AOF) as cluster:
+        split = Split(cluster, primary_with_aof(cluster))
+        split.write(loser=next_checkpoint(split.loser), winner=["RPUSH list d"]).loser.start()
         assert_nothing_kept(cluster)
 
 
@@ -202,16 +216,8 @@ def data_that_cannot_be_kept_stays_until_there_is_room_or_it_is_discarded(stage:
 def a_power_cut_and_a_restore_leave_nothing_even_at_a_member_that_was_away(stage: Stage) -> None:
     with Cluster(stage, redis=AOF) as cluster:
         primary = primary_with_aof(cluster)
-        wait_copied(primary, *others(cluster, primary))
-        for node in cluster.members():
-            wait_noted(node, "aof.mark", primary.redis_info("master_replid"))
-        for node in cluster.members():
-            node.process.send_signal(signal.SIGSTOP)
-        for node in cluster.members():
-            node.kill(redis=True)
-        for node in cluster.members():
-            node.redis.restart()
-            node.start()
+        cut_power(cluster.members())
+        boot(cluster.members())
         assert_nothing_kept(cluster)
 
         primary = cluster.wait_whole()
@@ -225,6 +231,40 @@ def a_power_cut_and_a_restore_leave_nothing_even_at_a_member_that_was_away(stage
         away.start()
         assert_nothing_kept(cluster)
         assert at_redis(away, "GET later") == [None]
+
+
+@only_azimuth
+def a_primary_whose_file_lost_its_end_and_an_orderly_stop_leave_nothing(stage: Stage) -> None:
+    with Cluster(stage, redis=AOF) as cluster:
+        primary = primary_with_aof(cluster)
+        shorter = copy_of(primary.redis.dir)
+        ask(primary, "RPUSH list d")
+        wait_checkpointed(cluster.members(), primary)
+        cut_power(cluster.members())
+        put_back(shorter, primary.redis.dir)
+        boot(cluster.members())
+        assert_nothing_kept(cluster)
+
+        primary = primary_with_aof(cluster)
+        shut_down([*others(cluster, primary), primary])
+        boot(cluster.members())
+        assert_nothing_kept(cluster)
+        assert ask(primary, "LLEN list") == [7]
+
+
+@only_azimuth
+def a_redis_that_outlives_all_voters_with_the_same_data_leaves_nothing(stage: Stage) -> None:
+    """Its offset lies beyond the checkpoint from which they go on."""
+    with Cluster(stage, redis=AOF) as cluster:
+        cluster.wait_whole()
+        reader = cluster.add("r1", voter=False).start()
+        primary = primary_with_aof(cluster)
+        reader.kill()
+        cut_power(others(cluster, reader))
+        boot(others(cluster, reader))
+        elect(primary)
+        reader.start()
+        assert_nothing_kept(cluster)
 
 
 @only_azimuth

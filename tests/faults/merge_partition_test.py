@@ -2,11 +2,11 @@
 # load: 45 s, 25 % of a core
 # full: release --rounds 20
 import itertools
-import pathlib
 import signal
 import time
 
-from splits import Bookkeeper, ask, losers_of, read_books, wait_settled
+from disks import wait_checkpointed
+from splits import Bookkeeper, ask, losers_of, next_checkpoint, read_books, refusals_in, wait_settled
 
 import netns
 from harness import held, only_azimuth, wait_until
@@ -119,19 +119,13 @@ def a_session_reads_its_merged_write_or_is_told(stage):
 def a_tail_is_merged_from_an_append_only_file(stage):
     with PlacedCluster(stage, redis=("--appendonly", "yes")) as cluster:
         primary = wait_settled(cluster)
-        mark = pathlib.Path(primary.data_dir, "aof.mark")
-
-        def wait_on_disk():
-            written = int(primary.redis_info("master_repl_offset"))
-            wait_until(lambda: mark.exists() and int(mark.read_text().split()[0]) >= written, 60, "on disk")
-
         ask(primary, "MSET own shared same shared")
-        wait_on_disk()
+        wait_checkpointed(cluster.nodes, primary)
         cluster.unplug(primary)
         replaced(cluster, primary)
-        wait_until(lambda: writes_behind_fence(primary, "SET", "own", "mine"), 60, "a tail")
+        wait_until(lambda: writes_behind_fence(primary, ["SET", "own", "mine"]), 60, "a tail")
+        wait_until(lambda: writes_behind_fence(primary, *next_checkpoint(primary)), 60, "its checkpoint")
         cluster.write(next(node for node in cluster.nodes if node is not primary), "new", "later")
-        wait_on_disk()
         primary.kill(redis=True)
         primary.redis.restart()
         cluster.plug_in(primary.start())
@@ -139,11 +133,11 @@ def a_tail_is_merged_from_an_append_only_file(stage):
         assert {line["value"] for line in losers_of(primary)} == {b"shared"}
 
 
-def writes_behind_fence(node, *command):
-    """As a client would have in the last moment of the lease."""
+def writes_behind_fence(node, *commands):
+    """As a client or azimuth would have in the last moment of the lease."""
     with node.redis.connect() as client:
         fence = ["CONFIG", "SET", "min-replicas-to-write"]
-        return client.pipeline([*fence, 0], command, [*fence, 999999])[1] == "OK"
+        return not refusals_in(client.pipeline([*fence, 0], *commands, [*fence, 999999]))
 
 
 if __name__ == "__main__":

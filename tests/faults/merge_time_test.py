@@ -44,6 +44,23 @@ def a_wrong_clock_a_small_backlog_and_restarts_change_nothing(stage):
 
 
 @only_azimuth
+def an_idle_side_comes_to_rest_and_its_checkpoints_are_no_conflict(stage):
+    with PlacedCluster(stage, text=MERGE, redis=("--appendonly", "yes")) as cluster:
+        with split_off(cluster, cast(cluster)[1]) as (loser, winner):
+            write(loser, "INCR n")
+            write(winner, "INCR n")
+            offsets = []
+
+            def rests():
+                offsets.append([side.redis_info("master_repl_offset") for side in (loser, winner)])
+                time.sleep(0.3)  # several periods of both time marks and checkpoints
+                return offsets.count(offsets[-1]) > 1
+            wait_until(rests, 60, "the streams stand still")
+        assert ask(loser, "GET n") == [b"2"]
+        assert {line["key"] for line in losers_of(loser)} <= {"poke"}
+
+
+@only_azimuth
 def later_edits_expiries_and_units_take_nothing_from_the_majority(stage):
     """Each key has a write of the majority, and then one of the minority. Only `token` was replaced by a client."""
     with PlacedCluster(stage, text=MERGE) as cluster:

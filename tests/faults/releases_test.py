@@ -2,12 +2,13 @@
 
 `--previous` names the earlier release. Without it, only a rolling restart and a change of key are tested.
 """
-# load: 120 s, 50 % of a core
+# load: 150 s, 50 % of a core
 # checks: release --previous last
 # full: release --previous f9634793
 # full: release --previous 4b829ef8 --only users_are_shared
 import argparse
 import contextlib
+import itertools
 import os
 import pathlib
 import re
@@ -18,7 +19,8 @@ import time
 from collections.abc import Iterator
 from typing import Any
 
-from disks import AOF, OLD_RDB, Ledger, OwningNode, boot, cut_power, save, wait_marked
+from disks import (AOF, OLD_RDB, Ledger, OwningNode, advised, boot, copy_of, cut_power, force,
+                   members_file, put_back, save, shut_down, wait_behind, wait_checkpointed)
 from habits import ALL, SUBSCRIBERS, SWITCHOVER, Crowd
 from splits import Split, ask, at_redis, filed, merge_of, restore, wait_merge, wait_settled
 from writers import Writers
@@ -306,33 +308,69 @@ def each_release_reads_the_others_elections_users_settings_and_scripts(stage: St
                 wait_until(lambda: all(direct(node, ["SCRIPT", "EXISTS", *scripts])), what=f"scripts at {node.id}")
 
 
+def wait_marked(nodes: list[ClusterNode], primary: ClusterNode) -> None:
+    """Until these nodes of release 0.4.0 or older have noted that their files hold all that the primary has now."""
+    replid, offset = primary.redis_info("master_replid"), int(primary.redis_info("master_repl_offset"))
+
+    def is_marked(node: ClusterNode) -> bool:
+        words = "".join(file.read_text() for file in files_of(node, "aof.mark")).split()
+        return replid in words and int(words[0]) >= offset
+    wait_until(lambda: all(map(is_marked, nodes)), 60, "the marks of the append-only files")
+
+
+def release_without_checkpoints(stage: Stage) -> str:
+    previous = earlier_release(stage)
+    if version_of(previous) >= (0, 5):
+        raise Skipped("it needs a release that writes no checkpoints, such as --previous 691dd83b")
+    return previous
+
+
+def boot_with(cluster: Cluster, *binaries: str) -> None:
+    """One binary for all nodes, or one for each."""
+    for node, binary in zip(cluster.nodes, itertools.cycle(binaries)):
+        node.binary = binary
+    boot(cluster.nodes)
+
+
+def recover(cluster: Cluster, fullest: ClusterNode) -> ClusterNode:
+    """Returns the primary. An operator elects `fullest`, but only once a ballot has seen all files and given up."""
+    def asks(node: ClusterNode) -> bool:
+        return bool(advised(node)) and "unknown age" in why(node)
+    wait_until(lambda: cluster.agreed() or any(map(asks, cluster.nodes)), 60, "a primary, or a call for an operator")
+    if not cluster.agreed():
+        force(fullest, fullest)
+    primary: ClusterNode = wait_settled(cluster)
+    return primary
+
+
 @only_azimuth
 @needs(redis=(7, 0))
-def each_release_knows_how_far_the_others_append_only_files_reach(stage: Stage) -> None:
-    """aof.mark, and the files of `redis.command`. Only the marks show that the primary's snapshot is older."""
-    previous = earlier_release(stage)
+def neither_release_prefers_an_older_snapshot_to_the_others_append_only_files(stage: Stage) -> None:
+    """The files of `redis.command`."""
+    previous = release_without_checkpoints(stage)
     with cluster_of(stage, members=0) as cluster:
         cluster.bootstrap = 3
         cluster.nodes += [OwningNode(cluster, name, ("--appendonly", appendonly, *OLD_RDB))
                           for name, appendonly in (("a1", "no"), ("b1", "yes"), ("c1", "yes"))]
         start_all(cluster, previous)
-        for binary in (stage.binary, previous):
+        for wait_on_disk, binary in ((wait_marked, stage.binary), (wait_checkpointed, previous)):
             primary, value = cluster.lead_by("a1"), secrets.token_hex(8)
             with primary.client() as client:
                 assert client.cmd("SET", "key", "in the snapshot") == "OK"
                 save(primary)
                 assert client.cmd("SET", "key", value) == "OK"
-            wait_marked(cluster.nodes[1:], primary)
+            wait_on_disk(cluster.nodes[1:], primary)
             cut_power(cluster.nodes)
-            held(ask(start_all(cluster, binary), "GET key") == [value.encode()], "the last write is lost")
+            boot_with(cluster, binary)
+            held(ask(recover(cluster, cluster.by_id("b1")), "GET key") == [value.encode()], "the last write is lost")
         stop_all(cluster)
 
 
 @only_azimuth
 def the_earlier_release_starts_and_votes_beside_files_that_name_an_absent_voter(stage: Stage) -> None:
-    """group.members and aof.reached. They say that c1 is away. Releases before 0.4.0 do not know these files, and
-    leave them out of date for this release's return."""
-    previous = earlier_release(stage)
+    """group.members says that c1 is away. Releases before 0.4.0 do not know this file, and leave it out of date for
+    this release's return."""
+    previous = release_without_checkpoints(stage)
     with cluster_of(stage, redis=AOF) as cluster:
         a, b, c = cluster.nodes
         ledger = Ledger()
@@ -340,13 +378,11 @@ def the_earlier_release_starts_and_votes_beside_files_that_name_an_absent_voter(
         ledger.write(cluster.lead_by(a.id))
         c.end()
         ledger.write(a)
-        wait_marked([a, b], a)  # which takes longer than a lease
-        assert files_of(a, "group.members") and files_of(a, "aof.reached"), files_of(a, "*")
+        wait_behind(c, a)
+        wait_checkpointed([a, b], a)
         cut_power(cluster.nodes)
-        for node in cluster.nodes:
-            node.binary = previous
-        boot(cluster.nodes)
-        ledger.check(cluster.wait_whole())
+        boot_with(cluster, previous)
+        ledger.check(recover(cluster, a))
         dead = cluster.lead_by(a.id)
         dead.kill()
         ledger.write(cluster.wait_primary(but=dead))  # that takes the votes of both others
@@ -358,10 +394,86 @@ def the_earlier_release_starts_and_votes_beside_files_that_name_an_absent_voter(
         ledger.write(a)  # on a1 and c1 alone
         wait_marked([a, c], a)
         cut_power(cluster.nodes)
-        for node in cluster.nodes:
-            node.binary = stage.binary
+        boot_with(cluster, stage.binary)
+        ledger.check(recover(cluster, a))
+
+
+# --- all members stop in the middle of the upgrade -----------------------------------------------
+
+
+def wait_appending(cluster: Cluster) -> None:
+    fields = ("aof_rewrite_in_progress", "aof_rewrite_scheduled")
+    wait_until(lambda: all(node.redis_info(field) == "0" for node in cluster.nodes for field in fields), 60, "rewrites")
+
+
+def crash_with_one_whole_file(cluster: Cluster, leader: ClusterNode, fullest: ClusterNode) -> Ledger:
+    """The last `quorum` writes miss the third member, and the power cut takes them from the leader's file."""
+    ledger = Ledger()
+    ledger.write(cluster.lead_by(leader.id))
+    wait_appending(cluster)
+    shut_down([node for node in cluster.nodes if node not in (leader, fullest)])
+    shorter = copy_of(leader.redis.dir)
+    ledger.write(leader)
+    cut_power(cluster.nodes)
+    put_back(shorter, leader.redis.dir)
+    return ledger
+
+
+@only_azimuth
+def i5_a_crash_of_all_in_the_middle_of_the_upgrade_picks_no_wrong_winner(stage: Stage) -> None:
+    """Only a member of the other release than the leader's has all writes."""
+    previous = release_without_checkpoints(stage)
+    for leads, follows in ((previous, stage.binary), (stage.binary, previous)):
+        with cluster_of(stage, redis=AOF) as cluster:
+            for node, binary in zip(cluster.nodes, (leads, leads, follows)):
+                node.binary = binary
+                node.start()
+            leader, _, fullest = cluster.nodes
+            ledger = crash_with_one_whole_file(cluster, leader, fullest)
+            boot(cluster.nodes)
+            ledger.check(recover(cluster, fullest))
+
+
+@only_azimuth
+def i5_checkpoints_from_before_a_leader_of_the_earlier_release_decide_nothing(stage: Stage) -> None:
+    """All files have the same stale checkpoint, and among equals the last leader's would win."""
+    previous = release_without_checkpoints(stage)
+    with cluster_of(stage, redis=AOF) as cluster:
+        leader, other, fullest = cluster.nodes
+        start_all(cluster, stage.binary)
+        wait_checkpointed(cluster.nodes, cluster.lead_by(other.id))
+        restart(leader, previous)
+        ledger = crash_with_one_whole_file(cluster, leader, fullest)
+        assert "checkpoints_from" not in members_file(fullest)
+        boot_with(cluster, stage.binary)
+        primary = recover(cluster, fullest)
+        ledger.check(primary)
+
+        wait_checkpointed(cluster.nodes, primary)  # from here on no operator is needed
+        cut_power(cluster.nodes)
         boot(cluster.nodes)
         ledger.check(cluster.wait_whole())
+
+
+@only_azimuth
+def an_orderly_stop_of_all_needs_no_operator_at_any_step_of_the_upgrade_or_the_way_back(stage: Stage) -> None:
+    old, new = release_without_checkpoints(stage), stage.binary
+    with cluster_of(stage, redis=AOF) as cluster:
+        ledger = Ledger()
+        start_all(cluster, old)
+        for leader, *next_binaries in (("a1", new), ("a1", old), ("a1", old, old, new), ("a1", old, old, new),
+                                       ("c1", old, old, new)):
+            primary = cluster.lead_by(leader)
+            ledger.write(primary)
+            wait_appending(cluster)
+            if primary.binary == new:
+                wait_marked([node for node in cluster.nodes if node.binary == old], primary)
+                wait_until(lambda: "checkpoints_from" in members_file(primary), what="checkpoints")
+            shut_down(primary_last(cluster))
+            boot_with(cluster, *next_binaries)
+            ledger.check(wait_settled(cluster))
+            kept = [file for node in cluster.nodes for file in files_of(node, "merge-*.rdb")]
+            assert not kept, (leader, next_binaries, kept)
 
 
 def conflict_log(node: ClusterNode) -> bytes:

@@ -145,6 +145,18 @@ def at_redis(node, *commands):
         return run_all(client, *commands)
 
 
+def next_checkpoint(node):
+    """The commands with which its azimuth would store a checkpoint now: as a library, if it has one, and as a key."""
+    with node.redis.connect() as client:
+        said = client.pipeline(["FUNCTION", "LIST"], ["SELECT", 15], ["GET", "azimuth:checkpoint"])
+    head, replid = re.findall(r"(azimuth_\d+_\d+)_\d+_([0-9a-f]{40})", str(said))[0]
+    offset = node.redis_info("master_repl_offset")
+    text = f"{head}_{offset}_{replid}_{offset}"
+    library = f"#!lua name=azimuth_checkpoint\nredis.register_function('{text}',function()end)"
+    return [*[["FUNCTION", "LOAD", "REPLACE", library]] * (head in str(said[0])),
+            ["SELECT", 15], ["SET", "azimuth:checkpoint", text], ["SELECT", 0]]
+
+
 def cluster_with_login(stage, rights):
     cluster = Cluster(stage, start=False)
     for node in cluster.nodes:
