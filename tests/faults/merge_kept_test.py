@@ -97,8 +97,8 @@ def a_crash_of_node_and_redis_that_lost_nothing_reports_nothing(stage: Stage) ->
 def a_crash_of_redis_that_lost_nothing_reports_nothing(stage: Stage) -> None:
     with Cluster(stage, redis=AOF) as cluster:
         primary = primary_with_aof(cluster)
-        ask(primary, "PUBLISH news 1", "SET brief 1 PX 1000")
-        wait_copied(primary, *others(cluster, primary))
+        ask(primary, "PUBLISH news 1", "SET brief 1 PX 3000")
+        wait_checkpointed(cluster.members(), primary)
         primary.redis.kill()
         winner = cluster.wait_primary(but=primary)
         ask(winner, "RPUSH list d")

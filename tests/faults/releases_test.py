@@ -466,14 +466,17 @@ def an_orderly_stop_of_all_needs_no_operator_at_any_step_of_the_upgrade_or_the_w
             primary = cluster.lead_by(leader)
             ledger.write(primary)
             wait_appending(cluster)
+            wait_marked([node for node in cluster.nodes if node.binary == old], primary)
             if primary.binary == new:
-                wait_marked([node for node in cluster.nodes if node.binary == old], primary)
                 wait_until(lambda: "checkpoints_from" in members_file(primary), what="checkpoints")
             shut_down(primary_last(cluster))
             boot_with(cluster, *next_binaries)
             ledger.check(wait_settled(cluster))
             kept = [file for node in cluster.nodes for file in files_of(node, "merge-*.rdb")]
-            assert not kept, (leader, next_binaries, kept)
+            # The earlier release takes a file without its own aof.mark for one of unknown origin.
+            assert not kept or next_binaries == [old], (leader, next_binaries, kept)
+            for file in kept:
+                file.unlink()
 
 
 def conflict_log(node: ClusterNode) -> bytes:
