@@ -3,6 +3,7 @@
 #include <optional>
 
 #include "conf/letters.h"
+#include "session/checkpoint.h"
 #include "session/request_framer.h"
 
 namespace azimuth {
@@ -14,9 +15,10 @@ constexpr std::size_t kHeadBytesMax = 512;
 
 // The commands that azimuth sends on its own account, and leaves out of MONITOR.
 constexpr std::string_view kAsked[] = {
-    "acl",    "asking", "auth",   "client",   "cluster", "command", "discard",  "exec",
-    "exists", "hello",  "info",   "multi",    "ping",    "quit",    "readonly", "reset",
-    "role",   "script", "select", "spublish", "touch",   "wait",    "xrevrange"};
+    "acl",     "asking", "auth", "client",   "cluster",  "command", "del",
+    "discard", "eval",   "exec", "exists",   "function", "get",     "hello",
+    "info",    "multi",  "ping", "quit",     "readonly", "reset",   "role",
+    "script",  "select", "set",  "spublish", "touch",    "wait",    "xrevrange"};
 
 constexpr bool is_lower(char c) { return c >= 'a' && c <= 'z'; }
 constexpr bool is_upper(char c) { return c >= 'A' && c <= 'Z'; }
@@ -30,8 +32,12 @@ std::optional<bool> is_own_line(std::string_view bytes) noexcept {
   const std::size_t from = before + kBegin.size();
   const std::size_t to = before != head.npos ? head.find('"', from) : head.npos;
   if (to != head.npos) {
-    // Azimuth runs no scripts, and cannot respell what a client's script calls.
-    return !head.substr(0, before).ends_with(" lua") && is_own_name(head.substr(from, to - from));
+    const std::string_view name = head.substr(from, to - from);
+    if (!head.substr(0, before).ends_with(" lua")) return is_own_name(name);
+    // Azimuth cannot respell what a client's script calls, so its own script is known by its key.
+    if (name != "persist" && name != "set") return false;
+    const std::string key = std::string("\" \"") + kCheckpointKey + '"';
+    if (head.size() - to >= key.size()) return head.substr(to).starts_with(key);
   }
   const bool ends = head.size() == kHeadBytesMax || head.find('\r') != head.npos;
   return ends ? std::optional(false) : std::nullopt;

@@ -3,10 +3,10 @@
 #include <endian.h>
 
 #include <algorithm>
-#include <array>
 #include <cstring>
 
 #include "health/base/numbers.h"
+#include "session/crc64.h"
 
 namespace azimuth::backup {
 namespace {
@@ -17,35 +17,10 @@ constexpr char kEndOfFile = '\xff';
 constexpr std::string_view kFirstAofCommand = "*2\r\n$6\r\nSELECT\r\n";
 constexpr unsigned kFirstFormatWithChecksum = 5;
 
-// For eight bytes at a time ("slicing-by-8"), with Jones's polynomial, reflected.
-constexpr auto kCrcTables = [] {
-  std::array<std::array<std::uint64_t, 256>, 8> tables{};
-  for (std::size_t byte = 0; byte < 256; ++byte) {
-    std::uint64_t crc = byte;
-    for (std::array<std::uint64_t, 256>& table : tables) {
-      for (int bit = 0; bit < 8; ++bit) crc = (crc >> 1U) ^ ((crc & 1U) * 0x95AC9329AC4BC9B5U);
-      table[byte] = crc;
-    }
-  }
-  return tables;
-}();
-
 std::uint64_t little_endian(const char* bytes) {
   std::uint64_t number = 0;
   std::memcpy(&number, bytes, sizeof number);
   return le64toh(number);
-}
-
-std::uint64_t crc64(std::uint64_t crc, std::string_view bytes) {
-  for (; bytes.size() >= 8; bytes.remove_prefix(8)) {
-    std::uint64_t word = crc ^ little_endian(bytes.data());
-    crc = 0;
-    for (std::size_t i = 8; i-- > 0; word >>= 8U) crc ^= kCrcTables[i][word & 0xFFU];
-  }
-  for (const char byte : bytes) {
-    crc = kCrcTables[0][(crc ^ static_cast<unsigned char>(byte)) & 0xFFU] ^ (crc >> 8U);
-  }
-  return crc;
 }
 
 // 0 if `header` is not that of an RDB file.

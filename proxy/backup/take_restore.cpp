@@ -34,6 +34,7 @@
 #include "proxy/group/group.h"
 #include "proxy/group/redis/blocking_socket.h"
 #include "proxy/net/socket.h"
+#include "session/checkpoint.h"
 
 namespace azimuth::backup {
 namespace {
@@ -192,7 +193,7 @@ merge::Info give_copy(const Job& job, merge::Redis& redis, const Rdb& rdb, bool 
   }
 }
 
-// After a power cut the last primary's append-only file counts, so it must have the new data.
+// The new data must be on disk before this node leads, or a power cut would bring the old back.
 void await_append_only_file(const Job& job, merge::Redis& redis) {
   for (;; job.pause()) {
     const merge::Info info = redis.info();
@@ -266,6 +267,18 @@ void await_spare_copy(const Job& job) {
     if (clock_now() < deadline) continue;
     throw Failure("a member has fallen out of sync since the command began: run it again");
   }
+}
+
+// The keys in the local Redis, which `info` describes, without checkpoints.
+std::uint64_t application_keys(const Job& job, const merge::Info& info) {
+  merge::Redis redis = job.connect_as_azimuth(*job.around.local, kReadyWithin);
+  std::uint64_t sum = 0;
+  for (const auto& [database, keys] : info.keyspace()) {
+    sum += keys;
+    if (redis.reply_to({"SELECT", std::to_string(database)}).error) continue;
+    if (redis.reply_to({"TYPE", kCheckpointKey}).text == "string") --sum;
+  }
+  return sum;
 }
 
 void check_restorer(const Job& job) { job.check_operator(*job.around.local, "replace its data"); }
@@ -378,10 +391,11 @@ std::uint64_t replace_data(const Job& job, const merge::Info& info, bool had_spa
   await_fence(job);
   log_info("restore_loading", {{"bytes", size}});
   const merge::Info loaded = load_into_local_redis(job, file, size);
-  log_info("restore_loaded", {{"keys", loaded.keys()}});
+  const std::uint64_t keys = application_keys(job, loaded);
+  log_info("restore_loaded", {{"keys", keys}});
   check_restorer(job);
   await_election(job, loaded.text("master_replid"));
-  return loaded.keys();
+  return keys;
 }
 
 }  // namespace
@@ -401,7 +415,8 @@ std::string take_restore(const Job& job) {
   }
   const merge::Info info = job.connect_as_azimuth(*around.local, kReadyWithin).info();
   const bool spare = has_spare_copy(job);
-  job.client.say({"ready", around.cluster, std::to_string(info.keys()), spare ? "" : kNoSpareCopy});
+  job.client.say({"ready", around.cluster, std::to_string(application_keys(job, info)),
+                  spare ? "" : kNoSpareCopy});
 
   std::optional<Reservation> reservation;
   std::uint64_t keys = 0;

@@ -184,16 +184,17 @@ Step select_database(Worker& worker, Client& client, const Request& request,
 }
 
 // INFO gets a section about azimuth. In a cluster, INFO and ROLE of the primary also list replicas
-// that WAIT does not count, so their replies are rewritten (session/replication_info.h).
+// that WAIT does not count, so their replies are rewritten (session/replication_info.h). So is the
+// section on memory, which counts functions.
 Step info(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
   const bool role = is(row, CommandId::kRole);
   if (!role && !is(row, CommandId::kInfo)) return handle_cluster(worker, client, request, row);
-  bool ours = request.frame.argc == 1 && !role, replicas = role;
+  bool ours = request.frame.argc == 1 && !role, rewritten = role;
   for (size_t i = 1; i < request.frame.stored; ++i) {
     ours = ours || is_any_word(request.frame.args[i], {"default", "all", "everything", "azimuth"});
-    replicas = replicas || same_word(request.frame.args[i], "replication");
+    rewritten = rewritten || is_any_word(request.frame.args[i], {"replication", "memory"});
   }
-  const bool collects = ours || (replicas && worker.backend().clustered()) ||
+  const bool collects = ours || (rewritten && worker.backend().clustered()) ||
                         emulated_mode_of(worker.settings(), client.listener) != EmulatedMode::kNone;
   if (!collects || client.session.in_multi) return forward_plain(worker, client, request, &row);
   return forward_plain(worker, client, request, &row, EntryKind::kCollect,
@@ -337,6 +338,17 @@ Step refuse_name(Worker& worker, Client& client, const Request& request) {
   return refuse_with(worker, client, unknown_command(request.args()));
 }
 
+// For a command with kNoScript, which no plain read or write has. Nothing: it goes on as usual.
+std::optional<Step> look_closer(Worker& worker, Client& client, const Request& request,
+                                const CommandRow& row) {
+  if (row.container != row.id && worker.settings().cluster) {
+    if (is(row, CommandId::kConfigGet)) return get_settings(worker, client, request, row);
+    if (const auto step = hide_checkpoint(worker, client, request, row)) return step;
+  }
+  if (may_forge(row, request.args())) return forward_single_use(worker, client, request, row);
+  return is_local_only(row) ? keep_local(worker, client, request, &row) : std::nullopt;
+}
+
 // No check concerns the request, and azimuth need not read its reply.
 bool needs_no_look(Worker& worker, const Client& client, const Request& request,
                    const CommandRow& row) {
@@ -409,13 +421,9 @@ Step dispatch(Worker& worker, Client& client, const Request& request) {
       return forward_unnamed(worker, client, request);
     }
   }
-  if (row != nullptr && has_flag(*row, kNoScript) && needs_look(*row, request.args()))
-      [[unlikely]] {
-    if (may_forge(*row, request.args())) return forward_single_use(worker, client, request, *row);
-    if (const std::optional<Step> step = keep_local(worker, client, request, row)) return *step;
+  if (row != nullptr && has_flag(*row, kNoScript)) [[unlikely]] {
+    if (const std::optional<Step> step = look_closer(worker, client, request, *row)) return *step;
   }
-  if (row != nullptr && is(*row, CommandId::kConfigGet) && worker.settings().cluster) [[unlikely]]
-    return get_settings(worker, client, request, *row);
   if (row != nullptr && is_script(*row)) row = &routed_as(worker, *row, request.args());
   if (row != nullptr && (row->handling == Handling::kForward || row->handling == Handling::kPing))
       [[likely]] {

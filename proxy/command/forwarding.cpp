@@ -223,11 +223,14 @@ Step forward_dedicated(Worker& worker, Client& client, const Request& request,
 }
 
 Step forward_single_use(Worker& worker, Client& client, const Request& request,
-                        const CommandRow& row) {
+                        const CommandRow& row, EntryKind kind, Topic topic) {
   if (const std::optional<Step> told = tell_of_loss(worker, client, request, &row)) return *told;
   if (!own_connection(worker, client)) return Step::kWait;
   client.dedicated->distrust();
-  return forward_dedicated(worker, client, request, row);
+  worker.record_command(&row, CommandRoute::kDedicated);
+  client.dedicated->forward(client, entry_for(client, &row, kind, topic), request.block,
+                            request.bytes);
+  return Step::kDone;
 }
 
 Step forward_opaque(Worker& worker, Client& client, const Request& request, const CommandRow& row) {

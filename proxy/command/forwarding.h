@@ -72,7 +72,8 @@ Step forward_dedicated(Worker& worker, Client& client, const Request& request,
                        Topic topic = Topic::kNone);
 // On a connection of the client's own that is closed afterwards.
 Step forward_single_use(Worker& worker, Client& client, const Request& request,
-                        const CommandRow& row);
+                        const CommandRow& row, EntryKind kind = EntryKind::kReply,
+                        Topic topic = Topic::kNone);
 // From this request on, replies on the client's own connection pass unread.
 Step forward_opaque(Worker& worker, Client& client, const Request& request, const CommandRow& row);
 

@@ -137,6 +137,11 @@ using Spread = std::function<void(const std::string& reply, const Continuation& 
 // Repeats the command at the other servers of a followed group. Null if it concerns one machine.
 Spread spread_to_followed(Worker& worker, const Client& client, const CommandRow& row, Args args);
 
+// --- functions.cpp
+// FUNCTION LIST, DUMP and RESTORE in a cluster. Nothing: the command needs no filter.
+std::optional<Step> hide_checkpoint(Worker& worker, Client& client, const Request& request,
+                                    const CommandRow& row);
+
 // --- scripts.cpp
 // EVAL, EVALSHA, SCRIPT LOAD and SCRIPT FLUSH.
 Step handle_script(Worker& worker, Client& client, const Request& request, const CommandRow& row);

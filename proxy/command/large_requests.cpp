@@ -49,6 +49,10 @@ StreamDecision stream_decision(Worker& worker, Client& client, const RequestFram
   if (name_unclear() || !may_stream(row) || (row != nullptr && is_local_only(*row))) {
     return StreamDecision::kGather;
   }
+  if (row != nullptr && is(*row, CommandId::kFunctionRestore) && worker.settings().cluster &&
+      needed < kGatheredRequestBytesMax) {
+    return StreamDecision::kGather;  // for hide_checkpoint()
+  }
   const bool unnamed = row == nullptr && is_unnamed(client, args[0]);
   if (unnamed && !may_stream_unnamed(client, args)) return StreamDecision::kGather;
   if (backend.pace().on() && !paced_or_wait(worker, client, row, needed))

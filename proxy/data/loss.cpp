@@ -57,7 +57,7 @@ bool bears_notice(const Entry& entry) {
   if (entry.bound) return entry.topic == Topic::kExec || entry.topic == Topic::kExecLost;
   return entry.topic == Topic::kNone || entry.topic == Topic::kToken ||
          entry.topic == Topic::kBlocking || entry.topic == Topic::kScan ||
-         entry.topic == Topic::kTransaction;
+         entry.topic == Topic::kTransaction || entry.topic == Topic::kLibraries;
 }
 
 }  // namespace

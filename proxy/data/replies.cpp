@@ -6,6 +6,7 @@
 #include "proxy/data/loss.h"
 #include "proxy/data/worker.h"
 #include "router/emulated_mode.h"
+#include "session/function_filter.h"
 #include "session/replication_info.h"
 #include "session/reply_writer.h"
 
@@ -105,11 +106,12 @@ CountedReplicas counted_replicas(Worker& worker) {
 }
 
 // INFO with the replicas that count, and with `section` at its end.
-std::string rewrite_info(Worker& worker, const std::string& reply, const std::string& section,
-                         int protocol, EmulatedMode mode) {
+std::string rewrite_info(Worker& worker, const Entry& entry, const std::string& reply,
+                         const std::string& section, int protocol, EmulatedMode mode) {
   ReplyElement element;
   if (!ReplyReader(reply).next(element) || element.is_error()) return reply;
   std::string text = emulated_info(info_of_counted(element.text, counted_replicas(worker)), mode);
+  if (entry.counts_checkpoint()) text = info_without_checkpoint(text);
   if (!text.empty() && !section.empty()) text += "\r\n";
   std::string out;
   append_verbatim(out, protocol, "txt", text + section);
@@ -139,10 +141,14 @@ void read_reply(Worker& worker, Client& client, const Entry& entry, const std::s
   const EmulatedMode mode = emulated_mode_of(worker.settings(), client.listener);
   switch (entry.topic) {
     case Topic::kInfo:
-      return reply(rewrite_info(worker, text, worker.process().info_section(), protocol, mode));
+      return reply(
+          rewrite_info(worker, entry, text, worker.process().info_section(), protocol, mode));
     case Topic::kReplicas:
-      return reply(entry.is(CommandId::kRole) ? role_of_counted(text, counted_replicas(worker))
-                                              : rewrite_info(worker, text, {}, protocol, mode));
+      return reply(entry.is(CommandId::kRole)
+                       ? role_of_counted(text, counted_replicas(worker))
+                       : rewrite_info(worker, entry, text, {}, protocol, mode));
+    case Topic::kLibraries:
+      return reply(libraries_without_checkpoint(text));
     case Topic::kPoison:
       return reply(entry.row() == nullptr
                        ? "-ERR azimuth: this command is not allowed inside a transaction\r\n"
@@ -158,7 +164,8 @@ void read_reply(Worker& worker, Client& client, const Entry& entry, const std::s
     case Topic::kNameNow:
       return adopt_state(worker, client, entry.topic, text);
     default:
-      if (const Continuation then = std::exchange(client.extra().then, nullptr)) then(text);
+      if (const Continuation then = std::exchange(client.extra().then, nullptr))
+        entry.counts_checkpoint() ? then(stats_without_checkpoint(text)) : then(text);
   }
 }
 
@@ -199,7 +206,7 @@ void on_whole_reply(Worker& worker, const Entry& entry, const std::string& text)
   // Other collected errors may answer a question of azimuth's; answer() sees those that it passes
   // on.
   const bool shown = entry.kind != EntryKind::kCollect || entry.topic == Topic::kInfo ||
-                     entry.topic == Topic::kReplicas;
+                     entry.topic == Topic::kReplicas || entry.topic == Topic::kLibraries;
   const std::string_view error = error_in(entry, text);
   if (shown && !error.empty()) worker.audit().on_error(*client, entry.command, error);
   if (entry.kind != EntryKind::kCollect) {

@@ -16,7 +16,8 @@ constexpr std::string_view kOwnPing = "*1\r\n$4\r\npinG\r\n";
 bool reads_data(const Client& client, const Entry& entry) {
   if (entry.write || entry.topic == Topic::kSubscribe) return false;
   if (client.session.subscribed && entry.is(CommandId::kPing)) return false;
-  return entry.kind == EntryKind::kReply || entry.topic == Topic::kBlocking;
+  return entry.kind == EntryKind::kReply || entry.topic == Topic::kBlocking ||
+         entry.topic == Topic::kLibraries;
 }
 
 // Shortens `pieces` to `bytes` in all, and returns how many pieces are left.
@@ -141,6 +142,7 @@ void Upstream::send_preamble(const Entry& entry, std::string_view request) {
          identity_->denies_ping ? without_script(request) : std::string(kOwnPing));
   }
   if (entry.runs_evalsha()) load_lost_script(request);
+  if (entry.kind == EntryKind::kCollect) ask_for_checkpoint(entry, request);
 }
 
 void Upstream::load_lost_script(std::string_view evalsha) {

@@ -323,6 +323,8 @@ class Upstream : public ServerConnection, protected StreamUser {
   void offer(Reply reply);
   void deliver_canned_front();
   void after_replies();
+  void ask_for_checkpoint(const Entry& entry, std::string_view request);
+  void take_checkpoint_answer(std::string_view text);
   void send_scan(Entry entry, const BlockRef& block, std::string_view bytes);
   // The head of the reply to the scan at the front, as its client is to get it.
   std::string mark_cursor(const ScanHead& head);

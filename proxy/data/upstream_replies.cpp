@@ -1,10 +1,12 @@
 // Replies: read from Redis, and taken where their fate says (redis/reply_intake.h). A SCAN is
 // also sent from here, because its cursor is rewritten in both directions.
 #include "conf/defects.h"
+#include "conf/letters.h"
 #include "proxy/base/clock.h"
 #include "proxy/data/replies.h"
 #include "proxy/data/upstream.h"
 #include "proxy/data/worker.h"
+#include "session/checkpoint.h"
 #include "session/own_command.h"
 #include "session/replication_info.h"
 
@@ -257,15 +259,15 @@ bool Upstream::take_piece(const BlockRef& block, std::string_view bytes) {
   return true;
 }
 
-// A reply that long is no refusal, and an INFO that long can do without azimuth's section. Of a
-// stream's last entry only the id is needed.
+// A reply that long is no refusal, and an INFO or a list of libraries that long passes unchanged.
+// Of a stream's last entry only the id is needed.
 bool Upstream::pass_on_long_reply() {
   Entry& entry = queue_.front();
   if (entry.topic == Topic::kLastEntry) {
     take_answer(entry, intake_.stop_keeping(Fate::kDrop));
     return true;
   }
-  if (entry.topic == Topic::kInfo) {
+  if (entry.topic == Topic::kInfo || entry.topic == Topic::kLibraries) {
     entry.kind = EntryKind::kReply;
     entry.topic = Topic::kNone;
   } else if (intake_.fate() != Fate::kInspect) {
@@ -395,6 +397,7 @@ void Upstream::take_answer(const Entry& question, const std::string& text) {
     server_mark_ = mark_of_server(info_value(text, "run_id"));
     if (text.starts_with("-BUSY")) server_mark_.reset();
   }
+  if (question.topic == Topic::kCheckpoint) take_checkpoint_answer(text);
   if (question.topic == Topic::kLoaded) {
     loading_ = transient_of(text, false) == Transient::kLoading;
     if (text.starts_with("-NOPERM")) identity_->denies_ping = true;
@@ -421,6 +424,31 @@ void Upstream::take_unstamped(const Entry& question, PositionStamps::Verdict ver
     send(question, {}, queue_.position_question());
     if (!traits_.shared) ask_tag();
   }
+}
+
+// --- counts that may include the checkpoint's library (session/function_filter.h) --------------
+
+// The library comes and goes, so the question travels with each request. Exporters send INFO as
+// users with few rights and report denials, so only the default user's INFO is accompanied.
+void Upstream::ask_for_checkpoint(const Entry& entry, std::string_view request) {
+  if (!is_named(backend_) || !identity_ || identity_->checkpoint == Identity::Library::kDenied)
+    return;
+  const bool shows_memory =
+      entry.topic == Topic::kInfo ||
+      (entry.topic == Topic::kReplicas && lower_case(request).find("memory") != request.npos);
+  if (shows_memory ? identity_->user != "default" : !entry.is(CommandId::kFunctionStats)) return;
+  if (entry.pinned && owner() != nullptr && !allows_question(*owner(), protocol_ == 3)) return;
+  send(own_entry(Topic::kCheckpoint, worker_.now_us()), {},
+       own_request({"FUNCTION", "LIST", "LIBRARYNAME", kCheckpointLibrary}));
+}
+
+void Upstream::take_checkpoint_answer(std::string_view text) {
+  using enum Identity::Library;
+  Identity::Library& known = identity_->checkpoint;
+  if (text.starts_with('*')) known = text.starts_with("*0") ? kAbsent : kPresent;
+  if (text.starts_with("-NOPERM") || text.starts_with("-ERR unknown")) known = kDenied;
+  if (!queue_.empty() && queue_.front().counts_libraries())
+    queue_.front().confirmed = known == kPresent;
 }
 
 // --- the marks in the cursors of SCAN and its kin (session/scan_cursor.h) ----------------------

@@ -56,7 +56,8 @@ enum class Topic : uint8_t {
   // Replies that azimuth reads while the client goes on.
   kScan,         // SCAN and its kin, whose cursor gets a mark
   kInfo,         // INFO, which gets azimuth's section
-  kReplicas,     // INFO replication and ROLE, which must not list taps
+  kReplicas,     // ROLE and sections of INFO, which must not show taps or the checkpoint
+  kLibraries,    // FUNCTION LIST and DUMP, which must not show the checkpoint
   kPoison,       // a malformed command that makes Redis abort a transaction
   kProtocolNow,  // which RESP version does the connection speak?
   kNameNow,      // which name does it have?
@@ -70,6 +71,7 @@ enum class Topic : uint8_t {
   kScriptAgain,  // SCRIPT LOAD in front of an EVALSHA whose script Redis may have forgotten
   kLoaded,       // PING in front of a script: if Redis answers it, the script was not refused
   kProcess,      // INFO server in front of the connection's first kScan
+  kCheckpoint,   // FUNCTION LIST in front of a request that counts libraries
   kTouch,        // TOUCH, by which reads at a replica count at the primary
   kLogin,        // AUTH with a listener's new secret (listener_login.h)
   kLastEntry,    // XREVRANGE in front of an XREAD from `$` (blocked_command.h)
@@ -129,6 +131,9 @@ struct Entry {
     const CommandRow* const known = row();
     return known != nullptr && is_script(*known);
   }
+  // For INFO and FUNCTION STATS, `confirmed` says that the reply counts the checkpoint's library.
+  bool counts_libraries() const { return is(CommandId::kInfo) || is(CommandId::kFunctionStats); }
+  bool counts_checkpoint() const { return confirmed && counts_libraries(); }
   // UNSUBSCRIBE from all channels, however many confirmations that takes.
   bool uncounted() const { return replies == UINT32_MAX; }
   // For kScan, `replies` holds ScanRequest::state.

@@ -12,6 +12,7 @@
 
 #include "health/base/numbers.h"
 #include "health/merge/timeline.h"
+#include "health/operations/fsync_finding.h"
 #include "health/redis/redis_pilot_settings.h"
 #include "proxy/control/reload/listener_secrets.h"
 #include "proxy/control/system/brief_question.h"
@@ -87,6 +88,9 @@ void ask_server(merge::Redis& redis, const Settings& settings, const std::string
   append_findings(exam.findings, redis_findings(sight));
   if (is_open) exam.findings.push_back(redis_open(address, settings));
   if (!member) return;
+  const auto fsync = fsync_finding(sight, setting_at(redis, "appendfsync").value_or(""),
+                                   setting_at(redis, "no-appendfsync-on-rewrite").value_or(""));
+  if (fsync) exam.findings.push_back(*fsync);
   append_findings(exam.findings, rights_at(redis, address, login.username));
   for (const char* const name : kComparedSettings) {
     if (const auto value = setting_at(redis, name)) exam.settings[name] = *value;

@@ -57,6 +57,19 @@ TEST_CASE("MONITOR shows clients' commands, however its lines are cut") {
   }
 }
 
+TEST_CASE("MONITOR leaves out checkpoints, and no other call of a script") {
+  const std::string own =
+      "+1.1 [0 127.0.0.1:1] \"functioN\" \"LOAD\"\r\n"
+      "+1.2 [15 lua] \"persist\" \"azimuth:checkpoint\"\r\n"
+      "+1.2 [15 lua] \"set\" \"azimuth:checkpoint\" \"v\"\r\n";
+  const std::string others =
+      "+1.3 [15 lua] \"del\" \"azimuth:checkpoint\" \"k\"\r\n"
+      "+1.3 [0 lua] \"set\" \"azimuth:checkpoints\" \"v\"\r\n"
+      "+1.3 [0 lua] \"set\" \"k\" \"v\"\r\n";
+  const std::string said = own + others + own;
+  for (const size_t size : {1, 7, 1000}) CHECK(seen(said, size) == others);
+}
+
 TEST_CASE("what is no RESP passes as it is") {
   const std::string odd = "+OK\r\nwhat is this?\r\n";
   CHECK(seen(odd, 5) == odd);

@@ -397,8 +397,9 @@ def check_troubleshooting_quotes_the_code():
         if not all(piece.strip() in strings for piece in quote.split("...")):
             find("examples/manual/troubleshooting.md", f"quotes what the code does not say: {quote}")
     names = in_source(r'Level::k\w+, "(\w+)"', "health/operations/scaling.cpp")
-    for file in ("findings.cpp", "file_findings.cpp", "member_findings.cpp", "damaged_data.cpp"):
+    for file in ("findings.cpp", "file_findings.cpp", "member_findings.cpp", "damaged_data.cpp", "fsync_finding.cpp"):
         names += in_source(r'\b(?:problem_of|warning_of|split_at|found)\(\s*"(\w+)"', f"health/operations/{file}")
+    names += in_source(r'\bproblem_of\(\s*"(\w+)"', "proxy/group/group_mail.cpp")
     told = listed(table_rows("troubleshooting.md", "Findings of status and doctor"), column=1)
     compare("troubleshooting.md", "finding", names, told, 20)
 

@@ -11,6 +11,7 @@
 #include "proxy/base/clock.h"
 #include "proxy/base/log.h"
 #include "proxy/group/redis/blocking_socket.h"
+#include "session/checkpoint.h"
 
 namespace azimuth {
 namespace {
@@ -127,7 +128,18 @@ class LeaveJob {
     rewrite();
   }
 
+  // Errors are ignored, since azimuth has stored no form that Redis or its user lacks. SWAPDB or a
+  // restore may have put the key into any database.
+  void delete_checkpoints() {
+    error_of({"FUNCTION", "DELETE", kCheckpointLibrary});
+    for (const auto& [database, keys] : redis_.info().keyspace()) {
+      error_of({"SELECT", std::to_string(database)});
+      error_of({"DEL", kCheckpointKey});
+    }
+  }
+
   void finish_primary() {
+    delete_checkpoints();
     const std::string& wanted = with_.found[kFenceDirective];
     if (leading_number(wanted) > plan_.replicas.size()) {
       tell(std::string(kFenceDirective) + " stays 0 instead of " + wanted + ": too few replicas");

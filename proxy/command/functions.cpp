@@ -1,0 +1,36 @@
+// FUNCTION in a cluster, whose data may hold a library of azimuth's (session/function_filter.h).
+#include "proxy/command/handlers.h"
+#include "session/function_filter.h"
+
+namespace azimuth {
+namespace {
+
+// A dump that was not filtered would collide with the checkpoint, or put an old one in its place.
+Step restore_functions(Worker& worker, Client& client, const Request& request,
+                       const CommandRow& row) {
+  std::vector<std::string_view> args = all_args(request);
+  const std::string payload = dump_without_checkpoint(args[2]);
+  args[2] = payload;
+  return forward_single_use(worker, client,
+                            {request.frame, encode_request(args), BlockRef(), request.more}, row);
+}
+
+Step read_functions(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
+  if (may_forge(row, request.args()))
+    return forward_single_use(worker, client, request, row, EntryKind::kCollect, Topic::kLibraries);
+  return forward_plain(worker, client, request, &row, EntryKind::kCollect, Topic::kLibraries);
+}
+
+}  // namespace
+
+std::optional<Step> hide_checkpoint(Worker& worker, Client& client, const Request& request,
+                                    const CommandRow& row) {
+  using enum CommandId;
+  if (!arity_ok(row, request.frame.argc)) return std::nullopt;
+  if (is(row, kFunctionRestore)) return restore_functions(worker, client, request, row);
+  // Inside MULTI the reply is a part of EXEC's.
+  if (!is_any(row, kFunctionList, kFunctionDump) || client.session.in_multi) return std::nullopt;
+  return read_functions(worker, client, request, row);
+}
+
+}  // namespace azimuth

@@ -1,0 +1,212 @@
+"""Applications and operators do not notice checkpoints: FUNCTION, MONITOR, restore and leave. `doctor` checks I18."""
+# load: 15 s, 30 % of a core
+# full: release --server redis-8.8
+# full: release --server valkey-9
+import contextlib
+import json
+import os
+import re
+import subprocess
+from typing import Any
+
+import harness
+from cluster import Cluster, ClusterNode
+from harness import Stage, free_port, needs, only_azimuth, wait_until
+from resp import Client, RespError
+from rest import Rest
+
+AOF = ("--appendonly", "yes", "--appendfsync", "no")
+LIBRARY, KEY = "azimuth_checkpoint", "azimuth:checkpoint"
+KEEP_LIBRARY = "-function|delete"
+LIST, DUMP, STATS, FLUSH = (("FUNCTION", each) for each in ("LIST", "DUMP", "STATS", "FLUSH"))
+
+
+def load(name: str, comment: str = "") -> tuple[str, ...]:
+    return "FUNCTION", "LOAD", f"#!lua name={name}\nredis.register_function('{name}',function()end)--{comment}"
+
+
+def ask(node: ClusterNode, *words: Any) -> Any:
+    with node.client() as client:
+        return client.cmd(*words)
+
+
+def stored(node: ClusterNode) -> tuple[Any, Any]:
+    """The library and the key, as the node's Redis has them."""
+    with node.redis.connect() as client:
+        library, _, key = client.pipeline((*LIST, "LIBRARYNAME", LIBRARY), ("SELECT", 15), ("GET", KEY))
+    return library, key
+
+
+def quorum_client(node: ClusterNode, resp: int = 2) -> Client:
+    """Redis holds a checkpoint whenever a write of this client has been answered."""
+    client: Client = node.client(resp=resp)
+    assert client.cmd("AZIMUTH", "DURABILITY", "quorum") == "OK"
+    return client
+
+
+def wait_checkpoints(cluster: Cluster) -> ClusterNode:
+    """The primary, once it writes checkpoints and every node sees all members in sync."""
+    primary: ClusterNode = cluster.wait_whole()
+    wait_until(lambda: any(stored(primary)), what="a checkpoint")
+    wait_until(lambda: all(each["ready"] for node in cluster.nodes for each in node.status()["members"]), 30, "all know")
+    return primary
+
+
+def use_the_key(cluster: Cluster, primary: ClusterNode, *rules: str) -> None:
+    """With the rule KEEP_LIBRARY, the data has both forms afterwards."""
+    assert ask(primary, "ACL", "SETUSER", "default", "-function|load", *rules) == "OK"
+    cluster.write(primary, "k", "v")
+    wait_until(lambda: all(stored(node)[1] for node in cluster.members()), what="the key")
+
+
+def operate(stage: Stage, node: ClusterNode, *words: str) -> tuple[int, str]:
+    done = subprocess.run([stage.binary, *words, "--addr", f"127.0.0.1:{node.admin_port}"], text=True, timeout=120,
+                          stdin=subprocess.DEVNULL, capture_output=True)
+    return done.returncode, done.stdout + done.stderr
+
+
+def converse(client: Client) -> list[Any]:
+    """Has one library at a time, because each Redis lists several in an order of its own."""
+    looks = [LIST, (*LIST, "WITHCODE"), (*LIST, "LIBRARYNAME", "a*"), STATS, DUMP, (*LIST, "WRONG"), (*DUMP, "x")]
+    said = []
+
+    def say(*words: Any) -> None:
+        said.extend([client.cmd(*words), *client.pipeline(*looks)])
+        for info in client.pipeline(("INFO",), ("INFO", "memory")):
+            said.append(re.findall(r"number_of_(?:functions|libraries):\d+", str(info)))
+
+    say(*FLUSH)
+    empty = client.cmd(*DUMP)
+    say(*load("app"))
+    dump = client.cmd(*DUMP)
+    for policy in ((), ("APPEND",), ("REPLACE",), ("FLUSH",), ("WRONG",)):
+        for payload in (dump, empty, dump[:-1]):
+            say("FUNCTION", "RESTORE", payload, *policy)
+        say(*FLUSH)
+        say("FUNCTION", "RESTORE", dump, *policy)
+    said += client.pipeline(FLUSH, LIST, load("app"), LIST, ("WATCH", "k"), *looks, ("MULTI",), FLUSH,
+                            ("FUNCTION", "RESTORE", dump), LIST, STATS, ("EXEC",))
+    return said
+
+
+@only_azimuth
+@needs((7, 0))
+def functions_behave_as_on_one_redis(stage: Stage) -> None:
+    with Cluster(stage, members=2, sidecars=1, redis=AOF, start=False) as cluster:
+        sidecar, port, plain = cluster.by_id("s1"), free_port(), stage.redis()
+        sidecar.more_text = f'[[listen]]\naddress = "127.0.0.1:{port}"\nprotocol = "rest"'
+        for node in cluster.nodes:
+            node.start()
+        primary = wait_checkpoints(cluster)
+        for resp in (2, 3):
+            with plain.connect(resp=resp) as control:
+                expected = converse(control)
+            for node in cluster.nodes:
+                with quorum_client(node, resp) as client:
+                    for index, (ours, theirs) in enumerate(zip(converse(client), expected, strict=True)):
+                        assert ours == theirs, (node.id, resp, index, ours, theirs)
+        assert stored(primary)[0]
+        assert ask(sidecar, "ACL", "SETUSER", "web", "on", ">web", "+@all") == "OK"
+        with contextlib.closing(Rest(port, "web:web")) as rest:
+            listed, stats = (each["result"] for each in rest.post("/pipeline", [LIST, STATS])[1])
+        assert [each[1] for each in listed] == ["app"], listed
+        assert stats[3] == ["LUA", ["libraries_count", 1, "functions_count", 1]], stats
+
+        # Dumps that do hold a checkpoint. Azimuth would stream the second, and cannot filter the third.
+        with quorum_client(sidecar) as client, primary.redis.connect() as direct:
+            for size, source in ((0, direct), (200_000, direct), (2_500_000, client)):
+                assert client.pipeline(FLUSH, load("app", os.urandom(size).hex())) == ["OK", b"app"]
+                restore = ("FUNCTION", "RESTORE", source.cmd(*DUMP))
+                assert [client.cmd(*FLUSH), client.cmd(*restore)] == ["OK", "OK"]
+                listed = client.pipeline(("MULTI",), (*restore, "FLUSH"), LIST, ("EXEC",))[-1][1]
+                assert [each[1] for each in listed] == [b"app"], listed
+
+            assert client.pipeline(FLUSH, load("app")) == ["OK", b"app"]
+            use_the_key(cluster, primary)
+            wait_until(lambda: not stored(primary)[0], what="no library")
+            with plain.connect() as control:
+                assert client.pipeline(STATS, LIST, DUMP) == control.pipeline(STATS, LIST, DUMP)
+            assert client.cmd("KEYS", "*") == [b"k"]
+
+
+@only_azimuth
+@needs((7, 0))
+def no_form_disturbs_a_client_and_leave_deletes_both(stage: Stage) -> None:
+    with Cluster(stage, members=2, redis=AOF) as cluster:
+        primary = wait_checkpoints(cluster)
+        with quorum_client(primary) as client, primary.client() as monitor, primary.client(resp=3) as watcher:
+            assert watcher.pipeline(("CLIENT", "TRACKING", "ON"), ("WATCH", "w"), ("GET", "w")) == ["OK", "OK", None]
+            assert monitor.cmd("MONITOR") == "OK"
+            assert client.pipeline(("seT", "a", "1"), STATS)[0] == "OK"  # azimuth's spelling hides no client
+            use_the_key(cluster, primary, KEEP_LIBRARY)
+            with primary.redis.connect() as direct:
+                assert direct.cmd("CONFIG", "SET", "maxmemory", 1) == "OK"
+                assert client.cmd("DEL", "a") == 1
+                assert direct.cmd("CONFIG", "SET", "maxmemory", 0) == "OK"
+            client.cmd("ECHO", "end")
+            lines = list(iter(lambda: monitor.read().split("] ", 1)[1], '"ECHO" "end"'))
+            lines = [each for each in lines if not each.startswith(('"FUNCTION" "LIST"', '"GET"'))]  # stored()
+            assert '"set" "a" "1"' in lines and not any("checkpoint" in each for each in lines), lines
+            assert watcher.pipeline(("MULTI",), ("PING",), ("EXEC",))[-1] == ["PONG"] and not watcher.pushes
+        assert all(stored(primary)) and ask(primary, "ACL", "SETUSER", "default", "+function|delete") == "OK"
+        wait_until(lambda: operate(stage, primary, "leave", "--yes")[0] == 0, 60, "dissolved")
+        cluster.write(primary, "k", "later")
+        wait_until(lambda: not any(any(stored(node)) for node in cluster.nodes), what="no checkpoint")
+
+
+def restore_and_crash(stage: Stage, cluster: Cluster, file: str, value: bytes) -> None:
+    """One member misses the restore, and so has a later checkpoint than the file."""
+    primary = wait_checkpoints(cluster)
+    restorer, absent = (node for node in cluster.nodes if node is not primary)
+    cluster.write(primary, "k", "replaced")
+    cluster.wait_same_data()
+    absent.end()
+    wait_until(lambda: sum(each["ready"] for each in restorer.status()["members"]) == 2, what="it is missed")
+    code, said = operate(stage, restorer, "restore", file, "--yes")
+    assert code == 0 and "1 key is on" in said, said
+    for node in cluster.nodes:
+        node.kill(redis=True)
+    for node in cluster.nodes:
+        node.redis.restart()
+        node.start()
+    assert ask(cluster.wait_whole(), "GET", "k") == value
+
+
+@only_azimuth
+@needs((7, 0))
+def a_restored_checkpoint_misleads_no_election(stage: Stage) -> None:
+    file = os.path.join(harness.directory(), "backup.rdb")
+    with Cluster(stage, redis=AOF) as cluster:
+        primary = wait_checkpoints(cluster)
+        cluster.write(primary, "k", "saved")
+        assert operate(stage, primary, "backup", file)[0] == 0
+        restore_and_crash(stage, cluster, file, b"saved")
+        # This backup has both forms, with a far higher epoch than the next cluster's.
+        primary = wait_checkpoints(cluster)
+        use_the_key(cluster, primary, KEEP_LIBRARY)
+        assert operate(stage, primary, "backup", file)[0] == 0
+    with Cluster(stage, redis=AOF) as other:
+        restore_and_crash(stage, other, file, b"v")
+        wait_until(lambda: not any(stored(node)[1] for node in other.nodes), what="the other cluster's key is gone")
+
+
+@only_azimuth
+def doctor_names_what_defeats_appendfsync_always(stage: Stage) -> None:
+    with Cluster(stage, members=2, redis=("--no-appendfsync-on-rewrite", "yes")) as cluster:
+        node = cluster.wait_whole()
+
+        def told(*setting: str) -> str:
+            with node.redis.connect() as direct:
+                assert not setting or not isinstance(direct.cmd("CONFIG", "SET", *setting), RespError)
+            findings = json.loads(operate(stage, node, "doctor", node.file, "--json")[1])
+            return "\n".join(f"{each['level']} {each['name']}: {each['text']}" for each in findings)
+
+        assert "fsync" not in told()
+        assert re.search("warning fsync: .* no append-only file", told("appendfsync", "always"))
+        assert re.search("warning fsync: .* no-appendfsync-on-rewrite yes", told("appendonly", "yes"))
+        assert "ok fsync" in told("no-appendfsync-on-rewrite", "no")
+        wait_until(lambda: re.search("warning members_differ: .*appendfsync", told()), 60, "only one member has it")
+
+
+if __name__ == "__main__":
+    harness.run(__doc__)
