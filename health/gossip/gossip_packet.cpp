@@ -38,6 +38,7 @@ constexpr std::pair<std::uint64_t, bool NodeRecord::*> kFlags[] = {
     {134217728, &NodeRecord::answers_probes},
     {4194304, &NodeRecord::aof_pending},
     {8388608, &NodeRecord::needs_checkpoints},
+    {65536, &NodeRecord::knows_checkpoints},
     {2097152, &NodeRecord::was_busy},
 };
 

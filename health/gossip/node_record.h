@@ -62,6 +62,7 @@ struct NodeRecord {
   bool answers_probes = false;  // its release has the probes of health/impairment
   bool aof_pending = false;     // no write reaches its append-only file yet (LocalRedis)
   bool needs_checkpoints = false;  // its Redis does (LocalRedis)
+  bool knows_checkpoints = false;  // its release elects by them
   Impairment impairment = {};
   // How long a save to its data_dir takes, in tenths of a second, if its disk is slow; otherwise 0.
   std::uint8_t slow_save_tenths = 0;

@@ -147,7 +147,7 @@ struct Promise {
   bool restarted = false;  // its Redis has taken no part since: it holds what its disk had kept
   // Release 0.4.0 cannot compare this member's data. It is told that the Redis does not answer.
   bool hidden_from_older = false;
-  // Unless `known`: it holds at least this. Release 0.4.0 sends a lower bound of its own.
+  // Unless `known`: it holds at least this.
   Position checkpoint;
   // 1 + the bytes that a split wrote behind `position`; 0: its history does not end in a split.
   std::uint64_t apart = 0;

@@ -72,6 +72,7 @@ struct PeerFacts {
   bool knows_regions = true;   // likewise
   bool impaired = false;       // and to be avoided (health/base/impairment.h)
   Duration slow_save{};        // how long a save takes, if its disk is slow; otherwise 0
+  bool knows_checkpoints = true;  // as in NodeRecord
 
   bool takes_part() const { return member || wants_vote; }  // false for a client node
   friend bool operator==(const PeerFacts&, const PeerFacts&) = default;

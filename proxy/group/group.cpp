@@ -21,7 +21,7 @@ NodeRecord first_record(const Settings& settings, const Membership& membership) 
   self.member = settings.redis.has_value();
   self.wants_vote = votes(settings);
   if (self.member) self.lease_ms = settings.cluster->lease_ms;
-  self.shares_config = self.answers_probes = true;
+  self.shares_config = self.answers_probes = self.knows_checkpoints = true;
   self.can_leave = self.tries_tcp = self.knows_regions = self.marks_cursors = true;
   self.has_state = membership.saved && membership.saved->electorate.version > 0;
   self.founding = membership.saved ? membership.saved->founding : 0;

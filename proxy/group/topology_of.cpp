@@ -337,6 +337,7 @@ PeerFacts peer_facts(const NodeRecord& record) {
   facts.region = record.region;
   facts.tries_tcp = record.tries_tcp;
   facts.knows_regions = record.knows_regions;
+  facts.knows_checkpoints = record.knows_checkpoints;
   facts.redis_loading = record.redis_loading;
   facts.impaired = record.impairment.avoided;
   facts.slow_save = milliseconds(100 * std::int64_t{record.slow_save_tenths});

@@ -26,15 +26,6 @@ Duration told_wait(std::uint64_t ms, Duration most) {
   return {static_cast<std::int64_t>(std::min(ms, static_cast<std::uint64_t>(most.ms)))};
 }
 
-// Whether a ballot has failed because `node` seemed to have no Redis. Only this text, in the words
-// of release 0.4.0, shows that its coordinator did not understand Promise::hidden_from_older.
-bool misses_redis_of(const std::string& node, const Why& why) {
-  const auto has = [&](const std::string& text) { return why.fact.find(text) != text.npos; };
-  if (has("(a newer release)") || has(" " + node + " does not answer")) return true;
-  return why.fact.starts_with("waiting for the Redis of ") &&
-         (has(" " + node + ",") || has(" " + node + " and "));
-}
-
 }  // namespace
 
 bool Consensus::may_search(Instant now) const {
@@ -470,7 +461,7 @@ void Consensus::on_ballot_over(Instant now, std::string_view from, const BallotO
   quiet_until_ = earlier_of(quiet_until_, now + times.renew + times.renew);
   // An older coordinator would fail again and again, so this node takes the next ballot.
   const bool hidden = pending_ && pending_->answer && pending_->answer->hidden_from_older;
-  if (hidden && misses_redis_of(settings.node, why)) quiet_until_ = search_.ballot_at = now;
+  if (hidden && !known_of(from).facts.knows_checkpoints) quiet_until_ = search_.ballot_at = now;
 }
 
 bool Consensus::adopt(const Electorate& electorate) {

@@ -16,7 +16,7 @@
 
 #include "conf/letters.h"
 #include "conf/quoted.h"
-#include "health/operations/aof_end.h"
+#include "health/operations/torn_aof.h"
 #include "proxy/base/log.h"
 #include "proxy/net/files.h"
 

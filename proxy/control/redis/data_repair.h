@@ -1,5 +1,5 @@
 // Gets a Redis over damaged data files: cuts the torn end off its AOF, or sets the files aside.
-// health/operations/aof_end.h and damaged_data.h decide.
+// health/operations/torn_aof.h and damaged_data.h decide.
 //
 // Invariants: a crash at any step leaves files that the next start repairs in the same way, and
 // never an older snapshot without the AOF that hides it. Blocks. Owned by the main thread.

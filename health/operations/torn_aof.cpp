@@ -1,4 +1,4 @@
-#include "health/operations/aof_end.h"
+#include "health/operations/torn_aof.h"
 
 #include <algorithm>
 #include <optional>

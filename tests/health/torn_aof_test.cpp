@@ -1,11 +1,11 @@
-#include "health/operations/aof_end.h"
+#include "health/operations/torn_aof.h"
 
 #include <string>
 #include <vector>
 
 #include "tests/catch.h"
 
-namespace azimuth::aof_end_test {
+namespace azimuth::torn_aof_test {
 namespace {
 
 using Texts = std::vector<std::string>;
@@ -100,4 +100,4 @@ TEST_CASE("a manifest names its appended files") {
 }
 
 }  // namespace
-}  // namespace azimuth::aof_end_test
+}  // namespace azimuth::torn_aof_test
