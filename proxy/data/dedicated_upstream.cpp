@@ -151,12 +151,13 @@ Upstream::Unfinished DedicatedUpstream::unfinished() {
               queue_.empty() && transaction_.complete() && !watched() && !client->keep_dedicated};
 }
 
+bool DedicatedUpstream::stops_exec() {
+  Client* const client = owner();
+  return client != nullptr && (client->behind_loss || backend_.floors().owes_notice(*client));
+}
+
 uint64_t DedicatedUpstream::multi_limit() {
-  const auto stops_exec = [this] {
-    Client* const client = owner();
-    return client != nullptr && (client->behind_loss || backend_.floors().owes_notice(*client));
-  };
-  return guard_multi(queue_, stops_exec);
+  return guard_multi(queue_, [this] { return stops_exec(); });
 }
 
 void DedicatedUpstream::note_sent(const Entry& entry) {
@@ -340,7 +341,8 @@ void DedicatedUpstream::begin_reply(char type) {
 // they have left without the question for that quorum.
 void DedicatedUpstream::on_multi_refused() {
   Client& client = *owner();
-  if (multi_limit() != RequestQueue::kNoFence && queue_.front().must_pass) {
+  judge_multi(queue_, 0, [this] { return stops_exec(); });
+  if (queue_.front().must_pass) {
     backend_.floors().take_notice(client);  // the disconnect tells of a lost write, too
     return backend_.losses().end(client);
   }

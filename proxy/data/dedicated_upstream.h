@@ -163,6 +163,7 @@ class DedicatedUpstream final : public Upstream {
   void finish_subscribe();
   void end_pubsub(size_t from_index);
   void pass_on_count(const std::optional<Reply>& reply);
+  bool stops_exec();
   void on_multi_refused();
   void end_loan();
   void unblock();

@@ -111,8 +111,9 @@ struct Identity : std::enable_shared_from_this<Identity> {
   // Azimuth does not send what the user may not, which would fill the ACL LOG.
   bool denies_ping = false, denies_xrevrange = false;
   // The last answer to Topic::kCheckpoint, which stands while Redis is busy.
-  enum class Library : uint8_t { kAbsent, kPresent, kDenied } checkpoint = Library::kAbsent;
-  // Likewise for TOUCH, by which reads at replicas count at the primary.
+  bool sees_checkpoint = false;
+  uint64_t functions_denied_until_ms = 0;
+  // The user may not TOUCH, by which reads at replicas count at the primary.
   uint64_t touch_denied_until_ms = 0;
   uint64_t existed_ms = 0;  // when user_exists_or_wait() last heard that Redis knows the user
   Permit selected;          // to SELECT this database

@@ -431,8 +431,9 @@ void Upstream::take_unstamped(const Entry& question, PositionStamps::Verdict ver
 // The library comes and goes, so the question travels with each request. Exporters send INFO as
 // users with few rights and report denials, so only the default user's INFO is accompanied.
 void Upstream::ask_for_checkpoint(const Entry& entry, std::string_view request) {
-  if (!is_named(backend_) || !identity_ || identity_->checkpoint == Identity::Library::kDenied)
+  if (!is_named(backend_) || !identity_ || worker_.now_ms() < identity_->functions_denied_until_ms)
     return;
+  if (owner() != nullptr && owner()->identity != &*identity_) return;  // it has logged in anew
   const bool shows_memory =
       entry.topic == Topic::kInfo ||
       (entry.topic == Topic::kReplicas && lower_case(request).find("memory") != request.npos);
@@ -443,12 +444,12 @@ void Upstream::ask_for_checkpoint(const Entry& entry, std::string_view request) 
 }
 
 void Upstream::take_checkpoint_answer(std::string_view text) {
-  using enum Identity::Library;
-  Identity::Library& known = identity_->checkpoint;
-  if (text.starts_with('*')) known = text.starts_with("*0") ? kAbsent : kPresent;
-  if (text.starts_with("-NOPERM") || text.starts_with("-ERR unknown")) known = kDenied;
+  constexpr uint64_t kDeniedMs = 600'000;
+  const bool denied = text.starts_with("-NOPERM") || text.starts_with("-ERR unknown");
+  if (denied) identity_->functions_denied_until_ms = worker_.now_ms() + kDeniedMs;
+  if (denied || text.starts_with('*')) identity_->sees_checkpoint = text.starts_with("*1");
   if (!queue_.empty() && queue_.front().counts_libraries())
-    queue_.front().confirmed = known == kPresent;
+    queue_.front().confirmed = identity_->sees_checkpoint;
 }
 
 // --- the marks in the cursors of SCAN and its kin (session/scan_cursor.h) ----------------------

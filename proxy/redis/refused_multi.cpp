@@ -14,13 +14,17 @@ size_t end_of_transaction(RequestQueue& queue, size_t multi) {
 
 }  // namespace
 
+bool judge_multi(RequestQueue& queue, size_t multi, const std::function<bool()>& stops_exec) {
+  const size_t last = end_of_transaction(queue, multi) - 1;
+  if (last != multi && (queue[last].is_aborted_exec() || stops_exec()))
+    queue[multi].must_pass = true;
+  return queue[multi].must_pass || !queue[last].ends_transaction();
+}
+
 uint64_t guard_multi(RequestQueue& queue, const std::function<bool()>& stops_exec) {
   for (size_t i = 0; i < queue.size(); ++i) {
-    Entry& multi = queue[i];
-    if (!multi.opens_transaction() || multi.answered()) continue;
-    const size_t last = end_of_transaction(queue, i) - 1;
-    if (last != i && (queue[last].is_aborted_exec() || stops_exec())) multi.must_pass = true;
-    if (multi.must_pass) return queue.place_of(i + 1);
+    if (queue[i].opens_transaction() && !queue[i].answered() && judge_multi(queue, i, stops_exec))
+      return queue.place_of(i + 1);
   }
   return RequestQueue::kNoFence;
 }

@@ -11,9 +11,13 @@
 
 namespace azimuth {
 
-// Finds the first MULTI whose commands must not run without it, and sets its Entry::must_pass.
-// Returns the place behind that MULTI, up to which requests may be sent, or kNoFence.
-// `stops_exec`: whether azimuth would stop an EXEC that the client sent now.
+// Sets Entry::must_pass if the commands behind the MULTI at this index must not run without it.
+// Returns whether they wait for its reply. They also do while their EXEC is missing, so that the
+// transaction can move to another primary. `stops_exec`: whether azimuth would stop an EXEC that
+// the client sent now.
+bool judge_multi(RequestQueue& queue, size_t multi, const std::function<bool()>& stops_exec);
+// The place behind the first MULTI whose commands wait, up to which requests may be sent; or
+// kNoFence.
 uint64_t guard_multi(RequestQueue& queue, const std::function<bool()>& stops_exec);
 
 // Redis has refused the MULTI at the front. Makes ordinary requests of the rest of its transaction,

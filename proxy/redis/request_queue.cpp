@@ -109,6 +109,7 @@ std::vector<RequestQueue::Outstanding> RequestQueue::take_all() {
     const size_t size = each.entry.size;
     const uint64_t begin = std::exchange(end, end + size);
     each.left = begin >= sent_ ? Left::kNothing : end > sent_ ? Left::kPart : Left::kWhole;
+    each.left_bytes = std::clamp(sent_, begin, end) - begin;
     // Bytes that the socket has taken survive only as a copy.
     const std::string unsent = unsent_.take_front(end - std::min(end, std::max(begin, taken_)));
     each.complete = each.entry.retained || begin >= taken_;

@@ -39,6 +39,7 @@ class RequestQueue {
     Left left = Left::kNothing;
     bool complete = false;  // `bytes` hold all of it that was queued
     std::string bytes;
+    uint64_t left_bytes = 0;
   };
   // An entry's place, or the end.
   struct Spot {

@@ -64,12 +64,13 @@ bool left_whole(const std::vector<RequestQueue::Outstanding>& all, size_t index,
 // each such write, and the rest of its transaction.
 std::vector<bool> find_unguarded(const std::vector<RequestQueue::Outstanding>& all,
                                  const SalvageRules& rules) {
+  constexpr std::string_view kMulti = "*1\r\n$5\r\nMULTI\r\n";
   std::vector<bool> unguarded(all.size());
   bool awaits_multi = false, wrote = false;
   for (size_t i = 0; i < all.size(); ++i) {
     const Entry& entry = all[i].entry;
     if (entry.topic == Topic::kTransaction)
-      unguarded[i] = entry.write && !entry.confirmed && all[i].left != Left::kNothing;
+      unguarded[i] = entry.write && !entry.confirmed && all[i].left_bytes > kMulti.size();
     if (!entry.bound || entry.answered()) continue;
     awaits_multi = awaits_multi || entry.opens_transaction();
     unguarded[i] = wrote = wrote || (awaits_multi && entry.write && left_whole(all, i, rules));

@@ -114,12 +114,16 @@ TEST_CASE_METHOD(Losing, "salvage repeats a transaction unless a write of it may
 TEST_CASE_METHOD(Losing, "salvage repeats a part of a shared transaction only behind MULTI's +OK") {
   Entry entry = command(CommandId::kExec, Topic::kTransaction);
   entry.write = entry.confirmed = true;
-  push(entry, "multi;set;exec;");
-  send(10);
+  const std::string bytes = "*1\r\n$5\r\nMULTI\r\nset;exec;";
+  push(entry, bytes);
+  send(20);
   const Salvaged again = salvage(queue, {}).at(0);
-  REQUIRE(outcome(again) == "multi;set;exec;");
+  REQUIRE(outcome(again) == bytes);
   push(again.entry, again.bytes);
-  send(10);
+  send(10);  // nothing can have run before MULTI is whole
+  CHECK(lose() == bytes);
+  push(again.entry, again.bytes);
+  send(20);
   CHECK(lose() == "UNCERTAIN;");
 }
 
