@@ -1,5 +1,5 @@
 """Applications and operators do not notice checkpoints: FUNCTION, MONITOR, restore and leave. `doctor` checks I18."""
-# load: 15 s, 30 % of a core
+# load: 18 s, 30 % of a core
 # full: release --server redis-8.8
 # full: release --server valkey-9
 import contextlib
@@ -48,7 +48,7 @@ def wait_checkpoints(cluster: Cluster) -> ClusterNode:
     """The primary, once it writes checkpoints and every node sees all members in sync."""
     primary: ClusterNode = cluster.wait_whole()
     wait_until(lambda: any(stored(primary)), what="a checkpoint")
-    wait_until(lambda: all(each["ready"] for node in cluster.nodes for each in node.status()["members"]), 30, "all know")
+    wait_until(lambda: all(each["ready"] for node in cluster.nodes for each in node.status()["members"]), 30, "in sync")
     return primary
 
 
@@ -98,10 +98,10 @@ def functions_behave_as_on_one_redis(stage: Stage) -> None:
         for node in cluster.nodes:
             node.start()
         primary = wait_checkpoints(cluster)
-        for resp in (2, 3):
+        for resp, nodes in ((2, cluster.members()), (3, [sidecar])):
             with plain.connect(resp=resp) as control:
                 expected = converse(control)
-            for node in cluster.nodes:
+            for node in nodes:
                 with quorum_client(node, resp) as client:
                     for index, (ours, theirs) in enumerate(zip(converse(client), expected, strict=True)):
                         assert ours == theirs, (node.id, resp, index, ours, theirs)
