@@ -337,7 +337,10 @@ Why held_by_files(const Question& q, const std::string& best, const Names& uncer
     return voter == best || std::ranges::count(uncertain, voter) == 0 ||
            (covered && promise_of(q, voter).checkpoint != Position{});
   });
-  if (files.empty()) return {};
+  // A winner that died during its promotion has written nothing, under an id that nobody knows.
+  const bool never_ready = files.size() == 1 && led_last(q, promise_of(q, files.front())) &&
+                           !q.forks.empty() && q.forks.back().epoch < last_epoch(q);
+  if (files.empty() || (never_ready && promise_of(q, best).known)) return {};
   return {"the Redis of " + listed(files) +
               " have restarted with data of unknown age, which may be more than that of " + best,
           ": " + force_advice(advised(q, best)) + " goes on from there"};

@@ -246,6 +246,8 @@ void Consensus::promise(Instant now, std::string_view coordinator, const Prepare
   if (prepare.bootstrap && ready_redis()) state.intact_run_id = redis.run_id;
   if (prepare.forced) state.forgetful = false;
   if (!pending_) pending_ = Pending{prepare, std::string(coordinator), now};
+  if (prepare.round > pending_->prepare.round)
+    quiet_until_ = later_of(quiet_until_, now + times.ballot);
   pending_->prepare.round = std::max(pending_->prepare.round, prepare.round);
   if (pending_->answer) send_answer();
 }
