@@ -98,6 +98,14 @@ TEST_CASE("I5: any file beats the last leader's AOF if that ends before it") {
   CHECK(winner({5, 500}) == "b2");
 }
 
+TEST_CASE("I18: a checkpoint in two of three files wins, whichever file is lost") {
+  Promises promises{{"a1", aof({5, 400})}, {"b2", leaders_aof({5, 500})}, {"c3", aof({5, 500})}};
+  Promise& lost = promises[GENERATE(as<std::string>{}, "a1", "b2", "c3")];
+  lost.empty = true;
+  lost.checkpoint = {};
+  CHECK(promises[choose_among(promises).winner].checkpoint == Position{5, 500});
+}
+
 TEST_CASE("I3: checkpoints do not decide if later writes may have gone without one") {
   Promises promises{{"a1", aof({5, 500})}, {"b2", leaders_aof({5, 500})}, {"c3", aof({5, 450})}};
   Promise& leader = promises["b2"];
