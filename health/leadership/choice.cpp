@@ -119,11 +119,16 @@ bool led_last(const Question& q, const Promise& promise) {
   return promise.has_redis && promise.led == last_epoch(q);
 }
 
-// The last leader, if it has stopped in order and is back with data; otherwise "".
+// The last leader, if it has stopped in order and is back with data; otherwise "". Its own
+// records of the other voters may show that this data ends before the stop.
 std::string rested_leader(const Question& q) {
   const Names found = voters_where(q, [&](const Promise* promise) {
-    return answers(promise) && has_data(*promise) && led_last(q, *promise) &&
-           (promise->rested || defective(Defect::kAnyLeaderAofWins));
+    if (!answers(promise) || !has_data(*promise) || !led_last(q, *promise)) return false;
+    const bool is_short = promise->checkpoints_from != kNoLimit &&
+                          std::ranges::any_of(promise->behind, [&](const Behind& one) {
+                            return one.counted_to > holds(*promise);
+                          });
+    return (promise->rested && !is_short) || defective(Defect::kAnyLeaderAofWins);
   });
   return found.empty() ? "" : found.front();
 }
@@ -139,9 +144,10 @@ std::string rested_without_checkpoints(const Question& q) {
   std::string leader = rested_leader(q);
   if (leader.empty() || promise_of(q, leader).known) return {};
   const Promise& its = promise_of(q, leader);
+  const Position least = its.checkpoint != Position{} ? its.checkpoint : Position{its.led, 0};
   const Names better = voters_where(q, [&](const Promise* other) {
     return is_whole(other) ||
-           (is_unplaced(other) && has_position(*other) && other->checkpoint > its.checkpoint);
+           (is_unplaced(other) && has_position(*other) && other->checkpoint > least);
   });
   const bool wins = its.checkpoints_from == kNoLimit && better.empty();
   return wins || defective(Defect::kAnyLeaderAofWins) ? leader : "";

@@ -70,9 +70,10 @@ void promise_fields(auto& codec, auto& m) {
   if (codec.more()) codec(m.copy_format);
   if (codec.more()) codec(m.restarted);
   if (codec.more()) codec(m.hidden_from_older, m.checkpoint);
+  // For an AOF, release 0.4.0 sends an estimate here, which cannot be compared with a checkpoint.
+  [[maybe_unused]] const bool is_older_aof = alive && m.hidden_from_older;
   if constexpr (kDecodes<decltype(codec)>) {
-    // Release 0.4.0 sends an estimate here, which cannot be compared with a checkpoint.
-    if (alive && std::exchange(m.hidden_from_older, false)) m.checkpoint = {};
+    if (is_older_aof) m.hidden_from_older = false, m.checkpoint = {}, m.restarted = true;
     m.alive = alive || m.hidden_from_older;
     m.trouble = trouble == kNewer ? "" : trouble;
   }
@@ -80,14 +81,16 @@ void promise_fields(auto& codec, auto& m) {
   if (codec.more()) codec(m.restored);
   if (codec.more()) codec(m.provenance);
   if (!codec.more()) return;
-  Position unused;  // these keep the wire format of release 0.4.0
-  bool unused_flag = false;
-  codec(unused, m.counted_to), codec.list(m.committed, kVersionRangesMax, codec);
+  Position estimate;  // only release 0.4.0 fills these in
+  bool keyless = false;
+  codec(estimate, m.counted_to), codec.list(m.committed, kVersionRangesMax, codec);
   codec.list(m.behind, kVotersMax, codec);
+  if constexpr (kDecodes<decltype(codec)>)
+    if (is_older_aof && estimate == Position{}) m.rested = false;  // that AOF may lack a full copy
   const bool checkpoints = m.checkpoints_from != kNoLimit;
   const bool round = checkpoints || m.round != 0, boot = round || m.boot != 0;
   if (!codec.more(boot || m.diverged_at != Position{} || m.priority_zero)) return;
-  codec(m.diverged_at, m.priority_zero, unused_flag, unused);
+  codec(m.diverged_at, m.priority_zero, keyless, estimate);
   if (codec.more(boot)) codec(m.boot);
   if (codec.more(round)) codec(m.round);
   if (codec.more(checkpoints)) codec(m.checkpoints_from);

@@ -62,7 +62,8 @@ bool ends_by(const AofEnd& file, std::uint64_t fork) {
   if (file.last_seen == fork && fork > file.checkpoint.offset)
     return fits || !last || file.has_expired;
   // If the stream has more than the file, messages in it could hide a write.
-  return fits && (last->has_checkpoint_behind || fork - last->end <= kPingBytes);
+  return fits && ((last->has_checkpoint_behind && file.last_seen <= fork) ||
+                  fork - last->end <= kPingBytes);
 }
 
 }  // namespace azimuth::merge

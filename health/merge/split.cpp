@@ -211,6 +211,10 @@ std::optional<Split> find_unshared(const std::vector<Fork>& forks, const LocalRe
     if (!is_own || is_foreign || redis.second_offset > 0 || redis.empty)
       return redis.master ? unplaced : std::nullopt;
     const Checkpoint last = checkpoint_in(history, redis);
+    // Without a fresh checkpoint, nothing shows that the file ends before a later epoch's fork.
+    const bool is_stale = redis.needs_checkpoints && last.position < state.members.checkpoints_from;
+    const auto reach = reach_of(forks, history.back().replid);
+    if (is_stale && redis.master && reach && *reach != UINT64_MAX) return unplaced;
     held = {.replid = last.replid, .begin = last.offset, .end = last.offset};
   }
 

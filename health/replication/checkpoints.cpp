@@ -110,7 +110,8 @@ Checkpoints::Commands Checkpoints::take(Instant now) {
     restart_at_ = kNever;
     if (step_ != Step::kIdentify) step_ = first_step();
   }
-  Commands commands = deletions_.empty() ? commands_of_step(now) : deletions_;
+  Commands commands =
+      deletions_.empty() || step_ == Step::kIdentify ? commands_of_step(now) : deletions_;
   // Up to Redis 7.0, a connection that Redis has closed stays open in a forked child.
   reply_by_ = now + seconds(1 + std::int64_t{losses_});
   unanswered_ = commands.size();
@@ -140,7 +141,11 @@ bool Checkpoints::on_reply(Instant now, const RedisReply& reply) {
   if (unanswered_ == 0) return false;
   if (reply.kind == RedisReply::Kind::kError && error_.empty()) error_ = reply.text;
   if (--unanswered_ != 0) return true;
-  if (!std::exchange(deletions_, {}).empty()) return true;  // there may have been nothing to delete
+  // Any other error of a deletion means that there was nothing to delete.
+  if (!deletions_.empty() && step_ != Step::kIdentify && !refuses_all_for_now(error_)) {
+    deletions_.clear();
+    return true;
+  }
   // A Redis that has restarted may hold less than the next checkpoint would claim.
   if (step_ == Step::kIdentify && !refuses_all_for_now(error_) &&
       info_value(reply.text, "run_id") != lead_.run_id)
@@ -205,7 +210,6 @@ void Checkpoints::on_refused(Instant now, const std::string& error) {
 void Checkpoints::on_lost(Instant now, std::string_view reason) {
   if (std::exchange(sent_, std::nullopt)) quiet_.reset();
   unanswered_ = 0;
-  deletions_.clear();
   step_ = Step::kIdentify;
   if (++losses_ > 1) pause_until_ = now + kCheckpointPause;
   if (losses_ >= kCheckpointLossesMax) give_up(now, reason);

@@ -226,10 +226,14 @@ void Consensus::ballot_progress(Instant now) {
   });
   if (now >= awaits_since_ + (rested ? times.patience : kAwaitNonVoters)) unheard.clear();
   const Choice choice = choose_winner(std::move(unheard));
-  // The invited member may be far away, so it gets a round of its own.
-  if (!choice.invited.empty() && ballot_->named.empty()) {
-    ballot_->named = choice.invited;
-    return next_round(now);
+  // The invited member may be far away, so it gets a round of its own. An older release answers
+  // only in the first round.
+  if (!choice.invited.empty() && choice.invited != ballot_->named) {
+    ballot_->promises.erase(std::exchange(ballot_->named, choice.invited));
+    const bool all_new = std::ranges::all_of(others_asked(), [&](const std::string& node) {
+      return known_of(node).facts.knows_checkpoints;
+    });
+    if (all_new) return next_round(now);
   }
   // Wait for the non-voters' reports if the winner may lack a `quorum` write (is not `whole`).
   const bool waits = !choice.whole && any_unheard;

@@ -466,7 +466,8 @@ void Consensus::re_elect(Instant now, std::string_view reason) {
   event("re_election", std::string(reason));
   why = {std::string(reason)};
   // A leader without a lease may have been replaced already, so it only steps down.
-  if (!leading(now) || in_split()) return end_lead(now, reason);
+  // So does an invited one without a vote, since its own ballot would not count its data.
+  if (!leading(now) || in_split() || (lead->invited && !votes())) return end_lead(now, reason);
   const bool willing = now >= reluctant_until_ && !redis.priority_zero && !impaired;
   start_ballot(now, {.preferred = willing ? settings.node : std::string()});
 }
