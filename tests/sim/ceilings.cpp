@@ -25,14 +25,14 @@ struct ForgivenOutcome {
 // An outcome counts once per run. One failover may send many notices, so a count of notices would
 // vary far more than the test below assumes.
 constexpr auto kForgivenOutcomes = std::to_array<ForgivenOutcome>({
-    {"lost all holders", {82, 24, 0, 0}, [](auto& run) { return run.lost_all; }},
-    {"lost a kept write", {21, 4, 0, 0}, [](auto& run) { return run.losses.of_kept_write; }},
-    {"lost by force", {5, 1, 0, 0}, [](auto& run) { return run.losses.by_force; }},
+    {"lost all holders", {74, 24, 0, 0}, [](auto& run) { return run.lost_all; }},
+    {"lost a kept write", {8, 4, 0, 0}, [](auto& run) { return run.losses.of_kept_write; }},
+    {"lost by force", {2, 1, 0, 0}, [](auto& run) { return run.losses.by_force; }},
     {"lost with a region", {5, 0, 0, 0}, [](auto& run) { return run.losses.with_era; }},
     {"majority forgot", {5, 0, 0, 0}, [](auto& run) { return run.majority_forgot; }},
-    {"needed force", {17, 3, 0, 0}, [](auto& run) { return run.forced; }},
+    {"needed force", {5, 3, 0, 0}, [](auto& run) { return run.forced; }},
     {"did not recover", {2, 0, 0, 0}, [](auto& run) { return run.unrecovered; }},
-    {"I4 unchecked", {27, 3, 0, 0}, [](auto& run) { return run.i4_unchecked; }},
+    {"I4 unchecked", {9, 3, 0, 0}, [](auto& run) { return run.i4_unchecked; }},
     {"I12 unchecked", {17, 0, 0, 0}, [](auto& run) { return run.i12_unchecked; }},
     {"untold lost read", {1, 0, 0, 0}, [](auto& run) { return run.lost_reads > 0; }},
     {"needless notice", {62, 8, 75, 37}, [](auto& run) { return run.told_in_vain > 0; }},
