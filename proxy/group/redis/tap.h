@@ -54,7 +54,7 @@ class Tap {
   // Where the stream is known to be, so that a partial sync will do; for the next connection.
   void set_lineage(std::string_view replid, std::uint64_t offset);
   void set_wanted(bool wanted);
-  // Whether the stream may gather. If not, a batch is read before the loop sleeps. Calls no hook.
+  // Turns reading in batches on or off. When off, a timer reads the rest, so this calls no hook.
   void allow_batches(bool allowed);
   // Reads the batch that has gathered, if any, and calls the hooks.
   void catch_up();
