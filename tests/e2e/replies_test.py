@@ -179,10 +179,10 @@ def a_transaction_does_not_run_without_its_large_command(stage):
     with Cluster(stage, members=1, errors=True) as cluster:
         node = cluster.wait_whole()
         with node.client(timeout=20) as client, node.redis.connect() as admin:
-            # WATCH gives the client its own connection, and the pause stops that at the first SET.
-            assert client.pipeline(["CLIENT", "SETNAME", "victim"], ["WATCH", "w"]) == ["OK", "OK"]
+            # MULTI gives the client its own connection, and the pause stops that at the first SET.
+            assert client.pipeline(["CLIENT", "SETNAME", "victim"], ["MULTI"]) == ["OK", "OK"]
             assert admin.cmd("CLIENT", "PAUSE", "20000", "WRITE") == "OK"
-            send(client, ["SET", "k", "v"], ["UNWATCH"], ["MULTI"], ["SET", "a", "1"], ["SET", "b", "v" * 5000])
+            send(client, ["SET", "a", "1"], ["SET", "b", "v" * 5000])
             paused = rb"id=(\d+) .* name=victim .* qbuf=\d{4}"
             found = wait_until(lambda: re.search(paused, admin.cmd("CLIENT", "LIST")), what="all is sent")
             assert admin.pipeline(["CLIENT", "KILL", "ID", found[1]], ["CLIENT", "UNPAUSE"]) == [1, "OK"]
