@@ -183,8 +183,8 @@ void on_replied(Worker& worker, const Entry& entry, char type, size_t bytes) {
   const bool error = type == '-';
   count_reply(worker, *client, entry, error);
   if (entry.opens_transaction()) {
-    // The commands behind it must not run by themselves.
-    if (error && entry.must_pass) return worker.backend().losses().end(*client);
+    // The client had +OK the first time, and would take its next commands for queued.
+    if (error && entry.must_pass && entry.silent) return worker.backend().losses().end(*client);
     client->no_multi = error;
     // The error may mean that an earlier transaction is still open there.
     if (error && client->dedicated != nullptr) client->dedicated->taint();

@@ -183,7 +183,7 @@ def a_transaction_does_not_run_without_its_large_command(stage):
             assert client.pipeline(["CLIENT", "SETNAME", "victim"], ["MULTI"]) == ["OK", "OK"]
             assert admin.cmd("CLIENT", "PAUSE", "20000", "WRITE") == "OK"
             send(client, ["SET", "a", "1"], ["SET", "b", "v" * 5000])
-            paused = rb"id=(\d+) .* name=victim .* qbuf=\d{4}"
+            paused = rb"id=(\d+) .* name=victim .* (qbuf|argv-mem)=\d{4}"
             found = wait_until(lambda: re.search(paused, admin.cmd("CLIENT", "LIST")), what="all is sent")
             assert admin.pipeline(["CLIENT", "KILL", "ID", found[1]], ["CLIENT", "UNPAUSE"]) == [1, "OK"]
             assert b"QUEUED" not in client.read_to_end(timeout=20)

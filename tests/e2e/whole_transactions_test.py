@@ -128,6 +128,23 @@ def i6_a_lost_transaction_is_not_repeated_and_stops_the_next(stage: Stage) -> No
 
 @shares
 @only_azimuth
+def a_second_loss_in_a_stopped_transaction_is_an_error_too(stage: Stage) -> None:
+    redis = stage.redis()
+    with stage.azimuth(redis).connect(timeout=20) as client, redis.connect() as admin:
+        # WATCH leaves a connection for the transaction, which could not be opened during the pause.
+        assert client.pipeline(["AZIMUTH", "ERRORS", "on"], ["WATCH", "n"], ["UNWATCH"]) == ["OK"] * 3
+        assert admin.cmd("CLIENT", "PAUSE", "20000", "WRITE") == "OK"
+        send(client, INCR, *whole(INCR))
+        admin.pipeline(["CLIENT", "KILL", "ID", paused_connection(admin)], ["CLIENT", "PAUSE", "20000", "ALL"])
+        assert str(client.reply()).startswith("UNCERTAIN")
+        redis.kill()
+        redis.restart()
+        assert str([client.reply() for _ in range(3)][-1]).startswith(("CLUSTERDOWN", "UNCERTAIN"))
+        assert client.cmd("GET", "n") is None
+
+
+@shares
+@only_azimuth
 def i6_a_lost_write_behind_a_refused_multi_is_not_repeated_and_stops_the_next(stage: Stage) -> None:
     redis = stage.redis(*"--user app on >pw ~* +@all -multi".split())
     with Follower(stage, [redis]).session("app", "pw", errors=True) as client, redis.connect() as admin:
