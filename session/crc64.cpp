@@ -8,7 +8,7 @@ namespace azimuth {
 namespace {
 
 // For eight bytes at a time ("slicing-by-8"), with Jones's polynomial, reflected.
-constexpr auto kCrcTables = [] {
+constexpr auto kCrc64Tables = [] {
   std::array<std::array<std::uint64_t, 256>, 8> tables{};
   for (std::size_t byte = 0; byte < 256; ++byte) {
     std::uint64_t crc = byte;
@@ -29,10 +29,10 @@ std::uint64_t crc64(std::uint64_t crc, std::string_view bytes) {
     if constexpr (std::endian::native == std::endian::big) word = __builtin_bswap64(word);
     word ^= crc;
     crc = 0;
-    for (std::size_t i = 8; i-- > 0; word >>= 8U) crc ^= kCrcTables[i][word & 0xFFU];
+    for (std::size_t i = 8; i-- > 0; word >>= 8U) crc ^= kCrc64Tables[i][word & 0xFFU];
   }
   for (const char byte : bytes) {
-    crc = kCrcTables[0][(crc ^ static_cast<unsigned char>(byte)) & 0xFFU] ^ (crc >> 8U);
+    crc = kCrc64Tables[0][(crc ^ static_cast<unsigned char>(byte)) & 0xFFU] ^ (crc >> 8U);
   }
   return crc;
 }

@@ -61,9 +61,10 @@ TEST_CASE("with aof-load-truncated no, only zeros are cut off") {
 
 TEST_CASE("an AOF with other damage, or an unknown RDB part, stays as it is") {
   const std::string write = command({"DEL", "k"}), rdb = preamble("");
-  for (const std::string& start : {write + zeros(3) + write, write + "junk", write + "*-1\r\n",
-                                   "REDIS0011\xff"s, "VALKEY080\xff"s, "REDIS0009\x63\xff"s,
-                                   "REDIS0009\1\1k\x81\xff\xff\xff\xff\xff\xff\xff\xff"s})
+  const std::string holed = write + zeros(3) + write;
+  for (const std::string& start :
+       {holed, write + "junk", write + "*-1\r\n", "REDIS0011\xff"s, "VALKEY080\xff"s,
+        "REDIS0009\x63\xff"s, "REDIS0009\1\1k\x81\xff\xff\xff\xff\xff\xff\xff\xff"s})
     CHECK(kept(start + zeros(20)) == start + zeros(20));
   for (std::size_t bytes = 1; bytes < rdb.size(); ++bytes)
     CHECK(kept(rdb.substr(0, bytes) + zeros(20)).size() == bytes + 20);
