@@ -344,9 +344,11 @@ Why held_by_files(const Question& q, const std::string& best, const Names& uncer
            (covered && promise_of(q, voter).checkpoint != Position{});
   });
   // A winner that died during its promotion has written nothing, under an id that nobody knows.
+  // Its file may still hold earlier writes that `best` has lost in a restart.
   const bool never_ready = files.size() == 1 && led_last(q, promise_of(q, files.front())) &&
                            !q.forks.empty() && q.forks.back().epoch < last_epoch(q);
-  if (files.empty() || (never_ready && promise_of(q, best).known)) return {};
+  const bool has_run_on = promise_of(q, best).known && !promise_of(q, best).restarted;
+  if (files.empty() || (never_ready && has_run_on)) return {};
   return {"the Redis of " + listed(files) +
               " have restarted with data of unknown age, which may be more than that of " + best,
           ": " + force_advice(advised(q, best)) + " goes on from there"};

@@ -72,6 +72,13 @@ TEST_CASE(
   CHECK(choose_among({{"b2", whole({5, 309})}, {"c3", led}}, "b2").winner == "c3");
 }
 
+TEST_CASE("I3: an old snapshot does not overwrite a winner that died during its promotion") {
+  Promise winner = aof({}), snapshot = restarted({1, 50});
+  winner.led = winner.accepted = 7;
+  snapshot.restarted = true;
+  CHECK(choose_among({{"a1", empty_one()}, {"b2", snapshot}, {"c3", winner}}).winner.empty());
+}
+
 TEST_CASE("I15: a diverged member's lead counts only against one that lacks much") {
   Promise diverged = whole({5, 900}), clean = whole({5, 400});
   diverged.diverged_at = {5, 400};
