@@ -462,9 +462,19 @@ def break_off_election(primary: ClusterNode, survivor: ClusterNode, elected: boo
     harness.freeze(survivor.process)
     primary.redis.kill()
     wait_until(lambda: len(primary.events("ballot")) > ballots and primary.status(), what="a ballot")
-    harness.freeze(primary.process)
-    survivor.process.send_signal(signal.SIGCONT)
-    wait_until(lambda: state.read_text() != before, what="a promise")
+
+    def has_promised() -> bool:
+        """A ballot is logged before it is saved, and asks for promises only afterwards. So it may need more turns."""
+        harness.freeze(survivor.process)
+        primary.process.send_signal(signal.SIGCONT)
+        primary.status()
+        harness.freeze(primary.process)
+        survivor.process.send_signal(signal.SIGCONT)
+        try:
+            return bool(wait_until(lambda: state.read_text() != before, 2))
+        except harness.Late:
+            return False
+    wait_until(has_promised, what="a promise")
     if elected:
         wait_until(lambda: survivor.redis_info("master_link_status") == "down" and survivor.status(), what="a fence")
         harness.freeze(survivor.process)
