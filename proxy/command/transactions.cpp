@@ -97,6 +97,7 @@ Step exec_transaction(Worker& worker, Client& client, const Request& request,
   }
   if (client.extra_ && std::exchange(client.extra_->ask_after_exec, false)) {
     ask_state(client, std::exchange(client.extra_->ask_name, false));
+    drained_or_wait(client);  // the next request must meet the new protocol and name
   }
   if (client.extra_) ask_who(worker, client);
   return Step::kDone;

@@ -141,6 +141,15 @@ def a_protocol_holds_on_every_connection(stage):
 
 
 @test
+def a_transactions_hello_holds_for_the_rest_of_its_pipeline(stage):
+    """Azimuth sends a HELLO of its own in front of WAIT, which must name the new protocol."""
+    with front_of(stage, stage.redis()).connect() as client:
+        for hello, null in (([3], b"_\r\n"), ([2, "AUTH", "default", "any"], b"$-1\r\n")):
+            client.pipeline(["MULTI"], ["HELLO", *hello], ["EXEC"], ["WAIT", 0, 0])
+            assert client.raw("GET", "none") == null
+
+
+@test
 def a_login_holds_though_its_hello_failed(stage):
     """On a client's own connection too, what stands in front of a HELLO's error has been done. From Redis 7.2
     on, nothing has."""
