@@ -349,9 +349,10 @@ Why held_by_files(const Question& q, const std::string& best, const Names& uncer
                            !q.forks.empty() && q.forks.back().epoch < last_epoch(q);
   const bool has_run_on = promise_of(q, best).known && !promise_of(q, best).restarted;
   if (files.empty() || (never_ready && has_run_on)) return {};
+  const std::string likeliest = never_ready ? files.front() : advised(q, best);
   return {"the Redis of " + listed(files) +
               " have restarted with data of unknown age, which may be more than that of " + best,
-          ": " + force_advice(advised(q, best)) + " goes on from there"};
+          ": " + force_advice(likeliest) + " goes on from there"};
 }
 
 // I5: the members without a vote would be made copies of `best`.

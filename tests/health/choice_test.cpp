@@ -76,7 +76,9 @@ TEST_CASE("I3: an old snapshot does not overwrite a winner that died during its 
   Promise winner = aof({}), snapshot = restarted({1, 50});
   winner.led = winner.accepted = 7;
   snapshot.restarted = true;
-  CHECK(choose_among({{"a1", empty_one()}, {"b2", snapshot}, {"c3", winner}}).winner.empty());
+  const Choice choice = choose_among({{"a1", empty_one()}, {"b2", snapshot}, {"c3", winner}});
+  CHECK(choice.winner.empty());
+  CHECK_THAT(choice.why.force_advice, Catch::StartsWith(": AZIMUTH ELECT FORCE c3"));
 }
 
 TEST_CASE("I15: a diverged member's lead counts only against one that lacks much") {
