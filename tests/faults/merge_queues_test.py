@@ -119,6 +119,10 @@ class Side(contextlib.ExitStack):
     def has_worked(self) -> bool:
         return not self.works or self.ordered <= set(self.read("done"))
 
+    def is_stuck(self) -> bool:
+        """Celery's worker, the slowest to start, waits in one job and has prefetched the next, so it pops no more."""
+        return sum(number >= self.stuck_at for number in self.celery.recorded("taken")) >= 2
+
     def is_fenced(self) -> bool:
         return at_redis(self.node, "CONFIG GET min-replicas-to-write")[0][1] == b"999999"
 
@@ -224,6 +228,10 @@ class Cut:
             primary_of(self.cluster, [self.loser])
             play({"majority": self.majority, "minority": self.minority})
             self.minority.close()
+        if stuck:  # the healing disconnects the workers, and one that is just popping a job loses it
+            for queue in self.majority.queues:
+                queue.wait_for_workers()
+            wait_until(self.majority.is_stuck, 90, "the workers are through their part")
 
     def drain(self) -> Counter[int]:
         """How often the majority runs each job. Celery would deliver the postponed ones in an hour."""
