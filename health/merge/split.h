@@ -133,7 +133,8 @@ struct Split {
 // nothing for one that it does not know.
 std::optional<std::uint64_t> reach_of(const std::vector<Fork>& forks, const std::string& replid);
 
-// The latest checkpoint in the data of `redis` that is of `history`; {} if there is none.
+// The latest checkpoint in the data of `redis`, or {}. Only those count whose replication id
+// appears in `history`: another one may have come with a restored backup.
 Checkpoint checkpoint_in(const std::vector<Fork>& history, const LocalRedis& redis);
 
 // `forks`: the history of the primary that `redis` is about to follow. `redis` must be fenced.

@@ -81,8 +81,8 @@ class Checkpoints {
   void hurry(Instant until) { hurry_until_ = later_of(hurry_until_, until); }
   bool hurries(Instant now) const { return writes() && now < hurry_until_; }
 
-  // When take() is to be called, or if awaits_reply(), when to give the connection up. May be
-  // kNever.
+  // The time for the next take(), or kNever if there is nothing to send. While awaits_reply(), it
+  // is the reply's deadline instead, at which the caller closes the connection.
   Instant due_at(Instant now) const;
   bool awaits_reply() const { return unanswered_ != 0; }
   Commands take(Instant now);

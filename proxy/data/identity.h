@@ -110,7 +110,8 @@ struct Identity : std::enable_shared_from_this<Identity> {
   bool denial_logged = false;
   // Azimuth does not send what the user may not, which would fill the ACL LOG.
   bool denies_ping = false, denies_xrevrange = false;
-  // The last answer to Topic::kCheckpoint, which stands while Redis is busy.
+  // Whether Redis listed the checkpoint's library when this user last asked. It is remembered
+  // because a busy Redis answers FUNCTION STATS, but refuses FUNCTION LIST.
   bool sees_checkpoint = false;
   uint64_t functions_denied_until_ms = 0;
   // The user may not TOUCH, by which reads at replicas count at the primary.

@@ -111,7 +111,7 @@ std::string rewrite_info(Worker& worker, const Entry& entry, const std::string& 
   ReplyElement element;
   if (!ReplyReader(reply).next(element) || element.is_error()) return reply;
   std::string text = emulated_info(info_of_counted(element.text, counted_replicas(worker)), mode);
-  if (entry.counts_checkpoint()) text = info_without_checkpoint(text);
+  if (entry.counts_checkpoint) text = info_without_checkpoint(text);
   if (!text.empty() && !section.empty()) text += "\r\n";
   std::string out;
   append_verbatim(out, protocol, "txt", text + section);
@@ -165,7 +165,7 @@ void read_reply(Worker& worker, Client& client, const Entry& entry, const std::s
       return adopt_state(worker, client, entry.topic, text);
     default:
       if (const Continuation then = std::exchange(client.extra().then, nullptr))
-        entry.counts_checkpoint() ? then(stats_without_checkpoint(text)) : then(text);
+        entry.counts_checkpoint ? then(stats_without_checkpoint(text)) : then(text);
   }
 }
 

@@ -206,7 +206,7 @@ bool Upstream::begin_transaction_reply(std::string_view bytes) {
   using enum TransactionHead::Outcome;
   Entry& entry = queue_.front();
   const TransactionHead head = read_transaction_head(bytes, entry.replies);
-  entry.confirmed = head.outcome == kUnfinished && bytes.starts_with('+');
+  entry.opened = head.outcome == kUnfinished && bytes.starts_with('+');
   if (head.outcome == kUnfinished) {
     bytes.size() > kCollectedBytesMax ? lost("a reply longer than it may be", false)
                                       : intake_.put_back(bytes.data(), bytes.data() + bytes.size());
@@ -449,7 +449,7 @@ void Upstream::take_checkpoint_answer(std::string_view text) {
   if (denied) identity_->functions_denied_until_ms = worker_.now_ms() + kDeniedMs;
   if (denied || text.starts_with('*')) identity_->sees_checkpoint = text.starts_with("*1");
   if (!queue_.empty() && queue_.front().counts_libraries())
-    queue_.front().confirmed = identity_->sees_checkpoint;
+    queue_.front().counts_checkpoint = identity_->sees_checkpoint;
 }
 
 // --- the marks in the cursors of SCAN and its kin (session/scan_cursor.h) ----------------------

@@ -3,10 +3,9 @@
 #include <algorithm>
 #include <filesystem>
 #include <fstream>
-#include <string_view>
 #include <system_error>
 
-#include "conf/letters.h"
+#include "health/operations/torn_aof.h"
 
 namespace azimuth::merge {
 namespace {
@@ -31,12 +30,8 @@ std::string last_appended(Redis& redis) {
   const std::filesystem::path dir = setting("dir");
   const std::string folder = setting("appenddirname"), name = setting("appendfilename");
   if (folder.empty()) return end_of_file(dir / name);  // Redis 6 has a single file
-  // REDIS: the manifest's last line is "file NAME seq N type i", for the file that grows.
-  const std::string manifest = end_of_file(dir / folder / (name + ".manifest"));
-  std::string_view line;
-  for (std::string_view rest = manifest; !rest.empty();) line = take_until(rest, '\n');
-  take_until(line, ' ');
-  return end_of_file(dir / folder / take_until(line, ' '));
+  const auto files = appended_files_in(end_of_file(dir / folder / (name + ".manifest")));
+  return files.empty() ? "" : end_of_file(dir / folder / files.back());
 }
 
 }  // namespace azimuth::merge

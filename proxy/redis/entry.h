@@ -110,7 +110,8 @@ struct Entry {
   bool silent : 1 = false;      // the client wants no reply
   bool bound : 1 = false;       // part of a transaction, and meaningless on another connection
   bool pinned : 1 = false;      // sent while the client had state on its own connection
-  bool confirmed : 1 = false;   // SUBSCRIBE has had a confirmation, or kTransaction its +OK
+  bool confirmed : 1 = false;   // SUBSCRIBE has had a confirmation
+  bool opened : 1 = false;      // kTransaction: Redis has accepted its MULTI
   bool must_pass : 1 = false;   // MULTI: nothing follows it before Redis has accepted it
   uint8_t moves : 2 = 0;        // how often it has left a connection to the primary; at most 3
   bool tried : 1 = false;       // sent again although it may have stalled a primary
@@ -121,6 +122,8 @@ struct Entry {
   bool dry_run : 1 = false;     // asks for a right: Redis judges it in a MULTI that is discarded
   bool plain : 1 = false;       // the reply only has to be passed on: the fast path may take it
   bool tags : 1 = false;        // kQuorum: this ROLE is a position tag, too
+  // The reply to INFO or FUNCTION STATS includes the checkpoint's library in its numbers.
+  bool counts_checkpoint : 1 = false;
 
   bool is(CommandId id) const { return command == static_cast<uint16_t>(id); }
   // Null for injected requests, and for commands that are not in the table.
@@ -131,9 +134,7 @@ struct Entry {
     const CommandRow* const known = row();
     return known != nullptr && is_script(*known);
   }
-  // For INFO and FUNCTION STATS, `confirmed` says that the reply counts the checkpoint's library.
   bool counts_libraries() const { return is(CommandId::kInfo) || is(CommandId::kFunctionStats); }
-  bool counts_checkpoint() const { return confirmed && counts_libraries(); }
   // UNSUBSCRIBE from all channels, however many confirmations that takes.
   bool uncounted() const { return replies == UINT32_MAX; }
   // For kScan, `replies` holds ScanRequest::state.

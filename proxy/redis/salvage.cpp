@@ -70,7 +70,7 @@ std::vector<bool> find_unguarded(const std::vector<RequestQueue::Outstanding>& a
   for (size_t i = 0; i < all.size(); ++i) {
     const Entry& entry = all[i].entry;
     if (entry.topic == Topic::kTransaction)
-      unguarded[i] = entry.write && !entry.confirmed && all[i].left_bytes > kMulti.size();
+      unguarded[i] = entry.write && !entry.opened && all[i].left_bytes > kMulti.size();
     if (!entry.bound || entry.answered()) continue;
     awaits_multi = awaits_multi || entry.opens_transaction();
     unguarded[i] = wrote = wrote || (awaits_multi && entry.write && left_whole(all, i, rules));
@@ -141,7 +141,7 @@ std::vector<Salvaged> salvage(RequestQueue& queue, const SalvageRules& rules) {
     if (entry.answered()) continue;
     if (dispositions[i] == Disposition::kResend) {
       each.bytes = std::move(all[i].bytes);
-      if (entry.topic == Topic::kTransaction) entry.confirmed = false;
+      if (entry.topic == Topic::kTransaction) entry.opened = false;
       entry.tried = entry.tried || is_suspect(all[i], silent_ms, rules);
     } else {
       entry.answer_with(dispositions[i] == Disposition::kUncertain ? Canned::kUncertain

@@ -20,7 +20,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from disks import (AOF, OLD_RDB, Ledger, OwningNode, advised, boot, copy_of, cut_power, force,
-                   members_file, put_back, save, shut_down, wait_behind, wait_checkpointed)
+                   members_file, put_back, save, shut_down, wait_appending, wait_behind, wait_checkpointed)
 from habits import ALL, SUBSCRIBERS, SWITCHOVER, Crowd
 from splits import Split, ask, at_redis, filed, merge_of, restore, wait_merge, wait_settled
 from writers import Writers
@@ -401,16 +401,11 @@ def the_earlier_release_starts_and_votes_beside_files_that_name_an_absent_voter(
 # --- all members stop in the middle of the upgrade -----------------------------------------------
 
 
-def wait_appending(cluster: Cluster) -> None:
-    fields = ("aof_rewrite_in_progress", "aof_rewrite_scheduled")
-    wait_until(lambda: all(node.redis_info(field) == "0" for node in cluster.nodes for field in fields), 60, "rewrites")
-
-
 def crash_with_one_whole_file(cluster: Cluster, leader: ClusterNode, fullest: ClusterNode) -> Ledger:
     """The last `quorum` writes miss the third member, and the power cut takes them from the leader's file."""
     ledger = Ledger()
     ledger.write(cluster.lead_by(leader.id))
-    wait_appending(cluster)
+    wait_appending(cluster.nodes)
     shut_down([node for node in cluster.nodes if node not in (leader, fullest)])
     shorter = copy_of(leader.redis.dir)
     ledger.write(leader)
@@ -465,7 +460,7 @@ def an_orderly_stop_of_all_needs_no_operator_at_any_step_of_the_upgrade_or_the_w
                                        ("c1", old, old, new)):
             primary = cluster.lead_by(leader)
             ledger.write(primary)
-            wait_appending(cluster)
+            wait_appending(cluster.nodes)
             wait_marked([node for node in cluster.nodes if node.binary == old], primary)
             if primary.binary == new:
                 wait_until(lambda: "checkpoints_from" in members_file(primary), what="checkpoints")

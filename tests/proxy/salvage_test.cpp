@@ -113,7 +113,7 @@ TEST_CASE_METHOD(Losing, "salvage repeats a transaction unless a write of it may
 
 TEST_CASE_METHOD(Losing, "salvage repeats a part of a shared transaction only behind MULTI's +OK") {
   Entry entry = command(CommandId::kExec, Topic::kTransaction);
-  entry.write = entry.confirmed = true;
+  entry.write = entry.opened = true;
   const std::string bytes = "*1\r\n$5\r\nMULTI\r\nset;exec;";
   push(entry, bytes);
   send(20);
