@@ -187,7 +187,7 @@ def i6_they_wait_at_the_fence_and_run_once(stage: Stage) -> None:
                 assert admin.cmd(*FENCE) == "OK"
                 replies = client.pipeline(*whole(["INCR", key]), ["GET", key], *whole(["GET", key], ["INCR", key]))
                 assert replies == ["OK", "QUEUED", [1], b"1", "OK", "QUEUED", "QUEUED", [b"1", 2]], replies
-        assert refusals(primary.redis) > 0
+        harness.staged(refusals(primary.redis) > 0, "the fence was down again before the transactions came")
 
 
 if __name__ == "__main__":

@@ -5,8 +5,8 @@
 # full: release --server valkey-9
 from typing import Any
 
-from disks import (AOF, Ledger, advised, boot, checkpoint_of, copy_of, cut_power, force, members_file, put_back,
-                   shut_down, wait_checkpointed, with_quorum)
+from disks import (AOF, UNBUFFERED_AOF, Ledger, advised, boot, checkpoint_of, copy_of, cut_power, force, members_file,
+                   put_back, shut_down, wait_checkpointed, with_quorum)
 
 import harness
 from cluster import Cluster, ClusterNode
@@ -41,7 +41,7 @@ def i18_one_file_is_enough_for_the_very_last_write(stage: Stage) -> None:
 
 @only_azimuth
 def i5_deletions_stay_when_memory_is_full(stage: Stage) -> None:
-    with Cluster(stage, redis=AOF) as cluster:
+    with Cluster(stage, redis=UNBUFFERED_AOF) as cluster:
         with_quorum(cluster.lead_by("a1"), ["MSET", "gone", 1, "kept", 1])
         assert ask(cluster.nodes[0], "CONFIG", "SET", "maxmemory", 1) == "OK"
         primary = lose_the_end_of_the_primary(cluster, ["DEL", "gone"])
@@ -81,7 +81,7 @@ def write_without_checkpoints(cluster: Cluster) -> Ledger:
 @only_azimuth
 @needs(redis=(7, 0))
 def i5_stale_checkpoints_decide_no_election(stage: Stage) -> None:
-    with Cluster(stage, redis=AOF) as cluster:
+    with Cluster(stage, redis=UNBUFFERED_AOF) as cluster:
         ledger = write_without_checkpoints(cluster)
         a, b, c = cluster.nodes
         wait_until(lambda: "no_checkpoints" in str(a.status()), what="a finding")

@@ -19,6 +19,7 @@ from harness import Stage, held, wait_until  # noqa: E402
 from resp import Client, Closed, RespError  # noqa: E402
 
 AOF = ("--appendonly", "yes")
+UNBUFFERED_AOF = (*AOF, "--appendfsync", "no")  # each write is in the file before its reply: see wait_written()
 OLD_RDB = ("--save", "3600 1")  # of the last full copy, SAVE or orderly stop
 
 
@@ -159,18 +160,23 @@ def members_file(node: ClusterNode) -> str:
     return file.read_text() if file.exists() else ""
 
 
+def wait_written(nodes: Sequence[ClusterNode]) -> None:
+    """With `appendfsync everysec`, Redis keeps writes in memory while an fsync is under way, and a kill loses them."""
+    wait_until(lambda: all(node.redis_info("aof_buffer_length") in ("0", None) for node in nodes), 60, "written files")
+
+
 def wait_checkpointed(nodes: Sequence[ClusterNode], primary: ClusterNode) -> None:
     """Until the append-only files of these show that they hold all that the primary has now."""
     before = checkpoint_of(primary)
-    offset = int(primary.redis_info("master_repl_offset"))
     with primary.redis.connect() as client:
-        client.cmd("PUBLISH", "nobody", "")  # an idle primary writes no checkpoint
+        offset = client.pipeline(["PUBLISH", "nobody", ""], ["ROLE"])[1][1]  # an idle primary writes no checkpoint
     goal = wait_until(lambda: (at := checkpoint_of(primary)) > before and at[1] >= offset and at, what="a checkpoint")
 
     def has_it(node: ClusterNode) -> bool:
         return (checkpoint_of(node) >= goal and "checkpoints_from" in members_file(node)
                 and node.redis_info("aof_rewrite_in_progress") == node.redis_info("aof_rewrite_scheduled") == "0")
     wait_until(lambda: all(map(has_it, nodes)), 60, "the checkpoint in the append-only files")
+    wait_written(nodes)
 
 
 def wait_behind(voter: ClusterNode, primary: ClusterNode) -> None:

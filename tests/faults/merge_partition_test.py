@@ -5,7 +5,7 @@ import itertools
 import signal
 import time
 
-from disks import wait_checkpointed
+from disks import wait_checkpointed, wait_written
 from splits import Bookkeeper, ask, losers_of, next_checkpoint, read_books, refusals_in, wait_settled
 
 import netns
@@ -125,6 +125,7 @@ def a_tail_is_merged_from_an_append_only_file(stage):
         replaced(cluster, primary)
         wait_until(lambda: writes_behind_fence(primary, ["SET", "own", "mine"]), 60, "a tail")
         wait_until(lambda: writes_behind_fence(primary, *next_checkpoint(primary)), 60, "its checkpoint")
+        wait_written([primary])
         cluster.write(next(node for node in cluster.nodes if node is not primary), "new", "later")
         primary.kill(redis=True)
         primary.redis.restart()

@@ -9,7 +9,8 @@ import os
 import shutil
 import time
 
-from disks import AOF, OLD_RDB, boot, cut_power, force, owning_cluster, save, start_with, wait_checkpointed
+from disks import (AOF, OLD_RDB, UNBUFFERED_AOF, boot, cut_power, force, owning_cluster, save, start_with,
+                   wait_checkpointed)
 from writers import Writers
 
 import harness
@@ -115,7 +116,7 @@ def i5_no_older_rdb_file_beats_the_append_only_file_of_the_last_primary(stage):
     with Cluster(stage, members=4, start=False) as cluster:
         cluster.bootstrap = 3
         cluster.nodes[3].voter = False
-        start_with(cluster, AOF, OLD_RDB, OLD_RDB, AOF)
+        start_with(cluster, UNBUFFERED_AOF, OLD_RDB, OLD_RDB, AOF)
         keeper = cluster.lead_by("a1")
         with Writers(stage, cluster.nodes, 4) as writers:
             for _ in range(stage.options.rounds):
@@ -225,7 +226,7 @@ def a_voter_that_stays_away_is_waited_for_as_long_as_the_settings_say(stage):
     with Cluster(stage, redis=AOF, text="force_after_ms = 3000\n") as cluster:
         primary = cluster.wait_whole()
         cluster.write(primary, "key", "value")
-        cluster.wait_same_data()
+        wait_checkpointed(cluster.nodes, primary)
         away = next(node for node in cluster.nodes if node is not primary)
         cut_power(cluster.nodes)
         back = [node for node in cluster.nodes if node is not away]

@@ -20,7 +20,8 @@ from collections.abc import Iterator
 from typing import Any
 
 from disks import (AOF, OLD_RDB, Ledger, OwningNode, advised, boot, copy_of, cut_power, force,
-                   members_file, put_back, save, shut_down, wait_appending, wait_behind, wait_checkpointed)
+                   members_file, put_back, save, shut_down, wait_appending, wait_behind, wait_checkpointed,
+                   wait_written)
 from habits import ALL, SUBSCRIBERS, SWITCHOVER, Crowd
 from splits import Split, ask, at_redis, filed, merge_of, restore, wait_merge, wait_settled
 from writers import Writers
@@ -409,6 +410,7 @@ def crash_with_one_whole_file(cluster: Cluster, leader: ClusterNode, fullest: Cl
     shut_down([node for node in cluster.nodes if node not in (leader, fullest)])
     shorter = copy_of(leader.redis.dir)
     ledger.write(leader)
+    wait_written([fullest])
     cut_power(cluster.nodes)
     put_back(shorter, leader.redis.dir)
     return ledger

@@ -12,7 +12,7 @@ import signal
 from collections.abc import Iterator
 from typing import Any
 
-from disks import OwningNode, boot, cut_power, owning_cluster, wait_checkpointed, with_quorum
+from disks import OwningNode, boot, cut_power, owning_cluster, wait_checkpointed, wait_written, with_quorum
 from writers import Writers
 
 import harness
@@ -166,6 +166,7 @@ def a_kill_at_any_moment_leaves_what_the_disk_held(stage: Stage) -> None:
             assert pair.start_alone() >= pair.count - 1, "while it writes its AOF"
 
         pair.write()
+        wait_written([node])
         cut_power([node])
         assert pair.start_alone() == pair.count, "when the AOF has passed the snapshot"
 
@@ -245,6 +246,7 @@ def after_a_stop_of_all_the_first_write_reaches_a_disk(stage: Stage) -> None:
         boot(cluster.nodes)
         primary = cluster.wait_primary()
         cluster.write(primary, "after", "the start")
+        wait_written([primary])
         cut_power(cluster.nodes)
         boot(cluster.nodes)
         assert ask(cluster.wait_primary(), "MGET", "before", "after") == [b"the stop", b"the start"]
@@ -281,8 +283,8 @@ def a_member_counts_only_once_writes_reach_its_disk(stage: Stage) -> None:
     with owning_cluster(stage, options=("--appendfsync", "always")) as cluster:
         primary = cluster.wait_whole()
         member, other = (node for node in cluster.nodes if node is not primary)
-        with_quorum(primary, ["SET", "key", "old"])
         other.end()
+        with_quorum(primary, ["SET", "key", "old"])
         with endless_rewrite(member, ["BGREWRITEAOF"]):  # Redis goes on appending during this one
             asked = int(member.redis_info("total_commands_processed"))
             wait_until(lambda: int(member.redis_info("total_commands_processed")) > asked + 60, what="some rounds")
