@@ -63,6 +63,7 @@ struct CallTerms {
   bool keyless = false;    // it may concern any slot of its shard
   bool publishes = false;  // it goes to the home server, where subscribers are counted
   bool replica_may_answer = false;
+  bool several_keys = false;  // a slot that moves may turn it away, yet serve one of those keys
   bool held = false;  // its reply waits until the shard's replicas have what it saw
 };
 

@@ -47,7 +47,7 @@ Step run_at_slot(const Command& command, uint16_t slot) {
   if (command.row.handling != Handling::kForward) {
     command.row.handling == Handling::kScan ? take_mark(call) : note_script(command, call.scripts);
   }
-  if (command.keys.size() > 1) pipeline.fences().fence(call);
+  call.several_keys = command.keys.size() > 1;
   count_shared(command);
   pipeline.send(call);
   return Step::kDone;

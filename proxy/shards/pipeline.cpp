@@ -123,6 +123,7 @@ void Pipeline::send(Call& call) {
   }
   call.held = needs_copies(client_.session, call);
   if (call.held) awaits_copies_ = true;
+  if (call.several_keys) fences_.fence(call);
   fences_.enter(call);
   append(call);
   if (!client_.behind_loss || !has_effect(call)) [[likely]]

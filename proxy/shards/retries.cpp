@@ -290,13 +290,14 @@ void Retries::give_up_overtaken() {
 }
 
 // A read that ran before an earlier read of its slot could show the older value of the two. So it
-// runs again, unless it would then show a later write. A redirect in a slot that moves needs none
-// of this, because later reads of the same keys are redirected too.
+// runs again, unless it would then show a later write. Only an ASK for a single key needs none of
+// this, because later reads of that key are turned away too. An ASK for several keys may be about
+// just one of them, as when a transaction's commands are queued.
 void Retries::repeat_overtaking_reads() {
   std::unordered_map<uint16_t, std::vector<Call*>> behind_bounced;  // by slot
   for (Call* call = calls_.open(); call != nullptr; call = call->next) {
     if (call->state == Call::State::kBounced) {
-      if (!call->writes && (call->probing || !call->migrating))
+      if (!call->writes && (!call->asking || call->several_keys))
         behind_bounced.try_emplace(call->slot);
       continue;
     }

@@ -202,7 +202,7 @@ Step Transaction::execute(const Command& command) {
       context_.pipeline.finish(last.refused ? nil_array(context_.client) : reply);
     });
   } else {
-    if (queue_.several_keys) pipeline.fences().fence(call);
+    call.several_keys = queue_.several_keys;
     if (!first_key_) pipeline.fences().fence_all();  // a redirect may yet show that it has keys
     pipeline.send(call);
   }

@@ -125,7 +125,7 @@ class SimulatedNode(MockServer):
     def __init__(self, stage, cluster, number):
         self.cluster, self.id = cluster, f"{number + 1:040x}"
         self.lies = {}  # by the command's name in capitals; None closes the connection
-        self.refusals = []  # the replies to the next commands that count or run a script
+        self.refusals = []  # the replies to the next INCR, STRLEN or EVAL commands
         self.stalls_at, self.stalls = b"", 0  # a command that makes it fall silent and close; how often it has
         self.flags = "master"
         self.connections = set()
@@ -143,7 +143,7 @@ class SimulatedNode(MockServer):
                         return
                     if name in self.lies:
                         reply = self.lies[name]
-                    elif self.refusals and name in (b"INCR", b"EVAL"):
+                    elif self.refusals and name in (b"INCR", b"STRLEN", b"EVAL"):
                         reply = self.refusals.pop(0)
                     else:
                         reply = self.describe(request[1].upper()) if name == b"CLUSTER" else backend.raw(*request)

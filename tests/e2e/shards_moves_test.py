@@ -284,6 +284,20 @@ def i7_nor_is_one_that_the_target_of_a_moving_slot_refuses(stage):
 
 @only_azimuth
 @only_plain
+def i4_a_read_is_repeated_behind_one_that_the_target_of_a_moving_slot_sends_back(stage):
+    """As at a target that begins to import the slot between the two reads."""
+    cluster = SimulatedCluster(stage, 3)
+    site = Sharded(stage, cluster)
+    (_, source, target), key, client = cluster.nodes, site.keys[1], site.connect()
+    client.cmd("SET", key, "newer")
+    source.refusals = [f"-ASK {slot_of(key)} {target.host}:{target.port}\r\n".encode()] * 2
+    target.refusals = [f"-MOVED {slot_of(key)} {source.host}:{source.port}\r\n".encode(), b":0\r\n"]
+    target.lies = {b"ASKING": b"+OK\r\n"}
+    expect(client.pipeline(["STRLEN", key], ["STRLEN", key]), [5, 5])
+
+
+@only_azimuth
+@only_plain
 def a_reply_of_azimuths_own_overtakes_nothing(stage):
     cluster = SimulatedCluster(stage, 3)
     site = Sharded(stage, cluster)

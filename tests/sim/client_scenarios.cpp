@@ -68,13 +68,17 @@ class ScriptedClient {
   std::size_t unanswered_ = 0;
 };
 
-// A new write of the first key, whose values are short.
+// A new write of a key. The first key's values are short.
 struct ScriptedWrite {
-  explicit ScriptedWrite(Simulation& simulation) : id(simulation.new_write()) {
-    while (key_of(id) != 0) id = simulation.new_write();
+  explicit ScriptedWrite(Simulation& simulation, std::size_t key = 0) : id(simulation.new_write()) {
+    while (key_of(id) != key) id = simulation.new_write();
   }
-  ScriptedClient::Command set() const { return {"SET", std::string(kKeyNames[0]), value_of(id)}; }
-  static ScriptedClient::Command get() { return {"GET", std::string(kKeyNames[0])}; }
+  ScriptedClient::Command set() const {
+    return {"SET", std::string(kKeyNames[key_of(id)]), value_of(id)};
+  }
+  static ScriptedClient::Command get(std::size_t key = 0) {
+    return {"GET", std::string(kKeyNames[key])};
+  }
   bool is_shown_in(const std::string& replies) const {
     return replies.find(resp::bulk(value_of(id))) != std::string::npos;
   }
@@ -365,6 +369,30 @@ void read_is_lost_while_slot_moves(FrontWorld& world) {
   expect_staged(world, replies.find("-UNCERTAIN") != std::string::npos, "the replies are lost");
 }
 
+// A transaction is redirected for one of its two keys, and the source answers a later read of the
+// other. That key changes and moves before the target runs the transaction.
+void read_passes_redirected_transaction(FrontWorld& world) {
+  constexpr std::size_t kEarly = 0, kLate = kKeySlots;
+  world.tcp.whole_bytes = 512;
+  world.pass(seconds_of(1));
+  ScriptedClient reader(world, 0), writer(world, 0);
+  const ScriptedWrite older(world, kLate), newer(world, kLate);
+  reader.ask({{"MULTI"}, ScriptedWrite(world, kEarly).set(), older.set(), {"EXEC"}});
+  const std::size_t shard = (world.sharding->shard_of(kEarly) + 1) % world.shards.size();
+  world.sharding->begin_move(kEarly, shard);
+  world.sharding->move_key(kEarly);
+  world.server(world.shards[shard].primary()).pause(world.scheduler.now() + ms(300));
+  const ScriptedClient::Command get_late = ScriptedWrite::get(kLate);
+  reader.send({{"MULTI"}, get_late, ScriptedWrite::get(kEarly), {"EXEC"}, get_late});
+  world.pass(ms(100));
+  writer.ask({newer.set()});
+  world.sharding->move_key(kLate);
+  const std::string replies = reader.receive();
+  expect_staged(world, newer.is_shown_in(replies), "the transaction shows the newer value");
+  if (!replies.ends_with(resp::bulk(value_of(newer.id))))
+    world.fail(0, "I4", "a read does not show what the transaction in front of it has shown");
+}
+
 // Sends a script that writes in the slot of `key` and then returns `error`. Waits until it has run.
 void run_failing_script(FrontWorld& world, ScriptedClient& client, std::size_t key,
                         const std::string& error) {
@@ -427,6 +455,8 @@ std::vector<Scenario> client_scenarios() {
       in_front("shared_transaction_is_lost", Mode::kSingle, shared_transaction_is_lost),
       in_front("exec_is_renamed", Mode::kSingle, exec_is_renamed),
       in_front("read_is_lost_while_slot_moves", Mode::kShards, read_is_lost_while_slot_moves),
+      in_front("read_passes_redirected_transaction", Mode::kShards,
+               read_passes_redirected_transaction),
       in_front("script_redirects_while_slot_moves", Mode::kShards,
                script_redirects_while_slot_moves),
       in_front("script_refuses_after_a_failover", Mode::kShards, script_refuses_after_a_failover),
