@@ -5,6 +5,9 @@
 namespace azimuth {
 namespace {
 
+// More reads than this count as a long reply, even if Redis calls each of them `fast`.
+constexpr uint32_t kShortReadsMax = 4;
+
 // Calls visit(frame, row, begin) for each request in `bytes`, until that returns false, or a
 // request is incomplete, unknown or in need of a new encoding.
 void walk_requests(std::string_view bytes, auto visit) {
@@ -23,26 +26,27 @@ struct TransactionBody {
   size_t size = 0;
   uint32_t commands = 0;
   bool repeatable = true;
+  bool reads_much = false;
   const CommandRow* slowed = nullptr;  // one of its commands that back-pressure concerns
 };
 
 // If MULTI is refused, the commands run one by one. So each must be fit for a shared connection.
 std::optional<TransactionBody> find_plain_body(Worker& worker, std::string_view bytes) {
   TransactionBody body;
-  bool ended = false, touches_data = false, reads_much = false;
+  bool ended = false, touches_data = false;
+  uint32_t reads = 0;
   walk_requests(bytes, [&](const RequestFrame& frame, const CommandRow& row, const char*) {
     body.size += frame.size;
     ++body.commands;
     ended = row.handling == Handling::kExec && frame.argc == 1;
     if (!is_plain(row, {frame.args.data(), frame.stored})) return false;
     touches_data = touches_data || (row.flags & (kReadonly | kWrite)) != 0;
-    reads_much = reads_much || (has_flag(row, kReadonly) && !has_flag(row, kFast));
+    if (has_flag(row, kReadonly) && (++reads > kShortReadsMax || !has_flag(row, kFast)))
+      body.reads_much = true;
     body.repeatable = body.repeatable && repeatable(row);
     if (is_slowed(&row)) body.slowed = &row;
     return !is_script(row) && !worker.audit().concerns(row.id);
   });
-  // Other clients' writes cannot move away from behind a long reply.
-  if (reads_much && !body.repeatable) return std::nullopt;
   return ended && touches_data ? std::optional(body) : std::nullopt;
 }
 
@@ -54,6 +58,14 @@ bool begins_with_wait(std::string_view bytes) {
     return false;
   });
   return waits;
+}
+
+// Whether it will travel with reads alone. Other clients' reads can move away from behind a long
+// reply, but their writes cannot.
+bool avoids_writes(Backend& backend, const Client& client, const TransactionBody& body) {
+  const Upstream* const current = client.owed.upstream();
+  return body.repeatable && !backend.is_strong(client) &&
+         (current == nullptr || current->traits().reads_only());
 }
 
 bool may_share_transactions(Backend& backend, Client& client) {
@@ -76,6 +88,7 @@ std::optional<Step> share_transaction(Worker& worker, Client& client, const Requ
   const std::optional<TransactionBody> body = find_plain_body(
       worker, multi.behind.substr(0, kRetainedRequestBytesMax - multi.bytes.size()));
   if (!body || begins_with_wait(multi.behind.substr(body->size))) return std::nullopt;
+  if (body->reads_much && !avoids_writes(backend, client, *body)) return std::nullopt;
 
   const std::string_view bytes(multi.bytes.data(), multi.bytes.size() + body->size);
   const bool paced = body->slowed != nullptr && backend.pace().on();

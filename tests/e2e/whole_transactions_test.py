@@ -59,6 +59,18 @@ def transactions_travel_with_the_writes_or_the_reads(stage: Stage) -> None:
     assert connections_of(redis, b"INCRBY") - writes - reads
 
 
+@shares
+@only_azimuth
+def no_write_of_another_client_waits_behind_a_transaction_that_reads_much(stage: Stage) -> None:
+    redis = stage.redis("--slowlog-log-slower-than", "0")
+    with stage.azimuth(redis).connect() as client:
+        begin_sharing(client)
+        assert client.pipeline(["DECR", "n"], *whole(["LRANGE", "none", "0", "-1"]))[-1] == [[]]
+        assert client.pipeline(*whole(*[["HGET", "none", "field"]] * 5, INCR))[-1] == [None] * 5 + [0]
+    for read in (b"LRANGE", b"HGET"):
+        assert connections_of(redis, read) - connections_of(redis, b"DECR"), read
+
+
 @both
 def i7_a_refused_transaction_concerns_only_its_client(site: Site) -> None:
     user = ["ACL", "SETUSER", "app"]
