@@ -1,6 +1,7 @@
 // FUNCTION in a cluster, whose data may hold a library of azimuth's (session/function_filter.h).
 #include "proxy/command/handlers.h"
 #include "session/function_filter.h"
+#include "session/words.h"
 
 namespace azimuth {
 namespace {
@@ -13,6 +14,18 @@ Step restore_functions(Worker& worker, Client& client, const Request& request,
   args[2] = payload;
   return forward_single_use(worker, client,
                             {request.frame, encode_request(args), BlockRef(), request.more}, row);
+}
+
+// REDIS: a lazy flush frees the functions on another thread, in the Lua state into which the next
+// checkpoint is loaded at once. That can crash the server (redis/redis#13383), so it is made SYNC.
+std::optional<Step> flush_functions(Worker& worker, Client& client, const Request& request,
+                                    const CommandRow& row) {
+  const Args args = request.args();
+  const bool may_be_lazy = args.size() == 2 || (args.size() == 3 && same_word(args[2], "async"));
+  if (!may_be_lazy) return std::nullopt;
+  const std::vector<std::string_view> sync = {args[0], args[1], "SYNC"};
+  return forward_plain(worker, client,
+                       {request.frame, encode_request(sync), BlockRef(), request.more}, &row);
 }
 
 Step read_functions(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
@@ -28,6 +41,7 @@ std::optional<Step> hide_checkpoint(Worker& worker, Client& client, const Reques
   using enum CommandId;
   if (!arity_ok(row, request.frame.argc)) return std::nullopt;
   if (is(row, kFunctionRestore)) return restore_functions(worker, client, request, row);
+  if (is(row, kFunctionFlush)) return flush_functions(worker, client, request, row);
   // Inside MULTI the reply is a part of EXEC's.
   if (!is_any(row, kFunctionList, kFunctionDump) || client.session.in_multi) return std::nullopt;
   return read_functions(worker, client, request, row);

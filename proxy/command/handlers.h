@@ -138,7 +138,7 @@ using Spread = std::function<void(const std::string& reply, const Continuation& 
 Spread spread_to_followed(Worker& worker, const Client& client, const CommandRow& row, Args args);
 
 // --- functions.cpp
-// FUNCTION LIST, DUMP and RESTORE in a cluster. Nothing: the command needs no filter.
+// FUNCTION LIST, DUMP, RESTORE and FLUSH in a cluster. Nothing: the command passes unchanged.
 std::optional<Step> hide_checkpoint(Worker& worker, Client& client, const Request& request,
                                     const CommandRow& row);
 

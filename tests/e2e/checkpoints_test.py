@@ -208,5 +208,21 @@ def doctor_names_what_defeats_appendfsync_always(stage: Stage) -> None:
         wait_until(lambda: re.search("warning members_differ: .*appendfsync", told()), 60, "only one member has it")
 
 
+@only_azimuth
+@needs(redis=(7, 0))
+def functions_are_not_freed_in_the_background_beside_a_checkpoint(stage: Stage) -> None:
+    """That can crash Redis. It frees them there only if they are many."""
+    with Cluster(stage, redis=(*AOF, "--lazyfree-lazy-user-flush", "yes")) as cluster:
+        primary = wait_checkpoints(cluster)
+        with quorum_client(primary) as client:
+            for flush in ([FLUSH], [(*FLUSH, "async")], [("MULTI",), FLUSH, ("EXEC",)]):
+                assert client.cmd("FUNCTION", "LOAD", "#!lua name=many\nfor i=1,99 do "
+                                  "redis.register_function('f'..i,function()end) end") == b"many"
+                assert client.pipeline(*flush)[-1] in ("OK", ["OK"])
+                assert client.cmd(*LIST) == []
+            assert isinstance(client.cmd(*FLUSH, "wrong"), RespError)
+        assert primary.redis_info("lazyfree_pending_objects") == primary.redis_info("lazyfreed_objects") == "0"
+
+
 if __name__ == "__main__":
     harness.run(__doc__)
