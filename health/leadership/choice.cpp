@@ -422,8 +422,7 @@ Choice only_by_force(Why why, std::string without = {}) {
 }
 
 // A power cut takes more from some AOFs than from others, so a member without a vote often holds
-// most. If that is the only `doubt` about `best`, that member wins, and hands over to a voter
-// later.
+// most. If that is the only `doubt` about `best`, that member wins, and later hands over.
 Choice invite_or_ask_operator(const Question& q, const std::string& best, const Names& uncertain,
                               const Why& doubt) {
   Choice choice = only_by_force(doubt);
