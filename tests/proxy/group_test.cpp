@@ -176,6 +176,12 @@ TEST_CASE("a record of the members that cannot be replaced stays only while it i
   state.members.behind.push_back({"c3", {5, 320}});
   CHECK(file->save(state).ok());
   CHECK(on_disk() == first);
+  fs::create_directories(directory.file("group.state.new"));
+  ++state.promised;
+  CHECK_FALSE(file->save(state).ok());
+  fs::remove(directory.file("group.state.new"));
+  CHECK(file->save(state).ok());
+  CHECK(on_disk() == first);  // also after a save that failed
   state.members.behind.clear();
   CHECK(file->save(state).ok());
   CHECK(on_disk() == MembersState{});

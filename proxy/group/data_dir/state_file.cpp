@@ -152,7 +152,9 @@ Outcome StateFile::save(const GroupState& state) {
              ::fsync(directory_.fd) == 0;
     };
     const Result<std::string> old = load_bytes(saved::kMembers);
-    const bool may_stay = !all && old.ok() && is_still_true(decode_members(*old), state.members);
+    // An unfinished save may have renamed that file into place without syncing the directory.
+    const bool may_stay = old.ok() && is_still_true(decode_members(*old), state.members) &&
+                          (!all || ::fsync(directory_.fd) == 0);
     if (!may_stay && !unlink()) return written;
   }
   Outcome written = write(saved::kState, encode(state));
