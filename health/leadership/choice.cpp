@@ -327,6 +327,14 @@ bool is_covered_from(const Question& q, Position position, const Names& uncertai
   return std::ranges::none_of(q.promises, has_gap) || defective(Defect::kAnyCheckpointTrusted);
 }
 
+// Whether `best` has the writes in the file of a winner that has written none itself. If `best` has
+// restarted, it may have lost some, and only the offset of that winner's snapshot can tell.
+bool reaches_file(const Question& q, const std::string& best, const std::string& winner) {
+  const Promise& its = promise_of(q, best);
+  const Position end{q.forks.back().epoch, promise_of(q, winner).position.offset};
+  return its.known && (!its.restarted || (end.offset != 0 && its.position >= end));
+}
+
 // I3: a file may hold a `quorum` write that `best` lacks, and no checkpoint tells.
 Why held_by_files(const Question& q, const std::string& best, const Names& uncertain) {
   if (const std::string rested = rested_leader(q); !rested.empty()) {
@@ -344,11 +352,9 @@ Why held_by_files(const Question& q, const std::string& best, const Names& uncer
            (covered && promise_of(q, voter).checkpoint != Position{});
   });
   // A winner that died during its promotion has written nothing, under an id that nobody knows.
-  // Its file may still hold earlier writes that `best` has lost in a restart.
   const bool never_ready = files.size() == 1 && led_last(q, promise_of(q, files.front())) &&
                            !q.forks.empty() && q.forks.back().epoch < last_epoch(q);
-  const bool has_run_on = promise_of(q, best).known && !promise_of(q, best).restarted;
-  if (files.empty() || (never_ready && has_run_on)) return {};
+  if (files.empty() || (never_ready && reaches_file(q, best, files.front()))) return {};
   const std::string likeliest = never_ready ? files.front() : advised(q, best);
   return {"the Redis of " + listed(files) +
               " have restarted with data of unknown age, which may be more than that of " + best,

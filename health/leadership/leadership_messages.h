@@ -134,8 +134,8 @@ struct Promise {
   bool alive = false;
   bool empty = false;     // no key, and no sign that the keys were deleted and not lost
   bool intact = false;    // holds all that it ever acknowledged, and has shown its position
-  bool known = false;     // of the group's lineage: `position` means something
-  Position position;      // where its history ends
+  bool known = false;     // its data is of the group's lineage
+  Position position;      // where its history ends; unless `known`, only a snapshot's offset
   std::uint64_t led = 0;  // the epoch that it accepted last, if it led that one
   std::uint64_t accepted = 0;
   std::string trouble;     // why its Redis cannot lead; what it holds counts all the same

@@ -76,6 +76,13 @@ TEST_CASE("I3: an old snapshot does not overwrite a winner that died during its 
   Promise winner = aof({}), snapshot = restarted({1, 50});
   winner.led = winner.accepted = 7;
   snapshot.restarted = true;
+  SECTION("whose file has no offset") {}
+  SECTION("whose snapshot reaches further") {
+    snapshot.position = {5, 310};
+    winner.position.offset = 310;
+    CHECK(choose_among({{"a1", empty_one()}, {"b2", snapshot}, {"c3", winner}}).winner == "b2");
+    winner.position.offset = 311;
+  }
   const Choice choice = choose_among({{"a1", empty_one()}, {"b2", snapshot}, {"c3", winner}});
   CHECK(choice.winner.empty());
   CHECK_THAT(choice.why.force_advice, Catch::StartsWith(": AZIMUTH ELECT FORCE c3"));

@@ -297,6 +297,8 @@ Promise Consensus::stated(bool shown) const {
   promise.hidden_from_older =
       promise.alive && !at && !promise.empty && in_group() && !pending_->prepare.forced;
   if (at) promise.position = base_of(history(), *at);
+  if (!at && promise.alive && in_group() && !redis.needs_checkpoints && redis.second_offset > 0)
+    promise.position.offset = static_cast<std::uint64_t>(redis.second_offset - 1);
   if (at && *at != promise.position) promise.apart = 1 + at->offset - promise.position.offset;
   promise.intact = shown && intact();
   promise.restarted = (shown || !at) && restarted();
