@@ -175,49 +175,25 @@ TEST_CASE("replication waits for more of its kind, not when a write waits for it
   pair.near.open(tunnel, primary.address, StreamKind::kTunnel);
   REQUIRE(pair.loop.until([&] { return tunnel.opens == 1; }));
   User& source = *host.users[0];
-  // A stream of more than two kilobytes in a hundred milliseconds.
-  const auto now = [&] { return uv_now(&pair.loop.loop); };
-  const std::string write = lines(600);
   std::size_t said = 0;
-  const auto busy = [&](int turns) {
-    for (int i = 0; i < turns; ++i) {
-      source.say(write);
-      said += write.size();
-      pair.loop.turn();
-    }
-  };
-  for (const std::uint64_t began = now(); now() - began < 150;) busy(1);
-  REQUIRE(pair.loop.until([&] { return tunnel.heard_bytes == said; }));
-  const auto waits_for = [&](std::string_view text) {
-    const std::uint64_t began = now();
+  const auto is_held = [&](std::string_view text) {
+    const std::uint64_t writes = primary.metrics.writes.get();
     source.say(text);
     said += text.size();
-    REQUIRE(pair.loop.until([&] { return tunnel.heard_bytes == said; }));
-    return now() - began;
+    primary.links.flush();
+    return primary.metrics.writes.get() == writes;
   };
-  // (A machine that stands still for a moment makes a pause in the stream, which waits for
-  // nothing.)
-  bool fewer = false, waited = false;
-  for (int tries = 0; tries < 20 && !(fewer && waited); ++tries) {
-    const std::uint64_t writes = primary.metrics.writes.get();
-    busy(40);
-    REQUIRE(pair.loop.until([&] { return tunnel.heard_bytes == said; }));
-    fewer = primary.metrics.writes.get() - writes < 20;  // of 40 turns
-    waited = waits_for(write) >= 90;
-  }
-  CHECK(fewer);
-  CHECK(waited);
-  // One try in a busy stream that beats the delay shows that it was not applied.
-  const auto skips_delay = [&](const auto& took_ms) {
-    for (int tries = 0; tries < 20; ++tries) {
-      for (const std::uint64_t began = now(); now() - began < 150;) busy(1);
-      REQUIRE(pair.loop.until([&] { return tunnel.heard_bytes == said; }));
-      if (took_ms() < 90) return true;
-    }
-    return false;
-  };
+  // The link needs some time to learn that its stream is busy.
+  const std::string write = lines(600);
+  REQUIRE(pair.loop.until([&] { return is_held(write); }));
+  // The loop's clock stands still between turns, so no delay runs out during these checks.
   const std::string getack = "*3\r\n$8\r\nREPLCONF\r\n$6\r\nGETACK\r\n$1\r\n*\r\n";
-  CHECK(skips_delay([&] { return waits_for(write + getack); }));
+  CHECK_FALSE(is_held(write + getack));
+  for (int i = 0; i < 40; ++i) CHECK(is_held(write));
+  CHECK_FALSE(is_held(write + getack));
+  // A write that nothing follows leaves when the delay is over.
+  CHECK(is_held(write));
+  REQUIRE(pair.loop.until([&] { return tunnel.heard_bytes == said; }));
 }
 
 TEST_CASE(
