@@ -128,8 +128,7 @@ Step monitor(Worker& worker, Client& client, const Request& request, const Comma
 // True if Redis has just allowed this user to SELECT that database, and a connection to it is
 // ready. Saves a round trip for clients that SELECT before every few commands.
 bool has_just_selected(Worker& worker, Identity& there) {
-  // I12: a node without a Redis does not hear when a right is revoked through another node.
-  if (worker.settings().cluster && !worker.settings().redis) return false;
+  if (!worker.backend().judge().hears_of_changes()) return false;  // I12
   const Upstream* const reads = there.lone ? there.any_shared() : there.slot(Role::kReads);
   return reads != nullptr && reads->ready() && !reads->retired() &&
          there.selected.valid(worker.now_ms(), LoginRule::changes());

@@ -210,14 +210,22 @@ def a_change_inside_multi_is_refused(stage: Stage) -> None:
 
 @only_azimuth
 def i12_a_revoked_select_is_refused_at_once_at_every_node(stage: Stage) -> None:
-    with reused(stage) as (cluster, primary, _):
-        for node in cluster.nodes:
-            change(primary, "ACL SETUSER selects on >pw ~* +@all")
-            with node.client() as client:
-                assert client.cmd("AUTH", "selects", "pw") == client.cmd("SELECT", 1) == "OK"
-                assert client.cmd("TIME") and client.cmd("SELECT", 0) == "OK"  # TIME connects to the primary
-                change(primary, "ACL SETUSER selects -select")
-                held(refused(client.cmd("SELECT", 1), "NOPERM"), f"{node.id} allows SELECT")
+    def check(node: ClusterNode) -> None:
+        change(primary, "ACL SETUSER selects on >pw ~* +@all")
+        with node.client() as client:
+            assert client.cmd("AUTH", "selects", "pw") == client.cmd("SELECT", 1) == "OK"
+            assert client.cmd("TIME") and client.cmd("SELECT", 0) == "OK"  # TIME connects to the primary
+            change(primary, "ACL SETUSER selects -select")
+            held(refused(client.cmd("SELECT", 1), "NOPERM"), f"{node.id} allows SELECT")
+
+    with reused(stage) as (cluster, primary, (down, _)):
+        for each in cluster.nodes:
+            check(each)
+        down.redis.kill()
+        check(down)  # its first change outlasts the permission to read
+        check(down)
+        down.redis.restart()
+        wait_serving(cluster)
         change(primary, "ACL DELUSER selects")
 
 
