@@ -327,8 +327,9 @@ bool is_covered_from(const Question& q, Position position, const Names& uncertai
   return std::ranges::none_of(q.promises, has_gap) || defective(Defect::kAnyCheckpointTrusted);
 }
 
-// Whether `best` has the writes in the file of a winner that has written none itself. If `best` has
-// restarted, it may have lost some, and only the offset of that winner's snapshot can tell.
+// `winner` died during its promotion, so its file holds only what earlier primaries wrote. Returns
+// whether `best` has all of that. A Redis that has kept running does. One that has restarted may
+// have lost writes, so its position must reach the offset of the winner's snapshot.
 bool reaches_file(const Question& q, const std::string& best, const std::string& winner) {
   const Promise& its = promise_of(q, best);
   const Position end{q.forks.back().epoch, promise_of(q, winner).position.offset};

@@ -141,7 +141,7 @@ std::vector<Salvaged> salvage(RequestQueue& queue, const SalvageRules& rules) {
     if (entry.answered()) continue;
     if (dispositions[i] == Disposition::kResend) {
       each.bytes = std::move(all[i].bytes);
-      if (entry.topic == Topic::kTransaction) entry.opened = false;
+      entry.opened = false;
       entry.tried = entry.tried || is_suspect(all[i], silent_ms, rules);
     } else {
       entry.answer_with(dispositions[i] == Disposition::kUncertain ? Canned::kUncertain

@@ -152,7 +152,8 @@ Outcome StateFile::save(const GroupState& state) {
              ::fsync(directory_.fd) == 0;
     };
     const Result<std::string> old = load_bytes(saved::kMembers);
-    // An unfinished save may have renamed that file into place without syncing the directory.
+    // The old record of the members may stay if it is still true, and if a power cut cannot bring
+    // back an older one. After a failed save, only a sync of the directory rules that out.
     const bool may_stay = old.ok() && is_still_true(decode_members(*old), state.members) &&
                           (!all || ::fsync(directory_.fd) == 0);
     if (!may_stay && !unlink()) return written;
