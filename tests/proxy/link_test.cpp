@@ -5,6 +5,7 @@
 
 #include "tests/catch.h"
 #include "tests/proxy/link_stage.h"
+#include "tests/proxy/reserved_port.h"
 
 namespace azimuth::link_test {
 
@@ -54,12 +55,15 @@ TEST_CASE("the bytes of a turn leave in one write") {
   }
   REQUIRE(pair.loop.until([&] { return users.back()->opens == 1; }));
   const std::uint64_t before = pair.near.metrics.writes.get();
+  const std::uint64_t bytes_before = pair.near.metrics.bytes_out.get();
   for (auto& user : users) {
     user->say("GET a\r\n");
     user->say("GET b\r\n");
   }
-  REQUIRE(pair.loop.until([&] { return pair.host.users.back()->heard_bytes == 14; }));
+  pair.near.links.flush();
   CHECK(pair.near.metrics.writes.get() == before + 1);
+  CHECK(pair.near.metrics.bytes_out.get() - bytes_before >= 14 * users.size());
+  REQUIRE(pair.loop.until([&] { return pair.host.users.back()->heard_bytes == 14; }));
 }
 
 TEST_CASE("large transfers both ways arrive as they were sent") {
@@ -139,12 +143,8 @@ TEST_CASE("a command is not stuck behind bulk transfers") {
 TEST_CASE("streams to where nobody is end at once, with nothing delivered") {
   Loop loop;
   Node near(loop, settings_of("near"));
-  SocketAddress nowhere;
-  {
-    const int fd = listen_anywhere();
-    nowhere = bound_address(fd);
-    ::close(fd);
-  }
+  const ReservedPort unused;
+  const SocketAddress nowhere = unused.address();
   User users[3];
   for (User& user : users) {
     near.open(user, nowhere);

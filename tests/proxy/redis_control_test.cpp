@@ -16,20 +16,13 @@
 
 #include "proxy/base/clock.h"
 #include "tests/catch.h"
+#include "tests/proxy/reserved_port.h"
 
 namespace azimuth::redis_control_test {
 
 namespace {
 
 constexpr int kWaitMs = 60'000;
-
-std::uint16_t free_port() {
-  const int listener = listen_on(*numeric_address(tcp_endpoint("127.0.0.1", 0)), 0);
-  REQUIRE(listener >= 0);
-  const Endpoint endpoint = *parse_endpoint(local_text(listener));
-  ::close(listener);
-  return endpoint.port;
-}
 
 // A redis-server of the machine's own, in a directory of its own; gone when this is.
 class RedisServer {
@@ -50,15 +43,9 @@ class RedisServer {
   RedisServer(const RedisServer&) = delete;
   RedisServer& operator=(const RedisServer&) = delete;
 
-  // Tries other ports if somebody else was faster; keeps the port on a restart.
   void start() {
-    for (int tries = 0; tries < 5; ++tries) {
-      if (port == 0 || tries > 0) port = free_port();
-      spawn();
-      if (wait_until_it_answers()) return;
-      kill();
-    }
-    FAIL("redis-server does not start");
+    spawn();
+    REQUIRE(wait_until_it_answers());
   }
   void kill() {
     client_.reset();
@@ -102,7 +89,8 @@ class RedisServer {
     return settings;
   }
 
-  std::uint16_t port = 0;
+  const stage::ReservedPort reserved;
+  const std::uint16_t port = reserved.address().port();
 
  private:
   static std::string text_of(const redisReply& reply) {
@@ -423,6 +411,7 @@ TEST_CASE("what was changed is put back, but for the fence") {
   CHECK(node.told("redis_setting").find("repl-backlog-ttl 77 0\n") != std::string::npos);
   node.control->leave();
   REQUIRE(loop.turn_until([&] { return node.control->pilot().left(); }));
+  REQUIRE(loop.turn_until([&] { return node.control->pilot().unanswered() == 0; }));
   CHECK(redis.setting("repl-backlog-ttl") == "77");
   CHECK(redis.setting("shutdown-timeout") == "9");
   CHECK(redis.setting("repl-diskless-sync-delay") == "5");
