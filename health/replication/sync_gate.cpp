@@ -109,8 +109,9 @@ void SyncGate::judge(std::string_view line) {
     take_until(line, ' ');  // skip the first word, as Redis does; the replication id follows
     const std::string replid(take_until(line, ' '));
     const bool known = (!replid_.empty() && replid == replid_) || defective(Defect::kAnyFullSync);
-    if (known) return accept(SyncVerdict::kFull);
-    refuse("a full sync of the lineage " + replid + " instead of " + replid_);
+    if (!known) return refuse("a full sync of the lineage " + replid + " instead of " + replid_);
+    if (leading_number(line) >= offset_to_keep_) return accept(SyncVerdict::kFull);
+    refuse("a full copy from a replica that lacks writes which this member has in its files");
   } else if (line.starts_with(kPartialSync)) {
     // Without an id the primary goes on with the lineage that was asked for.
     const std::string replid(line.substr(std::min(line.size(), kPartialSync.size() + 1)));

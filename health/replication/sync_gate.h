@@ -12,6 +12,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <string>
 #include <string_view>
 
@@ -36,6 +37,8 @@ class SyncGate {
   void on_replica(std::string_view bytes);
   // The newest format of a copy that the replica loads (server_release.h), and how people call it.
   void set_release(unsigned copy_format, std::string name);
+  // A full copy that was taken before this replication offset is refused.
+  void set_offset_to_keep(std::uint64_t offset) { offset_to_keep_ = offset; }
   // What the primary sends; how much of `bytes` may be passed on now: less than all of it when the
   // gate has closed, or keeps the beginning of a copy back. That goes first as soon as it may.
   std::size_t on_primary(std::string_view bytes);
@@ -53,6 +56,7 @@ class SyncGate {
 
   std::string replid_;
   std::string announced_;
+  std::uint64_t offset_to_keep_ = 0;
   std::string line_;  // of the primary, so far
   std::string why_;
   std::string login_error_;

@@ -159,12 +159,12 @@ std::string TunnelTree::in_vain(Instant now, const TreeNode& node) const {
 }
 
 // Whether `node` is out of sync and has more data than `source`, as a former primary may have.
-// For a voter, also compare the offset that it had when it was last in sync (`held`). The reason:
-// after a restart, its Redis reports no offset, but its files may still hold `quorum` writes.
-// A full sync from a lagging source would erase those writes (I5).
+// A full sync from a lagging source would erase the `quorum` writes in a restarted voter's files
+// (I5). Such a voter reports its checkpoint. It may have none, or not have been heard yet, so the
+// offset that it reported when it was last in sync (`held`) counts as well.
 bool TunnelTree::is_ahead(const TreeNode& node, const std::string& source) const {
   const TreeNode* feeder = find(source);
-  return node.heard && !node.in_sync && !node.copying && feeder->heard &&
+  return !node.in_sync && !node.copying && feeder->heard &&
          std::max(node.offset, links_.at(node.id).held) > feeder->offset;
 }
 

@@ -88,10 +88,11 @@ Group::Hooks GroupWiring::group_hooks() {
   };
   hooks.want_tunnel = [this](std::uint64_t epoch) { want_tunnel(epoch); };
   hooks.set_tunnel_source = [this](std::uint64_t epoch, const SocketAddress& source,
-                                   const std::string& node, const std::string& replid) {
+                                   const std::string& node, const std::string& replid,
+                                   std::uint64_t offset_to_keep) {
     mail_first([=, this](Worker& worker) {
       if (worker.peers().tunnel() == nullptr || worker.peers().tunnel()->epoch() != epoch) return;
-      worker.peers().tunnel()->set_source(source, node, replid);
+      worker.peers().tunnel()->set_source(source, node, replid, offset_to_keep);
       post([this, epoch, node] { group_.on_tunnel_source(epoch, node); });
     });
   };

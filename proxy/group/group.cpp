@@ -332,7 +332,8 @@ void Group::share_view() {
 }
 
 void Group::route_tunnel() {
-  redis_.route_tunnel(barrier_.view(), messenger_, hooks_.set_tunnel_source);
+  redis_.route_tunnel(barrier_.view(), leadership_.offset_to_keep(), messenger_,
+                      hooks_.set_tunnel_source);
 }
 
 void Group::set_lease() {

@@ -50,6 +50,7 @@ class TunnelListener::Tunnel final : public Pipe {
   }
 
   void on_stream_data(const BlockRef& block, std::string_view bytes) override {
+    gate_->set_offset_to_keep(port_.offset_to_keep_);  // it may be newer than the connection
     const std::size_t n = gate_->on_primary(bytes);
     const std::string released = gate_->take_released();
     if (!released.empty()) {
@@ -229,12 +230,13 @@ void TunnelListener::begin_all() {
 void TunnelListener::accept_again() { socket_.resume(); }
 
 void TunnelListener::set_source(const SocketAddress& address, std::string_view node,
-                                std::string_view replid) {
+                                std::string_view replid, std::uint64_t offset_to_keep) {
   if (cut_) return;
   const bool another = !node_.empty() && node != node_;
   source_ = address;
   node_ = node;
   replid_ = replid;
+  offset_to_keep_ = offset_to_keep;
   if (another) end_all();
   begin_all();
 }

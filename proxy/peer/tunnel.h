@@ -51,8 +51,9 @@ class TunnelListener {
   Result<std::uint16_t> open(std::shared_ptr<const TlsContext> tls = nullptr);
   // Where the source is, and the lineage that may be copied from it. May be called again: when its
   // address changes, connections that exist stay on their streams; when it is another node, they
-  // end, and Redis dials again at once, to go on there.
-  void set_source(const SocketAddress& address, std::string_view node, std::string_view replid);
+  // end, and Redis dials again at once, to go on there. `offset_to_keep`: see SyncGate.
+  void set_source(const SocketAddress& address, std::string_view node, std::string_view replid,
+                  std::uint64_t offset_to_keep = 0);
   // Which server the local Redis is: a copy that it cannot load does not begin.
   void set_release(const ServerRelease& release);
   // Where it could accept nothing, for want of descriptors, it tries again.
@@ -99,6 +100,7 @@ class TunnelListener {
   SocketAddress source_;
   std::string node_;
   std::string replid_;
+  std::uint64_t offset_to_keep_ = 0;
   ServerRelease release_;
   OwnedList<Tunnel> tunnels_;
   std::vector<std::unique_ptr<Tunnel>> buried_;

@@ -192,4 +192,15 @@ TEST_CASE("I5: a stranger's Redis that dials the port gets nothing") {
   CHECK(through(silent, "+CONTINUE\r\n", 3).verdict == SyncVerdict::kRefused);
 }
 
+TEST_CASE("I5: a full copy must reach the offset that the replica has to keep") {
+  const auto verdict_on = [](const std::string& answer) {
+    SyncGate gate(kOurs);
+    gate.set_offset_to_keep(1000);
+    return through(gate, kGreeting + answer + "\r\n", 1).verdict;
+  };
+  CHECK(verdict_on("+FULLRESYNC " + kOurs + " 999") == SyncVerdict::kRefused);
+  CHECK(verdict_on("+FULLRESYNC " + kOurs + " 1000") == SyncVerdict::kFull);
+  CHECK(verdict_on("+CONTINUE " + kOurs) == SyncVerdict::kPartial);
+}
+
 }  // namespace azimuth::sync_gate_test

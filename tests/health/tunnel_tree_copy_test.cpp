@@ -66,6 +66,21 @@ TEST_CASE("I5: a restarted voter takes no copy from a neighbour that lacks what 
   CHECK(group.replicas.at("b1").source == "b2");
 }
 
+TEST_CASE("I5: a voter that returns is not sent to a lagging neighbour before it is heard") {
+  Group group;
+  for (const char* id : {"a2", "b1", "b2"}) group.add(id, std::string(1, id[0]));
+  group.replicas.at("b2").offset = 900;
+  group.pass(seconds(20));
+  lose(group, "b1");
+  group.pass(seconds(1));
+  group.replicas.at("b1").alive = false;
+  group.pass(seconds(20));
+  group.replicas.at("b1").alive = true;
+  group.replicas.at("b1").known.offset = 0;
+  group.decide();
+  CHECK(group.tree.order_of("b1").source.empty());
+}
+
 TEST_CASE("a former primary without its data waits until its neighbours are in sync") {
   Group group(2);
   group.add("a2", "a");

@@ -501,6 +501,7 @@ std::vector<Scenario> fault_scenarios() {
       {"head_is_cut_off", 4, two_and_two, head_is_cut_off},
       {"neighbours", 4, two_and_two, neighbours},
       {"source_lags", 4, two_and_two, source_lags},
+      {"voter_restarts_beside_laggard", 3, neighbours_with_aofs, voter_restarts_beside_laggard},
       {"chained_one_takes_over", 4, two_and_two, chained_one_takes_over},
       {"head_restarts", 4, two_and_two, head_restarts},
       {"copies_break_off", 4, slow_copies, copies_break_off},

@@ -85,6 +85,11 @@ void slow_copies(Plan& plan, Random& random) {
   for (MachinePlan& machine : plan.machines) machine.redis.persistence = Persistence::kNone;
 }
 
+void neighbours_with_aofs(Plan& plan, Random& random) {
+  one_and_many(plan, random);
+  for (MachinePlan& machine : plan.machines) machine.redis.persistence = Persistence::kAof;
+}
+
 // `quorum` writes go on at once, whichever it is.
 void one_of_the_direct_dies(Stage& stage) {
   if (!led_by(stage, 0)) return;
@@ -141,6 +146,20 @@ void source_lags(Stage& stage) {
     stage.pass(stage.world.random.between(ms(500), ms(800)));
     stage.part(cast->leader, head, false);
     stage.pass(ms(150));
+  }
+}
+
+// The voter's last report is no newer than its neighbour's, but its AOF has later `quorum` writes.
+void voter_restarts_beside_laggard(Stage& stage) {
+  for (int round = 0; round < 4 && stage.going(); ++round) {
+    const auto cast = stage.cast();
+    if (!cast) return;
+    stage.pass(stage.world.random.between(seconds_of(1), ms(1200)));
+    stage.part(cast->leader, cast->others[0]);
+    stage.pass(stage.world.random.between(ms(20), ms(150)));
+    stage.faults.kill_redis(cast->others[1], ms(10));
+    stage.pass(ms(900));
+    stage.part(cast->leader, cast->others[0], false);
   }
 }
 

@@ -30,6 +30,9 @@ class Consensus : private ConsensusState {
   // Call when this node, in `epoch`, has connected to the node `source` to replicate from it.
   void on_source(Instant now, std::uint64_t epoch, std::string_view source);
   void set_tunnel_tree(Instant now, bool wanted);
+  // The offset of a restarted voter's checkpoint, until its Redis is in sync; otherwise 0. A copy
+  // from another replica must reach it, or `quorum` writes in that voter's files are erased (I5).
+  std::uint64_t offset_to_keep() const;
   // Call when a client node reports that it has followed `epoch`, perhaps in an earlier cluster.
   // Client nodes never go back to a lower epoch, so a leader that is behind starts a higher one.
   void on_followed(Instant now, std::uint64_t epoch);
@@ -319,8 +322,7 @@ class Consensus : private ConsensusState {
 
   // --- promise.cpp ---
 
-  // Converts a replication id and offset to a Position. Returns {} if the id is unknown.
-  // If a minority wrote the offset during a split, returns the position where that split began.
+  // The position of the latest checkpoint in this node's Redis; {} if there is none.
   Position checkpoint() const;
   void watch_checkpoints(Instant now);
   bool is_reluctant() const {

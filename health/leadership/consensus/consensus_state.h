@@ -155,6 +155,7 @@ struct ConsensusState {
     std::uint64_t leader_boot = 0, asked_ms = 0;
     std::size_t quorum_copies = 0;
     bool told_in_sync = false, told_intact = false, told_leaving = false;
+    std::uint64_t told_offset_to_keep = 0;
     SourceOrder ordered;            // the replication source that the leader ordered last
     std::uint64_t source_boot = 0;  // the boot id of the leader process that sent `ordered`
     std::deque<BootLeft> boots_left;

@@ -271,6 +271,13 @@ bool ConsensusState::in_sync() const {
          redis.done_epoch == state.accepted && news.epoch == state.accepted && !redis.diverged;
 }
 
+std::uint64_t Consensus::offset_to_keep() const {
+  if (in_sync() || intact() || !state.electorate.has(settings.node)) return 0;
+  // A checkpoint follows the offset that it names, so a copy that has it is beyond that offset.
+  const std::optional<Checkpoint> kept = checkpoint_of(state, redis);
+  return kept ? kept->position.offset + 1 : 0;
+}
+
 void Consensus::send_grant(std::string_view leader, std::uint64_t epoch, bool learned) {
   Grant grant;
   grant.epoch = epoch;
@@ -296,7 +303,8 @@ void Consensus::send_grant(std::string_view leader, std::uint64_t epoch, bool le
     news.told_source = carried_source();
     grant.source_version = news.told_source.version;
     grant.source = news.told_source.source;
-    grant.offset = redis.offset;
+    news.told_offset_to_keep = offset_to_keep();
+    grant.offset = std::max(redis.offset, news.told_offset_to_keep);
     grant.electorate_epoch = state.electorate.epoch;
     grant.electorate_version = state.electorate.version;
     grant.forks_digest = digest(state.forks);
@@ -310,7 +318,8 @@ void Consensus::tell_sync() {
   if (lead || news.epoch == 0 || news.epoch != state.accepted || state.promised != state.accepted)
     return;
   if (news.told_in_sync == is_copy() && news.told_intact == intact() &&
-      news.told_leaving == leaving && news.told_source == carried_source())
+      news.told_leaving == leaving && news.told_source == carried_source() &&
+      news.told_offset_to_keep == offset_to_keep())
     return;
   send_grant(state.leader, state.accepted, true);
 }

@@ -136,16 +136,17 @@ void MemberRedis::on_tunnel_port(std::uint64_t epoch, std::uint16_t port) {
   control_->on_tunnel_port({epoch, port});
 }
 
-void MemberRedis::route_tunnel(const GroupView& view, const Messenger& messenger,
-                               const SetTunnelSource& set_source) {
+void MemberRedis::route_tunnel(const GroupView& view, std::uint64_t offset_to_keep,
+                               const Messenger& messenger, const SetTunnelSource& set_source) {
   if (ordered_.kind != OrderKind::kFollow || ordered_.replid.empty()) return;
   const bool named = ordered_.epoch == view.epoch && !view.source.empty();
   const std::string& node = named ? view.source : ordered_.leader;
-  TunnelSource wanted{ordered_.epoch, node, messenger.address_of(node), ordered_.replid};
+  TunnelSource wanted{ordered_.epoch, node, messenger.address_of(node), ordered_.replid,
+                      node == ordered_.leader ? 0 : offset_to_keep};
   if (wanted == tunnel_source_ || wanted.address.empty() || wanted.epoch != tunnel_epoch_) return;
   const SocketAddress address = peer_address(wanted.address);
   if (address.size == 0) return;
-  set_source(wanted.epoch, address, wanted.node, wanted.replid);
+  set_source(wanted.epoch, address, wanted.node, wanted.replid, wanted.offset_to_keep);
   tunnel_source_ = std::move(wanted);
 }
 

@@ -48,8 +48,9 @@ class Bypass {
 
 class MemberRedis {
  public:
-  using SetTunnelSource = std::function<void(std::uint64_t epoch, const SocketAddress& source,
-                                             const std::string& node, const std::string& replid)>;
+  using SetTunnelSource =
+      std::function<void(std::uint64_t epoch, const SocketAddress& source, const std::string& node,
+                         const std::string& replid, std::uint64_t offset_to_keep)>;
 
   // `lease` must outlive this object.
   MemberRedis(std::optional<RedisSettings> settings, const ClusterSettings& cluster, Lease& lease);
@@ -96,8 +97,9 @@ class MemberRedis {
     return epoch == tunnel_epoch_ ? tunnel_port_ : std::uint16_t{0};
   }
   // Points the tunnel at the leader, or at the member that `view` names as the source, as soon as
-  // the replication id and that node's address are known.
-  void route_tunnel(const GroupView& view, const Messenger& messenger,
+  // the replication id and that node's address are known. Only the leader may send a full copy
+  // from before `offset_to_keep`.
+  void route_tunnel(const GroupView& view, std::uint64_t offset_to_keep, const Messenger& messenger,
                     const SetTunnelSource& set_source);
   // The node that the tunnel was last pointed at; empty if none.
   const std::string& source() const { return tunnel_source_.node; }
@@ -112,6 +114,7 @@ class MemberRedis {
   struct TunnelSource {
     std::uint64_t epoch = 0;
     std::string node, address, replid;
+    std::uint64_t offset_to_keep = 0;
     friend bool operator==(const TunnelSource&, const TunnelSource&) = default;
   };
 
