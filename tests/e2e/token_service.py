@@ -29,7 +29,7 @@ class Connection:
     since: float
     token: str = ""
     logins: int = 0
-    for_clients: bool = False  # azimuth's own connections log in by AUTH, not by HELLO
+    for_clients: bool = False  # azimuth's own connections log in by AUTH, not by HELLO, or send ACL GETUSER
     reads: bool = False
     writes: bool = False
     listens: bool = False
@@ -61,6 +61,7 @@ class TokenService(MockServer):
         connection.reads |= name == b"GET"
         connection.writes |= name in WRITES
         connection.listens |= name == b"SUBSCRIBE"
+        connection.for_clients &= request[1:2] != [b"GETUSER"]
         if name in (b"AUTH", b"HELLO") and request[-2:-1] == [USER.encode()]:
             token = request[-1].decode()
             if self.valid(token):
