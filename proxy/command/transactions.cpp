@@ -131,7 +131,7 @@ Step handle_transaction(Worker& worker, Client& client, const Request& request,
         if (client.extra_) client.extra_->subscribes = client.extra_->unsubscribes = false;
       } else {
         session.watching = true;
-        client.dedicated->set_watched(true);
+        client.dedicated->begin_watch(client.ending);
       }
       return forward_dedicated(worker, client, request, row, EntryKind::kReply, Topic::kBegin);
     case Handling::kUnwatch:

@@ -62,7 +62,18 @@ class DedicatedUpstream final : public Upstream {
   void set_protocol(uint8_t protocol) { protocol_ = protocol; }
   // From when WATCH is sent until the command that ends it is answered.
   bool watched() const { return watches_ != 0; }
-  void set_watched(bool watched) { watches_ = watched ? watches_ + 1 : 0; }
+  // `endings`: the unanswered EXECs, DISCARDs and UNWATCHes in front of this WATCH.
+  void begin_watch(uint32_t endings) {
+    ++watches_;
+    endings_before_watch_ = endings;
+  }
+  // One such command is answered. True if it was sent behind the last WATCH.
+  bool count_ending() {
+    if (endings_before_watch_ == 0) return true;
+    --endings_before_watch_;
+    return false;
+  }
+  void end_watch() { watches_ = 0; }
   TransactionLog& transaction() { return transaction_; }
   // SUBSCRIBE is about to be sent: frames may be messages from now on.
   void begin_pubsub();
@@ -220,6 +231,7 @@ class DedicatedUpstream final : public Upstream {
   uint64_t watches_ = 0;            // WATCH commands since watched() began
   uint64_t epoch_ = 0;              // in which it was last connected
   uint64_t bound_epoch_ = 0;        // see bind_to_epoch(); 0: none
+  uint32_t endings_before_watch_ = 0;
   uint64_t idle_since_ms_ = 0;
   uint64_t parked_since_ms_ = 0;
   std::optional<std::string> name_ = "";  // that Redis has for it; nothing: that is not known

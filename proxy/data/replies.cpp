@@ -45,11 +45,13 @@ void count_reply(Worker& worker, Client& client, const Entry& entry, bool error)
 }
 
 // EXEC, DISCARD or UNWATCH is answered. A WATCH that was sent behind it is still in force.
-void end_transaction(Client& client) {
+// `ran`: Redis is known to have accepted the command.
+void end_transaction(Client& client, bool ran) {
   AZIMUTH_CHECK(client.ending != 0);
-  if (--client.ending == 0 && !client.session.watching && client.dedicated != nullptr) {
-    client.dedicated->set_watched(false);
-  }
+  const bool is_last = --client.ending == 0;
+  if (client.dedicated == nullptr) return;
+  const bool ends_watch = client.dedicated->count_ending() && ran;
+  if ((is_last || ends_watch) && !client.session.watching) client.dedicated->end_watch();
 }
 
 void change_session(Client& client, const Entry& entry, bool error) {
@@ -67,7 +69,7 @@ void change_session(Client& client, const Entry& entry, bool error) {
     session.in_multi = session.in_multi || entry.topic == Topic::kDiscard;
     session.watching = session.watching || entry.topic == Topic::kUnwatch;
   }
-  end_transaction(client);
+  end_transaction(client, !error);
 }
 
 // --- replies that azimuth reads ----------------------------------------------------------------
@@ -122,7 +124,7 @@ std::string rewrite_info(Worker& worker, const Entry& entry, const std::string& 
 std::string end_aborted(Worker& worker, Client& client, Topic why, const std::string& text) {
   const bool failed = text.starts_with('-');
   if (failed && client.dedicated != nullptr) client.dedicated->taint();  // still inside MULTI
-  end_transaction(client);
+  end_transaction(client, false);
   if (why == Topic::kExecLost)
     return failed ? text : client.session.protocol == 3 ? "_\r\n" : "*-1\r\n";
   if (why == Topic::kExecAfterLoss) return std::string(kLostFloorReply);
