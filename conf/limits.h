@@ -165,13 +165,16 @@ inline constexpr std::size_t kConnectsAtOnceMax = 256;
 // clients, and then time out all together.
 inline constexpr std::size_t kTlsConnectsAtOnceMax = 16;
 
-// A planned hand-over: how long requests that have been sent may take to be answered, before they
-// are broken off; and how long a node that was asked to hold waits for the new primary.
+// A planned hand-over waits this long for a client that has stopped in the middle of a request or a
+// transaction, and for a node with idle streams.
 #ifdef AZIMUTH_SANITIZED  // everything takes ten times as long
 inline constexpr std::uint32_t kStragglersMsMax = 500;
 #else
 inline constexpr std::uint32_t kStragglersMsMax = 50;
 #endif
+// It waits this long for work that is under way, and then gives up or breaks the work off.
+inline constexpr std::uint32_t kOpenWorkMsMax = 2'000;
+// How long a node that was asked to hold waits for the new primary.
 inline constexpr std::uint32_t kHandOverMsMax = 3'000;
 
 // Names of channels and patterns that a client subscribes to, remembered for the next primary.

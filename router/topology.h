@@ -79,6 +79,10 @@ struct Topology {
   // by the epoch's replication id, elsewhere by the run_id that was last seen. Empty: not known.
   std::string process = {};
   bool marks_cursors = true;  // no living node is of a release without marks
+  // While `holding`: requests that were sent are waited for, however long they take.
+  bool awaits_work = false;
+  // Only completed switchovers lead from this epoch to `epoch`. 0: from none, or that is not known.
+  std::uint64_t lossless_from = 0;
 
   // Somebody else does the failover (health/following/follower.h). Members are servers that this
   // node connects to directly, `holding` anticipates their failover, and epochs are this node's

@@ -5,6 +5,7 @@
 
 #include "conf/defects.h"
 #include "conf/fnv.h"
+#include "conf/split_epoch.h"
 
 namespace azimuth {
 namespace {
@@ -34,6 +35,32 @@ FloorFate carry(Position& floor, const std::vector<EpochStart>& starts) noexcept
   if (defective(Defect::kEpochsCompared)) whole = true;
   floor = {now, kept};
   return whole ? FloorFate::kKept : FloorFate::kLost;
+}
+
+// The epoch of a split may have a number between two of the majority's.
+bool is_lossless(std::uint64_t epoch, std::uint64_t lossless_from) noexcept {
+  return lossless_from != 0 && epoch >= lossless_from && !is_split_epoch(epoch);
+}
+
+// Not into the last epoch: that drops out of the history if its primary dies before any copy.
+Position across_switchovers(Position floor, const std::vector<EpochStart>& starts,
+                            std::uint64_t lossless_from) noexcept {
+  if (starts.size() < 2 || floor.epoch >= starts.back().epoch ||
+      !is_lossless(floor.epoch, lossless_from)) {
+    return floor;
+  }
+  return {starts[starts.size() - 2].epoch, std::min(floor.offset, starts.back().offset)};
+}
+
+Position within_table(Position floor, const std::vector<EpochStart>& before,
+                      const std::vector<EpochStart>& starts) noexcept {
+  if (starts.empty() || floor.epoch >= starts.front().epoch) return floor;
+  auto start = std::ranges::find(before, floor.epoch, &EpochStart::epoch);
+  if (start == before.end()) return floor;
+  while (++start != before.end() && start->offset >= floor.offset) {
+    if (*start == starts.front()) return {start->epoch, floor.offset};
+  }
+  return floor;
 }
 
 Position with_token(Position floor, Position token) noexcept {

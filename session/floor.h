@@ -33,6 +33,20 @@ inline constexpr std::uint64_t kUnplaced = UINT64_MAX;
 // that epoch; where it was lost, to what is left of it.
 FloorFate carry(Position& floor, const std::vector<EpochStart>& starts) noexcept;
 
+// Whether all of the past `epoch` is kept, if only completed switchovers have followed the epoch
+// `lossless_from` (0: none).
+bool is_lossless(std::uint64_t epoch, std::uint64_t lossless_from) noexcept;
+
+// If only completed switchovers have followed the floor's epoch: the same floor in the last epoch
+// but one, with an offset that carry() keeps. Otherwise `floor`.
+Position across_switchovers(Position floor, const std::vector<EpochStart>& starts,
+                            std::uint64_t lossless_from) noexcept;
+
+// The table `before` gives way to `starts`. If that drops the floor's epoch for lack of room, and
+// the floor was kept: the same floor in the oldest epoch that stays. Otherwise `floor`.
+Position within_table(Position floor, const std::vector<EpochStart>& before,
+                      const std::vector<EpochStart>& starts) noexcept;
+
 // The floor of a session that takes a token, both carried into one epoch.
 Position with_token(Position floor, Position token) noexcept;
 

@@ -84,14 +84,16 @@ void fields(auto& codec, MaybeConst<NodeRecord> auto& m) {
   if (codec.more()) codec(m.founding);
   if (codec.more()) codec(m.release);
   if (codec.more()) codec.text(m.listing, kGossipAddressBytesMax - m.address.size());
-  const bool unwell = m.impairment != Impairment{} || m.slow_save_tenths != 0;
-  const bool has_needs = unwell || m.needs != CopyNeeds{};
+  const bool has_condition =
+      m.impairment != Impairment{} || m.slow_save_tenths != 0 || m.lossless_from != 0;
+  const bool has_needs = has_condition || m.needs != CopyNeeds{};
   if (codec.more(has_needs || m.lease_ms != 0)) codec(m.lease_ms);
   if (codec.more(has_needs)) codec(m.needs.databases, m.needs.format, m.needs.modules);
-  if (!codec.more(unwell)) return;
+  if (!codec.more(has_condition)) return;
   // Any cause is accepted, so that a later release can add one.
   codec.byte(m.impairment.percent, 100), codec.byte(m.impairment.cause, UINT8_MAX);
   codec(m.impairment.avoided), codec.byte(m.slow_save_tenths, UINT8_MAX);
+  if (codec.more(m.lossless_from != 0)) codec(m.lossless_from);
 }
 
 // GossipHead::kind is not among these fields, because packet_start() encodes it.

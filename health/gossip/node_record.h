@@ -66,6 +66,7 @@ struct NodeRecord {
   Impairment impairment = {};
   // How long a save to its data_dir takes, in tenths of a second, if its disk is slow; otherwise 0.
   std::uint8_t slow_save_tenths = 0;
+  std::uint64_t lossless_from = 0;  // if it leads: as in GroupView
 
   unsigned release_major() const { return release >> 8U & 0xFFU; }
   bool lives() const { return status == NodeStatus::kAlive || status == NodeStatus::kSuspect; }

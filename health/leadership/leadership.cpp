@@ -113,7 +113,8 @@ void Leadership::move_progress(Instant now) {
   if (!move) return;
   if (!move->event.name.empty()) event(move->event.name, move->event.text, move->event.level);
   if (move->cause == policy::Move::Cause::kCutOff) return stand_aside(now, move->event.text);
-  if (const std::string obstacle = begin_hand_over(now, {move->to}, move->need); !obstacle.empty())
+  const Transfer plan{.to = move->to, .urgent = move->cause == policy::Move::Cause::kUnreached};
+  if (const std::string obstacle = begin_hand_over(now, plan, move->need); !obstacle.empty())
     event("hand_over_failed", "to " + move->to + ": " + obstacle);
 }
 

@@ -105,10 +105,11 @@ void message_fields(Codec& codec, M& m) {
     if (codec.more()) codec(m.source_version), codec.clipped(m.source, kNameBytesMax);
     if (codec.more()) codec(m.founding);
     if (codec.more()) codec(m.restored);
-    const bool checkpoints = m.checkpoints_from != kNoLimit;
+    const bool checkpoints = m.checkpoints_from != kNoLimit || m.lossless_from != 0;
     if (codec.more(m.counted_to != Position{} || !m.committed.empty() || checkpoints))
       codec(m.counted_to), codec.list(m.committed, kVersionRangesMax, codec);
     if (codec.more(checkpoints)) codec(m.checkpoints_from);
+    if (codec.more(m.lossless_from != 0)) codec(m.lossless_from);
   } else if constexpr (MaybeConst<M, Grant>) {
     codec(m.epoch, m.leader_boot, m.asked_ms, m.granted, m.forgetful);
     codec(m.boot, m.has_redis, m.in_sync, m.intact, m.offset);
@@ -154,7 +155,8 @@ void message_fields(Codec& codec, M& m) {
     codec(m.electorate), removed_fields(codec, m.electorate);
     if (codec.more()) codec(m.founding);
     if (codec.more()) codec(m.by_hand);
-    if (codec.more(m.boot != 0)) codec(m.boot);
+    if (codec.more(m.boot != 0 || m.lossless_from != 0)) codec(m.boot);
+    if (codec.more(m.lossless_from != 0)) codec(m.lossless_from);
   } else if constexpr (MaybeConst<M, Wish>) {
     codec.byte(m.kind, Wish::Kind::kResetRegion), codec(m.id), codec.clipped(m.node, kNameBytesMax);
   } else if constexpr (MaybeConst<M, BallotOver>) {

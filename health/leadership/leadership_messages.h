@@ -40,6 +40,7 @@ struct Renew {
   Position counted_to = {};    // the receiver's, as in Behind; {}: its copies count
   std::vector<VersionRange> committed = {};  // left out where there is no room
   Position checkpoints_from = kNoLimit;      // as in MembersState
+  std::uint64_t lossless_from = 0;           // as in GroupView
 
   friend bool operator==(const Renew&, const Renew&) = default;
 };
@@ -194,6 +195,7 @@ struct Elected {
   std::uint32_t founding = 0;
   bool by_hand = false;  // an operator's switchover: cluster.prefer is not to undo it
   std::uint64_t boot = 0;  // from the Promise that has won; 0: that had none, or 0.4.0 coordinates
+  std::uint64_t lossless_from = 0;  // as in GroupView
 
   friend bool operator==(const Elected&, const Elected&) = default;
 };

@@ -100,6 +100,9 @@ struct GroupView {
   Electorate electorate;
   // A message for operators: why there is no leader, or what else is wrong. Empty if all is well.
   std::string why;
+  bool awaits_work = false;  // while `handing_over`: the clients' work is not to be broken off yet
+  // Only completed switchovers lead from this epoch to `epoch`, so they have lost nothing. 0: none.
+  std::uint64_t lossless_from = 0;
 
   friend bool operator==(const GroupView&, const GroupView&) = default;
 };

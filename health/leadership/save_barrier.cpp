@@ -108,6 +108,7 @@ bool SaveBarrier::cut_down(Renew& renew) const {
   renew.counted_to = {};
   if (renew.electorate.version != 0) renew.electorate = state_.electorate;
   if (!renew.committed.empty()) renew.committed = state_.members.committed;
+  if (!fits(renew)) renew.lossless_from = 0;
   if (renew.forks != state_.forks || !fits(renew)) renew.forks.clear();
   if (!fits(renew)) renew.committed.clear();
   if (!fits(renew)) renew.checkpoints_from = kNoLimit;

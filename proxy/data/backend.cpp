@@ -144,24 +144,40 @@ const Endpoint& Backend::redis_endpoint() const {
 void Backend::set_holding(bool holding) {
   if (std::exchange(holding_, holding) == holding) return;
   hold_.reported_quiet = false;
-  hold_.since_ms = worker_.now_ms();
+  hold_.since_ms = hold_.reported_busy_ms = worker_.now_ms();
   if (holding) retry_in(kStragglersMsMax);
-  if (Relays* const relays = worker_.peers().relays()) relays->hold(holding, !topology_->source);
+  if (Relays* const relays = worker_.peers().relays()) relays->hold(holding);
   pool_.for_each([holding](Upstream& each) { holding ? each.hold() : each.release(); });
+}
+
+bool Backend::awaits_work() {
+  // A source has no fence that would turn a late write away, so there every stream is waited for.
+  const bool awaits_all = topology_->source || worker_.now_ms() - hold_.since_ms < kStragglersMsMax;
+  if (!awaits_all && !topology_->awaits_work) return false;
+  const Relays* const relays = worker_.peers().relays();
+  if (relays != nullptr && (awaits_all ? relays->open_commands() != 0 : relays->any_at_work()))
+    return true;
+  return pool_.any_of([](Upstream& each) { return !each.quiet(); });
+}
+
+void Backend::report_busy() {
+  retry_in(kStragglersMsMax);
+  if (!topology_->awaits_work || worker_.now_ms() - hold_.reported_busy_ms < kStragglersMsMax / 2)
+    return;
+  hold_.reported_busy_ms = worker_.now_ms();
+  OpenWork oldest = worker_.peers().relays()->oldest_work();
+  pool_.for_each([&](Upstream& each) { oldest.keep_older(each.open_work()); });
+  worker_.process().worker_busy(worker_.index(), hand_over_, oldest);
 }
 
 void Backend::check_quiet() {
   if (hold_.reported_quiet) return;
-  Relays* const relays = worker_.peers().relays();
-  // After this time a transaction that its client does not end is broken off. A source has no
-  // fence that would turn a late write away, so there every reply is waited for.
-  if (topology_->source || worker_.now_ms() - hold_.since_ms < kStragglersMsMax) {
-    if (relays != nullptr && relays->open_commands() != 0) return;
-    if (pool_.any_of([](Upstream& each) { return !each.quiet(); })) return;
-  }
+  if (awaits_work()) return report_busy();
   hold_.reported_quiet = true;
-  pool_.for_each([](Upstream& each) { each.break_off(); });
-  if (relays != nullptr) relays->break_off();
+  const bool fences = clustered() && !topology_->followed;
+  pool_.for_each([fences](Upstream& each) { each.break_off(fences); });
+  if (Relays* const relays = worker_.peers().relays()) relays->break_off();
+  retry_in(0);  // this turn has written already, so there must be another
   hold_.for_name ? end_move() : worker_.process().worker_quiet(worker_.index(), hand_over_);
 }
 
@@ -177,7 +193,6 @@ void Backend::end_move() {
     if (each.leads_past(redis_address_)) each.retarget();
   });
   hold_.for_name = false;
-  retry_in(0);  // this turn has written already, so there must be another
 }
 
 // --- clients -----------------------------------------------------------------------------------

@@ -110,6 +110,7 @@ class Backend {
   void follow_name();
   bool moving() const { return hold_.for_name; }
   // Tells the control thread once everything that was sent before the hand-over is answered.
+  // Until then, it tells it which client is waited for.
   void check_quiet();
 
   // --- clients
@@ -144,6 +145,8 @@ class Backend {
   void begin_lapse();
   void end_lapse();
   void set_holding(bool holding);
+  bool awaits_work();
+  void report_busy();
   void end_move();
   void measure_outage(uint64_t now_ms);
   uint64_t stalled_since_ms();
@@ -162,6 +165,7 @@ class Backend {
     uint64_t since_ms = 0;
     bool for_name = false;  // see follow_name()
     bool reported_quiet = false;
+    uint64_t reported_busy_ms = 0;
   } hold_;
   uint64_t hand_over_ = 0;
 

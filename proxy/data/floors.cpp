@@ -198,6 +198,7 @@ void Floors::carry(Client& client) {
   Position& floor = client.session.floor;
   if (floor.epoch == topology.epoch || floor == Position{}) [[likely]]
     return;
+  floor = across_switchovers(floor, topology.starts, topology.lossless_from);
   const Position before = floor;
   if (azimuth::carry(floor, topology.starts) != FloorFate::kLost) return;
   if (recover(client, before) || defective(Defect::kLossNotTold)) return;
@@ -241,6 +242,16 @@ void Floors::on_topology() {
     worker_.clients().for_each([&](Client& client) {
       client.session.floor = std::max(client.session.floor, topology.starts.front());
     });
+  }
+  // An idle client's floor must outlast what shows that it was kept. A loss is judged only at the
+  // client's next request, since a merge may have mended it by then.
+  if (!topology.starts.empty() && topology.starts != starts_) {
+    worker_.clients().for_each([&](Client& client) {
+      Position& floor = client.session.floor;
+      floor = across_switchovers(floor, topology.starts, topology.lossless_from);
+      floor = within_table(floor, starts_, topology.starts);
+    });
+    starts_ = topology.starts;
   }
   // The floors that connections share are brought into the new epoch at once.
   worker_.process().scopes.carry(topology.starts, [&](Scope& scope) {

@@ -9,6 +9,7 @@
 #include <optional>
 #include <span>
 #include <string_view>
+#include <vector>
 
 #include "proxy/data/client.h"
 #include "proxy/redis/position_tags.h"
@@ -89,6 +90,7 @@ class Floors {
 
   Worker& worker_;
   Backend& backend_;
+  std::vector<EpochStart> starts_;  // of the last topology that had any
   uint32_t batches_ = 0;
   uint32_t joint_clients_ = 0;  // see Client::joint
   bool used_source_ = false;    // clients may have seen a source's data, and have no floor for it

@@ -64,7 +64,8 @@ class PositionTracker final : private StampListener {
   Verdict stamp(std::string& reply);
 
  private:
-  // Only azimuth's own hand-over waits until the successor has everything.
+  // Only azimuth's own hand-over waits until the successor has everything. This guess is needed
+  // beside release 0.4.0, which does not say that a switchover was completed.
   bool loses_nothing(bool handing_over) const { return handing_over && !queue_.followed(); }
   void report_unplaced(bool held_back);
   void begin_stamps();

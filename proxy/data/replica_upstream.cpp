@@ -300,6 +300,13 @@ void ReplicaUpstream::leave() {
   move_others(*front);
 }
 
+// The replica's node takes no more reads on this stream, and its Redis may change its history.
+void ReplicaUpstream::on_stream_hold() {
+  if (!ready() || !in_reply()) return Upstream::on_stream_hold();
+  backend_.replica().on_lost(seat_, !retired(), read_by_ms_);
+  leave();
+}
+
 void ReplicaUpstream::lost(std::string_view why, bool planned) {
   if (closed()) return;
   const bool was_ready = ready();

@@ -50,6 +50,7 @@ class ReplicaUpstream final : public Upstream {
   void dial() override;
   void on_greeting(Greeting greeting, const std::string& reply) override;
   void on_stream_note(std::string_view note) override;
+  void on_stream_hold() override;
   void take_answer(const Entry& question, const std::string& text) override;
   void take_unstamped(const Entry& question, PositionStamps::Verdict verdict,
                       const std::string& text) override;

@@ -258,7 +258,7 @@ void Upstream::flush() {
   if (connector_.idle() && queue_.unsent_bytes() != 0 && connector_.may_retry(worker_.now_ms())) {
     connect();
   }
-  if (hand_over_.held() && io_.stream() != nullptr && quiet()) leave_far_node();
+  if (hand_over_.held()) tend_hold();
   if (traits_.shared) ask_tag();
   if (io_.backlogged() && !io_.full() && may_use_redis()) {
     if (const int error = io_.flush(); error != 0) return on_socket_error(error);
@@ -288,6 +288,7 @@ void Upstream::flush() {
   }
   if (queue_.unsent_bytes() != 0) queue_.settle();
   check_room();
+  if (hand_over_.held()) tend_hold();
 }
 
 }  // namespace azimuth

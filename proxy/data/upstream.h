@@ -27,6 +27,7 @@
 #include <utility>
 #include <vector>
 
+#include "proxy/base/open_work.h"
 #include "proxy/data/parking.h"
 #include "proxy/data/position_tracker.h"
 #include "proxy/data/reroute.h"
@@ -176,8 +177,14 @@ class Upstream : public ServerConnection, protected StreamUser {
   // --- a planned hand-over (redis/hand_over_hold.h)
   void hold();
   void release();
-  void break_off() { hand_over_.break_off(); }
-  bool quiet() { return !ready() || hand_over_.quiet(quorum_); }
+  // The wait is over. `fences`: Redis is about to refuse writes, so no further reply may pass.
+  void break_off(bool fences);
+  // The hand-over need not wait for this connection.
+  bool quiet() {
+    return !ready() || !hand_over_.held() || hand_over_.quiet(quorum_, unfinished().request);
+  }
+  // The request for whose sake a hand-over should rather be given up, if there is one.
+  OpenWork open_work();
 
   bool bulk = false;  // made by Pool::bulk()
 
@@ -248,6 +255,7 @@ class Upstream : public ServerConnection, protected StreamUser {
                 uint64_t epoch);
   void on_greeting(Greeting greeting, const std::string& reply) override;
   void on_stream_note(std::string_view payload) override;
+  void on_stream_hold() override;
   void fail_greeting(Greeting greeting, const std::string& reply);
   void become_ready();
   virtual void renew_login();
@@ -335,7 +343,6 @@ class Upstream : public ServerConnection, protected StreamUser {
   void on_stream_quorum(uint16_t replicas) override;
 
   void fail(std::string_view why) final;
-  void on_stream_hold() override;
   void on_stream_end(StreamEnd end, uint64_t delivered) override;
   void on_stream_open() final;
   void on_stream_writable() final;
@@ -348,6 +355,9 @@ class Upstream : public ServerConnection, protected StreamUser {
   // A client's request has left, is unanswered, and could not be sent again.
   bool has_uncertain();
 
+  void tend_hold();
+  bool waits_for_sender();
+  const Entry* awaited_request();
   void tend_shared(uint64_t now_ms);
   void return_to_replica();
   void recheck_in_place();

@@ -119,6 +119,7 @@ void Upstream::on_stream_writable() {
 
 void Upstream::on_stream_note(std::string_view payload) {
   if (positions_.takes_note(payload)) return;
+  if (payload == kSuccessorNote && !backend_.holding()) release();  // the switchover is given up
   if (payload.starts_with(kStoppedNote))
     stopped_at_ = io_.place_after(leading_number(payload.substr(kStoppedNote.size())));
   if (payload == kLeaseBackNote && first_abandoned(stopped_at_) != queue_.size()) {
@@ -302,9 +303,64 @@ void Upstream::release() {
 }
 
 void Upstream::on_stream_hold() {
+  if (traits_.at_replica) return lost("its node has left the epoch", false);
   hold();
   worker_.peers().prepare_for_successor();
+}
+
+// Works towards quiet(), and tells a far node how that stands. It may end the connection.
+void Upstream::tend_hold() {
+  if (hand_over_.still_for_ms(worker_.now_ms()) >= kStragglersMsMax && waits_for_sender())
+    hand_over_.stop();
+  if (quiet()) return io_.stream() != nullptr ? leave_far_node() : void();
   backend_.retry_in(kStragglersMsMax);
+  // A slow reader's replies cannot stay in this Redis, so they are buffered as a pipeline's are.
+  Client* const front = queue_.empty() ? nullptr : worker_.client(queue_.front().client);
+  if (Client* const reader = front != nullptr ? front : owner(); reader != nullptr && paused()) {
+    OutputBufferLimit& limit = worker_.clients().output_limit();
+    limit.on_released(*reader);
+    traits_.shared ? check_front_reads() : pause_reading(!limit.keeps_more(*reader));
+  }
+  if (io_.stream() == nullptr) return;
+  const Entry* const request = awaited_request();
+  if (!hand_over_.is_news(request != nullptr ? request->client : ClientRef())) return;
+  const OpenWork work = open_work();
+  io_.stream()->note(std::string(kBusyNote) + std::to_string(work.age_ms) + " " + work.client);
+}
+
+// Nothing will happen on this connection unless its client sends more.
+bool Upstream::waits_for_sender() {
+  if (quiet() || io_.full() || quorum_.awaited() || hand_over_.is_owed_reply(unfinished().request))
+    return false;
+  const Client* const client = owner();
+  return client == nullptr || client->wait != Wait::kNone || !client->wire.has_input();
+}
+
+// Null if the wait may never end: a client does not read or send, or an unknown command blocks.
+const Entry* Upstream::awaited_request() {
+  if (quiet() || paused() || waits_for_sender()) return nullptr;
+  if (!quorum_.empty()) return &quorum_.replies().front().entry;
+  const auto first = queue_.find(
+      [this](const Entry& entry, uint64_t) { return worker_.client(entry.client) != nullptr; });
+  if (first.index == queue_.size() || first.place >= queue_.fence()) return nullptr;
+  const Entry& entry = queue_[first.index];
+  return traits_.shared || entry.row() != nullptr ? &entry : nullptr;
+}
+
+OpenWork Upstream::open_work() {
+  const Entry* const request = awaited_request();
+  const Client* const client = request != nullptr ? worker_.client(request->client) : nullptr;
+  if (client == nullptr) return {};
+  const std::string name(client->session.name().substr(0, kNameBytesMax));
+  return {"client " + std::to_string(client->id) + " (" + (name.empty() ? "" : name + ", ") +
+              client->wire.peer_text() + ") at " + worker_.settings().node.id,
+          (worker_.now_us() - request->start_us) / 1000};
+}
+
+void Upstream::break_off(bool fences) {
+  if (!fences || !traits_.leased) return hand_over_.break_off();
+  hand_over_.stop();
+  if (!quiet()) lost("the switchover cannot wait any longer", true);
 }
 
 void Upstream::leave_far_node() {
@@ -397,9 +453,10 @@ void Upstream::on_tick(uint64_t now_ms) {
   if (closed()) return;
   if (quorum_.stalled() && quorum_.due()) mark_dirty();
   check_voters();
+  if (hand_over_.held()) tend_hold();
+  if (closed()) return;
   if (hand_over_.held()) {
     const uint64_t held_ms = hand_over_.held_for_ms(now_ms);
-    if (held_ms >= kStragglersMsMax) break_off();
     // The far node must have given its hand-over up, or the epoch would be over by now.
     if (io_.stream() != nullptr && held_ms > io_.deadline_ms(kHandOverMsMax) && !blocks()) {
       release();

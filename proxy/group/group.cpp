@@ -210,10 +210,11 @@ void Group::share_facts(Instant now) {
       record.replica_port = record.readable ? redis_.tunnel_port(published_.epoch) : held_port();
     }
   }
-  record.begin = record.after = 0;
+  record.begin = record.after = record.lossless_from = 0;
   const std::vector<Fork>& forks = barrier_.state().forks;
   if (published_.leading && !forks.empty() && forks.back().epoch == published_.epoch) {
     record.begin = forks.back().begin;
+    record.lossless_from = published_.lossless_from;
     record.after = forks.size() > 1 ? forks[forks.size() - 2].epoch : 0;
   }
   record.epoch = published_.epoch;

@@ -127,6 +127,8 @@ class Group {
   void on_reading(bool begun);
   // Call during a hand-over (the topology says `holding`) once no worker has a write in flight.
   void on_drained();
+  // The switchover is waiting for a request of `client`; empty: of no client.
+  void set_busy_client(std::string client) { leadership_.set_busy_client(std::move(client)); }
   void on_direct_clients(DirectClients found);
   // Applies the settings that can change without a restart.
   void apply(const Settings& settings);

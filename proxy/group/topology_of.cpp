@@ -145,6 +145,8 @@ Topology topology_of(const GroupSight& sight) {
   Topology topology;
   topology.epoch = sight.view.epoch;
   topology.holding = sight.view.handing_over;
+  topology.awaits_work = sight.view.awaits_work;
+  topology.lossless_from = sight.view.lossless_from;
   topology.successor = sight.view.successor;
   topology.elected = sight.view.leading && !sight.view.leader_ready;
   // (The primary's own copy is one of the view's.)
@@ -267,6 +269,7 @@ GroupView view_by_gossip(const std::vector<const NodeRecord*>& others, std::uint
     const NodeRecord& record = **leader;
     view.replid = record.replid;
     view.leader_ready = record.epoch == view.epoch && record.leader == record.id && record.readable;
+    if (view.leader_ready) view.lossless_from = record.lossless_from;
     if (!view.leader_ready) view.why = view.leader + " is about to become the primary";
   }
   return view;
@@ -296,12 +299,15 @@ void follow_history(std::vector<Fork>& forks, const NodeRecord& leader, std::uin
   // What led behind the epoch that it goes on from has no part in it.
   std::erase_if(forks, [&](const Fork& each) { return each.epoch > leader.after; });
   if (leader.after != 0 && (forks.empty() || forks.back().epoch != leader.after)) {
-    // How that one came about, nobody has told.
-    forks.assign(1, Fork{leader.after, {}, 0});
+    // This node has missed that epoch's start. If nothing was lost since the last epoch that it
+    // knows, any later offset can stand in for that start.
+    const bool goes_on = !forks.empty() && is_lossless(forks.back().epoch, leader.lossless_from);
+    if (!goes_on) forks.clear();
+    forks.push_back({leader.after, {}, goes_on ? leader.begin : 0});
   }
   forks.push_back({leader.epoch, leader.replid, leader.begin});
   std::erase_if(forks, [&](const Fork& each) { return each.epoch < first; });
-  if (forks.size() > kForksMax) forks.erase(forks.begin());
+  while (forks.size() > kForksMax) forks.erase(forks.begin());
 }
 
 config::Sight config_sight(const NodeRecord& self, const std::vector<const NodeRecord*>& others,

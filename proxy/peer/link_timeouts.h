@@ -59,9 +59,15 @@ class LinkTimeouts {
   }
   // This process stood still, so the time since the last bytes says nothing about the peer.
   void excuse_silence(std::uint64_t now_ms) { heard_ms_ = now_ms; }
-  // A link without streams gets one. Opening streams again and again does not restart the count.
+  // A link without streams gets one. Opening streams again and again does not restart the count,
+  // but a rest, in which the link has asked nothing, is left out of it.
   void on_first_stream(std::uint64_t now_ms) {
-    if (asked_ms_ <= heard_ms_) asked_ms_ = now_ms;
+    const std::uint64_t rest_ms = now_ms - std::exchange(used_ms_, now_ms);
+    if (asked_ms_ <= heard_ms_) {
+      asked_ms_ = now_ms;
+    } else if (rest_ms >= kLinkPingMs) {
+      asked_ms_ += rest_ms;
+    }
   }
   void on_stream_closed(std::uint64_t now_ms) { used_ms_ = now_ms; }
 

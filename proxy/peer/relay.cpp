@@ -1,9 +1,11 @@
 #include "proxy/peer/relay.h"
 
 #include <algorithm>
+#include <optional>
 #include <utility>
 
 #include "health/base/lookup.h"
+#include "health/base/numbers.h"
 #include "health/replication/ack_filter.h"
 #include "proxy/base/log.h"
 #include "proxy/peer/proof_note.h"
@@ -20,6 +22,9 @@ constexpr std::size_t kUnansweredConnectsMax = 32;
 constexpr std::size_t kRoleHeadBytes = 40;
 // Longer than a reader trusts what it knows of a replica (ReplicaUpstream::prepare).
 constexpr std::uint64_t kReaderIdleMs = 3 * kProofEveryMs;
+// A relay does not count replies. For this long after its last traffic, it assumes that more are
+// owed: its opener may be far away, slow to answer HOLD, or of release 0.4.0.
+constexpr std::uint64_t kRelayInUseMs = 500;
 
 }  // namespace
 
@@ -61,14 +66,25 @@ class Relays::Relay final : public Pipe, private StampListener {
     }
     return true;
   }
-  void hold(bool breaks_off) {
-    if (stream() == nullptr) return;
-    // A far peer still sends when the time is up. Its requests stop here and now, or the refusal
-    // would come right behind one that has passed, and cut off the answer.
-    is_far_ = breaks_off && stream()->round_trip().smoothed() >= milliseconds(kStragglersMsMax);
-    stream()->hold();
+  void hold() {
+    work_.reset();
+    if (stream() != nullptr) stream()->hold();
+  }
+  bool is_open_for_commands() const {
+    return kind == StreamKind::kCommands && !parked && epoch != kNextEpoch;
+  }
+  bool is_at_work() const { return is_open_for_commands() && (work_ || is_in_use()); }
+  OpenWork work() const {
+    if (!work_ || parked) return {};
+    return {work_->client, work_->age_ms + uv_now(owner_.loop_) - work_told_ms_};
   }
   bool has_stopped_requests() const { return is_stopped() && midway(); }
+  // Lets a stream of reads finish the reply that it may be in. False: there is no such reply.
+  bool wind_down() {
+    if (stream() == nullptr || written() == 0 || !is_in_use()) return false;
+    if (!std::exchange(winds_down_, true)) stream()->hold();
+    return true;
+  }
 
   void on_stream_hold() override {
     if (kind != StreamKind::kCommands) return;
@@ -88,8 +104,8 @@ class Relays::Relay final : public Pipe, private StampListener {
     on_queued();
   }
   void name_successor() {
-    if (kind != StreamKind::kCommands || shared || epoch == kNextEpoch || stream() == nullptr)
-      return;
+    if (kind != StreamKind::kCommands || epoch == kNextEpoch || stream() == nullptr) return;
+    if (shared && !owner_.lead_.successor.empty()) return;
     stands_by = false;
     stream()->note(std::string(kSuccessorNote) + owner_.lead_.successor);
   }
@@ -102,6 +118,7 @@ class Relays::Relay final : public Pipe, private StampListener {
   }
 
   void on_stream_note(std::string_view payload) override {
+    if (payload.starts_with(kBusyNote)) return on_busy(payload.substr(kBusyNote.size()));
     subscribes = subscribes || payload == kSubscribesNote;
     if (payload == kSubscribesNote || payload == kStandsByNote)
       stands_by = payload == kStandsByNote;
@@ -127,6 +144,7 @@ class Relays::Relay final : public Pipe, private StampListener {
   // Until PSYNC everything passes; that waits for the judgement, and for its turn.
   void on_stream_data(const BlockRef& block, std::string_view bytes) override {
     constexpr std::uint64_t kReadersStayMs = 2000;
+    used_ms_ = uv_now(owner_.loop_);
     if (kind == StreamKind::kReads)
       owner_.reads_.active_until_ms = uv_now(owner_.loop_) + kReadersStayMs;
     if (!sync_) return queue(block, bytes);
@@ -182,6 +200,14 @@ class Relays::Relay final : public Pipe, private StampListener {
   enum class Lapse : std::uint8_t { kRefuses, kStops, kStopped, kAsks };
 
   bool has_lease() const { return !owner_.lead_.lapsed && owner_.lease_.holds(epoch); }
+  bool is_in_use() const {
+    return uv_now(owner_.loop_) - used_ms_ < kRelayInUseMs || (stream_full() && !subscribes);
+  }
+  void on_busy(std::string_view note) {
+    const std::string_view client = note.substr(note.find(' ') + 1, kRedisSaysBytesMax);
+    work_ = OpenWork{std::string(client), leading_number(note)};
+    work_told_ms_ = uv_now(owner_.loop_);
+  }
   void tell_floor() {
     const Position floor = owner_.reads_.floor;
     if (kind != StreamKind::kReads || floor.epoch != epoch || floor.offset <= told_floor_) return;
@@ -209,8 +235,7 @@ class Relays::Relay final : public Pipe, private StampListener {
     return false;
   }
   bool is_stopped() const override {
-    return lapse_ >= Lapse::kStopped || (standby_ && epoch == kNextEpoch) ||
-           (is_far_ && owner_.lead_.holding && !owner_.lead_.broken_off);
+    return lapse_ >= Lapse::kStopped || (standby_ && epoch == kNextEpoch) || winds_down_;
   }
   // What is parked waits for the end of what blocks, which its Redis tells when it is demoted.
   bool may_read() override {
@@ -264,6 +289,7 @@ class Relays::Relay final : public Pipe, private StampListener {
     }
   }
   void on_socket_bytes(std::string_view bytes) override {
+    if (!subscribes) used_ms_ = uv_now(owner_.loop_);  // messages are nobody's work
     before_answer();
     if (standby_ && epoch != kNextEpoch && standby_frames_.feed(bytes)) standby_.reset();
     if (sync_) sync_->on_primary(uv_now(owner_.loop_), bytes);
@@ -303,12 +329,15 @@ class Relays::Relay final : public Pipe, private StampListener {
   Relays& owner_;
   const SocketAddress redis_;
   bool has_turn_ = false;
-  bool is_far_ = false;  // as of the last hold()
+  std::uint64_t used_ms_ = uv_now(owner_.loop_);  // when a request or a reply last passed
+  std::optional<OpenWork> work_;                  // as its opener has said since the last hold()
+  std::uint64_t work_told_ms_ = 0;
   Lapse lapse_ = Lapse::kRefuses;
   std::unique_ptr<RedisProof> proof_;
   Standbys::Place standby_;  // until Redis has answered the HELLO behind its subscriptions
   FrameCount standby_frames_;
   // Of a stream of reads.
+  bool winds_down_ = false;
   std::uint64_t told_floor_ = 0;
   std::uint64_t answered_ms_ = 0;
   // Of a stream that wants stamps.
@@ -454,23 +483,40 @@ void Relays::set_login(std::string_view username, std::string_view password) {
 void Relays::set_reads_epoch(std::uint64_t epoch, bool detached, bool vacant) {
   reads_.detached = detached;
   reads_.vacant = vacant;
-  if (std::exchange(reads_.epoch, epoch) != epoch) refuse(StreamKind::kReads, UINT64_MAX);
+  if (std::exchange(reads_.epoch, epoch) == epoch) return;
+  end([](Relay& relay) { return relay.kind == StreamKind::kReads && !relay.wind_down(); });
 }
 
-void Relays::hold(bool on, bool breaks_off) {
+void Relays::hold(bool on) {
   if (lead_.holding == on) return;
   end([](const Relay& relay) { return relay.has_stopped_requests(); });
   lead_.holding = on;
   lead_.broken_off = false;
   if (!on) return;
   for (const auto& relay : relays_) {
-    if (relay->kind == StreamKind::kCommands) relay->hold(breaks_off);
+    if (relay->kind == StreamKind::kCommands) relay->hold();
   }
 }
 
+bool Relays::any_at_work() const {
+  return std::any_of(relays_.begin(), relays_.end(),
+                     [](const auto& relay) { return relay->is_at_work(); });
+}
+
+OpenWork Relays::oldest_work() const {
+  OpenWork oldest;
+  for (const auto& relay : relays_) oldest.keep_older(relay->work());
+  return oldest;
+}
+
+// An idle stream of one client stays, since its opener may yet say that it blocks or subscribes.
 void Relays::break_off() {
-  end([](const Relay& relay) { return relay.has_stopped_requests(); });
-  lead_.broken_off = lead_.holding;
+  if (!lead_.holding) return;
+  lead_.broken_off = true;
+  end([](const Relay& relay) {
+    return relay.has_stopped_requests() || relay.is_at_work() ||
+           (relay.shared && relay.is_open_for_commands());
+  });
 }
 
 void Relays::name_successor(std::string_view node) {

@@ -35,6 +35,7 @@
 
 #include "conf/position.h"
 #include "proxy/base/lease.h"
+#include "proxy/base/open_work.h"
 #include "proxy/base/owned_list.h"
 #include "proxy/net/socket.h"
 #include "proxy/peer/links.h"
@@ -52,6 +53,9 @@ inline constexpr std::size_t kRedisSaysBytesMax = 200;
 inline constexpr std::string_view kStoppedNote = "no lease after ";
 inline constexpr std::string_view kLeaseBackNote = "lease is back";
 inline constexpr std::string_view kAwaitsLeaseNote = "awaits lease";
+
+// The answer to HOLD of a stream that is owed replies. An OpenWork's age and client follow.
+inline constexpr std::string_view kBusyNote = "busy ";
 
 // The notes that move a subscriber in a switchover (frames.md), and the epoch of its stream to the
 // successor.
@@ -91,20 +95,23 @@ class Relays final : public StreamHost {
   // Nodes that were taken out of the group: their Redises get nothing from this one.
   void refuse_tunnels_of(const std::vector<std::string>& nodes);
   // The epoch in which the local Redis is a replica that may be read; 0: it is none. Streams of
-  // reads of other epochs end. `detached`: it has lost its link. `vacant`: this node knows of no
-  // primary, and so needs no permission of one to be read (I12).
+  // reads of other epochs take no more requests. `detached`: it has lost its link. `vacant`: this
+  // node knows of no primary, and so needs no permission of one to be read (I12).
   void set_reads_epoch(std::uint64_t epoch, bool detached = false, bool vacant = false);
   // A planned hand-over: asks all command streams to close when they are answered, and refuses new
-  // ones until hold(false). `breaks_off`: break_off() follows soon, so far peers are stopped at
-  // once.
-  void hold(bool on, bool breaks_off = true);
-  // While held: the time that what has begun is given is over. Whatever a command stream still
-  // brings is refused, before Redis, fenced by then, could answer it with an error.
+  // ones until hold(false).
+  void hold(bool on);
+  // While held: a stream has said that it is owed replies, or has lately carried traffic.
+  bool any_at_work() const;
+  OpenWork oldest_work() const;
+  // While held: the wait is over, and Redis is about to be fenced. Streams that may be owed replies
+  // end, and whatever the others still bring is refused. So none passes on the fence's errors.
   void break_off();
   // Command streams that are open, but for those whose user has said that it sends nothing more
   // (Stream::hold by the opener): they stay until Redis ends what blocks, or their user leaves.
   std::size_t open_commands() const { return commands_; }
-  // Tells each client's own stream to which node this one is handing over; empty: to none.
+  // Tells each client's own stream to which node this one is handing over. Empty: to none any more,
+  // which the shared streams hear, too.
   void name_successor(std::string_view node);
   // A subscriber has not said yet that it stands by there.
   bool awaits_subscribers() const;

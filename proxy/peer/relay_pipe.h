@@ -49,6 +49,8 @@ class Pipe : public StreamUser {
   Stream* stream() const { return stream_; }
   bool connecting() const { return connecting_; }
   bool finished() const { return finished_; }
+  // The socket has more to say than the stream takes now.
+  bool stream_full() const { return stream_full_; }
   // Bytes of the stream that the socket has taken.
   std::uint64_t written() const { return written_; }
   // Like on_stream_end(), but the socket stays open until it has taken all that the stream brought.

@@ -1,12 +1,14 @@
 // Stops a connection at a clean place while the primary hands over. Requests behind that place
 // have not left, so they can go to the successor and a planned move loses nothing.
 //
-// Invariant: until break_off(), the fence splits no request, no transaction, and no `quorum` write
-// from its question. Pure.
+// Invariant: until break_off() or stop(), the fence splits no request, no transaction, and no
+// `quorum` write from its question. Pure.
 #pragma once
 
 #include <algorithm>
 #include <cstdint>
+#include <optional>
+#include <utility>
 
 #include "proxy/redis/quorum_hold.h"
 #include "proxy/redis/request_queue.h"
@@ -22,7 +24,9 @@ class HandOverHold {
 
   void hold(uint64_t now_ms) {
     held_ = stopped_sending_ = true;
-    since_ms_ = now_ms;
+    since_ms_ = moved_ms_ = now_ms;
+    moved_to_ = queue_.begin() + queue_.sent();
+    told_client_.reset();
   }
   // Sets the queue's fence if a clean place exists by now. `unfinished`: the client is still
   // sending the last request or transaction.
@@ -46,6 +50,18 @@ class HandOverHold {
   void break_off() {
     if (lacks_fence()) queue_.set_fence(queue_.sent());
   }
+  // The same, even if a clean place lies further on.
+  void stop() {
+    if (held_) queue_.set_fence(std::min(queue_.fence(), queue_.sent()));
+  }
+  // How long nothing has been sent or answered, as far as the calls of this function have seen.
+  uint64_t still_for_ms(uint64_t now_ms) {
+    const uint64_t sum = queue_.begin() + queue_.sent();
+    if (std::exchange(moved_to_, sum) != sum) moved_ms_ = now_ms;
+    return now_ms - moved_ms_;
+  }
+  // True if the far node has not been told in this hold that it waits for this client.
+  bool is_news(ClientRef client) { return std::exchange(told_client_, client) != client; }
   // The queue has been emptied: whatever is queued again stays for the successor.
   void on_emptied() {
     if (held_) queue_.set_fence(0);
@@ -59,16 +75,22 @@ class HandOverHold {
   // It is a hand-over that has kept the unsent requests back, even if it is over by now.
   bool stopped_sending() const { return stopped_sending_; }
 
-  // Everything in front of the fence is answered, except for commands that block or subscribe.
-  bool quiet(const QuorumHold& quorum) {
+  // Redis has a whole request, and has not answered it. `streams`: the client is still sending the
+  // last request.
+  bool is_owed_reply(bool streams) {
+    return queue_.size() > (streams ? 1U : 0U) && queue_.begin() < queue_.sent() &&
+           queue_.place_of(1) <= queue_.sent();
+  }
+  // Everything in front of the fence is sent and answered, except for a command that blocks.
+  bool quiet(const QuorumHold& quorum, bool streams = false) {
     if (lacks_fence()) return false;
     if (queue_.empty()) return true;
     if (quorum.awaited()) return false;
-    const Topic front = queue_.front().topic;
+    if (queue_.begin() >= queue_.fence()) return true;
     // Withheld replies may wait for a question that has not been sent yet.
-    if (quorum.asking() && !quorum.empty() && queue_.begin() < queue_.fence()) return false;
-    if (queue_.begin() >= std::min(queue_.sent(), queue_.fence())) return true;
-    return front == Topic::kBlocking || front == Topic::kSubscribe;
+    if (quorum.asking() && !quorum.empty()) return false;
+    if (!is_owed_reply(streams)) return queue_.sent() >= queue_.fence();
+    return queue_.front().topic == Topic::kBlocking;
   }
 
  private:
@@ -78,6 +100,8 @@ class HandOverHold {
   bool held_ = false;
   bool stopped_sending_ = false;
   uint64_t since_ms_ = 0;
+  uint64_t moved_ms_ = 0, moved_to_ = 0;
+  std::optional<ClientRef> told_client_;
 };
 
 }  // namespace azimuth

@@ -171,9 +171,7 @@ def fence_of(node):
 
 @only_azimuth
 def readers_of_large_values_do_not_notice_a_planned_move(stage):
-    """Whatever reply is under way comes to its end, and none is wrong.
-
-    A move gives a reply 50 ms, which a busy machine may need for itself."""
+    """Whatever reply is under way comes to its end, and none is wrong."""
     value = b"v" * 200_000
 
     def read(client):

@@ -1,5 +1,6 @@
 #include "health/leadership/leadership.h"
 
+#include "conf/limits.h"
 #include "health/leadership/era.h"
 #include "leadership_world.h"
 #include "tests/catch.h"
@@ -541,6 +542,48 @@ TEST_CASE("a hand-over to a named node that leaves in the middle is over at once
   CHECK(world.saw("hand_over_failed"));
   CHECK_FALSE(world.machine("a1").view().handing_over);
   CHECK(world.leader() == "a1");
+}
+
+TEST_CASE("I16: a hand-over gives way to a client's long work, unless the primary has to move") {
+  World world;
+  three(world);
+  world.run(500);
+  world.handed_over_drains = false;
+  REQUIRE(world.switch_over("a1", "b2").ok());
+  Leadership& primary = *world.node("a1").machine;
+  primary.set_busy_client("client 7");
+  world.run(kOpenWorkMsMax - 100);
+  CHECK(primary.view().awaits_work);
+  bool goes_on = true;
+  SECTION("it can stay") { goes_on = false; }
+  SECTION("the client is done") { primary.set_busy_client(""); }
+  SECTION("it is impaired") { primary.set_condition(Instant{world.now()}, true, {}); }
+  SECTION("it stops, and has less time") {
+    primary.on_leaving(Instant{world.now()});
+    primary.set_work_deadline(Instant{world.now()});
+    world.run(10);
+    CHECK_FALSE(primary.view().awaits_work);
+  }
+  world.run(200);
+  CHECK_FALSE(primary.view().awaits_work);
+  CHECK(primary.view().handing_over == goes_on);
+}
+
+TEST_CASE("I4: all learn since which epoch there were only switchovers, until a failover") {
+  World world;
+  three(world);
+  const std::uint64_t first = world.epoch();
+  for (const char* next : {"b2", "c3"}) {
+    world.run(500);
+    REQUIRE(world.switch_over(world.leader(), next).ok());
+    REQUIRE(world.run_until([&] { return world.leader() == next && world.settled(); }));
+    for (const auto& [id, node] : world.nodes()) CHECK(node.view().lossless_from == first);
+    REQUIRE(world.write(next));
+  }
+  world.run(500);
+  world.kill_redis("c3");
+  REQUIRE(world.run_until([&] { return world.leader() != "c3" && world.settled(); }));
+  CHECK(world.machine("a1").view().lossless_from == 0);
 }
 
 TEST_CASE("all ended and started again with what their disks kept: from who led last") {

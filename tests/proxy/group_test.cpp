@@ -445,6 +445,12 @@ TEST_CASE("I4: a sidecar knows the history as far as leaders have told it") {
     follow_history(forks, leads(4, 300, 3));
     CHECK(known(forks) == Starts{EpochStart{3, 0}, EpochStart{4, 300}});
   }
+  SECTION("switchovers that it has not heard of") {
+    NodeRecord leader = leads(4, 300, 3);
+    leader.lossless_from = 2;
+    follow_history(forks, leader);
+    CHECK(known(forks) == Starts{{1, 0}, {2, 100}, {3, 300}, {4, 300}});
+  }
   SECTION("a history that begins anew") {
     follow_history(forks, leads(3, 0, 0));
     CHECK(known(forks) == Starts{EpochStart{3, 0}});

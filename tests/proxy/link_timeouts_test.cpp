@@ -103,4 +103,16 @@ TEST_CASE("a handshake has its usual time on a short line, and three round trips
   }
 }
 
+TEST_CASE("a link's rest between two streams is no silence of its peer") {
+  LinkTimeouts timeouts;
+  timeouts.start(true, 1);
+  timeouts.on_first_stream(1000);
+  timeouts.on_stream_closed(1010);
+  timeouts.on_first_stream(30'000);
+  CHECK(timeouts.on_tick(30'010, true) != Due::kCloseSilent);
+  timeouts.on_stream_closed(31'000);
+  timeouts.on_first_stream(31'100);
+  CHECK(timeouts.on_tick(30'000 + kLinkSilentMsMax, true) == Due::kCloseSilent);
+}
+
 }  // namespace azimuth::link_timeouts_test

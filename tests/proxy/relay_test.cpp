@@ -126,7 +126,13 @@ TEST_CASE("I4: reads pass while this node's Redis is a replica in their epoch, w
   CHECK(older.heard.empty());
   CHECK(commands.heard.empty());
   group.relays.set_reads_epoch(kEpoch + 1);
-  REQUIRE(group.loop.until([&] { return reads.ends == 1; }));
+  // A stream that was in use a moment ago may finish a reply, but takes no further request.
+  reads.say(bulk_command({"SET", "late", "1"}));
+  REQUIRE(group.loop.until([&] { return reads.ends + reads.holds == 1; }));
+  User next;
+  group.open(next, kEpoch + 1, StreamKind::kReads);
+  next.say(bulk_command({"EXISTS", "late"}));
+  REQUIRE(group.loop.until([&] { return next.heard == ":0\r\n"; }));
 }
 
 TEST_CASE("tunnels of a node that was taken out end, and no new one is let in") {

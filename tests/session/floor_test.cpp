@@ -1,5 +1,6 @@
 #include "session/floor.h"
 
+#include "conf/split_epoch.h"
 #include "session/freshness.h"
 #include "tests/catch.h"
 
@@ -107,6 +108,28 @@ TEST_CASE("a replica's age is shown by the primary's offset and the asker's own 
     CHECK(freshness.needed(3, 2000 + 20 * kFreshnessProofsMax, 1'000'000) ==
           100 + kFreshnessProofsMax);
   }
+}
+
+TEST_CASE("I16: an epoch that only switchovers have followed has lost nothing") {
+  const std::vector<EpochStart> starts = {{20, 100}, {21, 200}, {22, 300}};
+  const auto fate = [&](Position floor, std::uint64_t lossless_from) {
+    floor = across_switchovers(floor, starts, lossless_from);
+    return carry(floor, starts);
+  };
+  CHECK(fate({21, kUnplaced}, 21) == FloorFate::kKept);
+  CHECK(fate({3, 10}, 3) == FloorFate::kKept);
+  CHECK(fate({21, kUnplaced}, 0) == FloorFate::kLost);
+  CHECK(fate({20, 250}, 21) == FloorFate::kLost);
+  CHECK(across_switchovers({22, kUnplaced}, starts, 21) == Position{22, kUnplaced});
+  CHECK_FALSE(is_lossless(next_split_epoch(21, 0), 21));
+}
+
+TEST_CASE("I4: only a floor that was kept moves on when its epoch leaves the table") {
+  const std::vector<EpochStart> before = {{2, 0}, {3, 100}}, after = {{3, 100}, {4, 200}};
+  CHECK(within_table({2, 100}, before, after) == Position{3, 100});
+  CHECK(within_table({2, 101}, before, after) == Position{2, 101});
+  CHECK(within_table({1, 0}, before, after) == Position{1, 0});
+  CHECK(within_table({2, 50}, before, {{4, 200}}) == Position{2, 50});
 }
 
 }  // namespace

@@ -66,15 +66,10 @@ void switchovers_go_unnoticed(Stage& stage) {
     if (round == 4) world.delay_stream(successor, world.random.between(ms(5), ms(300)));
     if (!begin_switchover(stage, cast->leader, successor)) continue;
     if (!stage.other_leads(cast->leader, ms(1500)) || world.random.chance(0.5)) continue;
-    // A sidecar that misses a whole epoch cannot know that nothing was lost.
-    const auto is_heard = [&] {
-      return world.node(kSidecarMachine).view().leader == world.name_of(successor) &&
-             world.node(kSidecarMachine).view().leader_ready;
-    };
-    if (!stage.wait_for(seconds_of(1), is_heard, ms(1))) continue;
     if (begin_switchover(stage, successor, any_successor(stage, successor)))
       stage.other_leads(successor);
   }
+  if (world.history.told() != 0) world.fail(0, "I16", "a session was told of a loss");
 }
 
 // The subscribers' node stands still, or does not reach the successor, for about as long as the

@@ -275,12 +275,17 @@ GroupView Consensus::present_view(Instant now) const {
     if (seen.leading) seen.leader = settings.node;
     seen.leader_ready = seen.leading && lead->ready;
     seen.handing_over = hand_over.has_value();
+    seen.awaits_work = hand_over && hand_over->awaits_work;
+    seen.lossless_from = lead->lossless_from;
     if (hand_over && !hand_over->restores) seen.successor = hand_over->to;
   } else if (follows(now)) {
     seen.leader = state.leader;
     seen.leader_ready = news.ready && fork_of(state.accepted) != nullptr;
   }
-  if (!lead && news.epoch == state.accepted) seen.source = news.ordered.source;
+  if (!lead && news.epoch == state.accepted) {
+    seen.source = news.ordered.source;
+    seen.lossless_from = news.lossless_from;
+  }
   if (!lead && defective(Defect::kOwnSource)) seen.source = neighbour();
   if (const Fork* fork = fork_of(state.accepted)) seen.replid = fork->replid;
 

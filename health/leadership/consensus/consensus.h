@@ -27,6 +27,12 @@ class Consensus : private ConsensusState {
   void on_redis(Instant now, const LocalRedis& facts);
   // Call during a hand-over (a switchover), once all writes in flight have ended.
   void on_drained(Instant now);
+  // The hand-over is waiting for a request of `client`, a text for people; empty: of no client.
+  void set_busy_client(std::string client) {
+    if (hand_over) hand_over->busy_client = std::move(client);
+  }
+  // This node is stopping, so no hand-over may wait for the clients' work beyond `deadline`.
+  void set_work_deadline(Instant deadline) { work_deadline = deadline; }
   // Call when this node, in `epoch`, has connected to the node `source` to replicate from it.
   void on_source(Instant now, std::uint64_t epoch, std::string_view source);
   void set_tunnel_tree(Instant now, bool wanted);
@@ -205,6 +211,10 @@ class Consensus : private ConsensusState {
     // Empty if the ballot began without a Probe.
     std::set<std::string, std::less<>> expected = {};
     unsigned attempt = 0;  // how often this ballot was repeated because a rival ballot blocked it
+    // After a hand-over: where the ended epoch has stopped, and Elected::lossless_from for a winner
+    // that holds all of it.
+    Position handed_over = {};
+    std::uint64_t lossless_from = 0;
   };
   struct Ballot : BallotPlan {
     std::uint64_t epoch = 0, released = 0;
@@ -398,6 +408,8 @@ class Consensus : private ConsensusState {
   // --- hand_over.cpp ---
 
   void stand_aside_with_leader(Instant now);
+  void drain_progress(Instant now);
+  bool winner_lacks_nothing() const;
   void abandon_hand_over(Instant now, std::string_view reason);
 };
 

@@ -70,6 +70,7 @@ struct Transfer {
   bool named = false;     // `to` was requested by name, so no other member may take its place
   bool by_hand = false;   // an operator asked, so cluster.prefer must not undo the move
   bool restores = false;  // `to` takes over with a restored backup, so it need not catch up
+  bool urgent = false;  // clients cannot use this primary, so no client's work may prevent the move
 };
 
 struct ConsensusState {
@@ -106,6 +107,7 @@ struct ConsensusState {
     bool ready = false;
     std::string run_id;  // of the Redis that won
     bool claimed = false;
+    std::uint64_t lossless_from = 0;  // as in GroupView
     // The position of the winning Redis before its promotion.
     std::optional<Position> from;
     std::vector<Fork> history;  // the fork table (where each epoch began) that `from` refers to
@@ -136,6 +138,9 @@ struct ConsensusState {
     Stage stage = Stage::kDraining;
     Instant stage_since{}, next_ask{};
     std::uint64_t target = 0;  // the offset that the successor must reach
+    Instant work_until{};      // the wait for the clients' work ends then
+    bool awaits_work = true;
+    std::string busy_client = {};  // whose request has been waited for longest; empty: nobody's
   };
 
   // What a follower remembers of the leader's last Renew, and of the Grant that it sent back.
@@ -148,6 +153,7 @@ struct ConsensusState {
     std::uint64_t epoch = 0;
     Instant valid_until{};
     bool ready = false;
+    std::uint64_t lossless_from = 0;
     unsigned since_sync = 0;  // the number of Renews received since Redis got in sync
     std::uint64_t whole_at = 0;
     // `quorum` writes count this node's copy only up to this position. {} means no limit.
@@ -190,6 +196,7 @@ struct ConsensusState {
   std::optional<Restore> restore;
   std::uint64_t pledged_epoch = 0;  // the epoch in which this node agreed to `azimuth leave`, or 0
   bool leaving = false;
+  Instant work_deadline = kNever;  // see set_work_deadline()
   bool impaired = false;   // as in PeerFacts, but of this node
   Duration slow_save{};    // likewise
   bool stays_out = false;  // Redis has data that the cluster lacks, so it must not replicate

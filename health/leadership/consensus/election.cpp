@@ -384,7 +384,8 @@ Elected Consensus::result_of_ballot() const {
           .electorate = ballot_->electorate,
           .founding = state.founding,
           .by_hand = ballot_->by_hand && ballot_->winner == ballot_->preferred,
-          .boot = ballot_->promises.at(ballot_->winner).boot};
+          .boot = ballot_->promises.at(ballot_->winner).boot,
+          .lossless_from = winner_lacks_nothing() ? ballot_->lossless_from : 0};
 }
 
 void Consensus::announce(Instant now, const std::string& winner) {
@@ -425,6 +426,7 @@ void Consensus::take_over(Instant now, const Elected& elected) {
   }
   start_leading(now, elected.epoch, redis.run_id, elected.by_hand);
   lead->forced_while = std::move(awaited);
+  lead->lossless_from = elected.lossless_from;
   lead->invited = !elected.forced && !state.electorate.has(settings.node);
 }
 

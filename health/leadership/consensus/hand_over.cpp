@@ -5,12 +5,17 @@
 //   Stage::kDemoting: Redis becomes a replica to freeze its offset; the successor catches up again
 #include <algorithm>
 
+#include "conf/limits.h"
 #include "health/leadership/consensus/consensus.h"
 
 namespace azimuth {
 
 void Consensus::transfer(Instant now, const Transfer& plan) {
-  if (leads_undisturbed(now)) hand_over = HandOver{plan, Stage::kDraining, now};
+  if (!leads_undisturbed(now)) return;
+  hand_over = HandOver{plan, Stage::kDraining, now};
+  // The requests that are held meanwhile must also outlast the election.
+  hand_over->work_until =
+      now + std::min(milliseconds(kOpenWorkMsMax), Duration{settings.hold.ms * 2 / 5});
 }
 
 // Steps down and stays out of elections for about three leases, so that another node wins.
@@ -39,6 +44,21 @@ void Consensus::on_drained(Instant now) {
   settle(now);
 }
 
+// When the time for the clients' work is over, a move that can wait gives way to that work.
+void Consensus::drain_progress(Instant now) {
+  HandOver& plan = *hand_over;
+  if (now >= plan.stage_since + settings.hold)
+    return abandon_hand_over(now, "writes in flight did not end in time");
+  if (!plan.awaits_work || now < earlier_of(plan.work_until, work_deadline)) return;
+  const bool must_move =
+      plan.urgent || plan.restores || leaving || impaired || !redis.disk_trouble.empty();
+  plan.awaits_work = false;
+  if (plan.busy_client.empty()) return;
+  const std::string reason = "the requests of " + plan.busy_client + " did not end in time";
+  if (!must_move) return abandon_hand_over(now, reason);
+  event("hand_over", "goes on, although " + reason, LogLevel::kWarn);
+}
+
 void Consensus::hand_over_progress(Instant now) {
   // A Redis with a failing disk refuses writes, so this node asks not to be elected meanwhile.
   if (!redis.disk_trouble.empty()) reluctant_until_ = later_of(reluctant_until_, now + times.lease);
@@ -56,11 +76,7 @@ void Consensus::hand_over_progress(Instant now) {
     event("hand_over", "goes on to " + next);
   }
   const Peer& successor = peers[plan.to];
-  if (plan.stage == Stage::kDraining) {
-    if (now >= plan.stage_since + settings.hold)
-      abandon_hand_over(now, "writes in flight did not end in time");
-    return;
-  }
+  if (plan.stage == Stage::kDraining) return drain_progress(now);
   if (now >= plan.next_ask) {
     plan.next_ask = now + milliseconds(10);
     send_renew(now, plan.to);
@@ -89,8 +105,28 @@ void Consensus::hand_over_progress(Instant now) {
     BallotPlan asked{.by_hand = plan.by_hand, .restores = plan.restores};
     if (plan.named || redis.disk_trouble.empty()) asked.preferred = plan.to;
     if (plan.restores) asked.forced = plan.to;
+    if (!plan.restores && !redis.master) {
+      asked.handed_over = {lead->epoch, plan.target};
+      asked.lossless_from = lead->lossless_from != 0 ? lead->lossless_from : lead->epoch;
+    }
     start_ballot(now, asked);
   }
+}
+
+// Whether the ballot follows a hand-over, with no other leader in between, and its winner holds all
+// that the demoted Redis held.
+bool Consensus::winner_lacks_nothing() const {
+  const Position end = ballot_->handed_over;
+  const auto followed_nobody_else = [&](const auto& one) {
+    return one.second.accepted <= end.epoch;
+  };
+  const Promise& winner = ballot_->promises.at(ballot_->winner);
+  const Fork* const fork = fork_of(end.epoch);
+  // An epoch without a write ends at a position of its predecessor.
+  const bool same_history = winner.position.epoch == end.epoch ||
+                            (fork != nullptr && winner.position.offset == fork->begin);
+  return winner.known && same_history && winner.position.offset >= end.offset &&
+         std::ranges::all_of(ballot_->promises, followed_nobody_else);
 }
 
 // Cancels the hand-over. This node goes on leading, and its Redis stays the primary.

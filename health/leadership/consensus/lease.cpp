@@ -227,11 +227,13 @@ void Consensus::send_renew(Instant now, std::string_view node) {
   }
   if (!in_split()) {
     renew.counted_to = counted_to(node);
+    renew.lossless_from = lead->lossless_from;
     renew.committed = state.members.committed;
     renew.checkpoints_from = state.members.checkpoints_from;
   }
   // Long node names can overfill the datagram. A later Renew then carries what is dropped here.
   if (renew.electorate.version != 0 || !renew.forks.empty()) {
+    if (!fits(renew)) renew.lossless_from = 0;
     if (!fits(renew)) renew.forks.clear();
     if (!fits(renew)) renew.committed.clear();
     if (!fits(renew)) renew.checkpoints_from = kNoLimit;
@@ -381,6 +383,7 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   news.epoch = renew.epoch;
   news.valid_until = now + times.grant;
   news.ready = renew.ready;
+  news.lossless_from = renew.lossless_from;
   news.quorum_copies = renew.quorum_copies;
   take_source(now, renew);
   if (renew.ready && !in_split()) {

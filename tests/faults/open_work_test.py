@@ -1,0 +1,165 @@
+"""A switchover meets work that is under way: slow requests, slow clients, and seeded sessions that mix many habits (I16).
+
+CLIENT PAUSE WRITE at the primary's Redis stands for work that takes long.
+"""
+# load: 15 s, 40 % of a core
+import contextlib
+import os
+import random
+import signal
+import sys
+from typing import Any
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e"))
+
+import harness  # noqa: E402
+from cluster import Cluster, ClusterNode  # noqa: E402
+from harness import held, in_time, only_azimuth, promptly, wait_until  # noqa: E402
+from load import DISCONNECTED, Loop, Loops, reply_or_disconnect  # noqa: E402
+from resp import Client, Closed, encode  # noqa: E402
+
+COUNT = "return redis.call('INCR', KEYS[1])"
+Commands = list[list[Any]]
+
+
+def move(cluster: Cluster, primary: ClusterNode) -> Any:
+    cluster.switch_over(primary)
+    return cluster.wait_primary(but=primary)
+
+
+def begin_script(node: ClusterNode, primary: ClusterNode, name: str) -> Any:
+    """A client whose script waits in the paused primary. No script is ever sent twice."""
+    def waiting() -> int:
+        with primary.redis.connect() as redis:
+            return int(redis.cmd("CLIENT", "LIST").count(b" cmd=eval "))
+
+    client, before = node.client(), waiting()
+    assert client.cmd("CLIENT", "SETNAME", name) == "OK"
+    client.send("EVAL", COUNT, 1, name)
+    wait_until(lambda: waiting() > before, what="the script has arrived")
+    return client
+
+
+@only_azimuth
+def an_operators_switchover_waits_for_work_or_names_its_client(stage: Any) -> None:
+    with Cluster(stage, sidecars=1, workers=2) as cluster:
+        primary, sidecar = cluster.wait_whole(), cluster.nodes[-1]
+        with primary.redis.connect() as redis, primary.client() as operator:
+            assert redis.cmd("CLIENT", "PAUSE", 120_000, "WRITE") == "OK"
+            with begin_script(sidecar, primary, "far") as far:
+                reply = operator.cmd("AZIMUTH", "SWITCHOVER")
+                in_time("(far, " in reply and f") at {sidecar.id} did not end in time" in reply, reply)
+                with begin_script(primary, primary, "near") as near:
+                    operator.send("AZIMUTH", "SWITCHOVER")
+                    in_time(operator.silent(0.3), "the switchover has not waited")
+                    assert redis.cmd("CLIENT", "UNPAUSE") == "OK"
+                    assert [far.reply(), near.reply()] == [1, 1]
+                    in_time((reply := operator.reply()) == "OK", reply)
+                    assert [far.cmd("INCR", "far"), near.cmd("INCR", "near")] == [2, 2]
+
+
+@only_azimuth
+def a_stopping_primary_breaks_work_off_without_an_error(stage: Any) -> None:
+    with Cluster(stage, sidecars=1) as cluster:
+        primary = cluster.wait_whole()
+        with primary.redis.connect() as redis:
+            assert redis.cmd("CLIENT", "PAUSE", 120_000, "WRITE") == "OK"
+        with begin_script(cluster.nodes[-1], primary, "far") as far, begin_script(primary, primary, "near") as near:
+            primary.process.send_signal(signal.SIGTERM)
+            assert [reply_or_disconnect(far), reply_or_disconnect(near)] == [DISCONNECTED] * 2
+        primary.process.wait(60)
+        in_time("goes on, although" in primary.log() and not primary.events("not_stepped_down"), primary.log()[-2000:])
+
+
+@only_azimuth
+def clients_that_do_not_read_or_send_prevent_no_switchover(stage: Any) -> None:
+    value = b"v" * 16_000_000  # more than the sockets and a stream's window take
+    with Cluster(stage, sidecars=1) as cluster, contextlib.ExitStack() as opened:
+        primary, sidecar = cluster.wait_whole(), cluster.nodes[-1]
+        cluster.write(primary, "large", value)
+        cluster.wait_same_data()
+        readers = []
+        for node in (primary, sidecar):
+            sender, at_primary, anywhere = (opened.enter_context(node.client()) for _ in range(3))
+            sender.send_raw(encode(["SET", "half", value])[:200_000])
+            assert at_primary.cmd("WATCH", "other") == "OK"
+            for reader in (at_primary, anywhere):
+                reader.send("GET", "large")
+                assert reader.sock.recv(1) == b"$"
+                readers.append(reader)
+        move(cluster, primary)
+        for reader in readers:
+            reader.buf += b"$"
+            in_time(reply_or_disconnect(reader) == value, "a slow reader has lost its reply")
+            assert reader.cmd("EXISTS", "half") == 0
+
+
+class MixedSession(Loop):
+    """Sends the same random commands to a node and to a plain Redis, and compares the replies."""
+
+    def __init__(self, name: str, client: Client, model: Client, seed: float) -> None:
+        super().__init__(name, pause=0.01)
+        self.client, self.model, self.dice = client, model, random.Random(seed)
+
+    def command(self, sizes: tuple[int, ...] = (1, 300)) -> list[Any]:
+        text, number, queue = (f"{self.name}:{kind}{self.dice.randrange(2)}" for kind in "tnq")
+        value = self.dice.randbytes(self.dice.choice(sizes))
+        choices: Commands = [["SET", text, value], ["MGET", text, number], ["INCR", number], ["LLEN", text],
+                             ["RPUSH", queue, value], ["LPOP", queue], ["EVAL", COUNT, 1, number, value]]
+        return self.dice.choice(choices)
+
+    def habit(self) -> list[Commands]:
+        """Pipelines, each of which is answered before the next."""
+        few, jobs = [self.command() for _ in range(3)], f"{self.name}:jobs"
+        transaction: Commands = [["MULTI"], *few, [self.dice.choice(["EXEC", "EXEC", "DISCARD"])]]
+        habits: list[list[Commands]] = [
+            [[self.command() for _ in range(self.dice.choice([1, 50]))]],
+            [[self.command((5000, 40_000)) for _ in range(3)]],
+            [transaction],
+            [[each] for each in transaction],
+            [[["SELECT", self.dice.randrange(3)], *few]],
+            [[["SELECT", 0], ["AUTH", self.dice.choice(["admin", "app"]), "secret"], *few]],
+            [[["CLIENT", "SETNAME", f"n{self.done}"], *few, ["CLIENT", "GETNAME"]]],
+            [[["RPUSH", jobs, self.done], ["BLPOP", jobs, 0], ["BLPOP", jobs, "0.01"], *few]],
+        ]
+        return self.dice.choice(habits)
+
+    def step(self) -> None:
+        for commands in self.habit():
+            names = [each[0] for each in commands]
+            try:
+                got = self.client.pipeline(*commands)
+            except (Closed, ConnectionError):
+                return promptly(False, f"disconnected in {names}")
+            for name, reply, right in zip(names, got, self.model.pipeline(*commands)):
+                held(reply == right, f"{name} in {names}: {reply!r:.200} instead of {right!r:.200}")
+        self.done += 1
+
+    def close(self) -> None:
+        super().close()
+        self.model.close()
+
+
+@only_azimuth
+def mixed_and_idle_sessions_notice_no_switchover(stage: Any) -> None:
+    """There are more switchovers than a node remembers epochs. The user `app` may not ask for positions."""
+    model = stage.redis("--hz", "100")
+    with Cluster(stage, sidecars=1, workers=2) as cluster, contextlib.ExitStack() as opened:
+        primary = cluster.wait_whole()
+        for admin in map(opened.enter_context, (primary.client(), model.connect())):
+            for user, *rules in (["admin"], ["app", "-@dangerous"]):
+                assert admin.cmd("ACL", "SETUSER", user, "on", ">secret", "~*", "+@all", *rules) == "OK"
+        idle = [opened.enter_context(node.client()) for node in cluster.nodes]
+        assert [each.cmd("INCR", "idle") for each in idle] == [1, 2, 3, 4]
+        with Loops(MixedSession(f"{node.id}{resp}", node.client(resp=resp), model.connect(resp=resp), stage.random.random())
+                   for node in cluster.nodes for resp in (2, 3)) as sessions:
+            for _ in range(9):
+                sessions.progress(4)
+                primary = move(cluster, primary)
+            sessions.stop()
+        replies = [reply_or_disconnect(each, "GET", "idle") for each in idle]
+        in_time(replies == [b"4"] * 4 and not any(node.events("floor_lost") for node in cluster.nodes), replies)
+
+
+if __name__ == "__main__":
+    harness.run(__doc__)
