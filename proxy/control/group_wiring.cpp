@@ -194,6 +194,11 @@ void GroupWiring::serve_workers() {
   process_.await_copies = process_.posted([this] { group_.await_copies(); });
   process_.on_reading = process_.posted([this](bool begun) { group_.on_reading(begun); });
   process_.worker_quiet = process_.posted(std::bind_front(&GroupWiring::on_worker_quiet, this));
+  process_.worker_busy =
+      process_.posted([this](unsigned index, std::uint64_t hand_over, const OpenWork& work) {
+        quiet_.say_busy(index, hand_over, work);
+        group_.set_busy_client(quiet_.oldest_work().client);
+      });
   process_.ping = process_.posted([this](const std::string& node) { group_.ping(node); });
   process_.list_peers = process_.posted([this](const auto& take) { take(group_.peers()); });
   process_.on_copy = process_.posted([this](unsigned worker, const CopyNews& news) {
@@ -210,6 +215,7 @@ void GroupWiring::serve_workers() {
 
 void GroupWiring::on_worker_quiet(unsigned index, std::uint64_t hand_over) {
   if (!holding_ || !quiet_.say(index, hand_over)) return;
+  group_.set_busy_client(quiet_.oldest_work().client);
   for (std::size_t i = 0; i < process_.workers.size(); ++i) {
     // Keep waiting if a worker is still busy. The empty task tests whether that worker is alive:
     // post() fails if the worker has ended.

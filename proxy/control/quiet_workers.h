@@ -10,6 +10,7 @@
 #include <memory>
 #include <vector>
 
+#include "proxy/base/open_work.h"
 #include "router/topology.h"
 
 namespace azimuth {
@@ -20,6 +21,7 @@ class QuietWorkers {
   void begin(std::size_t workers, bool announces = false) {
     ++hand_over_;
     quiet_.assign(workers, false);
+    work_.assign(workers, {});
     announces_ = announces;
   }
   bool announces() const { return announces_; }
@@ -36,13 +38,23 @@ class QuietWorkers {
   bool say(unsigned worker, std::uint64_t hand_over) {
     if (hand_over != hand_over_ || worker >= quiet_.size()) return false;
     quiet_[worker] = true;
+    work_[worker] = {};
     return true;
+  }
+  void say_busy(unsigned worker, std::uint64_t hand_over, const OpenWork& work) {
+    if (hand_over == hand_over_ && worker < work_.size()) work_[worker] = work;
+  }
+  OpenWork oldest_work() const {
+    OpenWork oldest;
+    for (const OpenWork& each : work_) oldest.keep_older(each);
+    return oldest;
   }
   bool is_quiet(std::size_t worker) const { return quiet_[worker]; }
 
  private:
   std::uint64_t hand_over_ = 0;
   std::vector<bool> quiet_;
+  std::vector<OpenWork> work_;
   bool announces_ = false;
 };
 

@@ -21,6 +21,7 @@
 #include "proxy/base/load_samples.h"
 #include "proxy/base/memory_budget.h"
 #include "proxy/base/node_floor.h"
+#include "proxy/base/open_work.h"
 #include "proxy/base/ping_board.h"
 #include "proxy/base/read_log.h"
 #include "proxy/base/scopes.h"
@@ -89,6 +90,8 @@ struct Process {
   // --- the same; unset without a cluster
   // A worker is done with this step of a hand-over (control/quiet_workers.h).
   std::function<void(unsigned worker, uint64_t hand_over)> worker_quiet;
+  // It is not done yet, and `work` is the oldest that it waits for.
+  std::function<void(unsigned worker, uint64_t hand_over, const OpenWork& work)> worker_busy;
   // `quorum` writes are waiting: the voters should report their progress without delay.
   std::function<void()> await_copies;
   // A worker's clients, or other nodes through it, have begun or ceased to read at the replica.

@@ -109,7 +109,7 @@ void Worker::drain() {
   }
   draining_ = true;
   clients_.drain();
-  if (backend_.dials_source()) peers_.relays()->hold(true, false);
+  if (backend_.dials_source()) peers_.relays()->hold(true);
   end_if_drained();
 }
 
