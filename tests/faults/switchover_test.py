@@ -152,7 +152,7 @@ def a_quorum_pipeline_crosses_a_move_in_the_middle(stage):
                 wait_until(lambda: all(admin.cmd("LLEN", f"list{number}") for number in range(len(clients))),
                            what="each waits for its replicas")
             switched.start()
-            wait_until(lambda: fence_of(primary) == b"999999", what="the fence is up")
+            wait_until(lambda: any("begins a switchover" in node.log() for node in others), what="requests are held")
         finally:
             for node in others:
                 node.redis.thaw()
@@ -162,11 +162,6 @@ def a_quorum_pipeline_crosses_a_move_in_the_middle(stage):
             assert replies[2] == [1], replies
             assert replies[3:] == list(range(2, 17)), replies
         switched.join(60)
-
-
-def fence_of(node):
-    with node.redis.connect(timeout=5) as client:
-        return client.cmd("CONFIG", "GET", "min-replicas-to-write")[1]
 
 
 @only_azimuth
