@@ -59,6 +59,22 @@ def an_operators_switchover_waits_for_work_or_names_its_client(stage: Any) -> No
 
 
 @only_azimuth
+def a_watch_that_ends_during_a_switchover_does_not_abort_the_next_transaction(stage: Any) -> None:
+    with Cluster(stage) as cluster:
+        primary = cluster.wait_whole()
+        with primary.redis.connect() as redis, primary.client() as operator, primary.client() as client:
+            assert client.pipeline(["WATCH", "n"], ["MULTI"], ["INCR", "n"]) == ["OK", "OK", "QUEUED"]
+            assert redis.cmd("CLIENT", "PAUSE", 120_000, "WRITE") == "OK"
+            client.send("EXEC")
+            wait_until(lambda: b" cmd=exec " in redis.cmd("CLIENT", "LIST"), what="EXEC has arrived")
+            operator.send("AZIMUTH", "SWITCHOVER")
+            wait_until(lambda: any("begins a switchover" in node.log() for node in cluster.nodes), what="the hold")
+            client.send_raw(b"".join(map(encode, (["MULTI"], ["INCR", "n"], ["EXEC"]))))
+            assert redis.cmd("CLIENT", "UNPAUSE") == "OK"
+            assert client.read_n(4) == [[1], "OK", "QUEUED", [2]]
+
+
+@only_azimuth
 def a_stopping_primary_breaks_work_off_without_an_error(stage: Any) -> None:
     with Cluster(stage, sidecars=1) as cluster:
         primary = cluster.wait_whole()
