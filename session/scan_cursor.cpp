@@ -1,22 +1,37 @@
 #include "session/scan_cursor.h"
 
+#include <algorithm>
 #include <charconv>
 #include <vector>
 
 #include "conf/fnv.h"
+#include "conf/split_epoch.h"
 #include "session/reply_writer.h"
 #include "session/request_framer.h"
 
 namespace azimuth {
 namespace {
 
-constexpr std::uint64_t kOwnCursors = std::uint64_t{1} << 29U;
-constexpr std::uint64_t kLowestMarked = std::uint64_t{3} << 43U;
+constexpr std::uint64_t kOwnInShort = std::uint64_t{1} << 23U;
+constexpr std::uint64_t kOwnInLong = std::uint64_t{1} << 29U;
+constexpr std::uint64_t kLowestShort = kOwnInLong;
+constexpr std::uint64_t kLowestLong = std::uint64_t{3} << 43U;
 constexpr std::uint64_t kLookalikeShift = std::uint64_t{1} << 52U;
-// A scan's state is restarts * kMarks + mark, or kUnchecked.
+
+// A scan's state is restarts * kMarks + mark, plus kShortScan if its cursor is short.
 constexpr std::uint32_t kMarks = 1U << 14U;
-constexpr std::uint32_t kUnchecked = 8 * kMarks;
+constexpr std::uint32_t kLongRestartsMax = 7;
+constexpr std::uint32_t kUnchecked = (kLongRestartsMax + 1) * kMarks;
+constexpr std::uint32_t kShortScan = 16 * kMarks;
+
+// A short mark is its code before any restart, plus 1.
 constexpr std::uint32_t kDistinctEpochs = 64;
+constexpr std::uint32_t kFirstServerCode = kDistinctEpochs + 1;
+constexpr std::uint32_t kServerCodes = 63;
+constexpr std::uint32_t kLastCode = kFirstServerCode + 2 * kServerCodes;
+static_assert(kLowestShort + (kLastCode + 1) * kOwnInShort == std::uint64_t{1} << 31U);
+static_assert(kFormerPrimaryMark / kMarks == kFirstServerCode && kLongScanBegins == 2 * kShortScan);
+
 // "*2\r\n$20\r\n", the digits of the largest cursor, and "\r\n".
 constexpr std::size_t kScanHeadBytesMax = 31;
 
@@ -25,19 +40,65 @@ bool read_cursor(std::string_view text, std::uint64_t& cursor) {
   return error == std::errc() && end == text.data() + text.size();
 }
 
+bool looks_short(std::uint64_t cursor) {
+  return cursor - kLowestShort < (kLastCode + 1) * kOwnInShort;
+}
+
 bool looks_marked(std::uint64_t cursor) {
-  return cursor - kLowestMarked < kUnchecked * kOwnCursors;
+  return looks_short(cursor) || cursor - kLowestLong < kUnchecked * kOwnInLong;
+}
+
+std::uint32_t state_in_cursor(std::uint64_t marked) {
+  if (!looks_short(marked)) return static_cast<std::uint32_t>((marked - kLowestLong) / kOwnInLong);
+  const auto code = static_cast<std::uint32_t>((marked - kLowestShort) / kOwnInShort);
+  if (code == kLastCode) return kUnchecked;
+  const bool restarted = code >= kFirstServerCode + kServerCodes;
+  return kShortScan + (restarted ? kMarks + code - kServerCodes : code) + 1;
+}
+
+std::uint64_t short_cursor(std::uint32_t mark, std::uint32_t restarts, std::uint64_t own) {
+  std::uint32_t code = mark - 1;
+  if (code >= kFirstServerCode) code = std::min(code + restarts * kServerCodes, kLastCode);
+  return kLowestShort + code * kOwnInShort + own;
+}
+
+CursorMark both_marks(std::uint64_t long_mark, std::uint64_t code) {
+  return static_cast<CursorMark>((code + 1) * kMarks + long_mark);
+}
+
+// 0: the scan has ended, or goes on without marks.
+std::uint64_t marked_cursor(std::uint64_t own, std::uint32_t state, CursorMark server) {
+  const bool is_short = state == 0 || (state & kShortScan) != 0;
+  const std::uint32_t needed = state % kMarks;
+  std::uint32_t restarts = state % kShortScan / kMarks;
+  std::uint32_t mark = server == 0 ? needed : is_short ? server / kMarks : server % kMarks;
+  if (needed != 0 && needed != mark) {
+    ++restarts;
+    own = 0;
+  } else if (own == 0) {
+    return 0;
+  }
+  if (is_short && mark != 0 && own < kOwnInShort) return short_cursor(mark, restarts, own);
+  if (is_short) mark = server % kMarks;
+  if (mark == 0 || restarts > kLongRestartsMax || own >= kOwnInLong) return 0;
+  return kLowestLong + (std::uint64_t{restarts} * kMarks + mark) * kOwnInLong + own;
 }
 
 }  // namespace
 
 CursorMark mark_of_server(std::string_view name) {
-  return name.empty() ? 0 : static_cast<CursorMark>(fnv1a(name) % (kMarks - 1)) + 1;
+  if (name.empty()) return 0;
+  const std::uint64_t hash = fnv1a(name) % (kMarks - 1);
+  return both_marks(hash + 1, kFirstServerCode + hash % kServerCodes);
 }
 
 CursorMark mark_of_primary(std::string_view replid, std::uint64_t epoch) {
   const std::uint64_t hash = fnv1a(replid) % (kMarks / kDistinctEpochs - 1) + 1;
-  return static_cast<CursorMark>(hash * kDistinctEpochs + epoch % kDistinctEpochs);
+  const std::uint64_t turn = epoch % kDistinctEpochs;
+  // A split's epoch is far from the majority's, so its remainder could be the same.
+  const std::uint64_t code =
+      is_split_epoch(epoch) ? kFirstServerCode + epoch / kSplitEpochStep % kServerCodes : turn;
+  return both_marks(hash * kDistinctEpochs + turn, code);
 }
 
 ScanRequest read_scan_request(std::string_view request, bool keyed) {
@@ -48,11 +109,12 @@ ScanRequest read_scan_request(std::string_view request, bool keyed) {
   if (args.size() <= at || !read_cursor(args[at], cursor) || cursor == 0) return {};
   const bool marked = looks_marked(cursor);
   if (!marked && !looks_marked(cursor - kLookalikeShift)) return {kUnchecked};
-  const std::string own = std::to_string(marked ? cursor % kOwnCursors : cursor - kLookalikeShift);
+  const std::uint64_t own_cursors = looks_short(cursor) ? kOwnInShort : kOwnInLong;
+  const std::string own = std::to_string(marked ? cursor % own_cursors : cursor - kLookalikeShift);
   args[at] = own;
-  auto state = static_cast<std::uint32_t>((cursor - kLowestMarked) / kOwnCursors);
+  std::uint32_t state = marked ? state_in_cursor(cursor) : kUnchecked;
   if (own == "0") state -= state % kMarks;  // which is valid at every server
-  return {marked ? state : kUnchecked, encode_request(args)};
+  return {state, encode_request(args)};
 }
 
 ScanHead read_scan_head(std::string_view reply) {
@@ -68,12 +130,8 @@ ScanHead read_scan_head(std::string_view reply) {
 }
 
 std::string ScanHead::marked(std::uint32_t state, CursorMark server) const {
-  const CursorMark needed = state % kMarks, mark = server != 0 ? server : needed;
-  const bool again = needed != 0 && needed != mark;
-  const std::uint32_t next = state - needed + (again ? kMarks : 0) + mark;
-  std::uint64_t shown = looks_marked(cursor) ? cursor + kLookalikeShift : cursor;
-  if (mark != 0 && next < kUnchecked && (again || (cursor != 0 && cursor < kOwnCursors)))
-    shown = kLowestMarked + next * kOwnCursors + (again ? 0 : cursor);
+  std::uint64_t shown = marked_cursor(cursor, state, server);
+  if (shown == 0) shown = looks_marked(cursor) ? cursor + kLookalikeShift : cursor;
   return "*2\r\n" + bulk_reply(std::to_string(shown));
 }
 

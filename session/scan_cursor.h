@@ -2,13 +2,22 @@
 // with another one's cursor it would skip elements. A client's cursor therefore carries the mark of
 // the server that gave it, and a scan starts again when a server with another mark answers.
 //
-//   3 * 2^43 + restarts * 2^43 + mark * 2^29 + Redis's cursor        (at most 7 restarts)
+//   short   2^29 + code * 2^23 + Redis's cursor                          below 2^31
+//   long    3 * 2^43 + restarts * 2^43 + mark * 2^29 + Redis's cursor    below 10^14
 //
-// That is below 10^14, so Lua prints it exactly. Redis ignores the bits above its table's size, so
-// a marked cursor also works in a script and at an older node. A scan goes on without marks for
-// good when it has no restart left, or the server's cursor needs more than 29 bits. If such a
-// cursor looks like a marked one, 2^52 is added. A cursor holds all state, so it is valid at any
-// node. Pure.
+//   code  0 to 63    a cluster's primary, by its epoch. Its restarts are not counted.
+//         64         kFormerPrimaryMark
+//         65 to 190  one of 63 marks of other servers, before and after the first restart
+//         191        the second restart
+//
+// Many programs keep a cursor in 32 bits, so a scan begins with short cursors. It changes to long
+// ones for good when Redis's needs more than 23 bits. Lua prints both exactly. Redis ignores the
+// bits above its table's size, so a marked cursor also works in a script and at an older node.
+//
+// Some services show another server on each connection, so restarts are bounded: to two with short
+// cursors, and to seven with long ones. A scan goes on without marks for good when it has no
+// restart left, or the server's cursor needs more than 29 bits. If such a cursor looks like a
+// marked one, 2^52 is added. A cursor holds all state, so it is valid at any node. Pure.
 #pragma once
 
 #include <cstddef>
@@ -18,8 +27,14 @@
 
 namespace azimuth {
 
-// Below 2^14. 0: none.
+// The low 14 bits are the mark in a long cursor, and the rest is that in a short one. 0: none.
 using CursorMark = std::uint32_t;
+
+// For a primary that has lost its place before its mark was noted.
+inline constexpr CursorMark kFormerPrimaryMark = (65U << 14U) + 1;
+
+// The state of a scan that begins with long cursors.
+inline constexpr std::uint32_t kLongScanBegins = 32U << 14U;
 
 // The mark of the server that `name` stands for, the same in every build. 0 for an empty name.
 CursorMark mark_of_server(std::string_view name);

@@ -25,9 +25,10 @@ void count_shared(const Command& command) {
       &command.row, repeatable(command.row) ? CommandRoute::kReads : CommandRoute::kWrites);
 }
 
+// SCAN's cursors over shards do not fit 32 bits, so its kin may have the safer, long ones too.
 void take_mark(Call& call) {
   ScanRequest request = read_scan_request(call.request, true);
-  call.scan_state = request.state;
+  call.scan_state = request.state != 0 ? request.state : kLongScanBegins;
   if (!request.bytes.empty()) call.request = std::move(request.bytes);
 }
 
