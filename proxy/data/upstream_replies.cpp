@@ -479,7 +479,7 @@ std::string Upstream::mark_cursor(const ScanHead& head) {
   // noted the mark by then, it gives one that no later server has.
   if (is_named(backend_) && !topology.process.empty() && needs_lease_)
     server_mark_ = mark_of_primary(topology.process, topology.epoch);
-  CursorMark server = server_mark_.value_or(is_named(backend_) ? mark_of_server("former") : 0);
+  CursorMark server = server_mark_.value_or(is_named(backend_) ? kFormerPrimaryMark : 0);
   // When a name moves, the watch reaches the new address first.
   if (server == 0 && !leads_past(backend_.redis_address()))
     server = mark_of_server(topology.process);
