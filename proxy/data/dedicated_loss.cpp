@@ -230,8 +230,7 @@ void DedicatedUpstream::on_given_up() {
 void DedicatedUpstream::carry_over(Client& client) {
   // An EVALSHA may be waiting for a SCRIPT LOAD on another connection, whose reply comes first.
   const bool loads = client.last_was(CommandId::kEvalsha) || client.last_was(CommandId::kEvalshaRo);
-  if (loads && transaction_.complete() && !client.owed.allows(this) && !move_.standby &&
-      !client.redirected_to) {
+  if (loads && transaction_.complete() && !client.owed.allows(this) && !client.redirected_to) {
     TransactionLog log = std::exchange(transaction_, {});
     salvage_outstanding(true);
     transaction_ = std::move(log);

@@ -211,6 +211,7 @@ void DedicatedUpstream::begin_monitor() {
 }
 
 void DedicatedUpstream::send_preamble(const Entry& entry, std::string_view request) {
+  if (entry.topic == Topic::kSessionChange && bound_epoch_ == 0) hold_change();
   if (entry.topic != Topic::kBlocking) return Upstream::send_preamble(entry, request);
   if (entry.repeatable) return ask_last_entries(request);
   if (!entry.is(CommandId::kWait) && !entry.is(CommandId::kWaitaof)) return;
@@ -275,7 +276,7 @@ void DedicatedUpstream::end_stream() {
 void DedicatedUpstream::flush() {
   if (!move_.successor.empty()) [[unlikely]] {
     tend_standby();
-    if (move_.standby && connector_.idle()) return take_standby();
+    if (move_.standby && connector_.idle()) return carries_later_ ? void() : take_standby();
   }
   if (parked() && !blocks()) return moves() ? void() : lost("the primary has moved", true);
   if (bound_epoch_ != 0 && ready() && bound_epoch_ != backend_.target().epoch && !parked())
@@ -431,7 +432,7 @@ void DedicatedUpstream::take_answer(const Entry& question, const std::string& te
 void DedicatedUpstream::begin_pubsub() {
   tainted_ = true;
   if (!std::exchange(subscribed_, true) && ready()) announce_pubsub();
-  if (!move_.successor.empty()) hold();  // the standby has the subscriptions as they are now
+  hold_change();
 }
 
 void DedicatedUpstream::announce_pubsub() {
@@ -450,6 +451,7 @@ void DedicatedUpstream::raise_floor(const Session& session) {
 void DedicatedUpstream::flush_replies() {
   floor_raised_ = false;
   if (drop_due_) drop_cache();
+  if (!move_.successor.empty() && !move_.standby) mark_dirty();  // a change may have ended
   Upstream::flush_replies();
 }
 

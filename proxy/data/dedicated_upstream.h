@@ -210,7 +210,8 @@ class DedicatedUpstream final : public Upstream {
   void on_successor(std::string_view node);
   void stay();
   bool moves();
-  bool is_subscribing();
+  bool is_changing();
+  void hold_change();
   void take_standby();
 
   ClientRef owner_;

@@ -122,9 +122,17 @@ bool DedicatedUpstream::moves() {
          owner()->extra().subscriptions.any() && !only_hears_invalidations(*owner());
 }
 
-bool DedicatedUpstream::is_subscribing() {
+// A standby has the subscriptions, user, database, protocol and name of the moment when it is made.
+// So it waits for a change that is under way, and a later change waits for the successor.
+void DedicatedUpstream::hold_change() {
+  if (!move_.successor.empty() && subscribed_ && ready()) hold();
+}
+
+bool DedicatedUpstream::is_changing() {
   const auto sent = [this](const Entry& entry, uint64_t place) {
-    return entry.topic == Topic::kSubscribe && place < queue_.fence();
+    const bool changes =
+        entry.topic == Topic::kSubscribe || (subscribed_ && entry.topic == Topic::kSessionChange);
+    return changes && place < queue_.fence();
   };
   return queue_.find(sent).index != queue_.size();
 }
@@ -132,11 +140,11 @@ bool DedicatedUpstream::is_subscribing() {
 bool DedicatedUpstream::awaits_standby() {
   if (move_.successor.empty() || !ready()) return false;
   return move_.standby ? move_.standby->stage() == Standby::Stage::kOpening
-                       : moves() || is_subscribing();
+                       : moves() || is_changing();
 }
 
 void DedicatedUpstream::tend_standby() {
-  if (!move_.standby && moves() && ready() && !is_subscribing()) {
+  if (!move_.standby && moves() && ready() && !is_changing()) {
     const Session& session = owner()->session;
     std::string request;
     for (const auto& [bytes, names] : subscription_requests(true)) request += bytes;
