@@ -42,7 +42,7 @@ bool transaction_is_open(const Session& session, std::span<const Salvaged> reque
 // A Celery worker ignores a failed acknowledgement and keeps the job's prefetch slot until it
 // reconnects. With all slots taken it reads only its control channel, so unless that subscription
 // ends, the worker never takes another job. The channel's name identifies it at any node, whereas
-// the acknowledgement may have gone through another.
+// the acknowledgement may have gone through another. This matters only with `on_loss = "error"`.
 bool is_celery_worker(const Subscriptions& subscriptions) {
   return std::ranges::any_of(subscriptions.names(PubsubFamily::kPattern), is_celery_pattern);
 }
@@ -164,11 +164,13 @@ void DedicatedUpstream::recover(bool was_ready) {
     backend_.refusals().let_go(*this, *client);
     if (closed()) return;
   }
-  // A subscriber that may have missed a message in a switchover is to know.
+  // Only a disconnect tells a subscriber that it may have missed a message (I16). One that has
+  // asked for errors accepts a gap, except in a switchover.
   const bool moved =
       move_.heard_all && move_.standby && move_.standby->identity() == client->identity;
   if (!moves()) move_ = {};
-  if (moves() && !moved) return end_with_owner();
+  const bool accepts_gap = !moves() && backend_.losses().hears_errors(*client);
+  if (needs_every_message() && !moved && !accepts_gap) return end_with_owner();
   identity_ = client->identity;  // the client may have logged in anew on this connection
   // A service that takes tokens also ends connections that are well, such as a subscriber's.
   const bool restores = worker_.process().link || queue_.followed() || backend_.moving() ||

@@ -209,6 +209,7 @@ class DedicatedUpstream final : public Upstream {
   void on_stream_note(std::string_view payload) override;
   void on_successor(std::string_view node);
   void stay();
+  bool needs_every_message();
   bool moves();
   bool is_changing();
   void hold_change();

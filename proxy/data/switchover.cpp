@@ -116,11 +116,13 @@ void DedicatedUpstream::stay() {
   if (!backend_.holding()) release();
 }
 
-// It has confirmed subscriptions, and must take them to the successor.
-bool DedicatedUpstream::moves() {
-  return !move_.successor.empty() && subscribed_ && owner() != nullptr &&
-         owner()->extra().subscriptions.any() && !only_hears_invalidations(*owner());
+bool DedicatedUpstream::needs_every_message() {
+  return subscribed_ && owner() != nullptr && owner()->extra().subscriptions.any() &&
+         !only_hears_invalidations(*owner());
 }
+
+// It has confirmed subscriptions, and must take them to the successor.
+bool DedicatedUpstream::moves() { return !move_.successor.empty() && needs_every_message(); }
 
 // A standby has the subscriptions, user, database, protocol and name of the moment when it is made.
 // So it waits for a change that is under way, and a later change waits for the successor.

@@ -3,6 +3,7 @@
 #include <vector>
 
 #include "proxy/shards/shards.h"
+#include "session/own_command.h"
 #include "session/pubsub.h"
 
 namespace azimuth::shards {
@@ -15,16 +16,15 @@ bool is_celery_control(const Interest& interest) {
   return interest.kind == Interest::Kind::kPattern && is_celery_pattern(interest.name);
 }
 
+bool hears_events(const Interest& interest) {
+  if (interest.kind == Interest::Kind::kChannel) return is_event_channel(interest.name);
+  return interest.kind == Interest::Kind::kPattern && may_match_events(interest.name);
+}
+
 // A Celery worker must notice the loss of whichever primary has its queues.
 bool needs_all_primaries(const Interest& interest) {
-  switch (interest.kind) {
-    case Interest::Kind::kChannel:
-      return is_event_channel(interest.name);
-    case Interest::Kind::kPattern:
-      return may_match_events(interest.name) || is_celery_control(interest);
-    default:
-      return interest.kind == Interest::Kind::kMonitor;
-  }
+  return hears_events(interest) || is_celery_control(interest) ||
+         interest.kind == Interest::Kind::kMonitor;
 }
 
 bool is_published(const Interest& interest) {
@@ -70,10 +70,22 @@ void Feeds::follow_login() {
   Account& account = context_.pipeline.account();
   const bool other_user = account_ && account_->user != account.user;
   account_ = account.shared_from_this();
-  if (other_user) {  // the former user's rights must not decide (I9)
-    close();
-    arrange();
+  if (!other_user) return;
+  // The former user's rights must not decide (I9).
+  for (auto next = feeds_.begin(); next != feeds_.end();) {
+    auto& [server, feed] = *next++;
+    if (!log_in(feed)) drop(server);
   }
+  arrange();
+}
+
+// A feed that changes its user keeps its subscriptions. False: it has to be made anew.
+bool Feeds::log_in(Feed& feed) {
+  if (!feed.connection->pass_to(account_)) return false;
+  const Identity& identity = *feed.connection->identity();
+  feed.connection->say(own_request({"AUTH", identity.user, identity.secret}).append(kFeedHello));
+  feed.asks.push_back({.interest = {}, .logs_in = true});
+  return true;
 }
 
 void Feeds::add(std::span<const Interest> interests, std::string_view verb) {
@@ -195,6 +207,7 @@ void Feeds::arrange() {
       continue;
     }
     for (const Interest& each : strays) {
+      if (feed.interests.at(each) == Stage::kHeard && relies_on(*server, each)) on_gap();
       feed.erase(each);
       ask(feed, each, false);
     }
@@ -221,7 +234,9 @@ void Feeds::on_alarm() {
   if (context_.shards.find(context_.client) == &context_) arrange();
 }
 
-void Feeds::on_moved(Server* former_home) {
+void Feeds::on_moved(Server* former_home, bool other_primaries) {
+  // A server has events from the moment when it takes a slot, and the map says so later.
+  if (other_primaries && std::ranges::any_of(wanted_, hears_events)) on_gap();
   if (former_home != context_.shards.push_clients().home()) on_new_home(former_home);
   tries_ = 0;
   arrange();
@@ -234,6 +249,7 @@ void Feeds::on_frame(ShardConnection& connection, std::string_view frame) {
   feed.worked = true;
   if (frame.starts_with('>')) return on_push(feed, frame);
   if (frame.starts_with('+')) {
+    if (frame.starts_with("+OK") && !feed.asks.empty()) feed.asks.front().logs_in = false;
     const bool shown = !frame.starts_with("+OK") && MonitorFilter().next(frame).shown &&
                        context_.shards.push_clients().primaries().contains(&connection.server());
     if (shown) context_.subscriber->on_message({Interest::Kind::kMonitor, {}}, frame);
@@ -241,6 +257,9 @@ void Feeds::on_frame(ShardConnection& connection, std::string_view frame) {
   }
   if (feed.asks.empty()) return connection.close();
   if (frame.starts_with('-')) return on_error(feed, frame);
+  if (feed.asks.front().logs_in) return connection.close();  // a failed login may get no reply
+  if (&connection.server() == source_)
+    proved_ms_ = std::max(proved_ms_, feed.asks.front().proves_ms);
   if (feed.asks.front().awaited) count_down(change_->awaited);
   feed.asks.pop_front();
   check_change();
@@ -254,9 +273,12 @@ void Feeds::on_push(Feed& feed, std::string_view frame) {
   const auto found = feed.interests.find(interest);
   if (found == feed.interests.end()) return;
   if (push.subscribes) {
+    const bool late = feed.asks.empty() || !feed.asks.front().awaited;
+    if (late && relies_on(feed.connection->server(), interest)) on_gap();
     found->second = Stage::kHeard;
     on_subscribed();
   } else if (found->second == Stage::kHeard) {  // its slot has left; asking again tells where to
+    on_gap();
     feed.erase(interest);
     arrange_later();
   }
@@ -332,8 +354,26 @@ void Feeds::on_server_lost() {
   if (std::ranges::any_of(wanted_, is_celery_control)) context_.inbox->disconnect();
 }
 
+// Whether some of the interest's messages come only from that server. leave_source() judges a
+// source.
+bool Feeds::relies_on(Server& server, const Interest& interest) const {
+  if (!is_published(interest)) return interest.kind == Interest::Kind::kShard;
+  const PushClients& push_clients = context_.shards.push_clients();
+  return (source_ == nullptr && &server == push_clients.home()) ||
+         (hears_events(interest) && push_clients.primaries().contains(&server));
+}
+
+void Feeds::on_gap() {
+  if (wanted_.empty() || context_.worker.backend().losses().hears_errors(context_.client)) return;
+  context_.inbox->disconnect();
+}
+
 void Feeds::drop(Server* server) {
   const Feed feed = std::move(feeds_.extract(server).mapped());
+  const auto is_missed = [&](const auto& each) {
+    return each.second == Stage::kHeard && relies_on(*server, each.first);
+  };
+  if (std::ranges::any_of(feed.interests, is_missed)) on_gap();
   for (const Ask& each : feed.asks) {
     if (each.awaited) count_down(change_->awaited);
   }
@@ -354,6 +394,7 @@ void Feeds::on_tick() {
 }
 
 void Feeds::close() {
+  wanted_.clear();
   source_ = nullptr;
   overlap_.reset();
   while (!feeds_.empty()) drop(feeds_.begin()->first);
@@ -393,7 +434,18 @@ bool Feeds::passes_published(Server& server, const Interest& interest, std::stri
   return false;
 }
 
+bool Feeds::home_hears_all() const {
+  const auto home = feeds_.find(context_.shards.push_clients().home());
+  return home != feeds_.end() && std::ranges::all_of(wanted_, [&](const Interest& each) {
+           const auto found = home->second.interests.find(each);
+           return !is_published(each) ||
+                  (found != home->second.interests.end() && found->second == Stage::kHeard);
+         });
+}
+
 void Feeds::leave_source() {
+  const bool seamless = proved_ms_ == overlap_ms_ && home_hears_all();
+  if (!seamless && std::ranges::any_of(wanted_, is_published)) on_gap();
   source_ = nullptr;
   overlap_ms_ = context_.worker.now_ms() + kSourceSilentMs;
   for (const Overlap::Copy& each : overlap_->take_copies()) {
@@ -415,11 +467,14 @@ void Feeds::watch_source() {
     match_anew();
     return arrange_later();
   }
-  const Feed& source = feeds_.at(source_);
-  if (home == feeds_.end() || !home->second.asks.empty() || now_ms < overlap_ms_ ||
-      now_ms - source.connection->heard_ms() < kSourceSilentMs) {
-    return;
+  Feed& source = feeds_.at(source_);
+  if (home == feeds_.end() || !home->second.asks.empty() || now_ms < overlap_ms_) return;
+  if (proved_ms_ != overlap_ms_ && source.asks.empty()) {
+    source.connection->say(kFeedHello);
+    source.asks.push_back({.interest = {}, .proves_ms = overlap_ms_});
   }
+  const uint64_t awaited_ms = proved_ms_ != overlap_ms_ ? overlap_ms_ : 0;
+  if (now_ms - std::max(source.connection->heard_ms(), awaited_ms) < kSourceSilentMs) return;
   const bool deaf = overlap_->copied_bytes() != 0 || !source.asks.empty();
   if (deaf || !overlap_->source_leads()) leave_source();
 }

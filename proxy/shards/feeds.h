@@ -6,9 +6,10 @@
 //   keyspace events, MONITOR    there and at every primary
 //   shard channels              at the owner of their slot
 //
-// Channels and patterns lose nothing when the home server changes. When another
-// interest moves, its old feed is ignored before the new one is asked: a message can be missed
-// then, but does not come twice. Owned by one worker.
+// Channels and patterns lose nothing when the home server changes and the former one stays up. When
+// another interest moves, its old feed is ignored before the new one is asked, so no message comes
+// twice. A client that may have missed one is disconnected, unless it has asked for errors (I16).
+// Owned by one worker.
 #pragma once
 
 #include <algorithm>
@@ -145,7 +146,7 @@ class Feeds final : private ConnectionListener {
   bool wants(const Interest& interest) const { return wanted_.contains(interest); }
   size_t bytes_held() const;
   // Slots have other owners, or the home server is another.
-  void on_moved(Server* former_home);
+  void on_moved(Server* former_home, bool other_primaries);
   void on_tick();
   void close();
 
@@ -156,6 +157,8 @@ class Feeds final : private ConnectionListener {
     Interest interest;
     bool subscribes = false;
     bool awaited = false;  // by the change
+    bool logs_in = false;  // an AUTH, until its server has accepted it
+    uint64_t proves_ms = 0;  // see `proved_ms_`
   };
   struct Feed {
     ShardConnection* connection = nullptr;
@@ -181,6 +184,7 @@ class Feeds final : private ConnectionListener {
   void place_at(const Interest& interest, Server* server);
   void withdraw(const Interest& interest);
   void ask(Feed& feed, const Interest& interest, bool subscribes);
+  bool log_in(Feed& feed);
   void drop(Server* server);
   void arrange();
   void arrange_later();
@@ -194,11 +198,16 @@ class Feeds final : private ConnectionListener {
   void on_error(Feed& feed, std::string_view error);
   void on_server_lost();
 
+  // --- missed messages
+  bool relies_on(Server& server, const Interest& interest) const;
+  void on_gap();
+
   // --- a change of the home server
   void on_new_home(Server* former);
   void match_anew();
   void on_subscribed();
   bool passes_published(Server& server, const Interest& interest, std::string_view frame);
+  bool home_hears_all() const;
   void leave_source();
   void watch_source();
 
@@ -212,6 +221,9 @@ class Feeds final : private ConnectionListener {
   // With a source: copies are kept from `overlap_ms_` on. After it: repeats are dropped until then.
   std::unique_ptr<Overlap> overlap_;
   uint64_t overlap_ms_ = 0;
+  // The source has answered a request that was sent after this value of `overlap_ms_`. So it has
+  // passed all messages of which no copy was kept.
+  uint64_t proved_ms_ = 0;
   uint64_t alarm_ms_ = 0;  // of the next arrange(); 0: none is due
   uint32_t tries_ = 0;     // since all was last in place
 };

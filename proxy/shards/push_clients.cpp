@@ -88,11 +88,12 @@ void PushClients::follow_map() {
                            owners_ != servers.owners();
   if (!slots_moved && home_ == former_home) return;
   owners_ = servers.owners();
-  primaries_.clear();
+  const auto former_primaries = std::exchange(primaries_, {});
   for (const uint16_t slot : servers.first_slots()) primaries_.insert(servers.owner(slot));
   primaries_.erase(nullptr);
   for (const auto& [id, each] : members_) {
-    if (each->subscriber) each->subscriber->feeds().on_moved(former_home);
+    if (each->subscriber)
+      each->subscriber->feeds().on_moved(former_home, primaries_ != former_primaries);
     if (each->tracker && slots_moved) each->tracker->on_slots_moved();
   }
 }
@@ -112,6 +113,7 @@ void PushClients::on_tick() {
 // --- one client's inbox -------------------------------------------------------------------------
 
 void Inbox::add(std::string_view frames) {
+  if (disconnects_) return;  // no message follows a gap
   if (frames_.empty()) context_.shards.push_clients().mark_due(context_);
   follow_protocol();
   frames_ += frames;

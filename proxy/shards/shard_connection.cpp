@@ -51,6 +51,15 @@ void ShardConnection::dial() {
   dial_server(peer_address(server_.address), server_.endpoint);
 }
 
+bool ShardConnection::pass_to(const std::shared_ptr<Account>& account) {
+  Identity& next = *account->identity;
+  if (!ready() || !next.logged_in || next.listener_login != nullptr || listener_login() != nullptr)
+    return false;
+  account_ = account;
+  identity_ = &next;
+  return true;
+}
+
 void ShardConnection::mark_dirty() { shards_.connections().mark_dirty(*this); }
 
 void ShardConnection::start_handshake() {

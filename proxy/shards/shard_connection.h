@@ -72,6 +72,9 @@ class ShardConnection final : public ServerConnection {
   using OnReply = std::function<void(std::string_view reply)>;
   void say(std::string_view request, OnReply then = nullptr);
   void flush() override;
+  // Makes a feed that of another account, as which the caller logs in next. False: it is not ready,
+  // or a listener's login or the lack of a password is in the way.
+  bool pass_to(const std::shared_ptr<Account>& account);
 
   // Reads again if the client that it has paused for has room now.
   void check_pause();
@@ -116,7 +119,7 @@ class ShardConnection final : public ServerConnection {
   void fail(std::string_view why) override;
 
   Shards& shards_;
-  const std::shared_ptr<Account> account_;
+  std::shared_ptr<Account> account_;
   Server& server_;
   const Via via_;
   const uint64_t made_ms_;
