@@ -29,6 +29,7 @@ void Clients::admit(int fd, size_t listener, Front& front) {
   std::shared_ptr<const TlsContext> tls = process.tls.listener(listener);
   if (process.clients.load(std::memory_order_relaxed) >= limits.clients_max) {
     if (tls) process.tls_refusals.add(fd, "max number of clients reached", worker_.now_ms());
+    log_warning("client_cut", {{"reason", "clients-max"}});
     turn_away(fd, tls ? "" : front.full_reply());
     worker_.metrics().count_refusal(RefusalCause::kConnection);
     return worker_.metrics().count_cut(CutReason::kTooManyClients);
@@ -269,13 +270,12 @@ void Clients::release_memory() {
 void Clients::disconnect_holder(uint32_t index, uint64_t bytes) {
   Client& client = at(index);
   if (client.closing) return;
-  log_warning("client_cut", {{"reason", "buffered-limit"}, {"id", client.id}, {"bytes", bytes}});
   const ClientRef self = client.self;
   Upstream* const upstream = client.owed.any() ? client.owed.upstream() : client.dedicated;
   // After an orderly close the kernel keeps the replies for minutes. REST may have a last word.
   const size_t kept_max = client.translated ? kSmallReceiveBytes : 0;
   if (client.wire.kernel_bytes().out > kept_max) client.wire.give_up();
-  cut(client, CutReason::kBufferedLimit);
+  cut(client, CutReason::kBufferedLimit, bytes);
   if (upstream != nullptr) upstream->free_memory_of(self);
   if (client.translated) client.front->on_closed(client);
   client.extra_.reset();
@@ -311,18 +311,23 @@ void Clients::refuse_tls(Client& client, std::string_view reason) {
   cut(client, CutReason::kTls);
 }
 
-void Clients::cut(ClientRef ref, CutReason reason) {
-  if (Client* const client = find(ref)) cut(*client, reason);
+void Clients::cut(ClientRef ref, CutReason reason, uint64_t bytes) {
+  if (Client* const client = find(ref)) cut(*client, reason, bytes);
 }
 
-void Clients::cut(Client& client, CutReason reason) {
+void Clients::cut(Client& client, CutReason reason, uint64_t bytes) {
   if (client.closing) return;
+  const std::string_view why = kCutReasonNames[static_cast<size_t>(reason)];
+  if (reason == CutReason::kOutputLimit || reason == CutReason::kBufferedLimit) {
+    if (bytes == 0) bytes = bytes_held(client);
+    log_warning("client_cut", {{"reason", why}, {"id", client.id}, {"bytes", bytes}});
+  }
   client.closing = true;
   memory_.note(bytes_held(client));
   if (client.translated) client.front->on_cut(client, reason);
   worker_.metrics().count_cut(reason);
-  log_debug("client_closed",
-            {{"id", client.id}, {"reason", kCutReasonNames[static_cast<size_t>(reason)]}});
+  log_event(reason == CutReason::kIdle ? LogLevel::kInfo : LogLevel::kDebug, "client_closed",
+            {{"id", client.id}, {"reason", why}});
   output_limit_.note(client, 0);
   client.span_size = 0;
   client.output.reset();

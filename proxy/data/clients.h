@@ -57,6 +57,10 @@ class OutputBufferLimit {
   // the higher limit of a pipeline.
   void on_released(const Client& client);
 
+  // Other clients' requests cannot leave the shared connection on which this client's replies come
+  // first. True: there is room to buffer those, up to the limit of a pipeline.
+  bool clears_way(const Client& client);
+
   // This worker's part of limits.buffered_bytes_max.
   uint64_t share() const;
   // The client is cut if it leaves more bytes than this unread.
@@ -68,6 +72,7 @@ class OutputBufferLimit {
     ClientRef client;
     uint64_t taken_ms = 0;  // when it last read anything
     bool sends = false;     // it has sent more requests while slow; see also on_released()
+    bool in_the_way = false;  // see clears_way()
   };
 
   uint64_t now_ms() const;
@@ -76,6 +81,7 @@ class OutputBufferLimit {
     return client.unread <= kSmallReceiveBytes || below_high_mark(client);
   }
   bool below_high_mark(const Client& client) const;
+  bool near_its_limit(const Client& client) const;
   bool keeps_more_for(const Client& slow) const;
   bool absorbs(const Client& slow) const;
   void resume_reading(Client& client) const;
@@ -161,9 +167,10 @@ class Clients final : private MemoryBudget::Holders {
   void close_when_flushed(Client& client);
   // Does that if the client has finished sending and is owed nothing more.
   void close_if_done(Client& client);
-  // Closes the connection at once. Outstanding replies are dropped.
-  void cut(Client& client, CutReason reason);
-  void cut(ClientRef ref, CutReason reason);
+  // Closes the connection at once. Outstanding replies are dropped. If the reason is a limit, this
+  // is logged with the `bytes` that exceed it, which by default are all that the client holds.
+  void cut(Client& client, CutReason reason, uint64_t bytes = 0);
+  void cut(ClientRef ref, CutReason reason, uint64_t bytes = 0);
   // The node stops: requests that have arrived are answered, and then all clients are cut.
   void drain();
   // Cuts clients that are idle, that hold too much memory (I8), or that delay the drain.

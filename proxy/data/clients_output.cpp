@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "conf/defects.h"
-#include "proxy/base/log.h"
 #include "proxy/data/clients.h"
 #include "proxy/data/front.h"
 #include "proxy/data/worker.h"
@@ -184,10 +183,8 @@ void Clients::after_flush(Client& client) {
 
 void Clients::on_output_left(Client& client, size_t left) {
   output_limit_.note(client, left);
-  if (left > output_limit_.most_for(client) + under_way(worker_)) {
-    log_warning("client_cut", {{"reason", "output-limit"}, {"id", client.id}, {"bytes", left}});
-    return cut(client, CutReason::kOutputLimit);
-  }
+  if (left > output_limit_.most_for(client) + under_way(worker_))
+    return cut(client, CutReason::kOutputLimit, left);
   if (client.want_write) update_watch(client);
   // Redis is read no faster than the client reads.
   const bool keeps_more = output_limit_.keeps_more(client);
@@ -219,10 +216,10 @@ uint64_t OutputBufferLimit::most_for(const Client& client) const {
   if (defective(Defect::kOutputUnbounded)) return UINT32_MAX;
   const LimitSettings& limits = worker_.settings().limits;
   const auto found = slow_.find(client.self.index);
+  const bool as_pipeline =
+      found != slow_.end() && (found->second.sends || found->second.in_the_way);
   // A subscriber's PING is no pipeline.
-  if (found == slow_.end() || !found->second.sends || client.session.subscribed) {
-    return limits.client_output_bytes_max;
-  }
+  if (!as_pipeline || client.session.subscribed) return limits.client_output_bytes_max;
   return std::min(limits.pipeline_bytes_max, std::max(limits.client_output_bytes_max, spare()));
 }
 
@@ -247,12 +244,16 @@ bool OutputBufferLimit::below_high_mark(const Client& client) const {
   return client.unread <= kClientOutputHighBytes;
 }
 
+// Leaves room for replies that are under way when reading stops.
+bool OutputBufferLimit::near_its_limit(const Client& client) const {
+  const uint64_t most = most_for(client);
+  return client.unread >= most - std::min(most / 4, uint64_t{kClientOutputHighBytes});
+}
+
 bool OutputBufferLimit::keeps_more_for(const Client& client) const {
   const auto found = slow_.find(client.self.index);
   if (found == slow_.end() || (!found->second.sends && client.wait == Wait::kNone)) return false;
-  // Leave room for replies that are under way when reading stops.
-  const uint64_t most = most_for(client);
-  if (client.unread >= most - std::min(most / 4, uint64_t{kClientOutputHighBytes})) return false;
+  if (near_its_limit(client)) return false;
   // Clients that read nothing get most of the room. The others progress without it, only slower.
   if (now_ms() - found->second.taken_ms < kStandsStillMs) return bytes_ < share() / 4;
   if (worker_.process().unread_bytes.load(std::memory_order_relaxed) < spare()) return true;
@@ -265,6 +266,14 @@ bool OutputBufferLimit::absorbs(const Client& client) const {
   if (defective(Defect::kOutputUnbounded)) return true;
   return client.unread < worker_.settings().limits.client_output_bytes_max / 2 &&
          bytes_ < std::min<uint64_t>(kAbsorbedBytesMax, share() / 2);
+}
+
+bool OutputBufferLimit::clears_way(const Client& client) {
+  const auto found = slow_.find(client.self.index);
+  if (found == slow_.end()) return false;
+  found->second.in_the_way = true;
+  return !near_its_limit(client) &&
+         worker_.process().unread_bytes.load(std::memory_order_relaxed) < spare();
 }
 
 bool OutputBufferLimit::admits(Client& client) {
@@ -305,9 +314,7 @@ void OutputBufferLimit::on_timer() {
       resume_reading(*client);
       worker_.parking().wake(*client, Wait::kOutput);
     } else if (now_ms() - slow.taken_ms >= kDeafMsMax && has_pending_requests(*client)) {
-      log_warning("client_cut",
-                  {{"reason", "output-limit"}, {"id", client->id}, {"bytes", client->unread}});
-      worker_.clients().cut(*client, CutReason::kOutputLimit);
+      worker_.clients().cut(*client, CutReason::kOutputLimit, client->unread);
     }
   }
 }

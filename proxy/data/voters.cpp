@@ -164,10 +164,11 @@ void QuorumWaiter::await(Upstream& upstream) {
 // Clients::count_memory() bounds those of all clients.
 void QuorumWaiter::bound(ReplyIntake& intake, ClientRef arriving_for) {
   Worker& worker = backend_.worker();
-  if (intake.kept_bytes() + bytes_of(arriving_for) > worker.settings().limits.pipeline_bytes_max) {
+  const size_t bytes = intake.kept_bytes() + bytes_of(arriving_for);
+  if (bytes > worker.settings().limits.pipeline_bytes_max) {
     drop(arriving_for);
     intake.stop_keeping(Fate::kDrop);
-    worker.clients().cut(arriving_for, CutReason::kOutputLimit);
+    worker.clients().cut(arriving_for, CutReason::kOutputLimit, bytes);
   } else if (intake.kept_bytes() > kStreamThresholdBytes &&
              worker.client(arriving_for) == nullptr) {
     intake.stop_keeping(Fate::kDrop);

@@ -1,6 +1,5 @@
 #include "proxy/shards/pipeline.h"
 
-#include "proxy/base/log.h"
 #include "proxy/command/forwarding.h"
 #include "proxy/data/replies.h"
 #include "proxy/shards/shards.h"
@@ -274,9 +273,7 @@ void Pipeline::advance() {
     return on_drained(worker, client_);
   }
   if (calls_.reply_bytes() <= worker.settings().limits.client_output_bytes_max) return;
-  log_warning("client_cut",
-              {{"reason", "output-limit"}, {"id", client_.id}, {"bytes", calls_.reply_bytes()}});
-  worker.clients().cut(client_, CutReason::kOutputLimit);
+  worker.clients().cut(client_, CutReason::kOutputLimit, calls_.reply_bytes());
 }
 
 // The calls from the front up to `last` are answered.

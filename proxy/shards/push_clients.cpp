@@ -3,7 +3,6 @@
 #include <memory>
 #include <utility>
 
-#include "proxy/base/log.h"
 #include "proxy/shards/shards.h"
 
 namespace azimuth::shards {
@@ -142,11 +141,8 @@ bool Inbox::deliver() {
     const std::string frames = std::exchange(frames_, {});
     if (!client.close_after_flush) worker.clients().reply(client, frames);
   }
-  if (frames_.size() > worker.settings().limits.client_output_bytes_max) {
-    log_warning("client_cut",
-                {{"reason", "output-limit"}, {"id", client.id}, {"bytes", frames_.size()}});
-    worker.clients().cut(client, CutReason::kOutputLimit);
-  }
+  if (frames_.size() > worker.settings().limits.client_output_bytes_max)
+    worker.clients().cut(client, CutReason::kOutputLimit, frames_.size());
   if (std::exchange(disconnects_, false) && !client.closing) worker.backend().losses().end(client);
   return frames_.empty();
 }

@@ -40,7 +40,6 @@ spec:
                 node.zone=$(ZONE)
                 node.region=$(REGION)
                 limits.buffered_bytes_max=64MiB
-                limits.client_output_bytes_max=16MiB
                 $(PEER)
           ports:
             - {name: azimuth-admin, containerPort: 9380}
