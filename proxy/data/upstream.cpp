@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "conf/defects.h"
+#include "proxy/base/log.h"
 #include "proxy/data/worker.h"
 #include "session/own_command.h"
 
@@ -76,6 +77,8 @@ void Upstream::forward(Client& client, Entry entry, const BlockRef& block, std::
   if (!ready()) [[unlikely]] {
     const bool overflows =
         traits_.shared && queue_.unsent_bytes() > worker_.settings().hold.bytes_max;
+    if (overflows && !backend_.losses().hears_errors(client))
+      log_warning("client_cut", {{"reason", "hold-limit"}, {"id", client.id}});
     if (overflows || connector_.failing_fast()) {
       entry.answer_with(Canned::kClusterDown);
       return queue_answer(entry);

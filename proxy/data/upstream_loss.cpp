@@ -203,7 +203,7 @@ void Upstream::check_front_reads() {
   // An AUTH must never move to a connection that is lent to others afterwards.
   if (!ready() || !traits().shared) return;
   Client* const client = queue_.empty() ? nullptr : worker_.client(queue_.front().client);
-  const OutputBufferLimit& limit = worker_.clients().output_limit();
+  OutputBufferLimit& limit = worker_.clients().output_limit();
   if (paused()) {
     if (client != nullptr && !limit.keeps_more(*client)) return;
     stuck_since_ms_ = 0;
@@ -211,10 +211,13 @@ void Upstream::check_front_reads() {
   }
   if (client == nullptr || limit.keeps_for_others(*client)) return;
   const bool keeps_more = limit.keeps_more(*client);
-  if (retired() && keeps_more) return;
+  const auto reads_on = [&] {
+    return keeps_more || (stuck_since_ms_ != 0 && limit.clears_way(*client));
+  };
+  if (retired() && reads_on()) return;
   retire();
   move_others(*client);
-  pause_reading(!keeps_more);
+  pause_reading(!reads_on());
 }
 
 // A client's requests move all or not at all, to keep their order.
