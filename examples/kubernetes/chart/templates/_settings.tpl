@@ -20,7 +20,9 @@
 {{- end }}
 {{- if and $buffers (lt $buffers 536870912) }}
 - limits.buffered_bytes_max={{ max $buffers 16777216 }}
-- limits.client_output_bytes_max={{ max (div $buffers 4) 16777216 | min 67108864 }}
+{{- if lt $buffers 67108864 }}
+- limits.client_output_bytes_max={{ max $buffers 16777216 }}
+{{- end }}
 {{- end }}
 {{- if (.Values.admin).existingSecret }}
 - admin.password=env:AZIMUTH_ADMIN_PASSWORD
