@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 
 import harness
 from cluster import Cluster
-from followed import Follower, MockServer, ask, group, info, wait_in_sync
+from followed import Follower, MockServer, ask, info, replicate, wait_in_sync
 from harness import RedisServer, Stage, only_azimuth, wait_until
 from node import Node
 from redis_cluster import RedisCluster
@@ -33,10 +33,25 @@ def logged_in(client: Client, *login: str) -> Client:
     return client
 
 
+def mark_of(redis: RedisServer) -> int:
+    """Which of the 63 marks this process has outside a cluster (session/scan_cursor.h)."""
+    digest = 0xcbf29ce484222325
+    for byte in info(redis, "server")["run_id"].encode():
+        digest = (digest ^ byte) * 0x100000001b3 % 2**64
+    return digest % 16383 % 63
+
+
+def restart_without(mark: int, redis: RedisServer) -> None:
+    while mark_of(redis) == mark:
+        redis.kill()
+        redis.restart()
+
+
 class Scans:
     """The four kinds at once. Each pipeline has the next page of each, and goes to the next client."""
 
-    def __init__(self) -> None:
+    def __init__(self, bits: int = 31) -> None:
+        self.bits = bits
         self.cursors: dict[tuple[str, ...], bytes] = {scan: b"0" for scan in SCANS}
         self.found: dict[tuple[str, ...], list[bytes]] = {scan: [] for scan in SCANS}
 
@@ -45,7 +60,7 @@ class Scans:
             unfinished = list(self.cursors)
             replies = client.pipeline(*([*scan, self.cursors[scan], "COUNT", count] for scan in unfinished))
             for scan, reply in zip(unfinished, replies):
-                assert isinstance(reply, list) and int(reply[0]) < 2**53, reply
+                assert isinstance(reply, list) and int(reply[0]) < 2**self.bits, reply
                 self.found[scan] += [each for each in reply[1] if each in NAMES]
                 self.cursors[scan] = reply[0]
                 if reply[0] == b"0":
@@ -62,8 +77,8 @@ class Scans:
         return sum(len(found) - len(NAMES) for found in self.found.values())
 
 
-def scan_across(event: Callable[[], object], clients: Callable[[], Sequence[Client]]) -> int:
-    scans = Scans().go_on(clients(), 7)
+def scan_across(event: Callable[[], object], clients: Callable[[], Sequence[Client]], bits: int = 31) -> int:
+    scans = Scans(bits).go_on(clients(), 7)
     event()
     return scans.finish(clients())
 
@@ -103,7 +118,9 @@ def at_any_node_through_a_switchover_and_a_failover(stage: Stage) -> None:
 @only_azimuth
 def at_two_nodes_that_follow_a_failover(stage: Stage) -> None:
     """One user may ask INFO, and the other may not."""
-    primary, replica = group(stage, 2, *NO_INFO)
+    primary, replica = stage.redis(*NO_INFO), stage.redis(*NO_INFO)
+    restart_without(mark_of(primary), replica)
+    replicate(primary, replica)
     nodes = [Follower(stage, [primary, replica]) for _ in range(2)]
     fill(primary.connect())
     wait_in_sync(primary, replica)
@@ -132,11 +149,10 @@ def after_a_restart_of_a_single_redis_for_which_azimuth_has_no_login(stage: Stag
     with logged_in(fronts[1].connect(), "secret") as tracker:
         assert tracker.cmd("HELLO", 3) and tracker.cmd("CLIENT", "TRACKING", "ON", "OPTIN") == "OK"
         assert tracker.cmd("CLIENT", "CACHING", "YES") == "OK"
-        assert int(tracker.cmd("SSCAN", "{k}set", 0)[0]) > 2**43, "the cursor has no mark"
+        assert int(tracker.cmd("SSCAN", "{k}set", 0)[0]) > 2**29, "the cursor has no mark"
         assert info(redis, "stats")["tracking_total_keys"] == "1"
     scans = Scans().go_on(clients, 7)
-    redis.kill()
-    redis.restart()
+    restart_without(mark_of(redis), redis)
     scans.finish(clients, count=100_000)
 
 
@@ -152,8 +168,7 @@ def after_a_restart_of_a_single_redis_for_a_user_who_may_not_ask_info(stage: Sta
 
     def restart() -> None:
         assert ask(redis, "SAVE") == "OK"
-        redis.kill()
-        redis.restart()
+        restart_without(mark_of(redis), redis)
 
     try:
         fill(redis.connect())
@@ -166,7 +181,7 @@ def after_a_restart_of_a_single_redis_for_a_user_who_may_not_ask_info(stage: Sta
 def when_a_shard_fails_over(stage: Stage) -> None:
     site = Sharded(stage, RedisCluster.of(stage, shards=1, replicas=1))
     fill(site.connect())
-    scan_across(lambda: site.cluster.fail_over(0), lambda: [site.connect()])
+    scan_across(lambda: site.cluster.fail_over(0), lambda: [site.connect()], bits=53)
 
 
 @only_azimuth
@@ -174,8 +189,8 @@ def a_cursor_of_any_origin_leads_to_an_end(stage: Stage) -> None:
     """Made up, or passed between a plain command, a script and a transaction."""
     client = stage.azimuth(stage.redis()).connect()
     fill(client)
-    for made_up in (3 * 2**43, 2**45 + 2**40, 11 * 2**43 - 1, 2**52 + 2**45, 2**53, 2**64 - 1):
-        scans = Scans()
+    for made_up in (2**29, 2**31 - 1, 3 * 2**43, 2**45 + 2**40, 11 * 2**43 - 1, 2**52 + 2**45, 2**53, 2**64 - 1):
+        scans = Scans(53)
         scans.cursors = {scan: b"%d" % made_up for scan in SCANS}
         assert not scans.go_on([client], 200).cursors, made_up
     cursor = client.cmd("SCAN", 0)[0]
@@ -193,10 +208,10 @@ def a_cursor_of_any_origin_leads_to_an_end(stage: Stage) -> None:
     assert set(found) == NAMES
 
 
-def scan_at_two_nodes(stage: Stage, service: MockServer) -> None:
+def scan_at_two_nodes(stage: Stage, service: MockServer, bits: int = 31) -> None:
     nodes = [Node(stage, service.endpoint) for _ in range(2)]
     try:
-        Scans().finish([node.client() for node in nodes])
+        Scans(bits).finish([node.client() for node in nodes])
     finally:
         for node in nodes:
             node.stop()
@@ -230,7 +245,7 @@ class WideCursors(MockServer):
 def a_service_keeps_its_own_large_cursors(stage: Stage) -> None:
     redis = stage.redis()
     fill(redis.connect())
-    scan_at_two_nodes(stage, WideCursors(stage, redis))
+    scan_at_two_nodes(stage, WideCursors(stage, redis), bits=53)
 
 
 class Proxies(MockServer):

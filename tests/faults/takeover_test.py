@@ -239,7 +239,7 @@ def a_source_with_tls_and_users_that_restarts_is_taken_over(stage: Stage) -> Non
         cursor = at(node, "SCAN", 0, login=app)[0]
         cluster.take_over("--force")
         cursor = int(at(node, "SCAN", cursor, login=app)[0])
-        assert cursor != 0 and cursor % 2**29 == 0, "the scan does not start again"
+        assert cursor != 0 and cursor % 2**23 == 0, "the scan does not start again"
         assert at(node, "MGET", "app:saved", "app:new", login=app) == [b"1", b"2"]
         assert at(node, "GET", "other", login=app).startswith("NOPERM")
 
