@@ -328,6 +328,25 @@ def changes_its_subscriptions(seat: Seat) -> Play:
     expect(listener.client.read(), [b"message", f"{seat.key}:{numbers[-1]}".encode(), b"last"])
 
 
+def subscribes_and_changes_its_session(seat: Seat) -> Play:
+    """All the time, on one RESP3 connection. Each database has a counter of its own."""
+    client = seat.client(resp=3)
+    client.raw("SUBSCRIBE", seat.key)
+    counts: list[int] = []
+
+    def change() -> None:
+        commands = [["SELECT", len(counts) % 2], ["CLIENT", "SETNAME", len(counts)], ["INCR", seat.key]]
+        counts.append(len(counts) // 2 + 1)
+        with contextlib.suppress(*GONE):  # it will notice when it reads
+            client.send_raw(b"".join(map(encode, commands)))
+    seat.crowd.broadcast.each_step.append(change)
+    yield
+    for count in counts:
+        expect(client.read_n(3), ["OK", "OK", count])
+    seat.ask("PUBLISH", seat.key, "last")
+    expect(client.read(), [b"message", seat.key.encode(), b"last"])
+
+
 # --- transactions --------------------------------------------------------------------------------
 
 
@@ -421,6 +440,7 @@ def caches_with_a_second_connection(seat: Seat) -> Play:
 POPS = (pops_a_list, pops_a_sorted_set, reads_in_a_group)
 STREAM_READS = (reads_a_stream_from_its_end, reads_a_stream_that_does_not_exist_yet, reads_a_stream_from_an_id)
 SUBSCRIBERS = (subscribes, subscribes_in_every_way)
+CHANGING_SUBSCRIBERS = (changes_its_subscriptions, subscribes_and_changes_its_session)
 TRANSACTIONS = (is_inside_multi, is_inside_multi_and_watches, is_inside_a_spoilt_multi, discards)
 CACHES = (caches, caches_by_prefix, caches_with_a_second_connection)
 ALL = (*POPS, *STREAM_READS, *SUBSCRIBERS, *TRANSACTIONS, *CACHES)

@@ -39,7 +39,7 @@ def rounds_option(parser: argparse.ArgumentParser) -> None:
 def repeat(stage: Stage, play: Callable[[], list[Seat]]) -> None:
     """Plays each round. `play` returns who was disconnected, which must be nobody.
     A sanitizer's build may always be too slow to move a subscriber."""
-    moving = (*habits.SUBSCRIBERS, habits.changes_its_subscriptions)
+    moving = (*habits.SUBSCRIBERS, *habits.CHANGING_SUBSCRIBERS)
     for _ in range(stage.options.rounds):
         began = time.monotonic()
         cut = [seat.name for seat in play() if not (stage.slow and seat.habit in moving)]
@@ -135,7 +135,7 @@ def waits_briefly(client: Client) -> None:
 @needs((6, 2))
 def nobody_notices_a_plain_switchover(stage: Stage) -> None:
     def play(cluster: Cluster, primary: ClusterNode, successor: ClusterNode) -> list[Seat]:
-        with Crowd(cluster.nodes, primary.redis, (*ALL, habits.changes_its_subscriptions)) as crowd:
+        with Crowd(cluster.nodes, primary.redis, (*ALL, *habits.CHANGING_SUBSCRIBERS)) as crowd:
             waiters = [Repeater(node.id, node.client, waits_briefly, reconnects=True) for node in cluster.nodes]
             with Loops(waiters) as loops:
                 with crowd.publishing(cluster.nodes):

@@ -112,6 +112,8 @@ void StatefulSession::listen(Batch& batch) {
       std::exchange(has_heard_, false) && random_.chance(habit_ == Habit::kAll ? 0.3 : 0.05);
   if (leaves)
     batch.push_back(plain_words({"UNSUBSCRIBE", std::string(kItemNames[*state.channel])}));
+  if (habit_ == Habit::kListens && state.resp3 && random_.chance(0.5))
+    batch.push_back(plain_words({"SELECT", std::to_string(random_.below(3))}));
   batch.push_back(leaves || state.resp3 ? command(any_slot()) : ping());
 }
 
