@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 
 import harness
 from cluster import Cluster
-from followed import Follower, MockServer, ask, info, replicate, wait_in_sync
+from followed import QUICK_SYNC, Follower, MockServer, ask, info, replicate, wait_in_sync
 from harness import RedisServer, Stage, only_azimuth, wait_until
 from node import Node
 from redis_cluster import RedisCluster
@@ -118,7 +118,7 @@ def at_any_node_through_a_switchover_and_a_failover(stage: Stage) -> None:
 @only_azimuth
 def at_two_nodes_that_follow_a_failover(stage: Stage) -> None:
     """One user may ask INFO, and the other may not."""
-    primary, replica = stage.redis(*NO_INFO), stage.redis(*NO_INFO)
+    primary, replica = (stage.redis(*QUICK_SYNC, *NO_INFO) for _ in range(2))
     restart_without(mark_of(primary), replica)
     replicate(primary, replica)
     nodes = [Follower(stage, [primary, replica]) for _ in range(2)]
