@@ -285,10 +285,11 @@ def subscriptions_cross_a_switchover(stage):
 
 
 @only_azimuth
-def a_lost_primary_does_not_end_subscriptions(stage):
+def a_lost_primary_does_not_end_subscriptions_with_errors_on(stage):
     with Moved(stage) as moved:
         clients = moved.at_each()
         for client in clients:
+            assert client.cmd("AZIMUTH", "ERRORS", "on") == "OK"
             assert client.cmd("SUBSCRIBE", "news") == [b"subscribe", b"news", 1]
         moved.kill()
         with moved.primary.client() as client:
@@ -617,6 +618,7 @@ def a_blocked_client_is_disconnected_by_a_failover_and_served_at_the_new_primary
 def a_subscribe_under_way_when_the_primary_dies_is_sent_again(stage):
     with Moved(stage) as moved:
         first, another = moved.at_each()[1:]
+        assert another.cmd("AZIMUTH", "ERRORS", "on") == "OK"
         another.send("SUBSCRIBE", "a")
         assert another.read() == [b"subscribe", b"a", 1]
         with first_node_of(moved).client() as other:
