@@ -31,6 +31,11 @@ bool is_published(const Interest& interest) {
   return interest.kind == Interest::Kind::kChannel || interest.kind == Interest::Kind::kPattern;
 }
 
+// Invalidations come from the Tracker, which reports its own losses.
+bool needs_home(const Interest& interest) {
+  return is_published(interest) && interest.name != "__redis__:invalidate";
+}
+
 Interest::Kind kind_of_family(PubsubFamily family) {
   if (family == PubsubFamily::kShard) return Interest::Kind::kShard;
   return family == PubsubFamily::kPattern ? Interest::Kind::kPattern : Interest::Kind::kChannel;
@@ -357,7 +362,7 @@ void Feeds::on_server_lost() {
 // Whether some of the interest's messages come only from that server. leave_source() judges a
 // source.
 bool Feeds::relies_on(Server& server, const Interest& interest) const {
-  if (!is_published(interest)) return interest.kind == Interest::Kind::kShard;
+  if (!needs_home(interest)) return interest.kind == Interest::Kind::kShard;
   const PushClients& push_clients = context_.shards.push_clients();
   return (source_ == nullptr && &server == push_clients.home()) ||
          (hears_events(interest) && push_clients.primaries().contains(&server));
@@ -445,7 +450,7 @@ bool Feeds::home_hears_all() const {
 
 void Feeds::leave_source() {
   const bool seamless = proved_ms_ == overlap_ms_ && home_hears_all();
-  if (!seamless && std::ranges::any_of(wanted_, is_published)) on_gap();
+  if (!seamless && std::ranges::any_of(wanted_, needs_home)) on_gap();
   source_ = nullptr;
   overlap_ms_ = context_.worker.now_ms() + kSourceSilentMs;
   for (const Overlap::Copy& each : overlap_->take_copies()) {
@@ -470,6 +475,7 @@ void Feeds::watch_source() {
   Feed& source = feeds_.at(source_);
   if (home == feeds_.end() || !home->second.asks.empty() || now_ms < overlap_ms_) return;
   if (proved_ms_ != overlap_ms_ && source.asks.empty()) {
+    overlap_ms_ = now_ms;  // its silence counts from here
     source.connection->say(kFeedHello);
     source.asks.push_back({.interest = {}, .proves_ms = overlap_ms_});
   }

@@ -604,6 +604,7 @@ def who_may_not_subscribe_at_the_new_primary_is_not_left_deaf(stage):
                           *(["&*"] if each is primary else []))
         with node.client(timeout=20) as ann:
             assert ann.cmd("AUTH", "ann", "pw") == "OK"
+            assert ann.cmd("AZIMUTH", "ERRORS", "on") == "OK"
             ann.send("SUBSCRIBE", "news")
             assert ann.read() == [b"subscribe", b"news", 1]
             primary.redis.kill()

@@ -126,7 +126,8 @@ def writes_wait_for_an_announced_failover_but_not_for_ever(stage):
 def clients_keep_their_state_and_leave_the_old_primary(stage):
     a, b = group(stage, 2)
     node = Follower(stage, [a, b])
-    client, subscriber, blocked, watcher = (node.session() for _ in range(4))
+    client, blocked, watcher = (node.session() for _ in range(3))
+    subscriber = node.session(errors=True)
     sha = client.cmd("SCRIPT", "LOAD", "return 7")
     subscriber.cmd("SUBSCRIBE", "news")
     watcher.cmd("WATCH", "k")

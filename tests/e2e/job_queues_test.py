@@ -120,6 +120,7 @@ def celerys_control_subscription_ends_only_with_a_dead_primary(stage):
 
         def subscribe(pattern):
             clients = [node.client(timeout=60) for node in cluster.members()]
+            assert all(client.cmd("AZIMUTH", "ERRORS", "on") == "OK" for client in clients)
             assert all(client.cmd("PSUBSCRIBE", pattern)[2] == 1 for client in clients)
             return clients
 

@@ -54,10 +54,11 @@ def heard(subscriber: Client, publisher: Client) -> list[int]:
 
 
 def expect_all_once(stage: Stage, cluster: RedisCluster, change: Callable) -> None:
-    """`change` takes a function that lets messages pass. Witnesses at the nodes tell what the cluster carried."""
+    """`change` takes a function that lets messages pass. Witnesses at the nodes tell what the cluster carried.
+    `*` matches keyspace events, which a new primary loses, so that subscriber stays only if it asks for errors."""
     near, far = Sharded(stage, cluster), Sharded(stage, cluster)
     witnesses = [subscribed(node.admin()) for node in cluster.nodes]
-    subscribers = [subscribed(near.connect()), subscribed(far.connect(), "PSUBSCRIBE", "*"),
+    subscribers = [subscribed(near.connect()), subscribed(far.connect(errors=True), "PSUBSCRIBE", "*"),
                    subscribed(far.connect(), "PSUBSCRIBE", "new?")]
     publisher = Publisher(near.connect())
     change(lambda: publisher.go_on(len(subscribers) + 1))
@@ -104,7 +105,7 @@ def a_subscriber_hears_on_when_its_former_home_freezes_or_dies(stage: Stage) -> 
     for fault in (ClusterNode.freeze, ClusterNode.kill):
         cluster = RedisCluster.of(stage, shards=2, replicas=1)
         site = Sharded(stage, cluster)
-        subscriber, publisher = subscribed(site.connect()), Publisher(site.connect())
+        subscriber, publisher = subscribed(site.connect(errors=True)), Publisher(site.connect())
         former = cluster.fail_over(0, "takeover")
         wait_new_home(cluster, former)
         publisher.go_on(1)
@@ -119,8 +120,9 @@ def a_subscriber_hears_on_when_its_former_home_freezes_or_dies(stage: Stage) -> 
 @only_azimuth
 def a_subscriber_hears_on_while_the_first_shard_is_dead(stage: Stage) -> None:
     site = Sharded(stage, RedisCluster.of(stage, shards=2))
-    subscriber = subscribed(site.connect())
+    subscriber, told = subscribed(site.connect(errors=True)), subscribed(site.connect())
     site.cluster.primaries[0].kill()
+    expect(told.read_to_end(), b"")
     expect(hears(subscriber, lambda: site.cluster.primaries[1].do("PUBLISH", "news", "x"))[2], b"x")
 
 

@@ -81,11 +81,14 @@ def messages_never_land_inside_a_reply(stage):
 @needs(redis=(7, 0))
 def after_a_planned_failover_messages_are_counted_and_come_once(stage):
     site = Sharded(stage, RedisCluster.of(stage, "--notify-keyspace-events", "E$", shards=2, replicas=1))
-    client, subscriber, key = site.connect(), site.connect(), site.keys[0]
+    client, subscriber, key = site.connect(), site.connect(errors=True), site.keys[0]
+    events = site.connect()
+    events.cmd("SUBSCRIBE", "__keyevent@0__:set")
     send_all(subscriber, f"SUBSCRIBE news; PSUBSCRIBE *; SSUBSCRIBE {key}")
     subscriber.read_n(3)
     former = site.cluster.fail_over(0)
     heir, home = site.cluster.primaries
+    expect(events.read_to_end(), b"")
 
     def moved():
         return (listeners(home, "news") and listeners(heir, key, "SHARDNUMSUB") and heir.do("PUBSUB", "NUMPAT")
@@ -104,7 +107,7 @@ def after_a_planned_failover_messages_are_counted_and_come_once(stage):
 @needs(redis=(7, 0))
 def a_shard_channel_moves_and_its_neighbour_stays(stage):
     site = Sharded(stage)
-    client, subscriber = site.connect(), site.connect()
+    client, subscriber = site.connect(), site.connect(errors=True)
     channels = site.cluster.key(1, "moves"), site.cluster.key(1, "stays")
     move = site.move(channels[0])
     subscriber.send("SSUBSCRIBE", *channels)
@@ -117,14 +120,17 @@ def a_shard_channel_moves_and_its_neighbour_stays(stage):
 
 
 @only_azimuth
-def a_lost_connection_is_restored_except_for_celery(stage):
+def a_lost_connection_is_restored_with_errors_on_except_for_celery(stage):
     site = Sharded(stage)
-    client, subscriber, celery = (site.connect() for _ in range(3))
+    client, subscriber, celery = (site.connect(errors=True) for _ in range(3))
+    told = site.connect()
+    told.cmd("SUBSCRIBE", "restored")
     subscriber.cmd("SUBSCRIBE", "restored")
     celery.cmd("PSUBSCRIBE", "{celery}/0.celery.pidbox")
     site.cluster.primaries[2].do("CLIENT", "KILL", "TYPE", "pubsub")
     expect(celery.read_to_end(), b"")
     site.cluster.everywhere("CLIENT", "KILL", "TYPE", "pubsub")
+    expect(told.read_to_end(), b"")
     wait_until(lambda: client.cmd("PUBLISH", "restored", "x") == 1, 60, "subscribed again")
     expect(subscriber.read(), [b"message", b"restored", b"x"])
 

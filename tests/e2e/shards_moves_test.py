@@ -174,10 +174,12 @@ def sharded_subscribers_follow_their_channel(stage):
     site = Sharded(stage)
     publisher = site.connect()
     for change in (*changes(site, "a"), lambda: lose_primary(site.cluster, site.cluster.owners[slot_of("a")])):
-        subscriber = site.connect()
-        expect(subscriber.cmd("SSUBSCRIBE", "a"), [b"ssubscribe", b"a", 1])
+        subscriber, told = site.connect(errors=True), site.connect()
+        for each in (subscriber, told):
+            expect(each.cmd("SSUBSCRIBE", "a"), [b"ssubscribe", b"a", 1])
         change()
         expect(hears(subscriber, lambda: publisher.cmd("SPUBLISH", "a", "x")), [b"smessage", b"a", b"x"])
+        expect(told.read_to_end(), b"")
 
 
 @test
@@ -187,10 +189,12 @@ def subscribers_and_idle_clients_outlast_every_primary(stage):
     site.cluster.everywhere("CONFIG", "SET", "notify-keyspace-events", "E$")
     client.cmd("CONFIG", "SET", "notify-keyspace-events", "E$")
     for index, key in enumerate(site.keys):
-        news, events = site.connect(), site.connect()
+        news, events, told = site.connect(errors=True), site.connect(errors=True), site.connect()
         news.cmd("SUBSCRIBE", "news")
-        events.cmd("SUBSCRIBE", "__keyevent@0__:set")
+        for each in (events, told):
+            each.cmd("SUBSCRIBE", "__keyevent@0__:set")
         lose_primary(site.cluster, index)
+        expect(told.read_to_end(), b"")
         expect(hears(news, lambda: client.cmd("PUBLISH", "news", "x")), [b"message", b"news", b"x"])
         expect(hears(events, lambda: client.cmd("SET", key, 1))[2].decode(), key)
         expect(site.connect().cmd("DBSIZE"), index + 1)

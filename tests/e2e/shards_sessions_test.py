@@ -144,6 +144,7 @@ def i9_subscriptions_follow_a_new_login(stage):
     expect(client.cmd("AUTH", *add_user(site, "present", "&*")), "OK")
     wait_until(lambda: b"user=present" in b"".join(site.ask_primaries("CLIENT", "LIST", "TYPE", "pubsub")),
                what="the new user listens")
+    expect(client.cmd("PING"), "PONG")
     site.cluster.everywhere("ACL", "SETUSER", "present", "resetchannels")
     expect(client.read_to_end(), b"")
 

@@ -117,6 +117,7 @@ class Application:
         for name, (job, resp) in jobs.items():
             client = connect(resp=resp, timeout=60)
             if name.startswith("listen"):
+                assert client.cmd("AZIMUTH", "ERRORS", "on") == "OK"  # it stays when the service ends a connection
                 client.send("SUBSCRIBE", "news")
                 assert client.read() == [b"subscribe", b"news", 1]
             self.threads.append(threading.Thread(target=self.repeat, args=(name, job, client), daemon=True))

@@ -31,9 +31,10 @@ class Move:
     """What became of the primary."""
     replaced: bool  # another Redis is the primary now
     demoted: bool  # the old one has ended its blocked commands itself, so they have popped nothing
+    seamless: bool = True  # no message can have been missed
 
 
-SWITCHOVER, ABANDONED, FAILOVER = Move(True, True), Move(False, False), Move(True, False)
+SWITCHOVER, ABANDONED, FAILOVER = Move(True, True), Move(False, False), Move(True, False, seamless=False)
 
 
 class Broadcast(Loop):
@@ -296,6 +297,9 @@ class Listener:
 def listen(seat: Seat, *subscriptions: tuple[str, str]) -> Play:
     listener = Listener(seat, *subscriptions)
     yield
+    if not seat.crowd.move.seamless:
+        expect(listener.client.read_to_end(), b"")
+        return
     listener.hear_all()
     listener.hear_again()
 

@@ -367,7 +367,7 @@ def judge_a_failover(crowd: Crowd, cluster: Cluster, old: ClusterNode) -> list[S
 
 @only_azimuth
 @needs((6, 2))
-def a_failover_disconnects_only_who_may_have_popped(stage: Stage) -> None:
+def a_failover_disconnects_only_who_may_have_popped_or_missed_a_message(stage: Stage) -> None:
     def play(cluster: Cluster, primary: ClusterNode, _: ClusterNode) -> list[Seat]:
         with Crowd(cluster.nodes, primary.redis, ALL) as crowd:
             cluster.wait_same_data()
@@ -379,7 +379,7 @@ def a_failover_disconnects_only_who_may_have_popped(stage: Stage) -> None:
 @only_azimuth
 @needs((6, 2))
 def a_failover_in_the_middle_of_a_switchover_leaves_nobody_deaf(stage: Stage) -> None:
-    """A subscriber may be disconnected, as one that cannot be moved."""
+    """A subscriber is disconnected, as one that cannot be moved."""
     def play(cluster: Cluster, primary: ClusterNode, successor: ClusterNode) -> list[Seat]:
         with Crowd(cluster.nodes, primary.redis, ALL) as crowd:
             cluster.wait_same_data()
@@ -410,13 +410,13 @@ def i6_a_transaction_does_not_go_on_without_a_lost_command(stage: Stage) -> None
 @only_azimuth
 @needs((6, 2))
 def the_same_when_following(stage: Stage) -> None:
-    """A pop goes on only if its Redis has ended it. Subscribers stay, and may miss messages."""
+    """A pop goes on only if its Redis has ended it. Subscribers may miss messages, so they are disconnected."""
     servers = group(stage, 2)
     node = Follower(stage, servers)
 
     def by_failover(old: RedisServer, _: RedisServer) -> Move:
         expect(ask(old, "FAILOVER"), "OK")
-        return SWITCHOVER
+        return Move(replaced=True, demoted=True, seamless=False)
 
     def by_promotion(_: RedisServer, new: RedisServer) -> Move:
         expect(ask(new, "REPLICAOF", "NO", "ONE"), "OK")

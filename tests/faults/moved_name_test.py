@@ -60,8 +60,7 @@ def connected_clients_follow_while_the_old_server_takes_writes(stage: Stage) -> 
         assert ran == sorted(set(ran))
         assert {number for number, reply in enumerate(replies) if isinstance(reply, int)} <= set(ran)
 
-        wait_until(lambda: ask(site.new, "PUBLISH", "news", "moved") == 1, what="the subscription")
-        assert subscriber.read() == [b"message", b"news", b"moved"]
+        assert subscriber.read_to_end() == b""
         wait_until(lambda: info(site.old, "clients")["connected_clients"] == "1", what="the old server is left")
         assert watcher.pipeline(["MULTI"], ["SET", "w", "1"], ["EXEC"]) == ["OK", "QUEUED", None]
 

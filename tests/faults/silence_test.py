@@ -100,11 +100,7 @@ def forgotten_connections_are_replaced(stage: Stage) -> None:
             wait_until(lambda: site.forgotten.isdisjoint(site.flows()), what=f"all are replaced, {site.mode}")
             assert site.connect().cmd("INCR", "n") == 2, site.mode
             assert site.logs_silence(), site.mode
-            if site.mode == "single":  # as when a Redis restarts
-                assert site.subscriber.read_to_end() == b""
-            else:
-                wait_until(site.subscriber_hears, what=f"a message, {site.mode}")
-                assert site.subscriber.read() == [b"message", b"news", b"again"]
+            assert site.subscriber.read_to_end() == b"", site.mode
 
 
 @only_azimuth

@@ -241,6 +241,7 @@ bool StatefulJudge::take_setting(const Request& request, const resp::Value& repl
   if (words[0] == "PING" && state_.channel && !state_.resp3)
     return reply.elements.size() == 2 && reply.elements[1].text == words[1];
   if (words[0] == "PING") return reply.text == words[1];
+  if (words[0] == "AZIMUTH" && words[1] == "ERRORS") hears_errors_ = words[2] == "on";
   if (words[0] == "SELECT") state_.context.database = std::stoul(words[1]);
   if (words[0] == "UNWATCH") {
     state_.watch.reset();
@@ -316,7 +317,7 @@ void StatefulJudge::take_message(const resp::Value& frame) {
 
 // It must have got all messages that were published before that time.
 void StatefulJudge::check_heard(Time until) {
-  if (!promises_.hears_all || !state_.channel) return;
+  if ((hears_errors_ && !promises_.hears_all) || !state_.channel) return;
   const std::vector<ItemStore::Version>& all = simulation_.items.messages(*state_.channel);
   if (next_message_ >= all.size() || all[next_message_].since >= until) return;
   simulation_.fail(machine_, "I16",

@@ -6,8 +6,9 @@
 // may run it, and is denied only if not. A read shows a value of its own database. No transaction
 // runs after a watched key has changed. BLPOP gets the element that it has popped, or waits for its
 // whole timeout. Messages are those of the subscribed channel, in their order and once each. A
-// tracked key that has changed is invalidated. XREAD gets new entries, without a gap. Where that is
-// promised, no message is missed, and no error shows that the primary has moved.
+// tracked key that has changed is invalidated. XREAD gets new entries, without a gap. A subscriber
+// misses no message, unless it has asked for errors. Where that is promised, even such a one misses
+// none, and no error shows that the primary has moved.
 #pragma once
 
 #include <deque>
@@ -77,6 +78,7 @@ class StatefulJudge {
   State state_;
   WriteId last_message_ = 0;
   std::size_t next_message_ = 0;  // of the channel; the first that it gets may be an earlier one
+  bool hears_errors_ = false;
   bool has_loaded_ = false;       // kSetScript
   std::vector<Request> queued_;
   // The writes whose context is not known yet. 0 stands for a login or a SELECT.
