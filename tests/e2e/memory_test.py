@@ -214,7 +214,7 @@ def i8_nobody_is_killed_in_a_control_group(stage: Stage) -> None:
     """With the limits of examples/sidecar/pod.yaml, and those of the chart."""
     if not stage.options.subscribers:
         raise Skipped("it is a long run")
-    sidecar = [f"limits.buffered_bytes_max={64 * MIB}", f"limits.client_output_bytes_max={16 * MIB}"]
+    sidecar = [f"limits.buffered_bytes_max={64 * MIB}"]
     with in_control_group(stage, stage.redis(), 256 * MIB, sidecar) as front:
         stall_subscribers(front.connect, stage.options.subscribers, 80, 2000)
     with in_control_group(stage, stage.redis(), 1024 * MIB, []) as front:

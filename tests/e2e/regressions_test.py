@@ -10,7 +10,7 @@ import socket
 import time
 
 import harness
-from harness import only_azimuth, staged, test, wait_until
+from harness import needs, only_azimuth, staged, test, wait_until
 from holding import HOLD_MS, wait_reply
 from node import get_page
 from resp import RespError, encode
@@ -723,6 +723,27 @@ def who_holds_too_much_for_a_quorum_is_cut_alone(stage):
         for turn in range(20):
             assert other.cmd("INCR", "n") == turn + 1
         assert greedy.read_to_end(timeout=20) == b""
+    wait_until(lambda: b"event=client_cut reason=output-limit" in front.log(), what="the log names the limit")
+
+
+@only_azimuth
+@needs(redis=(6, 2))
+def a_late_reader_in_front_of_a_write_is_served_while_there_is_room(stage):
+    """The write cannot leave their shared connection, so the whole reply is buffered."""
+    redis = stage.redis()
+    limits = ["limits.client_output_bytes_max=4MiB", "limits.pipeline_bytes_max=64MiB"]
+    front = stage.azimuth(redis, settings=limits, workers=1)
+    value = b"v" * (24 << 20)
+    with front.connect() as late, front.connect() as writer, front.connect() as third, redis.connect() as admin:
+        assert admin.cmd("SET", "large", value) == "OK"
+        assert [each.cmd("INCR", "n") for each in (late, writer)] == [1, 2]
+        admin.cmd("CLIENT", "PAUSE", 600000, "WRITE")
+        for client, command in ((late, ["GETDEL", "large"]), (writer, ["INCR", "n"])):
+            client.send(*command)
+            third.cmd("GET", "n")  # the worker has passed that command on
+        admin.cmd("CLIENT", "UNPAUSE")
+        assert writer.read() == 3
+        assert late.read() == value
 
 
 @only_azimuth
