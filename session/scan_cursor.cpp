@@ -1,6 +1,5 @@
 #include "session/scan_cursor.h"
 
-#include <algorithm>
 #include <charconv>
 #include <vector>
 
@@ -20,16 +19,18 @@ constexpr std::uint64_t kLookalikeShift = std::uint64_t{1} << 52U;
 
 // A scan's state is restarts * kMarks + mark, plus kShortScan if its cursor is short.
 constexpr std::uint32_t kMarks = 1U << 14U;
-constexpr std::uint32_t kLongRestartsMax = 7;
-constexpr std::uint32_t kUnchecked = (kLongRestartsMax + 1) * kMarks;
+constexpr std::uint32_t kRestartsMax = 7;
+constexpr std::uint32_t kUnchecked = (kRestartsMax + 1) * kMarks;
 constexpr std::uint32_t kShortScan = 16 * kMarks;
 
-// A short mark is its code before any restart, plus 1.
+// A short mark is a code plus 1.
 constexpr std::uint32_t kDistinctEpochs = 64;
 constexpr std::uint32_t kFirstServerCode = kDistinctEpochs + 1;
 constexpr std::uint32_t kServerCodes = 63;
-constexpr std::uint32_t kLastCode = kFirstServerCode + 2 * kServerCodes;
-static_assert(kLowestShort + (kLastCode + 1) * kOwnInShort == std::uint64_t{1} << 31U);
+constexpr std::uint32_t kFirstRestartCode = kFirstServerCode + kServerCodes;
+constexpr std::uint32_t kCodesPerRestart = 9;
+constexpr std::uint32_t kCodes = kFirstRestartCode + kRestartsMax * kCodesPerRestart;
+static_assert(kLowestShort + kCodes * kOwnInShort <= std::uint64_t{1} << 31U);
 static_assert(kFormerPrimaryMark / kMarks == kFirstServerCode && kLongScanBegins == 2 * kShortScan);
 
 // "*2\r\n$20\r\n", the digits of the largest cursor, and "\r\n".
@@ -40,9 +41,7 @@ bool read_cursor(std::string_view text, std::uint64_t& cursor) {
   return error == std::errc() && end == text.data() + text.size();
 }
 
-bool looks_short(std::uint64_t cursor) {
-  return cursor - kLowestShort < (kLastCode + 1) * kOwnInShort;
-}
+bool looks_short(std::uint64_t cursor) { return cursor - kLowestShort < kCodes * kOwnInShort; }
 
 bool looks_marked(std::uint64_t cursor) {
   return looks_short(cursor) || cursor - kLowestLong < kUnchecked * kOwnInLong;
@@ -51,15 +50,15 @@ bool looks_marked(std::uint64_t cursor) {
 std::uint32_t state_in_cursor(std::uint64_t marked) {
   if (!looks_short(marked)) return static_cast<std::uint32_t>((marked - kLowestLong) / kOwnInLong);
   const auto code = static_cast<std::uint32_t>((marked - kLowestShort) / kOwnInShort);
-  if (code == kLastCode) return kUnchecked;
-  const bool restarted = code >= kFirstServerCode + kServerCodes;
-  return kShortScan + (restarted ? kMarks + code - kServerCodes : code) + 1;
+  const std::uint32_t restarts =
+      code < kFirstRestartCode ? 0 : (code - kFirstRestartCode) / kCodesPerRestart + 1;
+  return kShortScan + restarts * kMarks + code + 1;
 }
 
-std::uint64_t short_cursor(std::uint32_t mark, std::uint32_t restarts, std::uint64_t own) {
-  std::uint32_t code = mark - 1;
-  if (code >= kFirstServerCode) code = std::min(code + restarts * kServerCodes, kLastCode);
-  return kLowestShort + code * kOwnInShort + own;
+std::uint32_t short_mark(CursorMark server, std::uint32_t restarts) {
+  const std::uint32_t mark = server / kMarks;
+  if (restarts == 0 || mark <= kFirstServerCode) return mark;
+  return kFirstRestartCode + (restarts - 1) * kCodesPerRestart + mark % kCodesPerRestart + 1;
 }
 
 CursorMark both_marks(std::uint64_t long_mark, std::uint64_t code) {
@@ -71,16 +70,19 @@ std::uint64_t marked_cursor(std::uint64_t own, std::uint32_t state, CursorMark s
   const bool is_short = state == 0 || (state & kShortScan) != 0;
   const std::uint32_t needed = state % kMarks;
   std::uint32_t restarts = state % kShortScan / kMarks;
-  std::uint32_t mark = server == 0 ? needed : is_short ? server / kMarks : server % kMarks;
-  if (needed != 0 && needed != mark) {
+  const auto mark_now = [&] {
+    return server == 0 ? needed : is_short ? short_mark(server, restarts) : server % kMarks;
+  };
+  if (needed != 0 && needed != mark_now()) {
     ++restarts;
     own = 0;
   } else if (own == 0) {
     return 0;
   }
-  if (is_short && mark != 0 && own < kOwnInShort) return short_cursor(mark, restarts, own);
-  if (is_short) mark = server % kMarks;
-  if (mark == 0 || restarts > kLongRestartsMax || own >= kOwnInLong) return 0;
+  const bool widens = is_short && own >= kOwnInShort;
+  const std::uint32_t mark = widens ? server % kMarks : mark_now();
+  if (mark == 0 || restarts > kRestartsMax || own >= kOwnInLong) return 0;
+  if (is_short && !widens) return kLowestShort + (mark - 1) * kOwnInShort + own;
   return kLowestLong + (std::uint64_t{restarts} * kMarks + mark) * kOwnInLong + own;
 }
 

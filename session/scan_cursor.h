@@ -5,17 +5,17 @@
 //   short   2^29 + code * 2^23 + Redis's cursor                          below 2^31
 //   long    3 * 2^43 + restarts * 2^43 + mark * 2^29 + Redis's cursor    below 10^14
 //
-//   code  0 to 63    a cluster's primary, by its epoch. Its restarts are not counted.
-//         64         kFormerPrimaryMark
-//         65 to 190  one of 63 marks of other servers, before and after the first restart
-//         191        the second restart
+//   code  0 to 63     a cluster's primary, by its epoch. Its restarts are not counted.
+//         64          kFormerPrimaryMark
+//         65 to 127   one of 63 marks of other servers
+//         128 to 190  one of 9 such marks, after each of 7 restarts
 //
 // Many programs keep a cursor in 32 bits, so a scan begins with short cursors. It changes to long
 // ones for good when Redis's needs more than 23 bits. Lua prints both exactly. Redis ignores the
 // bits above its table's size, so a marked cursor also works in a script and at an older node.
 //
-// Some services show another server on each connection, so restarts are bounded: to two with short
-// cursors, and to seven with long ones. A scan goes on without marks for good when it has no
+// Some services show another server on each connection, so there are at most 7 restarts.
+// A scan goes on without marks for good when it has no
 // restart left, or the server's cursor needs more than 29 bits. If such a cursor looks like a
 // marked one, 2^52 is added. A cursor holds all state, so it is valid at any node. Pure.
 #pragma once

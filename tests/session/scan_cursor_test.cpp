@@ -3,7 +3,6 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
-#include <utility>
 #include <vector>
 
 #include "session/request_framer.h"
@@ -70,13 +69,13 @@ TEST_CASE("a scan in a cluster starts again at every move, and still fits 31 bit
   }
 }
 
-TEST_CASE("another scan starts again twice, or seven times if it is long, and goes on unchecked") {
-  for (const auto& [own, restarts] : {std::pair("12", 2), std::pair("8388608", 7)}) {
+TEST_CASE("another scan starts again seven times, and then goes on unchecked") {
+  for (const std::string own : {"12", "8388608"}) {
     std::string cursor = "0";
-    for (int i = 0; i < restarts; ++i) {
+    for (int i = 0; i < 7; ++i) {
       cursor = next(next(cursor, kOne, own), kOther, "33");
       CHECK(starts_again(cursor));
-      CHECK(fits_31_bits(cursor) == (restarts == 2));
+      CHECK(fits_31_bits(cursor) == (own == "12"));
     }
     CHECK(next(next(cursor, kOne, own), kOther, "33") == "33");
   }

@@ -212,10 +212,10 @@ std::string RedisSession::try_now(const Words& words) {
 }
 
 // Each process has its own order, as it has its own seed for hashing. A cursor has room to tell
-// 63 processes apart, a limit that the manual states, so there are as many orders.
+// 9 processes apart after a restart, a limit that the manual states, so there are as many orders.
 std::string RedisSession::scan(const Words& words) {
   if (words.size() != 4 || words[2] != "COUNT") return unknown(words);
-  Random hash(fnv1a(redis().run_id()) % 16'383 % 63);
+  Random hash(fnv1a(redis().run_id()) % 16'383 % 9);
   const std::uint64_t first = hash.below(kScannedKeys), step = hash.below(kScannedKeys) | 1;
   std::uint64_t cursor = std::stoull(words[1]) % kScannedKeys;
   Words keys;
