@@ -112,9 +112,14 @@ def a_shard_channel_moves_and_its_neighbour_stays(stage):
     move = site.move(channels[0])
     subscriber.send("SSUBSCRIBE", *channels)
     subscriber.read_n(2)
+    told, neighbour = site.connect(), site.connect()
+    told.cmd("SSUBSCRIBE", channels[0])
+    neighbour.cmd("SSUBSCRIBE", channels[1])
     move.finish()
+    expect(told.read_to_end(), b"")
     wait_until(lambda: client.cmd("SPUBLISH", channels[0], "x") == 1 and not subscriber.silent(1), 60, "a message")
-    expect(client.cmd("SPUBLISH", channels[1], "y"), 1)
+    expect(client.cmd("SPUBLISH", channels[1], "y"), 2)
+    expect(neighbour.read()[2], b"y")
     while (message := subscriber.read()) != [b"smessage", channels[1].encode(), b"y"]:
         expect(message, [b"smessage", channels[0].encode(), b"x"])
 

@@ -174,12 +174,10 @@ def sharded_subscribers_follow_their_channel(stage):
     site = Sharded(stage)
     publisher = site.connect()
     for change in (*changes(site, "a"), lambda: lose_primary(site.cluster, site.cluster.owners[slot_of("a")])):
-        subscriber, told = site.connect(errors=True), site.connect()
-        for each in (subscriber, told):
-            expect(each.cmd("SSUBSCRIBE", "a"), [b"ssubscribe", b"a", 1])
+        subscriber = site.connect(errors=True)
+        expect(subscriber.cmd("SSUBSCRIBE", "a"), [b"ssubscribe", b"a", 1])
         change()
         expect(hears(subscriber, lambda: publisher.cmd("SPUBLISH", "a", "x")), [b"smessage", b"a", b"x"])
-        expect(told.read_to_end(), b"")
 
 
 @test
