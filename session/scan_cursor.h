@@ -14,10 +14,10 @@
 // ones for good when Redis's needs more than 23 bits. Lua prints both exactly. Redis ignores the
 // bits above its table's size, so a marked cursor also works in a script and at an older node.
 //
-// Some services show another server on each connection, so there are at most 7 restarts.
-// A scan goes on without marks for good when it has no
-// restart left, or the server's cursor needs more than 29 bits. If such a cursor looks like a
-// marked one, 2^52 is added. A cursor holds all state, so it is valid at any node. Pure.
+// Some services show another server on each connection, so there are at most 7 restarts. A scan
+// goes on without marks for good when it has no restart left, or the server's cursor needs more
+// than 29 bits. If such a cursor looks like a marked one, 2^52 is added. A cursor holds all state,
+// so it is valid at any node. Pure.
 #pragma once
 
 #include <cstddef>
