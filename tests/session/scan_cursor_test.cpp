@@ -26,7 +26,7 @@ std::string next(const std::string& sent, CursorMark server, const std::string& 
       read_scan_head(read_scan_head(head_with(own)).marked(state, server)).cursor);
 }
 
-const CursorMark kOne = mark_of_server("a"), kOther = mark_of_server("b");
+const CursorMark kOne = mark_of_server("a"), kOther = mark_of_server("c");
 
 bool fits_31_bits(const std::string& cursor) { return std::stoull(cursor) <= INT32_MAX; }
 
