@@ -148,8 +148,8 @@ def no_acknowledged_write_is_lost_in_a_rolling_restart(stage: Stage) -> None:
 @only_azimuth
 @needs((6, 2))
 def clients_go_on_when_the_primary_moves_between_releases(stage: Stage) -> None:
-    """The clients are at this release. Subscribers cannot stand by at a successor that is older than 0.4.0, so they
-    may be disconnected on the way there."""
+    """The clients are at this release. Subscribers cannot be moved to or from a primary that is older than 0.4.0, so
+    they may be disconnected then."""
     previous = earlier_release(stage)
     excused = SUBSCRIBERS if version_of(previous) < (0, 4) else ()
     with cluster_of(stage, sidecars=1) as cluster:
@@ -160,8 +160,7 @@ def clients_go_on_when_the_primary_moves_between_releases(stage: Stage) -> None:
         for old, new in ((earlier, upgraded[0]), (upgraded[0], earlier)):
             with Crowd(upgraded, cluster.lead_by(old.id).redis, ALL) as crowd:
                 cluster.write(cluster.lead_by(new.id), "takes", "writes")
-                cut = [seat.name for seat in crowd.judge(new.redis, SWITCHOVER)
-                       if new is not earlier or seat.habit not in excused]
+                cut = [seat.name for seat in crowd.judge(new.redis, SWITCHOVER) if seat.habit not in excused]
                 promptly(not cut, f"disconnected on the way to {new.id}: {cut}")
 
 
