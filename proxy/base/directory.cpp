@@ -119,6 +119,14 @@ std::vector<std::string> Directory::avoided_ids() const {
   return ids;
 }
 
+bool Directory::redirects_clients() const {
+  const auto names_nodes = [](const DirectoryEntry& node) {
+    return node.find_any({Service::kSentinel, Service::kSentinelTls, Service::kDns}) != nullptr;
+  };
+  return !self.addresses.empty() && std::ranges::any_of(others, &DirectoryEntry::serving) &&
+         (names_nodes(self) || std::ranges::any_of(others, names_nodes));
+}
+
 std::string ip_of(const std::string& host) {
   std::array<char, sizeof(in6_addr)> bytes{};
   if (::inet_pton(AF_INET, host.c_str(), bytes.data()) == 1) return {bytes.data(), sizeof(in_addr)};

@@ -67,10 +67,14 @@ DirectoryEntry decode_listing(std::string_view bytes);
 struct Directory {
   DirectoryEntry self;
   bool ready = false;                  // as /readyz says at this moment
+  bool stopping = false;               // it has withdrawn for good
   std::vector<Endpoint> listeners;     // as bound, in the order of Settings::listen
   std::vector<DirectoryEntry> others;  // the living nodes that list an address
 
   std::vector<std::string> avoided_ids() const;
+  // Whether a Sentinel or DNS listener of any node may have sent clients to this one, and has
+  // another serving node to send them to.
+  bool redirects_clients() const;
 };
 
 // 4 or 16 bytes, in network order; empty if `host` is no IP address.

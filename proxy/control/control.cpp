@@ -15,6 +15,7 @@ namespace azimuth {
 namespace {
 
 constexpr uint64_t kTickMs = 1000;
+constexpr uint64_t kCheckDrainMs = 100;
 constexpr uint64_t kDepartTickMs = 10;
 constexpr uint64_t kDepartMsMax = 1000;
 constexpr std::array<int, 3> kSignals = {SIGTERM, SIGINT, SIGHUP};
@@ -38,6 +39,7 @@ Control::Control(Process& process, const RunOptions& options,
   loop_.data = this;
   mailbox_.open(&loop_, [this] { mailbox_.run(); });
   tick_.open(&loop_, [this] { on_tick(); });
+  drain_tick_.open(&loop_, [this] { check_drain(); });
   for (uv_signal_t& each : signals_) uv_signal_init(&loop_, &each);
   if (membership) {
     make_group(std::move(*membership));
@@ -132,7 +134,6 @@ void Control::on_tick() {
   certificates_.warn_of_expiry(*settings_);
   if (site_) site_->on_tick(board_.read(), metrics());
   watch_machine();
-  check_drain();
 }
 
 void Control::on_signal(int number) {
@@ -334,27 +335,21 @@ void Control::drain(int number) {
     log_info("draining", {{"signal", name_of_signal(number)},
                           {"clients", process_.clients.load(std::memory_order_relaxed)},
                           {"timeout_ms", settings_->limits.drain_timeout_ms}});
+    refresh_board();  // withdraws the node from Sentinel and DNS
     if (group_) group_->prepare_to_stop();
     // A primary hands over first, so that its clients continue at the successor without errors.
-    if (group_ && group_->leading()) {
-      step_down();
-    } else {
-      drain_workers();
-    }
-    return refresh_board();
+    if (group_ && group_->leading()) step_down();
+    drain_tick_.start(kCheckDrainMs, kCheckDrainMs);
+    return check_drain();
   }
   // A second signal: stop waiting for outstanding replies.
   log_warning("drain_cut_short", {{"signal", name_of_signal(number)}});
   drain_workers();
   shutdown_.hurry(now_ms);
-  process_.post_to_workers([](Worker& each) {
-    each.clients().for_each(
-        [&each](Client& client) { each.clients().cut(client, CutReason::kDrain); });
-  });
+  process_.post_to_workers([](Worker& each) { each.drain().cut_short(); });
 }
 
-// Hands over, and drains the workers once the group has another primary or turns out to have no
-// candidate. Most of the time allowed is for replicas to catch up, the rest for the hand-over.
+// Most of the time allowed is for replicas to catch up, the rest for the hand-over.
 void Control::step_down() {
   const uint64_t within_ms =
       shutdown_.begin_step_down(uv_now(&loop_), settings_->limits.drain_timeout_ms);
@@ -366,14 +361,14 @@ void Control::step_down() {
         } else {
           log_warning("not_stepped_down", {{"reason", result.text}});
         }
-        drain_workers();
+        shutdown_.end_step_down();
+        check_drain();
       },
       milliseconds(static_cast<std::int64_t>(within_ms * 4 / 5)));
 }
 
 void Control::drain_workers() {
-  shutdown_.end_step_down();
-  process_.post_to_workers([](Worker& each) { each.drain(); });
+  if (shutdown_.begin_drain()) process_.post_to_workers([](Worker& each) { each.stop(); });
 }
 
 void Control::check_drain() {
@@ -381,8 +376,11 @@ void Control::check_drain() {
   if (alone || shutdown_.step_down_overdue(uv_now(&loop_))) {
     log_event(alone ? LogLevel::kInfo : LogLevel::kWarn, "not_stepped_down",
               {{"reason", alone ? "all others have left" : "it takes too long"}});
-    drain_workers();
+    shutdown_.end_step_down();
   }
+  const bool clients_move = shutdown_.serves_on(uv_now(&loop_)) && process_.clients != 0 &&
+                            process_.directory.read()->redirects_clients();
+  if (!shutdown_.stepping_down() && !clients_move) drain_workers();
   if (!shutdown_.stuck(uv_now(&loop_))) return;
   log_error("drain_stuck", {{"clients", process_.clients.load(std::memory_order_relaxed)},
                             {"workers", pulses_.running()}});
@@ -398,6 +396,7 @@ void Control::depart() {
   site_->leave();
   group_->stop();
   tick_.stop();
+  drain_tick_.stop();
   departure_.open(&loop_, [this, deadline_ms = uv_now(&loop_) + kDepartMsMax] {
     if (group_->has_stopped() || uv_now(&loop_) >= deadline_ms) finish();
   });
@@ -417,6 +416,7 @@ void Control::finish() {
   front_door_.close();
   mailbox_.close();
   tick_.close();
+  drain_tick_.close();
   departure_.close();
   for (uv_signal_t& each : signals_) uv_close(reinterpret_cast<uv_handle_t*>(&each), nullptr);
 }

@@ -152,7 +152,7 @@ class Control {
   std::shared_ptr<const Topology> topology_;
 
   uv_loop_t loop_;
-  Timer tick_, departure_;
+  Timer tick_, drain_tick_, departure_;
   uv_signal_t signals_[3];
   Mailbox<> mailbox_;
   std::unique_ptr<AdminServer> admin_;

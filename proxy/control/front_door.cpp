@@ -99,6 +99,7 @@ Outcome FrontDoor::open(uv_loop_t* loop) {
 void FrontDoor::refresh(Instant now, const NodeReport& report, Group* group) {
   if (dns_server_) dns_server_->on_tick();
   if (std::exchange(own_.ready, report.ready)) serving_until_ = now + kServingGrace;
+  own_.stopping = report.draining;
   own_.self.serving = report.ready || (!report.draining && now < serving_until_);
   const MemberStatus* const self = find_by(report.members, &MemberStatus::id, own_.self.id);
   own_.self.avoided = self != nullptr && self->impairment.avoided;

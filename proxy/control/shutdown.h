@@ -1,6 +1,7 @@
 // Tracks the phases of a node's shutdown, and their deadlines. The class Control does the work.
 //
 //   signal -> [the primary hands over] -> the workers drain -> [goodbye to the cluster] -> exit
+//             [clients move elsewhere]
 //
 // In a Kubernetes scale-down, a pod first waits to be removed (health/operations/scaling.md).
 //
@@ -10,6 +11,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <utility>
 
 namespace azimuth {
 
@@ -18,12 +20,21 @@ class Shutdown {
   // Call once, at the first signal.
   void begin(uint64_t now_ms, uint64_t drain_timeout_ms) {
     deadline_ms_ = now_ms + drain_timeout_ms + kGraceMs;
+    serves_until_ms_ = now_ms + std::min(drain_timeout_ms / 2, kServesOnMsMax);
   }
   bool begun() const { return deadline_ms_ != kNoDeadline; }
   // Call at a further signal: only the grace period remains.
   void hurry(uint64_t now_ms) { deadline_ms_ = std::min(deadline_ms_, now_ms + kGraceMs); }
   // Returns true if the workers should have ended long ago.
   bool stuck(uint64_t now_ms) const { return now_ms >= deadline_ms_; }
+
+  // Whether clients that Sentinel or DNS sends elsewhere still have time to move.
+  bool serves_on(uint64_t now_ms) const { return now_ms < serves_until_ms_; }
+  // Ends that time and the hand-over. False: this was called before.
+  bool begin_drain() {
+    end_step_down();
+    return !std::exchange(drains_, true);
+  }
 
   // Returns how long the hand-over may take. At least half of the timeout is left for clients.
   uint64_t begin_step_down(uint64_t now_ms, uint64_t drain_timeout_ms) {
@@ -39,10 +50,13 @@ class Shutdown {
   // Workers end at drain_timeout_ms. One that still runs this much later never will.
   static constexpr uint64_t kGraceMs = 5000;
   static constexpr uint64_t kStepDownMsMax = 5000;
+  static constexpr uint64_t kServesOnMsMax = 4000;  // more than the default of dns.ttl_s
   static constexpr uint64_t kNoDeadline = UINT64_MAX;
 
   uint64_t deadline_ms_ = kNoDeadline;
   uint64_t step_down_deadline_ms_ = kNoDeadline;
+  uint64_t serves_until_ms_ = 0;
+  bool drains_ = false;
 };
 
 }  // namespace azimuth

@@ -233,6 +233,7 @@ class SentinelFront final : public Front {
     const std::shared_ptr<const Directory> now = worker_.process().directory.read();
     if (std::exchange(was_serving_, now->self.serving) && !was_serving_)
       publish("+sdown", "master ", "", &SentinelView::self);
+    if (now->stopping && !std::exchange(withdrawn_, true)) withdraw();
     // A node that is not ready must not call clients over: it may be the one that is cut off.
     if (!now->ready || now == last_ready_) return;
     if (const ServiceAddress* const lost =
@@ -304,6 +305,17 @@ class SentinelFront final : public Front {
     if (!out.empty()) worker_.clients().write(client, out);
   }
 
+  // A client may listen to this Sentinel alone, and should leave before the node has gone.
+  void withdraw() {
+    worker_.clients().for_each([&](Client& client) {
+      if (client.front != this || !session_of(client).subscribed()) return;
+      const SentinelView view = sentinel_view(worker_, client);
+      if (view.master.id == view.self.id) return;
+      publish_to(client, view, "+switch-master", "",
+                 host_and_port(view.self.address) + " " + host_and_port(view.master.address));
+    });
+  }
+
   // Some libraries reconnect at every +switch-master. So only the clients of a newly avoided node
   // get one, and no client is called back when that node recovers.
   void leave_avoided(const Directory& before, const Directory& now) {
@@ -322,6 +334,7 @@ class SentinelFront final : public Front {
   Worker& worker_;
   std::map<std::uint32_t, SentinelSession> sessions_;  // by client slot; reused with the slot
   bool was_serving_ = false;
+  bool withdrawn_ = false;
   std::shared_ptr<const Directory> last_ready_;  // the last one in which this node was ready
 };
 
