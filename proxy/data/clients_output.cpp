@@ -168,7 +168,8 @@ void Clients::after_flush(Client& client) {
   const size_t left = client.output ? client.output->size() : 0;
   if (left == 0) {
     client.output.reset();
-    if (client.close_after_flush && !client.owed.any() && !client.want_write) {
+    if (client.close_after_flush && !client.owed.any() && !client.want_write &&
+        !worker_.drain().would_drop_replies(client)) {
       return cut(client, CutReason::kClosed);
     }
     if (client.unread == 0) [[likely]] {

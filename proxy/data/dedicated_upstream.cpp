@@ -127,6 +127,23 @@ void DedicatedUpstream::unblock() {
   }
 }
 
+WaitFound DedicatedUpstream::end_wait(EndWait how) {
+  constexpr uint64_t kLagMsMax = 100;
+  if (!ready() || (waits_for_lease() && how == EndWait::kHangUp)) return WaitFound::kNowhere;
+  if (amid_frame() || parked()) return WaitFound::kSlow;  // a former primary ends it by itself
+  if (!blocks()) return WaitFound::kBlocked;
+  Upstream& asker = backend_.pool().for_questions(*identity_);
+  if (asker.connector().opening() || asker.is_stuck(kLagMsMax)) return WaitFound::kSlow;
+  tainted_ = true;
+  if (how == EndWait::kHangUp) hang_up();
+  if (how != EndWait::kUnblock) return WaitFound::kBlocked;
+  // At another server the id would mean somebody else.
+  const bool same_server = asker.ready() && !asker.leads_past(io_.server.address);
+  same_server ? asker.send(own_entry(Topic::kNone, worker_.now_us()), {}, unblock_request())
+              : asker.connect();
+  return WaitFound::kBlocked;
+}
+
 void DedicatedUpstream::on_tick(uint64_t now_ms) {
   if (parked() && now_ms - parked_since_ms_ > io_.deadline_ms(kHandOverMsMax)) {
     return lost("its redis is no longer the primary, and is silent", false);
@@ -334,7 +351,8 @@ void DedicatedUpstream::begin_reply(char type) {
   if (execs && type == '*' && !tainted_)
     identity_->share_transactions(connector_.aborts_refused_exec());
   if (execs && std::exchange(confirmations_due_, false)) intake_.count_pushes();
-  plan_front(type, queue_.front_is(Topic::kBlocking) && !wait_.trusted());
+  const bool inspected = !wait_.trusted() || (type == '-' && worker_.drain().begun());
+  plan_front(type, inspected && queue_.front_is(Topic::kBlocking));
 }
 
 // The commands behind the MULTI at the front run one by one, so each needs the position (I4) and
@@ -371,6 +389,9 @@ void DedicatedUpstream::finish_reply() {
   const Entry& entry = queue_.front();
   if (entry.topic == Topic::kBlocking && intake_.kept().starts_with(kUnblockedReply))
     return on_unblocked();
+  if (entry.topic == Topic::kBlocking && owner() != nullptr &&
+      worker_.drain().takes_reply(*owner(), intake_.kept()))
+    return;
   if (!entry.injected && !is_kept(intake_.fate())) {
     transaction_.note(entry, intake_.type(), queue_.copy_of_front());
   }

@@ -18,6 +18,7 @@
 #include <utility>
 #include <vector>
 
+#include "proxy/data/drain.h"
 #include "proxy/data/switchover.h"
 #include "proxy/data/upstream.h"
 #include "proxy/redis/blocked_command.h"
@@ -100,6 +101,8 @@ class DedicatedUpstream final : public Upstream {
   bool amid_frame() const { return amid_line() || intake_.frame() != ReplyIntake::Frame::kNone; }
   // A blocking command is about to be queued.
   void begin_blocking();
+  // The node stops, and the owner is in Wait::kBlocked.
+  WaitFound end_wait(EndWait how);
   // When the owner's blocking command began, and where. It must follow that command elsewhere.
   BlockedCommand& blocked() { return blocked_; }
   // It hears a former primary out: that will end a blocked command, or answer a subscriber's QUIT.

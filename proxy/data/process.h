@@ -41,6 +41,7 @@ struct Process {
   std::vector<std::unique_ptr<IoRing>> rings;  // one for each worker, or none for epoll
   std::atomic<uint64_t> next_client_id{1};
   std::atomic<int64_t> clients{0};
+  std::atomic<size_t> workers_without_waits{0};  // while the node stops (drain.h)
   std::atomic<uint64_t> slowlog_ids{0};
   std::atomic<uint64_t> unread_bytes{0};  // replies that the clients of all workers have not taken
   // How many more the watched Redis would accept, as of its last INFO; the most if it does not say.

@@ -56,6 +56,8 @@ void Wire::discard(std::unique_ptr<Wire> wire) {
   closing->poll_.data = closing;
 }
 
+void Wire::hang_up() const { ::shutdown(fd_, SHUT_WR); }
+
 void Wire::give_up() {
   sockaddr nowhere{};
   nowhere.sa_family = AF_UNSPEC;

@@ -82,6 +82,8 @@ class Wire {
   // Whether read() would return bytes, or the end of the input. Neither consumes anything.
   bool has_input() const;
   bool at_end() const;
+  // Closes the sending side of the socket. Reading goes on.
+  void hang_up() const;
   // The kernel's memory for bytes that have arrived, and for those that the peer has not taken.
   struct KernelBytes {
     size_t in = 0, out = 0;

@@ -123,6 +123,7 @@ class Relays::Relay final : public Pipe, private StampListener {
     if (payload == kSubscribesNote || payload == kStandsByNote)
       stands_by = payload == kStandsByNote;
     if (payload == kGoesOnNote && std::exchange(parked, false)) ++owner_.commands_;
+    if (payload == kHangUpNote) return hang_up();
     if (payload == kAwaitsLeaseNote) {
       lapse_ = Lapse::kStops;
       return on_queued();
@@ -550,6 +551,18 @@ void Relays::refuse(StreamKind kind, std::uint64_t epoch) {
 
 void Relays::on_machine_gone() {
   end([](const Relay&) { return true; }, StreamEnd::kDone);
+}
+
+bool Relays::drain() {
+  hold(true);
+  if (commands_ != 0) return false;
+  bool drained = true;
+  for (const auto& relay : relays_) {
+    if (relay->kind != StreamKind::kCommands) continue;
+    relay->hang_up();
+    drained = false;
+  }
+  return drained;
 }
 
 void Relays::close() {

@@ -53,6 +53,8 @@ inline constexpr std::size_t kRedisSaysBytesMax = 200;
 inline constexpr std::string_view kStoppedNote = "no lease after ";
 inline constexpr std::string_view kLeaseBackNote = "lease is back";
 inline constexpr std::string_view kAwaitsLeaseNote = "awaits lease";
+// The opener stops, and asks to close the sending side of the socket to Redis.
+inline constexpr std::string_view kHangUpNote = "hang up";
 
 // The answer to HOLD of a stream that is owed replies. An OpenWork's age and client follow.
 inline constexpr std::string_view kBusyNote = "busy ";
@@ -110,6 +112,9 @@ class Relays final : public StreamHost {
   // Command streams that are open, but for those whose user has said that it sends nothing more
   // (Stream::hold by the opener): they stay until Redis ends what blocks, or their user leaves.
   std::size_t open_commands() const { return commands_; }
+  // This node stops. Holds the command streams, and once all are quiet lets Redis end those that
+  // block or listen. Call in each turn. True: none is left.
+  bool drain();
   // Tells each client's own stream to which node this one is handing over. Empty: to none any more,
   // which the shared streams hear, too.
   void name_successor(std::string_view node);

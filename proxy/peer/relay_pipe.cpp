@@ -194,6 +194,10 @@ void Pipe::on_stream_writable() {
 
 // --- the end -----------------------------------------------------------------------------------
 
+void Pipe::hang_up() {
+  if (!finished_ && !connecting_ && !midway() && !std::exchange(hung_up_, true)) socket_->hang_up();
+}
+
 void Pipe::finish(StreamEnd end) {
   if (finished_) return;
   finished_ = true;

@@ -29,6 +29,8 @@ class Pipe : public StreamUser {
   void flush();
   // Ends both sides.
   void finish(StreamEnd end);
+  // Closes the sending side of the socket, if nothing waits for it. Its answers still pass.
+  void hang_up();
 
   void on_stream_data(const BlockRef& block, std::string_view bytes) override;
   void on_stream_writable() override;
@@ -107,6 +109,7 @@ class Pipe : public StreamUser {
   bool broken_ = false;  // the socket takes nothing any more, and may have something left to say
   bool ending_ = false;  // the stream is gone, and what it brought is still being written
   bool finished_ = false;
+  bool hung_up_ = false;
   OutQueue queue_{OutQueue::kLongTailBytes};
   std::uint64_t written_ = 0;
 };

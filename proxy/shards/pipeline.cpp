@@ -153,8 +153,25 @@ void Pipeline::answer(std::string_view reply) {
 }
 
 void Pipeline::finish(std::string_view reply) {
+  if (shards_.worker().drain().takes_reply(client_, reply)) return;
   azimuth::answer(shards_.worker(), client_, reply);
   shards_.worker().parking().finish_command(client_);
+}
+
+WaitFound Pipeline::end_wait(EndWait how) {
+  if (empty() || !calls_.front()->blocks) return WaitFound::kBlocked;
+  if (calls_.front()->state == Call::State::kBounced) return WaitFound::kNowhere;
+  for (ShardConnection* each : connections_.own()) {
+    if (!each->ready() || each->outstanding() == 0 || !between_replies()) continue;
+    ShardConnection* const asker =
+        shards_.connections().shared(account(), each->server(), Via::kShared);
+    if (asker != nullptr && asker->is_late(shards_.worker().now_ms())) break;
+    each->single_use = true;
+    if (how == EndWait::kUnblock && asker != nullptr) asker->say(each->unblock_request());
+    if (how == EndWait::kHangUp) each->hang_up();
+    return WaitFound::kBlocked;
+  }
+  return WaitFound::kSlow;
 }
 
 // --- replies in --------------------------------------------------------------------------------

@@ -15,6 +15,7 @@
 #include <vector>
 
 #include "proxy/data/clients.h"
+#include "proxy/data/drain.h"
 #include "proxy/shards/call.h"
 #include "proxy/shards/connection_pool.h"
 #include "proxy/shards/read_router.h"
@@ -119,6 +120,8 @@ class Pipeline {
   void answer(std::string_view reply);
   // Ends a command that has set the client's wait to kAnswer or kBlocked.
   void finish(std::string_view reply);
+  // The node stops, and the client is in Wait::kBlocked.
+  WaitFound end_wait(EndWait how);
 
   // --- called by connections
   void on_piece(Call& call, std::string_view bytes);

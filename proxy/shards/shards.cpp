@@ -217,6 +217,12 @@ void Shards::describe(const Client& client, ClientDescription& line) const {
   line.tot_mem += bytes_held(client);
 }
 
+WaitFound Shards::end_wait(Client& blocked, EndWait how) {
+  ClientContext& context = context_of(blocked);
+  if (context.waiter && context.waiter->unblock(true)) return WaitFound::kSlow;
+  return context.pipeline.end_wait(how);
+}
+
 // A line names a server and its id for a blocked connection. An empty line: the client is
 // unblocked.
 std::string Shards::begin_unblock(Client& blocked, bool with_error) {

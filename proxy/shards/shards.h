@@ -71,6 +71,7 @@ class Shards final : public ShardPath {
   void close() override;
   bool holds_state(const Client& client) const override;
   void describe(const Client& client, ClientDescription& line) const override;
+  WaitFound end_wait(Client& blocked, EndWait how) override;
   std::string begin_unblock(Client& blocked, bool with_error) override;
   void finish_unblock(Client& asker, std::span<const std::string_view> command,
                       std::string_view lines) override;

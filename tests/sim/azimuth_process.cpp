@@ -57,9 +57,8 @@ AzimuthProcess::~AzimuthProcess() {
   if (wiring_) wiring_->group().close();
   for (const std::unique_ptr<Worker>& worker : shared_.workers) {
     worker->post([](Worker& each) {
-      each.drain();
-      each.clients().for_each(
-          [&each](azimuth::Client& client) { each.clients().cut(client, CutReason::kDrain); });
+      each.stop();
+      each.drain().cut_short();
     });
     for (int turn = 0; turn < 4; ++turn) Loop::of(worker->loop()).turn();
   }
