@@ -347,18 +347,16 @@ void Clients::on_closed(void* owner, int, int) {
   client = Client();
   client.self = self;
   worker.clients().free_.push_back(self.index);
-  worker.end_if_drained();
 }
 
 void Clients::drain() {
-  drain_deadline_ms_ = worker_.now_ms() + worker_.settings().limits.drain_timeout_ms;
   for_each([this](Client& each) {
     if (each.resuming) go_on(each);
     if (!each.pinned() && !each.stream && each.wait == Wait::kNone) on_readable(each);
     // A request that streams may come to its end, as long as its client keeps sending.
     if (each.stream) each.stream->heard_ms = worker_.now_ms();
     if (each.closing || each.stream) return;
-    if (each.wait == Wait::kBlocked || !each.is_owed()) return cut(each, CutReason::kDrain);
+    if (!each.is_owed()) return worker_.drain().dismiss(each);
     each.eof = true;
     set_reading(each, false);
     close_if_done(each);
@@ -396,7 +394,7 @@ void Clients::cut_if_late(Client& client, uint64_t now_ms) {
   }
   const bool stalls = client.stream && client.wait == Wait::kNone &&
                       now_ms - client.stream->heard_ms >= kDrainStallMsMax;
-  if (now_ms < drain_deadline_ms_ && !stalls) return;
+  if (!worker_.drain().overdue() && !stalls) return;
   if (client.stream && client.owed.count() == 1 &&
       worker_.backend().losses().hears_errors(client)) {
     reply(client, kCutShortReply);

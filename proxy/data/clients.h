@@ -224,7 +224,6 @@ class Clients final : private MemoryBudget::Holders {
   BlockRef span_block_;              // holds every Client::span
   OutputBufferLimit output_limit_;
   HandshakeThread handshakes_;
-  uint64_t drain_deadline_ms_ = 0;
 };
 
 }  // namespace azimuth

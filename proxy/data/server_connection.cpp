@@ -181,9 +181,14 @@ std::pair<std::string, std::string> ServerConnection::login_renewal() {
           own_request({"HELLO", protocol_ == 3 ? "3" : "2"})};
 }
 
+// Without ERROR, it crashes many releases of Redis if CLIENT PAUSE holds the command.
 std::string ServerConnection::unblock_request() const {
   const std::string id = std::to_string(connector_.client_id());
-  return own_request({"CLIENT", "UNBLOCK", id});
+  return own_request({"CLIENT", "UNBLOCK", id, "ERROR"});
+}
+
+void ServerConnection::hang_up() {
+  io_.stream() != nullptr ? io_.stream()->note(kHangUpNote) : io_.wire()->hang_up();
 }
 
 std::optional<Handshake::Terms> ServerConnection::handshake_terms() {

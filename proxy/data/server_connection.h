@@ -124,6 +124,8 @@ class ServerConnection {
   const Connector& connector() const { return connector_; }
   // CLIENT UNBLOCK for this connection, which must be ready.
   std::string unblock_request() const;
+  // Closes the sending side of a ready connection. Redis then ends it, behind what it has sent.
+  void hang_up();
   // Writes what is queued and may be sent.
   virtual void flush() = 0;
 

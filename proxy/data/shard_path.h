@@ -13,6 +13,7 @@
 #include <string_view>
 
 #include "proxy/data/client.h"
+#include "proxy/data/drain.h"
 #include "router/topology.h"
 
 namespace azimuth {
@@ -40,6 +41,8 @@ class ShardPath {
   virtual std::string begin_unblock(Client& blocked, bool with_error) = 0;
   virtual void finish_unblock(Client& asker, std::span<const std::string_view> command,
                               std::string_view lines) = 0;
+  // The node stops, and the client is in Wait::kBlocked.
+  virtual WaitFound end_wait(Client& blocked, EndWait how) = 0;
   // AZIMUTH ROUTE, for one key of the slot.
   struct ReadRoute {
     std::string replica;           // that would answer; empty for the primary

@@ -54,14 +54,15 @@ void Worker::end_turn() {
   } while (parking_.any_woken() || pool.any_dirty());
   if (backend_.holding()) backend_.check_quiet();
   if (backend_.succession().announces()) backend_.succession().check_ready();
+  const bool drained = draining() && drain_.check_done();
   if (Links* const links = peers_.links()) links->flush();
   if (process_.on_reading && reading_ != (backend_.replica().awake() || peers_.has_readers())) {
     reading_ = !reading_;
     process_.on_reading(reading_);
   }
   pool.free_closed();
-  if (draining_) [[unlikely]]
-    end_if_drained();
+  if (drained) [[unlikely]]
+    end();
   turn_timed_ = false;  // flushing may have read the clock, and the loop sleeps now
 }
 
@@ -75,6 +76,7 @@ void Worker::on_tick() {
     listener->front->on_tick();
   }
   clients_.on_tick(now_ms());
+  drain_.on_tick();
   sampler().on_tick();
   monitors().on_tick();
 }
@@ -101,22 +103,17 @@ void Worker::record_slow(const Client& client, const Entry& entry, uint32_t took
                   client.session.name());
 }
 
-void Worker::drain() {
-  if (draining_) return;
+void Worker::stop() {
+  if (drain_.begun()) return;
   for (const auto& listener : listeners_) {
     listener->acceptor.accept_waiting();  // clients that have connected already are admitted
     listener->acceptor.close();
   }
-  draining_ = true;
-  clients_.drain();
-  if (backend_.dials_source()) peers_.relays()->hold(true);
-  end_if_drained();
+  drain_.begin();
 }
 
-void Worker::end_if_drained() {
-  // Other nodes' requests to a source are answered first; those nodes then go through another.
-  if (backend_.dials_source() && peers_.relays()->open_commands() != 0) return;
-  if (!draining_ || !clients_.empty() || std::exchange(ended_, true)) return;
+void Worker::end() {
+  if (std::exchange(ended_, true)) return;
   mailbox_.close();
   on_mail();  // another thread may be waiting for a task that it has posted
   backend_.close();

@@ -25,6 +25,7 @@
 #include "proxy/data/audit.h"
 #include "proxy/data/backend.h"
 #include "proxy/data/clients.h"
+#include "proxy/data/drain.h"
 #include "proxy/data/front.h"
 #include "proxy/data/monitors.h"
 #include "proxy/data/peers.h"
@@ -52,12 +53,12 @@ class Worker {
   void add_listener(int fd, size_t index, std::unique_ptr<Front> front);
   // Before run(), in front of a Redis Cluster.
   void set_shards(std::unique_ptr<ShardPath> shards) { shards_ = std::move(shards); }
-  // Runs the loop until drain() has finished. Without a `ring` it uses epoll alone.
+  // Runs the loop until stop() has finished. Without a `ring` it uses epoll alone.
   void run(IoRing* ring = nullptr);
   // Accepts no more clients, and ends the loop when the last one has gone.
-  void drain();
-  bool draining() const { return draining_; }
-  void end_if_drained();
+  void stop();
+  // No more requests are read.
+  bool draining() const { return drain_.closing(); }
 
   // --- from other threads
   // Runs `task` on this worker's thread. False: the worker has ended, and the task will not run.
@@ -78,6 +79,7 @@ class Worker {
   Parking& parking() { return parking_; }
   Backend& backend() { return backend_; }
   Peers& peers() { return peers_; }
+  Drain& drain() { return drain_; }
   Sampler& sampler() { return observers_.sampler; }
   Audit& audit() { return observers_.audit; }
   Monitors& monitors() { return observers_.monitors; }
@@ -125,6 +127,7 @@ class Worker {
   void end_turn();
   void on_tick();
   void on_mail();
+  void end();
 
   Process& process_;
   const unsigned index_;
@@ -143,7 +146,6 @@ class Worker {
   uint32_t turn_us_ = 0;
   bool turn_timed_ = false;
   bool reading_ = false;  // as last told to Process::on_reading
-  bool draining_ = false;
   bool ended_ = false;
 
   std::vector<std::unique_ptr<Listener>> listeners_;
@@ -152,6 +154,7 @@ class Worker {
   Parking parking_{*this};
   Backend backend_;
   Peers peers_{*this};
+  Drain drain_{*this};
   std::unique_ptr<ShardPath> shards_;
 };
 

@@ -109,7 +109,7 @@ class LineProxy {
     thread_ = std::thread([&worker] { worker.run(); });
   }
   ~LineProxy() {
-    process_.workers.front()->post([](Worker& worker) { worker.drain(); });
+    process_.workers.front()->post([](Worker& worker) { worker.stop(); });
     thread_.join();
   }
   SocketAddress address() const { return *numeric_address(endpoint_); }

@@ -1,0 +1,74 @@
+// The steps by which a worker stops, so that every reply that Redis has given reaches its client.
+//
+//   kServing -> kEndingWaits -> kAwaitingOthers -> kClosing
+//
+// kEndingWaits: blocking commands are ended at Redis, and no new one begins. All other commands are
+// served, since a job queue may record a popped job on another connection, at another worker.
+// kClosing: requests that have arrived are answered, and the clients are disconnected.
+//
+// Only Redis knows whether it has popped an element. So a blocked client stays until Redis has
+// answered it, which CLIENT UNBLOCK brings about. Its user may lack the right to that. Then the
+// command gets time to end by itself, and at last its connection's sending side is closed. That
+// comes last because Redis drops a reply that it makes in the turn in which it reads the end.
+//
+// Owned by one worker.
+#pragma once
+
+#include <cstdint>
+#include <string_view>
+#include <unordered_map>
+
+#include "proxy/data/client.h"
+
+namespace azimuth {
+
+// What to do about a blocking command, and what was found.
+enum class EndWait : uint8_t { kLook, kUnblock, kHangUp };
+enum class WaitFound : uint8_t {
+  kNowhere,  // no Redis has the command whose reply could be passed on
+  kBlocked,
+  kSlow,  // Redis lags, or the reply is on its way; nothing was done
+};
+
+class Drain {
+ public:
+  explicit Drain(Worker& worker) : worker_(worker) {}
+
+  // Call once, when the listeners are closed.
+  void begin();
+  // After begin(): disconnects all clients at once, and waits for no other node.
+  void cut_short();
+  // Called every 100 ms.
+  void on_tick();
+
+  bool begun() const { return step_ != Step::kServing; }
+  bool closing() const { return step_ == Step::kClosing; }
+  // limits.drain_timeout_ms is over.
+  bool overdue() const;
+  // Whether the worker may end. Call at the end of each turn while it is closing().
+  bool check_done();
+
+  // Takes the reply to a blocking command. True: it only says that the command was ended for the
+  // stop, and the client is disconnected in its place, as by a Redis that stops.
+  bool takes_reply(Client& client, std::string_view reply);
+  // Gives up the client's outstanding requests, and disconnects it behind the replies that it has.
+  void dismiss(Client& client);
+  // Closing a socket with unread requests resets it, and the kernel drops the replies in it.
+  bool would_drop_replies(const Client& client) const;
+
+ private:
+  enum class Step : uint8_t { kServing, kEndingWaits, kAwaitingOthers, kClosing };
+
+  void end_wait(Client& client);
+  void close();
+
+  Worker& worker_;
+  Step step_ = Step::kServing;
+  uint64_t since_ms_ = 0;
+  uint64_t timeout_ms_ = 0;
+  uint64_t relays_deadline_ms_ = 0;
+  uint64_t links_busy_until_ms_ = 0;
+  std::unordered_map<uint64_t, uint32_t> blocked_ticks_;  // by client id; without the slow ones
+};
+
+}  // namespace azimuth
