@@ -1,0 +1,184 @@
+#!/usr/bin/python3
+"""A node that stops hands over every reply that Redis has given, and lets its Sentinel and DNS clients move first."""
+# load: 25 s, 30 % of a core
+# checks: dev --only popped_job
+import contextlib
+import functools
+import socket
+from collections.abc import Iterator
+from typing import Any
+
+import harness
+from cluster import Cluster
+from followed import Follower, ask, group, info
+from harness import RedisServer, Stage, free_port, held, in_time, only_azimuth, wait_until
+from modes import add_test
+from redis_cluster import RedisCluster
+from resp import Client, Closed, encode
+from sharded import Sharded
+
+PATIENT = "limits.drain_timeout_ms=600000"
+WITHOUT_UNBLOCK = ("--user", "app", "on", ">app", "~*", "+@all", "-@admin")
+# Redis pops the jobs for the blocked clients right after this script, and hears of nothing before that.
+PUSH_SLOWLY = """
+local function now() local t = redis.call('TIME') return t[1] + t[2] / 1e6 end
+local start = now()
+redis.log(redis.LOG_WARNING, 'pushing')
+while now() - start < 0.3 do end
+return redis.call('RPUSH', KEYS[1], unpack(ARGV))"""
+
+
+@contextlib.contextmanager
+def node_in(mode: str, stage: Stage) -> Iterator[tuple[Any, Any, RedisServer]]:
+    """The process that is to stop, a function that connects to it, and the Redis that has the key q."""
+    if mode == "single":
+        redis = stage.redis(*WITHOUT_UNBLOCK)
+        front = stage.azimuth(redis, workers=2)
+        yield front.process, front.connect, redis
+    elif mode == "following":
+        servers = group(stage, 2, *WITHOUT_UNBLOCK)
+        follower = Follower(stage, servers)
+        follower.wait_primary(servers[0])
+        yield follower.process, follower.client, servers[0]
+    elif mode == "shards":
+        shards = RedisCluster.of(stage, *WITHOUT_UNBLOCK)
+        front = Sharded(stage, shards).front
+        yield front.process, front.connect, shards.shard_of("q").primary
+    else:
+        with Cluster(stage, 1, sidecars=1, workers=2, redis=WITHOUT_UNBLOCK) as cluster:
+            primary, sidecar = cluster.wait_whole(), cluster.nodes[1]
+            yield (sidecar if mode == "sidecar" else primary).process, sidecar.client, primary.redis
+
+
+def wait_blocked(redis: RedisServer, count: int) -> None:
+    wait_until(lambda: int(info(redis, "clients")["blocked_clients"]) == count, what=f"{count} are blocked")
+
+
+def every_popped_job_is_handed_over(mode: str, stage: Stage) -> None:
+    """Half of the workers may not send CLIENT UNBLOCK, and half get no job."""
+    with node_in(mode, stage) as (process, connect, redis), redis.connect() as producer:
+        workers = [connect() for _ in range(8)]
+        for index, worker in enumerate(workers):
+            assert index % 2 == 0 or worker.cmd("AUTH", "app", "app") == "OK"
+            worker.send("BLPOP", "q", 0)
+            wait_blocked(redis, index + 1)
+        producer.send("EVAL", PUSH_SLOWLY, 1, "q", *range(4))
+        wait_until(lambda: b"pushing" in redis.log(), what="the script runs")
+        process.terminate()
+        for job, worker in enumerate(workers[:4]):
+            assert worker.read() == [b"q", b"%d" % job]
+            worker.close()
+        assert [worker.read_to_end() for worker in workers[4:]] == [b""] * 4
+        assert process.wait(60) == 0
+
+
+for each in ("single", "following", "shards", "sidecar", "only_member"):
+    add_test(f"every_popped_job_is_handed_over_{each}", functools.partial(every_popped_job_is_handed_over, each))
+
+
+@only_azimuth
+def no_kind_of_wait_holds_up_the_stop(stage: Stage) -> None:
+    single = stage.azimuth(stage.redis(*WITHOUT_UNBLOCK), settings=[PATIENT])
+    sharded = Sharded(stage, RedisCluster.of(stage, *WITHOUT_UNBLOCK), settings=[PATIENT]).front
+    clients = []
+    for front in (single, sharded):
+        for user in ("default", "app"):
+            for command in ("BLPOP a 0", "BLPOP a b 0", "XREAD BLOCK 0 STREAMS s $", "WAIT 9 0"):
+                clients.append(front.connect(timeout=60))
+                assert clients[-1].pipeline(["AUTH", user, "app"], ["SET", "k", "v"]) == ["OK", "OK"]
+                clients[-1].send(*command.split())
+        with front.connect() as admin:
+            wait_until(lambda: admin.cmd("CLIENT", "LIST").count(b"flags=b") == 8, what="all are blocked")
+        front.process.terminate()
+    assert [client.read_to_end() for client in clients] == [b""] * 16
+    assert single.process.wait(60) == sharded.process.wait(60) == 0
+
+
+@only_azimuth
+def a_popped_job_can_be_recorded_on_another_connection(stage: Stage) -> None:
+    """Celery does that, and loses the job if it cannot."""
+    front = stage.azimuth(stage.redis(), workers=2)
+    with front.connect() as worker, front.connect() as idle, front.connect() as recorder:
+        idle.send("BLPOP", "empty", 0)
+        assert recorder.cmd("RPUSH", "q", 1, 2) == 2 and worker.cmd("BLPOP", "q", 0) == [b"q", b"1"]
+        front.process.terminate()
+        assert idle.read_to_end() == b""
+        try:
+            assert recorder.cmd("SADD", "taken", 1) == 1
+            worker.send("BLPOP", "q", 0)
+            assert worker.read_to_end() == b""
+        except (OSError, Closed):
+            in_time(False, "the job was recorded within a second")
+    assert front.process.wait(60) == 0
+
+
+@only_azimuth
+@harness.needs(redis=(6, 2))
+def a_paused_pop_ends_without_harm_to_redis(stage: Stage) -> None:
+    redis = stage.redis()
+    front = stage.azimuth(redis)
+    with front.connect() as worker:
+        assert worker.cmd("RPUSH", "q", "job") == 1 and ask(redis, "CLIENT", "PAUSE", 600000, "WRITE") == "OK"
+        worker.send("BLPOP", "q", 0)
+        wait_blocked(redis, 1)
+        front.stop()
+        assert worker.read_to_end() == b"" and ask(redis, "LLEN", "q") == 1
+
+
+@only_azimuth
+@harness.only_plain
+def requests_that_come_too_late_cost_no_reply(stage: Stage) -> None:
+    """A socket that is closed with unread requests is reset, and loses what it has not sent."""
+    redis, value = stage.redis(), b"x" * 500_000
+    front = stage.azimuth(redis, settings=[PATIENT])
+    with front.connect() as client, front.connect() as idle:
+        client.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)
+        assert client.cmd("RPUSH", "q", value) == 1 and idle.cmd("PING") == "PONG"
+        redis.freeze()
+        client.send("LPOP", "q")
+        front.process.terminate()
+        assert idle.read_to_end() == b""
+        client.send_raw(encode(["PING"]))
+        redis.thaw()
+        with contextlib.suppress(harness.Late):
+            wait_until(lambda: front.process.poll() is not None, 0.3)  # gives it the chance to close too early
+        held(client.read() == value, "the reply is whole")
+    assert front.process.wait(60) == 0
+
+
+@only_azimuth
+def a_sentinel_names_another_node_before_it_disconnects_its_clients(stage: Stage) -> None:
+    """A replica stops, and then the primary."""
+    with Cluster(stage, start=False) as cluster:
+        ports = {node: free_port() for node in cluster.nodes}
+        for node, port in ports.items():
+            node.more_text = (f'[[listen]]\naddress = "127.0.0.1:{port}"\nprotocol = "sentinel"\n'
+                              '[sentinel]\nname = "m"\nnames_itself = true')
+            node.start()
+
+        def named_by(node: Any) -> int:
+            with Client(("127.0.0.1", ports[node])) as sentinel:
+                reply = sentinel.cmd("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "m")
+                return int(reply[1]) if isinstance(reply, list) else 0
+
+        for leads in (False, True):
+            primary = cluster.wait_whole()
+            wait_until(lambda: all(named_by(each) == each.listen_port for each in ports), what="all serve")
+            node = next(each for each in ports if (each is primary) == leads)
+            with node.client() as client, Client(("127.0.0.1", ports[node])) as subscriber:
+                assert subscriber.cmd("SUBSCRIBE", "+switch-master")[2] == 1 and client.cmd("SET", "n", 0) == "OK"
+                node.process.terminate()
+                try:
+                    _, _, old, _, new = subscriber.read()[2].split()
+                    in_time(int(old) == node.listen_port != int(new), f"the only switch is from {old!r} to {new!r}")
+                    assert named_by(node) != node.listen_port
+                    cluster.wait_primary(but=node, among=[each for each in ports if each is not node])
+                    assert client.cmd("INCR", "n") == 1
+                except (OSError, Closed):
+                    in_time(False, "the client was served after it was told to move")
+            assert node.process.wait(60) == 0
+            node.start()
+
+
+if __name__ == "__main__":
+    harness.run(__doc__)
