@@ -362,6 +362,36 @@ Result<TrackingState> parse_client_tracking(std::span<const std::string_view> ar
   return next;
 }
 
+Outcome check_client_caching(std::span<const std::string_view> args, const TrackingState& state) {
+  const bool yes = same_word(args[2], "yes");
+  if (!yes && !same_word(args[2], "no")) return refused("syntax error");
+  if (yes ? state.optin : state.optout) return Done{};
+  return refused(std::string("CLIENT CACHING ") + (yes ? "YES" : "NO") +
+                 " is only valid when tracking is enabled in " + (yes ? "OPTIN" : "OPTOUT") +
+                 " mode.");
+}
+
+std::string tracking_info_reply(const TrackingState& state, int protocol, TrackingMarks marks) {
+  std::vector<std::string_view> flags = {state.on ? "on" : "off"};
+  if (state.bcast) flags.emplace_back("bcast");
+  if (state.optin) flags.emplace_back("optin");
+  if (state.optout) flags.emplace_back("optout");
+  if (marks.caching) flags.emplace_back(state.optin ? "caching-yes" : "caching-no");
+  if (state.noloop) flags.emplace_back("noloop");
+  if (marks.broken) flags.emplace_back("broken_redirect");
+  std::string out;
+  append_map(out, protocol, 3);
+  append_bulk(out, "flags");
+  out += (protocol == 3 ? "~" : "*") + std::to_string(flags.size()) + "\r\n";
+  for (const std::string_view flag : flags) append_bulk(out, flag);
+  append_bulk(out, "redirect");
+  append_integer(out, tracking_redirect(state));
+  append_bulk(out, "prefixes");
+  append_array(out, state.prefixes.size());
+  for (const std::string& prefix : state.prefixes) append_bulk(out, prefix);
+  return out;
+}
+
 std::int64_t tracking_redirect(const TrackingState& state) {
   return state.on ? static_cast<std::int64_t>(state.redirect) : -1;
 }

@@ -162,6 +162,16 @@ Result<TrackingState> parse_client_tracking(std::span<const std::string_view> ar
                                             const TrackingState& current,
                                             const ClientExists& client_exists);
 
+// CLIENT CACHING YES|NO.
+Outcome check_client_caching(std::span<const std::string_view> args, const TrackingState& state);
+
+// The whole reply to CLIENT TRACKINGINFO.
+struct TrackingMarks {
+  bool caching = false;  // CLIENT CACHING applies to the next command
+  bool broken = false;   // the target of the REDIRECT has gone
+};
+std::string tracking_info_reply(const TrackingState& state, int protocol, TrackingMarks marks);
+
 // What CLIENT GETREDIR answers, and "redir=" in CLIENT LIST.
 std::int64_t tracking_redirect(const TrackingState& state);
 

@@ -14,6 +14,7 @@
 #include "conf/key_patterns.h"
 #include "proxy/command/handlers.h"
 #include "proxy/front/fronts.h"
+#include "proxy/front/sentinel_client.h"
 #include "session/hello.h"
 #include "session/reply_writer.h"
 #include "session/words.h"
@@ -31,39 +32,15 @@ class SentinelSession {
   bool subscribed() const { return !channels_.empty() || !patterns_.empty(); }
 
   // Runs a command, which has at least its name, and returns the whole reply.
-  std::string run(Args args, const SentinelSettings& login, const SentinelView& view) {
-    const std::string command = lower_case(args[0]);
-    const Args rest = args.subspan(1);
-    logged_in_ = logged_in_ || login.password.empty();
-    if (command == "quit") return std::string(kOkReply);
-    if (command == "hello") return hello(args, login, view.serving);
-    if (command == "auth") {
-      if (rest.empty() || rest.size() > 2) return std::string(kSyntaxErrorReply);
-      const bool right = log_in(login, rest.size() == 2 ? rest[0] : "default", rest.back());
-      return std::string(right ? kOkReply : kWrongPassReply);
-    }
-    if (!logged_in_) return std::string(kNoAuthReply);
-    if (command == "sentinel") return sentinel_reply(view, args, protocol_, opening_);
-    if (command == "ping") return ping(rest);
-    if (command == "client") return client(rest);
-    if (command == "subscribe") return subscribe(command, channels_, rest);
-    if (command == "psubscribe") return subscribe(command, patterns_, rest);
-    if (command == "unsubscribe") return unsubscribe(command, channels_, rest);
-    if (command == "punsubscribe") return unsubscribe(command, patterns_, rest);
-    std::string out;
-    if (command == "info") {
-      append_verbatim(out, protocol_, "txt", sentinel_info(view));
-    } else if (command == "role") {
-      append_array(out, 2);
-      append_bulk(out, "sentinel");
-      append_array(out, view.names.size());
-      for (const std::string& name : view.names) append_bulk(out, name);
-    } else {
-      out = error_line("unknown command '" + std::string(args[0].substr(0, 128)) +
-                       "': this is azimuth's Sentinel port; data is at " +
-                       to_string(view.master.address));
-    }
-    return out;
+  std::string run(Client& client, Args args, const SentinelSettings& login,
+                  const SentinelView& view) {
+    std::string reply = answer(client, args, login, view);
+    if (reply.starts_with("-WRONGPASS"))
+      Worker::of(client.wire).audit().on_failed_login(client, "");
+    // CLIENT REPLY does not silence confirmations.
+    if (!reply_wanted(state_) && !lower_case(args[0]).ends_with("subscribe")) reply.clear();
+    end_request(state_);
+    return reply;
   }
 
   // What this client is sent for a published message; empty if it has not subscribed to it.
@@ -83,6 +60,45 @@ class SentinelSession {
 
  private:
   using Names = std::set<std::string>;
+
+  std::string answer(const Client& client, Args args, const SentinelSettings& login,
+                     const SentinelView& view) {
+    const std::string command = lower_case(args[0]);
+    const Args rest = args.subspan(1);
+    logged_in_ = logged_in_ || login.password.empty();
+    if (command == "quit") return std::string(kOkReply);
+    if (command == "hello") return hello(args, login, view.serving);
+    if (command == "auth") {
+      if (rest.empty() || rest.size() > 2) return std::string(kSyntaxErrorReply);
+      const bool right = log_in(login, rest.size() == 2 ? rest[0] : "default", rest.back());
+      return std::string(right ? kOkReply : kWrongPassReply);
+    }
+    if (!logged_in_) return std::string(kNoAuthReply);
+    if (command == "sentinel") return sentinel_reply(view, args, state_.protocol, opening_);
+    if (command == "ping") return ping(rest);
+    if (command == "client") return sentinel_client_reply(args, state_, describe(client, login));
+    if (command == "command") return sentinel_commands_reply(args, state_.protocol);
+    if (command == "acl" && rest.size() == 1 && same_word(rest[0], "whoami"))
+      return bulk_reply(login.username);
+    if (command == "subscribe") return subscribe(command, channels_, rest);
+    if (command == "psubscribe") return subscribe(command, patterns_, rest);
+    if (command == "unsubscribe") return unsubscribe(command, channels_, rest);
+    if (command == "punsubscribe") return unsubscribe(command, patterns_, rest);
+    std::string out;
+    if (command == "info") {
+      append_bulk(out, sentinel_info(view));
+    } else if (command == "role") {
+      append_array(out, 2);
+      append_bulk(out, "sentinel");
+      append_array(out, view.names.size());
+      for (const std::string& name : view.names) append_bulk(out, name);
+    } else {
+      out = error_line("unknown command '" + std::string(args[0].substr(0, 128)) +
+                       "': this is azimuth's Sentinel port; data is at " +
+                       to_string(view.master.address));
+    }
+    return out;
+  }
 
   // Without a password of its own the listener takes any, since some clients send it that of Redis.
   bool log_in(const SentinelSettings& login, std::string_view user, std::string_view password) {
@@ -105,13 +121,14 @@ class SentinelSession {
     // Lettuce goes on to the next Sentinel only if it cannot connect. To redis-py, this is the one
     // error that means the same.
     if (!serving) return "-LOADING azimuth: this node cannot reach a primary; ask another one\r\n";
-    protocol_ = request.protocol.value_or(protocol_);
+    state_.protocol = static_cast<std::uint8_t>(request.protocol.value_or(state_.protocol));
+    if (const HelloStep* const named = request.set_name()) state_.set_name(named->name);
     std::string out;
-    append_map(out, protocol_, 6);
+    append_map(out, state_.protocol, 6);
     for (const char* word : {"server", "redis", "version"}) append_bulk(out, word);
     append_bulk(out, kSentinelVersion);
     append_bulk(out, "proto");
-    append_integer(out, protocol_);
+    append_integer(out, state_.protocol);
     append_bulk(out, "id");
     append_integer(out, static_cast<std::int64_t>(client_id_));
     for (const char* word : {"mode", "sentinel", "modules"}) append_bulk(out, word);
@@ -120,20 +137,22 @@ class SentinelSession {
   }
 
   std::string ping(Args args) const {
-    const bool as_push = subscribed() && protocol_ == 2;
+    const bool as_push = subscribed() && state_.protocol == 2;
     if (!as_push && args.empty()) return "+PONG\r\n";
     std::string out = as_push ? push("pong", 2) : "";
     append_bulk(out, args.empty() ? "" : args[0]);
     return out;
   }
 
-  // Libraries introduce themselves when they connect, and some give up if that fails.
-  std::string client(Args args) const {
-    const std::string sub = args.empty() ? "" : lower_case(args[0]);
-    if (sub == "setname" || sub == "setinfo") return std::string(kOkReply);
-    if (sub == "id") return ":" + std::to_string(client_id_) + "\r\n";
-    return error_line(
-        "unknown subcommand: azimuth's Sentinel port has CLIENT ID, SETNAME and SETINFO");
+  ClientDescription describe(const Client& client, const SentinelSettings& login) const {
+    ClientDescription self;
+    self.id = client_id_;
+    self.addr = client.wire.peer_text();
+    self.laddr = client.wire.local_text();
+    self.user = login.username;
+    self.sub = static_cast<int>(channels_.size());
+    self.psub = static_cast<int>(patterns_.size());
+    return self;
   }
 
   std::string subscribe(std::string_view command, Names& names, Args wanted) {
@@ -167,20 +186,20 @@ class SentinelSession {
 
   // The start of a push of so many elements, up to its first.
   std::string push(std::string_view kind, int elements) const {
-    std::string out = (protocol_ == 3 ? ">" : "*") + std::to_string(elements) + "\r\n";
+    std::string out = (state_.protocol == 3 ? ">" : "*") + std::to_string(elements) + "\r\n";
     append_bulk(out, kind);
     return out;
   }
 
   std::string confirmation(std::string_view command, const std::string* name) const {
     std::string out = push(command, 3);
-    name != nullptr ? append_bulk(out, *name) : append_null(out, protocol_);
+    name != nullptr ? append_bulk(out, *name) : append_null(out, state_.protocol);
     append_integer(out, static_cast<std::int64_t>(channels_.size() + patterns_.size()));
     return out;
   }
 
   std::uint64_t client_id_;
-  int protocol_ = 2;
+  Session state_;
   bool logged_in_ = false;
   SentinelOpening opening_ = SentinelOpening::kNone;
   Names channels_, patterns_;
@@ -265,9 +284,9 @@ class SentinelFront final : public Front {
       if (status == FrameStatus::kComplete) {
         std::vector<std::string_view> args;
         collect_args(frame, bytes.data(), args);
-        const std::string reply = session_of(client).run(args, worker_.settings().sentinel, view);
-        if (reply.starts_with("-WRONGPASS")) worker_.audit().on_failed_login(client, "");
-        clients.write(client, reply);
+        const std::string reply =
+            session_of(client).run(client, args, worker_.settings().sentinel, view);
+        if (!reply.empty()) clients.write(client, reply);
         if (same_word(args[0], "quit")) clients.close_when_flushed(client);
         if (client.output_size() > kClientOutputHighBytes)
           clients.cut(client, CutReason::kOutputLimit);

@@ -39,7 +39,9 @@ std::optional<Step> Tracker::take(const Command& command) {
   if (is(command.row, CommandId::kClientTracking)) return ask_right(command);
   if (!state_.on) return std::nullopt;
   if (is(command.row, CommandId::kClientCaching)) return set_caching(command);
-  if (is(command.row, CommandId::kClientTrackinginfo)) return answer_command(command, info());
+  if (is(command.row, CommandId::kClientTrackinginfo))
+    return answer_command(command, tracking_info_reply(state_, context_.client.session.protocol,
+                                                       {caching_, broken_}));
   if (!is(command.row, CommandId::kClientGetredir)) return std::nullopt;
   return answer_command(command, ":" + std::to_string(state_.redirect) + "\r\n");
 }
@@ -109,15 +111,8 @@ void Tracker::apply(const TrackingState& wanted, Recipient recipient) {
 }
 
 Step Tracker::set_caching(const Command& command) {
-  const bool yes = same_word(command.args[2], "yes");
-  if (!yes && !same_word(command.args[2], "no")) {
-    return refuse_command(context_, "-ERR syntax error\r\n");
-  }
-  if (!(yes ? state_.optin : state_.optout)) {
-    return refuse_command(context_, std::string("-ERR CLIENT CACHING ") + (yes ? "YES" : "NO") +
-                                        " is only valid when tracking is enabled in " +
-                                        (yes ? "OPTIN" : "OPTOUT") + " mode.\r\n");
-  }
+  const Outcome allowed = check_client_caching(command.args, state_);
+  if (!allowed) return refuse_command(context_, allowed.error().message);
   caching_ = true;
   return answer_command(command, kOkReply);
 }
@@ -131,28 +126,6 @@ bool Tracker::skips(const CommandRow& row) const {
 void Tracker::end_request(const CommandRow* row) {
   if (!context_.in_multi() && (row == nullptr || row->handling != Handling::kClient))
     caching_ = false;
-}
-
-std::string Tracker::info() const {
-  std::vector<std::string_view> flags = {"on"};
-  if (state_.bcast) flags.emplace_back("bcast");
-  if (state_.optin) flags.emplace_back("optin");
-  if (state_.optout) flags.emplace_back("optout");
-  if (caching_) flags.emplace_back(state_.optin ? "caching-yes" : "caching-no");
-  if (state_.noloop) flags.emplace_back("noloop");
-  if (broken_) flags.emplace_back("broken_redirect");
-  const int protocol = context_.client.session.protocol;
-  std::string out;
-  append_map(out, protocol, 3);
-  append_bulk(out, "flags");
-  out += (protocol == 3 ? "~" : "*") + std::to_string(flags.size()) + "\r\n";
-  for (const std::string_view flag : flags) append_bulk(out, flag);
-  append_bulk(out, "redirect");
-  append_integer(out, tracking_redirect(state_));
-  append_bulk(out, "prefixes");
-  append_array(out, state_.prefixes.size());
-  for (const std::string& prefix : state_.prefixes) append_bulk(out, prefix);
-  return out;
 }
 
 // --- connections -------------------------------------------------------------------------------

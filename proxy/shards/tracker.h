@@ -59,7 +59,6 @@ class Tracker final : private ConnectionListener {
   void find_recipient(const std::vector<std::string>& words);
   void apply(const TrackingState& wanted, Recipient recipient);
   Step set_caching(const Command& command);
-  std::string info() const;
   void turn_on(Tracked& tracked);
   void invalidate(std::string_view frame);
   void on_recipient_gone(uint64_t id);

@@ -17,9 +17,10 @@ from typing import Any
 
 import harness
 from cluster import Cluster, ClusterNode
+from followed import Sentinel
 from harness import Stage, free_port, spawn, wait_until
 from node import Node
-from resp import Client, Closed
+from resp import Client, Closed, RespError
 
 NAME = "redis.test"
 QUERY = struct.pack(">6H", 7, 0, 1, 0, 0, 0) + b"\5redis\4test\0" + struct.pack(">2H", 1, 1)
@@ -110,6 +111,46 @@ def i9_a_sentinel_login_opens_nothing_of_redis(stage: Stage) -> None:
             wait_until(lambda: master_by(client) == node.addresses[0], what="the master")
             for command in (["GET", "k"], ["AZIMUTH", "STATUS"], ["CLIENT", "LIST"], ["PUBLISH", "+sdown", "x"]):
                 assert client.cmd(*command).startswith("ERR unknown"), command
+    node.stop()
+
+
+@harness.only_azimuth
+@harness.needs(redis=(7, 0))
+def a_sentinel_listener_accepts_what_libraries_say_to_a_real_sentinel(stage: Stage) -> None:
+    same_reply = """CLIENT GETNAME; CLIENT SETNAME app; CLIENT GETNAME; CLIENT SETNAME; CLIENT; CLIENT TRACKINGINFO;
+        CLIENT GETREDIR; CLIENT TRACKING ON OPTIN; CLIENT TRACKINGINFO; CLIENT GETREDIR; CLIENT CACHING YES;
+        CLIENT CACHING NO; CLIENT TRACKING ON BCAST; CLIENT TRACKING OFF; PING; CLIENT TRACKING ON BCAST PREFIX a NOLOOP;
+        CLIENT TRACKINGINFO; CLIENT NO-EVICT ON; CLIENT NO-EVICT MAYBE; CLIENT MAINT_NOTIFICATIONS ON; ACL WHOAMI;
+        PING hello; ROLE; COMMAND INFO get; SENTINEL GET-MASTER-ADDR-BY-NAME other; SENTINEL MASTER other"""
+    same_type = """HELLO; CLIENT ID; CLIENT INFO; COMMAND; COMMAND COUNT; COMMAND LIST; COMMAND DOCS; COMMAND INFO ping;
+        INFO; INFO server; SENTINEL MYID; SENTINEL MASTERS; SENTINEL MASTER mymaster; SENTINEL REPLICAS mymaster;
+        SENTINEL SLAVES mymaster; SENTINEL SENTINELS mymaster; SENTINEL CKQUORUM mymaster;
+        SENTINEL GET-MASTER-ADDR-BY-NAME mymaster; SELECT 0; ECHO a; READONLY; CONFIG GET timeout; CLUSTER SLOTS"""
+    of_newer_sentinels = "CLIENT SETINFO LIB-NAME a; CLIENT SETINFO LIB-VER 1; CLIENT NO-TOUCH ON; CLIENT CAPA redirect"
+    unpaired = """CLIENT REPLY SKIP; PING a; PING b; CLIENT REPLY OFF; PING c; CLIENT REPLY ON; SUBSCRIBE +switch-master;
+        PSUBSCRIBE *; PING; UNSUBSCRIBE; PUNSUBSCRIBE; PING end"""
+    redis, port, sentinel = stage.redis(), free_port(), stage._keep(Sentinel())
+    sentinel.lines = [f"sentinel monitor mymaster {redis.host} {redis.port} 1"]
+    sentinel.start()
+    node = Node(stage, redis, sentinel_listener(port))
+    node.wait_ready()
+
+    def transcript(client: Client, protocol: int) -> Iterator[tuple[object, bytes]]:
+        assert not isinstance(client.cmd("HELLO", protocol, "SETNAME", "first"), RespError)
+        for commands, length in ((same_reply, None), (same_type, 1)):
+            for command in map(str.split, commands.split(";")):
+                yield command, client.raw(*command)[:length]
+        for command in map(str.split, unpaired.split(";")):
+            client.send(*command)
+        while not (frame := client.read_raw()).endswith(b"end\r\n"):
+            yield "unpaired", frame
+
+    for protocol in (2, 3):
+        with sentinel.connect() as real, Client(("127.0.0.1", port)) as ours:
+            pairs = itertools.zip_longest(transcript(real, protocol), transcript(ours, protocol))
+            differences = [pair for pair in pairs if pair[0] != pair[1]]
+            assert not differences, differences
+            assert ours.pipeline(*map(str.split, of_newer_sentinels.split(";"))) == ["OK"] * 4
     node.stop()
 
 

@@ -1,0 +1,18 @@
+// CLIENT and COMMAND at a Sentinel listener. Libraries greet a Sentinel as they greet any server,
+// and some give up at an error. So all that concerns only the connection itself is accepted.
+//
+// `args` is the whole command, and the result is the whole reply. Pure.
+#pragma once
+
+#include <string>
+
+#include "proxy/command/handlers.h"
+
+namespace azimuth {
+
+// `session` is the connection's state, and `self` what CLIENT INFO shows beside that state.
+std::string sentinel_client_reply(Args args, Session& session, ClientDescription self);
+// `protocol` is the client's, 2 or 3.
+std::string sentinel_commands_reply(Args args, int protocol);
+
+}  // namespace azimuth
