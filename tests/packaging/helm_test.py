@@ -6,6 +6,8 @@ import json
 import os
 import re
 import subprocess
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
@@ -43,6 +45,35 @@ def render(values: object, *options: str, release: str = "jobs") -> dict[str, An
     faults = [fault for each in objects if each["kind"] not in CUSTOM_KINDS for fault in SCHEMA.faults(each)]
     assert not faults, faults
     return {f"{each['kind']}/{each['metadata']['name']}": each for each in objects}
+
+
+def render_upgrade(before: dict[str, Any], values: object) -> dict[str, Any]:
+    """Renders against a mock of the Kubernetes API that has the objects `before`."""
+    usual = render(values).values()
+    kinds = {"PersistentVolumeClaim", "Pod", "Secret", *(each["kind"] for each in usual)}
+    groups = [{"name": name.split("/")[0], "versions": [{"groupVersion": name, "version": "v1"}]}
+              for name in {each["apiVersion"] for each in usual} - {"v1"}]
+    pages = {name.lower().replace("/", "s/"): each | {"status": {"readyReplicas": 3}} for name, each in before.items()}
+    pages["v1"] = {"resources": [{"name": f"{kind.lower()}s", "kind": kind, "namespaced": True} for kind in kinds]}
+    pages["services"] = {"kind": "ServiceList", "apiVersion": "v1", "items": []}
+    pages["api"], pages["apis"] = {"versions": ["v1"]}, {"groups": groups}
+    pages["version"] = {"major": "1", "minor": "31", "gitVersion": "v1.31.0"}
+
+    class Api(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            page = next((each for name, each in pages.items() if self.path.split("?")[0].endswith(f"/{name}")), None)
+            self.send_response_only(200 if page else 404)
+            self.send_header("Content-Type", "application/json")
+            self.end_headers()
+            self.wfile.write(json.dumps(page or {}).encode())
+
+    with ThreadingHTTPServer(("127.0.0.1", 0), Api) as api:
+        threading.Thread(target=api.serve_forever, args=(0.01,), daemon=True).start()
+        try:
+            return render(values, "--dry-run=server", "--disable-openapi-validation", "--take-ownership",
+                          f"--kube-apiserver=http://127.0.0.1:{api.server_port}")
+        finally:
+            api.shutdown()
 
 
 def containers(objects: dict[str, Any]) -> tuple[Any, Any]:
@@ -168,6 +199,22 @@ def every_option_at_once_is_valid(stage: Any) -> None:
     selector = objects["ServiceMonitor/jobs"]["spec"]["selector"]["matchLabels"]
     assert [name for name, each in objects.items()
             if selector.items() <= each["metadata"]["labels"].items()] == ["Service/jobs-nodes"]
+
+
+@test
+def sentinels_name_one_master_unless_the_release_had_it_otherwise(_: Any) -> None:
+    def values(**more: bool) -> dict[str, Any]:
+        return {"sentinel": {"enabled": True, **more}}
+
+    def names_itself(objects: dict[str, Any]) -> bool:
+        return "--set=sentinel.names_itself=true" in containers(objects)[1]["args"]
+
+    older = render(values(namesItself=True))  # without annotations, as from an older chart
+    assert names_itself(older) and not names_itself(render(values())) and not names_itself(render_upgrade({}, values()))
+    kept = render_upgrade(older, values())
+    changed = render_upgrade(kept, values(namesItself=False))
+    assert names_itself(kept) and names_itself(render_upgrade(kept, values()))
+    assert not names_itself(changed) and not names_itself(render_upgrade(changed, values()))
 
 
 @test

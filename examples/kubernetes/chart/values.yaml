@@ -66,6 +66,9 @@ sentinel:
   enabled: false
   port: 26379
   masterSet: ""                         # the master name. Empty: both mymaster and NAME
+  # true: each pod names itself as the master. That keeps clients in their zone, but Redisson takes it for constant failovers.
+  # false: all pods name the same one to a client. null: false, but `helm upgrade` keeps what the release has.
+  namesItself: null
   existingSecret: ""                    # with the Sentinel's password. Empty: anybody may list the pods
   existingSecretPasswordKey: ""         # empty: password
 

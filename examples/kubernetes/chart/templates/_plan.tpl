@@ -116,4 +116,9 @@ claims:
 keyCopier: {{ toJson . }}
 {{- end }}
 {{- end }}
+
+{{- /* Whether each Sentinel names its own pod. Older charts always did that, and left no note of it. */}}
+{{- $namedItself := get $noted "azimuth/names-itself" | default (contains "--set=sentinel.names_itself=" (toJson $pod.containers)) }}
+{{- $namesItself := (.Values.sentinel).namesItself }}
+namesItself: {{ kindIs "bool" $namesItself | ternary $namesItself $namedItself }}
 {{- end }}

@@ -28,8 +28,9 @@
 - admin.password=env:AZIMUTH_ADMIN_PASSWORD
 {{- end }}
 {{- if $sentinel.enabled }}
-{{- /* A pod's address does not reveal its zone, but the Service has chosen a near pod already. */}}
-- sentinel.names_itself=true
+{{- with $plan.namesItself }}
+- sentinel.names_itself={{ . }}
+{{- end }}
 {{- with $sentinel.masterSet }}
 - {{ print "sentinel.name=" (quote .) | toJson }}
 {{- end }}

@@ -20,6 +20,9 @@ metadata:
     {{- if (include "azimuth.globals" . | fromYaml).used }}
     azimuth/globals: "true"
     {{- end }}
+    {{- if (.Values.sentinel).enabled }}
+    azimuth/names-itself: "{{ $plan.namesItself }}"
+    {{- end }}
     {{- if $plan.sized }}
     azimuth/sized: "true"
     {{- end }}
