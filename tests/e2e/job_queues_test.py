@@ -236,6 +236,40 @@ def celery_goes_on_after_a_lost_acknowledgement(stage):
             celery.end()
 
 
+@only_azimuth
+def busy_workers_at_the_members_lose_no_job_in_a_rolling_restart(stage):
+    with Cluster(stage, 3, workers=2) as cluster:
+        primary = cluster.wait_whole()
+        addresses = [("127.0.0.1", node.listen_port) for node in cluster.nodes]
+        # Sidekiq is much faster, so it has more jobs, and begins each share after Celery.
+        queues = [Celery(addresses[0], 400, processes=1, patched=True), Sidekiq(addresses[0], 3000)]
+        try:
+            for queue in queues:
+                for count, address in enumerate(addresses, 1):
+                    queue.environment["REDIS_URL"] = queue.url_at(address)
+                    queue.start_workers(count)
+                queue.add()
+            for queue in queues:
+                queue.wait_for_workers()
+            for done, node in enumerate(sorted(cluster.nodes, key=lambda node: node is primary)):
+                for queue in queues:
+                    queue.allow((done + 1) * queue.jobs // 4)
+                    queue.wait_for_job(done * queue.jobs // 4 + 15)
+                node.process.terminate()
+                assert node.process.wait(60) == 0
+                node.start()
+                cluster.wait_whole()
+            # A failover may cost a job, and so may a Celery worker that loses its control channel.
+            harness.in_time(primary.events("stepped_down"), "the primary handed over")
+            promptly(not any(node.events("subscriber_not_moved") for node in cluster.nodes), "subscribers moved")
+            for queue in queues:
+                queue.allow(queue.jobs)
+                queue.finish(losses=0)
+        finally:
+            for queue in queues:
+                queue.end()
+
+
 def more_options(parser):
     node_modules.add_options(parser)
     parser.add_argument("--jobs", type=int, default=300, help="of each queue")
