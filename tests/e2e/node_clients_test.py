@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""ioredis and node-redis (tests/clients) against redis-server and against azimuth: the same scripts
+"""ioredis, node-redis and GLIDE (tests/clients) against redis-server and against azimuth: the same scripts
 must print the same transcript. The modules are installed beside the binary, never into the source.
 Exits 77 when npm can reach no registry and no modules are there from an earlier time."""
 # load: 85 s, 50 % of a core
@@ -50,6 +50,13 @@ def ioredis(stage):
 @harness.test
 def node_redis(stage):
     compare(stage, "node_redis.mjs")
+
+
+@harness.test
+@harness.only_plain
+@harness.needs(redis=(6, 2))
+def valkey_glide(stage):
+    compare(stage, "glide.mjs")
 
 
 @harness.only_azimuth
