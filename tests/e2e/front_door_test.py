@@ -119,7 +119,7 @@ def i9_a_sentinel_login_opens_nothing_of_redis(stage: Stage) -> None:
 def a_sentinel_listener_accepts_what_libraries_say_to_a_real_sentinel(stage: Stage) -> None:
     same_reply = """CLIENT GETNAME; CLIENT SETNAME app; CLIENT GETNAME; CLIENT SETNAME; CLIENT; CLIENT TRACKINGINFO;
         CLIENT GETREDIR; CLIENT TRACKING ON OPTIN; CLIENT TRACKINGINFO; CLIENT GETREDIR; CLIENT CACHING YES;
-        CLIENT CACHING NO; CLIENT TRACKING ON BCAST; CLIENT TRACKING OFF; PING; CLIENT TRACKING ON BCAST PREFIX a NOLOOP;
+        CLIENT CACHING NO; CLIENT TRACKING ON BCAST; CLIENT TRACKING OFF; CLIENT TRACKING ON BCAST PREFIX a NOLOOP;
         CLIENT TRACKINGINFO; CLIENT NO-EVICT ON; CLIENT NO-EVICT MAYBE; CLIENT MAINT_NOTIFICATIONS ON; ACL WHOAMI;
         PING hello; ROLE; COMMAND INFO get; SENTINEL GET-MASTER-ADDR-BY-NAME other; SENTINEL MASTER other"""
     same_type = """HELLO; CLIENT ID; CLIENT INFO; COMMAND; COMMAND COUNT; COMMAND LIST; COMMAND DOCS; COMMAND INFO ping;
@@ -127,8 +127,8 @@ def a_sentinel_listener_accepts_what_libraries_say_to_a_real_sentinel(stage: Sta
         SENTINEL SLAVES mymaster; SENTINEL SENTINELS mymaster; SENTINEL CKQUORUM mymaster;
         SENTINEL GET-MASTER-ADDR-BY-NAME mymaster; SELECT 0; ECHO a; READONLY; CONFIG GET timeout; CLUSTER SLOTS"""
     of_newer_sentinels = "CLIENT SETINFO LIB-NAME a; CLIENT SETINFO LIB-VER 1; CLIENT NO-TOUCH ON; CLIENT CAPA redirect"
-    unpaired = """CLIENT REPLY SKIP; PING a; PING b; CLIENT REPLY OFF; PING c; CLIENT REPLY ON; SUBSCRIBE +switch-master;
-        PSUBSCRIBE *; PING; UNSUBSCRIBE; PUNSUBSCRIBE; PING end"""
+    unpaired = """CLIENT REPLY SKIP; PING a; PING b; CLIENT REPLY OFF; PING c; CLIENT REPLY ON;
+        SUBSCRIBE +switch-master; PSUBSCRIBE *; PING; UNSUBSCRIBE; PUNSUBSCRIBE; PING end"""
     redis, port, sentinel = stage.redis(), free_port(), stage._keep(Sentinel())
     sentinel.lines = [f"sentinel monitor mymaster {redis.host} {redis.port} 1"]
     sentinel.start()

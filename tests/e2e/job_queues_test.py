@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """What job queues and their dashboards rely on (BullMQ, Celery, RQ, Sidekiq)."""
-# load: 50 s, 75 % of a core
+# load: 65 s, 85 % of a core
 # full: release --jobs 10000 --kills 5
 import contextlib
 import hashlib

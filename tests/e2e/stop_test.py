@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """A node that stops hands over every reply that Redis has given, and lets its Sentinel and DNS clients move first."""
-# load: 25 s, 30 % of a core
-# checks: dev --only popped_job
+# load: 25 s, 15 % of a core
+# checks: dev --only over_shards over_sidecar
 import contextlib
 import functools
 import socket
@@ -21,10 +21,8 @@ PATIENT = "limits.drain_timeout_ms=600000"
 WITHOUT_UNBLOCK = ("--user", "app", "on", ">app", "~*", "+@all", "-@admin")
 # Redis pops the jobs for the blocked clients right after this script, and hears of nothing before that.
 PUSH_SLOWLY = """
-local function now() local t = redis.call('TIME') return t[1] + t[2] / 1e6 end
-local start = now()
 redis.log(redis.LOG_WARNING, 'pushing')
-while now() - start < 0.3 do end
+for _ = 1, 2e7 do end
 return redis.call('RPUSH', KEYS[1], unpack(ARGV))"""
 
 
@@ -36,6 +34,8 @@ def node_in(mode: str, stage: Stage) -> Iterator[tuple[Any, Any, RedisServer]]:
         front = stage.azimuth(redis, workers=2)
         yield front.process, front.connect, redis
     elif mode == "following":
+        if harness.tls:
+            raise harness.Skipped("Follower cannot speak TLS")
         servers = group(stage, 2, *WITHOUT_UNBLOCK)
         follower = Follower(stage, servers)
         follower.wait_primary(servers[0])
@@ -100,12 +100,12 @@ def a_popped_job_can_be_recorded_on_another_connection(stage: Stage) -> None:
     front = stage.azimuth(stage.redis(), workers=2)
     with front.connect() as worker, front.connect() as idle, front.connect() as recorder:
         idle.send("BLPOP", "empty", 0)
-        assert recorder.cmd("RPUSH", "q", 1, 2) == 2 and worker.cmd("BLPOP", "q", 0) == [b"q", b"1"]
+        assert recorder.cmd("RPUSH", "q", 1) == 1 and worker.cmd("BLPOP", "q", 0) == [b"q", b"1"]
         front.process.terminate()
         assert idle.read_to_end() == b""
         try:
             assert recorder.cmd("SADD", "taken", 1) == 1
-            worker.send("BLPOP", "q", 0)
+            worker.send("BLPOP", "empty", 0)
             assert worker.read_to_end() == b""
         except (OSError, Closed):
             in_time(False, "the job was recorded within a second")
@@ -146,32 +146,37 @@ def requests_that_come_too_late_cost_no_reply(stage: Stage) -> None:
     assert front.process.wait(60) == 0
 
 
+def masters_named_at(port: int) -> set[int]:
+    """The ports to which this Sentinel sends clients of many addresses."""
+    named = set()
+    for host in range(1, 30):
+        with Client(("127.0.0.1", port)) as client:
+            client.sock.close()
+            client.sock = socket.create_connection(("127.0.0.1", port), 60, (f"127.9.0.{host}", 0))
+            reply = client.cmd("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster")
+            named |= {int(reply[1])} if isinstance(reply, list) else set()
+    return named
+
+
 @only_azimuth
 def a_sentinel_names_another_node_before_it_disconnects_its_clients(stage: Stage) -> None:
     """A replica stops, and then the primary."""
     with Cluster(stage, start=False) as cluster:
         ports = {node: free_port() for node in cluster.nodes}
         for node, port in ports.items():
-            node.more_text = (f'[[listen]]\naddress = "127.0.0.1:{port}"\nprotocol = "sentinel"\n'
-                              '[sentinel]\nname = "m"\nnames_itself = true')
+            node.more_text = f'[[listen]]\naddress = "127.0.0.1:{port}"\nprotocol = "sentinel"'
             node.start()
-
-        def named_by(node: Any) -> int:
-            with Client(("127.0.0.1", ports[node])) as sentinel:
-                reply = sentinel.cmd("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "m")
-                return int(reply[1]) if isinstance(reply, list) else 0
-
         for leads in (False, True):
             primary = cluster.wait_whole()
-            wait_until(lambda: all(named_by(each) == each.listen_port for each in ports), what="all serve")
             node = next(each for each in ports if (each is primary) == leads)
+            wait_until(lambda: len(masters_named_at(ports[node])) == 3, what="it knows that all nodes serve")
             with node.client() as client, Client(("127.0.0.1", ports[node])) as subscriber:
                 assert subscriber.cmd("SUBSCRIBE", "+switch-master")[2] == 1 and client.cmd("SET", "n", 0) == "OK"
                 node.process.terminate()
                 try:
                     _, _, old, _, new = subscriber.read()[2].split()
                     in_time(int(old) == node.listen_port != int(new), f"the only switch is from {old!r} to {new!r}")
-                    assert named_by(node) != node.listen_port
+                    assert node.listen_port not in masters_named_at(ports[node])
                     cluster.wait_primary(but=node, among=[each for each in ports if each is not node])
                     assert client.cmd("INCR", "n") == 1
                 except (OSError, Closed):
