@@ -312,18 +312,18 @@ std::string RedisSession::client(const Words& words) {
   if (verb == "GETNAME") return name_.empty() ? nil() : resp::bulk(name_);
   if (verb == "LIST") return text("");
   if (verb == "TRACKING" || verb == "CACHING") return track(words);
-  if (words.size() != 3) return unknown(words);
-  if (verb == "SETNAME") {
+  if (verb == "SETNAME" && words.size() == 3) {
     if (words[2].find(' ') != std::string::npos)
       return resp::error("ERR Client names cannot contain spaces, newlines or special characters.");
     name_ = words[2];
     return kOkBytes;
   }
-  if (verb != "UNBLOCK") return unknown(words);
+  if (verb != "UNBLOCK" || words.size() != 4 || words[3] != "ERROR") return unknown(words);
   for (RedisSession* each : simulation_.items.sessions) {
     if (each->machine_ != machine_ || std::to_string(each->id_) != words[2] || !each->blocked_)
       continue;
-    each->blocked_->until = 0;
+    each->blocked_.reset();
+    each->pushes_ += resp::error("UNBLOCKED client unblocked via CLIENT UNBLOCK");
     each->wake();
     return resp::integer(1);
   }
