@@ -80,6 +80,7 @@ class OutputBufferLimit {
   bool has_little(const Client& client) const {
     return client.unread <= kSmallReceiveBytes || below_high_mark(client);
   }
+  bool has_spare() const;
   bool below_high_mark(const Client& client) const;
   bool near_its_limit(const Client& client) const;
   bool keeps_more_for(const Client& slow) const;

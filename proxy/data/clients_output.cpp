@@ -213,6 +213,10 @@ uint64_t OutputBufferLimit::spare() const {
                   worker_.process().memory_bytes / 4);
 }
 
+bool OutputBufferLimit::has_spare() const {
+  return worker_.process().unread_bytes.load(std::memory_order_relaxed) < spare();
+}
+
 uint64_t OutputBufferLimit::most_for(const Client& client) const {
   if (defective(Defect::kOutputUnbounded)) return UINT32_MAX;
   const LimitSettings& limits = worker_.settings().limits;
@@ -257,7 +261,7 @@ bool OutputBufferLimit::keeps_more_for(const Client& client) const {
   if (near_its_limit(client)) return false;
   // Clients that read nothing get most of the room. The others progress without it, only slower.
   if (now_ms() - found->second.taken_ms < kStandsStillMs) return bytes_ < share() / 4;
-  if (worker_.process().unread_bytes.load(std::memory_order_relaxed) < spare()) return true;
+  if (has_spare()) return true;
   // A client within its ordinary limit does not pay for what those of other workers have taken.
   return bytes_ < share() / 4 * 3 &&
          client.unread < worker_.settings().limits.client_output_bytes_max;
@@ -273,8 +277,7 @@ bool OutputBufferLimit::clears_way(const Client& client) {
   const auto found = slow_.find(client.self.index);
   if (found == slow_.end()) return false;
   found->second.in_the_way = true;
-  return !near_its_limit(client) &&
-         worker_.process().unread_bytes.load(std::memory_order_relaxed) < spare();
+  return !near_its_limit(client) && has_spare();
 }
 
 bool OutputBufferLimit::admits(Client& client) {
@@ -302,19 +305,23 @@ void OutputBufferLimit::resume_reading(Client& client) const {
 }
 
 // Resumes the waiting clients for which there is room now, and cuts those that are deadlocked.
+// A client whose replies were buffered for the sake of others must read once that room is needed.
 void OutputBufferLimit::on_timer() {
   std::vector<Slow> waiting;
   for (const auto& [index, slow] : slow_) {
     const Client* const client = worker_.client(slow.client);
-    if (client != nullptr && client->wait != Wait::kNone) waiting.push_back(slow);
+    if (client != nullptr && (client->wait != Wait::kNone || slow.in_the_way))
+      waiting.push_back(slow);
   }
   for (const Slow& slow : waiting) {
     Client* const client = worker_.client(slow.client);
     if (client == nullptr) continue;
-    if (keeps_more(*client)) {
+    const bool deaf = now_ms() - slow.taken_ms >= kDeafMsMax;
+    const bool tight = worker_.clients().memory().tight() || !has_spare();
+    if (client->wait != Wait::kNone && keeps_more(*client)) {
       resume_reading(*client);
       worker_.parking().wake(*client, Wait::kOutput);
-    } else if (now_ms() - slow.taken_ms >= kDeafMsMax && has_pending_requests(*client)) {
+    } else if (deaf && ((slow.in_the_way && tight) || has_pending_requests(*client))) {
       worker_.clients().cut(*client, CutReason::kOutputLimit, client->unread);
     }
   }

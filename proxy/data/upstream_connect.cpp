@@ -434,6 +434,7 @@ void Upstream::tend_shared(uint64_t now_ms) {
   const bool watches_user = (role() == Role::kReads || identity_->lone) && identity_->logged_in &&
                             identity_->reads_at_replica();
   if ((bulk || !watches_user) && long_unused()) return close();
+  if (stuck_since_ms_ != 0 && paused()) check_front_reads();  // other clients may have made room
   // The clock is not reset: if the next client at the front is slow too, it is cut at once.
   const bool overdue = stuck_since_ms_ != 0 && now_ms - stuck_since_ms_ > kHeldUpMsMax;
   if (overdue && paused() && !queue_.empty()) {

@@ -205,8 +205,11 @@ void Upstream::check_front_reads() {
   Client* const client = queue_.empty() ? nullptr : worker_.client(queue_.front().client);
   OutputBufferLimit& limit = worker_.clients().output_limit();
   if (paused()) {
-    if (client != nullptr && !limit.keeps_more(*client)) return;
-    stuck_since_ms_ = 0;
+    if (client == nullptr || limit.keeps_more(*client)) {
+      stuck_since_ms_ = 0;
+    } else if (stuck_since_ms_ == 0 || !limit.clears_way(*client)) {
+      return;
+    }
     return pause_reading(false);
   }
   if (client == nullptr || limit.keeps_for_others(*client)) return;

@@ -726,24 +726,43 @@ def who_holds_too_much_for_a_quorum_is_cut_alone(stage):
     wait_until(lambda: b"event=client_cut reason=output-limit" in front.log(), what="the log names the limit")
 
 
-@only_azimuth
-@needs(redis=(6, 2))
-def a_late_reader_in_front_of_a_write_is_served_while_there_is_room(stage):
-    """The write cannot leave their shared connection, so the whole reply is buffered."""
-    redis = stage.redis()
-    limits = ["limits.client_output_bytes_max=4MiB", "limits.pipeline_bytes_max=64MiB"]
-    front = stage.azimuth(redis, settings=limits, workers=1)
-    value = b"v" * (24 << 20)
-    with front.connect() as late, front.connect() as writer, front.connect() as third, redis.connect() as admin:
-        assert admin.cmd("SET", "large", value) == "OK"
-        assert [each.cmd("INCR", "n") for each in (late, writer)] == [1, 2]
+def buffer_in_front_of_a_write(front, redis, reader, value):
+    """Another client's write cannot leave the shared connection, so the reader's whole reply is buffered."""
+    with front.connect() as writer, front.connect() as third, redis.connect() as admin:
+        assert admin.cmd("MSET", "large", value, "n", 0) == "OK"
+        assert [each.cmd("INCR", "n") for each in (reader, writer)] == [1, 2]
         admin.cmd("CLIENT", "PAUSE", 600000, "WRITE")
-        for client, command in ((late, ["GETDEL", "large"]), (writer, ["INCR", "n"])):
+        for client, command in ((reader, ["GETDEL", "large"]), (writer, ["INCR", "n"])):
             client.send(*command)
             third.cmd("GET", "n")  # the worker has passed that command on
         admin.cmd("CLIENT", "UNPAUSE")
         assert writer.read() == 3
+
+
+@only_azimuth
+@needs(redis=(6, 2))
+def a_late_reader_in_front_of_a_write_is_served_while_there_is_room(stage):
+    redis = stage.redis()
+    limits = ["limits.client_output_bytes_max=4MiB", "limits.pipeline_bytes_max=64MiB"]
+    front = stage.azimuth(redis, settings=limits, workers=1)
+    value = b"v" * (24 << 20)
+    with front.connect() as late:
+        buffer_in_front_of_a_write(front, redis, late, value)
         assert late.read() == value
+
+
+@only_azimuth
+@needs(redis=(6, 2))
+def a_client_that_never_reads_gives_its_room_to_a_late_reader(stage):
+    redis = stage.redis()
+    front = stage.azimuth(redis, settings=["limits.buffered_bytes_max=64MiB"], workers=1)
+    with front.connect() as deaf, front.connect() as late, front.connect() as idle:
+        buffer_in_front_of_a_write(front, redis, deaf, b"v" * (44 << 20))
+        assert idle.silent(5)  # kDeafMsMax
+        value = b"v" * (24 << 20)
+        buffer_in_front_of_a_write(front, redis, late, value)
+        assert late.read() == value
+        wait_until(lambda: b"event=client_cut" in front.log(), what="the deaf client is disconnected")
 
 
 @only_azimuth
