@@ -76,7 +76,7 @@ void Feeds::follow_login() {
   const bool other_user = account_ && account_->user != account.user;
   account_ = account.shared_from_this();
   if (!other_user) return;
-  // The former user's rights must not decide (I9).
+  // The new user's rights decide on later subscriptions (I9). As in Redis, the present ones stay.
   for (auto next = feeds_.begin(); next != feeds_.end();) {
     auto& [server, feed] = *next++;
     if (!log_in(feed)) drop(server);
@@ -84,8 +84,9 @@ void Feeds::follow_login() {
   arrange();
 }
 
-// A feed that changes its user keeps its subscriptions. False: it has to be made anew.
+// False: the feed has to be made anew. A server checks the right to MONITOR only when it begins.
 bool Feeds::log_in(Feed& feed) {
+  if (feed.interests.contains({Interest::Kind::kMonitor, {}})) return false;
   if (!feed.connection->pass_to(account_)) return false;
   const Identity& identity = *feed.connection->identity();
   feed.connection->say(own_request({"AUTH", identity.user, identity.secret}).append(kFeedHello));
@@ -281,7 +282,8 @@ void Feeds::on_push(Feed& feed, std::string_view frame) {
     const bool late = feed.asks.empty() || !feed.asks.front().awaited;
     if (late && relies_on(feed.connection->server(), interest)) on_gap();
     found->second = Stage::kHeard;
-    on_subscribed();
+    if (late) return on_subscribed();
+    if (source_ != nullptr) overlap_->add_fresh(interest, context_.worker.now_ms() + kSpreadMs);
   } else if (found->second == Stage::kHeard) {  // its slot has left; asking again tells where to
     on_gap();
     feed.erase(interest);
@@ -353,6 +355,10 @@ void Feeds::on_closed(ShardConnection& connection) {
   }
   drop(&connection.server());
   arrange_later();
+}
+
+void Feeds::on_frame_too_large(size_t bytes) {
+  context_.worker.clients().cut(context_.client, CutReason::kOutputLimit, bytes);
 }
 
 void Feeds::on_server_lost() {
@@ -434,7 +440,10 @@ bool Feeds::passes_published(Server& server, const Interest& interest, std::stri
   if (source_ == nullptr) return !overlap_ || !overlap_->repeats(frame);
   const uint64_t sure_ms =
       std::min(overlap_ms_, feeds_.at(source_).connection->heard_ms() + kSpreadMs);
-  overlap_->on_copy(interest, frame, context_.worker.now_ms() >= sure_ms);
+  const uint64_t now_ms = context_.worker.now_ms();
+  const bool fresh = overlap_->is_fresh(interest);
+  overlap_->on_copy(interest, frame, now_ms >= sure_ms && !fresh);
+  if (fresh) overlap_ms_ = std::max(overlap_ms_, now_ms);  // the source must prove itself again
   if (overlap_->copied_bytes() > kCopiedBytesMax) leave_source();
   return false;
 }
@@ -466,6 +475,7 @@ void Feeds::watch_source() {
     return;
   }
   if (!source_->online) return leave_source();
+  overlap_->expire_fresh(now_ms);
   const auto home = feeds_.find(context_.shards.push_clients().home());
   if (overlap_->unmatched() > kUnmatchedMax) {  // the home server is far behind
     if (home != feeds_.end()) drop(home->first);

@@ -98,6 +98,18 @@ class Overlap {
     copies_.push_back({interest, std::string(frame)});
   }
 
+  // The client has just subscribed. A copy may be of a message that the source heard before that,
+  // and would reach the client out of order if it were kept.
+  void add_fresh(const Interest& interest, uint64_t until_ms) {
+    fresh_until_ms_[hash_of(interest)] = until_ms;
+  }
+  bool is_fresh(const Interest& interest) const {
+    return fresh_until_ms_.contains(hash_of(interest));
+  }
+  void expire_fresh(uint64_t now_ms) {
+    std::erase_if(fresh_until_ms_, [now_ms](const auto& each) { return each.second <= now_ms; });
+  }
+
   // Copies of messages that the source has not passed.
   size_t copied_bytes() const { return bytes_; }
   size_t unmatched() const { return lead_.size(); }
@@ -118,6 +130,9 @@ class Overlap {
   }
 
  private:
+  static size_t hash_of(const Interest& interest) {
+    return std::hash<std::string>{}(interest.name);
+  }
   int64_t count(std::string_view frame, int64_t step) {
     const auto entry = lead_.try_emplace(std::hash<std::string_view>{}(frame), 0).first;
     const int64_t lead = entry->second += step;
@@ -126,6 +141,7 @@ class Overlap {
   }
 
   std::unordered_map<size_t, int64_t> lead_;  // passed minus copied, by the frame's hash; never 0
+  std::unordered_map<size_t, uint64_t> fresh_until_ms_;
   std::deque<Copy> copies_;
   size_t bytes_ = 0;
 };
@@ -196,6 +212,7 @@ class Feeds final : private ConnectionListener {
   void on_push(Feed& feed, std::string_view frame);
   void on_message(Feed& feed, Interest::Kind kind, std::string_view frame);
   void on_error(Feed& feed, std::string_view error);
+  void on_frame_too_large(size_t bytes) override;
   void on_server_lost();
 
   // --- missed messages

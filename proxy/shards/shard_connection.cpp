@@ -248,6 +248,7 @@ const char* ShardConnection::consume_aside(const char* p, const char* end) {
   const size_t size = cursor_.feed(p, static_cast<size_t>(end - p), whole);
   aside_.append(p, size);
   if (aside_.size() > worker_.settings().limits.client_output_bytes_max) {
+    if (listener != nullptr) listener->on_frame_too_large(aside_.size());
     fail("a push is larger than limits.client_output_bytes_max");
   }
   if (!whole || closed()) return p + size;

@@ -35,6 +35,8 @@ class ConnectionListener {
   // A whole frame that answers no call: a push, the reply to say(), or anything on a feed.
   virtual void on_frame(ShardConnection& connection, std::string_view frame) = 0;
   virtual void on_closed(ShardConnection& connection) = 0;
+  // A frame exceeds limits.client_output_bytes_max, so the connection is about to close.
+  virtual void on_frame_too_large(size_t /*bytes*/) {}
   // The connection writes no call yet. The next say() makes it ask again.
   virtual bool holds_calls(const ShardConnection&) const { return false; }
 

@@ -125,6 +125,43 @@ def a_shard_channel_moves_and_its_neighbour_stays(stage):
 
 
 @only_azimuth
+def a_subscriber_that_changes_channels_outlasts_its_former_server(stage):
+    site = Sharded(stage, RedisCluster.of(stage, shards=2, replicas=1), workers=1)
+    idle, busy = site.connect(), site.connect()
+    idle.cmd("SUBSCRIBE", "idle")
+    busy.cmd("SUBSCRIBE", "news")
+    former = site.cluster.fail_over(0)
+
+    def idle_has_moved():
+        expect([busy.cmd(verb, "brief")[2] for verb in ("SUBSCRIBE", "UNSUBSCRIBE")], [2, 1])
+        return listeners(former, "idle") == 0
+    wait_until(idle_has_moved, 60, "the idle subscriber has left the former server")
+    former.kill()
+    for text in (b"1", b"2"):
+        site.connect().cmd("PUBLISH", "news", text)
+        expect(busy.read(), [b"message", b"news", text])
+
+
+@only_azimuth
+def i9_monitor_ends_with_a_login_that_lacks_the_right(stage):
+    site = Sharded(stage)
+    login, monitor = add_user(site, "blind", "-monitor"), site.connect()
+    expect(monitor.cmd("MONITOR"), "OK")
+    monitor.send("AUTH", *login)
+    monitor.read_to_end()
+
+
+@only_azimuth
+def i8_a_message_above_the_limit_is_logged(stage):
+    site = Sharded(stage, settings=["limits.client_output_bytes_max=4MiB"])
+    subscriber = site.connect()
+    subscriber.cmd("SUBSCRIBE", "large")
+    site.connect().cmd("PUBLISH", "large", b"v" * 5 * MIB)
+    expect(subscriber.read_to_end(), b"")
+    wait_until(lambda: b"event=client_cut reason=output-limit" in site.front.log(), what="the log names the limit")
+
+
+@only_azimuth
 def a_lost_connection_is_restored_with_errors_on_except_for_celery(stage):
     site = Sharded(stage)
     client, subscriber, celery = (site.connect(errors=True) for _ in range(3))
