@@ -77,7 +77,8 @@ Step before_login(Worker& worker, Client& client, const Request& request, const 
 // A blocking command takes the client's own connection. Later requests wait for it, as in Redis.
 Step blocking(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
   // As in Redis, a client that has left must not pop an element that nobody would receive.
-  if (client.eof || client.hung_up || worker.drain().begun()) return close_in_turn(worker, client);
+  if (client.eof || client.hung_up || worker.drain().refuses(row))
+    return close_in_turn(worker, client);
   if (const std::optional<Step> told = tell_of_loss(worker, client, request, &row)) return *told;
   if (!own_connection(worker, client)) return Step::kWait;
   Entry entry = entry_for(client, &row, EntryKind::kNotify, Topic::kBlocking);

@@ -235,6 +235,7 @@ struct Client {
   bool translated : 1 = false;   // its front rewrites the replies
   bool wrote : 1 = false;        // it has sent a command that may write
   bool behind_loss : 1 = false;  // a write is uncertain, so those behind it must not run (loss.h)
+  bool popped : 1 = false;       // its last blocking pop gave it an element (drain.h)
   // Membership in the lists of Clients.
   bool dirty : 1 = false;
   bool resuming : 1 = false;

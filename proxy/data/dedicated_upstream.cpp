@@ -131,12 +131,12 @@ WaitFound DedicatedUpstream::end_wait(EndWait how) {
   constexpr uint64_t kLagMsMax = 100;
   if (!ready() || (waits_for_lease() && how == EndWait::kHangUp)) return WaitFound::kNowhere;
   if (amid_frame() || parked()) return WaitFound::kSlow;  // a former primary ends it by itself
-  if (!blocks()) return WaitFound::kBlocked;
+  if (!blocks()) return how == EndWait::kHangUp ? WaitFound::kSlow : WaitFound::kBlocked;
   Upstream& asker = backend_.pool().for_questions(*identity_);
   if (asker.connector().opening() || asker.is_stuck(kLagMsMax)) return WaitFound::kSlow;
   tainted_ = true;
   if (how == EndWait::kHangUp) hang_up();
-  if (how != EndWait::kUnblock) return WaitFound::kBlocked;
+  if (how == EndWait::kLook) return WaitFound::kBlocked;
   // At another server the id would mean somebody else.
   const bool same_server = asker.ready() && !asker.leads_past(io_.server.address);
   same_server ? asker.send(own_entry(Topic::kNone, worker_.now_us()), {}, unblock_request())

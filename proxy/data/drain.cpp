@@ -10,6 +10,11 @@ namespace {
 constexpr uint64_t kDrainTickMs = 100;
 // Sidekiq blocks for two seconds at a time, and Celery for one.
 constexpr uint64_t kHangUpAfterMs = 2500;
+// A primary of release 0.4.0 does not pass a hang-up on to its Redis.
+constexpr uint64_t kHangUpMsMax = 1000;
+// The time for a client to record a popped job, and for a WAIT to end by itself.
+constexpr uint64_t kRecordsJobMs = 2000;
+constexpr uint64_t kConfirmsWritesMs = 1000;
 // CLIENT UNBLOCK takes another connection than the command, and may overtake it.
 constexpr uint32_t kUnblockEveryTicks = 4;
 // A frozen node never closes its streams.
@@ -19,11 +24,11 @@ const CommandRow* last_row_of(const Client& client) {
   return client.last_command < kCommandCount ? &all_commands()[client.last_command] : nullptr;
 }
 
-// A client that asks for its next job has recorded the last one. Others get one to two seconds.
-bool may_hold_fresh_job(const Client& client, uint64_t now_ms) {
-  const CommandRow* const row = last_row_of(client);
-  return row != nullptr && row->handling == Handling::kBlocking && has_flag(*row, kWrite) &&
-         now_ms / 1000 <= uint64_t{client.active_s} + 1;
+// A null row is that of a module's command.
+bool may_take_element(const CommandRow* row) { return row == nullptr || has_flag(*row, kWrite); }
+
+bool confirms_writes(const CommandRow* row) {
+  return row != nullptr && (is(*row, CommandId::kWait) || is(*row, CommandId::kWaitaof));
 }
 
 }  // namespace
@@ -51,7 +56,7 @@ void Drain::on_tick() {
     if (each.wait == Wait::kBlocked) end_wait(each);
     if (each.closing) return;
     worker_.clients().close_if_done(each);  // no event tells that the kernel has sent everything
-    busy = busy || each.wait == Wait::kBlocked || may_hold_fresh_job(each, worker_.now_ms());
+    busy = busy || needs_service(each);
   });
   if (worker_.now_ms() - since_ms_ >= timeout_ms_ / 2) close();
   if (busy || step_ != Step::kEndingWaits) return;
@@ -61,13 +66,33 @@ void Drain::on_tick() {
     process.post_to_workers([](Worker& each) { each.drain().close(); });
 }
 
+// A client that asks for its next job has recorded the last one, and is disconnected.
+bool Drain::needs_service(const Client& client) const {
+  if (client.wait == Wait::kBlocked && may_take_element(last_row_of(client))) return true;
+  return client.popped && worker_.now_ms() < records_until_ms_;
+}
+
+bool Drain::refuses(const CommandRow& row) const { return begun() && !confirms_writes(&row); }
+
+void Drain::on_wait_answered(Client& client, bool error, size_t bytes) {
+  if (begun()) blocked_ticks_.erase(client.id);
+  const CommandRow* const row = last_row_of(client);
+  // Redis itself records what XREADGROUP has given out.
+  if (!may_take_element(row) || client.last_was(CommandId::kXreadgroup)) return;
+  client.popped = !error && bytes > std::string_view("*-1\r\n").size();
+  if (client.popped) records_until_ms_ = worker_.now_ms() + kRecordsJobMs;
+}
+
 void Drain::end_wait(Client& client) {
   uint32_t& ticks = blocked_ticks_[client.id];
-  const bool late = ticks * kDrainTickMs > std::min(kHangUpAfterMs, timeout_ms_ / 4);
+  const uint64_t waited_ms = ticks * kDrainTickMs;
+  const uint64_t hang_up_ms = std::min(kHangUpAfterMs, timeout_ms_ / 4);
   const CommandRow* const row = last_row_of(client);
-  const bool may_pop = row == nullptr || has_flag(*row, kWrite);
-  EndWait how = ticks % kUnblockEveryTicks == 0 ? EndWait::kUnblock : EndWait::kLook;
-  if (late) how = may_pop ? EndWait::kHangUp : EndWait::kLook;
+  if (confirms_writes(row) && waited_ms < kConfirmsWritesMs) return void(++ticks);
+  const bool may_pop = may_take_element(row);
+  EndWait how = EndWait::kLook;
+  if (may_pop && ticks % kUnblockEveryTicks == 0) how = EndWait::kUnblock;
+  if (may_pop && waited_ms > hang_up_ms) how = EndWait::kHangUp;
   WaitFound found = WaitFound::kNowhere;
   if (client.dedicated != nullptr) {
     found = client.dedicated->end_wait(how);
@@ -76,8 +101,9 @@ void Drain::end_wait(Client& client) {
   }
   if (found == WaitFound::kSlow) return;
   ++ticks;
-  const bool nothing_to_lose = found == WaitFound::kNowhere || (late && !may_pop);
-  if (nothing_to_lose && client.owed.count() <= 1) dismiss(client);
+  const bool nothing_to_lose = found == WaitFound::kNowhere || !may_pop;
+  const bool ignored = waited_ms > hang_up_ms + kHangUpMsMax;
+  if ((nothing_to_lose || ignored) && client.owed.count() <= 1) dismiss(client);
 }
 
 bool Drain::takes_reply(Client& client, std::string_view reply) {
@@ -94,8 +120,14 @@ void Drain::dismiss(Client& client) {
   worker_.clients().close_when_flushed(client);
 }
 
-bool Drain::would_drop_replies(const Client& client) const {
-  return begun() && client.wire.has_input() && client.wire.kernel_bytes().out != 0;
+bool Drain::would_drop_replies(const Client& client) {
+  const size_t bytes = begun() ? client.wire.kernel_bytes().out : 0;
+  if (bytes == 0) return false;
+  if (client.wire.has_input()) return true;
+  if (client.hung_up || client.translated) return false;  // neither sends before it has read
+  Unsent& unsent = unsent_[client.id];
+  if (bytes < unsent.bytes) unsent = {bytes, worker_.now_ms()};
+  return worker_.now_ms() - unsent.since_ms < timeout_ms_ / 10;
 }
 
 void Drain::close() {

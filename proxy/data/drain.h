@@ -2,8 +2,8 @@
 //
 //   kServing -> kEndingWaits -> kAwaitingOthers -> kClosing
 //
-// kEndingWaits: blocking commands are ended at Redis, and no new one begins. All other commands are
-// served, since a job queue may record a popped job on another connection, at another worker.
+// kEndingWaits: blocking commands are ended at Redis, and no new one begins. WAIT and all other
+// commands are served, since a job queue may record a popped job on another worker's connection.
 // kClosing: requests that have arrived are answered, and the clients are disconnected.
 //
 // Only Redis knows whether it has popped an element. So a blocked client stays until Redis has
@@ -22,7 +22,8 @@
 
 namespace azimuth {
 
-// What to do about a blocking command, and what was found.
+// What to do about a blocking command, and what was found. kHangUp also sends CLIENT UNBLOCK, whose
+// answer shows whether Redis lags.
 enum class EndWait : uint8_t { kLook, kUnblock, kHangUp };
 enum class WaitFound : uint8_t {
   kNowhere,  // no Redis has the command whose reply could be passed on
@@ -48,17 +49,28 @@ class Drain {
   // Whether the worker may end. Call at the end of each turn while it is closing().
   bool check_done();
 
+  // Whether it is too late for this blocking command to begin.
+  bool refuses(const CommandRow& row) const;
+  // Call for each reply to a blocking command, also before begin().
+  void on_wait_answered(Client& client, bool error, size_t bytes);
   // Takes the reply to a blocking command. True: it only says that the command was ended for the
   // stop, and the client is disconnected in its place, as by a Redis that stops.
   bool takes_reply(Client& client, std::string_view reply);
   // Gives up the client's outstanding requests, and disconnects it behind the replies that it has.
   void dismiss(Client& client);
-  // Closing a socket with unread requests resets it, and the kernel drops the replies in it.
-  bool would_drop_replies(const Client& client) const;
+  // A request that is unread at the close, or comes after it, resets the socket, and the kernel
+  // drops the replies in it. A client that has sent none is waited for only while it reads.
+  bool would_drop_replies(const Client& client);
 
  private:
   enum class Step : uint8_t { kServing, kEndingWaits, kAwaitingOthers, kClosing };
 
+  struct Unsent {
+    size_t bytes = SIZE_MAX;  // the least that the kernel has held for a client
+    uint64_t since_ms = 0;
+  };
+
+  bool needs_service(const Client& client) const;
   void end_wait(Client& client);
   void close();
 
@@ -68,6 +80,8 @@ class Drain {
   uint64_t timeout_ms_ = 0;
   uint64_t relays_deadline_ms_ = 0;
   uint64_t links_busy_until_ms_ = 0;
+  uint64_t records_until_ms_ = 0;  // the end of the time for recording the last popped job
+  std::unordered_map<uint64_t, Unsent> unsent_;           // by client id
   std::unordered_map<uint64_t, uint32_t> blocked_ticks_;  // by client id; without the slow ones
 };
 

@@ -193,6 +193,7 @@ void on_replied(Worker& worker, const Entry& entry, char type, size_t bytes) {
   }
   const bool may_read = !entry.write || entry.topic == Topic::kTransaction;
   if (bytes > kLargeReplyBytes && may_read) client->large_credit = kLargeCredit;
+  if (entry.topic == Topic::kBlocking) worker.drain().on_wait_answered(*client, error, bytes);
   if (entry.kind == EntryKind::kNotify) change_session(*client, entry, error);
   if (!client->owed.any()) on_drained(worker, *client);
 }

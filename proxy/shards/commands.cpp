@@ -170,7 +170,7 @@ Step run_with_keys(const Command& command) {
   const auto keys = command.keys;
   const bool blocks = row.handling != Handling::kForward && asks_to_block(row, command.args);
   // As in Redis, a client that has left must not pop an element that nobody would receive.
-  if (blocks && (client.eof || client.hung_up || command.worker.drain().begun()))
+  if (blocks && (client.eof || client.hung_up || command.worker.drain().refuses(row)))
     return close_in_turn(command.worker, client);
   const uint16_t slot = keys.empty() ? Call::kNoSlot : slot_of(keys[0]);
   for (size_t i = 1; i < keys.size(); ++i) {

@@ -154,12 +154,15 @@ void Pipeline::answer(std::string_view reply) {
 
 void Pipeline::finish(std::string_view reply) {
   if (shards_.worker().drain().takes_reply(client_, reply)) return;
+  if (client_.wait == Wait::kBlocked)
+    shards_.worker().drain().on_wait_answered(client_, reply.starts_with('-'), reply.size());
   azimuth::answer(shards_.worker(), client_, reply);
   shards_.worker().parking().finish_command(client_);
 }
 
 WaitFound Pipeline::end_wait(EndWait how) {
-  if (empty() || !calls_.front()->blocks) return WaitFound::kBlocked;
+  if (empty() || !calls_.front()->blocks)
+    return how == EndWait::kHangUp ? WaitFound::kSlow : WaitFound::kBlocked;
   if (calls_.front()->state == Call::State::kBounced) return WaitFound::kNowhere;
   for (ShardConnection* each : connections_.own()) {
     if (!each->ready() || each->outstanding() == 0 || !between_replies()) continue;
@@ -167,7 +170,7 @@ WaitFound Pipeline::end_wait(EndWait how) {
         shards_.connections().shared(account(), each->server(), Via::kShared);
     if (asker != nullptr && asker->is_late(shards_.worker().now_ms())) break;
     each->single_use = true;
-    if (how == EndWait::kUnblock && asker != nullptr) asker->say(each->unblock_request());
+    if (how != EndWait::kLook && asker != nullptr) asker->say(each->unblock_request());
     if (how == EndWait::kHangUp) each->hang_up();
     return WaitFound::kBlocked;
   }

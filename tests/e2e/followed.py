@@ -163,7 +163,7 @@ class Follower(Node):
     """A node in zone "here", where the servers `near` are, too. `nodes` are servers, or addresses as text. `follow`
     and `redis` are further lines for those tables."""
 
-    def __init__(self, stage, nodes=(), sentinels=(), near=(), follow="", redis="", hold_ms=None):
+    def __init__(self, stage, nodes=(), sentinels=(), near=(), follow="", redis="", hold_ms=None, text=""):
         entries = [f'{{address = "{getattr(each, "endpoint", each)}", zone = "{"here" if each in near else "far"}"}}'
                    for each in dict.fromkeys([*nodes, *near])]
         if entries:
@@ -171,7 +171,7 @@ class Follower(Node):
         if sentinels:
             follow += f'\nname = "{NAME}"\nsentinels = {json.dumps([each.endpoint for each in sentinels])}'
         hold = "" if hold_ms is None else f"[cluster]\nhold_timeout_ms = {hold_ms}\n"
-        super().__init__(stage, "", f"{hold}[follow]\n{follow}\n[redis]\n{redis}\n")
+        super().__init__(stage, "", f"{hold}[follow]\n{follow}\n[redis]\n{redis}\n{text}")
         stage._keep(self)
 
     def write(self, text):

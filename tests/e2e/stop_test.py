@@ -11,13 +11,14 @@ from typing import Any
 import harness
 from cluster import Cluster
 from followed import Follower, ask, group, info
-from harness import RedisServer, Stage, free_port, held, in_time, only_azimuth, wait_until
+from harness import RedisServer, Stage, free_port, held, in_time, only_azimuth, staged, wait_until
 from modes import add_test
 from redis_cluster import RedisCluster
 from resp import Client, Closed, encode
 from sharded import Sharded
 
 PATIENT = "limits.drain_timeout_ms=600000"
+PATIENT_TEXT = PATIENT.replace("limits.", "[limits]\n")
 WITHOUT_UNBLOCK = ("--user", "app", "on", ">app", "~*", "+@all", "-@admin")
 # Redis pops the jobs for the blocked clients right after this script, and hears of nothing before that.
 PUSH_SLOWLY = """
@@ -31,21 +32,21 @@ def node_in(mode: str, stage: Stage) -> Iterator[tuple[Any, Any, RedisServer]]:
     """The process that is to stop, a function that connects to it, and the Redis that has the key q."""
     if mode == "single":
         redis = stage.redis(*WITHOUT_UNBLOCK)
-        front = stage.azimuth(redis, workers=2)
+        front = stage.azimuth(redis, workers=2, settings=[PATIENT])
         yield front.process, front.connect, redis
     elif mode == "following":
         if harness.tls:
             raise harness.Skipped("Follower cannot speak TLS")
         servers = group(stage, 2, *WITHOUT_UNBLOCK)
-        follower = Follower(stage, servers)
+        follower = Follower(stage, servers, text=PATIENT_TEXT)
         follower.wait_primary(servers[0])
         yield follower.process, follower.client, servers[0]
     elif mode == "shards":
         shards = RedisCluster.of(stage, *WITHOUT_UNBLOCK)
-        front = Sharded(stage, shards).front
+        front = Sharded(stage, shards, settings=[PATIENT]).front
         yield front.process, front.connect, shards.shard_of("q").primary
     else:
-        with Cluster(stage, 1, sidecars=1, workers=2, redis=WITHOUT_UNBLOCK) as cluster:
+        with Cluster(stage, 1, sidecars=1, workers=2, redis=WITHOUT_UNBLOCK, text=PATIENT_TEXT) as cluster:
             primary, sidecar = cluster.wait_whole(), cluster.nodes[1]
             yield (sidecar if mode == "sidecar" else primary).process, sidecar.client, primary.redis
 
@@ -65,6 +66,7 @@ def every_popped_job_is_handed_over(mode: str, stage: Stage) -> None:
         producer.send("EVAL", PUSH_SLOWLY, 1, "q", *range(4))
         wait_until(lambda: b"pushing" in redis.log(), what="the script runs")
         process.terminate()
+        staged(workers[0].silent(0.001), "the jobs arrived before the signal")
         for job, worker in enumerate(workers[:4]):
             assert worker.read() == [b"q", b"%d" % job]
             worker.close()
@@ -101,14 +103,33 @@ def a_popped_job_can_be_recorded_on_another_connection(stage: Stage) -> None:
     with front.connect() as worker, front.connect() as idle, front.connect() as recorder:
         idle.send("BLPOP", "empty", 0)
         assert recorder.cmd("RPUSH", "q", 1) == 1 and worker.cmd("BLPOP", "q", 0) == [b"q", b"1"]
+        assert worker.cmd("PING") == "PONG"
         front.process.terminate()
         assert idle.read_to_end() == b""
         try:
-            assert recorder.cmd("SADD", "taken", 1) == 1
+            in_time(recorder.silent(0.3), "the other connection stays")
+            assert recorder.pipeline(["SADD", "taken", 1], ["WAIT", 1, 150]) == [1, 0]
             worker.send("BLPOP", "empty", 0)
             assert worker.read_to_end() == b""
         except (OSError, Closed):
-            in_time(False, "the job was recorded within a second")
+            in_time(False, "the job was recorded within two seconds")
+    assert front.process.wait(60) == 0
+
+
+@only_azimuth
+def clients_without_a_job_get_no_more_time(stage: Stage) -> None:
+    """So an idle client is disconnected before a WAIT of half a second has ended."""
+    redis = stage.redis(*WITHOUT_UNBLOCK)
+    front = stage.azimuth(redis, workers=1, settings=[PATIENT])
+    with front.connect() as idle, front.connect() as reader, front.connect() as waiter:
+        assert reader.cmd("AUTH", "app", "app") == "OK" and idle.cmd("BLPOP", "q", 0.01) is None
+        reader.send("XREAD", "BLOCK", 0, "STREAMS", "s", "$")
+        wait_blocked(redis, 1)
+        waiter.send_raw(encode(["PING"]) + encode(["WAIT", 1, 500]))
+        assert waiter.read() == "PONG"
+        front.process.terminate()
+        assert idle.read_to_end() == reader.read_to_end() == b""
+        in_time(waiter.silent(0.001), "the others were disconnected first")
     assert front.process.wait(60) == 0
 
 
@@ -142,6 +163,25 @@ def requests_that_come_too_late_cost_no_reply(stage: Stage) -> None:
         redis.thaw()
         with contextlib.suppress(harness.Late):
             wait_until(lambda: front.process.poll() is not None, 0.3)  # gives it the chance to close too early
+        held(client.read() == value, "the reply is whole")
+    assert front.process.wait(60) == 0
+
+
+@only_azimuth
+@harness.only_plain
+def a_reply_in_the_kernel_survives_a_later_request(stage: Stage) -> None:
+    value = b"x" * 500_000
+    front = stage.azimuth(stage.redis(), workers=1, settings=[PATIENT])
+    with front.connect() as client, front.connect() as idle:
+        client.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)
+        assert client.cmd("RPUSH", "q", value) == 1
+        client.send("LPOP", "q")
+        wait_until(lambda: idle.cmd("LLEN", "q") == 0, what="it is popped")
+        front.process.terminate()
+        assert idle.read_to_end() == b""
+        with contextlib.suppress(harness.Late):
+            wait_until(lambda: front.process.poll() is not None, 0.3)  # gives it the chance to close too early
+        client.send("PING")
         held(client.read() == value, "the reply is whole")
     assert front.process.wait(60) == 0
 

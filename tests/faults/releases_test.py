@@ -550,6 +550,23 @@ def what_the_earlier_release_set_up_runs_on_and_its_join_token_admits_a_member(s
             assert machine.ask("GET", "key").startswith("NOAUTH")
 
 
+@only_azimuth
+def a_blocked_client_does_not_hold_up_a_stop_behind_an_earlier_primary(stage: Stage) -> None:
+    previous, user = earlier_release(stage), ("--user", "app", "on", ">app", "~*", "+@all", "-@admin")
+    with cluster_of(stage, members=1, sidecars=1, redis=user, text="[limits]\ndrain_timeout_ms = 600000") as cluster:
+        primary, sidecar = cluster.nodes
+        primary.binary = previous
+        for node in cluster.nodes:
+            node.start()
+        cluster.wait_whole()
+        with sidecar.client() as worker, primary.redis.connect() as admin:
+            assert worker.cmd("AUTH", "app", "app") == "OK"
+            worker.send("BLPOP", "q", 0)
+            wait_until(lambda: b"blocked_clients:1" in admin.cmd("INFO", "clients"), what="it is blocked")
+            sidecar.process.terminate()
+            assert sidecar.process.wait(60) == 0
+
+
 def add_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--previous", help="an earlier release: `last`, a commit, or a binary's path with a slash")
 
