@@ -215,6 +215,8 @@ def sentinels_name_one_master_unless_the_release_had_it_otherwise(_: Any) -> Non
     changed = render_upgrade(kept, values(namesItself=False))
     assert names_itself(kept) and names_itself(render_upgrade(kept, values()))
     assert not names_itself(changed) and not names_itself(render_upgrade(changed, values()))
+    overridden = render(values(namesItself=True) | {"settings": ["sentinel.names_itself=false"]})
+    assert not names_itself(render_upgrade(overridden, values()))
 
 
 @test

@@ -117,8 +117,9 @@ keyCopier: {{ toJson . }}
 {{- end }}
 {{- end }}
 
-{{- /* Whether each Sentinel names its own pod. Older charts always did that, and left no note of it. */}}
-{{- $namedItself := get $noted "azimuth/names-itself" | default (contains "--set=sentinel.names_itself=" (toJson $pod.containers)) }}
+{{- /* Whether each Sentinel names its own pod. Older charts did that by default, and left no note of it. */}}
+{{- $lastSet := regexFindAll "--set=sentinel[.]names_itself=[a-z]*" (toJson $pod.containers) -1 | last | default "" }}
+{{- $namedItself := get $noted "azimuth/names-itself" | default (hasSuffix "=true" $lastSet) }}
 {{- $namesItself := (.Values.sentinel).namesItself }}
 namesItself: {{ kindIs "bool" $namesItself | ternary $namesItself $namedItself }}
 {{- end }}
