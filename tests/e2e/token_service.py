@@ -103,7 +103,8 @@ class TokenService(MockServer):
 class Application:
     """Reads, writes, runs transactions, blocks and listens, without a password and without reconnecting."""
 
-    def __init__(self, connect: Callable[..., Client]) -> None:
+    def __init__(self, connect: Callable[..., Client], errors: bool = False) -> None:
+        """`errors`: its subscribers stay when the service ends their connections."""
         self.stopped = threading.Event()
         self.faults: list[str] = []
         self.published = self.missed = 0
@@ -117,7 +118,7 @@ class Application:
         for name, (job, resp) in jobs.items():
             client = connect(resp=resp, timeout=60)
             if name.startswith("listen"):
-                assert client.cmd("AZIMUTH", "ERRORS", "on") == "OK"  # it stays when the service ends a connection
+                assert not errors or client.cmd("AZIMUTH", "ERRORS", "on") == "OK"
                 client.send("SUBSCRIBE", "news")
                 assert client.read() == [b"subscribe", b"news", 1]
             self.threads.append(threading.Thread(target=self.repeat, args=(name, job, client), daemon=True))

@@ -84,7 +84,8 @@ def lives_through_rotations(front: Front, login: str, token: File, services: Seq
     def serving() -> list[Any]:
         return [each for service in services for each in service.serving()]
 
-    with Application(front.client) as application:
+    with Application(front.client, errors=True) as application, front.client(timeout=60) as ordinary:
+        assert ordinary.cmd("SUBSCRIBE", "quiet")[2] == 1
         application.goes_on()
         for _ in range(2):
             fresh = token.write(new_token())
@@ -92,7 +93,8 @@ def lives_through_rotations(front: Front, login: str, token: File, services: Seq
             for service in services:
                 service.revoked_before_ns = made_ns(fresh)
             application.goes_on()
-        assert application.missed == 0 and [each.logins >= 3 for each in serving() if each.listens] == [True, True]
+        assert application.missed == 0 and [each.logins >= 3 for each in serving() if each.listens] == [True] * 3
+        assert ordinary.cmd("PING") == [b"pong", b""]
 
         # Connections that may carry a write are replaced before the service ends them; subscriptions are restored.
         first = set(serving())
@@ -102,6 +104,7 @@ def lives_through_rotations(front: Front, login: str, token: File, services: Seq
         for each in first:
             each.doomed = True
         wait_until(lambda: not first & set(serving()), 60, "the end of the subscribers' connections")
+        assert ordinary.read_to_end() == b""
         application.goes_on()
         front.wait_ready()
 
@@ -293,8 +296,8 @@ def an_application_keeps_working_at_a_service_with_a_clock(stage: Stage) -> None
     login = by_command("sh", "-c", "echo token-$(date +%s%N)", every_ms=1500) + "connection_age_ms_max = 15000"
     fronts = [Front(stage, login, servers)
               for servers in (at(single), f'[follow]\nnodes = ["{followed.endpoint}"]\n[redis]', shard_servers)]
-    with Application(fronts[0].client) as one, Application(fronts[1].client) as two, \
-            Application(fronts[2].client) as three:
+    with Application(fronts[0].client, errors=True) as one, Application(fronts[1].client, errors=True) as two, \
+            Application(fronts[2].client, errors=True) as three:
         end = time.monotonic() + stage.options.seconds
         while time.monotonic() < end:
             for application in (one, two, three):

@@ -1,6 +1,6 @@
 """Slow, mixed traffic of several users for a long run. Each client checks that a reply is the one to its own request.
 
-A wrong reply fails the test. What only a fault excuses, such as a disconnect or a missed message, is counted in
+A wrong reply fails the test. What only a fault excuses, such as a disconnect or a late message, is counted in
 `upsets`, and the test judges whether there was a fault.
 """
 import collections
@@ -172,7 +172,7 @@ class Popper(Visitor):
 
 
 class Subscriber(Visitor):
-    """It keeps its connection when it misses a message, so that it makes no progress if it has gone deaf."""
+    """It has errors off, so no message may be skipped while it stays connected. A deaf one makes no progress."""
 
     def begin(self) -> None:
         verb = self.rng.choice((b"subscribe", b"psubscribe"))
@@ -180,10 +180,12 @@ class Subscriber(Visitor):
         self.client.send(verb, name)
         held(excused(reply := self.client.read()) == [verb, name.encode(), 1], f"{verb!r} gave {reply}")
         self.heard = 0
+        self.awaited: set[int] = set()
 
     def play(self, token: bytes) -> bool:
         with self.elsewhere() as publisher:
             held(isinstance(excused(reply := publisher.cmd("PUBLISH", self.key, token)), int), f"PUBLISH gave {reply}")
+        self.awaited.add(int(token.rpartition(b":")[2]))
         until = time.monotonic() + 5  # a pattern also brings the messages of others, so there may be no silence
         while (left := until - time.monotonic()) > 0 and not self.client.silent(left):
             *_, channel, text = excused(self.client.read())
@@ -191,9 +193,11 @@ class Subscriber(Visitor):
             if channel == self.key.encode():
                 before, self.heard = self.heard, int(text.rpartition(b":")[2])
                 held(self.heard > before, f"message {self.heard} after {before}")
+                self.awaited.discard(self.heard)
+                held(all(each > self.heard for each in self.awaited), f"a silent gap before message {self.heard}")
             if text == token:
                 return True
-        self.upsets[f"{self.name}: a missed message"] += 1
+        self.upsets[f"{self.name}: a late message"] += 1
         return False
 
 
