@@ -1,4 +1,4 @@
-"""A switchover meets work that is under way: slow requests, slow clients, and seeded sessions that mix many habits (I16).
+"""A switchover meets work that is under way: slow requests, slow clients, and seeded sessions of mixed habits (I16).
 
 CLIENT PAUSE WRITE at the primary's Redis stands for work that takes long.
 """
@@ -162,12 +162,14 @@ def mixed_and_idle_sessions_notice_no_switchover(stage: Any) -> None:
     model = stage.redis("--hz", "100")
     with Cluster(stage, sidecars=1, workers=2) as cluster, contextlib.ExitStack() as opened:
         primary = cluster.wait_whole()
-        for admin in map(opened.enter_context, (primary.client(), model.connect())):
+        for admin in (primary.client(), model.connect()):
+            opened.enter_context(admin)
             for user, *rules in (["admin"], ["app", "-@dangerous"]):
                 assert admin.cmd("ACL", "SETUSER", user, "on", ">secret", "~*", "+@all", *rules) == "OK"
         idle = [opened.enter_context(node.client()) for node in cluster.nodes]
         assert [each.cmd("INCR", "idle") for each in idle] == [1, 2, 3, 4]
-        with Loops(MixedSession(f"{node.id}{resp}", node.client(resp=resp), model.connect(resp=resp), stage.random.random())
+        with Loops(MixedSession(f"{node.id}{resp}", node.client(resp=resp), model.connect(resp=resp),
+                                stage.random.random())
                    for node in cluster.nodes for resp in (2, 3)) as sessions:
             for _ in range(9):
                 sessions.progress(4)

@@ -557,7 +557,7 @@ TEST_CASE("I16: a hand-over gives way to a client's long work, unless the primar
   bool goes_on = true;
   SECTION("it can stay") { goes_on = false; }
   SECTION("the client is done") { primary.set_busy_client(""); }
-  SECTION("it is impaired") { primary.set_condition(Instant{world.now()}, true, {}); }
+  SECTION("it is impaired") { world.impaired.insert("a1"); }
   SECTION("it stops, and has less time") {
     primary.on_leaving(Instant{world.now()});
     primary.set_work_deadline(Instant{world.now()});
