@@ -76,17 +76,21 @@ void pod_leaves_during_takeover(Stage& stage) {
   });
 }
 
-// The primary moves to the first member that has a copy, while three others have none.
+// The primary moves to the first member that has a copy, while three others have none. Clients
+// rest until then, because the switchover would wait for their quorum, and so for more copies.
 void primary_moves_during_restore(Stage& stage) {
   stage.world.procedures.play(stage, [&] {
+    stage.set_writing(false);
+    stage.world.traffic.hushed = true;
+    if (const auto restored = await_leader_after(stage, 100)) {
+      Node& node = stage.world.node(*restored);
+      stage.wait_for(seconds_of(5), [&] {
+        node.switch_over("");
+        return !node.view().leading;
+      });
+    }
+    stage.world.traffic.hushed = false;
     stage.set_writing(true);
-    const auto restored = await_leader_after(stage, 100);
-    if (!restored) return;
-    Node& node = stage.world.node(*restored);
-    stage.wait_for(seconds_of(5), [&] {
-      node.switch_over("");
-      return !node.view().leading;
-    });
   });
 }
 
