@@ -93,7 +93,9 @@ void fields(auto& codec, MaybeConst<NodeRecord> auto& m) {
   // Any cause is accepted, so that a later release can add one.
   codec.byte(m.impairment.percent, 100), codec.byte(m.impairment.cause, UINT8_MAX);
   codec(m.impairment.avoided), codec.byte(m.slow_save_tenths, UINT8_MAX);
-  if (codec.more(m.lossless_from != 0)) codec(m.lossless_from);
+  // This number of up to ten bytes shares the room of the names, and is left out if they fill it.
+  const std::size_t names = m.id.size() + m.zone.size() + m.region.size() + m.leader.size();
+  if (codec.more(m.lossless_from != 0 && names + 10 <= 4 * kNameBytesMax)) codec(m.lossless_from);
 }
 
 // GossipHead::kind is not among these fields, because packet_start() encodes it.

@@ -20,14 +20,14 @@ Electorate largest_electorate() {
 // By kind, how many bytes shorter what an older release writes may be: before each field that was
 // appended.
 const std::map<std::size_t, std::set<std::size_t>> kAppended{
-    {0, {13, 12, 10, 9, 8, 2}},
+    {0, {14, 13, 11, 10, 9, 3, 1}},
     {1, {12, 11, 7, 5, 4, 2, 1}},
     {4, {12, 10, 9, 8, 7, 6, 5, 2}},
     {5, {3, 2, 1}},
     {6, {2, 3, 4, 10, 24, 30, 31, 32, 35, 36, 37, 38}},
-    {8, {4, 3, 2, 1}},
+    {8, {5, 4, 3, 2, 1}},
     {10, {1}},
-    {15, {13, 12, 10, 9, 8, 2}},
+    {15, {14, 13, 11, 10, 9, 3, 1}},
     {19, {1}}};
 
 std::vector<GroupMessage> one_of_each() {
@@ -40,6 +40,7 @@ std::vector<GroupMessage> one_of_each() {
   renew.counted_to = {3, 70};
   renew.committed = {{1, 4, 9}};
   renew.checkpoints_from = {2, 58};
+  renew.lossless_from = 2;
   Promise promise;
   promise.epoch = 9;
   promise.known = promise.alive = true;
@@ -66,7 +67,7 @@ std::vector<GroupMessage> one_of_each() {
           Prepare{6, 5, true, false, largest_electorate(), 0, 2},
           promise,
           Reject{6, 7, "c3", RejectReason::kNotReady, 40},
-          Elected{6, "b2", false, largest_electorate(), 0, false, 8},
+          Elected{6, "b2", false, largest_electorate(), 0, false, 8, 4},
           Wish{Wish::Kind::kForce, 77, "c3"},
           WishResult{77, false, std::string(kReasonBytesMax, 'w')},
           BallotOver{8, "nobody"},

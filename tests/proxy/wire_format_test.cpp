@@ -126,7 +126,7 @@ std::vector<GroupMessage> group_messages(Values v) {
   const auto renew = [&v] {
     return Renew{v.n(), v.n(), v.n(), v.n(), v.flag(), v.n(), v.electorate(),
                  {{v.n(), v.text(), v.n()}}, v.n(), v.n(), v.text(), v.n(), v.flag(), v.position(),
-                 {{v.n(), v.n(), v.n()}}, v.position()};
+                 {{v.n(), v.n(), v.n()}}, v.position(), v.n()};
   };
   add(renew());
   add(SplitRenew{renew()});
@@ -145,7 +145,7 @@ std::vector<GroupMessage> group_messages(Values v) {
               v.position(), {{v.text(), v.position()}}, {{v.n(), v.n(), v.n()}}, v.position(),
               v.flag(), v.n(), v.n(), v.position()});
   add(Reject{v.n(), v.n(), v.text(), RejectReason::kNotReady, v.n()});
-  add(Elected{v.n(), v.text(), v.flag(), v.electorate(), v.n(), v.flag(), v.n()});
+  add(Elected{v.n(), v.text(), v.flag(), v.electorate(), v.n(), v.flag(), v.n(), v.n()});
   add(Wish{Wish::Kind::kResetRegion, v.n(), v.text()});
   add(WishResult{v.n(), v.flag(), v.text(), WishStanding::kNotYet});
   add(BallotOver{v.n(), v.text()});
@@ -166,7 +166,7 @@ NodeRecord node_record(Values& v) {
           v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.flag(), v.n(),
           v.flag(), v.flag(), v.flag(), v.flag(), v.n(), v.text(), v.text(), v.n(), v.n(), v.n(),
           v.n(), v.n(), v.n(), v.text(), v.n(), v.flag(), v.flag(), {v.n(), v.n(), v.n()}, v.flag(),
-          v.flag(), v.flag(), v.flag(), {35, Impairment::Cause::kLargeLost, v.flag()}, 200};
+          v.flag(), v.flag(), v.flag(), {35, Impairment::Cause::kLargeLost, v.flag()}, 200, v.n()};
 }
 // clang-format on
 
@@ -302,6 +302,7 @@ TEST_CASE("a gossip record arrives with its impairment and its slow disk") {
   record.id = record.address = "a";
   SECTION("only impaired") { record.impairment = {100, Impairment::Cause::kLost, true}; }
   SECTION("only a slow disk") { record.slow_save_tenths = 5; }
+  SECTION("neither, but a field behind them") { record.lossless_from = 5; }
   SECTION("the largest record") {
     Values v;
     record = node_record(v);
@@ -317,6 +318,8 @@ TEST_CASE("a gossip record arrives with its impairment and its slow disk") {
     record.bootstrap_expect = kMembersMax;
     record.needs.format = UINT16_MAX;  // an RDB version
     record.release = 0x0FFFFF;  // a kind, a major and a minor number
+    record.lossless_from = GENERATE(as<std::uint64_t>{}, 0, UINT64_MAX);
+    if (record.lossless_from != 0) record.zone.resize(kNameBytesMax - 10);
     record.answers_probes = true;
   }
   const std::string bytes = bytes_of(
