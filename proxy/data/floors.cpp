@@ -245,13 +245,15 @@ void Floors::on_topology() {
   }
   // An idle client's floor must outlast what shows that it was kept. A loss is judged only at the
   // client's next request, since a merge may have mended it by then.
-  if (!topology.starts.empty() && topology.starts != starts_) {
+  if (!topology.starts.empty() &&
+      (topology.starts != starts_ || topology.lossless_from != lossless_from_)) {
     worker_.clients().for_each([&](Client& client) {
       Position& floor = client.session.floor;
       floor = across_switchovers(floor, topology.starts, topology.lossless_from);
       floor = within_table(floor, starts_, topology.starts);
     });
     starts_ = topology.starts;
+    lossless_from_ = topology.lossless_from;
   }
   // The floors that connections share are brought into the new epoch at once.
   worker_.process().scopes.carry(topology.starts, [&](Scope& scope) {

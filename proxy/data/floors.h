@@ -91,6 +91,7 @@ class Floors {
   Worker& worker_;
   Backend& backend_;
   std::vector<EpochStart> starts_;  // of the last topology that had any
+  uint64_t lossless_from_ = 0;      // likewise
   uint32_t batches_ = 0;
   uint32_t joint_clients_ = 0;  // see Client::joint
   bool used_source_ = false;    // clients may have seen a source's data, and have no floor for it

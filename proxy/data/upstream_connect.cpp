@@ -323,7 +323,8 @@ void Upstream::tend_hold() {
   }
   if (io_.stream() == nullptr) return;
   const Entry* const request = awaited_request();
-  if (!hand_over_.is_news(request != nullptr ? request->client : ClientRef())) return;
+  if (!hand_over_.is_news(request != nullptr ? request->client : ClientRef(), worker_.now_ms()))
+    return;
   const OpenWork work = open_work();
   io_.stream()->note(std::string(kBusyNote) + std::to_string(work.age_ms) + " " + work.client);
 }
@@ -336,9 +337,9 @@ bool Upstream::waits_for_sender() {
   return client == nullptr || client->wait != Wait::kNone || !client->wire.has_input();
 }
 
-// Null if the wait may never end: a client does not read or send, or an unknown command blocks.
+// Null if the wait may never end: a client does not read, or an unknown command blocks.
 const Entry* Upstream::awaited_request() {
-  if (quiet() || paused() || waits_for_sender()) return nullptr;
+  if (quiet() || paused()) return nullptr;
   if (!quorum_.empty()) return &quorum_.replies().front().entry;
   const auto first = queue_.find(
       [this](const Entry& entry, uint64_t) { return worker_.client(entry.client) != nullptr; });

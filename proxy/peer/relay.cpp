@@ -75,7 +75,7 @@ class Relays::Relay final : public Pipe, private StampListener {
   }
   bool is_at_work() const { return is_open_for_commands() && (work_ || is_in_use()); }
   OpenWork work() const {
-    if (!work_ || parked) return {};
+    if (!work_ || parked || uv_now(owner_.loop_) - work_told_ms_ > kRelayInUseMs) return {};
     return {work_->client, work_->age_ms + uv_now(owner_.loop_) - work_told_ms_};
   }
   bool has_stopped_requests() const { return is_stopped() && midway(); }

@@ -25,7 +25,7 @@ class HandOverHold {
   void hold(uint64_t now_ms) {
     held_ = stopped_sending_ = true;
     since_ms_ = moved_ms_ = now_ms;
-    moved_to_ = queue_.begin() + queue_.sent();
+    moved_to_ = progress();
     told_client_.reset();
   }
   // Sets the queue's fence if a clean place exists by now. `unfinished`: the client is still
@@ -54,14 +54,20 @@ class HandOverHold {
   void stop() {
     if (held_) queue_.set_fence(std::min(queue_.fence(), queue_.sent()));
   }
-  // How long nothing has been sent or answered, as far as the calls of this function have seen.
+  // How long nothing has been queued, sent or answered, as far as the calls of this function have
+  // seen.
   uint64_t still_for_ms(uint64_t now_ms) {
-    const uint64_t sum = queue_.begin() + queue_.sent();
-    if (std::exchange(moved_to_, sum) != sum) moved_ms_ = now_ms;
+    if (std::exchange(moved_to_, progress()) != progress()) moved_ms_ = now_ms;
     return now_ms - moved_ms_;
   }
-  // True if the far node has not been told in this hold that it waits for this client.
-  bool is_news(ClientRef client) { return std::exchange(told_client_, client) != client; }
+  // True if the far node is to be told now that it waits for this client. That is repeated, so that
+  // the last word of a node that has frozen prevents no switchover.
+  bool is_news(ClientRef client, uint64_t now_ms) {
+    if (told_client_ == client && now_ms - told_ms_ < kTellAgainMs) return false;
+    told_client_ = client;
+    told_ms_ = now_ms;
+    return true;
+  }
   // The queue has been emptied: whatever is queued again stays for the successor.
   void on_emptied() {
     if (held_) queue_.set_fence(0);
@@ -94,6 +100,10 @@ class HandOverHold {
   }
 
  private:
+  static constexpr uint64_t kTellAgainMs = 100;
+
+  // Grows with each byte that is queued or sent, and with each reply.
+  uint64_t progress() const { return queue_.begin() + 2 * queue_.sent() + queue_.unsent_bytes(); }
   bool lacks_fence() const { return held_ && queue_.fence() == RequestQueue::kNoFence; }
 
   RequestQueue& queue_;
@@ -102,6 +112,7 @@ class HandOverHold {
   uint64_t since_ms_ = 0;
   uint64_t moved_ms_ = 0, moved_to_ = 0;
   std::optional<ClientRef> told_client_;
+  uint64_t told_ms_ = 0;
 };
 
 }  // namespace azimuth

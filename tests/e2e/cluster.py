@@ -17,7 +17,7 @@ from resp import Client, Closed
 
 # Why a switchover may be refused at one moment and not at the next.
 PASSING = ("bytes behind", "does not answer", "not in sync yet", "not ready yet", "did not catch up", "under way",
-           "election is running", "is the primary again", "has become the primary instead", "did not end in time")
+           "election is running", "is the primary again", "has become the primary instead", "the requests of client")
 
 
 class ClusterNode:

@@ -24,6 +24,7 @@ Commands = list[list[Any]]
 
 def move(cluster: Cluster, primary: ClusterNode) -> Any:
     cluster.switch_over(primary)
+    in_time("did not end in time" not in primary.log(), "a client has prevented a switchover")
     return cluster.wait_primary(but=primary)
 
 
@@ -53,9 +54,28 @@ def an_operators_switchover_waits_for_work_or_names_its_client(stage: Any) -> No
                     operator.send("AZIMUTH", "SWITCHOVER")
                     in_time(operator.silent(0.3), "the switchover has not waited")
                     assert redis.cmd("CLIENT", "UNPAUSE") == "OK"
-                    assert [far.reply(), near.reply()] == [1, 1]
+                    in_time([reply_or_disconnect(far), reply_or_disconnect(near)] == [1, 1], "work was broken off")
                     in_time((reply := operator.reply()) == "OK", reply)
                     assert [far.cmd("INCR", "far"), near.cmd("INCR", "near")] == [2, 2]
+
+
+@only_azimuth
+def a_switchover_gives_way_to_a_steady_upload(stage: Any) -> None:
+    request, sent = encode(["SET", "upload", b"v" * 2_000_000]), 200_000
+    with Cluster(stage) as cluster:
+        primary = cluster.wait_whole()
+        with primary.redis.connect() as redis, primary.client() as operator, primary.client() as client:
+            assert client.cmd("CLIENT", "SETNAME", "uploads") == "OK"
+            client.send_raw(request[:sent])
+            wait_until(lambda: b" name=uploads " in redis.cmd("CLIENT", "LIST"), what="the upload has begun")
+            operator.send("AZIMUTH", "SWITCHOVER")
+            with contextlib.suppress(ConnectionError):
+                while operator.silent(0.002):
+                    client.send_raw(request[sent:sent + 100])
+                    sent += 100
+            in_time("(uploads, " in (reply := operator.reply()), reply)
+            client.send_raw(request[sent:])
+            assert client.reply() == "OK"
 
 
 @only_azimuth
