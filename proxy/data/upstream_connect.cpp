@@ -460,7 +460,8 @@ void Upstream::on_tick(uint64_t now_ms) {
   if (hand_over_.held()) {
     const uint64_t held_ms = hand_over_.held_for_ms(now_ms);
     // The far node must have given its hand-over up, or the epoch would be over by now.
-    if (io_.stream() != nullptr && held_ms > io_.deadline_ms(kHandOverMsMax) && !blocks()) {
+    if (io_.stream() != nullptr && !blocks() &&
+        held_ms > io_.deadline_ms(kOpenWorkMsMax + kHandOverMsMax)) {
       release();
       return lost("its node did not complete a switchover", false);
     }
