@@ -227,7 +227,9 @@ def a_power_cut_and_a_restore_leave_nothing_even_at_a_member_that_was_away(stage
         ask(primary, "SET later 1")
         wait_copied(primary, away)
         away.kill()
-        subprocess.run([stage.binary, "restore", "--yes", *transfer], check=True, capture_output=True, timeout=120)
+        wait_until(lambda: not all(each["alive"] for each in asked.status()["members"]), what="the loss is known")
+        restore = subprocess.run([stage.binary, "restore", "--yes", *transfer], capture_output=True, timeout=120)
+        assert restore.returncode == 0, restore.stderr
         away.start()
         assert_nothing_kept(cluster)
         assert at_redis(away, "GET later") == [None]
