@@ -20,6 +20,12 @@ PASSING = ("bytes behind", "does not answer", "not in sync yet", "not ready yet"
            "election is running", "is the primary again", "has become the primary instead", "the requests of client")
 
 
+def is_passing(refusal):
+    """Whether a switchover should be tried again. A member that was starved of CPU stays impaired for too long."""
+    promptly("is impaired" not in refusal, refusal)
+    return any(each in refusal for each in PASSING)
+
+
 class ClusterNode:
     """One azimuth of a Cluster; keeps its ports, files and Redis over restarts."""
 
@@ -243,7 +249,7 @@ class Cluster:
         def done():
             with node.client() as client:
                 reply = client.cmd("AZIMUTH", "SWITCHOVER", *to)
-            assert reply == "OK" or any(each in reply for each in PASSING), reply
+            assert reply == "OK" or is_passing(reply), reply
             return reply == "OK"
         wait_until(done, seconds, "switched over")
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 import sanitizer
-from cluster import PASSING, Cluster, ClusterNode
+from cluster import Cluster, ClusterNode, is_passing
 from harness import RedisServer, Stage, held, wait_until
 from holding import GIVEN_UP, refused, within_hold
 from reading import reads_next_door, replicas_of, route
@@ -154,8 +154,7 @@ def switch_over(cluster: Cluster, successor: ClusterNode) -> str:
     """By the command line, which needs no login at Redis. Returns what it has printed."""
     def done() -> str:
         result = command_line(successor, "switchover", "--to", successor.id)
-        passing = any(each in result.stdout for each in PASSING)
-        assert result.returncode == 0 or passing, result.stdout
+        assert result.returncode == 0 or is_passing(result.stdout), result.stdout
         return result.stdout if result.returncode == 0 else ""
     printed = wait_until(done, 30, "switched over")
     wait_until(lambda: cluster.wait_whole() is successor, 30, f"{successor.id} leads")

@@ -5,7 +5,7 @@ import time
 
 import harness
 from between import BetweenAll
-from cluster import PASSING, Cluster
+from cluster import Cluster, is_passing
 from harness import in_time, only_azimuth, wait_until
 from load import DISCONNECTED, reply_or_disconnect
 
@@ -111,7 +111,7 @@ def who_blocks_while_the_primary_comes_to_his_own_node_goes_on(stage):
             reply = operator.cmd("AZIMUTH", "SWITCHOVER", node.id)
             if reply != "OK":
                 # The successor's promise may come late, and it cannot fetch a PING of Redis while the link is held.
-                assert any(each in reply for each in PASSING), reply
+                assert is_passing(reply), reply
                 way.flows.set()
                 return False
             wait_until(lambda: node.status()["primary"] == node.id, 20, f"{node.name} leads")

@@ -11,7 +11,7 @@ from typing import Any
 import harness
 from client_list import listing, own
 from cluster import Cluster
-from followed import Follower, group
+from followed import Follower, group, info
 from harness import free_port, only_azimuth, wait_until
 from live import PASSWORD, basic, cards, document
 from node import Node, get_page
@@ -129,12 +129,15 @@ def monitor_shows_reads_at_replicas_of_all_nodes(stage: Any) -> None:
                 assert denied.cmd("AUTH", "narrow", "secret") == "OK" and denied.cmd("MONITOR").startswith("NOPERM")
                 assert near.cmd("MONITOR") == far.cmd("MONITOR") == "OK"
                 before = reads(place).get(reason, 0)
+                at_primary = info(primary.redis, "commandstats").get("cmdstat_get")
                 app.pipeline(*[["GET", b'hot"\xff']] * 20, ["GET", "last"])
                 local = reads(place).get(reason, 0) - before
                 for monitor in (near, far):
                     lines = lines_until(monitor, '"last"')
                     assert sum(line.endswith(r'] "GET" "hot\"\xff"') for line in lines) == 20, lines
                 harness.staged(local == 21, f"only {local} reads were made at a replica")
+                harness.staged(info(primary.redis, "commandstats").get("cmdstat_get") == at_primary,
+                               "the replica was slow, so the primary has repeated a read")
                 assert re.fullmatch(rf'\d+\.\d{{6}} \[0 {address_of(app)}\] "GET" "last"', lines[-1]), lines[-1]
                 assert denied.cmd("PING") == "PONG"
                 if harness.server_has((6, 2)):

@@ -21,7 +21,7 @@ import habits
 from habits import ABANDONED, ALL, FAILOVER, GONE, SWITCHOVER, Crowd, Listener, Move, Play, Seat, begin, expect
 
 import harness
-from cluster import PASSING, Cluster, ClusterNode
+from cluster import Cluster, ClusterNode, is_passing
 from cluster_config import Reused, change, direct, setting_at
 from followed import Follower, ask, group, info, replicate, wait_in_sync
 from harness import RedisServer, Stage, held, in_time, needs, only_azimuth, promptly, staged, wait_until
@@ -106,7 +106,7 @@ def switch_slowly(primary: ClusterNode, successor: ClusterNode, meanwhile: Calla
         if operator.silent(0.001):
             return True
         reply = operator.read()
-        assert any(each in reply for each in PASSING), reply
+        assert is_passing(reply), reply
         return False
 
     with primary.client() as operator:
@@ -192,7 +192,7 @@ def all_go_on_after_a_switchover_that_is_abandoned(stage: Stage) -> None:
         with Crowd(cluster.nodes, primary.redis, ALL) as crowd:
             with crowd.publishing(cluster.nodes):
                 reply = switch_slowly(primary, successor, crowd.act_meanwhile, abandon=True)
-            staged(any(each in reply for each in PASSING), f"the successor was stopped too late: {reply}")
+            staged(is_passing(reply), f"the successor was stopped too late: {reply}")
             return [seat for seat in judge(crowd, cluster, ABANDONED) if seat.habit not in redirecting]
     in_a_cluster(stage, play)
 

@@ -14,7 +14,7 @@ from typing import Any
 import netns
 import harness
 import sanitizer
-from cluster import PASSING
+from cluster import is_passing
 from harness import wait_until
 from resp import Client, Closed
 
@@ -150,7 +150,7 @@ class Machine:
         def done() -> bool:
             program = self.start("azimuth", "switchover", to)
             moved = program.exit_code() == 0
-            assert moved or any(each in program.output() for each in PASSING), program.output() + self.journal()
+            assert moved or is_passing(program.output()), program.output() + self.journal()
             return moved
         wait_until(done, 60, "switched over")
 
