@@ -73,7 +73,12 @@ constexpr RoleTraits traits_of(Role role) {
               .queue_low_bytes = 1};
     case Role::kAuth:
       // Redis 8.0.2 and Valkey 8.1.1 do not answer a failed AUTH behind a reply that has not left.
-      return {.shared = false, .leased = false, .one_at_a_time = true, .tagged = false};
+      // A busy Redis makes LoginRule replace the connection, so even a long token needs its copy.
+      return {.shared = false,
+              .leased = false,
+              .one_at_a_time = true,
+              .tagged = false,
+              .copy_bytes_max = kStreamThresholdBytes};
     case Role::kReplicaSession:
       return {.route = CommandRoute::kLocal,
               .leased = false,

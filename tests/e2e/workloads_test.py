@@ -120,6 +120,17 @@ def logins_travel_side_by_side_and_each_alone(mode: Mode) -> None:
         wait_until(side_by_side, 10, "16 logins are under way at once")
 
 
+def a_long_login_outlasts_a_busy_redis(mode: Mode) -> None:
+    """Azimuth replaces a connection whose login has had no answer for a second."""
+    login = ["AUTH", "own", "p" * 8000]
+    with mode.connect() as client:
+        assert client.cmd(*login).startswith("WRONGPASS")
+        with frozen(mode.servers):
+            client.send(*login)
+            in_time(client.silent(1.5), "the client was disconnected")
+        assert client.read().startswith("WRONGPASS")
+
+
 def a_quorum_pipeline_waits_once(mode: Mode) -> None:
     """All its writes reach the primary before a replica has confirmed the first."""
     keys, primaries = [f"{key}:quorum" for key in KEYS[:10]], with_role(mode, "master")
@@ -151,6 +162,7 @@ def add(name: str, check: Callable[[Mode], None], *redis_options: str, last: boo
     add_test(f"{name}_{check.__name__}", body)
 
 
+add("single", a_long_login_outlasts_a_busy_redis)
 for each_mode in MODES:
     add(each_mode, whole_transactions_share_connections)
     add(each_mode, watched_transactions_reuse_connections)
