@@ -145,8 +145,8 @@ inline constexpr std::uint32_t kStuckMsMax = 1'000;
 // acknowledge what stands in front of it.
 inline constexpr std::uint32_t kAbandonedMsMin = 500;
 
-// While azimuth stops: a client that has sent half of a large request and for so long no more of it
-// is cut.
+// In a stop or a switchover: a client that has sent half of a large request and for so long no more
+// of it is cut.
 inline constexpr std::uint32_t kDrainStallMsMax = 500;
 
 // How long a client that does not read may hold up others whose requests cannot be moved.
@@ -165,8 +165,8 @@ inline constexpr std::size_t kConnectsAtOnceMax = 256;
 // clients, and then time out all together.
 inline constexpr std::size_t kTlsConnectsAtOnceMax = 16;
 
-// A planned hand-over waits this long for a client that has stopped in the middle of a request or a
-// transaction, and for a node with idle streams.
+// A planned hand-over waits this long for a client that has stopped in the middle of a transaction,
+// and for a node with idle streams.
 #ifdef AZIMUTH_SANITIZED  // everything takes ten times as long
 inline constexpr std::uint32_t kStragglersMsMax = 500;
 #else

@@ -334,7 +334,11 @@ bool Upstream::waits_for_sender() {
   if (quiet() || io_.full() || quorum_.awaited() || hand_over_.is_owed_reply(unfinished().request))
     return false;
   const Client* const client = owner();
-  return client == nullptr || client->wait != Wait::kNone || !client->wire.has_input();
+  if (client == nullptr || client->wait != Wait::kNone) return true;
+  // One lost packet pauses an upload for 200 ms, and a request that streams cannot be sent again.
+  if (client->stream && worker_.now_ms() - client->stream->heard_ms < kDrainStallMsMax)
+    return false;
+  return !client->wire.has_input();
 }
 
 // Null if the wait may never end: a client does not read, or an unknown command blocks.

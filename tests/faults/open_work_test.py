@@ -70,7 +70,7 @@ def a_switchover_gives_way_to_a_steady_upload(stage: Any) -> None:
             wait_until(lambda: b" name=uploads " in redis.cmd("CLIENT", "LIST"), what="the upload has begun")
             operator.send("AZIMUTH", "SWITCHOVER")
             with contextlib.suppress(ConnectionError):
-                while operator.silent(0.002):
+                while operator.silent(0.07):
                     client.send_raw(request[sent:sent + 100])
                     sent += 100
             in_time("(uploads, " in (reply := operator.reply()), reply)
