@@ -231,7 +231,7 @@ std::optional<Electorate> VoterChanges::wanted(const Core& core, Instant now) co
       const bool fit =
           !facts.member || (known.grant && known.grant->in_sync && known.grant->intact);
       if (!heard || !fit || full) continue;
-      // Beside a sole copy, every `quorum` write waits for the new voter as soon as it is proposed.
+      // If only the primary has a copy so far, `quorum` writes wait even for a proposed voter.
       const bool lags =
           facts.member && known.grant->offset + kHandOverLagBytesMax < core.redis.offset;
       if (lags && core.quorum_copies() == 1) continue;

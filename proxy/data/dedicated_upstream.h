@@ -68,7 +68,7 @@ class DedicatedUpstream final : public Upstream {
     ++watches_;
     endings_before_watch_ = endings;
   }
-  // One such command is answered. True if it was sent behind the last WATCH.
+  // An EXEC, DISCARD or UNWATCH is answered. True if it was sent after the last WATCH, and ends it.
   bool count_ending() {
     if (endings_before_watch_ == 0) return true;
     --endings_before_watch_;

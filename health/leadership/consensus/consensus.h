@@ -36,8 +36,9 @@ class Consensus : private ConsensusState {
   // Call when this node, in `epoch`, has connected to the node `source` to replicate from it.
   void on_source(Instant now, std::uint64_t epoch, std::string_view source);
   void set_tunnel_tree(Instant now, bool wanted);
-  // The offset of a restarted voter's checkpoint, until its Redis is in sync; otherwise 0. A copy
-  // from another replica must reach it, or `quorum` writes in that voter's files are erased (I5).
+  // The offset after a restarted voter's checkpoint, until its Redis is in sync; otherwise 0. A
+  // copy from another replica must reach it, or `quorum` writes in that voter's files are erased
+  // (I5).
   std::uint64_t offset_to_keep() const;
   // Call when a client node reports that it has followed `epoch`, perhaps in an earlier cluster.
   // Client nodes never go back to a lower epoch, so a leader that is behind starts a higher one.
