@@ -53,11 +53,14 @@ std::optional<std::uint64_t> applied_offset(std::string_view info,
 // slave0:ip=10.0.0.2,port=6379,state=online,offset=1234,lag=0
 std::vector<std::uint64_t> acknowledged_offsets(std::string_view info) {
   constexpr std::string_view kOnline = ",state=online,offset=";
+  const bool has_written = written_offset(info) != 0U;
   std::vector<std::uint64_t> offsets;
   for (size_t at = info.find(kOnline); at != std::string_view::npos; at = info.find(kOnline)) {
     info.remove_prefix(at + kOnline.size());
     offsets.push_back(parse_offset(info.substr(0, info.find_first_of(",\r"))).value_or(0));
   }
+  // Redis calls a replica online once the snapshot is sent, although loading it may take minutes.
+  if (has_written) std::erase(offsets, 0U);
   return offsets;
 }
 

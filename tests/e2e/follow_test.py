@@ -364,6 +364,8 @@ def valkey_names_its_zone_itself(stage):
 @only_azimuth
 def quorum_and_strong_wait_for_every_replica(stage):
     a, b, c = group(stage)
+    with a.connect() as direct:  # a replica counts from its first acknowledgement
+        assert direct.pipeline(["SET", "k", "0"], ["WAIT", 2, 0]) == ["OK", 2]
     node = Follower(stage, [a, b, c])
     writer, reader, plain = node.session(), node.session(), node.session()
     writer.cmd("AZIMUTH", "DURABILITY", "quorum")

@@ -78,10 +78,15 @@ TEST_CASE("INFO replication of a primary") {
       "=1\r\ntxt:# Replication\r\nrole:master\r\n"
       "slave0:ip=a,port=1,state=online,offset=40,lag=0\r\n"
       "slave1:ip=b,port=1,state=wait_bgsave,offset=0,lag=0\r\n"
-      "slave2:ip=c,port=1,state=online,offset=50,lag=0\r\nmaster_repl_offset:60\r\n";
+      "slave2:ip=d,port=1,state=online,offset=0,lag=0\r\n"
+      "slave3:ip=c,port=1,state=online,offset=50,lag=0\r\nmaster_repl_offset:60\r\n";
   CHECK(primary_offset(info) == 60U);
   CHECK(acknowledged_offsets(info).size() == 2);
   CHECK(copies_at(info, 41) == 1);
+  // While nothing is written, a replica at offset 0 has everything.
+  CHECK(copies_at("$1\r\nrole:master\r\nslave0:ip=a,port=1,state=online,offset=0,lag=0\r\n"
+                  "master_repl_offset:0\r\n",
+                  0) == 1);
 }
 
 }  // namespace azimuth::lineage_test
