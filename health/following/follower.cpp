@@ -21,8 +21,17 @@ bool forks_from(const FollowedServer& later, const FollowedServer& earlier) {
          later.state.replid2 == earlier.state.replid;
 }
 
+Endpoint replicaof_address(const FollowedServer& replica) {
+  return tcp_endpoint(replica.state.master_host, replica.state.master_port);
+}
+
 bool long_refusing(const FollowedServer& server, Instant now) {
   return server.refusing_since != kNever && now - server.refusing_since >= Follower::kPatience;
+}
+
+bool long_silent(const FollowedServer* server, Instant now) {
+  return server != nullptr && server->contact == Contact::kSilent &&
+         now - server->answered_at >= Follower::kPatience;
 }
 
 std::string condition_of(const FollowedServer& server) {
@@ -83,16 +92,19 @@ void Follower::on_info(const Endpoint& address, const Info& info, Instant now) {
     if (server.opaque || !is_replid(server.state.replid)) server.state.replid.clear();
     if (!is_replid(server.state.replid2)) server.state.replid2.clear();
     if (!was_primary) server.promoted_at = now;
-    if (!run_id.empty() && run_id != server.state.run_id) server.promoted_at.reset();
+    if (!run_id.empty() && run_id != server.state.run_id) {
+      server.promoted_at.reset();
+      server.fed_by.reset();
+    }
     if (info.thorough) {  // CONFIG RESETSTAT clears the count, so a 0 proves nothing later
       // If the primary's machine is gone, a restart is how an operator may promote.
-      const bool replaces = primary() != nullptr && primary()->contact == Contact::kSilent &&
-                            now - primary()->answered_at >= kPatience;
-      const bool restarted = run_id != server.state.run_id && !replaces;
+      const bool restarted = run_id != server.state.run_id && !long_silent(primary(), now);
       server.never_replicated = (server.never_replicated || restarted) &&
                                 info_value(info.reply, "total_net_repl_input_bytes") == "0";
     }
     if (server.state.role == RedisRole::kReplica) server.never_replicated = false;
+    if (server.state.role == RedisRole::kReplica && server.state.link_up)
+      server.passed_over = false;
     if (info.thorough && server.zone.empty()) {
       server.zone = info_value(info.reply, "availability_zone").substr(0, kFollowedTextBytesMax);
     }
@@ -116,12 +128,13 @@ void Follower::on_trouble(const Endpoint& address, Contact contact, const std::s
 // --- deciding ----------------------------------------------------------------------------------
 
 void Follower::decide(Instant now) {
-  panel_.deliberate(long_vacant(now));
-  renew_servers();
+  panel_.deliberate(now, long_vacant(now) || long_silent(primary(), now));
+  renew_servers(now);
   time_refusals(now);
   const FollowedServer* const chosen =
       panel_.seats().empty() ? choose_among_nodes(now) : choose_with_sentinels(now);
   if (chosen != nullptr) {
+    note_standings(*chosen);
     adopt(*chosen);
   } else {
     vacant_since_ = earlier_of(vacant_since_.value_or(now), now);
@@ -134,10 +147,13 @@ void Follower::decide(Instant now) {
              chosen->is_same_process(*named);
 }
 
-void Follower::renew_servers() {
+// After SENTINEL RESET, the Sentinels take up to ten seconds to find the replicas again.
+void Follower::renew_servers(Instant now) {
   const std::vector<Endpoint>& known = panel_.servers();
   std::erase_if(servers_, [&](const FollowedServer& each) {
-    return !each.listed && each.address != last_.address && !is_in(each.address, known);
+    const bool ours = each.state.role == RedisRole::kReplica && lineage_.knows(each.state.replid) &&
+                      (each.answers() || now - each.answered_at < kPatience);
+    return !ours && !each.listed && each.address != last_.address && !is_in(each.address, known);
   });
   for (const Endpoint& address : known) {
     if (find(address) == nullptr) servers_.push_back({.address = address});
@@ -152,6 +168,24 @@ void Follower::time_refusals(Instant now) {
     } else if (each.contact == Contact::kRefuses) {
       each.refusing_since = earlier_of(each.refusing_since, now);
     }
+  }
+}
+
+// Notes how each server stands to the chosen primary, before adopt() forgets the last one.
+void Follower::note_standings(const FollowedServer& chosen) {
+  const FollowedServer* const last = find(last_.address);
+  const bool moves = last != nullptr && !last->is_same_process(chosen);
+  for (FollowedServer& each : servers_) {
+    if (each.is_same_process(chosen)) {
+      each.passed_over = false;
+    } else if (each.state.role == RedisRole::kMaster) {
+      const bool left = moves && each.is_same_process(*last);
+      // A server that hides its history may just have been promoted.
+      const bool rival = each.answers() && chosen.answers() && !each.state.replid.empty();
+      each.passed_over = each.passed_over || left || rival;
+    }
+    if (moves) each.fed_by.reset();
+    if (each.replicates(chosen.state.replid)) each.fed_by = replicaof_address(each);
   }
 }
 
@@ -214,6 +248,10 @@ Member Follower::member_of(const FollowedServer& server) const {
   return member;
 }
 
+std::vector<const FollowedServer*> Follower::claimants() const {
+  return distinct(&FollowedServer::leads);
+}
+
 bool Follower::shows_new_primary(std::string_view info) const {
   const std::string_view replid = info_value(info, "master_replid");
   if (info_value(info, "role") != "master" || lineage_.knows(replid)) return false;
@@ -255,14 +293,17 @@ unsigned Follower::quorum_replicas() const {
 // Replicas tell the primary only once a second, so their own word is used where it is later.
 Position Follower::safe() const {
   const FollowedServer* const leader = primary();
-  if (leader == nullptr || leader->acknowledged.empty()) return {};
-  std::uint64_t offset = std::ranges::min(leader->acknowledged);
+  if (leader == nullptr) return {};
+  const std::vector<std::uint64_t>& acknowledged = leader->acknowledged;
   const std::vector<const FollowedServer*> replicas =
       distinct([this](const FollowedServer& each) { return each.replicates(lineage_.replid()); });
   const auto diverged =
       std::ranges::count_if(replicas, [](auto* each) { return each->divergence.found(); });
-  if (diverged >= std::ssize(leader->acknowledged)) return {};
-  if (replicas.size() >= leader->acknowledged.size()) {
+  if (acknowledged.empty() && replicas.empty()) return {};
+  if (static_cast<unsigned>(diverged) >= quorum_replicas()) return {};
+  // A replica may be in sync before its first acknowledgement, and then only its own word tells.
+  std::uint64_t offset = replicas.size() > acknowledged.size() ? 0 : std::ranges::min(acknowledged);
+  if (replicas.size() >= acknowledged.size()) {
     const auto applied = [](const FollowedServer* each) { return each->state.offset_or_zero(); };
     offset = std::max(offset, applied(std::ranges::min(replicas, {}, applied)));
   }
@@ -297,6 +338,7 @@ const FollowedServer* Follower::choose_with_sentinels(Instant now) {
     const bool ahead = last_.named == verdict->primary.address || forks_from(*current, *named);
     if (ahead && now - unsettled_at_ < kPatience) return current;
   }
+  if (is_replaced(*named) && !panel_.confirmed()) return nullptr;
   // A primary that has come back empty during its failover is about to be replaced.
   return named->leads() && !panel_.failing_over() ? named : nullptr;
 }
@@ -306,37 +348,45 @@ const FollowedServer* Follower::choose_among_nodes(Instant now) const {
     return nullptr;
   }
   const auto eligible = [this](const FollowedServer& each) {
-    return each.leads() && !is_superseded(each);
+    return each.leads() && !is_superseded(each) && !has_promoted_sibling(each);
   };
   const FollowedServer* current = incumbent();
   if (current != nullptr && (is_superseded(*current) || long_refusing(*current, now))) {
     current = nullptr;
   }
-  if (current == nullptr) {
-    const FollowedServer* const promoted =
-        only([&](const FollowedServer& each) { return eligible(each) && succeeds(each); });
-    if (promoted != nullptr) return promoted;
-  }
+  // A replaced primary is the last resort, but not while its successor is back or loads its data.
+  const FollowedServer* const last = find(last_.address);
+  const bool last_resort = current == nullptr && long_vacant(now) &&
+                           (last == nullptr || !last->answers() ||
+                            last->state.role != RedisRole::kMaster || is_superseded(*last));
+  const auto credible = [&](const FollowedServer& each) {
+    const bool excused = last_resort || (&each == last && long_vacant(now));
+    return eligible(each) && (!is_replaced(each) || has_won_over(each) || excused);
+  };
   // Where histories tell nothing, as after two failovers between two looks, the replicas do.
-  const bool last_resort = current == nullptr && long_vacant(now);
+  const bool present = current != nullptr && current->contact != Contact::kSilent;
   const FollowedServer* const followed = only([&](const FollowedServer& each) {
-    return eligible(each) && has_replica(each) && (last_resort || !is_abandoned(each));
+    return credible(each) && (present ? has_won_over(each) : has_replica(each));
   });
   if (current != nullptr) {
     const bool attended =
         has_replica(*current) || (current->answers() && !current->acknowledged.empty());
-    return attended || followed == nullptr || forks_from(*current, *followed) ? current : followed;
+    return attended || followed == nullptr || lineage_.is_past(followed->state.replid) ? current
+                                                                                       : followed;
   }
+  const FollowedServer* const promoted =
+      only([&](const FollowedServer& each) { return credible(each) && succeeds(each); });
+  if (promoted != nullptr) return promoted;
   if (followed != nullptr) return followed;
 
   const FollowedServer* const lone = only(eligible);
-  if (lone == nullptr || long_vacant(now)) return lone;
+  if (lone == nullptr || !credible(*lone)) return nullptr;
   // A replica that holds another history may be promoted at any moment.
   const bool rivals = any([&](const FollowedServer& each) {
     return each.answers() && each.state.replid != lone->state.replid &&
            lineage_.knows(each.state.replid);
   });
-  return rivals || lineage_.is_past(lone->state.replid) ? nullptr : lone;
+  return rivals && !long_vacant(now) ? nullptr : lone;
 }
 
 // The server that holds the present history as its primary. Silence does not depose it, because a
@@ -377,18 +427,42 @@ bool Follower::succeeds(const FollowedServer& server) const {
   return lineage_.knows(server.state.replid2) && !lineage_.knows(server.state.replid);
 }
 
-// A later primary shows itself, or a replica shows that there is one.
+// A later primary shows itself. A replica speaks for a later primary that azimuth does not see.
 bool Follower::is_superseded(const FollowedServer& server) const {
+  const auto follows_unseen = [this](const FollowedServer& replica) {
+    return replica.replicates(replica.state.replid) && !any([&](const FollowedServer& each) {
+             return each.leads() && each.state.replid == replica.state.replid;
+           });
+  };
   return any([&](const FollowedServer& each) {
-    return (each.leads() || each.replicates(each.state.replid)) && forks_from(each, server);
+    return forks_from(each, server) && (each.leads() || follows_unseen(each));
   });
 }
 
-// A replaced primary may keep its other replicas, so only its successor shows a failback.
-bool Follower::is_abandoned(const FollowedServer& server) const {
-  const FollowedServer* const successor = find(last_.address);
-  return lineage_.is_past(server.state.replid) &&
-         (successor == nullptr || !successor->replicates(server.state.replid));
+// The server has restarted from a snapshot of a history in which a replica was promoted. Even a
+// node that has started after that failover can see this.
+bool Follower::has_promoted_sibling(const FollowedServer& server) const {
+  return server.never_replicated && !server.state.replid2.empty() &&
+         any([&](const FollowedServer& each) {
+           return each.leads() && !each.never_replicated && !each.passed_over &&
+                  each.state.replid2 == server.state.replid2;
+         });
+}
+
+// The server's data is older than the present history, or foreign to it.
+bool Follower::is_replaced(const FollowedServer& server) const {
+  const bool descends = succeeds(server) && server.state.replid2 == lineage_.replid();
+  return lineage_.is_past(server.state.replid) || (server.passed_over && !descends);
+}
+
+// Somebody has pointed the last primary, or one of its replicas, at this server. Just having a
+// replica proves less: a replaced primary keeps those that nobody has pointed at its successor.
+bool Follower::has_won_over(const FollowedServer& server) const {
+  return any([&](const FollowedServer& each) {
+    return each.replicates(server.state.replid) &&
+           (each.address == last_.address ||
+            (each.fed_by && each.fed_by != replicaof_address(each)));
+  });
 }
 
 bool Follower::has_replica(const FollowedServer& server) const {
@@ -407,8 +481,7 @@ std::string Follower::why_vacant() const {
     return "the Sentinels' primary " + condition_of(*named);
   }
   return joined(servers_, "; ", [this](const FollowedServer& each) {
-    const bool replaced =
-        each.leads() && (is_superseded(each) || lineage_.is_past(each.state.replid));
+    const bool replaced = each.leads() && (is_superseded(each) || is_replaced(each));
     return condition_of(each) + (replaced ? ", but has been replaced" : "");
   });
 }

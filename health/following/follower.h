@@ -41,12 +41,18 @@ struct FollowedServer {
   bool opaque = false;
   RedisState state = {};
   Divergence divergence{};
-  std::vector<std::uint64_t> acknowledged = {};  // by its online replicas
+  std::vector<std::uint64_t> acknowledged = {};  // by its replicas, as acknowledged_offsets()
   // When it was first seen as a primary; nothing if that was by a restart.
   std::optional<Instant> promoted_at = {};
   // This process is known never to have been a replica. So it was not promoted, though from Redis 7
   // on it names the history of the snapshot that it has loaded as its `master_replid2`.
   bool never_replicated = false;
+  // Azimuth has preferred another primary to the one at this address, which has not been a replica
+  // since. Unlike a replication id, this outlasts the server's restart.
+  bool passed_over = false;
+  // The REPLICAOF address by which this process last got the primary's stream; nothing if it never
+  // did. Another address shows that somebody has pointed the replica elsewhere.
+  std::optional<Endpoint> fed_by = {};
 
   // One process may have several addresses: a name and a number, or a service's primary endpoint.
   bool is_same_process(const FollowedServer& other) const {
@@ -94,10 +100,13 @@ class Follower {
   const FollowedServer* find(const Endpoint& address) const;
   // Null while there is none.
   const FollowedServer* primary() const { return vacant_since_ ? nullptr : find(last_.address); }
+  // The servers that say that they are primaries, each process once.
+  std::vector<const FollowedServer*> claimants() const;
   // Whether this reply to INFO comes from another primary, and not from one that was replaced.
   bool shows_new_primary(std::string_view info) const;
   Topology topology() const;
-  // How many copies a `quorum` write takes: one at each online replica, and at least one.
+  // How many copies a `quorum` write takes: one at each replica that has acknowledged anything,
+  // and at least one.
   unsigned quorum_replicas() const;
   // How far so many replicas have come; epoch 0 if there are not so many.
   Position safe() const;
@@ -112,8 +121,9 @@ class Follower {
   };
 
   std::string why_unusable(std::string_view roleless_info) const;
-  void renew_servers();
+  void renew_servers(Instant now);
   void time_refusals(Instant now);
+  void note_standings(const FollowedServer& chosen);
   void adopt(const FollowedServer& server);
   std::vector<const FollowedServer*> distinct(const Test& test) const;
   const FollowedServer* only(const Test& test) const;
@@ -127,7 +137,9 @@ class Follower {
   bool continues(const FollowedServer& server) const;
   bool succeeds(const FollowedServer& server) const;
   bool is_superseded(const FollowedServer& server) const;
-  bool is_abandoned(const FollowedServer& server) const;
+  bool has_promoted_sibling(const FollowedServer& server) const;
+  bool is_replaced(const FollowedServer& server) const;
+  bool has_won_over(const FollowedServer& server) const;
   bool has_replica(const FollowedServer& server) const;
   bool long_vacant(Instant now) const;
   std::string why_vacant() const;

@@ -13,10 +13,21 @@ namespace azimuth {
 namespace {
 
 constexpr std::size_t kSentinelTextBytesMax = 200;
+// Room for the Sentinels in the lists, and for as many that have left the lists.
+constexpr std::size_t kDiscoveredSeatsMax = 2 * kDiscoveredMax;
 
-std::size_t votes_for(const std::vector<const SentinelWord*>& words, const SentinelWord& word) {
-  return static_cast<std::size_t>(std::ranges::count_if(
-      words, [&](const auto* each) { return each->primary.address == word.primary.address; }));
+bool is_same_sentinel(const SentinelPanel::Seat& one, const SentinelPanel::Seat& other) {
+  if (!one.word.id.empty() && !other.word.id.empty()) return one.word.id == other.word.id;
+  return !one.reached.empty() && one.reached == other.reached;
+}
+
+// `entry` is from another Sentinel's list.
+bool has_id_of(const SentinelPanel::Seat& seat, const SentinelWord::Server& entry) {
+  return !entry.run_id.empty() && seat.word.id == entry.run_id;
+}
+
+bool is_at(const SentinelPanel::Seat& seat, const Endpoint& address) {
+  return seat.address == address || seat.reached == to_string(address);
 }
 
 void add_address(std::vector<Endpoint>& list, const Endpoint& address) {
@@ -67,6 +78,12 @@ std::optional<Endpoint> read_named_address(std::string_view reply) {
   return announced_address(host.text, port.text);
 }
 
+std::string read_sentinel_id(std::string_view reply) {
+  ReplyElement id;
+  if (!ReplyReader(reply).next(id) || id.type != '$') return {};
+  return std::string(id.text.substr(0, kSentinelTextBytesMax));
+}
+
 Error sentinel_fault(std::string_view why) {
   return make_error(ErrorCode::kInvalid, Fault::kPeer,
                     std::string(why.substr(0, kSentinelTextBytesMax)));
@@ -80,12 +97,15 @@ std::vector<std::string> sentinel_questions(std::string_view name, bool thorough
     if (requests.size() == 2 && !thorough) break;
     requests.push_back(encode_request(std::vector<std::string_view>{"SENTINEL", what, name}));
   }
+  if (thorough)
+    requests.push_back(encode_request(std::vector<std::string_view>{"SENTINEL", "myid"}));
   return requests;
 }
 
 Result<SentinelWord> read_sentinel_word(std::span<const std::string> replies,
                                         const SentinelWord& before) {
-  AZIMUTH_CHECK(replies.size() == 2 || replies.size() == 4);
+  const bool thorough = replies.size() == 5;
+  AZIMUTH_CHECK(thorough || replies.size() == 2);
   for (const std::string& reply : replies.first(2)) {
     ReplyElement error;
     if (ReplyReader(reply).next(error) && error.is_error()) return sentinel_fault(error.text);
@@ -99,8 +119,9 @@ Result<SentinelWord> read_sentinel_word(std::span<const std::string> replies,
   word.primary.address = *named;
   read_number(master->config_epoch, word.config_epoch);
   read_number(master->down_after_ms, word.down_after_ms);
-  word.replicas = replies.size() == 4 ? read_sentinel_list(replies[2]) : before.replicas;
-  word.sentinels = replies.size() == 4 ? read_sentinel_list(replies[3]) : before.sentinels;
+  word.replicas = thorough ? read_sentinel_list(replies[2]) : before.replicas;
+  word.sentinels = thorough ? read_sentinel_list(replies[3]) : before.sentinels;
+  word.id = thorough ? read_sentinel_id(replies[4]) : before.id;
   // From the promotion to the end of a failover, SENTINEL MASTER still describes the old primary.
   if (announced_address(master->host, master->port) == named) {
     word.primary.run_id = master->run_id;
@@ -140,80 +161,139 @@ void SentinelPanel::on_trouble(const Endpoint& address, Contact contact, const s
   }
 }
 
-void SentinelPanel::deliberate(bool afresh) {
-  Words words;
-  std::size_t voters = 0;
-  bool all_heard = true;
-  for (const Seat& seat : seats_) {
-    if (is_second_name(seat)) continue;
-    ++voters;
-    all_heard = all_heard && seat.contact != Contact::kUnasked;
-    if (seat.contact == Contact::kAnswers) words.push_back(&seat.word);
+void SentinelPanel::deliberate(Instant now, bool afresh) {
+  if (const SentinelWord* const best = most_voted(); best != nullptr && carries(*best, afresh)) {
+    if (!is_ours(*best)) servers_.clear();
+    verdict_ = *best;
+    for (const SentinelWord::Server& each : best->replicas) add_address(servers_, each.address);
   }
-  const bool majority = std::ranges::any_of(
-      words, [&](const SentinelWord* each) { return 2 * votes_for(words, *each) > voters; });
-  if (majority || (all_heard && (!verdict_ || afresh))) vote(words);
   if (!verdict_) return;
 
-  std::erase_if(words, [this](const SentinelWord* each) { return !is_ours(*each); });
-  for (const SentinelWord* each : words) {
-    const bool confirms = each->primary.address == verdict_->primary.address &&
-                          each->config_epoch == verdict_->config_epoch;
-    if (confirms || each->config_epoch > verdict_->config_epoch) verdict_ = *each;
+  bool heard = false;
+  for (Seat& seat : seats_) {
+    if (!answers_as_ours(seat)) continue;
+    heard = true;
+    seat.heard_at = now;
+    const bool confirms =
+        seat.names(verdict_->primary.address) && seat.word.config_epoch == verdict_->config_epoch;
+    if (confirms || seat.word.config_epoch > verdict_->config_epoch) verdict_ = seat.word;
   }
+  // Half is enough, because the other half cannot elect a Sentinel to lead a failover.
+  const std::size_t voters = count_sentinels([this](const Seat& each) { return is_voter(each); });
+  calm_ = confirmed() && 2 * votes_for(*verdict_) >= voters;
   failing_over_ = false;
-  calm_ = 2 * votes_for(words, *verdict_) > voters;
-  for (const SentinelWord* each : words) {
-    if (each->primary.address != verdict_->primary.address) continue;
-    failing_over_ = failing_over_ || each->failing_over;
-    calm_ = calm_ && !each->failing_over && !each->primary_down;
+  for (const Seat& seat : seats_) {
+    if (!seat.names(verdict_->primary.address)) continue;
+    failing_over_ = failing_over_ || seat.word.failing_over;
+    calm_ = calm_ && !seat.word.failing_over && !seat.word.primary_down;
   }
-  if (!words.empty()) discover(words);
+  if (!heard) return;
+  discover_servers();
+  renew_seats(now);
 }
 
-// Most votes win, then the highest epoch. A tie changes nothing.
-void SentinelPanel::vote(const Words& words) {
-  if (words.empty()) return;
-  const auto rank = [&](const SentinelWord* word) {
-    return std::pair(votes_for(words, *word), word->config_epoch);
+// --- votes -------------------------------------------------------------------------------------
+
+// How many different Sentinels have a seat that passes the test.
+std::size_t SentinelPanel::count_sentinels(const Test& test) const {
+  return static_cast<std::size_t>(std::ranges::count_if(seats_, [&](const Seat& seat) {
+    return test(seat) && std::none_of(seats_.data(), &seat, [&](const Seat& earlier) {
+             return is_same_sentinel(earlier, seat) && test(earlier);
+           });
+  }));
+}
+
+std::size_t SentinelPanel::votes_for(const SentinelWord& word) const {
+  return count_sentinels([&](const Seat& each) { return each.names(word.primary.address); });
+}
+
+bool SentinelPanel::confirmed() const { return verdict_ && votes_for(*verdict_) != 0; }
+
+// A Sentinel that has fallen silent may be failing over behind a split, so it keeps its vote while
+// another Sentinel lists it.
+bool SentinelPanel::is_voter(const Seat& seat) const {
+  if (seat.answers()) return is_ours(seat.word);
+  const auto is_seat = [&](const SentinelWord::Server& entry) {
+    return has_id_of(seat, entry) || is_at(seat, entry.address);
   };
-  const SentinelWord* const best = std::ranges::max(words, {}, rank);
-  for (const SentinelWord* each : words) {
-    if (rank(each) == rank(best) && each->primary.address != best->primary.address) return;
-  }
-  if (!is_ours(*best)) servers_.clear();
-  verdict_ = *best;
-  for (const SentinelWord::Server& each : best->replicas) add_address(servers_, each.address);
+  return seat.heard_at && std::ranges::any_of(seats_, [&](const Seat& other) {
+           return answers_as_ours(other) && std::ranges::any_of(other.word.sentinels, is_seat);
+         });
 }
 
-// Any Sentinel may lead a failover, so those that the settings leave out are asked, too.
-void SentinelPanel::discover(const Words& ours) {
-  std::vector<Endpoint> others;
-  servers_.clear();
-  if (verdict_) servers_.push_back(verdict_->primary.address);
-  for (const SentinelWord* word : ours) {
-    add_address(servers_, word->primary.address);
-    for (const auto& each : word->replicas) add_address(servers_, each.address);
-    for (const auto& each : word->sentinels) add_address(others, each.address);
+// Most votes win, then the highest epoch. Null after a tie.
+const SentinelWord* SentinelPanel::most_voted() const {
+  const SentinelWord* best = nullptr;
+  std::pair<std::size_t, std::uint64_t> best_rank;
+  bool tied = false;
+  for (const Seat& seat : seats_) {
+    if (!seat.answers()) continue;
+    const std::pair rank(votes_for(seat.word), seat.word.config_epoch);
+    if (best == nullptr || rank > best_rank) {
+      best = &seat.word;
+      best_rank = rank;
+      tied = false;
+    } else if (rank == best_rank && !seat.names(best->primary.address)) {
+      tied = true;
+    }
   }
-  // No Sentinel lists itself, so the last one that answers is in nobody's list.
-  const bool alone = ours.size() == 1;
+  return tied ? nullptr : best;
+}
+
+// Whether the word with the most votes becomes the verdict, even if its epoch is lower.
+bool SentinelPanel::carries(const SentinelWord& word, bool afresh) const {
+  const auto supports = [&](const Seat& each) {
+    return each.listed && each.names(word.primary.address);
+  };
+  const bool most_listed =
+      2 * std::ranges::count_if(seats_, supports) > std::ranges::count_if(seats_, &Seat::listed);
+  const bool all_asked = find_by(seats_, &Seat::contact, Contact::kUnasked) == nullptr;
+  // Any address may pass to another group's Sentinel, so only the settings lead to other servers.
+  if (verdict_ && !is_ours(word) && !most_listed) return false;
+  if (all_asked && (!verdict_ || afresh)) return true;
+  return 2 * votes_for(word) > count_sentinels([this](const Seat& each) {
+           return !verdict_ || each.answers() || each.heard_at;
+         });
+}
+
+// --- discovery ---------------------------------------------------------------------------------
+
+void SentinelPanel::discover_servers() {
+  std::vector<Endpoint> servers;
+  if (verdict_) servers.push_back(verdict_->primary.address);
+  for (const Seat& seat : seats_) {
+    if (!answers_as_ours(seat)) continue;
+    add_address(servers, seat.word.primary.address);
+    for (const auto& each : seat.word.replicas) add_address(servers, each.address);
+  }
+  servers_ = std::move(servers);
+}
+
+// Any Sentinel may lead a failover, so those that the settings leave out are asked, too. SENTINEL
+// RESET empties the lists, so a seat that has answered stays until its Sentinel is gone.
+void SentinelPanel::renew_seats(Instant now) {
+  std::vector<Endpoint> wanted;
+  for (Seat& seat : seats_) {
+    if (calm_ && seat.heard_at && now - *seat.heard_at >= kGoneAfter) seat.heard_at.reset();
+    if (!answers_as_ours(seat)) continue;
+    for (const SentinelWord::Server& entry : seat.word.sentinels) {
+      const auto reaches = [&](const Seat& each) {
+        return answers_as_ours(each) && has_id_of(each, entry);
+      };
+      if (std::ranges::none_of(seats_, reaches)) add_address(wanted, entry.address);
+    }
+  }
   std::erase_if(seats_, [&](const Seat& seat) {
-    const bool last = alone && seat.contact == Contact::kAnswers && is_ours(seat.word);
-    return !seat.listed && !last && !is_in(seat.address, others);
+    return !seat.listed && !seat.heard_at && !is_in(seat.address, wanted);
   });
-  for (const Endpoint& address : others) {
-    const auto is_it = [&, text = to_string(address)](const Seat& seat) {
-      return seat.address == address || seat.reached == text;
-    };
-    if (std::ranges::none_of(seats_, is_it)) seats_.push_back({.address = address});
+  for (const Endpoint& address : wanted) {
+    const auto has_it = [&](const Seat& seat) { return is_at(seat, address); };
+    if (std::ranges::any_of(seats_, has_it)) continue;
+    const auto discovered = std::ranges::count(seats_, false, &Seat::listed);
+    if (static_cast<std::size_t>(discovered) < kDiscoveredSeatsMax) {
+      seats_.push_back({.address = address});
+    }
   }
-}
-
-bool SentinelPanel::is_second_name(const Seat& seat) const {
-  return !seat.reached.empty() && std::any_of(seats_.data(), &seat, [&](const Seat& each) {
-    return each.reached == seat.reached;
-  });
 }
 
 bool SentinelPanel::is_ours(const SentinelWord& word) const {
@@ -226,14 +306,14 @@ bool SentinelPanel::is_ours(const SentinelWord& word) const {
 }
 
 bool SentinelPanel::is_foreign(const Seat& seat) const {
-  return verdict_ && seat.contact == Contact::kAnswers && !is_ours(seat.word);
+  return verdict_ && seat.answers() && !is_ours(seat.word);
 }
 
 std::string SentinelPanel::why_no_verdict() const {
   std::string why;
   for (const Seat& seat : seats_) {
     why += (why.empty() ? "Sentinel " : "; ") + to_string(seat.address);
-    if (seat.contact == Contact::kAnswers) {
+    if (seat.answers()) {
       why += " names " + to_string(seat.word.primary.address);
     } else {
       why += seat.contact == Contact::kUnasked ? " has not answered yet" : ": " + seat.trouble;

@@ -8,6 +8,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <span>
 #include <string>
@@ -15,6 +16,7 @@
 #include <vector>
 
 #include "conf/endpoint.h"
+#include "conf/instant.h"
 #include "conf/result.h"
 
 namespace azimuth {
@@ -28,6 +30,7 @@ struct SentinelWord {
     std::string run_id;  // empty until the Sentinel has read this server's INFO
   };
 
+  std::string id;  // of this Sentinel; empty before Redis 6.2, or if it refuses SENTINEL MYID
   Server primary;
   std::uint64_t config_epoch = 0;  // rises with each failover
   bool primary_down = false;
@@ -37,11 +40,12 @@ struct SentinelWord {
   std::vector<Server> sentinels;  // the other Sentinels that this Sentinel knows
 };
 
-// The requests of one round. The lists of replicas and Sentinels are asked for only if `thorough`.
+// The requests of one round. The Sentinel's id and its lists of replicas and Sentinels are asked
+// for only if `thorough`.
 std::vector<std::string> sentinel_questions(std::string_view name, bool thorough);
 
-// Parses the replies to sentinel_questions(). If the round was not `thorough`, copies the lists of
-// replicas and Sentinels from `before`. An error's message says what is wrong with the Sentinel.
+// Parses the replies to sentinel_questions(). If the round was not `thorough`, copies the id and
+// the lists from `before`. An error's message says what is wrong with the Sentinel.
 Result<SentinelWord> read_sentinel_word(std::span<const std::string> replies,
                                         const SentinelWord& before);
 
@@ -56,6 +60,10 @@ enum class Contact : std::uint8_t {
 
 class SentinelPanel {
  public:
+  // A Sentinel counts as gone when it has not answered for so long, and the others are calm.
+  static constexpr Duration kGoneAfter = seconds(60);
+
+  // An address to ask. One Sentinel may have several.
   struct Seat {
     Endpoint address;
     bool listed = false;  // in the settings, as opposed to discovered
@@ -63,6 +71,13 @@ class SentinelPanel {
     std::string trouble = {};  // why it does not answer
     std::string reached = {};  // its numeric address
     SentinelWord word = {};    // its last one
+    // When it last spoke of our servers; nothing if it never has, or is gone.
+    std::optional<Instant> heard_at = {};
+
+    bool answers() const { return contact == Contact::kAnswers; }
+    bool names(const Endpoint& primary) const {
+      return answers() && word.primary.address == primary;
+    }
   };
 
   explicit SentinelPanel(const std::vector<Endpoint>& listed);
@@ -72,7 +87,7 @@ class SentinelPanel {
                   std::span<const std::string> replies);
   void on_trouble(const Endpoint& address, Contact contact, const std::string& why);
   // Renews all that follows below. `afresh`: the verdict has led nowhere for long, so vote again.
-  void deliberate(bool afresh);
+  void deliberate(Instant now, bool afresh);
 
   const std::vector<Seat>& seats() const { return seats_; }
   // The word that counts. It stays while no Sentinel answers.
@@ -82,18 +97,25 @@ class SentinelPanel {
   const std::vector<Endpoint>& servers() const { return servers_; }
   // A Sentinel is about to replace the verdict's primary.
   bool failing_over() const { return failing_over_; }
-  // A majority confirms the verdict, and none doubts its primary.
+  // A Sentinel that answers now names the verdict's primary.
+  bool confirmed() const;
+  // At least half of the voters confirm the verdict, and none doubts its primary.
   bool calm() const { return calm_; }
   // It answers, but of other servers.
   bool is_foreign(const Seat& seat) const;
 
  private:
-  using Words = std::vector<const SentinelWord*>;
+  using Test = std::function<bool(const Seat&)>;
 
-  bool is_second_name(const Seat& seat) const;
+  std::size_t count_sentinels(const Test& test) const;
+  std::size_t votes_for(const SentinelWord& word) const;
   bool is_ours(const SentinelWord& word) const;
-  void vote(const Words& words);
-  void discover(const Words& ours);
+  bool answers_as_ours(const Seat& seat) const { return seat.answers() && is_ours(seat.word); }
+  bool is_voter(const Seat& seat) const;
+  const SentinelWord* most_voted() const;
+  bool carries(const SentinelWord& word, bool afresh) const;
+  void discover_servers();
+  void renew_seats(Instant now);
 
   std::vector<Seat> seats_;
   std::optional<SentinelWord> verdict_;

@@ -130,6 +130,7 @@ class MockSentinel(MockServer):
                 b"master": encode(["ip", where.host, "port", where.port, "flags", self.flags, "runid", self.run_id]),
                 b"get-master-addr-by-name": encode([where.host, where.port]),
                 b"replicas": b"*%d\r\n" % len(replicas) + b"".join(replicas),
+                b"myid": b"-ERR Unknown sentinel subcommand 'myid'\r\n",
                 b"sentinels": b"*0\r\n"}[request[1]])
 
 

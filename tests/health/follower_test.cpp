@@ -29,7 +29,7 @@ struct ModelGroup {
   struct Server {
     Contact contact = Contact::kAnswers;
     std::string run_id, replid, replid2, trouble = "away";
-    size_t fork = 0, offset = 0;
+    size_t fork = 0, offset = 0, acknowledged = 1;
     int source = kNobody;
     bool has_replicated = false;
   };
@@ -103,13 +103,15 @@ struct ModelGroup {
     line("run_id:", server.run_id);
     line("total_net_repl_input_bytes:", server.has_replicated ? "1" : "0");
     line("master_link_status:", linked(server) ? "up" : "down");
+    line("master_port:", std::to_string(server_at(server.source).port));
     line("master_replid:", server.replid);
     line("master_replid2:", server.replid2);
     line("second_repl_offset:", std::to_string(server.fork + 1));
     line("master_repl_offset:", std::to_string(server.offset));
     line("slave_repl_offset:", std::to_string(server.offset));
     for (const Server& each : servers) {
-      if (each.source == at && linked(each)) line("slave0:", "port=1,state=online,offset=0");
+      if (each.source == at && linked(each))
+        line("slave0:", "port=1,state=online,offset=" + std::to_string(each.acknowledged));
     }
     follower.on_info(server_at(at), {to_string(server_at(at)), info}, now);
   }
@@ -125,7 +127,8 @@ struct ModelGroup {
         bulk_array({"ip", "10.0.0.1", "port", port(sentinel.names), "flags", sentinel.flags,
                     "config-epoch", std::to_string(sentinel.epoch)}),
         bulk_array({"10.0.0.1", port(sentinel.names)}),
-        sentinel.names == kForeign ? "*0\r\n" : "*2\r\n" + replica(1) + replica(2), "*0\r\n"};
+        sentinel.names == kForeign ? "*0\r\n" : "*2\r\n" + replica(1) + replica(2), "*0\r\n",
+        "-NOPERM\r\n"};
     follower.sentinels().on_replies(sentinel_at(at), to_string(sentinel_at(at)), replies);
   }
 
@@ -200,6 +203,14 @@ TEST_CASE("follower: with Sentinels") {
     CHECK(group.look(seconds(60)) == 0);
     group.promote(1);
     CHECK(group.look() == 1);
+    group.servers[1].contact = Contact::kDown;  // only a Sentinel's word leads back
+    CHECK(group.look() == kNobody);
+    group.sentinels[0].up = true;
+    CHECK(group.look() == 0);
+  }
+  SECTION("most of the listed Sentinels lead to a group that was rebuilt elsewhere") {
+    group.sentinels[0] = group.sentinels[1] = {true, kForeign};
+    CHECK(group.look() == kForeign);
   }
   SECTION("a successor that cannot be reached ends the writes") {
     group.servers[1].contact = Contact::kSilent;
@@ -246,6 +257,46 @@ TEST_CASE("follower: with a list of nodes") {
       group.replicate(1, 0);
       CHECK(group.look() == 0);
     }
+  }
+  SECTION("a replaced primary restarts, and gets its other replica back") {
+    group.servers[0].contact = Contact::kDown;
+    group.promote(1);
+    REQUIRE(group.look() == 1);
+    const bool from_snapshot = GENERATE(false, true);
+    from_snapshot ? group.restart_from_snapshot(0) : group.restart(0);
+    group.servers[0].contact = Contact::kAnswers;
+    group.replicate(2, 0);
+    CHECK(group.look(seconds(60)) == 1);
+
+    SECTION("its successor is slow") {
+      group.servers[1].contact = Contact::kSilent;
+      CHECK(group.look(seconds(60)) == 1);
+    }
+    SECTION("its successor restarts, too") {
+      group.restart(1);
+      CHECK(group.look() == kNobody);
+      CHECK(group.look(seconds(60)) == kNobody);
+      group.replicate(2, 1);
+      CHECK(group.look() == 1);
+    }
+    SECTION("azimuth restarts, too") {
+      group.follower = Follower(ModelGroup::settings(false));
+      CHECK((group.look() == 1 || !from_snapshot));
+      group.replicate(2, 1);
+      CHECK(group.look() == 1);
+    }
+  }
+  SECTION("a replica that has acknowledged nothing counts only by its own word") {
+    group.servers[2].acknowledged = 0;
+    group.servers[2].contact = Contact::kSilent;
+    group.look();
+    CHECK(group.follower.safe() == Position{1, 1});
+    group.servers[1].acknowledged = 0;
+    group.look();
+    CHECK(group.follower.safe() == Position{1, 1});
+    group.servers[1].contact = Contact::kSilent;
+    group.look();
+    CHECK(group.follower.safe() == Position{});
   }
   SECTION("a primary that refuses the poll is given up, unless a script is the cause") {
     const bool busy = GENERATE(false, true);
@@ -346,6 +397,16 @@ TEST_CASE("follower: with a list of nodes") {
   }
 }
 
+TEST_CASE("follower: servers that hide their histories change roles without a pause") {
+  ModelGroup group(false);
+  for (auto& each : group.servers) each.replid.clear();
+  REQUIRE(group.look() == 0);
+  group.servers[1].source = kNobody;
+  CHECK(group.look() == 0);
+  group.gather_at(1);
+  CHECK(group.look() == 1);
+}
+
 TEST_CASE("follower: it starts in the middle of a failover") {
   ModelGroup group(GENERATE(false, true));
   group.sentinels[0].flags = "master,failover_in_progress";
@@ -410,7 +471,7 @@ TEST_CASE("follower: damaged replies of a Sentinel yield an error or a TCP addre
   const std::string entry =
       bulk_array({"ip", "::1", "port", "6379", "config-epoch", "7", "runid", "r"});
   const std::vector<std::string> sound = {entry, bulk_array({"::1", "6379"}), "*1\r\n" + entry,
-                                          "-NOPERM\r\n"};
+                                          "-NOPERM\r\n", "$2\r\nid\r\n"};
   REQUIRE(read_sentinel_word(sound, {})->config_epoch == 7);
   CHECK(!read_sentinel_word(std::vector{entry, bulk_array({"unix", "/run/redis.sock"})}, {}).ok());
   std::mt19937 random(1);

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "conf/limits.h"
+#include "conf/text.h"
 #include "proxy/base/log.h"
 #include "proxy/redis/entry.h"
 #include "session/own_command.h"
@@ -25,6 +26,33 @@ std::string trouble_of(const Follower& follower, const FollowedServer& server) {
   const bool rival = primary != nullptr && server.leads() && !server.is_same_process(*primary);
   if (server.answers() && server.divergence.found()) return "it " + std::string(kDivergedText);
   return rival ? "it says that it is a primary, too" : server.trouble;
+}
+
+// Names the candidates between which only an operator can decide. Sentinels demote a second
+// primary of their own group themselves.
+std::optional<Finding> doubt_about_primary(const Follower& follower) {
+  const SentinelPanel& panel = follower.sentinels();
+  const std::optional<SentinelWord>& verdict = panel.verdict();
+  for (const SentinelPanel::Seat& each : panel.seats()) {
+    if (!verdict || !each.listed || !panel.is_foreign(each)) continue;
+    return warning_of(
+        "two_primaries", "follow.sentinels",
+        "azimuth follows " + to_string(verdict->primary.address) + ", but Sentinel " +
+            to_string(each.address) + " names " + to_string(each.word.primary.address),
+        "list only the right group's Sentinels in follow.sentinels, and restart azimuth");
+  }
+  if (!panel.seats().empty()) return std::nullopt;
+  std::vector<const FollowedServer*> candidates = follower.claimants();
+  const FollowedServer* const primary = follower.primary();
+  if (primary != nullptr && !primary->answers()) candidates.push_back(primary);
+  if (candidates.size() < 2) return std::nullopt;
+  const auto name = [](const FollowedServer* each) { return to_string(each->address); };
+  return warning_of("two_primaries", "follow.nodes",
+                    "the primary may be " + joined(candidates, " or ", name) +
+                        ", and azimuth follows " +
+                        (primary != nullptr ? name(primary) : "none of them"),
+                    "choose the server with the right data, and point all others at it with "
+                    "REPLICAOF. Or remove the wrong server from follow.nodes, and restart azimuth");
 }
 
 void log_follow_change(const Topology& before, const Topology& now) {
@@ -250,6 +278,7 @@ void Following::describe(NodeReport& node) const {
     status.position = {status.ready ? topology.epoch : 0, offset_of(follower_.find(member.redis))};
     status.lag_bytes = written - std::min(written, status.position.offset);
   }
+  if (const auto doubt = doubt_about_primary(follower_)) node.findings.push_back(*doubt);
   FollowReport& report = node.follow.emplace();
   report.name = name_;
   report.replid = topology.lineage.replid();
