@@ -11,7 +11,11 @@
 #include "health/config/messages.h"
 #include "health/config/redis_conf.h"
 #include "health/config/user_rules.h"
+#include "health/following/followed_changes.h"
+#include "proxy/base/script_name.h"
 #include "proxy/command/handlers.h"
+#include "proxy/redis/rights.h"
+#include "session/own_command.h"
 #include "session/words.h"
 
 namespace azimuth {
@@ -135,10 +139,24 @@ Step run_change(Worker& worker, Client& client, const Request& request, const Co
 
 std::optional<Step> change_followed(Worker& worker, Client& client, const Request& request,
                                     const CommandRow& row) {
-  const Spread spread = spread_to_followed(worker, client, row, all_args(request));
+  const std::string* const heard =
+      heard_or_wait(worker, client, worker.backend().pool().own_identity(), CommandId::kConfigGet,
+                    std::string(kAskReplication));
+  if (heard == nullptr) return Step::kWait;
+  const std::string replication = *heard;
+  if (replication.starts_with("-CLUSTERDOWN") && !client.session.in_multi) {
+    answer(worker, client, replication);  // the client has waited for hold_timeout_ms already
+    return Step::kDone;
+  }
+  if (const auto step = keep_own_login(worker, client, request, row)) return step;
+  const std::vector<std::string_view> args = all_args(request);
+  const Spread spread = spread_to_followed(worker, client, row, args, replication);
   if (!spread) return std::nullopt;
   if (!client.session.in_multi) return run_change(worker, client, request, row, spread);
   if (worker.backend().topology().members.size() > 1) return poison(client, row.id);
+  MissedServers missed(row, args);
+  missed.add_unknown(replication, worker.backend().topology());
+  if (missed.any()) return poison(client, row.id);
   note_configured(worker, client);
   return std::nullopt;
 }
@@ -311,7 +329,9 @@ std::optional<Step> keep_protected(Worker& worker, Client& client, const Request
   const bool may_defeat = defeats({now.mode}) || defeats({now.mode, false, true}) ||
                           ((in_multi || !open) && defeats({now.mode, true, true}));
   if (!((in_multi || hidden) && !now.open() ? may_defeat : defeats(now))) {
-    client.extra().heard.clear();  // if the change has to wait, this is asked again
+    // If the change has to wait for a leader, this is asked again. Without a leader, further
+    // questions follow, and their answers must stay.
+    if (has_shared_config(worker)) client.extra().heard.clear();
     return std::nullopt;
   }
   const bool guessed = hidden || mode->starts_with('-');
@@ -322,6 +342,28 @@ std::optional<Step> keep_protected(Worker& worker, Client& client, const Request
           (guessed ? ". Redis refuses CONFIG GET or ACL GETUSER to azimuth and to you, so azimuth "
                      "assumes the worst. If that is wrong, send the command directly to Redis"
                    : ""));
+}
+
+std::optional<Step> keep_own_login(Worker& worker, Client& client, const Request& request,
+                                   const CommandRow& row) {
+  const std::optional<RedisSettings>& login = worker.settings().redis;
+  const std::optional<config::Change> change = config::change_of(row.name, all_args(request));
+  if (!login || !change) return std::nullopt;
+  const std::string own =
+      login->username.empty() || login->password.empty() ? "default" : login->username;
+  if (!is_in(config::Name{config::Kind::kUser, own}, change->names)) return std::nullopt;
+  const std::string* const shown =
+      heard_or_wait(worker, client, worker.backend().pool().own_identity(), CommandId::kConfigGet,
+                    own_request({"ACL", "GETUSER", own}));
+  if (shown == nullptr) return Step::kWait;
+  ReplyParser parser(shown->size());
+  parser.feed(*shown);
+  const config::Value user = config::user_of(config_reply(parser.next().value_or(ParsedReply())));
+  const std::string why =
+      why_follower_locked_out(user, change->rules, login->password, password_hash);
+  if (why.empty()) return std::nullopt;
+  return refuse_change(worker, client, request, row,
+                       "this would lock out " + own + ", the user that azimuth logs in as: " + why);
 }
 
 bool joins_batch_or_wait(Client& client, const CommandRow* row) {

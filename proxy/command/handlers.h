@@ -95,6 +95,10 @@ std::optional<Step> change_cluster(Worker& worker, Client& client, const Request
 // it cannot do behind azimuth. Nothing: the command may go on.
 std::optional<Step> keep_protected(Worker& worker, Client& client, const Request& request,
                                    const CommandRow& row);
+// Refuses a change that would lock azimuth out of servers that it does not manage. Returns nothing
+// if the command may go on.
+std::optional<Step> keep_own_login(Worker& worker, Client& client, const Request& request,
+                                   const CommandRow& row);
 // CONFIG GET in a cluster, without the login that azimuth has given to Redis for replication.
 Step get_settings(Worker& worker, Client& client, const Request& request, const CommandRow& row);
 // For a corked client, which has pipelined changes of users: any other command must meet their
@@ -118,7 +122,10 @@ class MissedServers {
   // For a server that is known to be down. That counts only against a change of rights:
   // applications that make a setting whenever they connect must not fail for as long as a replica
   // is away.
-  void add_absent(const Endpoint& server);
+  void add_absent(const Endpoint& server, std::string_view why = "it is down");
+  // The same for each replica that is in a followed primary's INFO `replication`, but no member.
+  void add_unknown(std::string_view replication, const Topology& topology);
+  bool any() const { return count_ != 0; }
   // The error that names them, or `success` if there are none.
   std::string reply_or(std::string_view success) const;
 
@@ -135,7 +142,9 @@ void note_configured(Worker& worker, Client& client);
 // In a later turn it calls `tell` with the client's reply.
 using Spread = std::function<void(const std::string& reply, const Continuation& tell)>;
 // Repeats the command at the other servers of a followed group. Null if it concerns one machine.
-Spread spread_to_followed(Worker& worker, const Client& client, const CommandRow& row, Args args);
+// `replication` is the primary's reply to INFO replication.
+Spread spread_to_followed(Worker& worker, const Client& client, const CommandRow& row, Args args,
+                          const std::string& replication);
 
 // --- functions.cpp
 // FUNCTION LIST, DUMP, RESTORE and FLUSH in a cluster. Nothing: the command passes unchanged.

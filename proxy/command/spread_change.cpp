@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "health/config/change.h"
+#include "health/following/followed_changes.h"
 #include "proxy/base/log.h"
 #include "proxy/command/handlers.h"
 #include "proxy/data/change_upstream.h"
@@ -21,6 +22,7 @@ struct Spreading {
   std::shared_ptr<Identity> identity;  // null: azimuth does not know the client's user
   std::string request;
   MissedServers missed;
+  std::string replication;  // the primary's reply to INFO replication
   std::string reply = {};  // the primary's
   Continuation tell = {};
   size_t awaited = 1;  // servers, and the loop that asks them
@@ -65,6 +67,7 @@ void send_to_others(Worker& worker, const std::shared_ptr<Spreading>& change) {
                });
     }
   }
+  change->missed.add_unknown(change->replication, topology);
   count_down(worker, change);
 }
 
@@ -84,9 +87,15 @@ void MissedServers::add(const Endpoint& server, std::string_view why) {
   named_ += (count_ > 1 ? ", " : "") + to_string(server) + " (" + std::string(why) + ")";
 }
 
-void MissedServers::add_absent(const Endpoint& server) {
-  if (changes_rights_) return add(server, "it is down");
-  log_warning("change_missed", {{"server", to_string(server)}, {"reason", "it is down"}});
+void MissedServers::add_absent(const Endpoint& server, std::string_view why) {
+  if (changes_rights_) return add(server, why);
+  log_warning("change_missed", {{"server", to_string(server)}, {"reason", why}});
+}
+
+void MissedServers::add_unknown(std::string_view replication, const Topology& topology) {
+  for (const Endpoint& each : unknown_replicas(replication, topology)) {
+    add_absent(each, "azimuth does not know this replica: list it in follow.nodes");
+  }
 }
 
 std::string MissedServers::reply_or(std::string_view success) const {
@@ -103,12 +112,13 @@ void note_configured(Worker& worker, Client& client) {
   client.extra().configured_ms = worker.now_ms();
 }
 
-Spread spread_to_followed(Worker& worker, const Client& client, const CommandRow& row, Args args) {
+Spread spread_to_followed(Worker& worker, const Client& client, const CommandRow& row, Args args,
+                          const std::string& replication) {
   std::string request = request_for_others(row, args);
   if (request.empty()) return nullptr;
   const auto change = std::make_shared<Spreading>(
       Spreading{client.self, client.nameless ? nullptr : client.identity->shared_from_this(),
-                std::move(request), MissedServers(row, args)});
+                std::move(request), MissedServers(row, args), replication});
   return [&worker, change](const std::string& reply, const Continuation& tell) {
     if (Client* const asking = worker.client(change->client)) note_configured(worker, *asking);
     change->reply = reply;
