@@ -132,6 +132,9 @@ Step broadcast(const Command& command, const Broadcast& rule) {
   if (const auto step =
           keep_protected(command.worker, context.client, command.request, command.row))
     return *step;
+  if (const auto step =
+          keep_own_login(command.worker, context.client, command.request, command.row))
+    return *step;
   if (const std::optional<Step> step = refuse_machine_setting(command)) return *step;
   park(context.client, Wait::kAnswer);
   command.worker.record_command(&command.row, CommandRoute::kDedicated);
