@@ -40,6 +40,31 @@ Upstream& connection_like(Pool& pool, Client& client, const Refused& refused) {
   return pool.shared(pool.identity_like(identity, identity.protocol, identity.db), refused.role);
 }
 
+// Whether a server has refused a write because it is a replica. Scripts and EXEC wrap that error in
+// words of their own, which differ between versions.
+bool is_readonly_refusal(const Reply& reply) {
+  const std::string_view error = error_in(reply);
+  if (!reply.entry.runs_script()) {
+    return transient_of(error, false) == Transient::kNotPrimary &&
+           error.find("READONLY") != error.npos;
+  }
+  return error.find("READONLY You can't write against") != error.npos ||
+         error.find("Can not run script with write flag on readonly") != error.npos;
+}
+
+// For a reply whose request will not be repeated. A followed primary that steps down keeps its
+// connections, but its -READONLY would tell the client that azimuth is a replica. So the request
+// counts as lost (loss.h), unless the server has been `refusing` for longer than a failover takes.
+void lose_if_demoted(Worker& worker, Outage& refusing, Reply& reply) {
+  if (!worker.backend().topology().followed || reply.entry.dry_run || !is_readonly_refusal(reply))
+    return;
+  if (refusing.outlasts(worker.settings().hold.timeout_ms, worker.now_ms())) return;
+  const bool began =
+      reply.entry.runs_script() && !reply.entry.bound && reply.entry.topic != Topic::kTransaction;
+  reply.entry.answer_with(began ? Canned::kUncertain : Canned::kNotSent);
+  reply.text.clear();
+}
+
 }  // namespace
 
 Refusals::Refusals(Backend& backend) : worker_(backend.worker()), backend_(backend) {}
@@ -67,9 +92,6 @@ bool Refusals::is_temporary(const Client& client, const Reply& reply) {
   // A script is refused at its first write, and may have published something by then.
   if (script) return false;
   // Azimuth's own cluster replaces such a primary. A followed one may refuse for hours.
-  if (const uint64_t epoch = backend_.topology().epoch; std::exchange(epoch_, epoch) != epoch) {
-    followed_refusing_ = {};
-  }
   if (followed && followed_refusing_.outlasts(timeout_ms, worker_.now_ms())) return false;
   const uint32_t since_us = client.refused ? client.refused->since_us : reply.entry.start_us;
   return worker_.now_us() - since_us < timeout_ms * 1000;
@@ -78,12 +100,19 @@ bool Refusals::is_temporary(const Client& client, const Reply& reply) {
 bool Refusals::take(Upstream& from, Reply& reply) {
   Client* const client = worker_.client(reply.entry.client);
   if (client == nullptr) return false;
+  if (const uint64_t epoch = backend_.topology().epoch; std::exchange(epoch_, epoch) != epoch) {
+    followed_refusing_ = {};
+  }
   const bool first = !client->refused || client->refused->replies.empty();
-  if (first && !begin(from, *client, reply)) return false;
+  if (first && !begin(from, *client, reply)) {
+    lose_if_demoted(worker_, followed_refusing_, reply);
+    return false;
+  }
   Refused& refused = *client->refused;
   refused.bytes += sizeof(reply) + reply.text.size() + reply.request.size();
   refused.replies.push_back(std::move(reply));
   if (refused.bytes > kCollectedBytesMax) {
+    for (Reply& each : refused.replies) lose_if_demoted(worker_, followed_refusing_, each);
     let_go(from, *client);
   } else if (refused.replies.size() == client->owed.count()) {
     settle(from, *client);
@@ -123,6 +152,8 @@ void Refusals::settle(Upstream& from, Client& client) {
   Refused& refused = *client.refused;
   const auto temporary = [&](const Reply& each) { return is_temporary(client, each); };
   const size_t first = first_to_resend(refused.replies, temporary);
+  for (size_t i = 0; i < first; ++i)
+    lose_if_demoted(worker_, followed_refusing_, refused.replies[i]);
   if (first == refused.replies.size()) return let_go(from, client);
   const uint64_t age_ms = (worker_.now_us() - refused.since_us) / 1000;
   const uint64_t delay_ms = std::clamp(age_ms / 4, kAgainMsLeast, kAgainMsMost);
