@@ -400,6 +400,7 @@ def check_troubleshooting_quotes_the_code():
     for file in ("findings.cpp", "file_findings.cpp", "member_findings.cpp", "damaged_data.cpp", "fsync_finding.cpp"):
         names += in_source(r'\b(?:problem_of|warning_of|split_at|found)\(\s*"(\w+)"', f"health/operations/{file}")
     names += in_source(r'\bproblem_of\(\s*"(\w+)"', "proxy/group/group_mail.cpp")
+    names += in_source(r'\bwarning_of\(\s*"(\w+)"', "proxy/group/follow/following.cpp")
     told = listed(table_rows("troubleshooting.md", "Findings of status and doctor"), column=1)
     compare("troubleshooting.md", "finding", names, told, 20)
 
