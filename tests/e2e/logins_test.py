@@ -256,6 +256,7 @@ def over_shards_a_change_names_who_missed_it_and_a_new_shard_ends_its_client(sta
     site = Sharded(stage, cluster)
     hook, replica = site.connect(), cluster.shards[1].replicas[0]
     expect_error(hook.cmd("CONFIG", "SET", "unixsocketperm", 700), "ERR azimuth", "one server")
+    expect_error(hook.cmd("CONFIG", "SET", "requirepass", "new"), "ERR azimuth", "lock out")
     wait_until(lambda: hook.cmd("CONFIG", "SET", "hz", 11) == "OK" and setting_at(cluster.nodes, "hz") == [b"11"] * 4)
     cluster.move(0, cluster.add_shard()).finish()
     expect(hook.read_to_end(), b"")
