@@ -21,7 +21,8 @@ std::optional<std::uint64_t> written_offset(std::string_view info) noexcept;
 std::optional<std::uint64_t> applied_offset(std::string_view info,
                                             std::string_view replid) noexcept;
 
-// What each online replica of a primary has acknowledged, which may be a second old.
+// What each online replica of a primary has acknowledged, which may be a second old. A replica that
+// has acknowledged nothing is left out, unless the primary has written nothing.
 std::vector<std::uint64_t> acknowledged_offsets(std::string_view info);
 
 // --- ROLE ---------------------------------------------------------------------------------------
