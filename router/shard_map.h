@@ -45,6 +45,8 @@ struct Shard {
 
 struct ShardMap {
   std::vector<Shard> shards;  // by their first slots; those without any come last
+  // Primaries that have failed and have no slots, as after a failover. They may return as replicas.
+  std::vector<ShardServer> replaced = {};
 
   // An index of `shards`; nothing if the slot is unassigned. Too slow for the data path.
   std::optional<std::size_t> shard_of(std::uint16_t slot) const;

@@ -1,6 +1,7 @@
 #include "health/shards/shard_survey.h"
 
 #include <algorithm>
+#include <set>
 #include <utility>
 
 #include "conf/letters.h"
@@ -60,11 +61,18 @@ void ShardSurvey::on_replies(const Endpoint& asked, const std::string& reached,
   Result<ShardView> view = read_shard_view(replies, asked);
   if (!view.ok()) return on_trouble(asked, reached, view.error().message, now);
   const bool chosen = !view_.nodes.empty();
-  const bool foreign = chosen && !is_same_cluster(*view, view_);
-  const bool rebuilt = foreign && server.seed && server.belonged && now - view_at_ >= kClusterLost;
-  if (foreign && !rebuilt) return on_trouble(asked, {}, "it belongs to another cluster", now);
+  const bool foreign = chosen && (!is_same_cluster(*view, view_) || has_split_off(*view, view_));
+  const bool rebuilt = foreign && now - answered_at_ >= kClusterLost && is_rebuilt(*view, server);
+  server.foreign = foreign && !rebuilt;
+  if (server.foreign) {
+    return on_trouble(asked, {},
+                      "it belongs to another cluster than the shards that azimuth serves: list "
+                      "only the right cluster's servers in shards.nodes, and restart the node",
+                      now);
+  }
 
-  server.belonged = chosen;
+  answered_at_ = now;
+  server.answered = true;
   server.reached = reached;
   server.trouble.clear();
   server.own_id = view->teller;
@@ -75,6 +83,7 @@ void ShardSurvey::on_replies(const Endpoint& asked, const std::string& reached,
   server.well = true;
   // However large the cluster, that makes about one visit a second at most.
   server.due = now + std::max(kRevisitLeast, seconds(std::ssize(servers_)));
+  note_hearsay(*view);
   if (!chosen) {
     server.first_view = std::move(*view);
   } else if (rebuilt || believes(*view, server, now)) {
@@ -111,6 +120,25 @@ void ShardSurvey::suspect(std::string_view id) {
 
 // --- whose view counts -------------------------------------------------------------------------
 
+// Whether the other cluster that `view` shows stands where the known one stood.
+bool ShardSurvey::is_rebuilt(const ShardView& view, const Server& teller) const {
+  // A server that does not name itself cannot be seen to leave the cluster.
+  const bool our_seed =
+      teller.seed && teller.answered && (teller.own_id.empty() || knows(teller.own_id));
+  if (our_seed && !teller.direct) return true;
+  std::set<std::string> ours;
+  for (const auto& [id, node] : nodes_) {
+    // The servers drop the address of one that has been reset.
+    ours.insert(to_string(node.endpoint.port != 0 ? node.endpoint : node.hearsay));
+  }
+  std::size_t shared = 0;
+  for (const ShardView::Node& node : view.nodes) {
+    if (node.endpoint.port != 0) shared += ours.erase(to_string(node.endpoint));
+  }
+  if (2 * shared > nodes_.size()) return true;
+  return our_seed && 2 * shared > view.nodes.size();
+}
+
 bool ShardSurvey::believes(const ShardView& view, const Server& teller, Instant now) const {
   // Behind one name there may be many servers, so the id must be the same too.
   if (teller.endpoint == source_ && view.teller == view_.teller) return true;
@@ -128,20 +156,22 @@ void ShardSurvey::adopt(ShardView view, const Endpoint& teller, Instant now) {
   view_at_ = now;
   const ShardView before = std::exchange(view_, std::move(view));
   if (view_.nodes == before.nodes) return;
-  for (auto& [name, server] : servers_) server.id.clear();
+  std::erase_if(nodes_, [&](const auto& each) { return !knows(each.first); });
   for (const ShardView::Node& node : view_.nodes) {
-    if (node.endpoint.port == 0) continue;
-    Server& server = servers_[to_string(node.endpoint)];
-    server.endpoint = node.endpoint;
-    if (server.id.empty() || !node.failed) server.id = node.id;
+    KnownNode& known = nodes_[node.id];
     const ShardView::Node* const old = before.find(node.id);
-    if (old == nullptr && !before.nodes.empty()) server.new_until = now + kNewFor;
-    if (old == nullptr || old->ip != node.ip || old->failed != node.failed ||
-        old->primary != node.primary) {
-      server.due = {};
-    }
+    if (old == nullptr && !before.nodes.empty()) known.new_until = now + kNewFor;
+    const bool same = old != nullptr && old->ip == node.ip && old->failed == node.failed &&
+                      old->primary == node.primary;
+    Server* const server = find_in(servers_, to_string(known.endpoint));
+    if (server != nullptr && !same) server->due = {};
   }
-  std::erase_if(servers_, [](auto& each) { return !each.second.seed && each.second.id.empty(); });
+  note_hearsay(view_);
+  // A seed's name may lead to another of the cluster's servers by now.
+  for (auto& [name, server] : servers_) {
+    if (server.well && !knows(server.own_id)) server.due = {};
+  }
+  choose_addresses();
 }
 
 // Waits for every seed's answer or failure, because a write to the wrong cluster cannot be undone.
@@ -166,7 +196,59 @@ void ShardSurvey::choose_cluster(Instant now) {
   if (best == nullptr) return;
   adopt(*best, teller, now);
   for (auto& [name, server] : servers_) {
-    server.belonged = std::exchange(server.first_view, std::nullopt).has_value();
+    if (const auto view = std::exchange(server.first_view, std::nullopt)) note_hearsay(*view);
+  }
+}
+
+// --- where a node is ---------------------------------------------------------------------------
+
+void ShardSurvey::note_hearsay(const ShardView& view) {
+  for (const ShardView::Node& node : view.nodes) {
+    KnownNode* const known = find_in(nodes_, node.id);
+    if (known == nullptr || node.id == view.teller || node.endpoint.port == 0) continue;
+    known->hearsay = node.endpoint;
+  }
+}
+
+// The first address is for the map. Any others are asked too, and may take its place.
+//
+// A server that has restarted with a new IP address still gives the old one in its own line of
+// CLUSTER NODES. So the other servers' word on the teller counts before the teller's own.
+std::vector<Endpoint> ShardSurvey::addresses_of(const ShardView::Node& node) const {
+  const auto answers_at = [&](const Endpoint& at) {
+    const Server* const server = find(at);
+    return server != nullptr && server->well && server->own_id == node.id;
+  };
+  if (answers_at(node.endpoint)) return {node.endpoint};
+  const KnownNode& known = nodes_.at(node.id);
+  const bool by_hearsay = node.id == view_.teller && known.hearsay.port != 0;
+  const Endpoint& listed = by_hearsay ? known.hearsay : node.endpoint;
+  if (answers_at(known.endpoint)) return {known.endpoint, listed};
+  return {listed, node.endpoint};
+}
+
+void ShardSurvey::choose_addresses() {
+  std::map<std::string, std::string> ids;  // by the endpoints to ask; empty: not in the map
+  for (const ShardView::Node& node : view_.nodes) {
+    const std::vector<Endpoint> addresses = addresses_of(node);
+    nodes_.at(node.id).endpoint = addresses.front();
+    for (const Endpoint& each : addresses) {
+      if (each.port == 0) continue;
+      const std::string name = to_string(each);
+      servers_[name].endpoint = each;
+      servers_[name].direct = has_numeric_host(each);
+      std::string& id = ids[name];
+      if (each == addresses.front() && (id.empty() || !node.failed)) id = node.id;
+    }
+  }
+  std::erase_if(servers_,
+                [&](auto& each) { return !each.second.seed && !ids.contains(each.first); });
+  for (auto& [name, server] : servers_) {
+    const std::string former = std::exchange(server.id, ids[name]);
+    if (former == server.id) continue;
+    server.due = {};
+    // An answer from before the node has moved away must not draw the map back here.
+    if (!former.empty() && former == server.own_id) server.well = false;
   }
 }
 
@@ -175,6 +257,7 @@ void ShardSurvey::choose_cluster(Instant now) {
 void ShardSurvey::decide(Instant now) {
   if (view_.nodes.empty()) choose_cluster(now);
   if (view_.nodes.empty()) return;
+  choose_addresses();
   for (const auto& [name, server] : servers_) {
     if (!server.well || server.id.empty() || server.own_id.empty()) continue;
     if (server.own_id == server.id) continue;
@@ -189,28 +272,30 @@ void ShardSurvey::decide(Instant now) {
 }
 
 ShardServer ShardSurvey::server_of(const ShardView::Node& node) const {
-  ShardServer out{node.id, node.endpoint, {}, node.zone, !node.failed};
-  if (const Server* const server = find(node.endpoint)) {
-    out.address = has_numeric_host(node.endpoint) ? to_string(node.endpoint) : server->reached;
+  ShardServer out{node.id, nodes_.at(node.id).endpoint, {}, node.zone, !node.failed};
+  // Without an address, no command goes to the other cluster's server.
+  if (const Server* const server = find(node); server != nullptr && !server->foreign) {
+    out.address = has_numeric_host(out.endpoint) ? to_string(out.endpoint) : server->reached;
     if (out.zone.empty()) out.zone = server->zone;
     out.diverged = server->divergence.found();
   }
   for (const FollowedNode& seed : seeds_) {
     if (seed.zone.empty()) continue;
-    if (seed.address == node.endpoint || find(seed.address)->own_id == node.id)
-      out.zone = seed.zone;
+    if (seed.address == out.endpoint || find(seed.address)->own_id == node.id) out.zone = seed.zone;
   }
   return out;
 }
 
 ShardMap ShardSurvey::make_map() const {
+  ShardMap map;
   std::map<std::string_view, Shard> by_primary;
   for (const ShardView::Node& node : view_.nodes) {
     std::string_view primary = node.replicates;
     if (node.primary && node.slots.empty()) {
-      if (node.failed) continue;  // a failover has replaced it
+      if (node.failed && node.endpoint.port != 0) map.replaced.push_back(server_of(node));
+      if (node.failed) continue;
       // A new replica passes for a primary until gossip has spread. It knows better itself.
-      if (const Server* const server = find(node.endpoint)) primary = server->replicates;
+      if (const Server* const server = find(node)) primary = server->replicates;
     }
     if (!primary.empty()) {
       by_primary[primary].replicas.push_back(server_of(node));
@@ -219,7 +304,6 @@ ShardMap ShardSurvey::make_map() const {
       by_primary[node.id].slots = node.slots;
     }
   }
-  ShardMap map;
   for (auto& [id, shard] : by_primary) {
     if (!shard.primary.id.empty()) map.shards.push_back(std::move(shard));
   }
@@ -234,6 +318,9 @@ ShardMap ShardSurvey::make_map() const {
 // gets its first slot, so the lowest epoch is chosen, on which all azimuths agree.
 // Without a better one, the home server stays: it may only be busy.
 void ShardSurvey::choose_home(Instant now) {
+  if (const Server* const server = home_ ? find(home_->endpoint) : nullptr) {
+    if (server->foreign) home_.reset();
+  }
   const ShardServer* best = nullptr;
   std::pair<bool, std::uint64_t> best_rank;
   bool home_serves = false;
@@ -241,7 +328,8 @@ void ShardSurvey::choose_home(Instant now) {
     const Server* const server = find(shard.primary.endpoint);
     if (server == nullptr || !shard.primary.online || !server->trouble.empty()) continue;
     if (server->isolated && !view_.isolated) continue;
-    const std::pair rank(now < server->new_until, view_.find(shard.primary.id)->epoch);
+    const std::pair rank(now < nodes_.at(shard.primary.id).new_until,
+                         view_.find(shard.primary.id)->epoch);
     if (!shard.slots.empty() && (best == nullptr || rank < best_rank)) {
       best = &shard.primary;
       best_rank = rank;

@@ -58,11 +58,12 @@ class ShardSurvey {
   struct Server {
     Endpoint endpoint;
     bool seed = false;      // in the settings
-    bool belonged = false;  // has answered as a part of the cluster
-    std::string id;         // that the cluster lists at this endpoint; empty: none
+    bool direct = false;    // has been a node's numeric address, unlike a name or a load balancer
+    std::string id;         // that the map has at this endpoint; empty: none
     Instant due;            // for a visit
-    Instant new_until;      // if it has joined while the cluster was known
-    // From its last answer:
+    bool answered = false;  // ever, as a part of the cluster
+    bool foreign = false;   // its last view was of another cluster
+    // From its last answer as a part of the cluster:
     std::string reached, trouble, own_id, zone, replicates;
     bool isolated = false;
     bool well = false;
@@ -72,10 +73,24 @@ class ShardSurvey {
     bool unasked() const { return !well && trouble.empty(); }
   };
 
+  // What outlasts the views of one node, and its changes of address.
+  struct KnownNode {
+    Endpoint endpoint;  // in the map
+    Endpoint hearsay;   // where another server has last listed it
+    Instant new_until;  // if it has joined while the cluster was known
+  };
+
   const Server* find(const Endpoint& at) const { return find_in(servers_, to_string(at)); }
+  const Server* find(const ShardView::Node& node) const {
+    return find(nodes_.at(node.id).endpoint);
+  }
+  bool is_rebuilt(const ShardView& view, const Server& teller) const;
   bool believes(const ShardView& view, const Server& teller, Instant now) const;
   void adopt(ShardView view, const Endpoint& teller, Instant now);
   void choose_cluster(Instant now);
+  void note_hearsay(const ShardView& view);
+  std::vector<Endpoint> addresses_of(const ShardView::Node& node) const;
+  void choose_addresses();
   void choose_home(Instant now);
   ShardServer server_of(const ShardView::Node& node) const;
   ShardMap make_map() const;
@@ -86,6 +101,8 @@ class ShardSurvey {
   ShardView view_;                         // without nodes until the cluster is chosen
   Endpoint source_;                        // whose view that is
   Instant view_at_;
+  Instant answered_at_;                     // when any server of the cluster last gave a view
+  std::map<std::string, KnownNode> nodes_;  // those of `view_`, by id
   std::string conflict_;  // why no cluster can be chosen
   std::shared_ptr<const ShardMap> map_;
   std::optional<ShardServer> home_;

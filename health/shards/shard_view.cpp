@@ -233,6 +233,21 @@ bool is_same_cluster(const ShardView& view, const ShardView& known) {
   });
 }
 
+bool has_split_off(const ShardView& view, const ShardView& known) {
+  std::size_t owners = 0;
+  std::vector<std::uint16_t> slots;  // one of each owner that `view` lacks
+  for (const ShardView::Node& node : known.nodes) {
+    if (node.slots.empty()) continue;
+    ++owners;
+    if (view.find(node.id) == nullptr) slots.push_back(node.slots.front().first);
+  }
+  if (slots.empty()) return false;
+  const auto claims = slot_owners(view);
+  std::erase_if(slots, [&](std::uint16_t slot) { return claims[slot] == nullptr; });
+  // A single primary may have been replaced and forgotten between two questions.
+  return slots.size() > std::max<std::size_t>(owners / 2, 1);
+}
+
 ViewAge compare_views(const ShardView& view, const ShardView& known) {
   ViewAge age;
   if (view.nodes == known.nodes) return age;

@@ -112,6 +112,7 @@ TEST_CASE("shards: an old view does not turn a failover back") {
   site.run(2);
   CHECK(site.first().primary.id == "n4");
   CHECK(site.survey.topology().shards->shards.size() == 3);
+  CHECK(site.survey.topology().shards->replaced.at(0).id == "n1");
   site.odd[3] = "";
   site.run(20);
   CHECK(site.first().primary.id == "n4");
@@ -189,6 +190,32 @@ TEST_CASE("shards: seeds of two clusters") {
     site.run(1);
     CHECK(site.first().primary.id == "new-n1");
   }
+}
+
+TEST_CASE("shards: an endpoint that leads elsewhere is followed once the old cluster is gone") {
+  Surveyed site({9});
+  site.run(2);
+  site.odd[9] = nodes_line(7, "0-16383");
+  site.run(40);
+  CHECK(site.first().primary.id == "n1");
+  site.common = "";
+  site.run(7);
+  CHECK(site.first().primary.id == "n7");
+}
+
+TEST_CASE("shards: another cluster that gets one address during an outage is sent nothing") {
+  Surveyed site;
+  site.run(2);
+  site.common = "";
+  site.odd[1] =
+      "other-" + nodes_line(1, "0-9") + nodes_line(7, "10-19") + nodes_line(8, "20-16383");
+  site.run(40);
+  CHECK((site.first().primary.id == "n1" && site.first().primary.address.empty()));
+  CHECK(site.survey.topology().vacant());
+  site.common = kBeforeFailover;
+  site.odd.clear();
+  site.run(2);
+  CHECK(site.first().primary.address == "10.0.0.1:1");
 }
 
 TEST_CASE("shards: a large cluster takes few connections") {
