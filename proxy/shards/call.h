@@ -64,6 +64,7 @@ struct CallTerms {
   bool publishes = false;  // it goes to the home server, where subscribers are counted
   bool replica_may_answer = false;
   bool several_keys = false;  // a slot that moves may turn it away, yet serve one of those keys
+  bool awaits_move = false;   // it follows no ASK, but waits until its whole slot has moved
   bool held = false;  // its reply waits until the shard's replicas have what it saw
 };
 
@@ -80,7 +81,7 @@ struct CallProgress {
   bool asking = false;         // ASKING goes in front of it
   bool migrating = false;      // it has met a slot that moves key by key
   bool unblocked = false;      // it was woken because its stream had gone, perhaps only elsewhere
-  bool probing = false;        // it was told to wait, so it is tried alone of its slot
+  bool probing = false;        // it may well be refused again, so it is tried alone of its slot
   bool refused = false;        // it has not reached a server that would run it
   bool lost = false;           // `reply` is azimuth's error about a loss (data/loss.h)
   bool second_choice = false;  // it came from a replica, so later calls may be in front of it

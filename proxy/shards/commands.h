@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "proxy/command/forwarding.h"
+#include "proxy/shards/joins.h"
 
 namespace azimuth::shards {
 
@@ -32,6 +33,8 @@ std::optional<Step> run_everywhere(const Command& command);
 bool concerns_all_shards(const CommandRow& row);
 // scan.cpp
 Step scan(const Command& command);
+// Sends a read such as KEYS to every server that holds keys now, which the map may not know yet.
+Step read_all_keys(const Command& command, Join join);
 
 // Goes in front of run_command() for a `row` that is null, a container or outside the table, and
 // gives it one if the shards are to judge. Nothing: the command may go on.

@@ -86,6 +86,11 @@ void ConnectionPool::take_back(ShardConnection& connection) {
   connection.account().at(connection.server()).idle.push_back(&connection);
 }
 
+bool ConnectionPool::any_to(const Server& server) const {
+  return std::any_of(open_.begin(), open_.end(),
+                     [&](const auto& each) { return &each->server() == &server; });
+}
+
 void ConnectionPool::on_paused(ShardConnection& connection) {
   std::erase(paused_, &connection);
   paused_.push_back(&connection);
@@ -123,7 +128,7 @@ void ConnectionPool::on_tick(uint64_t now_ms) {
   for (ShardConnection* each : open_.snapshot()) {
     // The other kinds carry only what can be sent again.
     const bool writes = each->via() == Via::kShared || each->via() == Via::kPublish;
-    if (writes && each->is_old()) stop_sharing(*each);
+    if ((writes && each->is_old()) || each->is_at_former_address()) stop_sharing(*each);
     if (!each->closed())
       is_needless(*each, idle_max, now_ms) ? each->close() : each->on_tick(now_ms);
   }

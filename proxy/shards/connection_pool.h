@@ -48,9 +48,13 @@ struct Account : std::enable_shared_from_this<Account> {
   ShardConnection*& shared(const Server& server, Via via) {
     return at(server).shared[static_cast<size_t>(via)];
   }
+  // When the primary last gave reason to fear for its writes, by monotonic_ns().
+  uint64_t suspect_ns(const Server& primary) {
+    return std::max(at(primary).lost_ns, primary.deposed_ms * kNsPerMs);
+  }
   // What the primary had at that time of monotonic_ns() may be gone, whatever its replicas say now.
   bool lost_since(const Server& primary, uint64_t moment_ns) {
-    return std::max(at(primary).lost_ns, primary.deposed_ms * kNsPerMs) >= moment_ns;
+    return suspect_ns(primary) >= moment_ns;
   }
 
   const std::shared_ptr<Identity> identity;  // has no account any more once it has left the pool
@@ -75,6 +79,7 @@ class ConnectionPool {
   ShardConnection* open_feed(Account& account, Server& server, ConnectionListener& listener);
   // The connection must have no state left in Redis.
   void take_back(ShardConnection& connection);
+  bool any_to(const Server& server) const;
 
   // --- called by connections
   void mark_dirty(ShardConnection& connection) {

@@ -18,6 +18,10 @@ namespace {
 constexpr uint64_t kCopiesUnusedMsMax = 2000;
 // A server that has failed to answer is not asked again sooner.
 constexpr uint64_t kAskAgainMs = 50;
+// Replicas acknowledge once a second, so a primary has no news of a write's copies sooner.
+constexpr uint64_t kAskForWritesEveryMs = 1000;
+// How long WAIT gives a former primary to show that its heir has all its writes.
+constexpr uint64_t kOpenVerdictMsMax = 3000;
 
 constexpr std::string_view kWriteUncopied =
     "-UNCERTAIN azimuth: the command ran, but the replicas of its shard were not seen to have "
@@ -297,7 +301,31 @@ void CopiesInUse::on_timer() {
   if (!any) timer_.stop();
 }
 
+void CopiesInUse::ask_for_writes(Server& server, uint64_t pause_ms) {
+  Worker& worker = shards_.worker();
+  if (server.asking_for_writes || worker.now_ms() - server.writes_asked_ms < pause_ms) return;
+  ShardConnection* const connection =
+      shards_.connections().shared(Account::own(worker), server, Via::kQuestions);
+  if (connection == nullptr) return;
+  server.asking_for_writes = true;
+  server.writes_asked_ms = worker.now_ms();
+  connection->say(kAskReplication, [&server, asked_ns = monotonic_ns()](std::string_view info) {
+    server.asking_for_writes = false;
+    server.writes.on_info(info, server.replicas.size(), asked_ns, monotonic_ns());
+  });
+}
+
+// This cannot wait for a WAIT, because a primary that has died by then tells nothing.
+void CopiesInUse::follow_writes(Server& server) {
+  if (server.shard == nullptr) return server.writes.close(monotonic_ns());
+  if (!server.online) return server.writes.on_break(monotonic_ns());
+  if (server.shard->replicas.empty() || server.full || !server.writes.wants_info(server.has_slots))
+    return;
+  ask_for_writes(server, kAskForWritesEveryMs);
+}
+
 void CopiesInUse::on_tick() {
+  for (auto& [id, server] : shards_.servers().all()) follow_writes(server);
   const uint64_t now_ms = shards_.worker().now_ms();
   std::erase_if(used_, [now_ms](const std::shared_ptr<Copies>& each) {
     if (now_ms - each->used_ms_ <= kCopiesUnusedMsMax || !each->waiting_.empty()) return false;
@@ -336,37 +364,60 @@ Step CopyCount::begin(const Command& command) {
   return Step::kDone;
 }
 
-bool CopyCount::may_have_lost_a_write(const Server& server) const {
-  return written(server) == Written::kUnconfirmed &&
-         context_.pipeline.account().lost_since(server, unconfirmed_ns_);
+bool CopyCount::is_suspect(const Written& written) const {
+  return !written.confirmed &&
+         context_.pipeline.account().lost_since(*written.server, written.span.first_ns);
 }
 
-// A server with an unconfirmed write counts even without slots: it may be receiving its first one,
-// or have been replaced. Without a write, the home server counts.
+// The worst verdict on any unconfirmed write. While that is open, the servers are asked.
+WriteFate::Verdict CopyCount::judge_writes() {
+  using enum WriteFate::Verdict;
+  WriteFate::Verdict worst = kKept;
+  for (const Written& each : written_) {
+    if (!is_suspect(each)) continue;
+    Server& server = *each.server;
+    const uint64_t suspect_ns = context_.pipeline.account().suspect_ns(server);
+    const WriteFate::Verdict verdict = server.writes.judge(each.span, server.has_slots, suspect_ns);
+    if (verdict == kKept) continue;
+    if (verdict == kMayBeLost || !server.online || server.unreachable()) return kMayBeLost;
+    context_.shards.copies().ask_for_writes(server, kProofEveryMsLeast);
+    worst = kOpen;
+  }
+  return worst;
+}
+
+// An unconfirmed write counts even at a server without slots, which may be receiving its first one.
+// If that server was replaced, its heir counts. Without a write, the home server counts.
 std::vector<Server*> CopyCount::primaries() const {
   Servers& servers = context_.shards.servers();
   std::vector<Server*> found;
-  for (auto& [id, server] : servers.all()) {
-    const Written state = written(server);
-    if (state == Written::kUnconfirmed || (state == Written::kConfirmed && server.has_slots)) {
-      found.push_back(&server);
-    }
+  for (const Written& each : written_) {
+    if (each.server == nullptr || (each.confirmed && !each.server->has_slots)) continue;
+    const bool replaced = !each.server->has_slots && is_suspect(each);
+    found.push_back(replaced ? servers.owner(each.slot) : each.server);
   }
   if (found.empty()) found.push_back(servers.owner(Call::kNoSlot));
   return found;
 }
 
-void CopyCount::settle(Written state) {
-  std::replace(written_.begin(), written_.end(), Written::kUnconfirmed, state);
-  unconfirmed_ns_ = 0;
+// A loss is told once. So is the lack of replicas at an heir that the client has not written to.
+void CopyCount::settle(bool lost, bool copied) {
+  for (Written& each : written_) {
+    if (each.confirmed) continue;
+    if (lost || (!each.server->has_slots && is_suspect(each))) {
+      each = {};
+    } else {
+      each.confirmed = copied;
+    }
+  }
 }
 
 void CopyCount::check() {
   if (!question_) return;
   Shards& shards = context_.shards;
-  const Question question = *question_;
+  Question& question = *question_;
   size_t fewest = SIZE_MAX;
-  bool denied = false, lost = false;
+  bool denied = false;
   for (Server* each : primaries()) {
     Copies& copies = shards.copies().of(context_.pipeline.account(), *each);
     copies.reach_all_replicas();
@@ -374,16 +425,26 @@ void CopyCount::check() {
     if (count < question.copies) copies.await(last_write_ns_, context_.client.self);
     fewest = std::min(fewest, count);
     denied = denied || copies.denied();
-    lost = lost || may_have_lost_a_write(*each);
   }
   const uint64_t now_ms = shards.worker().now_ms();
+  const auto check_at = [&](uint64_t when_ms) {
+    shards.wake_at(when_ms, context_.client,
+                   [](ClientContext& context) { context.copy_count.check(); });
+  };
+  const WriteFate::Verdict verdict = judge_writes();
+  if (verdict == WriteFate::Verdict::kOpen) {
+    if (question.open_since_ms == 0) question.open_since_ms = now_ms;
+    const uint64_t end_ms =
+        std::min(question.deadline_ms, question.open_since_ms + kOpenVerdictMsMax);
+    if (now_ms < end_ms) return check_at(std::min(end_ms, now_ms + kProofEveryMsLeast));
+  }
+  const bool lost = verdict != WriteFate::Verdict::kKept;
   if (!lost && !denied && fewest < question.copies && now_ms < question.deadline_ms) {
     if (question.deadline_ms - now_ms > kAlarmAheadMs) return;  // the next tick comes first
-    return shards.wake_at(question.deadline_ms, context_.client,
-                          [](ClientContext& context) { context.copy_count.check(); });
+    return check_at(question.deadline_ms);
   }
   question_.reset();
-  if (lost || fewest != 0) settle(lost ? Written::kNothing : Written::kConfirmed);
+  settle(lost, fewest != 0);
   context_.pipeline.finish(lost ? std::string(kWrittenShardLost)
                                 : ":" + std::to_string(fewest) + "\r\n");
 }

@@ -138,10 +138,13 @@ class CopiesInUse {
   bool release(Account& account, ClientRef client, CallList& calls, Call& call);
   // Replicas that are behind are polled until no client waits for them.
   void hurry();
+  // Asks the server what has become of this worker's writes, unless it was asked within `pause_ms`.
+  void ask_for_writes(Server& server, uint64_t pause_ms);
   void on_tick();
 
  private:
   void on_timer();
+  void follow_writes(Server& server);
 
   Shards& shards_;
   std::vector<std::shared_ptr<Copies>> used_;  // each keeps its account alive
@@ -154,10 +157,11 @@ class CopyCount {
  public:
   explicit CopyCount(ClientContext& context) : context_(context) {}
 
-  void note_write(const Server& server, uint64_t now_ns) {
+  void note_write(Server& server, uint16_t slot, uint64_t now_ns) {
     if (server.index >= written_.size()) written_.resize(server.index + 1);
-    written_[server.index] = Written::kUnconfirmed;
-    if (unconfirmed_ns_ == 0) unconfirmed_ns_ = now_ns;
+    Written& written = written_[server.index];
+    written = {&server, {written.confirmed ? now_ns : written.span.first_ns, now_ns}, slot, false};
+    server.writes.on_write(now_ns);
     last_write_ns_ = now_ns;
   }
   // Takes a WAIT, or a WAITAOF that is a probe (client_wait.h).
@@ -169,20 +173,23 @@ class CopyCount {
   struct Question {
     size_t copies = 0;
     uint64_t deadline_ms = 0;
+    uint64_t open_since_ms = 0;  // since when it waits to learn whether a write is lost; or 0
   };
-  // A write is confirmed once a WAIT has found a copy of it.
-  enum class Written : uint8_t { kNothing, kUnconfirmed, kConfirmed };
+  // The client's writes at one server.
+  struct Written {
+    Server* server = nullptr;  // null: there are none
+    WriteSpan span;            // of those since the last confirmation
+    uint16_t slot = 0;         // of the last one
+    bool confirmed = true;     // a WAIT has found a copy of them all
+  };
 
-  Written written(const Server& server) const {
-    return server.index < written_.size() ? written_[server.index] : Written::kNothing;
-  }
-  bool may_have_lost_a_write(const Server& server) const;
-  void settle(Written state);
+  bool is_suspect(const Written& written) const;
+  WriteFate::Verdict judge_writes();
+  void settle(bool lost, bool copied);
   std::vector<Server*> primaries() const;
 
   ClientContext& context_;
   std::vector<Written> written_;  // by Server::index
-  uint64_t unconfirmed_ns_ = 0;   // of the first unconfirmed write; 0: there is none
   uint64_t last_write_ns_ = 1;    // before any, every proof will do
   std::optional<Question> question_;
 };

@@ -14,9 +14,14 @@
 namespace azimuth::shards {
 namespace {
 
-// Replicas get what they would need as primaries and do not replicate: users and settings.
-// kLiving leaves out the primaries that are lost: a script is loaded there when it is needed.
-enum class Reach : uint8_t { kLiving, kPrimaries, kAllServers };
+enum class Reach : uint8_t {
+  kOwners,        // of slots, by the map
+  kLivingOwners,  // without the lost ones: a script is loaded there when it is needed
+  kKeyHolders,    // as the servers themselves name them now
+  kPrimaries,     // also those without slots, which may get some at any time
+  kLivingPrimaries,
+  kAllServers,  // replicas need the users and settings as primaries, and do not replicate them
+};
 
 struct Broadcast {
   CommandId id;
@@ -25,28 +30,28 @@ struct Broadcast {
 };
 
 constexpr auto kBroadcasts = std::to_array<Broadcast>({
-    {CommandId::kDbsize, join_sum},
-    {CommandId::kKeys, join_lists},
-    {CommandId::kRandomkey, join_any_value, Reach::kLiving},
-    {CommandId::kPubsubShardchannels, join_lists},
-    {CommandId::kPubsubShardnumsub, join_named_sums},
-    {CommandId::kFlushall, join_writes},
-    {CommandId::kFlushdb, join_writes},
-    {CommandId::kScriptLoad, join_first, Reach::kLiving},
-    {CommandId::kScriptExists, join_all_true, Reach::kLiving},
+    {CommandId::kDbsize, join_sum, Reach::kKeyHolders},
+    {CommandId::kKeys, join_lists, Reach::kKeyHolders},
+    {CommandId::kRandomkey, join_any_value, Reach::kLivingOwners},
+    {CommandId::kPubsubShardchannels, join_lists, Reach::kOwners},
+    {CommandId::kPubsubShardnumsub, join_named_sums, Reach::kOwners},
+    {CommandId::kFlushall, join_replicated},
+    {CommandId::kFlushdb, join_replicated},
+    {CommandId::kScriptLoad, join_first, Reach::kLivingOwners},
+    {CommandId::kScriptExists, join_all_true, Reach::kLivingOwners},
     {CommandId::kScriptFlush, join_first},
-    {CommandId::kScriptKill, join_kill, Reach::kLiving},
-    {CommandId::kFunctionLoad, join_writes},
-    {CommandId::kFunctionDelete, join_writes},
-    {CommandId::kFunctionFlush, join_writes},
-    {CommandId::kFunctionRestore, join_writes},
-    {CommandId::kFunctionKill, join_kill, Reach::kLiving},
+    {CommandId::kScriptKill, join_kill, Reach::kLivingPrimaries},
+    {CommandId::kFunctionLoad, join_replicated},
+    {CommandId::kFunctionDelete, join_replicated},
+    {CommandId::kFunctionFlush, join_replicated},
+    {CommandId::kFunctionRestore, join_replicated},
+    {CommandId::kFunctionKill, join_kill, Reach::kLivingPrimaries},
     {CommandId::kSave, join_first},
     {CommandId::kBgsave, join_first},
     {CommandId::kBgrewriteaof, join_first},
     {CommandId::kMemoryPurge, join_first},
     {CommandId::kClientPause, join_first},
-    {CommandId::kClientUnpause, join_first, Reach::kLiving},
+    {CommandId::kClientUnpause, join_first, Reach::kLivingPrimaries},
     {CommandId::kConfigSet, join_writes, Reach::kAllServers},
     {CommandId::kConfigResetstat, join_changes, Reach::kAllServers},
     {CommandId::kConfigRewrite, join_changes, Reach::kAllServers},
@@ -56,17 +61,27 @@ constexpr auto kBroadcasts = std::to_array<Broadcast>({
     {CommandId::kAclSave, join_changes, Reach::kAllServers},
 });
 
+// Of a server that owns no slot.
+bool is_within(Reach reach, const Server& server) {
+  if (!server.online) return false;
+  if (server.shard->primary.id != server.id) return reach == Reach::kAllServers;
+  if (reach == Reach::kLivingPrimaries) return !server.unreachable();
+  return reach == Reach::kPrimaries || reach == Reach::kAllServers;
+}
+
 std::vector<Call*> calls_for(const Command& command, Reach reach) {
   Pipeline& pipeline = command.context.pipeline;
   Servers& servers = command.context.shards.servers();
   std::vector<Call*> calls;
   const LostShards& lost = command.context.shards.lost();
-  for (const uint16_t slot :
-       reach == Reach::kLiving ? lost.living_slots() : servers.first_slots()) {
+  const bool living = reach == Reach::kLivingOwners || reach == Reach::kLivingPrimaries;
+  std::vector<const Server*> owners;
+  for (const uint16_t slot : living ? lost.living_slots() : servers.first_slots()) {
+    owners.push_back(servers.owner(slot));
     calls.push_back(&pipeline.make(command.row, slot, command.request.bytes));
   }
   for (auto& [id, server] : servers.all()) {
-    if (reach != Reach::kAllServers || !server.online || server.has_slots) continue;
+    if (!is_within(reach, server) || is_in(&server, owners)) continue;
     Call& call = pipeline.make(command.row, Call::kNoSlot, command.request.bytes);
     call.pinned = true;
     call.server = &server;
@@ -107,6 +122,9 @@ void name_missed_servers(const Command& command, const std::vector<Call*>& calls
       absent.add_absent(server.endpoint);
     }
   }
+  if (const auto& map = command.worker.backend().topology().shards) {
+    for (const ShardServer& server : map->replaced) absent.add_absent(server.endpoint);
+  }
   Then& then = calls.back()->then;
   then = [&context = command.context, calls, absent, go_on = std::move(then)](
              const Call& last, std::string_view reply) {
@@ -138,6 +156,7 @@ Step broadcast(const Command& command, const Broadcast& rule) {
   if (const std::optional<Step> step = refuse_machine_setting(command)) return *step;
   park(context.client, Wait::kAnswer);
   command.worker.record_command(&command.row, CommandRoute::kDedicated);
+  if (rule.reach == Reach::kKeyHolders) return read_all_keys(command, rule.join);
   std::vector<Call*> calls = calls_for(command, rule.reach);
   // RANDOMKEY takes the first key that it is given.
   std::swap(calls.front(), calls[command.worker.random() % calls.size()]);

@@ -112,6 +112,15 @@ void join_changes(Parts parts, std::string& out) {
   out += failed->substr(1);
 }
 
+void join_replicated(Parts parts, std::string& out) {
+  std::vector<std::string_view> counted(parts.begin(), parts.end());
+  for (const std::string_view needless : {"-READONLY", "-ERR Library not found"}) {
+    const auto matches = [&](std::string_view part) { return part.starts_with(needless); };
+    if (!std::ranges::all_of(counted, matches)) std::erase_if(counted, matches);
+  }
+  join_changes(counted, out);
+}
+
 void join_all_true(Parts parts, std::string& out) {
   std::vector<bool> all;
   for (const std::string_view& part : parts) {

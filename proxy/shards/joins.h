@@ -28,6 +28,9 @@ void join_first(Parts parts, std::string& out);
 void join_changes(Parts parts, std::string& out);
 // The same, but integers add up: MSET, DEL.
 void join_writes(Parts parts, std::string& out);
+// join_changes() without the servers that need no change: a replica gets it from its primary, and a
+// new shard may never have had the library that is deleted. FLUSHALL, FUNCTION DELETE.
+void join_replicated(Parts parts, std::string& out);
 // Arrays of 0 and 1, with 1 where all have it: SCRIPT EXISTS.
 void join_all_true(Parts parts, std::string& out);
 // The first reply that is not nil: RANDOMKEY.

@@ -11,10 +11,15 @@ namespace {
 // A client with more outstanding than this waits for its replies: about 2,000 short requests.
 constexpr size_t kPipelinedBytesMax = 512 * kKiB;
 
+// FLUSHALL and its kin also go to a primary without slots, which need not have a replica yet.
+bool changes_a_shard(const Call& call) {
+  return call.changes_data() && !(call.pinned && call.keyless);
+}
+
 bool needs_copies(const Session& session, const Call& call) {
   const bool strong = session.consistency == Consistency::kStrong;
   if (!strong && session.durability != Durability::kQuorum) return false;
-  return call.changes_data() || (strong && call.shows_data());
+  return changes_a_shard(call) || (strong && call.shows_data());
 }
 
 // For I6, a message counts as a write.
@@ -203,9 +208,9 @@ void Pipeline::on_reply(Call& call, std::string_view queue_error) {
   if (call.state != Call::State::kAnswered) return;
   retries_.on_answered();
   if (call.refused || gone_) return;
-  if (call.changes_data()) {
+  if (changes_a_shard(call)) {
     if (!call.reply.starts_with('-')) call.server->refusing = {};
-    shards_.context_of(client_).copy_count.note_write(*call.server, shards_.heard_ns());
+    shards_.context_of(client_).copy_count.note_write(*call.server, call.slot, shards_.heard_ns());
   }
   if (call.held) shards_.copies().hold(account(), call);
 }

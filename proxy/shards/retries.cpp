@@ -105,6 +105,8 @@ void Retries::on_error(Call& call, std::string_view queue_error) {
     call.unblocked = true;
     return bounce(call);
   }
+  // The reply tells join_replicated() that a primary without slots has become a replica.
+  if (call.pinned && call.keyless && error.starts_with("-READONLY")) return;
   const Redirect redirect = redirect_of(error);
   const bool names_server = redirect.kind != Kind::kNone;
   const bool guessed = has_flag(*call.row, kExtra) || call.queued != 0;
@@ -145,13 +147,16 @@ void Retries::on_error(Call& call, std::string_view queue_error) {
   if (call.blocks && shards_.worker().now_ms() > trouble_.due_ms + kStuckMsMax) {
     trouble_ = {};  // it has been blocked since the last try, not held
   }
-  call.asking = redirect.kind == Kind::kAsk && to != nullptr;
+  const bool asked = redirect.kind == Kind::kAsk && to != nullptr;
+  call.asking = asked && !call.awaits_move;
   call.migrating = (call.migrating && !refuses_slot) || redirect.kind == Kind::kAsk ||
                    transient == Transient::kTryAgain;
-  call.probing = to == nullptr;
+  // A target that has yet to begin importing could refuse one call and accept the next. So the
+  // first call goes there alone.
+  call.probing = to == nullptr || asked;
   if (call.asking) call.server = to;
   if (redirect.kind == Kind::kMoved && to != nullptr) servers.move(call.slot, *to);
-  if (!call.asking && transient != Transient::kTryAgain) shards_.doubt_map();
+  if (!asked && transient != Transient::kTryAgain) shards_.doubt_map();
   bounce(call);
   if (call.blocks && error.starts_with("-UNBLOCKED"))
     pipeline_.connections().close_own();  // as Redis is about to

@@ -1,6 +1,7 @@
 #include "proxy/shards/scan.h"
 
 #include <algorithm>
+#include <functional>
 #include <memory>
 #include <set>
 #include <utility>
@@ -140,6 +141,12 @@ const std::string* ScanRoute::server(const ScanStop& stop) const {
   return found != stops_.end() ? &found->second : nullptr;
 }
 
+std::set<std::string> ScanRoute::servers() const {
+  std::set<std::string> ids;
+  for (const auto& [stop, id] : stops_) ids.insert(id);
+  return ids;
+}
+
 std::optional<ScanStop> ScanRoute::after(const ScanStop& stop) const {
   if (stop.epoch > highest()) return first();  // the cursor is not of this cluster
   // Places may have shifted when one has gone.
@@ -168,6 +175,45 @@ constexpr std::string_view kOutrunReply =
 constexpr std::string_view kWideCursorReply =
     "-ERR azimuth: a shard's SCAN cursor is too large to be passed on in 64 bits\r\n";
 
+constexpr std::string_view kUnknownShardReply =
+    "-CLUSTERDOWN azimuth: a shard has only just joined; the command did not run\r\n";
+
+// The map will not do: it may be a second old, and knows nothing of slots on their way. If there is
+// no route, the client's command ends with an error, and `then` is not called.
+void ask_for_route(ClientContext& context, const CommandRow& row,
+                   const std::function<void(ScanRoute)>& then) {
+  const std::string request = own_request({"CLUSTER", "NODES"});
+  // The others list a lost primary, so the route still stops there.
+  const std::vector<uint16_t> slots = context.shards.lost().living_slots();
+  for (const uint16_t slot : slots) {
+    Call& call = context.pipeline.make(row, slot, request);
+    call.via = Via::kQuestions;
+    call.keyless = true;
+    call.last = slot == slots.back();
+    call.join = join_all;
+    call.then = [&context, then](const Call&, std::string_view replies) {
+      if (replies.starts_with('-')) return context.pipeline.finish(replies);
+      std::optional<ScanRoute> route = ScanRoute::read(replies);
+      route ? then(std::move(*route)) : context.pipeline.finish(kOddPartReply);
+    };
+    context.pipeline.send(call);
+  }
+}
+
+Call& call_at_primary(ClientContext& context, const CommandRow& row, Server& server,
+                      std::string_view request) {
+  Servers& servers = context.shards.servers();
+  Call& call = context.pipeline.make(row, Call::kNoSlot, request);
+  // A call for a slot waits for a failover, as a pinned one does not.
+  for (const uint16_t slot : servers.first_slots()) {
+    if (servers.owner(slot) == &server) call.slot = slot;
+  }
+  call.pinned = call.slot == Call::kNoSlot;
+  call.server = &server;
+  call.keyless = true;
+  return call;
+}
+
 // One SCAN command. Its calls keep it alive.
 class Scan : public std::enable_shared_from_this<Scan> {
  public:
@@ -186,36 +232,18 @@ class Scan : public std::enable_shared_from_this<Scan> {
   }
 
  private:
-  // The map will not do: it may be a second old, and knows nothing of slots on their way.
   void renew_route(void (Scan::*then)()) {
-    const std::string request = own_request({"CLUSTER", "NODES"});
-    // The others list a lost primary, so the walk still stops there.
-    const std::vector<uint16_t> slots = context_.shards.lost().living_slots();
-    for (const uint16_t slot : slots) {
-      Call& call = context_.pipeline.make(row_, slot, request);
-      call.via = Via::kQuestions;
-      call.keyless = true;
-      call.last = slot == slots.back();
-      call.join = join_all;
-      call.then = [self = shared_from_this(), then](const Call&, std::string_view replies) {
-        if (self->take_route(replies)) ((*self).*then)();
-      };
-      context_.pipeline.send(call);
-    }
+    ask_for_route(context_, row_, [self = shared_from_this(), then](ScanRoute route) {
+      self->keep_route(std::move(route));
+      ((*self).*then)();
+    });
   }
 
-  bool take_route(std::string_view replies) {
-    const bool failed = replies.starts_with('-');
-    std::optional<ScanRoute> route = failed ? std::nullopt : ScanRoute::read(replies);
-    if (!route) {
-      context_.pipeline.finish(failed ? replies : kOddPartReply);
-      return false;
-    }
-    route_ = std::make_shared<const ScanRoute>(std::move(*route));
+  void keep_route(ScanRoute route) {
+    route_ = std::make_shared<const ScanRoute>(std::move(route));
     Shards& shards = context_.shards;
     const uint64_t kept_ms = kRouteKeptMsPerShard * shards.servers().first_slots().size();
     shards.scan_route() = {route_, shards.worker().now_ms() + kept_ms};
-    return true;
   }
 
   void ask_server() {
@@ -231,14 +259,7 @@ class Scan : public std::enable_shared_from_this<Scan> {
     }
     Server* const server = &found->second;
     args_[1] = std::to_string(cursor_.own);
-    Call& call = context_.pipeline.make(row_, Call::kNoSlot, encode_request(views(args_)));
-    // A call for a slot waits for a failover, as a pinned one does not.
-    for (const uint16_t slot : servers.first_slots()) {
-      if (servers.owner(slot) == server) call.slot = slot;
-    }
-    call.pinned = call.slot == Call::kNoSlot;
-    call.server = server;
-    call.keyless = true;
+    Call& call = call_at_primary(context_, row_, *server, encode_request(views(args_)));
     call.then = [self = shared_from_this(), server](const Call& last, std::string_view reply) {
       if (last.server == server && !last.refused) return self->on_keys(reply);
       self->refusal_ = last.refused ? reply : std::string_view();
@@ -294,6 +315,28 @@ class Scan : public std::enable_shared_from_this<Scan> {
 };
 
 }  // namespace
+
+Step read_all_keys(const Command& command, Join join) {
+  ClientContext& context = command.context;
+  const auto read = [&context, &row = command.row, join,
+                     request = std::string(command.request.bytes)](const ScanRoute& route) {
+    auto& known = context.shards.servers().all();
+    const std::set<std::string> ids = route.servers();
+    if (!std::ranges::all_of(ids, [&](const std::string& id) { return known.contains(id); })) {
+      context.shards.doubt_map();
+      return context.pipeline.finish(kUnknownShardReply);
+    }
+    for (const std::string& id : ids) {
+      Call& call = call_at_primary(context, row, known.at(id), request);
+      call.last = id == *ids.rbegin();
+      call.join = join;
+      call.then = [&context](const Call&, std::string_view all) { context.pipeline.finish(all); };
+      context.pipeline.send(call);
+    }
+  };
+  ask_for_route(context, command.row, read);
+  return Step::kDone;
+}
 
 Step scan(const Command& command) {
   uint64_t number = 0;

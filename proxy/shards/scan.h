@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 
@@ -43,6 +44,8 @@ class ScanRoute {
 
   // The server's id. Null if there is no such stop (any more).
   const std::string* server(const ScanStop& stop) const;
+  // The ids of all servers that may hold keys.
+  std::set<std::string> servers() const;
   ScanStop first() const { return stops_.begin()->first; }
   // Where a walk goes on when it has finished `stop`, or `stop` is gone. Nothing: it has ended.
   std::optional<ScanStop> after(const ScanStop& stop) const;

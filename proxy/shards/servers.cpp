@@ -6,7 +6,9 @@ namespace azimuth::shards {
 
 void Servers::set_map(std::shared_ptr<const ShardMap> map, uint64_t now_ms) {
   if (map == nullptr || map == map_) return;
+  std::vector<Server*> listed_before;
   for (auto& [id, server] : servers_) {
+    if (server.shard != nullptr) listed_before.push_back(&server);
     server.shard = nullptr;
     server.replicas.clear();
     server.read_replica = nullptr;
@@ -17,26 +19,48 @@ void Servers::set_map(std::shared_ptr<const ShardMap> map, uint64_t now_ms) {
     for (const ShardServer& replica : shard.replicas) enter(replica, shard, now_ms);
     link_replicas(shard);
   }
-  for (auto& [id, server] : servers_) {
-    if (server.shard != nullptr) continue;
-    server.has_slots = server.online = false;
-    server.deposed_ms = now_ms;
+  for (Server* const server : listed_before) {
+    if (server->shard != nullptr) continue;
+    server->has_slots = server->online = false;
+    server->deposed_ms = now_ms;
   }
   const bool was_whole = whole_;
   assign_slots();
   if (was_whole && !whole_) gap_since_ms_ = now_ms;
 }
 
+void Servers::forget_gone(uint64_t now_ms, const std::function<bool(const Server&)>& in_use) {
+  for (auto next = servers_.begin(); next != servers_.end();) {
+    const auto each = next++;
+    const Server& server = each->second;
+    if (server.shard != nullptr || now_ms - server.deposed_ms < kGoneMs || in_use(server)) continue;
+    forgotten_.push_back(servers_.extract(each));
+  }
+}
+
+Server& Servers::add(const std::string& id) {
+  Server fresh;
+  fresh.index = servers_.size();
+  if (forgotten_.empty()) return servers_.emplace(id, std::move(fresh)).first->second;
+  forgotten_.back().key() = id;
+  Server& server = servers_.insert(std::move(forgotten_.back())).position->second;
+  forgotten_.pop_back();
+  fresh.index = server.index;
+  // An idle client's WAIT may still ask for a write that the forgotten server has taken.
+  fresh.deposed_ms = server.deposed_ms;
+  fresh.writes = std::move(server.writes);
+  server = std::move(fresh);
+  return server;
+}
+
 void Servers::enter(const ShardServer& listed, const Shard& shard, uint64_t now_ms) {
-  const auto [place, fresh] = servers_.try_emplace(listed.id);
-  Server& server = place->second;
+  const bool fresh = !servers_.contains(listed.id);
+  Server& server = fresh ? add(listed.id) : servers_.at(listed.id);
   // A primary that was replaced while it is frozen stays listed as one, without slots.
   const bool has_slots = &listed == &shard.primary && !shard.slots.empty();
-  if (fresh) {
-    server.index = servers_.size() - 1;
-  } else if (server.address != listed.address) {
+  if (!fresh && server.address != listed.address) {
     server.deposed_ms = server.moved_ms = now_ms;
-  } else if ((server.has_slots && !has_slots) || (server.online && !listed.online)) {
+  } else if ((server.has_slots && !has_slots) || (!fresh && server.online && !listed.online)) {
     server.deposed_ms = now_ms;
   }
   static_cast<ShardServer&>(server) = listed;
@@ -74,7 +98,7 @@ void Servers::assign_slots() {
 const std::vector<uint16_t>& Servers::first_slots() {
   if (!first_slots_.empty()) return first_slots_;
   if (owners_[0] == nullptr) return first_slots_ = {0};
-  std::vector<bool> seen(servers_.size());
+  std::vector<bool> seen(servers_.size() + forgotten_.size());
   for (size_t slot = 0; slot < kSlotCount; ++slot) {
     if (seen[owners_[slot]->index]) continue;
     seen[owners_[slot]->index] = true;

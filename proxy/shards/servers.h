@@ -1,11 +1,13 @@
 // The cluster's servers as one worker knows them, and the owner of each slot: the control thread's
 // map, corrected by the redirects that this worker has seen since.
 //
-// Invariant: a Server never moves or goes, so it may be kept as a pointer. Without I/O.
+// Invariant: a Server is never moved or freed, so it may be kept as a pointer. One that has long
+// left the cluster is forgotten, and its object and index go to the next new server. Without I/O.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <random>
@@ -14,6 +16,7 @@
 #include <vector>
 
 #include "proxy/base/shard_counts.h"
+#include "proxy/shards/write_fate.h"
 #include "router/read_sample.h"
 #include "router/shard_map.h"
 #include "router/slots.h"
@@ -36,6 +39,9 @@ struct Server : ShardServer {
   Outage refusing;
   ShardCounts::Counts counts;                 // since the last tick
   ReadSample sample{std::random_device()()};  // of a primary: the reads at its replica
+  WriteFate writes;
+  uint64_t writes_asked_ms = 0;  // when INFO was last asked for `writes`
+  bool asking_for_writes = false;
 
   bool unreachable() const { return retry_at_ms != 0; }
   // Connections that were made up to this time may lead nowhere. A server that serves slots again
@@ -56,6 +62,9 @@ class Servers {
   explicit Servers(std::string zone = {}, size_t salt = 0) : zone_(std::move(zone)), salt_(salt) {}
 
   void set_map(std::shared_ptr<const ShardMap> map, uint64_t now_ms);
+  // Forgets the servers that have left the map kGoneMs ago, except those that are still `in_use`.
+  static constexpr uint64_t kGoneMs = 600'000;
+  void forget_gone(uint64_t now_ms, const std::function<bool(const Server&)>& in_use);
   // Null while no server has any slot. A slot without an owner is given to some primary, whose
   // view may be newer. kSlotCount stands for no slot, and gives the home server.
   Server* owner(uint16_t slot) const { return owners_[slot < kSlotCount ? slot : home_slot_]; }
@@ -88,6 +97,7 @@ class Servers {
   void note_new_route() { ++version_; }
 
  private:
+  Server& add(const std::string& id);
   void enter(const ShardServer& listed, const Shard& shard, uint64_t now_ms);
   void link_replicas(const Shard& shard);
   void assign_slots();
@@ -96,6 +106,7 @@ class Servers {
   const size_t salt_;
   std::shared_ptr<const ShardMap> map_;
   std::map<std::string, Server> servers_;
+  std::vector<std::map<std::string, Server>::node_type> forgotten_;
   std::vector<Server*> owners_ = std::vector<Server*>(kSlotCount);
   std::vector<uint16_t> first_slots_;  // empty: to be computed
   uint64_t gap_since_ms_ = 0;          // when the map last ceased to be whole

@@ -341,6 +341,7 @@ void ShardConnection::on_tick(uint64_t now_ms) {
       now_ms - heard_ms_ > kDeposedSilenceMsMax) {
     return fail("it is silent, and no longer the home server");
   }
+  if (is_at_former_address() && outstanding() == 0) return close();
   // A server without slots still hears what is published.
   const uint64_t given_up_ms =
       is_feed() && server_.online ? server_.moved_ms : server_.given_up_ms();
@@ -360,6 +361,8 @@ void ShardConnection::fail(std::string_view why) {
     shards_.servers().forget_moves();
   }
   if (has_written_) account_->at(server_).lost_ns = monotonic_ns();
+  // A connection that carried no write shows a restart just as well.
+  if (has_written_ || via_ == Via::kQuestions) server_.writes.on_break(monotonic_ns());
   ++server_.counts.losses;
   shards_.doubt_map();
   close();

@@ -64,6 +64,8 @@ class ShardConnection final : public ServerConnection {
   uint64_t made_ms() const { return made_ms_; }
   // When the server last sent something, or the connection was made or left its idle state.
   uint64_t heard_ms() const { return heard_ms_; }
+  // The server has moved since. Whatever still answers on this connection may be another server.
+  bool is_at_former_address() const { return made_ms_ < server_.moved_ms; }
   // The server has owed a reply for longer than a healthy one does.
   bool is_late(uint64_t now_ms) const;
 

@@ -174,6 +174,8 @@ void Shards::on_tick() {
     if (server.counts == ShardCounts::Counts()) continue;
     worker_.process().shard_counts.add(id, std::exchange(server.counts, {}));
   }
+  servers_.forget_gone(worker_.now_ms(),
+                       [this](const Server& server) { return connections_.any_to(server); });
   output_.trim();
   std::vector<std::string_view>().swap(args_);
   std::vector<std::string_view>().swap(keys_);

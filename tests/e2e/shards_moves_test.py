@@ -137,6 +137,40 @@ def a_watch_that_has_gone_ahead_writes_no_key_that_has_not(stage):
 
 
 @only_azimuth
+def a_transaction_that_publishes_waits_until_its_slot_has_moved(stage):
+    """Redis 8.8 would run it at the target, without the key that has yet to arrive."""
+    if harness.server_has(None, valkey=(9,)):
+        raise harness.Skipped("Valkey 9 runs it at the source, without any redirect")
+    site = Sharded(stage)
+    client = site.connect()
+    client.pipeline(["SET", "{a}balance", 100], ["MULTI"], ["EXEC"])
+    move = site.move("a")
+    site.cluster.everywhere("CONFIG", "RESETSTAT")
+    send(client, ["MULTI"], ["PUBLISH", "news", 1], ["SET", "{a}new", 1], ["INCR", "{a}balance"], ["EXEC"])
+    wait_until(lambda: move.source.calls("multi") > 2 or move.target.calls("asking"), what="it is tried again")
+    expect(move.target.calls("asking"), 0)
+    move.finish()
+    expect(client.read_n(5)[-1], [0, "OK", 101])
+
+
+@only_azimuth
+@needs(redis=(7, 0))
+def commands_for_all_shards_reach_one_without_slots(stage):
+    site = Sharded(stage, RedisCluster.of(stage, shards=1), workers=1)
+    client = site.connect()
+    library = "#!lua name={0}\nredis.register_function('{0}', function() return 1 end)".format
+    expect(client.pipeline(["FUNCTION", "LOAD", library("old")], ["MSET", "a", 1, "b", 1]), [b"old", "OK"])
+    move = site.cluster.move(slot_of("a"), site.cluster.add_shard()).carry("a")
+    expect(client.cmd("GET", "a"), b"1")  # so azimuth knows the new server
+    expect(client.pipeline(["FUNCTION", "LOAD", library("new")], ["FCALL", "new", 1, "a"]), [b"new", 1])
+    expect(client.cmd("FUNCTION", "DELETE", "old"), "OK")
+    expect([client.cmd("DBSIZE"), sorted(client.cmd("KEYS", "*"))], [2, [b"a", b"b"]])
+    expect(client.pipeline(["FLUSHALL"], ["GET", "a"]), ["OK", None])
+    move.target.kill()
+    expect_error(site.connect(errors=True).cmd("FUNCTION", "FLUSH"), "UNCERTAIN")
+
+
+@only_azimuth
 def readers_of_a_stream_miss_no_entry_while_it_moves(stage):
     site = Sharded(stage)
     producer, reader, worker = (site.connect() for _ in range(3))
@@ -236,6 +270,7 @@ def writes_are_held_until_the_cluster_has_elected(stage):
     send(client, ["INCR", b], ["INCR", c], ["MSET", a, 5, b, 5], ["MULTI"], ["INCR", b], ["EXEC"], ["DBSIZE"])
     site.cluster.fail_over(1, "election")
     expect(client.read_n(7), [1, 1, "OK", "OK", "QUEUED", [6], 3])
+    expect_error(site.connect().cmd("ACL", "DELUSER", "nobody"), "UNCERTAIN azimuth")  # the former primary misses it
 
 
 @only_azimuth
@@ -277,9 +312,9 @@ def i7_nor_is_one_that_the_target_of_a_moving_slot_refuses(stage):
     cluster = SimulatedCluster(stage, 3)
     site = Sharded(stage, cluster)
     (_, source, target), key = cluster.nodes, site.keys[1]
-    source.refusals = [f"-ASK {slot_of(key)} {target.host}:{target.port}\r\n".encode()] * 2
-    target.refusals, target.lies = [UNSERVED], {b"ASKING": b"+OK\r\n"}
-    refused, accepted = site.connect(errors=True).pipeline(["INCR", key], ["INCR", key])
+    source.refusals = [f"-ASK {slot_of(key)} {target.host}:{target.port}\r\n".encode()] * 3
+    target.refusals, target.lies = [b":0\r\n", UNSERVED], {b"ASKING": b"+OK\r\n"}  # the first call comes alone
+    _, refused, accepted = site.connect(errors=True).pipeline(*[["INCR", key]] * 3)
     expect_error(refused, "CLUSTERDOWN azimuth", "overtaken", "did not run")
     expect(accepted, 1)
 
@@ -287,15 +322,27 @@ def i7_nor_is_one_that_the_target_of_a_moving_slot_refuses(stage):
 @only_azimuth
 @only_plain
 def i4_a_read_is_repeated_behind_one_that_the_target_of_a_moving_slot_sends_back(stage):
-    """As at a target that begins to import the slot between the two reads."""
+    """As at a target whose import is called off after the first read, and begun again after the second."""
     cluster = SimulatedCluster(stage, 3)
     site = Sharded(stage, cluster)
     (_, source, target), key, client = cluster.nodes, site.keys[1], site.connect()
     client.cmd("SET", key, "newer")
-    source.refusals = [f"-ASK {slot_of(key)} {target.host}:{target.port}\r\n".encode()] * 2
-    target.refusals = [f"-MOVED {slot_of(key)} {source.host}:{source.port}\r\n".encode(), b":0\r\n"]
+    source.refusals = [f"-ASK {slot_of(key)} {target.host}:{target.port}\r\n".encode()] * 3
+    target.refusals = [b":5\r\n", f"-MOVED {slot_of(key)} {source.host}:{source.port}\r\n".encode(), b":0\r\n"]
     target.lies = {b"ASKING": b"+OK\r\n"}
-    expect(client.pipeline(["STRLEN", key], ["STRLEN", key]), [5, 5])
+    expect(client.pipeline(*[["STRLEN", key]] * 3), [5, 5, 5])
+
+
+@only_azimuth
+@only_plain
+def i7_writes_keep_their_order_if_the_target_begins_to_import_late(stage):
+    cluster = SimulatedCluster(stage, 3)
+    site = Sharded(stage, cluster)
+    (_, source, target), key = cluster.nodes, site.keys[1]
+    source.refusals = [f"-ASK {slot_of(key)} {target.host}:{target.port}\r\n".encode()] * 3
+    target.refusals = [f"-MOVED {slot_of(key)} {source.host}:{source.port}\r\n".encode()]
+    target.lies = {b"ASKING": b"+OK\r\n"}
+    expect(site.connect().pipeline(["INCR", key], ["INCR", key]), [1, 2])
 
 
 @only_azimuth
@@ -330,6 +377,19 @@ def a_primary_that_was_given_up_and_is_back_may_pause(stage):
     finally:
         cluster.backend.do("CLIENT", "UNPAUSE")
     expect(client.read(), 1)
+
+
+@only_azimuth
+@only_plain
+def a_busy_connection_is_left_when_its_server_gets_another_address(stage):
+    cluster = SimulatedCluster(stage, 3)
+    site = Sharded(stage, cluster, workers=1)
+    client, (_, one, other) = site.connect(), cluster.nodes
+    one.lies, other.lies = {b"STRLEN": b":1\r\n"}, {b"STRLEN": b":2\r\n"}
+    expect(client.cmd("STRLEN", site.keys[1]), 1)
+    one.id, other.id = other.id, one.id
+    cluster.ranges[1:] = [(*cluster.ranges[1][:2], other), (*cluster.ranges[2][:2], one)]
+    wait_until(lambda: client.cmd("STRLEN", site.keys[1]) == 2, what="the new address is used")
 
 
 @only_azimuth

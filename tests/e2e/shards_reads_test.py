@@ -376,6 +376,7 @@ def wait_counts_a_primary_that_is_receiving_its_first_slot(stage):
     cluster.move(slot_of("a"), cluster.add_shard())
     expect(site.connect().pipeline(["SET", "b", 1], ["WAIT", 1, 0], ["WAIT", 0, 0], ["SET", "a", 1], ["WAIT", 1, 300]),
            ["OK", 1, 1, "OK", 0])
+    expect(site.connect().pipeline(["AZIMUTH", "DURABILITY", "quorum"], ["FLUSHALL"], ["WAIT", 1, 0]), ["OK", "OK", 1])
 
 
 @only_azimuth
@@ -396,6 +397,40 @@ def wait_notices_a_restart_behind_a_watched_transaction(stage):
     site.cluster.primaries[1].kill()
     site.cluster.revive()
     expect_error(client.cmd("WAIT", 1, 0), "UNCERTAIN azimuth")
+
+
+@only_azimuth
+def wait_outlasts_a_broken_connection_and_a_planned_failover(stage):
+    site = Sharded(stage, workers=1)
+    first, second, third = (site.connect() for _ in range(3))
+    key, primary = site.keys[1], site.cluster.primaries[1]
+    with primary.admin() as monitor:
+        monitor.cmd("MONITOR")
+        expect([client.cmd("INCR", key) for client in (first, second, third)], [1, 2, 3])
+        wait_until(lambda: '"infO" "replication"' in monitor.read(), what="azimuth asks for the writes' copies")
+    # On a stalled machine the failover may look like a crash, after which only acknowledged writes count as kept.
+    wait_until(lambda: (role := primary.do("ROLE"))[1] == int(role[2][0][2]), what="the replica acknowledges")
+    writers = [line for line in primary.do("CLIENT", "LIST").splitlines() if b" cmd=incr " in line]
+    expect([primary.do("CLIENT", "KILL", "ID", line.split()[0][3:]) for line in writers], [1])
+    expect(first.pipeline(["GET", key], ["WAIT", 1, 0]), [b"3", 1])
+    site.cluster.fail_over(1)
+    expect(second.pipeline(["INCR", site.keys[2]], ["WAIT", 1, 0]), [1, 1])
+    expect(third.cmd("WAIT", 1, 0), 1)
+
+
+@only_azimuth
+@harness.needs(redis=(7, 0))
+def quorum_does_not_wait_for_a_replica_that_loads(stage):
+    cluster = RedisCluster.of(stage, "--loading-process-events-interval-bytes", "1024", shards=1, replicas=2)
+    client, shard = Sharded(stage, cluster).connect(), cluster.shards[0]
+    client.pipeline(*(["SET", number, stage.random.randbytes(1024)] for number in range(3000)))
+    loader = shard.replicas[1]
+    loader.kill()
+    loads = loader.log().count(b"Loading DB in memory")
+    loader.options += ["--key-load-delay", "50000", "--dbfilename", "none.rdb"]  # so it takes a full copy, slowly
+    loader.start(wait=False)
+    wait_until(lambda: loader.log().count(b"Loading DB in memory") > loads, 60, "the replica loads")
+    expect(client.pipeline(["AZIMUTH", "DURABILITY", "quorum"], ["INCR", "n"]), ["OK", 1])
 
 
 if __name__ == "__main__":

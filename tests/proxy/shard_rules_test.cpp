@@ -221,6 +221,29 @@ TEST_CASE("a primary that has lost all its slots is deposed, though it is still 
   CHECK(servers.all().at("2").deposed_ms == 0);
 }
 
+TEST_CASE("servers that have long been gone are forgotten, and their places reused") {
+  Servers servers;
+  for (uint16_t round = 1; round < 20; ++round) {
+    const auto map = two_shards();
+    map->shards[1].primary = server_at(static_cast<uint16_t>(100 + round));
+    servers.set_map(map, round * Servers::kGoneMs);
+    servers.forget_gone(round * Servers::kGoneMs,
+                        [](const Server& each) { return each.id == "101"; });
+    CHECK(servers.owner(100)->id == map->shards[1].primary.id);
+    CHECK(servers.owner(100)->index < 6);
+    CHECK(servers.first_slots().size() == 2);
+  }
+  CHECK(servers.all().size() == 5);
+  CHECK(servers.all().contains("101"));
+}
+
+TEST_CASE("a change need not run at a server that has become a replica") {
+  CHECK(joined(join_replicated, {"-READONLY no\r\n", "+OK\r\n"}) == "+OK\r\n");
+  CHECK(joined(join_replicated, {"-READONLY no\r\n", "-ERR Library not found\r\n"}) ==
+        "-ERR Library not found\r\n");
+  CHECK(joined(join_replicated, {"-OOM no\r\n", "+OK\r\n"}).starts_with("-UNCERTAIN"));
+}
+
 std::string replica_info(uint64_t offset, const std::string& replid = "a") {
   return "$0\r\nmaster_link_status:up\r\nmaster_replid:" + replid +
          "\r\nslave_repl_offset:" + std::to_string(offset) + "\r\n";

@@ -1,0 +1,61 @@
+// What has become of the writes that one worker has made at one server, judged by the server's
+// replies to INFO replication. WAIT asks this after a failover or a broken connection, so that it
+// fails only for a write that may be lost. README.md has the rules.
+//
+// A write is known by the time of its reply. Times are nanoseconds of monotonic_ns(). Pure.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace azimuth::shards {
+
+// Both ends are included.
+struct WriteSpan {
+  uint64_t first_ns = 0;
+  uint64_t last_ns = 0;
+};
+
+class WriteFate {
+ public:
+  enum class Verdict : uint8_t { kKept, kMayBeLost, kOpen };
+
+  void on_write(uint64_t now_ns) { written_ns_ = now_ns; }
+  // A connection has broken, or the cluster has given the server up. It may have restarted.
+  void on_break(uint64_t now_ns) { broken_ns_ = now_ns; }
+  // `info` answers a question that was sent at `asked_ns`. `replicas`: how many the map has online.
+  void on_info(std::string_view info, size_t replicas, uint64_t asked_ns, uint64_t now_ns);
+  // No more news of the writes so far will come. Those that were not copied may be lost.
+  void close(uint64_t now_ns);
+
+  // Whether another reply to INFO could change a verdict. `leads`: the server has slots in the map.
+  bool wants_info(bool leads) const;
+  // A server that leads must have answered after `suspect_ns`, when the writes came into doubt.
+  Verdict judge(WriteSpan writes, bool leads, uint64_t suspect_ns) const;
+
+ private:
+  struct Position {
+    uint64_t asked_ns = 0;
+    uint64_t offset = 0;
+  };
+
+  void on_replica_info(std::string_view info, uint64_t now_ns);
+  void add_doubt(uint64_t after_ns, uint64_t last_ns);
+  uint64_t interrupted_ns() const;
+
+  uint64_t written_ns_ = 0;  // the latest write
+  uint64_t broken_ns_ = 0;
+  uint64_t demoted_ns_ = 0;          // when the server last answered as a replica
+  uint64_t led_ns_ = 0;              // when it was last asked, and answered as a primary
+  uint64_t copied_ns_ = 0;           // the replicas have the writes up to this time
+  uint64_t closed_ns_ = 0;           // the verdict on the writes up to this time is final
+  std::string replid_;               // at `led_ns_`
+  std::optional<Position> awaited_;  // which the replicas have yet to acknowledge
+  std::vector<WriteSpan> doubts_;    // of writes that may be lost, oldest first
+};
+
+}  // namespace azimuth::shards
