@@ -357,9 +357,15 @@ void read_is_lost_while_slot_moves(FrontWorld& world) {
   world.sharding->move_key(0);
   // This opens the connection to the target, whose handshake needs replies.
   client.ask({ScriptedWrite(world).set(), ScriptedWrite::get(), ScriptedWrite(world).set()});
-  world.network.cut(target, 0, true);
+  world.server(target).pause(world.scheduler.now() + ms(60));
   const ScriptedWrite write(world);
   client.send({ScriptedWrite(world).set(), ScriptedWrite::get(), write.set()});
+  // The first call goes alone. Its reply gets through, while the other two are kept on their way.
+  world.pass(ms(50));
+  world.network.cut(0, target, true);
+  world.pass(ms(50));
+  world.network.heal();
+  world.network.cut(target, 0, true);
   const auto has_run = [&] { return world.ledger.has_run(write.id); };
   expect_staged(world, world.wait_for(ms(500), has_run), "the target runs the write");
   world.tcp.cut_before_reply(0, {target, kRedisPort});
