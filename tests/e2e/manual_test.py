@@ -3,7 +3,7 @@
 In a ```console block, `$ command` runs on the machine a, and `b$ command` on b. The lines below it are its output:
 `...` stands for any text within a line, and a line of only `...` for any lines.
 """
-# load: 25 s, 20 % of a core
+# load: 35 s, 20 % of a core
 import contextlib
 import dataclasses
 import os
@@ -26,7 +26,7 @@ PATIENCE_SECONDS = 60
 PASSWORD = "s3cret"
 SEARCH_MODULE = "/usr/lib/redis/modules/redisearch.so"
 # These change nothing in the cluster, so they are repeated until the cluster has caught up with the page.
-ONLY_LOOKS = re.compile(r"(sudo )?azimuth (status|doctor|backup)\b|.*redis-cli .*\bGET\b")
+ONLY_LOOKS = re.compile(r"(sudo )?azimuth (status|doctor|backup)\b|.*redis-cli .*\b(GET|PING|INFO|NODES)\b")
 # A word in the pages' commands, and where the reader finds its value in an earlier output.
 PLACEHOLDERS = {"TOKEN": r"azimuth join (azimuth1-\S+)", "PID": r"kill -9 (\d+)\n"}
 SUDO = '#!/bin/sh\nexec env -u REDISCLI_AUTH "$@"\n'
@@ -57,7 +57,7 @@ def steps_in(text: str) -> list[Step]:
     steps: list[Step] = []
     for _, block in re.findall(r"(?ms)^( *)```console\n(.*?)^\1```$", text):
         for line in textwrap.dedent(block).replace("\\\n", "").splitlines():
-            if prompt := re.fullmatch(r"([a-d]?)\$ (.*)", line):
+            if prompt := re.fullmatch(r"([a-e]?)\$ (.*)", line):
                 steps.append(Step(prompt[1] or "a", prompt[2], []))
             else:
                 steps[-1].output.append(line.rstrip())
@@ -259,6 +259,43 @@ def a_redis_moves_in_from_another_machine(stage: Stage) -> None:
         reader.follow("moving.md", "From another machine")
         source.power_off()
         holds_greeting(reader.machines["a"], 6380)
+
+
+@only_azimuth
+def a_cluster_grows_into_a_redis_cluster(stage: Stage) -> None:
+    def put(machine: Machine, name: str, content: bytes) -> None:
+        path = machine.root / "run/home" / name
+        path.write_bytes(content)
+        path.chmod(0o600)
+        os.chown(path, ORDINARY_USER, ORDINARY_USER)
+
+    keys = [f"bill:{number}" for number in range(1000)]
+    library = "#!lua name=app\nredis.register_function('read', function(keys) return redis.call('GET', keys[1]) end)"
+    settings = re.findall(r"(?s)```text\n( *cluster-enabled.*?)```", (MANUAL / "moving.md").read_text())[0]
+    with reader_at(stage, "abcde") as reader:
+        a, _, _, d, e = reader.machines.values()
+        start_redis(a)
+        with a.client(6379, PASSWORD) as client:
+            client.pipeline(["SET", "greeting", "hello"], ["FUNCTION", "LOAD", library],
+                            ["ACL", "SETUSER", "billing", "on", ">pw", "~bill:*", "+@all"],
+                            *(["SET", key, key, "EX", 9999] for key in keys))
+        for step in steps_of("moving.md", "From one Redis")[:3]:
+            reader.take(step)
+        reader.follow("moving.md", "Prepare")
+        for machine in (d, e):
+            put(machine, "redis.conf", textwrap.dedent(settings).encode())
+            for name in ("password", "users.acl"):
+                put(machine, name, (a.root / "run/home" / name).read_bytes())
+        reader.follow("moving.md", "Move the data")
+        put(d, "dump.rdb", (a.root / "run/home/dump.rdb").read_bytes())
+        reader.follow("moving.md", "Serve it")
+        with d.client() as application:
+            assert application.cmd("AUTH", "billing", "pw") == "OK"
+            reader.follow("moving.md", "Add shards")
+            assert application.pipeline(*(["FCALL", "read", 1, key] for key in keys)) == [key.encode() for key in keys]
+            assert min(application.pipeline(*(["TTL", key] for key in keys))) > 0
+            assert application.cmd("GET", "greeting").startswith("NOPERM")
+        assert e.ask("DBSIZE", port=6379, password=PASSWORD) > 0
 
 
 if __name__ == "__main__":
