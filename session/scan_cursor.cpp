@@ -97,9 +97,11 @@ CursorMark mark_of_server(std::string_view name) {
 CursorMark mark_of_primary(std::string_view replid, std::uint64_t epoch) {
   const std::uint64_t hash = fnv1a(replid) % (kMarks / kDistinctEpochs - 1) + 1;
   const std::uint64_t turn = epoch % kDistinctEpochs;
-  // A split's epoch is far from the majority's, so its remainder could be the same.
+  // A split or a lost region makes the epoch jump, often by a multiple of 64.
+  const std::uint64_t jump =
+      epoch < kFirstSplitEpoch ? 0 : epoch / kSplitEpochStep % kServerCodes + 1;
   const std::uint64_t code =
-      is_split_epoch(epoch) ? kFirstServerCode + epoch / kSplitEpochStep % kServerCodes : turn;
+      is_split_epoch(epoch) ? kFirstServerCode + jump - 1 : (turn + jump) % kDistinctEpochs;
   return both_marks(hash * kDistinctEpochs + turn, code);
 }
 

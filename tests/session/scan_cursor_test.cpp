@@ -69,6 +69,11 @@ TEST_CASE("a scan in a cluster starts again at every move, and still fits 31 bit
   }
 }
 
+TEST_CASE("a scan starts again when a lost region has made the epoch jump") {
+  const std::string before = next("0", mark_of_primary("a", 1), "12");
+  CHECK(starts_again(next(before, mark_of_primary("b", 2'133'560'000'000'001), "33")));
+}
+
 TEST_CASE("another scan starts again seven times, and then goes on unchecked") {
   for (const std::string own : {"12", "8388608"}) {
     std::string cursor = "0";
