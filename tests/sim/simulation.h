@@ -108,6 +108,8 @@ class Simulation {
   virtual bool lacks_key_of(std::size_t /*machine*/, std::string_view) const { return false; }
   // Several primaries may take writes at once, each for its side of a split.
   virtual bool has_sides() const { return false; }
+  // Several sides have a primary at this moment.
+  virtual bool has_rival_primaries() const { return false; }
   // How old a write must be for a `causal` read at this machine, sent at `asked`, to show it
   // wherever it was made. Nothing: that is not promised.
   virtual std::optional<Time> follows_within(std::size_t /*machine*/, Time /*asked*/) const {

@@ -115,6 +115,13 @@ std::optional<Time> World::follows_within(std::size_t machine, Time asked) const
 
 void World::on_redis_gone(std::size_t) { procedures.leaver().on_redis_gone(); }
 
+bool World::has_rival_primaries() const {
+  const auto leads = [](const auto& each) {
+    return each->running() && each->lease_holds(each->led_epoch());
+  };
+  return has_sides() && std::ranges::count_if(nodes_, leads) > 1;
+}
+
 // The source needs no lease. What it takes is to be in the first epoch.
 std::uint64_t World::writable_epoch(std::size_t machine) const {
   if (machine == source()) return 1;

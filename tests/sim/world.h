@@ -100,6 +100,7 @@ class World final : public Simulation {
     return node(machine).lacks_key_of(token);
   }
   bool has_sides() const override { return plan.has_sides(); }
+  bool has_rival_primaries() const override;
   std::optional<Time> follows_within(std::size_t machine, Time asked) const override;
   void fail(std::size_t machine, std::string_view kind, std::string_view what) override;
   // What each node knows and holds, into the trace.

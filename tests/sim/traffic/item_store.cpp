@@ -46,7 +46,8 @@ WriteId ItemStore::pop(Key key, WriteId by) {
 
 std::size_t ItemStore::publish(std::size_t machine, std::size_t channel, WriteId id) {
   channels_[id] = channel;
-  messages_[channel].push_back({id, simulation_.scheduler.now()});
+  messages_[channel].push_back(
+      {id, simulation_.scheduler.now(), simulation_.has_rival_primaries()});
   RedisServer& server = simulation_.server(machine);
   if (server.sharding == nullptr) {
     server.redis()->publish(id);

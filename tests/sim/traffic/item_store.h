@@ -23,6 +23,7 @@ class ItemStore {
   struct Version {
     WriteId write = 0;
     Time since = 0;
+    bool one_sided = false;  // a message that was published while another side had a primary too
   };
 
   explicit ItemStore(Simulation& simulation) : simulation_(simulation) {}

@@ -319,6 +319,7 @@ void StatefulJudge::take_message(const resp::Value& frame) {
 void StatefulJudge::check_heard(Time until) {
   if ((hears_errors_ && !promises_.hears_all) || !state_.channel) return;
   const std::vector<ItemStore::Version>& all = simulation_.items.messages(*state_.channel);
+  while (next_message_ < all.size() && all[next_message_].one_sided) ++next_message_;
   if (next_message_ >= all.size() || all[next_message_].since >= until) return;
   simulation_.fail(machine_, "I16",
                    "session " + std::to_string(promises_.session) +
