@@ -171,7 +171,8 @@ void Follower::time_refusals(Instant now) {
   }
 }
 
-// Notes how each server stands to the chosen primary, before adopt() forgets the last one.
+// Updates `passed_over` and `fed_by` of each server. Must run before adopt(), which forgets the
+// last primary.
 void Follower::note_standings(const FollowedServer& chosen) {
   const FollowedServer* const last = find(last_.address);
   const bool moves = last != nullptr && !last->is_same_process(chosen);
@@ -301,8 +302,7 @@ Position Follower::safe() const {
       std::ranges::count_if(replicas, [](auto* each) { return each->divergence.found(); });
   if (acknowledged.empty() && replicas.empty()) return {};
   if (static_cast<unsigned>(diverged) >= quorum_replicas()) return {};
-  // A replica may be in sync before its first acknowledgement, and then only its own word tells.
-  std::uint64_t offset = replicas.size() > acknowledged.size() ? 0 : std::ranges::min(acknowledged);
+  std::uint64_t offset = acknowledged.empty() ? 0 : std::ranges::min(acknowledged);
   if (replicas.size() >= acknowledged.size()) {
     const auto applied = [](const FollowedServer* each) { return each->state.offset_or_zero(); };
     offset = std::max(offset, applied(std::ranges::min(replicas, {}, applied)));
@@ -427,7 +427,8 @@ bool Follower::succeeds(const FollowedServer& server) const {
   return lineage_.knows(server.state.replid2) && !lineage_.knows(server.state.replid);
 }
 
-// A later primary shows itself. A replica speaks for a later primary that azimuth does not see.
+// Whether a primary was promoted from this server's history. If azimuth cannot see that primary,
+// the replication ids of its replicas show the promotion.
 bool Follower::is_superseded(const FollowedServer& server) const {
   const auto follows_unseen = [this](const FollowedServer& replica) {
     return replica.replicates(replica.state.replid) && !any([&](const FollowedServer& each) {

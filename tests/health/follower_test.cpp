@@ -298,6 +298,14 @@ TEST_CASE("follower: with a list of nodes") {
     group.look();
     CHECK(group.follower.safe() == Position{});
   }
+  SECTION("a replica's replica that lags holds back no write that the primary sees acknowledged") {
+    group.replicate(2, 1);
+    group.write(0);
+    group.replicate(1, 0);
+    group.servers[1].acknowledged = 2;
+    group.look();
+    CHECK(group.follower.safe() == Position{1, 2});
+  }
   SECTION("a primary that refuses the poll is given up, unless a script is the cause") {
     const bool busy = GENERATE(false, true);
     group.servers[0].trouble = busy ? "BUSY Redis is busy" : "WRONGPASS invalid";
