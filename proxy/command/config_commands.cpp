@@ -137,11 +137,21 @@ Step run_change(Worker& worker, Client& client, const Request& request, const Co
   return send_change(worker, client, request, row, on_reply, then);
 }
 
+// The primary's INFO replication, as from heard_or_wait(). The client's user asks first, because it
+// has a connection already. The change may be what lets azimuth connect again, such as a higher
+// maxclients or a repair of azimuth's own user.
+const std::string* replication_or_wait(Worker& worker, Client& client) {
+  const std::string question(kAskReplication);
+  const std::string* const reply = heard_or_wait(worker, client, *client.identity,
+                                                 CommandId::kConfigGet, question, Role::kReads);
+  if (reply == nullptr || !reply->starts_with("-NOPERM")) return reply;
+  return heard_or_wait(worker, client, worker.backend().pool().own_identity(),
+                       CommandId::kConfigGet, question);
+}
+
 std::optional<Step> change_followed(Worker& worker, Client& client, const Request& request,
                                     const CommandRow& row) {
-  const std::string* const heard =
-      heard_or_wait(worker, client, worker.backend().pool().own_identity(), CommandId::kConfigGet,
-                    std::string(kAskReplication));
+  const std::string* const heard = replication_or_wait(worker, client);
   if (heard == nullptr) return Step::kWait;
   const std::string replication = *heard;
   if (replication.starts_with("-CLUSTERDOWN") && !client.session.in_multi) {
@@ -352,6 +362,12 @@ std::optional<Step> keep_own_login(Worker& worker, Client& client, const Request
   const std::string own =
       login->username.empty() || login->password.empty() ? "default" : login->username;
   if (!is_in(config::Name{config::Kind::kUser, own}, change->names)) return std::nullopt;
+  const auto why_for = [&](const config::Value& user) {
+    return why_follower_locked_out(user, change->rules, login->password, password_hash);
+  };
+  // Rules that are harmless whether or not the user has a password need no question. They may be
+  // the repair of a login with which azimuth cannot ask.
+  if (why_for(std::nullopt).empty() && why_for("on\nnopass").empty()) return std::nullopt;
   const std::string* const shown =
       heard_or_wait(worker, client, worker.backend().pool().own_identity(), CommandId::kConfigGet,
                     own_request({"ACL", "GETUSER", own}));
@@ -359,8 +375,7 @@ std::optional<Step> keep_own_login(Worker& worker, Client& client, const Request
   ReplyParser parser(shown->size());
   parser.feed(*shown);
   const config::Value user = config::user_of(config_reply(parser.next().value_or(ParsedReply())));
-  const std::string why =
-      why_follower_locked_out(user, change->rules, login->password, password_hash);
+  const std::string why = why_for(user);
   if (why.empty()) return std::nullopt;
   return refuse_change(worker, client, request, row,
                        "this would lock out " + own + ", the user that azimuth logs in as: " + why);

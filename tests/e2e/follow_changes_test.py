@@ -53,11 +53,13 @@ def a_change_reaches_a_replica_that_sentinel_has_forgotten(stage: Stage) -> None
 
 @only_azimuth
 def a_change_names_a_replica_that_azimuth_does_not_know(stage: Stage) -> None:
-    primary, replica = group(stage, 2)
+    primary, replica = group(stage, 2, *"--user admin on >secret +@all -info".split())
     node = Follower(stage, [primary])
-    client = node.session()
-    reply = client.cmd("ACL", "SETUSER", "app")
-    assert reply.startswith("UNCERTAIN azimuth: ") and replica.endpoint in reply, reply
+    client, resp3 = node.session(), node.session()
+    resp3.cmd("HELLO", 3)
+    for each in (client, resp3, node.session("admin", "secret")):
+        reply = each.cmd("ACL", "SETUSER", "app")
+        assert reply.startswith("UNCERTAIN azimuth: ") and replica.endpoint in reply, reply
     assert client.pipeline(["MULTI"], ["ACL", "DELUSER", "app"], ["EXEC"])[2].startswith("EXECABORT")
     assert client.cmd("CONFIG", "SET", "hz", 11) == "OK"
     assert client.pipeline(["MULTI"], ["CONFIG", "SET", "hz", 12], ["EXEC"])[2] == ["OK"]
@@ -76,6 +78,15 @@ def a_change_that_would_lock_azimuth_out_is_refused(stage: Stage) -> None:
     assert admin.cmd("ACL", "SETUSER", "default", ">new", "-replicaof") == "OK"
     renewed = Follower(stage, [server], redis='password = "new"').session("new")
     assert renewed.cmd("CONFIG", "SET", "requirepass", "new") == "OK"
+
+
+@only_azimuth
+def a_connected_client_can_repair_azimuths_own_user(stage: Stage) -> None:
+    server = stage.redis(*"--user azimuth on >secret +@all".split())
+    admin = Follower(stage, [server], redis='username = "azimuth"\npassword = "secret"').session()
+    assert admin.cmd("CONFIG", "GET", "hz")[0] == b"hz"
+    assert ask(server, "ACL", "SETUSER", "azimuth", "off", "resetpass") == "OK"
+    assert admin.cmd("ACL", "SETUSER", "azimuth", "on", ">secret") == "OK"
 
 
 @only_azimuth
