@@ -30,6 +30,14 @@ bool is_at(const SentinelPanel::Seat& seat, const Endpoint& address) {
   return seat.address == address || seat.reached == to_string(address);
 }
 
+// Whether more than half of the addresses in the settings name the primary of `word`.
+bool most_listed_agree(const std::vector<SentinelPanel::Seat>& seats, const SentinelWord& word) {
+  const auto agreeing = std::ranges::count_if(seats, [&](const SentinelPanel::Seat& each) {
+    return each.listed && each.names(word.primary.address);
+  });
+  return 2 * agreeing > std::ranges::count(seats, true, &SentinelPanel::Seat::listed);
+}
+
 void add_address(std::vector<Endpoint>& list, const Endpoint& address) {
   if (list.size() < kDiscoveredMax) add_once(list, address);
 }
@@ -149,6 +157,7 @@ void SentinelPanel::on_replies(const Endpoint& address, const std::string& reach
     seat.contact = Contact::kAnswers;
     seat.trouble.clear();
     seat.reached = reached;
+    if (word->id != seat.word.id) seat.heard_at.reset();  // another Sentinel has the address now
     seat.word = std::move(*word);
   }
 }
@@ -221,13 +230,16 @@ bool SentinelPanel::is_voter(const Seat& seat) const {
          });
 }
 
-// Most votes win, then the highest epoch. Null after a tie.
+// Most votes win, then the highest epoch. Null after a tie. Any one address may pass to another
+// group's Sentinel, so a primary that is none of our servers needs more than that address's word.
 const SentinelWord* SentinelPanel::most_voted() const {
   const SentinelWord* best = nullptr;
   std::pair<std::size_t, std::uint64_t> best_rank;
   bool tied = false;
   for (const Seat& seat : seats_) {
     if (!seat.answers()) continue;
+    const bool known_by_id = seat.heard_at && !seat.word.id.empty();
+    if (is_foreign(seat) && !known_by_id && !most_listed_agree(seats_, seat.word)) continue;
     const std::pair rank(votes_for(seat.word), seat.word.config_epoch);
     if (best == nullptr || rank > best_rank) {
       best = &seat.word;
@@ -242,15 +254,10 @@ const SentinelWord* SentinelPanel::most_voted() const {
 
 // Whether the word with the most votes becomes the verdict, even if its epoch is lower.
 bool SentinelPanel::carries(const SentinelWord& word, bool afresh) const {
-  const auto supports = [&](const Seat& each) {
-    return each.listed && each.names(word.primary.address);
-  };
-  const bool most_listed =
-      2 * std::ranges::count_if(seats_, supports) > std::ranges::count_if(seats_, &Seat::listed);
   const bool all_asked = find_by(seats_, &Seat::contact, Contact::kUnasked) == nullptr;
-  // Any address may pass to another group's Sentinel, so only the settings lead to other servers.
-  if (verdict_ && !is_ours(word) && !most_listed) return false;
-  if (all_asked && (!verdict_ || afresh)) return true;
+  // On Kubernetes, all Sentinels and servers may get new addresses behind the listed name.
+  const bool rebuilt = !is_ours(word) && most_listed_agree(seats_, word) && !confirmed();
+  if (all_asked && (!verdict_ || afresh || rebuilt)) return true;
   return 2 * votes_for(word) > count_sentinels([this](const Seat& each) {
            return !verdict_ || each.answers() || each.heard_at;
          });

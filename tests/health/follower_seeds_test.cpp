@@ -51,6 +51,7 @@ struct Site {
     int id = 0;
     bool foreign = false;
     std::map<int, int> peers = {}, replicas = {};
+    int foreign_primary = kForeignPrimary;
   };
 
   Site(unsigned seed, const FollowSettings& settings) : random(seed), follower(settings) {
@@ -110,7 +111,7 @@ struct Site {
       return follower.sentinels().on_trouble(at_port(port), Contact::kSilent, "away");
     }
     const Sentinel& sentinel = found->second;
-    const std::string names = text(sentinel.foreign ? kForeignPrimary : named);
+    const std::string names = text(sentinel.foreign ? sentinel.foreign_primary : named);
     std::vector<std::string> replies = {
         words_of({"ip", "10.0.0.1", "port", names, "config-epoch",
                   text(sentinel.foreign ? 999 : epoch)}),
@@ -354,21 +355,37 @@ TEST_CASE("follower: a Sentinel that is cut off from the others does not undo th
   }
 }
 
-TEST_CASE("follower: one listed Sentinel leads to a rebuilt group once the old one is silent") {
+TEST_CASE("follower: one listed Sentinel leads to a rebuilt group once the old ones are silent") {
   FollowSettings settings;
   settings.sentinels = {at_port(kFirstSentinel)};
-  Site site = watched_site(3);
+  Site site = watched_site(GENERATE(3U, 12U));  // with ids and without
   site.follower = Follower(settings);
   site.look(seconds(1), [] {});
   site.sentinels[kFirstSentinel] = {++site.serial, true};
   site.look(seconds(70), [&] { REQUIRE(site.primary() == 1); });
   site.outage = true;
-  site.look(seconds(1), [] {});
-  site.follower.on_trouble(at_port(1), Contact::kSilent, "away");
-  site.now = site.now + Follower::kPatience;
-  site.follower.decide(site.now);
-  site.look(seconds(1), [] {});
+
+  SECTION("a stranger has got the old primary's address") { site.start(1, kNone, false); }
+  SECTION("a third group's Sentinel has got an old Sentinel's address") {
+    site.servers[1].up = false;
+    site.sentinels[kFirstSentinel + 1] = {++site.serial, true, {}, {}, kForeignPrimary + 1};
+  }
+  for (int i = 0; i < 2; ++i) site.look(seconds(1), [] {});
   CHECK(site.primary() == kForeignPrimary);
+}
+
+TEST_CASE("follower: our Sentinels lead to other servers, though most listed addresses are gone") {
+  FollowSettings settings;
+  settings.sentinels = {at_port(kFirstSentinel), at_port(98), at_port(99)};
+  Site site = watched_site(3);
+  site.follower = Follower(settings);
+  site.look(seconds(1), [] {});
+  // SENTINEL REMOVE and MONITOR, at one Sentinel after the other.
+  for (auto& [port, each] : site.sentinels) {
+    each = {each.id, true};
+    site.look(seconds(70), [] {});
+    CHECK(site.primary() == (port == kFirstSentinel ? 1 : kForeignPrimary));
+  }
 }
 
 }  // namespace azimuth::follower_seeds_test
