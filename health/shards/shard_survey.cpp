@@ -224,6 +224,11 @@ std::vector<Endpoint> ShardSurvey::addresses_of(const ShardView::Node& node) con
   const bool by_hearsay = node.id == view_.teller && known.hearsay.port != 0;
   const Endpoint& listed = by_hearsay ? known.hearsay : node.endpoint;
   if (answers_at(known.endpoint)) return {known.endpoint, listed};
+  // Two servers that swap addresses list each other without one, while the others reach both.
+  if (listed.port == 0 && !node.slots.empty()) {
+    if (answers_at(known.hearsay)) return {known.hearsay};
+    return {listed, known.hearsay};
+  }
   return {listed, node.endpoint};
 }
 
@@ -278,6 +283,8 @@ ShardServer ShardSurvey::server_of(const ShardView::Node& node) const {
     out.address = has_numeric_host(out.endpoint) ? to_string(out.endpoint) : server->reached;
     if (out.zone.empty()) out.zone = server->zone;
     out.diverged = server->divergence.found();
+    // A teller that has lost the node's address cannot know whether the node is up.
+    if (node.endpoint.port == 0) out.online = server->well;
   }
   for (const FollowedNode& seed : seeds_) {
     if (seed.zone.empty()) continue;

@@ -235,17 +235,23 @@ bool is_same_cluster(const ShardView& view, const ShardView& known) {
 
 bool has_split_off(const ShardView& view, const ShardView& known) {
   std::size_t owners = 0;
-  std::vector<std::uint16_t> slots;  // one of each owner that `view` lacks
+  std::vector<const ShardView::Node*> ousted;
   for (const ShardView::Node& node : known.nodes) {
     if (node.slots.empty()) continue;
     ++owners;
-    if (view.find(node.id) == nullptr) slots.push_back(node.slots.front().first);
+    if (view.find(node.id) == nullptr) ousted.push_back(&node);
   }
-  if (slots.empty()) return false;
+  if (ousted.empty()) return false;
   const auto claims = slot_owners(view);
-  std::erase_if(slots, [&](std::uint16_t slot) { return claims[slot] == nullptr; });
-  // A single primary may have been replaced and forgotten between two questions.
-  return slots.size() > std::max<std::size_t>(owners / 2, 1);
+  // A primary that was forgotten after its own replica took over has had an ordinary failover.
+  std::erase_if(ousted, [&](const ShardView::Node* owner) {
+    const ShardView::Node* const heir = claims[owner->slots.front().first];
+    if (heir == nullptr) return true;
+    const ShardView::Node* const before = known.find(heir->id);
+    return before != nullptr && before->replicates == owner->id;
+  });
+  // A single primary may have been replaced by a new server between two questions.
+  return ousted.size() > std::max<std::size_t>(owners / 2, 1);
 }
 
 ViewAge compare_views(const ShardView& view, const ShardView& known) {

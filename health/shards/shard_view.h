@@ -61,8 +61,9 @@ Result<ShardView> read_shard_view(std::span<const std::string> replies, const En
 
 // Whether a server that has slots in `view` is part of `known`.
 bool is_same_cluster(const ShardView& view, const ShardView& known);
-// Whether `view` has never heard of most primaries of `known`, and gives their slots to others.
-// CLUSTER RESET SOFT keeps a server's id, so two clusters can have an id in common.
+// Whether `view` has never heard of most primaries of `known`, and gives their slots to servers
+// other than their replicas. CLUSTER RESET SOFT keeps a server's id, so two clusters can have an id
+// in common.
 bool has_split_off(const ShardView& view, const ShardView& known);
 
 // Both may be true, of different slots. A rival claim of the same epoch counts as older.

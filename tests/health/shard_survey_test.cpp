@@ -218,6 +218,28 @@ TEST_CASE("shards: another cluster that gets one address during an outage is sen
   CHECK(site.first().primary.address == "10.0.0.1:1");
 }
 
+TEST_CASE("shards: replicas are followed whose primaries were all replaced and forgotten unseen") {
+  Surveyed site;
+  site.common += nodes_line(5, "", 1, "slave n2") + nodes_line(6, "", 1, "slave n3");
+  site.run(3);
+  site.odd = {{1, ""}, {2, ""}, {3, ""}};
+  site.common =
+      nodes_line(4, "0-99", 4) + nodes_line(5, "100-199", 5) + nodes_line(6, "200-16383", 6);
+  site.run(10);
+  CHECK(site.first().primary.id == "n4");
+}
+
+TEST_CASE("shards: a primary whose address the seed has lost is found where the others list it") {
+  Surveyed site({2});
+  site.odd[2] = "n1 :0@0 master,noaddr - 0 0 1 disconnected 0-99\n" + kOtherShards;
+  site.run(4);
+  CHECK(site.first().primary.address == "10.0.0.1:1");
+  CHECK(site.first().primary.online);
+  site.odd[1] = "";
+  site.run(2);
+  CHECK_FALSE(site.first().primary.online);
+}
+
 TEST_CASE("shards: a large cluster takes few connections") {
   Surveyed site;
   site.common.clear();
