@@ -311,11 +311,13 @@ void CopiesInUse::ask_for_writes(Server& server, uint64_t pause_ms) {
   server.writes_asked_ms = worker.now_ms();
   connection->say(kAskReplication, [&server, asked_ns = monotonic_ns()](std::string_view info) {
     server.asking_for_writes = false;
-    server.writes.on_info(info, server.replicas.size(), asked_ns, monotonic_ns());
+    if (server.shard == nullptr) return;
+    // A replica that is down counts too, because it may return and be promoted without the writes.
+    server.writes.on_info(info, server.shard->replicas.size(), asked_ns, monotonic_ns());
   });
 }
 
-// This cannot wait for a WAIT, because a primary that has died by then tells nothing.
+// The primary is asked before any client sends WAIT, because it may be dead by then.
 void CopiesInUse::follow_writes(Server& server) {
   if (server.shard == nullptr) return server.writes.close(monotonic_ns());
   if (!server.online) return server.writes.on_break(monotonic_ns());
@@ -400,7 +402,8 @@ std::vector<Server*> CopyCount::primaries() const {
   return found;
 }
 
-// A loss is told once. So is the lack of replicas at an heir that the client has not written to.
+// Ends a WAIT. Writes that were reported as lost, or whose primary was replaced, are forgotten, so
+// that they do not affect the client's next WAIT.
 void CopyCount::settle(bool lost, bool copied) {
   for (Written& each : written_) {
     if (each.confirmed) continue;

@@ -27,7 +27,7 @@ class WriteFate {
   void on_write(uint64_t now_ns) { written_ns_ = now_ns; }
   // A connection has broken, or the cluster has given the server up. It may have restarted.
   void on_break(uint64_t now_ns) { broken_ns_ = now_ns; }
-  // `info` answers a question that was sent at `asked_ns`. `replicas`: how many the map has online.
+  // `info` answers a question that was sent at `asked_ns`. `replicas`: how many the map lists.
   void on_info(std::string_view info, size_t replicas, uint64_t asked_ns, uint64_t now_ns);
   // No more news of the writes so far will come. Those that were not copied may be lost.
   void close(uint64_t now_ns);

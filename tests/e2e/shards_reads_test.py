@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import harness
 from harness import only_azimuth, wait_until
 from reading import route, whole_pipeline_counts
-from redis_cluster import RedisCluster, slot_of
+from redis_cluster import PATIENT_MS, RedisCluster, slot_of
 from resp import encode
 from sharded import MIB, Sharded, add_user, expect, expect_error
 
@@ -401,7 +401,8 @@ def wait_notices_a_restart_behind_a_watched_transaction(stage):
 
 @only_azimuth
 def wait_outlasts_a_broken_connection_and_a_planned_failover(stage):
-    site = Sharded(stage, workers=1)
+    # In a new cluster, shard 1 is not the home server, which is asked for INFO for other reasons too.
+    site = Sharded(stage, RedisCluster.of(stage, replicas=1), workers=1)
     first, second, third = (site.connect() for _ in range(3))
     key, primary = site.keys[1], site.cluster.primaries[1]
     with primary.admin() as monitor:
@@ -416,6 +417,32 @@ def wait_outlasts_a_broken_connection_and_a_planned_failover(stage):
     site.cluster.fail_over(1)
     expect(second.pipeline(["INCR", site.keys[2]], ["WAIT", 1, 0]), [1, 1])
     expect(third.cmd("WAIT", 1, 0), 1)
+
+
+@only_azimuth
+def wait_fails_if_a_replica_that_was_down_is_promoted(stage):
+    cluster = RedisCluster.of(stage, shards=2, replicas=2)
+    (primary, absent, _), key = cluster.shards[1].nodes, cluster.key(1)  # not the home server
+    absent.kill()
+    cluster.everywhere("CONFIG", "SET", "cluster-node-timeout", 1000)
+    wait_until(lambda: absent.id not in str(cluster.everywhere("CLUSTER", "SLOTS")), 60, "the replica is given up")
+    cluster.wait_whole()
+    cluster.everywhere("CONFIG", "SET", "cluster-node-timeout", PATIENT_MS)
+    site = Sharded(stage, cluster, workers=1)
+    client = site.connect()
+    expect(client.cmd("INCR", key), 1)
+    wait_until(lambda: (role := primary.do("ROLE"))[1] == int(role[2][0][2]), what="the other replica acknowledges")
+    with primary.admin() as monitor:
+        monitor.cmd("MONITOR")
+        wait_until(lambda: '"infO" "replication"' in monitor.read(), what="azimuth asks for the write's copies")
+    primary.kill()
+    absent.restart()
+    wait_until(lambda: not any(b"fail," in line for view in cluster.everywhere("CLUSTER", "NODES")
+                               for line in view.splitlines() if line.startswith(absent.id.encode())),
+               60, "the replica is seen again")
+    absent.do("CLUSTER", "FAILOVER", "TAKEOVER")
+    wait_until(lambda: site.connect(errors=True).cmd("GET", key) is None, 60, "azimuth follows")
+    expect_error(client.cmd("WAIT", 1, 0), "UNCERTAIN azimuth")
 
 
 @only_azimuth
