@@ -149,8 +149,8 @@ Step split_by_key(const Command& command, Join join) {
   return Step::kDone;
 }
 
-// For a command outside the table in which no key was found. Its slot is learnt from a redirect, if
-// it has keys after all. Until it is back, only its like may follow it.
+// For an unknown or malformed command in which no key was found. Its slot is learnt from a
+// redirect, if it has keys after all. Until it is back, only its like may follow it.
 Step run_without_keys(const Command& command) {
   Pipeline& pipeline = command.context.pipeline;
   if (!pipeline.room_or_wait()) return Step::kWait;
@@ -231,6 +231,12 @@ std::optional<Step> run_command(const Command& command) {
     }
   }
   if (command.keys.empty() && !is_script(command.row)) {
+    // A server may redirect a malformed command, such as XREAD STREAMS a b 0, before it checks it.
+    if (has_flag(command.row, kMovableKeys)) {
+      const bool blocks =
+          handling != Handling::kForward && asks_to_block(command.row, command.args);
+      return blocks ? run_with_keys(command) : run_without_keys(command);
+    }
     return is(command.row, CommandId::kPublish) ? publish(command) : run_everywhere(command);
   }
   return run_with_keys(command);

@@ -14,6 +14,11 @@
 namespace azimuth::shards {
 namespace {
 
+// Asking every primary for CLUSTER NODES takes time by the square of their number. DBSIZE is cheap
+// and often polled, so it goes by the map in a cluster with more shards than this.
+constexpr size_t kExactDbsizeShardsMax = 16;
+
+// The servers that a command goes to.
 enum class Reach : uint8_t {
   kOwners,        // of slots, by the map
   kLivingOwners,  // without the lost ones: a script is loaded there when it is needed
@@ -39,7 +44,7 @@ constexpr auto kBroadcasts = std::to_array<Broadcast>({
     {CommandId::kFlushdb, join_replicated},
     {CommandId::kScriptLoad, join_first, Reach::kLivingOwners},
     {CommandId::kScriptExists, join_all_true, Reach::kLivingOwners},
-    {CommandId::kScriptFlush, join_first},
+    {CommandId::kScriptFlush, join_changes},
     {CommandId::kScriptKill, join_kill, Reach::kLivingPrimaries},
     {CommandId::kFunctionLoad, join_replicated},
     {CommandId::kFunctionDelete, join_replicated},
@@ -50,7 +55,7 @@ constexpr auto kBroadcasts = std::to_array<Broadcast>({
     {CommandId::kBgsave, join_first},
     {CommandId::kBgrewriteaof, join_first},
     {CommandId::kMemoryPurge, join_first},
-    {CommandId::kClientPause, join_first},
+    {CommandId::kClientPause, join_changes},
     {CommandId::kClientUnpause, join_first, Reach::kLivingPrimaries},
     {CommandId::kConfigSet, join_writes, Reach::kAllServers},
     {CommandId::kConfigResetstat, join_changes, Reach::kAllServers},
@@ -61,7 +66,7 @@ constexpr auto kBroadcasts = std::to_array<Broadcast>({
     {CommandId::kAclSave, join_changes, Reach::kAllServers},
 });
 
-// Of a server that owns no slot.
+// Whether a command with this reach goes to `server` even if that server owns no slot.
 bool is_within(Reach reach, const Server& server) {
   if (!server.online) return false;
   if (server.shard->primary.id != server.id) return reach == Reach::kAllServers;
@@ -156,7 +161,9 @@ Step broadcast(const Command& command, const Broadcast& rule) {
   if (const std::optional<Step> step = refuse_machine_setting(command)) return *step;
   park(context.client, Wait::kAnswer);
   command.worker.record_command(&command.row, CommandRoute::kDedicated);
-  if (rule.reach == Reach::kKeyHolders) return read_all_keys(command, rule.join);
+  const bool by_map = rule.id == CommandId::kDbsize &&
+                      context.shards.servers().first_slots().size() > kExactDbsizeShardsMax;
+  if (rule.reach == Reach::kKeyHolders && !by_map) return read_all_keys(command, rule.join);
   std::vector<Call*> calls = calls_for(command, rule.reach);
   // RANDOMKEY takes the first key that it is given.
   std::swap(calls.front(), calls[command.worker.random() % calls.size()]);

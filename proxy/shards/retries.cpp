@@ -109,7 +109,9 @@ void Retries::on_error(Call& call, std::string_view queue_error) {
   if (call.pinned && call.keyless && error.starts_with("-READONLY")) return;
   const Redirect redirect = redirect_of(error);
   const bool names_server = redirect.kind != Kind::kNone;
-  const bool guessed = has_flag(*call.row, kExtra) || call.queued != 0;
+  const bool keys_unreadable =
+      call.slot == Call::kNoSlot && has_flag(*call.row, kMovableKeys) && !is_script(*call.row);
+  const bool guessed = has_flag(*call.row, kExtra) || call.queued != 0 || keys_unreadable;
   if (guessed && names_server && redirect.slot != call.slot && !learn_slot(call, redirect.slot)) {
     return calls_.set_reply(call, kSlotsDifferReply);
   }

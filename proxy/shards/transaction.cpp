@@ -109,7 +109,7 @@ Step Transaction::enqueue(const Command& command) {
     if (!first_key_) first_key_ = key;
     queue_.several_keys = queue_.several_keys || key != *first_key_;
   }
-  if (command.keys.empty() || has_flag(command.row, kPubsub)) queue_.beyond_keys = true;
+  if (has_flag(command.row, kPubsub)) queue_.has_pubsub = true;
   note_script(command, queue_.scripts);
   queue_.requests += command.request.bytes;
   queue_.writes = queue_.writes || !repeatable(command.row);
@@ -206,7 +206,7 @@ Step Transaction::execute(const Command& command) {
     call.several_keys = queue_.several_keys;
     // One queued command's ASK says nothing of the other keys. The target checks at EXEC that all
     // have arrived, but newer servers skip the keys behind a command such as PUBLISH.
-    call.awaits_move = queue_.several_keys && queue_.beyond_keys;
+    call.awaits_move = queue_.several_keys && queue_.has_pubsub;
     if (!first_key_) pipeline.fences().fence_all();  // a redirect may yet show that it has keys
     pipeline.send(call);
   }

@@ -38,7 +38,7 @@ class Transaction {
     std::vector<ScriptCache::Body> scripts;
     bool writes = false;
     bool several_keys = false;
-    bool beyond_keys = false;  // a command has no key, or a shard channel in its place
+    bool has_pubsub = false;  // a command such as PUBLISH is queued
     bool spoiled = false;  // a command was refused, so EXEC will be
   };
   struct Watch {

@@ -35,7 +35,6 @@ class Twins:
         self.source = RandomCommands(self.dice, [b"no dump"], names)
         self.source.draw["lua"] = lambda: self.dice.choice(SCRIPTS)
         self.rows = [row for row in self.source.data if not any({"none", *LEFT_OUT} & set(words) for words in row)]
-        self.rows.remove(["XREAD STREAMS {x} {x} 0".split()])  # Redis 8.8 redirects this before it sees the mistake
 
     def draw(self) -> list[Command]:
         """Some commands for one slot, or a transaction, or commands that are split over all slots."""

@@ -167,7 +167,42 @@ def commands_for_all_shards_reach_one_without_slots(stage):
     expect([client.cmd("DBSIZE"), sorted(client.cmd("KEYS", "*"))], [2, [b"a", b"b"]])
     expect(client.pipeline(["FLUSHALL"], ["GET", "a"]), ["OK", None])
     move.target.kill()
-    expect_error(site.connect(errors=True).cmd("FUNCTION", "FLUSH"), "UNCERTAIN")
+    for command in ("FUNCTION FLUSH", "SCRIPT FLUSH", "CLIENT PAUSE 1"):
+        expect_error(site.connect(errors=True).cmd(*command.split()), "UNCERTAIN")
+
+
+@only_azimuth
+def a_transaction_with_ping_follows_its_keys(stage):
+    site = Sharded(stage)
+    move = site.move("a")
+    expect(site.connect().cmd("SET", "{a}1", 1), "OK")
+    expect(site.connect().cmd("SET", "{a}2", 2), "OK")
+    replies = site.connect().pipeline(["MULTI"], ["PING"], ["INCR", "{a}1"], ["INCR", "{a}2"], ["EXEC"])
+    expect(replies[-1], ["PONG", 2, 3])
+    move.finish()
+
+
+@only_azimuth
+@only_plain
+def a_malformed_command_follows_a_redirect(stage):
+    """Redis 8.8 redirects this XREAD before it sees the mistake."""
+    cluster = SimulatedCluster(stage, 3)
+    site, owner = Sharded(stage, cluster), cluster.nodes[2]
+    for node in cluster.nodes[:2]:
+        node.lies = {b"XREAD": f"-MOVED {slot_of('a')} {owner.host}:{owner.port}\r\n".encode()}
+    for options in ([], ["BLOCK", 0]):
+        refused, written = site.connect().pipeline(["XREAD", *options, "STREAMS", "a", "b", "$"], ["SET", "a", 1])
+        expect_error(refused, "ERR Unbalanced")
+        expect(written, "OK")
+
+
+@only_azimuth
+@only_plain
+def dbsize_asks_for_no_views_in_a_large_cluster(stage):
+    cluster = SimulatedCluster(stage, 17)
+    client = Sharded(stage, cluster).connect()
+    cluster.nodes[-1].lies = {b"CLUSTER": b"-ERR not now\r\n", b"DBSIZE": b":7\r\n"}
+    expect(client.cmd("DBSIZE"), 7)
 
 
 @only_azimuth
