@@ -113,7 +113,10 @@ void Leadership::move_progress(Instant now) {
   if (!move) return;
   if (!move->event.name.empty()) event(move->event.name, move->event.text, move->event.level);
   if (move->cause == policy::Move::Cause::kCutOff) return stand_aside(now, move->event.text);
-  const Transfer plan{.to = move->to, .urgent = move->cause == policy::Move::Cause::kUnreached};
+  // A move of the primary region must not stay half done, with voters in both regions.
+  const bool urgent = move->cause == policy::Move::Cause::kUnreached ||
+                      policy::is_outside(core_, core_.settings.node);
+  const Transfer plan{.to = move->to, .urgent = urgent};
   if (const std::string obstacle = begin_hand_over(now, plan, move->need); !obstacle.empty())
     event("hand_over_failed", "to " + move->to + ": " + obstacle);
 }

@@ -70,7 +70,7 @@ struct Transfer {
   bool named = false;     // `to` was requested by name, so no other member may take its place
   bool by_hand = false;   // an operator asked, so cluster.prefer must not undo the move
   bool restores = false;  // `to` takes over with a restored backup, so it need not catch up
-  bool urgent = false;  // clients cannot use this primary, so no client's work may prevent the move
+  bool urgent = false;    // the primary has to move, so no client's work may prevent it
 };
 
 struct ConsensusState {
