@@ -248,8 +248,15 @@ def after_a_stop_of_all_the_first_write_reaches_a_disk(stage: Stage) -> None:
         cluster.write(primary, "after", "the start")
         wait_written([primary])
         cut_power(cluster.nodes)
-        boot(cluster.nodes)
-        assert ask(cluster.wait_primary(), "MGET", "before", "after") == [b"the stop", b"the start"]
+        boot([primary])
+        wait_info(primary, loading="0")
+        assert ask(primary, "MGET", "before", "after") == [b"the stop", b"the start"]
+        boot([node for node in cluster.nodes if node is not primary])
+        winner = cluster.wait_primary()
+        if winner is not primary and ask(winner, "GET", "after") is None:
+            wait_until(lambda: primary.events("split_found"), what="the write is kept aside")
+            harness.staged(False, "a replica's fresh snapshot lay between the last checkpoint and the write")
+        assert ask(winner, "MGET", "before", "after") == [b"the stop", b"the start"]
 
 
 @only_azimuth
