@@ -104,6 +104,7 @@ def who_blocks_while_the_primary_comes_to_his_own_node_goes_on(stage):
         way = between.relays[primary.id]
         wait_until(lambda: primary.redis_info("blocked_clients") == "0", what="no client of an earlier try")
         with node.client(timeout=20) as client, primary.client(timeout=30) as operator:
+            operator.cmd("DEL", "q")  # an earlier try may have left its job
             assert client.cmd("WATCH", "k") == "OK"
             client.send("BLPOP", "q", "0")
             wait_until(lambda: primary.redis_info("blocked_clients") == "1", what="a client that blocks")
@@ -118,7 +119,7 @@ def who_blocks_while_the_primary_comes_to_his_own_node_goes_on(stage):
             time.sleep(0.2)  # (its workers have heard of it, too)
             way.flows.set()
             cluster.write(node, "takes", "writes")
-            assert operator.pipeline(["DEL", "q"], ["RPUSH", "q", "job"])[1] == 1
+            assert operator.cmd("RPUSH", "q", "job") == 1
             popped = reply_or_disconnect(client)
             assert popped in ([b"q", b"job"], DISCONNECTED), popped
             last_writer = operator if popped == DISCONNECTED else client
