@@ -98,7 +98,7 @@ def a_new_cluster_key_is_taken_up_in_any_order_and_the_old_one_ends(stage: Stage
             give_key(late, new)
             give_key(sidecar, new)
             wait_until(lambda: all(keys_of(node) == (keys_of(fresh)[0], []) for node in cluster.nodes), 60, "one key")
-        assert cluster.agreed() == before
+        harness.in_time(cluster.agreed() == before, "there was an election")
         assert not [line for node in cluster.nodes for line in node.events("link_lost") if "fault=unsafe" in line]
         assert all(new not in node.log() and old not in node.log() for node in cluster.nodes)
         with late.client() as client:
@@ -160,7 +160,7 @@ def renewed_certificates_are_taken_up_and_a_faulty_one_is_named(stage: Stage) ->
                 mount(node.dir, pem_files(second))
             wait_until(lambda: all(presented(port) == read(second.cert) for port in ports.values()), what="renewal")
             assert primary.status()["cluster"]["certificate_ends"] > ends and why(primary) == ""
-        assert cluster.agreed() == before
+        harness.in_time(cluster.agreed() == before, "there was an election")
 
 
 @only_azimuth
@@ -212,7 +212,8 @@ def a_new_password_waits_for_redis_and_reaches_replication(stage: Stage) -> None
             wait_until(lambda: all(reply[1] == b"second" for reply in at_each_redis("CONFIG", "GET", "masterauth")),
                        what="masterauth")
             at_each_redis("ACL", "SETUSER", "azimuth", "<first")
-            assert cluster.agreed() == before and why(primary) == ""
+            harness.in_time(cluster.agreed() == before, "there was an election")
+            assert why(primary) == ""
         at_each_redis("CLIENT", "KILL", "USER", "azimuth")  # the probe, the pilot, the tap and the replicas
         cluster.wait_whole().kill(redis=True)
         survivors = [node for node in cluster.nodes if node.runs()]
