@@ -256,7 +256,7 @@ def a_primary_that_restarts_from_an_older_snapshot_overwrites_no_replica(stage: 
         primary = wait_seen_whole(cluster)
         replica = next(node for node in cluster.members() if node is not primary)
         cluster.write(primary, "older", "value")
-        assert ask(primary.redis, "SAVE") == "OK"
+        wait_until(lambda: ask(primary.redis, "SAVE") == "OK", what="SAVE, which a full copy's child may hold up")
         cluster.write(primary, "key", "value")
         wait_until(lambda: ask(replica.redis, "GET", "key") == b"value", what="the replica has it")
         wait_told(stage, primary)
