@@ -146,6 +146,8 @@ class Relays::Relay final : public Pipe, private StampListener {
   void on_stream_data(const BlockRef& block, std::string_view bytes) override {
     constexpr std::uint64_t kReadersStayMs = 2000;
     used_ms_ = uv_now(owner_.loop_);
+    // The opener is alive and is now owed a reply, even if its `busy` is delayed on a long line.
+    if (shared && owner_.lead_.holding && !work_) work_ = OpenWork{};
     if (kind == StreamKind::kReads)
       owner_.reads_.active_until_ms = uv_now(owner_.loop_) + kReadersStayMs;
     if (!sync_) return queue(block, bytes);
