@@ -160,7 +160,8 @@ def size(path, text):
     opening = re.match(r"(?://.*\n)*", text)[0].replace("//", " ")
     if re.search(EXCUSE + r" \S", " ".join(opening.split())):
         return
-    measures = [(1, "the file", len(text.splitlines()), "lines", FILE_LINES_MAX)]
+    lines = [line for line in text.splitlines() if not line.lstrip().startswith("//")]
+    measures = [(1, "the file", len(lines), "lines", FILE_LINES_MAX)]
     if path.endswith(".cpp") and is_one_class(text):
         measures = []
     for line, name, methods, data in classes(text):
