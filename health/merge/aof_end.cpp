@@ -11,19 +11,21 @@ namespace azimuth::merge {
 namespace {
 
 struct LastWrite {
-  std::uint64_t end = 0;  // in the stream, at least
+  std::uint64_t end = 0;  // a lower bound for the replication offset at which the write ends
   bool has_checkpoint_behind = false;
 };
 
 std::optional<Checkpoint> stored_by(const Words& words) {
   if (!is_about_checkpoint(words)) return std::nullopt;
   std::string_view text = words.back();
-  if (text.starts_with('#')) take_until(text, '\'');  // a library quotes it
+  // In a function library's source, the checkpoint is a quoted string.
+  if (text.starts_with('#')) take_until(text, '\'');
   return checkpoint_from(take_until(text, '\''));
 }
 
-// The file has the commands of the stream, except for pings and messages. So each checkpoint gives
-// the least offset of all that follows it. Nothing unless the bytes belong to the loaded data.
+// Locates the file's last write in the replication stream. The file has the stream's commands,
+// except for pings and pub/sub messages. So each checkpoint gives a lower bound for the offsets of
+// later commands. Returns nothing if the bytes do not belong to the loaded data.
 std::optional<LastWrite> last_write_in(const AofEnd& file) {
   std::string_view rest = file.bytes;
   const std::string& replid = file.checkpoint.replid;
@@ -58,10 +60,11 @@ std::optional<LastWrite> last_write_in(const AofEnd& file) {
 bool ends_by(const AofEnd& file, std::uint64_t fork) {
   const std::optional<LastWrite> last = last_write_in(file);
   const bool fits = last && last->end <= fork;
-  // Redis appends a write before it sends it, so a file that can be read may overrule the tap.
+  // Redis appends a write to the file before it replicates the write. So a readable file takes
+  // precedence over the last offset that this node saw.
   if (file.last_seen == fork && fork > file.checkpoint.offset)
     return fits || !last || file.has_expired;
-  // If the stream has more than the file, messages in it could hide a write.
+  // If the stream is longer than the file, pub/sub messages may have pushed a write beyond `fork`.
   return fits && ((last->has_checkpoint_behind && file.last_seen <= fork) ||
                   fork - last->end <= kPingBytes);
 }

@@ -1,5 +1,6 @@
-// Whether a former primary that has restarted from its append-only file (AOF) has a tail. Its
-// checkpoint alone cannot tell, because writes may follow it. Pure.
+// Decides whether a former primary that has restarted from its append-only file (AOF) holds
+// unreplicated writes. Its last checkpoint (a replication offset stored in the data) cannot tell,
+// because writes may follow the checkpoint. Pure.
 #pragma once
 
 #include <cstdint>
@@ -9,19 +10,19 @@
 
 namespace azimuth::merge {
 
-// A primary pings through its stream, and every write is longer than that.
+// The size of a PING in the replication stream. Every write is longer.
 inline constexpr std::uint64_t kPingBytes = 14;
 
 struct AofEnd {
-  Checkpoint checkpoint;        // the latest in the data that Redis has loaded
-  std::string_view bytes = {};  // the file's last ones; empty if azimuth cannot read it
+  Checkpoint checkpoint;        // the latest checkpoint in the data that Redis has loaded
+  std::string_view bytes = {};  // the end of the file; empty if azimuth cannot read it
   bool verbatim = true;         // false for Redis 6, which appends some commands in longer forms
   bool has_expired = false;     // Redis has appended deletions since its restart
   std::uint64_t last_seen = 0;  // the offset at which this node saw the stream end, or 0
 };
 
-// Whether the file holds no write beyond the offset `fork` of its checkpoint's lineage. False if
-// that is in doubt.
+// Returns true if the file holds no write beyond the offset `fork`, counted under the checkpoint's
+// replication id. Returns false if that is in doubt.
 bool ends_by(const AofEnd& file, std::uint64_t fork);
 
 }  // namespace azimuth::merge

@@ -65,7 +65,8 @@ std::string_view BatchPlanner::reason_to_file(Items unit) const {
   for (const Item& item : unit) {
     const bool lacks_base = std::ranges::any_of(
         item.change.share.builds_on, [&](UnitId each) { return !filed_as(each).empty(); });
-    // Some fields of an object, without those that a filed unit gave it, are worse than none.
+    // If an earlier unit that wrote this hash was filed, merging this unit would create the hash
+    // with only some of its fields. An incomplete object is worse than a missing one.
     const auto filed = filed_hashes_.find(&touch_of(item.change));
     const bool is_fragment = item.present.type == Kind::kNone && filed != filed_hashes_.end() &&
                              filed->second < item.change.share.unit;

@@ -1,6 +1,7 @@
-// Plans the changes of one transaction, and decides which of the loser's units are filed.
-//
-// Invariant: a unit is merged whole or filed whole, and so is all that builds on it (I11). Pure.
+// Plans one transaction of a merge from the loser (the former primary) into the winner (the present
+// one). It also decides which units are filed, that is, written to the conflict log instead of
+// merged. A unit is a transaction or script with several writes.
+// Invariant: a unit is merged whole or filed whole, as is every unit that builds on it (I11). Pure.
 #pragma once
 
 #include <map>
@@ -17,33 +18,36 @@ struct Item {
   Change change;
   Present present = {};
   Plan plan = {};
-  bool done = false;  // then `plan.verdict` says how
+  bool done = false;  // if true, `plan.verdict` holds the outcome
 };
 using Items = std::span<Item>;
 
-// The items of the first unit, or the first item if it is no unit's. `items` must not be empty.
+// Returns the items of the first unit, or just the first item if that item belongs to no unit.
+// `items` must not be empty.
 Items first_unit(Items items);
 
 class BatchPlanner {
  public:
-  // `winner` must track the tail's keys, and outlive this object. `marker` as for plan_merge().
+  // `winner` must track the keys to be merged, and outlive this object. `marker` is passed on to
+  // plan_merge().
   BatchPlanner(Touches& winner, std::string marker) : winner_(winner), marker_(std::move(marker)) {}
 
   // Plans the items that are not done. Units must come whole and in their order, unless they are
   // filed already. Returns false if more has to be read.
   bool plan(Items items);
-  // Plans one item as if it were no unit's.
+  // Plans one item as if it belonged to no unit.
   void plan_alone(Item& item);
 
-  // The first reason stays.
+  // Decides that `unit` goes to the conflict log. If called again, keeps the first reason.
   void file(UnitId unit, std::string_view why);
-  // Empty unless the unit is filed.
+  // Returns the reason why `unit` is filed; empty if it is not filed.
   std::string_view filed_as(UnitId unit) const;
   // Whether an earlier attempt has merged the change.
   bool was_merged(const Change& change) const;
   // Whether the plan will depend on what the winner holds.
   bool needs_reading(const Change& change) const;
-  // The number that the change's losses have in the file of losers; 0 if they are no unit's.
+  // Returns the unit number under which `change` appears in the conflict log, or 0 if the change is
+  // not filed as part of a unit.
   UnitId filed_with(const Change& change) const;
 
  private:
@@ -54,8 +58,10 @@ class BatchPlanner {
   Touches& winner_;
   const std::string marker_;
   std::map<UnitId, std::string> filed_;
-  std::map<const Touch*, UnitId> filed_hashes_;  // with the first filed unit that wrote each
-  std::map<const Touch*, Additions> ahead_;      // in the transaction that is being planned
+  // for each hash, the first filed unit that wrote it
+  std::map<const Touch*, UnitId> filed_hashes_;
+  // The additions to each key so far, in the transaction that is being planned.
+  std::map<const Touch*, Additions> ahead_;
 };
 
 }  // namespace azimuth::merge

@@ -12,9 +12,11 @@
 namespace azimuth::merge {
 namespace {
 
-constexpr std::size_t kCommandWordsMax = 1000;  // a script can pass on about 8,000
+// a Lua script can pass Redis only about 8,000 words
+constexpr std::size_t kCommandWordsMax = 1000;
 
-// For commands that take any number of fields, members or elements.
+// Adds `words` to the last command if it has the same name and key and still has room. Otherwise
+// starts a new command. `name` must be variadic, like SADD.
 void extend(std::vector<Command>& commands, const char* name, const std::string& key,
             Command words) {
   const bool fits = !commands.empty() && commands.back()[0] == name && commands.back()[1] == key &&
@@ -49,7 +51,8 @@ void add_parts(Change& change, const Touch& touch, const std::vector<Reply>& rep
   }
 }
 
-// `replies`: the length, and at least as many elements of each end as were added there.
+// Adds the list elements that the loser pushed to `change`. `replies` holds the list's length, its
+// head and its tail. Each end includes at least the elements that were pushed there.
 void add_elements(Change& change, const std::vector<Reply>& replies) {
   const std::int64_t length = replies[0].number();
   const std::vector<Reply>&head = replies[1].elements, &tail = replies[2].elements;
@@ -69,8 +72,9 @@ void add_elements(Change& change, const std::vector<Reply>& replies) {
   }
 }
 
-// Their owner merges these again. They go by value, since pops may have blurred their places, and
-// equal elements can stand in for each other.
+// Drops the list elements that another member's merge pushed, because that member merges them
+// again. They are matched by value, since pops may have shifted them and equal elements are
+// interchangeable.
 void drop_foreign_elements(Change& change, const Touch& touch) {
   if (touch.foreign.empty()) return;
   std::multiset<std::string> foreign(touch.foreign.begin(), touch.foreign.end());
@@ -94,14 +98,16 @@ void add_history(Write& write, const Touch& touch) {
   }
 }
 
-// A whole value does not show when its missing parts were removed, nor that a unit wrote them.
+// Adds a write for each removed field or member. The key's final value does not show when they were
+// removed, nor whether a unit wrote them.
 void add_removals(Change& change, const Touch& touch) {
   const Kind kind = collection_of(touch.style);
   if (kind == Kind::kNone) return;
   std::set<std::string> present;
   for (const Write& write : change.writes) present.insert(write.field);
   for (const auto& [name, part] : touch.parts) {
-    // A member that was only incremented has been trimmed, which takes nothing from the winner.
+    // A missing member that was only incremented must have been trimmed, as by ZPOPMIN. That must
+    // not remove the member from the winner.
     if (part.only_incremented || present.contains(name)) continue;
     if (is_timed(part.written) || !touch.acts.empty()) change.writes.push_back({kind, name});
   }
@@ -240,7 +246,8 @@ Change begin_change(int db, const std::string& key, const Touch& touch, Kind typ
   change.key = key;
   change.did = static_cast<const Summary&>(touch);
   change.type = type;
-  if (type == Kind::kNone && !touch.shrunk) {  // it has expired since the tail was read
+  // The key may have expired since the replication stream was read.
+  if (type == Kind::kNone && !touch.shrunk) {
     change.did.style = Style::kNone;
     change.did.deleted = change.did.had_ttl = true;
     change.did.written = change.did.replaced = std::max(touch.written, touch.ttl);
@@ -304,7 +311,7 @@ std::optional<Change> change_from(const Words& record, int version) {
     if (change.writes.back().kind > Kind::kCommand) return std::nullopt;
   }
   if (!reader.ok() || change.type > Kind::kDump) return std::nullopt;
-  // The release that wrote version 2 took an edit of a string for its replacement.
+  // The release that wrote version 2 treated an edit of a string, such as APPEND, as a replacement.
   if (version < 3 && change.type == Kind::kString && change.did.style == Style::kOpaque) {
     change.did.replaced = change.did.written;
   }

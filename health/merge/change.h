@@ -1,5 +1,6 @@
-// What the losing side did to one key, with the values: all that a merge needs once that side's
-// Redis has been overwritten. Pure.
+// A Change describes what the loser (a former primary) did to one key after the fork, where its
+// history diverged from the winner's. It includes the values, so a merge can run after the loser's
+// Redis has been overwritten. A unit is a transaction or script with several writes. Pure.
 #pragma once
 
 #include <array>
@@ -54,29 +55,30 @@ enum class Kind : std::uint8_t {
 };
 inline constexpr std::array<std::string_view, 10> kKindNames = {
     "none", "string", "hash", "set", "zset", "list", "stream", "dump", "ttl", "command"};
-// By its name, or by the reply to TYPE. An unknown name is kDump.
+// Looks up a name from kKindNames, or a reply to TYPE. Returns kDump for an unknown name.
 Kind kind_named(std::string_view name);
-// The type that a style of named parts belongs to; kNone for other styles.
+// Returns the Kind for the styles kHash, kSet and kZset, and kNone for all other styles.
 Kind collection_of(Style style);
 
-// The smallest thing that a merge takes or gives up.
+// The smallest piece of a change that a merge can apply or reject, such as one hash field.
 struct Write {
   Kind kind = Kind::kNone;
   std::string field = {};
-  std::optional<std::string> value = {};  // nothing: removed
-  std::string increment = {};             // if only increments led to `value`: their sum
-  std::int64_t field_expires_ms = 0;      // Unix time; 0: never
-  Stamp stamp = 0;                        // 0: a member that is unchanged since the fork
-  Stamp ttl = 0;                          // when a field's TTL was set or cleared
+  std::optional<std::string> value = {};  // unset if the write is a removal
+  // The sum of the increments, if only increments led to `value`; otherwise empty.
+  std::string increment = {};
+  std::int64_t field_expires_ms = 0;  // Unix time; 0: never
+  Stamp stamp = 0;                    // when it was written; 0 if unchanged since the fork
+  Stamp ttl = 0;                      // when a field's TTL was set or cleared
 };
 
-// A sum as `Write::increment`. Empty if Redis would not take it as one increment.
+// Formats `sum` for `Write::increment`. Returns "" if Redis would refuse so large an increment.
 std::string increment_text(long double sum);
 
 // Appends the commands that carry out `write` on `key`. May extend the last command instead.
 void append_commands(std::vector<Command>& commands, const std::string& key, const Write& write);
 
-// Whose change of a key this is. A key that several units wrote has a change for each.
+// Says which unit a Change belongs to. If several units wrote a key, each has its own Change.
 struct Share {
   UnitId unit = 0;
   bool atomic = false;  // `unit` is a transaction or script, not a run of single writes
@@ -91,29 +93,33 @@ struct Change {
   int db = 0;
   std::string key;
   Summary did;
-  Kind type = Kind::kNone;      // in the end
+  Kind type = Kind::kNone;      // the key's final type on the loser
   std::int64_t expires_ms = 0;  // Unix time; 0: never
-  bool drained = false;         // a queue that has no element from before the fork left
+  bool drained = false;         // the key is a list with no element from before the fork left
   bool maybe_evicted = false;   // the loser evicts keys, so a DEL may not be a client's
-  bool maybe_expired = false;   // likewise, since keys have expired there
-  bool fields_expire = false;   // likewise for an HDEL, since fields have had TTLs there
+  bool maybe_expired = false;   // keys have expired on the loser, so a DEL may be an expiry
+  bool fields_expire = false;   // hash fields have had TTLs, so an HDEL may be an expiry
   bool bulky = false;           // a collection of so many parts that it is read by DUMP
-  bool maybe_same = false;      // the tail is lost, so the key may not have been written at all
-  std::string withheld;         // if not empty: why this goes to the file of losers in any case
-  EntryId first_entry;          // a stream's; trims have taken all before it
+  // The loser's backlog is lost, so the key may not have been written at all.
+  bool maybe_same = false;
+  // If not empty, the change always goes to the conflict log, with this reason.
+  std::string withheld;
+  EntryId first_entry;  // A stream's oldest remaining entry. Earlier entries were trimmed.
   std::vector<Write> writes;
   Share share;
 
   // Whether `writes` hold the whole value, and not only the parts that changed.
   bool is_whole() const;
-  // Adds `ms` to the times of its writes, for a winner whose clock is ahead by so much.
+  // Adds `ms` to all timestamps of the change, for a winner whose clock is ahead by `ms`.
   void shift(std::int64_t ms);
-  // Gives up the pops of elements from before the fork, whose positions cannot be trusted.
+  // Drops the pops of list elements from before the fork. Call this if the positions of those
+  // elements cannot be trusted.
   void forget_pops();
 };
 
-// The command that reads all of a key, and its reply as writes: fields and members by name,
-// elements in order. `type` must not be kNone.
+// whole_read() returns the command that reads a key's whole value. whole_writes() converts the
+// reply to writes, with fields and members sorted by name and list elements in list order. `type`
+// must not be kNone.
 Command whole_read(const std::string& key, Kind type);
 std::vector<Write> whole_writes(Kind type, const Reply& reply);
 // The command that counts the parts of a collection; empty for any other type.
@@ -126,8 +132,9 @@ Change begin_change(int db, const std::string& key, const Touch& touch, Kind typ
 std::vector<Command> value_reads(const Change& change, const Touch& touch);
 void add_values(Change& change, const Touch& touch, const std::vector<Reply>& replies);
 
-// A change as the words of one record in a file, and back. Nothing if the words are not a change.
-// Version 2 has no units and no TTLs of fields apart from their values.
+// to_record() encodes a change as one record of a file. change_from() decodes a record, and returns
+// nothing if it is malformed. Version 2 lacks units, and cannot store a change of only a field's
+// TTL.
 inline constexpr int kRecordVersion = 3;
 Command to_record(const Change& change);
 std::optional<Change> change_from(const Words& record, int version = kRecordVersion);

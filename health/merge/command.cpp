@@ -6,7 +6,7 @@
 namespace azimuth::merge {
 namespace {
 
-// Reads a line such as "$12\r\n". Returns what parse_command() does.
+// Reads a line such as "$12\r\n". Returns its size, 0 if it is incomplete, or kMalformed.
 std::size_t parse_length(std::string_view bytes, char sign, std::uint32_t& length) {
   constexpr std::size_t kLineBytesMax = 13;
   if (bytes.empty()) return 0;
@@ -56,7 +56,8 @@ Command decode(std::string_view bytes) {
   return {words.begin(), words.end()};
 }
 
-// Whatever fails to parse was the inside of a value, and so was all that came before it.
+// A parse error means that the scan is still inside a value. Any SELECT found so far was then part
+// of that value, so it is discarded.
 std::optional<int> last_selected(std::string_view stream) {
   int db = -1;
   Words words;

@@ -1,5 +1,5 @@
-// Commands and replies as values, commands as a replication stream spells them, and records that
-// are stored as commands. Pure.
+// Value types for commands and replies, the RESP encoding of commands in a replication stream, and
+// records that are stored in the same encoding. Pure.
 #pragma once
 
 #include <cstddef>
@@ -38,8 +38,8 @@ std::size_t parse_command(std::string_view bytes, Words& words);
 // The inverse of encode(). Empty unless `bytes` is exactly one command.
 Command decode(std::string_view bytes);
 
-// The database that is selected at the end of `stream`, which may begin inside a command but must
-// end behind one. Nothing if it holds no SELECT.
+// Returns the database that is selected at the end of `stream`, or nothing if there is no SELECT.
+// `stream` may begin in the middle of a command, but must end at a command boundary.
 std::optional<int> last_selected(std::string_view stream);
 
 // A record stores the fields of a struct as the words of a command. One list of fields serves both

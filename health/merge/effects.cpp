@@ -16,25 +16,25 @@
 namespace azimuth::merge {
 namespace {
 
-// Where a command has its keys and parts.
+// Where a command's arguments name its keys and its parts (fields or members).
 enum class Form : std::uint8_t {
   kNothing,
-  kRewritten,  // never in a stream
-  kUnseen,     // its form in a stream is not known, so the server names its keys
+  kRewritten,  // Redis replicates it as another command
+  kUnseen,     // its replicated form is unknown, so Redis is asked for its keys
   kNoKey,
-  kKey,           // at `at`
-  kKeys,          // from `at` on
-  kParts,         // from `at` on
-  kListedFields,  // behind FIELDS and their number
-  kOwn,           // `Reading::own_form` knows
+  kKey,           // one key, at index `Row::at`
+  kKeys,          // keys from index `Row::at` on
+  kParts,         // fields or members from index `Row::at` on
+  kListedFields,  // fields follow `FIELDS count`
+  kOwn,           // a special case, handled by `Reading::own_form`
 };
 
 struct Row {
   Form form;
   Op op = Op::kServer;
-  std::size_t at = 0;  // the last word that must be there
+  std::size_t at = 0;  // the index of the last required word
   Style style = Style::kNone;
-  std::size_t step = 1;  // from one key or part to the next
+  std::size_t step = 1;  // the distance in words from one key or part to the next
 };
 
 // The forms in which Redis 6.0 to 8.8 and Valkey up to 9 replicate their writes.
@@ -180,7 +180,8 @@ class Reading {
     }
   }
 
-  // By the options of SET, which begin at `from`. IFEQ and its kin are followed by a value.
+  // Returns kOverwrite if SET's options, which begin at index `from`, include KEEPTTL, and
+  // otherwise kReplace. The value after an option such as IFEQ is skipped.
   Op setting(std::size_t from) const {
     for (std::size_t i = from; i < words_.size(); ++i) {
       if (is_one_of(i, {"keepttl"})) return Op::kOverwrite;
@@ -210,7 +211,8 @@ class Reading {
     }
   }
 
-  // The last STORE counts. The arguments of BY and GET may be spelled like it.
+  // Finds the destination key of SORT or GEORADIUS. The last STORE option counts. The arguments of
+  // BY and GET are skipped, because they could be the word "store".
   void store() {
     std::size_t key = 0;
     for (std::size_t i = row_for(name_)->at; i + 1 < words_.size(); ++i) {
@@ -233,7 +235,8 @@ class Reading {
     const auto matches = [&](auto option) { return equal_ignoring_case(words_[at], option); };
     return std::ranges::any_of(options, matches);
   }
-  // The index behind the first `option` at or after `from`; more than the size if there is none.
+  // Searches for `option` from index `from`, and returns the index of the word after it. The result
+  // exceeds words_.size() if the option is missing.
   std::size_t behind(std::size_t from, std::string_view option) const {
     while (from < words_.size() && !is_one_of(from, {option})) ++from;
     return from + 1;

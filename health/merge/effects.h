@@ -14,38 +14,38 @@ namespace azimuth::merge {
 // The family of commands that has written a key. The numbers are stored in files.
 enum class Style : std::uint8_t {
   kNone,
-  kCounter,  // INCR and its kin
+  kCounter,  // INCR, INCRBY, DECR, DECRBY
   kSketch,   // PFADD, PFMERGE
   kHash,
   kSet,
   kZset,
   kQueue,  // pushes and pops
-  kList,   // also LSET, LINSERT, LREM or LTRIM
+  kList,   // list commands that include LSET, LINSERT, LREM or LTRIM
   kStream,
   kOpaque,  // anything else, or a mixture
 };
 
 enum class Op : std::uint8_t {
-  // On a whole key.
+  // Operations on a whole key.
   kReplace,
   kOverwrite,  // SET KEEPTTL, which is also how INCRBYFLOAT is replicated
   kDelete,
   kExpire,  // its TTL is set or cleared
   kEdit,
   kIncrement,  // by `amount`
-  kUnknown,    // by a command that the table lacks
-  // On the field or member `part`.
+  kUnknown,    // a write by a command that the table lacks
+  // Operations on the field or member `Effect::part`.
   kSetPart,
   kOverwritePart,  // HSETEX KEEPTTL, which is also how HINCRBYFLOAT may be replicated
   kRemovePart,
   kIncrementPart,
   kExpirePart,
-  // On what the command does not name.
+  // Operations on members, elements or entries that are not identified by name.
   kTrim,    // members of a sorted set are removed
   kPush,    // `amount` elements
   kPop,     // at most `amount` elements
   kStream,  // `part` is the encoded command
-  // On no key.
+  // Operations without a key.
   kFlush,
   kSwap,  // `amount` is the other database
   kServer,
@@ -57,7 +57,7 @@ inline constexpr int kAllDatabases = -2;
 struct Effect {
   Op op = Op::kServer;
   Style style = Style::kNone;
-  bool left = false;  // the end of a list
+  bool left = false;  // a push or pop is at the list's left end
   int db = 0;
   std::string key = {}, part = {};
   long double amount = 0;   // exact for 64-bit integers
@@ -67,8 +67,9 @@ struct Effect {
   bool has_part() const { return op >= Op::kSetPart && op <= Op::kExpirePart; }
 };
 
-// The effects of `words`, which must not be empty, while `db` is selected. Nothing if the table
-// lacks the command, or it is too short. A checkpoint has no effects.
+// Returns the effects of the command `words` in database `db`. `words` must not be empty. Returns
+// nothing if the command is not in the table or has too few arguments. A command that stores
+// azimuth's checkpoint has no effects.
 std::optional<std::vector<Effect>> effects_of(const Words& words, int db);
 
 // Whether the table has a row for the command, or knows that servers replicate it as another one.

@@ -1,4 +1,4 @@
-// What the rules have to know of the libraries for job queues. Pure.
+// Special cases in the merge rules for the job queue libraries BullMQ, Sidekiq and Celery. Pure.
 #pragma once
 
 #include <cstddef>
@@ -8,16 +8,18 @@
 
 namespace azimuth::merge {
 
-// BullMQ adds this member with each job, and an idle worker pops it. Losing it delays that worker
-// by its polling interval, and nothing is decided by whether it was there.
+// Whether `effect` only adds or pops BullMQ's wake-up signal. BullMQ adds this sorted-set member
+// with each job, and an idle worker pops it. Losing the signal only delays that worker by its
+// polling interval.
 inline bool is_wakeup(const Effect& effect) {
   return effect.style == Style::kZset && effect.key.ends_with(":marker") &&
          (effect.op == Op::kTrim || effect.part == "0" || effect.part == "1");
 }
 
-// The id of the Sidekiq or Celery job in a list's element; empty if it is none. Both sides push the
-// same job if a client repeats its push, or if both find it due, and the two elements then differ
-// in their times. The job's arguments come before its id, and may have a field of the same name.
+// Returns the id of the Sidekiq or Celery job in a list element; empty if the element is no job.
+// Both sides of a split can push the same job, as when a client retries or a scheduled job falls
+// due. The two elements then differ in their timestamps, so only the id shows the duplicate. The
+// last matching field counts, because the job's arguments come first and may use the same name.
 inline std::string_view job_id_of(std::string_view element) {
   const auto has = [&](std::string_view field) { return element.find(field) != element.npos; };
   if (!element.starts_with('{')) return {};

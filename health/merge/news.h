@@ -1,6 +1,7 @@
-// The merges that a node knows of, for its sessions (session/floor.h). The node that has
-// merged a tail tells all others, since any of them may have been on its side. A node that misses
-// the news tells its sessions that their writes were lost, which is safe. Pure.
+// Tracks finished merges for this node's sessions (session/floor.h). A node that has merged its
+// tail (its unreplicated writes) tells all other nodes, since any of them may have been on its side
+// of the split. A node that misses the message tells its sessions that their writes were lost,
+// which is safe. Pure.
 #pragma once
 
 #include <cstddef>
@@ -15,18 +16,19 @@ namespace azimuth::merge {
 
 class News {
  public:
-  static constexpr std::size_t kEpochsMax = 4;  // of a tail's history, so that it fits a datagram
-  // Sessions look out for superseded keys this long, which slows their pipelines.
+  // The most epochs of a tail's history that are sent, so that a message fits a datagram.
+  static constexpr std::size_t kEpochsMax = 4;
+  // How long sessions check for keys whose writes a merge has rejected. The check slows pipelines.
   static constexpr Duration kWatchFor = seconds(300);
 
-  // This node's last merge. It may be given again and again.
+  // Reports this node's latest merge. Repeated calls with the same `tail` do nothing.
   void on_merged(Instant now, const MergedTail& tail);
   // Another node's message. A malformed one is ignored.
   void on_message(Instant now, std::string_view message);
   // Call at least once a second. Returns a message for all other nodes, or an empty one.
   std::string on_tick(Instant now);
 
-  // Null if there is none. Each change makes a new object.
+  // Returns the known merges, or null if there are none. Each change creates a new object.
   const std::shared_ptr<const MergedTails>& tails() const { return tails_; }
 
  private:

@@ -21,7 +21,7 @@ bool needs_deletion(const Change& change) {
   return change.writes[0].kind != Kind::kString && change.writes[0].kind != Kind::kDump;
 }
 
-// Only the TTL of a field.
+// Returns a write that sets or clears the TTL of a hash field, and leaves its value alone.
 Write field_ttl_write(const std::string& key, const Write& write) {
   Command command = {"HPERSIST", key};
   if (write.field_expires_ms != 0)
@@ -70,7 +70,8 @@ class Planner {
     if (!merge_value()) {
       plan_.conflict = loser_.written != 0;
       plan_.losses = losses_of(change_, reason::kSuperseded);
-      // The TTL that came with a replacement is given up with it.
+      // If the loser set the TTL while replacing the key (SET with EX), the TTL is dropped with the
+      // value.
       const Stamp others = std::max({winner_.written, winner_.ttl, loser_.replaced});
       if (present_.type == change_.type && loser_.ttl > others) merge_ttl();
       return plan_.commands.empty() ? Verdict::kSuperseded : Verdict::kMerged;
@@ -80,8 +81,8 @@ class Planner {
     return plan_.losses.empty() ? Verdict::kUnchanged : Verdict::kSuperseded;
   }
 
-  // Whether both sides wrote the same thing. That counts whatever the values and the times are,
-  // since each side may have gone by its own write to do something only once.
+  // Whether both sides wrote the same key, field or element. This is a conflict even if the values
+  // are equal: each side may have relied on its write to do something only once, as with a lock.
   bool overlaps() const {
     if (loser_.written == 0) return false;
     const bool pops_by_position = loser_.popped_shared() && !change_.is_whole();
@@ -98,7 +99,7 @@ class Planner {
     });
   }
 
-  // Returns false if the winner's version stands whole.
+  // Plans the merge of the value. Returns false if the winner's whole value is kept instead.
   bool merge_value() {
     const bool is_being_made = present_.ahead && present_.type == Kind::kNone;
     if (loser_.written == 0) return present_.type == change_.type || is_being_made;
@@ -106,7 +107,7 @@ class Planner {
     const bool made_anew =
         change_.type != Kind::kNone && loser_.written > std::max(winner_.written, winner_.ttl);
     if (outlived_the_loser() && !made_anew) return false;
-    // What was only added to a key after its expiry does not replace the winner's.
+    // If the key expired on the loser, later additions there must not replace the winner's value.
     const bool may_replace =
         change_.is_whole() && (!outlived_the_loser() || loser_.style == Style::kNone);
     const bool only_trimmed =
@@ -134,9 +135,10 @@ class Planner {
     return true;
   }
 
-  // The stream does not tell a client's DEL from an expiry or an eviction. Neither these nor a
-  // flush may take anything from a key that the winner has kept in use. A TTL from before the fork
-  // would have ended the key on the winner, too, unless the winner has emptied and refilled it.
+  // Whether the winner's key must survive although the loser removed it. In the replication stream,
+  // an expiry or eviction looks like a client's DEL. No expiry, eviction or flush may remove data
+  // from a key that the winner still uses. A TTL from before the split would have expired on the
+  // winner too, unless the winner has emptied and refilled the key.
   bool outlived_the_loser() const {
     if (loser_.flushed && (winner_.written != 0 || winner_.ttl != 0)) return true;
     if (!loser_.deleted) return false;
@@ -180,7 +182,7 @@ class Planner {
 
   // --- hashes, sets and sorted sets --------------------------------------------------------------
 
-  // The type that the key has or had on both sides, if it is one of these; else kNone.
+  // Returns kHash, kSet or kZset if the key has or had that type on both sides; otherwise kNone.
   Kind shared_collection() const {
     if (winner_.style == Style::kOpaque || loser_.style == Style::kOpaque) return Kind::kNone;
     if (change_.bulky) return Kind::kNone;
@@ -190,7 +192,8 @@ class Planner {
     const bool had_no_type = winner_.written == 0 || winner_.replaced != 0;
     if (present_.type == Kind::kNone && had_no_type) theirs = ours;
     const bool has_parts = ours == Kind::kHash || ours == Kind::kSet || ours == Kind::kZset;
-    // Without a tail, a member that the winner has popped looks like one that the loser has added.
+    // Without the loser's backlog, a member that the winner popped looks like one that the loser
+    // added.
     if (change_.maybe_same && winner_.trimmed != 0) return Kind::kNone;
     return has_parts && ours == theirs ? ours : Kind::kNone;
   }
@@ -199,7 +202,7 @@ class Planner {
   void merge_parts(Kind type) {
     std::set<std::string_view> kept;
     for (const Write& write : change_.writes) {
-      if (write.kind != type) continue;  // it was removed from a key of another type
+      if (write.kind != type) continue;  // Skip removals from a time when the key had another type.
       if (write.value && write.stamp != 0) merge_part(write);
       if (write.value && write.stamp == 0) merge_field_ttl(write);
       kept.insert(write.field);
@@ -210,7 +213,7 @@ class Planner {
     if (!change_.is_whole() || outlived_the_loser()) return;
     const Stamp removed = std::max(loser_.replaced, loser_.trimmed);
     for (const Write& theirs : whole_writes(type, read(whole_read(key_, type)))) {
-      // A pop cannot have taken a member that the winner wrote, however late it was.
+      // A pop on the loser, however late, cannot have removed a member that the winner wrote.
       const Stamp written = winners_part(theirs).written;
       if (kept.contains(theirs.field) || (written != 0 && written >= loser_.replaced)) continue;
       merge_part({.kind = type, .field = theirs.field, .stamp = removed});
@@ -225,7 +228,8 @@ class Planner {
     return {winner_.replaced, 0, !replaced, replaced && winner_.in_unit};
   }
 
-  // A sum of scores is rounded, so a score that only the loser changed is copied instead.
+  // Whether the loser's increment is added to the winner's value. Adding scores causes rounding
+  // errors, so a score that only the loser changed is copied instead.
   static bool adds_up(const Write& write, const Part& theirs) {
     return !write.increment.empty() && theirs.only_incremented &&
            (write.kind == Kind::kHash || theirs.written != 0);
@@ -240,7 +244,7 @@ class Planner {
     const bool in_use = theirs.written != 0 || theirs.ttl != 0;
     const bool may_have_expired =
         change_.fields_expire && write.kind == Kind::kHash && !write.value;
-    // After an expiry the loser has counted from nothing.
+    // If the key expired on the loser, the loser's counter restarted from zero.
     const bool resets = theirs.written != 0 && theirs.only_incremented && outlived_the_loser();
     if (theirs.written >= write.stamp || theirs.in_unit || (in_use && may_have_expired) || resets) {
       return supersede(std::move(write));
@@ -255,7 +259,8 @@ class Planner {
     take(write);
   }
 
-  // For a field whose value stays or is only incremented. Setting a field clears its TTL.
+  // Merges the TTL of a hash field whose value is unchanged or only incremented. If the winner set
+  // the field, that counts as a TTL change, because HSET clears the TTL.
   void merge_field_ttl(const Write& write) {
     if (write.ttl == 0) return;
     const Part theirs = winners_part(write);
@@ -267,7 +272,7 @@ class Planner {
     plan_.lose(field_ttl_write(key_, write), reason::kSuperseded);
   }
 
-  // Of the winner's field, in Unix milliseconds; 0: it has none.
+  // Returns when the field expires on the winner, in Unix milliseconds; 0 if it has no TTL.
   std::int64_t deadline_of(const Write& write) {
     if (write.kind != Kind::kHash || !present_.has_field_ttls) return 0;
     const Reply& reply = read({"HPEXPIRETIME", key_, "FIELDS", "1", write.field});
@@ -334,11 +339,11 @@ class Planner {
     return deadline_ms != 0 && deadline_ms <= present_.now_ms;
   }
 
-  // Whether the loser's TTL must not apply to a key that keeps something of the winner's.
+  // Whether applying the loser's TTL could wrongly affect data that the winner wrote to the key.
   bool would_do_harm() {
     if (outlived_the_loser() && loser_.ttl <= loser_.replaced) return true;
     if (change_.expires_ms == 0) return false;
-    // A list that the winner has emptied and refilled since is another one.
+    // If the winner has since emptied and refilled the list, the loser's TTL was for the old list.
     const bool may_be_refilled = present_.type == Kind::kList && winner_.popped_shared() &&
                                  winner_.written >= loser_.ttl &&
                                  winner_.shared_elements(read({"LLEN", key_}).number()) == 0;
@@ -352,7 +357,7 @@ class Planner {
     const bool is_later = loser_.ttl > winner_.ttl && (replaces_ || !would_do_harm());
     const std::int64_t wanted =
         untouched || created || is_later ? change_.expires_ms : present_.expires_ms;
-    // Earlier units of the transaction may have emptied the key, which takes its TTL.
+    // Earlier units of the transaction may have emptied the key, which removes its TTL.
     const bool is_unsure = present_.ahead && !present_.busy && wanted != 0;
     if (wanted != expires_ms_ || is_unsure) take(ttl_write(wanted));
     if (loser_.ttl != 0 && wanted != change_.expires_ms) {
@@ -373,7 +378,8 @@ class Planner {
     plan_.losses.push_back({std::move(write), std::string(reason::kSuperseded), true});
   }
 
-  // Records the winner's value, which `current` reads, unless `later` writes the same.
+  // Logs the winner's value as a loss, unless `later` overwrites it with an equal value. `current`
+  // is the command that reads the winner's value.
   void displace(const Write& later, const Command& current) {
     Write old{later.kind, later.field, read(current).text};
     old.field_expires_ms = deadline_of(later);
@@ -400,8 +406,8 @@ class Planner {
   const Present& present_;
   const std::string& marker_;
   Plan plan_;
-  std::int64_t expires_ms_;  // of the winner's key after the commands so far
-  bool replaces_ = false;    // they replace the whole key, as a client did
+  std::int64_t expires_ms_;  // the expiry of the winner's key after the commands planned so far
+  bool replaces_ = false;    // the commands replace the whole key, as a client did on the loser
 };
 
 }  // namespace
@@ -444,7 +450,8 @@ std::vector<Command> restore_commands(const std::string& key, const Loss& loss) 
   const bool only_names_a_type =
       !write.value && write.field.empty() && write.kind != Kind::kNone && write.kind != Kind::kTtl;
   if (loss.reason == reason::kTooLarge && only_names_a_type) return {};
-  // If the value had a TTL, a line of its own follows.
+  // SET may clear the TTL here: if the value had one, the next line of the conflict log restores
+  // it.
   if (write.kind == Kind::kString && write.value && write.increment.empty()) {
     return {{"SET", key, *write.value}};
   }

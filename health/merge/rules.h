@@ -1,9 +1,9 @@
-// The rules of a merge for one key: from the loser's change and the winner's touch to the commands
-// for the winner, and the values that are given up. rules.md has them as a table.
-//
-// Invariants: a write of the winner gives way only to a later write by a client to that same key or
-// field (I3), and never if a unit made it (I11). Every value of the change is in the commands or
-// among the losses (I10). Pure.
+// The merge rules for one key (rules.md has them as a table). The inputs are the writes of the
+// loser (a former primary) and of the winner (the present one). The outputs are commands for the
+// winner, and losses: values to be filed in the conflict log. A unit is a transaction or script.
+// Invariants: a write of the winner is overwritten only by a client's later write to the same key
+// or field (I3), and never if it was part of a unit (I11). Every value of the loser's change ends
+// up in the commands or among the losses (I10). Pure.
 #pragma once
 
 #include <cstdint>
@@ -30,42 +30,45 @@ struct Additions {
   EntryId last_entry;
 };
 
-// The key on the winner. All of it must have been read before the end of what its Touch covers.
+// The key's present state on the winner. Read this first, and then bring the key's Touch up to
+// date, so that the Touch covers every write that is visible here.
 struct Present {
   Kind type = Kind::kNone;
   std::int64_t expires_ms = 0;  // Unix time; 0: never
   std::int64_t now_ms = 0;
-  std::map<Command, Reply> answers;  // to an earlier plan's `reads`
-  // WATCH will not guard the key. The commands must then be right whatever is written meanwhile, as
-  // long as the plan's guards give the same answers.
+  std::map<Command, Reply> answers;  // the replies to an earlier plan's `reads`
+  // True if the key is not protected by WATCH. The commands must then be correct despite concurrent
+  // writes, as long as the reads in `Plan::guards` return the same replies.
   bool busy = false;
-  bool has_field_ttls = false;  // the server knows them
-  bool evicts = false;          // it has evicted keys, so it promises to keep none
-  // If earlier units of the same transaction write the key, too.
+  bool has_field_ttls = false;  // the server supports TTLs on hash fields
+  bool evicts = false;          // the server has evicted keys, so any key may vanish
+  // The additions by earlier units of the same transaction. Set only if they write this key.
   std::optional<Additions> ahead = {};
 };
 
 enum class Verdict : std::uint8_t {
   kUnchanged,   // both sides agree
   kTaken,       // the key gets the loser's state
-  kMerged,      // it gets something of both
+  kMerged,      // the key combines writes of both sides
   kSuperseded,  // the winner's state stands
   kSetAside,    // the rules were not applied
 };
 
 struct Plan {
-  // What the plan rests on. If it is not `complete`, ask these and plan again.
+  // The read commands that the plan depends on. If the plan is not `complete`, run them on the
+  // winner and plan again.
   std::vector<Command> reads;
-  std::vector<Command> guards;  // those reads that must still hold when the commands run
+  std::vector<Command> guards;  // The reads whose replies must be unchanged when the commands run.
   std::vector<Command> commands;
   std::vector<Loss> losses;
-  Additions additions;  // with those `ahead`
+  Additions additions;  // includes `Present::ahead`
   Verdict verdict = Verdict::kUnchanged;
   bool complete = true;
   bool conflict = false;          // a unit that has this change must be filed (I11)
-  bool gives_nothing_up = false;  // surely so
+  bool gives_nothing_up = false;  // true only if all of the loser's writes surely survive
 
-  // The answer to `command`, which is empty until it has been asked.
+  // Adds `command` to `reads` and returns its reply. If there is no reply yet, returns an empty one
+  // and clears `complete`.
   const Reply& read(const Present& present, const Command& command) {
     static const Reply kUnanswered;
     reads.push_back(command);
@@ -82,21 +85,22 @@ struct Plan {
   }
 };
 
-// `marker` names a key that the commands may overwrite, and is no element of any list.
+// Plans the merge of one key. `marker` names a scratch key that the commands may overwrite. It also
+// serves as a placeholder in lists, so it must not equal any list element.
 Plan plan_merge(const Change& change, const Touch& winner, const Present& present,
                 const std::string& marker);
 
 // Adds to `plan` the commands that merge a Redis stream. `change` holds the losing side's commands.
 void plan_stream(const Change& change, const Touch& winner, const Present& present, Plan& plan);
 
-// The plan that only files a change.
+// Returns a plan that writes nothing and puts all of `change` into the conflict log.
 Plan plan_filing(const Change& change, std::string_view why);
 
-// All of a change as losses, in an order that restores it.
+// Converts all of `change` to losses, ordered so that replaying them restores the change.
 std::vector<Loss> losses_of(const Change& change, std::string_view why);
 
-// The commands that bring a loss back. There are none for a flush and the like, and of a stream
-// only entries return, under new ids.
+// Returns the commands that restore a value from the conflict log; none for a flush and the like.
+// For a stream, only added entries are restored, and they get new ids.
 std::vector<Command> restore_commands(const std::string& key, const Loss& loss);
 
 }  // namespace azimuth::merge

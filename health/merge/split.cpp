@@ -8,8 +8,9 @@
 namespace azimuth::merge {
 namespace {
 
-// The offset `end` of the lineage `replid`, less the checkpoint with which the data ends there. A
-// snapshot has no backlog that would show this.
+// If the last command before the offset `end` of `replid` only stored a checkpoint, returns that
+// checkpoint's offset. Otherwise returns `end`. This is inferred from the command's length, because
+// a Redis that has loaded a snapshot has no backlog to read.
 std::uint64_t before_checkpoint(const LocalRedis& redis, const std::string& replid,
                                 std::uint64_t end) {
   for (const Checkpoint& each : redis.checkpoints) {
@@ -40,7 +41,7 @@ Position place_in(const std::vector<Fork>& history, const std::string& replid,
   return position_of(history, replid, offset, {}, -1).value_or(Position{});
 }
 
-// Which lineage the data of `redis` is of, where it ends, and what shows that.
+// Determines the replication id and end offset of the data in `redis`, and the evidence for them.
 std::optional<Split> place_data(const std::vector<Fork>& forks, const LocalRedis& redis,
                                 const Reign& reign) {
   const Fork led = reign.forks.empty() ? Fork{} : reign.forks.back();
@@ -53,7 +54,8 @@ std::optional<Split> place_data(const std::vector<Fork>& forks, const LocalRedis
     return Split{.epoch = epoch, .replid = redis.replid, .end = redis.offset};
   }
   if (led.epoch == 0 || redis.empty) return std::nullopt;
-  if (redis.second_offset > 0) {  // only an RDB file gives a second lineage
+  // After a restart, Redis has a second replication id only if it loaded an RDB file.
+  if (redis.second_offset > 0) {
     const auto end = static_cast<std::uint64_t>(redis.second_offset - 1);
     if (redis.replid2 == led.replid) return ends_at(end, Evidence::kSnapshot);
     if (reach_of(forks, redis.replid2) >= end) return std::nullopt;
@@ -63,7 +65,8 @@ std::optional<Split> place_data(const std::vector<Fork>& forks, const LocalRedis
   return ends_at(last.replid == led.replid ? last.offset : 0, Evidence::kLog);
 }
 
-// Finds where the loser's history leaves `forks`, and where the part begins that this node keeps.
+// Sets `split.fork` to where the loser's history diverges from `forks`, and `split.begin` to the
+// first offset that this node must merge. Returns false if they cannot be determined.
 bool place_fork(Split& split, const std::vector<Fork>& forks, const Reign& reign) {
   if (const auto reach = reach_of(forks, split.replid)) {
     split.shared_replid = split.replid;
@@ -83,7 +86,8 @@ bool place_fork(Split& split, const std::vector<Fork>& forks, const Reign& reign
     }
     left = std::min(left, own->begin);
   }
-  // After many elections no shared lineage is left. A side's own epochs can still be filed.
+  // After many elections, the tables have no replication id in common. The writes of epochs that
+  // were begun without a majority can still go to the conflict log.
   for (auto own = reign.forks.rbegin(); own != reign.forks.rend(); ++own) {
     if (!is_split_epoch(own->epoch)) break;
     split.begin = split.fork = own->begin;
@@ -95,8 +99,8 @@ bool place_fork(Split& split, const std::vector<Fork>& forks, const Reign& reign
 struct OldData {
   const std::vector<Fork>& history;
   const LocalRedis& redis;
-  const Split& held;  // ends at `begin` of `replid`
-  bool has_position;  // false: `held` is only its checkpoint
+  const Split& held;  // the data ends at the offset `held.begin` of `held.replid`
+  bool has_position;  // if false, `held` gives only the data's last checkpoint
   bool led;
 };
 
@@ -106,7 +110,7 @@ bool exceeds(const OldData& data, const Origin& origin, const GroupState& state)
   const Checkpoint last = checkpoint_in(history, redis);
   const Position from = state.members.checkpoints_from;
   const Position checkpoint = place_in(history, last.replid, last.offset);
-  // Unless a checkpoint is stale, the data ends before the next one.
+  // A fresh checkpoint bounds the data: the data ends before the next checkpoint was written.
   const bool is_fresh = !last.replid.empty() && last.position >= from;
   if (!has_position) {
     if (led)
@@ -119,7 +123,8 @@ bool exceeds(const OldData& data, const Origin& origin, const GroupState& state)
   if (held.replid != origin.replid)
     return place_in(history, held.replid, held.begin - std::min(held.begin, kPingBytes)) >
            origin.known;
-  // The offset of a replica's snapshot counts all pings since its checkpoint.
+  // Compare a restarted replica by its checkpoint, because its snapshot's offset includes all later
+  // pings.
   if (!led && is_fresh && redis.run_id != state.intact_run_id) return checkpoint > origin.known;
   return writes_beyond(origin.known.offset, redis, held.replid, held.begin);
 }
@@ -176,7 +181,8 @@ std::optional<Split> find_split(const std::vector<Fork>& forks, const LocalRedis
           : writes_beyond(split->begin, redis, split->replid, split->end)) {
     return split;
   }
-  // It has written nothing itself, but what it inherited has yet to be filed.
+  // This primary accepted no writes itself, but those that it inherited from an earlier primary
+  // must still go to the conflict log.
   const bool is_unsaved = split->end == split->begin && split->end > reign.saved_before;
   if (is_unsaved && split->inherits() && split->evidence == Evidence::kProcess) return split;
   if (split->evidence < Evidence::kLog || split->begin == UINT64_MAX) return std::nullopt;
@@ -224,7 +230,7 @@ std::optional<Split> find_unshared(const std::vector<Fork>& forks, const LocalRe
     const std::uint64_t fork = std::max(shared.fork, reign.saved_before);
     if (writes_beyond(fork, redis, held.replid, held.begin)) held.fork = fork;
   } else if (const Origin& origin = past.origin; !origin.follows(history)) {
-    if (led) return unplaced;  // it may have writes that it never passed on
+    if (led) return unplaced;  // A former primary may have writes that it never replicated.
   } else if (origin.known != Origin::kRestored &&
              exceeds({history, redis, held, has_position, led}, origin, state)) {
     if (unplaced && has_position && held.replid == origin.replid) {
@@ -241,7 +247,8 @@ std::optional<Split> find_unshared(const std::vector<Fork>& forks, const LocalRe
 Origin origin_of(std::uint64_t epoch, const std::vector<Fork>& history, const LocalRedis& redis,
                  const GroupState& state) {
   if (state.restoring) return {epoch, {}, Origin::kRestored};
-  // Without checkpoints, only an orderly stop shows how much the file holds: all of its epoch.
+  // Without checkpoints, the file's extent is known only after a clean shutdown. The file then
+  // holds its whole epoch.
   const bool has_file = redis.needs_checkpoints && (!redis.empty || redis.has_appended);
   const bool rested = has_file && !history.empty() && history.back().epoch == state.rested;
   if (rested && state.members.checkpoints_from == kNoLimit)
@@ -276,8 +283,9 @@ std::optional<Reign> reign_from(std::string_view text) {
   return ok ? std::optional(reign) : std::nullopt;
 }
 
-// The first word tells it from the messages of news.h. Release 0.4.0 expects two
-// sizes of the AOF behind `ended`. With sizes, that offset is not the stream's end.
+// The word "past" distinguishes this text from the messages of news.h. The two zeros stand for the
+// AOF sizes that release 0.4.0 expects. If a text has real sizes, its `ended` is not the stream's
+// end, so past_from() discards that field.
 std::string to_text(const Past& past) {
   const auto& [history, origin, ended] = past;
   return text_of(history, std::string("past"), origin.epoch, origin.replid, origin.known,
@@ -319,7 +327,8 @@ void Custody::observe(const std::vector<Fork>& forks, const std::string& leader,
 
 void Custody::on_lead(const std::vector<Fork>& forks) {
   if (reign_.forks.empty() || reign_.forks.back().replid != forks.back().replid) {
-    // A Redis that goes on under a new lineage still holds the tail that it has saved.
+    // A Redis that continues under a new replication id still holds the writes that were saved
+    // earlier.
     const bool goes_on = !reign_.forks.empty() && reign_.saved <= forks.back().begin &&
                          epoch_of(forks, reign_.forks.back().replid) != 0;
     const std::uint64_t saved = goes_on ? reign_.saved : 0;

@@ -1,10 +1,12 @@
-// Whether a Redis holds writes that the group's history lacks, where the two parted, and which node
-// has to merge those writes.
-//
-// Invariants: only the writes of a former primary of this group are merged (I5, I6). Each write has
-// one keeper, so none is merged twice (I6). That is the primary that took it. Once that member has
-// followed a successor, it can no longer read its tail. That successor is then the keeper, and no
-// primary of another branch of the history is. Pure.
+// Decides whether a Redis holds writes that the cluster's history lacks (its tail), where the two
+// histories diverged (the fork), and which node must merge the tail. A lineage is the stream under
+// one replication id. A fork table lists each epoch's lineage and first offset. To file writes is
+// to put them into the conflict log.
+// Invariants: only the writes of a former primary of this group are merged (I5, I6). Exactly one
+// node, the keeper, is responsible for each write, so no write is merged twice (I6). At first the
+// keeper is the primary that accepted the write. Once that member replicates from a successor, it
+// can no longer read its tail. That successor then becomes the keeper, and never a primary on
+// another branch of the history. Pure.
 #pragma once
 
 #include <algorithm>
@@ -22,25 +24,29 @@
 
 namespace azimuth::merge {
 
-// What this node led last. It is empty once its Redis has followed another.
+// This node's last term as primary. It is cleared once its Redis replicates from another.
 struct Reign {
-  std::vector<Fork> forks;  // the history then, which the winner's replaces in the node's state
-  std::uint64_t since = 0;  // the first epoch whose writes it keeps
-  // Offsets up to which its tail has been saved: at all, and before it led again.
+  // The fork table of that term. The node's own state is overwritten with the new primary's table.
+  std::vector<Fork> forks;
+  std::uint64_t since = 0;  // the first epoch whose writes this node must merge
+  // `saved` is the offset up to which the tail has been saved. `saved_before` is the value that
+  // `saved` had when this node became primary again.
   std::uint64_t saved = 0, saved_before = 0;
 
   friend bool operator==(const Reign&, const Reign&) = default;
 };
 
-// What the Redis that began a new fork table held of the table before.
+// Describes how much of the previous history the first primary of a new fork table held.
 struct Origin {
-  static constexpr Position kRestored{UINT64_MAX, 0};  // a backup replaces all
-  std::uint64_t epoch = 0;                             // the first of the new table
-  std::string replid;                                  // the lineage of `known`
-  Position known;                                      // its checkpoint, or all of an epoch
-  bool rested = false;                                 // it led that epoch, and stopped in order
+  // The value of `known` after a restore from a backup, which replaces all data.
+  static constexpr Position kRestored{UINT64_MAX, 0};
+  std::uint64_t epoch = 0;  // the first epoch of the new table
+  std::string replid;       // the lineage of `known`
+  Position known;           // that primary's checkpoint, or the end of a whole epoch
+  bool rested = false;      // that primary also led the epoch of `known`, and shut down cleanly
 
-  // For comparison with a file that has no checkpoint to show.
+  // Returns `known`, or the end of its epoch after a clean shutdown. Used for comparison with a
+  // file that has no checkpoint.
   Position at_best() const { return rested ? Position{known.epoch, UINT64_MAX} : known; }
   bool follows(const std::vector<Fork>& old) const {
     return !old.empty() && epoch > old.back().epoch;
@@ -52,14 +58,15 @@ struct StreamEnd {
   std::uint64_t offset = 0;
 };
 
-// What this node remembers beside its reign.
+// What this node remembers about earlier history, in addition to its Reign.
 struct Past {
-  std::vector<Fork> history;  // the table that its Redis last followed or led in
-  Origin origin;              // the latest that it has heard of
-  StreamEnd ended = {};       // of the lineage that it led, if the node stopped behind the fence
+  std::vector<Fork> history;  // the fork table under which its Redis last replicated or led
+  Origin origin;              // the latest Origin that this node has heard of
+  // Where this node's stream as primary ended. Set if the node stopped while writes were blocked.
+  StreamEnd ended = {};
 };
 
-// For a file or a datagram. Nothing if the text is damaged.
+// Encoding for files and datagrams. The decoders return nothing if the text is damaged.
 std::string to_text(const Reign& reign);
 std::optional<Reign> reign_from(std::string_view text);
 std::string to_text(const Past& past);
@@ -73,10 +80,11 @@ class Custody {
 
   explicit Custody(Reign saved) : reign_(std::move(saved)) {}
 
-  // `leader` leads the last epoch of `forks`, which must not be empty.
+  // Call with the cluster's present fork table, which must not be empty, and the leader of its last
+  // epoch.
   void observe(const std::vector<Fork>& forks, const std::string& leader,
                const ReplidOf& replid_of);
-  // This node does.
+  // Call when this node leads the last epoch of `forks`.
   void on_lead(const std::vector<Fork>& forks);
   void on_follow() { reign_ = {}; }
   void on_saved(std::uint64_t offset) { reign_.saved = reign_.forks.empty() ? 0 : offset; }
@@ -86,12 +94,13 @@ class Custody {
   // The leader of one epoch.
   struct Keeper {
     std::string node, replid;
-    // A majority has left its lineage here, so it may have saved what lies behind.
+    // The offset at which a majority diverged from this leader's lineage. The leader may have saved
+    // its later writes, to merge them itself.
     std::uint64_t saves_from = UINT64_MAX;
-    std::string heir = {};  // the lineage that it followed first; empty until then
+    std::string heir = {};  // the first lineage that this leader replicated from afterwards, if any
   };
 
-  // Whether the writes of `epoch` have passed to a lineage of this reign.
+  // Whether a later primary in `reign_.forks` has become the keeper of the writes of `epoch`.
   bool has_passed_on(std::uint64_t epoch) const;
 
   Reign reign_;
@@ -102,57 +111,66 @@ class Custody {
 enum class Evidence : std::uint8_t {
   kProcess,   // it is the very process that led, and may still have its tail in the backlog
   kSnapshot,  // it has restarted from an RDB file that ends past the fork
-  kLog,       // ... from an append-only file whose checkpoint is past the fork
-  kNone,      // ... from a file that may be older, or another group's
-  // These are never merged.
-  kCopied,    // it has copied from `fork` to `begin`, and may itself have written up to `end`
-  kUnplaced,  // its data has no place in the history, or only up to `fork` of `shared_replid`
+  kLog,       // it has restarted from an AOF whose checkpoint is past the fork
+  kNone,      // it has restarted from a file that may be older, or another group's
+  // Data with the following two kinds of evidence is never merged.
+  // The Redis replicated the writes from `fork` to `begin`, and may have accepted its own up to
+  // `end`.
+  kCopied,
+  // The data cannot be located in the history, or only up to the offset `fork` of `shared_replid`.
+  kUnplaced,
 };
 
 struct Split {
-  std::uint64_t epoch = 0;  // that the loser led
-  std::string replid;       // of that epoch
+  std::uint64_t epoch = 0;  // the epoch that the loser (the former primary) led
+  std::string replid;       // the replication id of that epoch
   std::uint64_t begin = 0;  // the tail lies between these offsets
   std::uint64_t end = 0;
   // The last lineage and offset that both sides share. They differ from `replid` and `begin` if the
   // group has dropped the loser's whole epoch.
-  std::string shared_replid = {};  // empty: they no longer show one
+  std::string shared_replid = {};  // empty if the fork tables no longer have a common lineage
   std::uint64_t fork = 0;
   Evidence evidence = Evidence::kProcess;
   std::uint64_t shared_end = 0;  // how much of the shared lineage the loser has
-  std::uint64_t saved = 0;       // up to here, an earlier tail of this node has saved or filed all
+  // This node has already saved or filed all writes up to this offset, as an earlier tail.
+  std::uint64_t saved = 0;
 
-  // The same in each attempt to merge this tail.
+  // Returns the merge's id, which is the same in each attempt to merge this tail.
   std::string id() const { return replid.substr(0, 16) + "-" + std::to_string(begin); }
-  // The loser may hold writes from here to `begin` that an earlier primary is to merge.
+  // Between the returned offset and `begin`, the loser may hold writes that an earlier primary must
+  // merge.
   std::uint64_t inherited_from() const { return std::max(fork, saved); }
   bool inherits() const { return inherited_from() < begin && replid != shared_replid; }
 };
 
-// The offset up to which the history holds the lineage `replid`: unbounded for its present one,
-// nothing for one that it does not know.
+// Returns the offset up to which `forks` includes the lineage `replid`. The result is UINT64_MAX
+// for the present lineage, and nothing for an unknown one.
 std::optional<std::uint64_t> reach_of(const std::vector<Fork>& forks, const std::string& replid);
 
 // The latest checkpoint in the data of `redis`, or {}. Only those count whose replication id
 // appears in `history`: another one may have come with a restored backup.
 Checkpoint checkpoint_in(const std::vector<Fork>& history, const LocalRedis& redis);
 
-// `forks`: the history of the primary that `redis` is about to follow. `redis` must be fenced.
+// Returns the tail that `redis` holds as a former primary, if any. `forks` is the history of the
+// primary that it is about to follow. Writes to `redis` must be blocked.
 std::optional<Split> find_split(const std::vector<Fork>& forks, const LocalRedis& redis,
                                 const Reign& reign);
-// What must be merged or kept before `redis` follows: find_split(), or else whatever it is known to
-// hold beyond `forks`. Nothing if it is merely stale. For a replica the result tells only that it
-// holds something; ask again once it has been promoted.
+// Returns the writes that must be merged or saved before `redis` follows a new primary. These are
+// the result of find_split(), or else any data that `redis` is known to hold beyond `forks`.
+// Returns nothing if `redis` is merely stale. For a replica, the result shows only that such writes
+// exist, so call again after promoting it.
 std::optional<Split> find_unshared(const std::vector<Fork>& forks, const LocalRedis& redis,
                                    const GroupState& state, const Reign& reign, const Past& past);
-// What `redis`, which has no position, brings from `history` if it leads `epoch`.
+// Returns the Origin to announce if `redis`, which has no replication position, becomes the primary
+// of `epoch`. `history` is the previous fork table.
 Origin origin_of(std::uint64_t epoch, const std::vector<Fork>& history, const LocalRedis& redis,
                  const GroupState& state);
 
-// Elections go on while a tail waits to be merged. This is where the history leaves the loser's by
-// now; nothing if it may hold some of the tail, or no longer tells.
+// Returns the offset at which `forks` now diverges from the loser's history. Elections can move
+// that offset while a tail waits to be merged. Returns nothing if `forks` may include part of the
+// tail, or no longer shows the fork.
 std::optional<std::uint64_t> fork_in(const std::vector<Fork>& forks, const Split& split);
-// The loser was elected after all, so its tail is part of the history.
+// Whether the tail has become part of the history, because the loser was elected after all.
 bool is_included(const Split& split, const std::vector<Fork>& forks);
 
 }  // namespace azimuth::merge

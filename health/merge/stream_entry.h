@@ -1,4 +1,4 @@
-// The ids of stream entries, and where XADD has its own. Pure.
+// The ids of Redis stream entries, and helpers that find or replace the id in an XADD. Pure.
 #pragma once
 
 #include <algorithm>
@@ -17,7 +17,7 @@ namespace azimuth::merge {
 struct EntryId {
   std::uint64_t ms = 0, sequence = 0;
 
-  // "5" is 5-0, and what is no id is 0-0.
+  // Parses an id. "5" gives 5-0, and text that is not an id gives 0-0.
   static EntryId of(std::string_view text) {
     const std::size_t dash = text.find('-');
     return {leading_number(text), dash == text.npos ? 0 : leading_number(text.substr(dash + 1))};
@@ -43,7 +43,7 @@ std::size_t entry_id_index(const Strings& xadd) {
   return at < xadd.size() ? at : xadd.size() - 1;
 }
 
-// An XADD under another id, without its options.
+// Returns a copy of `xadd` with the entry id `id` and without options.
 inline Command with_entry_id(const Command& xadd, const std::string& id) {
   Command command = {"XADD", xadd[1], id};
   const auto fields = xadd.begin() + static_cast<std::ptrdiff_t>(entry_id_index(xadd)) + 1;
@@ -51,7 +51,8 @@ inline Command with_entry_id(const Command& xadd, const std::string& id) {
   return command;
 }
 
-// A server takes IDMP and IDMPAUTO together with an id only from its master.
+// Removes IDMP or IDMPAUTO from an XADD. Redis accepts these options together with an explicit id
+// only from its primary.
 inline void strip_idempotence(Command& command) {
   if (!equal_ignoring_case(command[0], "xadd")) return;
   for (std::size_t at = 2; at < entry_id_index(command); ++at) {

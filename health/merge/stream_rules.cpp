@@ -21,17 +21,17 @@
 namespace azimuth::merge {
 namespace {
 
-// An id below this is no time of day, so the application has chosen it.
+// An id below this is too small to be a Unix timestamp, so the application must have chosen it.
 constexpr std::uint64_t kChosenIdsBelowMs = 1'000'000'000'000;
 
-// A consumer group that the loser has read by.
+// A consumer group that was used on the losing side.
 struct Group {
-  EntryId first, last;                 // that were delivered there
-  std::map<EntryId, Command> pending;  // by their XCLAIM
-  // On the winner.
+  EntryId first, last;                 // the first and last ids delivered on the losing side
+  std::map<EntryId, Command> pending;  // unacknowledged entries, each with its XCLAIM
+  // The group's state on the winning side.
   std::optional<EntryId> position;  // the last id delivered; nothing if it cannot be moved
-  EntryId target;                   // where the merge moves it
-  bool caught_up = false;           // there it has no entry of the winner left to read
+  EntryId target;                   // the last delivered id after the merge
+  bool caught_up = false;           // at `target`, the group has read all of the winner's entries
 
   bool has_finished(EntryId id) const { return id <= last && !pending.contains(id); }
 };
@@ -45,13 +45,14 @@ std::size_t first_removed(const std::string& name, const Command& command) {
   return std::min(at + 2, command.size());
 }
 
-// The number of ids stands in front of them, and an option may stand behind.
+// Returns the index after the command's last id. XDELEX and XACKDEL give a count before the ids,
+// and may have an option after them.
 std::size_t end_of_removed(const std::string& name, const Command& command, std::size_t first) {
   if (name == "xdel" || name == "xack") return command.size();
   return std::min<std::size_t>(first + leading_number(command[first - 1]), command.size());
 }
 
-// An option of XDELEX or XACKDEL stands in front of IDS, or behind the ids.
+// Whether an XDELEX or XACKDEL has `option`, either before IDS or after the ids.
 bool has_option(const Command& command, std::size_t first_id, std::string_view option) {
   const std::size_t earliest = equal_ignoring_case(command[0], "xdelex") ? 2 : 3;
   return (first_id >= earliest + 3 && equal_ignoring_case(command[first_id - 3], option)) ||
@@ -74,7 +75,8 @@ class StreamPlanner {
   }
 
  private:
-  // The name of XGROUP's subcommand stands for the command's.
+  // Calls `take` with each of the loser's commands and its lower-case name. For XGROUP, the name is
+  // that of the subcommand.
   void each_command(const auto& take) {
     for (const Write& write : change_.writes) {
       Command command = decode(write.value.value_or(""));
@@ -87,7 +89,8 @@ class StreamPlanner {
   bool is_winners(EntryId id) const {
     return winner_.first_entry != EntryId{} && id >= winner_.first_entry;
   }
-  // An id from after the fork may name another entry on the winner.
+  // Whether the entry dates from before the split. A later id may name a different entry on each
+  // side.
   bool is_shared(EntryId id) const { return !added_.contains(id) && !is_winners(id); }
 
   // --- what the loser did ------------------------------------------------------------------------
@@ -114,7 +117,8 @@ class StreamPlanner {
     }
   }
 
-  // Of XGROUP SETID. Without an entry of the loser, nothing says which one `$` was.
+  // Returns the id that an XGROUP SETID sets. `$` can be resolved only if the loser has added an
+  // entry. Otherwise the group's position is left as it was.
   EntryId position_by(const Command& setid) {
     if (setid[4] != "$") return EntryId::of(setid[4]);
     return added_.empty() ? groups_[setid[3]].last : *added_.rbegin();
@@ -144,7 +148,8 @@ class StreamPlanner {
 
   // --- how far each group can be moved -----------------------------------------------------------
 
-  // WATCH does not see deliveries, so the positions are always guarded.
+  // Finds each group's present and target position on the winner. XREADGROUP does not trigger
+  // WATCH, so the positions are always checked again when the commands run.
   void find_positions() {
     if (groups_.empty() || present_.busy || present_.type != Kind::kStream) return;
     const bool added = winner_.first_entry != EntryId{};
@@ -162,7 +167,8 @@ class StreamPlanner {
       const auto found = positions.find(name);
       if (found == positions.end()) continue;
       group.position = group.target = found->second;
-      // A group that stands before the loser's first delivery may have been set back on purpose.
+      // If the winner has changed the group and it is still before the loser's first delivery, it
+      // may have been rewound on purpose. Such a group is not advanced.
       if (!winner_.parts.contains(name) || group.target >= group.first) {
         group.target = std::max(group.target, std::min(group.last, last_shared));
       }
@@ -239,7 +245,8 @@ class StreamPlanner {
     }
   }
 
-  // What the loser's commands could not delete here, since the groups had yet to be moved.
+  // Deletes the entries that the loser deleted on acknowledgement. The loser's own commands could
+  // not delete them on the winner, because the groups had not been advanced yet.
   void delete_finished() {
     for (const EntryId id : acknowledged_away_) {
       if (is_shared(id)) plan_.commands.push_back({"XDEL", key_, id.text()});
@@ -250,7 +257,7 @@ class StreamPlanner {
     }
   }
 
-  // Nothing for an entry of the loser that is not merged.
+  // Returns the winner's id for the loser's entry `id`, or nothing if that entry is not merged.
   std::optional<EntryId> on_winner(EntryId id) const {
     if (const auto moved = renumbered_.find(id); moved != renumbered_.end()) return moved->second;
     return is_shared(id) ? std::optional(id) : std::nullopt;
@@ -262,13 +269,14 @@ class StreamPlanner {
   const Present& present_;
   Plan& plan_;
 
-  // By the loser.
+  // The entries that the loser added and deleted.
   std::set<EntryId> added_, deleted_;
-  std::set<EntryId> acknowledged_away_;    // deleted by XACKDEL, and delivered in the tail
-  std::set<EntryId> deleted_if_finished_;  // by the option ACKED
-  std::map<EntryId, EntryId> renumbered_;  // its merged entries, and their ids on the winner
+  std::set<EntryId> acknowledged_away_;    // delivered after the split, then deleted by XACKDEL
+  std::set<EntryId> deleted_if_finished_;  // deleted with the option ACKED
+  std::map<EntryId, EntryId> renumbered_;  // maps each merged entry's id to its id on the winner
   std::map<std::string, Group> groups_;
-  std::map<std::string, std::string> starts_;  // of the groups that only the loser has made
+  // The start id of each group that only the loser has created.
+  std::map<std::string, std::string> starts_;
 };
 
 }  // namespace

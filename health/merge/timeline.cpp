@@ -6,7 +6,8 @@
 #include "conf/letters.h"
 #include "session/checkpoint.h"
 
-// A mark's value is "OFFSET MS", and then the same pair for each further span, as differences.
+// A clock record's value is "OFFSET MS" for its first span. Each further span adds such a pair, as
+// differences from the previous pair. This constant limits the samples in one record.
 namespace azimuth::merge {
 namespace {
 
@@ -50,7 +51,8 @@ void MarkWriter::on_written(std::uint64_t offset, std::string_view bytes, std::u
 }
 
 std::string MarkWriter::take(std::uint64_t unix_ms) {
-  // The last span is open. Unless another mark follows, it stands for all later writes.
+  // The last span has no end. Its time applies to all later writes until another clock record
+  // follows.
   samples_.push_back({end(), unix_ms});
   std::string text;
   Sample last{0, 0};

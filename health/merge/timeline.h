@@ -1,9 +1,8 @@
-// What azimuth adds to a replication stream, so that it tells when its commands were written, and
-// which of them were merged.
-//
-// A stream has no times of its own, so during a split each primary adds marks to it: "the bytes up
-// to these offsets came at these times". Marks reach the replicas like any write, and so survive a
-// failover or a restart. Pure.
+// The writes that azimuth adds to a replication stream to show when commands were written, and
+// which of them came from a merge.
+// A replication stream has no timestamps. So during a split each primary adds clock records, which
+// say "the bytes up to these offsets were written at these times". Clock records replicate like any
+// write, and so survive a failover or a restart. Pure.
 #pragma once
 
 #include <algorithm>
@@ -19,34 +18,36 @@
 
 namespace azimuth::merge {
 
-// Orders the writes of different sides: the higher stamp is the later write. In ascending order: 0
-// for never, a loser's epoch for its writes without a time, kBeforeMarks, times, kLatest.
+// A timestamp that orders the writes of different sides of a split; higher means later. The values,
+// in ascending order, are 0 (never written), the losing side's epoch (for its writes of unknown
+// time), kBeforeMarks, real times from stamp_at(), and kLatest.
 using Stamp = std::uint64_t;
-// The winner's writes from before it noticed the split, when no other side was writable.
+// The timestamp of the winner's writes from before it noticed the split. No other side was writable
+// then.
 inline constexpr Stamp kBeforeMarks = Stamp{1} << 62;
 inline constexpr Stamp kLatest = UINT64_MAX;
 constexpr Stamp stamp_at(std::uint64_t unix_ms) { return kBeforeMarks + unix_ms; }
 constexpr bool is_timed(Stamp stamp) { return stamp > kBeforeMarks; }
 
-// A mark is a transaction in database 0 that sets and deletes this key.
+// A clock record is a transaction in database 0 that sets and deletes this key.
 inline constexpr std::string_view kClockKey = "azimuth:merge:clock";
 bool is_mark(const Words& words);
-// Whether a command is part of a mark or a checkpoint, or only frames other commands.
+// Whether a command is SELECT, MULTI or EXEC, or part of a clock record or a checkpoint.
 bool is_bookkeeping(const Words& words);
 
-// Makes the marks of one primary.
+// Produces the clock records of one primary.
 class MarkWriter {
  public:
-  // The first mark covers what is written behind `offset`.
+  // The first clock record covers the writes after `offset`.
   explicit MarkWriter(std::uint64_t offset) : from_(offset) {}
 
-  // The stream has reached `offset`, and ends with `bytes`. If no marks are taken, old samples are
-  // dropped.
+  // Call when the stream has reached `offset`; `bytes` are its latest bytes. If take() is not
+  // called for long, old samples are dropped.
   void on_written(std::uint64_t offset, std::string_view bytes, std::uint64_t unix_ms);
-  // Whether the stream has grown by more than marks and checkpoints, or there has been no mark yet.
-  // A checkpoint follows each mark, so the two would otherwise never end.
+  // Whether a clock record is due: either none was written yet, or the stream has grown. Clock
+  // records and checkpoints do not count as growth, or they would trigger each other forever.
   bool has_news() const { return has_news_; }
-  // The next mark, as requests in RESP.
+  // Returns the next clock record, as RESP commands to send to the primary.
   std::string take(std::uint64_t unix_ms);
 
  private:
@@ -60,27 +61,30 @@ class MarkWriter {
   std::vector<Sample> samples_;
 };
 
-// Reads them. A mark follows its writes, so a stream must be read to its end before it is asked.
+// Maps offsets to timestamps, using a stream's clock records. A record follows the writes that it
+// covers, so add the whole stream before calling at().
 class Timeline {
  public:
-  // Takes the next command of the stream, and ignores it unless it is a mark.
+  // Takes the next command of the stream, and ignores it unless it is a clock record.
   void add(const Words& words);
   bool empty() const { return spans_.empty(); }
-  // The offset up to which the last mark tells the times; 0 if there is none.
+  // Returns the offset up to which clock records give the times; 0 if there are none.
   std::uint64_t end() const { return empty() ? 0 : spans_.back().behind; }
-  // For the command that ends at `offset`. If no mark covers it, it gets the last time before it,
-  // or else `earliest`. Stamps never fall, even if a clock was set back.
+  // Returns the timestamp of the command that ends at `offset`. If no clock record covers the
+  // command, returns the last earlier timestamp, or else `earliest`. Timestamps never decrease,
+  // even if a clock was set back.
   Stamp at(std::uint64_t offset, Stamp earliest) const;
 
  private:
   struct Span {
-    std::uint64_t behind;  // it lasts from this offset to the next span
+    std::uint64_t behind;  // the span runs from this offset to the start of the next span
     Stamp stamp;
   };
   std::deque<Span> spans_;
 };
 
-// Numbers the units of one tail from 1, in the order in which they are merged. 0: a single write.
+// Identifies a unit: a transaction or script with several writes. The units of a merge are numbered
+// from 1, in merge order. 0 stands for a write outside any unit.
 using UnitId = std::uint32_t;
 
 // The marker: a key that each transaction of a merge sets ahead of its writes, and finally deletes.
@@ -90,18 +94,19 @@ inline std::string marker_key(const std::string& merge_id) {
   return std::string(kMarkerPrefix) + merge_id;
 }
 
-// The marker's value in front of a unit. `filed_as`: the reason, if it was filed.
+// Returns the value that the marker key gets before the writes of `unit`. `filed_as` is the reason
+// why the unit went to the conflict log, or empty if it is merged.
 inline std::string unit_heading(UnitId unit, std::string_view filed_as) {
   return "unit " + std::to_string(unit) + " " + std::string(filed_as);
 }
 
-// What the marker's values have said so far of the writes that follow.
+// The timestamp and unit of the merged writes that follow, as announced by the marker key.
 struct MarkerState {
-  Stamp stamp = 1;  // a value that is a number
+  Stamp stamp = 1;  // the marker's last numeric value
   UnitId unit = 0;
 
-  // Returns `filed_as` if `value` is a unit's heading. Other values say nothing, since the key also
-  // serves to hold a HyperLogLog.
+  // Takes the marker's next value. If the value came from unit_heading(), returns its `filed_as`.
+  // Unrecognized values are ignored, since the key is also scratch space for HyperLogLogs.
   std::optional<std::string_view> read(std::string_view value) {
     if (read_number(value, stamp)) stamp = std::max<Stamp>(stamp, 1);
     if (!value.starts_with("unit ")) return std::nullopt;

@@ -11,7 +11,7 @@
 namespace azimuth::merge {
 namespace {
 
-constexpr std::size_t kNodeBytes = 80;  // of a map's node with an empty name
+constexpr std::size_t kNodeBytes = 80;  // the estimated size of a map node with an empty key
 
 bool is_named(const Words& words, std::string_view name) {
   return equal_ignoring_case(words[0], name);
@@ -50,7 +50,7 @@ void move_end(Touch& touch, const Effect& effect) {
   end.taken += count - own;
 }
 
-// The id that a stream's command makes the last one; 0-0 if it adds none.
+// Returns the id that an XADD or XSETID makes the stream's last id; 0-0 for other commands.
 EntryId added_entry(const Command& command) {
   const bool adds = command.size() > 2 && (equal_ignoring_case(command[0], "xadd") ||
                                            equal_ignoring_case(command[0], "xsetid"));
@@ -64,7 +64,8 @@ bool adds_work(const Effect& effect) {
 
 }  // namespace
 
-// Once the shared elements have run out, the length never exceeds what both ends have added.
+// If no element from before the fork is left, the length is at most the sum of the additions, so
+// the result is 0.
 std::int64_t Summary::shared_elements(std::int64_t length) const {
   return std::max<std::int64_t>(length - left.added - right.added, 0);
 }
@@ -96,8 +97,8 @@ void Touches::add(const Words& words, std::uint64_t offset, Stamp stamp) {
     }
     if (effect.op == Op::kPush && is_winner() && author_ != Author::kThisMerge) note_jobs(words);
     if (!is_winner() && merged) {
-      // What another member has merged into a loser, that member will merge again. Only lists
-      // cannot be read without it, since their elements are found by position.
+      // Skip writes that another member merged into the loser, because that member will merge them
+      // again. List writes must still be counted, since elements are found by position.
       if (effect.op == Op::kPush) note_foreign(words);
       if (effect.op != Op::kPush && !is_named(words, "ltrim") && !is_named(words, "lrem")) continue;
     }
@@ -139,7 +140,8 @@ bool Touches::take_framing(const Words& words) {
 std::vector<Effect> Touches::read_effects(const Words& words) const {
   if (auto known = effects_of(words, db_)) return std::move(*known);
   std::optional<Command> keys = keys_of_ ? keys_of_(words) : std::nullopt;
-  // If not even the server can say, a key too many costs less than a write of the winner.
+  // If Redis cannot name the keys either, treat every argument as a key. A false conflict is better
+  // than overwriting a write of the winner.
   if (!keys && is_winner()) keys.emplace(words.begin() + 1, words.end());
   if (!keys || keys->empty()) return {{.op = Op::kServer, .db = db_}};
   std::vector<Effect> effects;
@@ -172,7 +174,8 @@ void Touches::note_jobs(const Words& push) {
   }
 }
 
-// While the winner's database is not known, a key may be that of any database.
+// Treats the effect's key as replaced in every database. Used while the database of the winner's
+// stream is unknown.
 void Touches::replace_everywhere(const Effect& effect) {
   if (effect.op == Op::kFlush || effect.op == Op::kSwap) flush(kAllDatabases, kLatest);
   if (!effect.has_key()) return;
@@ -181,7 +184,9 @@ void Touches::replace_everywhere(const Effect& effect) {
   }
 }
 
-// One DEL of several keys is how caches are invalidated, and each of its keys gains by a merge.
+// Applies the effects of the finished command or transaction. A lone DEL of several keys
+// (`one_deletion`) is not a unit: it usually invalidates a cache, so each deletion is worth merging
+// by itself.
 void Touches::end_step(bool one_deletion) {
   const bool unit = !one_deletion && author_ == Author::kClient && is_unit();
   unit_ = unit ? ++last_unit_ : 0;
@@ -231,7 +236,8 @@ void Touches::apply(const Pending& pending, bool in_unit) {
   if (touch == nullptr) return;
   move_end(*touch, effect);
   if (pending.author == Author::kThisMerge) {
-    // The units that are still to come need the ends of lists and streams, and meet no conflict.
+    // This merge's own writes must not conflict with its later units. So only the ends of lists and
+    // streams are updated, which those units need.
     touch->merged = touch->merged || pending.marker.unit == 0;
     if (effect.op != Op::kStream) return;
     touch->last_entry = std::max(touch->last_entry, added_entry(decode(effect.part)));
@@ -242,7 +248,7 @@ void Touches::apply(const Pending& pending, bool in_unit) {
   if (!is_winner()) log(*touch, effect, in_unit);
 }
 
-// Null for a key that a winner does not follow.
+// Returns the key's Touch. For an untracked key, a loser creates one and a winner returns null.
 Touch* Touches::find(int db, std::string_view key) {
   if (Touch* const found = find_in(databases_[db], key)) return found;
   return is_winner() ? nullptr : &track(db, key);

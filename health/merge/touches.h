@@ -1,7 +1,7 @@
-// Reads one side's replication stream since the fork into a summary for each key: what was written,
-// how, when, and by which units. Values are not kept, except for streams; they are read from Redis
-// afterwards.
-//
+// Summarizes one side's replication stream since the fork, where the loser (a former primary)
+// diverged from the winner (the present one). Each key gets a Touch, which says what was written,
+// how, when, and by which units (transactions or scripts with several writes). Values are read from
+// Redis afterwards, so only those of Redis streams are kept here.
 // Invariant: a command that is not understood never makes a winner's key look untouched. Pure.
 #pragma once
 
@@ -23,23 +23,24 @@
 
 namespace azimuth::merge {
 
-// One end of a list, counted as if the elements from before the fork never ran out.
+// Counts the pushes and pops at one end of a list, assuming that the elements from before the fork
+// never run out.
 struct ListEnd {
-  std::int64_t added = 0;  // pushed here, and not popped here since
-  std::int64_t taken = 0;  // popped beyond those
+  std::int64_t added = 0;  // elements pushed at this end and not yet popped from it
+  std::int64_t taken = 0;  // elements from before the fork that were popped at this end
 };
 
 struct Summary {
-  Style style = Style::kNone;  // since the key was last replaced
+  Style style = Style::kNone;  // the kind of commands used since the key was last replaced
   bool deleted = false;        // there was a DEL, which may have been an expiry or an eviction
-  bool had_ttl = false;        // ... after this side may have given the key a TTL
+  bool had_ttl = false;        // this side may have given the key a TTL before that DEL
   bool flushed = false;        // it was last replaced by a loser's flush
-  Stamp written = 0;           // any change of the value
-  Stamp replaced = 0;          // the whole key was set or deleted
-  Stamp trimmed = 0;           // members were removed without being named (ZPOPMIN)
-  Stamp ttl = 0;               // the TTL was set or cleared
+  Stamp written = 0;           // when the value last changed in any way
+  Stamp replaced = 0;          // when the whole key was last set or deleted
+  Stamp trimmed = 0;           // when members were last removed without being named (ZPOPMIN)
+  Stamp ttl = 0;               // when the TTL was last set or cleared
   ListEnd left, right;
-  std::uint64_t offset = 0;  // of the end of the last command
+  std::uint64_t offset = 0;  // the replication offset after the key's last command
 
   // How many elements from before the fork a queue of `length` still holds.
   std::int64_t shared_elements(std::int64_t length) const;
@@ -49,16 +50,16 @@ struct Summary {
 // A field, a member, a consumer group, or a job in a list.
 struct Part {
   Stamp written = 0;
-  Stamp ttl = 0;  // a field's TTL was set or cleared
+  Stamp ttl = 0;  // when a field's TTL was last set or cleared
   bool only_incremented = true;
-  bool in_unit = false;  // a unit wrote it, and no single write has replaced that
+  bool in_unit = false;  // a unit wrote this part, and no single write has overwritten it
   long double sum = 0;   // exact for 64-bit integers
 };
 
 // One effect on a loser's key, or several alike in a row.
 struct Act {
-  UnitId unit = 0;      // a run of single writes to the key has a number, too
-  bool single = false;  // it is no part of a unit
+  UnitId unit = 0;      // consecutive writes outside any unit also get a unit number
+  bool single = false;  // the write is not part of a unit
   Op op = Op::kEdit;
   bool left = false;
   std::string part;
@@ -67,19 +68,23 @@ struct Act {
 
 struct Touch : Summary {
   bool shrunk = false;      // the last write removed something, so the key may have become empty
-  bool has_shrunk = false;  // any write did
+  bool has_shrunk = false;  // some write since the fork removed something
   bool in_unit = false;     // a unit wrote it, and no single write has replaced the key since
   bool unknown = false;     // a command that the table lacks wrote it
-  bool merged = false;      // winner: this merge has written the key's single writes already
-  long double sum = 0;      // kCounter
+  // Winner only: this merge has already applied the key's writes that belong to no unit.
+  bool merged = false;
+  long double sum = 0;  // the sum of the increments, for Style::kCounter
   std::map<std::string, Part, std::less<>> parts;
-  std::vector<Act> acts;              // loser: from the first unit that wrote the key on
-  std::vector<std::string> commands;  // loser, kStream: encoded
-  std::vector<std::string> foreign;   // loser, kQueue: elements that another member's merge pushed
-  EntryId first_entry, last_entry;    // kStream: the ids added; 0-0 if none
+  // Loser only: all effects on the key, starting with the first one by a unit.
+  std::vector<Act> acts;
+  std::vector<std::string> commands;  // loser only: the encoded commands, for Style::kStream
+  // Loser only: the list elements that another member's merge pushed.
+  std::vector<std::string> foreign;
+  EntryId first_entry, last_entry;  // the first and last ids added to a stream; 0-0 if none
 };
 
-// The keys of a command that the table lacks, as the server names them. Nothing if it cannot.
+// A callback that asks Redis for the keys of a command that effects.h does not know. Returns
+// nothing if Redis cannot tell.
 using KeysOf = std::function<std::optional<Command>(const Words&)>;
 
 class Touches {
@@ -101,9 +106,10 @@ class Touches {
 
   // The reference is valid until the next add(); for a winner, as long as this object.
   Touch& track(int db, std::string_view key);
-  // Winner: if the element is a job, a push of the same job to this list will show among its parts.
+  // Winner only. If `element` is a queued job (job_queues.h), watches the list `key` for a push of
+  // the same job. Such a push is recorded in `Touch::parts`.
   void track_job(int db, std::string_view key, std::string_view element);
-  // Before the first add().
+  // Sets the database in which the stream begins. Call this before the first add().
   void begin_in(int db) { db_ = db; }
   // Takes the next command of the stream, which ends at `offset`. `words` must not be empty. A
   // transaction takes effect at its EXEC.
@@ -111,20 +117,21 @@ class Touches {
 
   const std::map<int, Keys>& databases() const { return databases_; }
   const std::vector<Skipped>& skipped() const { return skipped_; }
-  // False if a loser's command was skipped, or is another merge's.
+  // False if one of the loser's commands was skipped, or was written by another merge.
   bool is_complete() const { return skipped_.empty() && !has_merged_writes_; }
   bool swapped(int db) const { return swapped_.contains(db); }
   // Loser: the highest number in any Act.
   UnitId last_unit() const { return last_unit_; }
   // Loser: the units that have a skipped command, or a key that a flush has removed.
   const std::set<UnitId>& broken_units() const { return broken_units_; }
-  // Winner: the units that this merge is done with, and why each was filed; empty if it was merged.
+  // Winner only: the units that this merge has finished. Each maps to the reason why it went to the
+  // conflict log, or to "" if it was merged.
   const std::map<UnitId, std::string>& done_units() const { return done_units_; }
   // An estimate of the memory in use, which never falls.
   std::size_t bytes() const { return bytes_ + step_.capacity() * sizeof(Pending); }
 
  private:
-  // Whose write a command is.
+  // Who issued a command.
   enum class Author : std::uint8_t { kClient, kThisMerge, kOtherMerge };
   struct Pending {
     Effect effect;
@@ -153,7 +160,7 @@ class Touches {
   void log(Touch& touch, const Effect& effect, bool in_unit);
   void flush(int db, Stamp stamp);
 
-  std::string marker_;  // this merge's; empty for a loser
+  std::string marker_;  // this merge's marker key; empty for a loser
   KeysOf keys_of_;
   std::map<int, Keys> databases_;
   std::vector<Skipped> skipped_;

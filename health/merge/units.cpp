@@ -14,17 +14,18 @@ namespace {
 // A unit's share in one Write.
 struct Claim {
   UnitId unit = 0;
-  long double amount = 0;     // of a counter
+  long double amount = 0;     // the unit's total increment, if the Write is a counter
   bool stands_alone = false;  // a single write has replaced what the unit wrote
 };
 
-// Who wrote what in one key.
+// Works out which unit wrote each part of one key.
 class Claims {
  public:
   Claims(const Touch& touch, std::int64_t length) : touch_(touch) {
     const bool is_intact = touch.replaced == 0 && touch.trimmed == 0;
     const ListEnd &left = touch.left, &right = touch.right;
-    // Once pops have eaten into what the other end added, two ends no longer tell whose is left.
+    // If pops at one end have reached elements pushed at the other end, the counts no longer show
+    // which unit pushed the remaining elements.
     const bool ends_met = left.added > 0 && right.added > 0 && length < left.added + right.added;
     if (is_intact && touch.style == Style::kCounter) {
       claim_counter("", all_acts());
@@ -41,8 +42,9 @@ class Claims {
   }
 
   bool whole = false;  // the key cannot be divided; its claim has the name ""
-  std::map<std::string, std::vector<Claim>, std::less<>> by_field;  // Write::field
-  UnitId pops = 0;  // who took elements from before the fork; 0: single writes
+  std::map<std::string, std::vector<Claim>, std::less<>> by_field;  // keyed by Write::field
+  // The unit that popped elements from before the fork; 0 if only writes outside units did.
+  UnitId pops = 0;
   std::vector<std::pair<UnitId, UnitId>> joined, ordered;
 
  private:
@@ -54,7 +56,7 @@ class Claims {
     return acts;
   }
 
-  // Single increments go with the unit before them.
+  // An increment outside any unit is attributed to the preceding unit.
   void claim_counter(const std::string& field, const Acts& acts) {
     std::vector<Claim>& claims = by_field[field];
     for (const Act* act : acts) {
@@ -83,7 +85,8 @@ class Claims {
     by_field[field] = {claim.unit != 0 ? claim : Claim{acts.back()->unit}};
   }
 
-  // A sum of scores is rounded, so only the counters of a hash are divided.
+  // Only hash counters are divided among units. Dividing a sorted set's score would cause rounding
+  // errors.
   void claim_parts() {
     std::map<std::string, Acts> by_part;
     for (const Act& act : touch_.acts) {
@@ -99,9 +102,11 @@ class Claims {
     }
   }
 
-  // No element is known by its value, so all units that pop join all whose elements are gone.
+  // Attributes list elements to units. The values of popped elements are unknown. So all units that
+  // popped are joined with all units whose pushed elements are gone.
   void claim_elements(std::int64_t length) {
-    std::array<Acts, 2> ends;  // who pushed each element, the outermost last
+    // For each end, the Act that pushed each element, with the outermost element last.
+    std::array<Acts, 2> ends;
     Acts gone;
     for (const Act& act : touch_.acts) {
       Acts& end = ends[act.left ? 1 : 0];
@@ -157,7 +162,7 @@ class Claims {
   const Touch& touch_;
 };
 
-// The shares of one key, by their unit and whether they stand alone.
+// The Changes into which one key is split, indexed by unit and `Share::stands_alone`.
 struct Shares {
   Change blank;  // each new entry of `all` starts as a copy of this
   std::map<std::pair<UnitId, bool>, Change> all = {};
@@ -166,7 +171,8 @@ struct Shares {
     return all.try_emplace({unit, stands_alone}, blank).first->second;
   }
 
-  // The increments in front of the first claim are single writes.
+  // Divides the counter's total increment `sum` among the units. Increments from before the first
+  // claim belong to no unit.
   void divide_counter(const Write& write, long double sum, const std::vector<Claim>& claims) {
     std::map<UnitId, long double> amounts;
     UnitId before = 0;
@@ -180,7 +186,9 @@ struct Shares {
     for (const auto& [unit, amount] : amounts) {
       Write& share = of(unit).writes.emplace_back(write);
       share.increment = increment_text(amount);
-      share.stamp = 1;  // its value has the other shares in it, and must not beat any write
+      // Use the lowest timestamp. The value includes other units' increments, so it must not
+      // override any write.
+      share.stamp = 1;
     }
   }
 };
@@ -227,8 +235,9 @@ void Units::join(UnitId a, UnitId b) {
   root_[std::max(first, second)] = std::min(first, second);
 }
 
-// Joined units are merged at the place of the first, so they also join those that they would pass.
-// `pairs` come with the latest first, which lets one round follow a whole chain back.
+// Preserves the order of each (earlier, later) pair. Joined units are merged at the position of the
+// lowest one. For example, if 1 and 3 are joined and 2 must precede 3, then 2 is joined too.
+// `pairs` is sorted latest first, so that one round can follow a whole chain.
 void Units::keep_order(const std::vector<std::pair<UnitId, UnitId>>& pairs) {
   for (bool again = true; std::exchange(again, false);) {
     for (const auto& [earlier, later] : pairs) {
@@ -287,7 +296,7 @@ std::vector<Change> Units::split(Change change, const Touch& touch) const {
     }
   }
   if (change.did.popped_shared()) shares.of(root_[claims.pops]).did = change.did;
-  // A unit of which nothing is left in the key has still written it.
+  // Every unit that wrote the key gets a Change, even if none of its data is left.
   for (const UnitId unit : writers) shares.of(unit);
   for (const UnitId unit : ttl_writers) shares.of(unit);
   for (auto& [whose, share] : shares.all) {

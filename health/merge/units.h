@@ -1,9 +1,8 @@
-// Divides a loser's changes among its units. rules.md says which writes share a fate.
-//
-// Only the last value of a key, field or member is known. So units that wrote the same one are
-// joined, and count as one from here on. Increments, elements and entries each belong to one unit,
-// so a counter, a list or a stream that all units write does not join them.
-//
+// Divides a former primary's changes among its units (transactions or scripts with several writes).
+// rules.md says which writes must be merged or rejected together.
+// Only the last value of a key, field or member is known. So units that wrote the same key, field
+// or member are joined into one unit. In contrast, each increment, list element and stream entry
+// belongs to just one unit. So sharing a counter, a list or a stream does not join units.
 // Invariant: a unit builds only on units with lower numbers, so one pass can decide them all. Pure.
 #pragma once
 
@@ -19,15 +18,16 @@ namespace azimuth::merge {
 
 class Units {
  public:
-  // The length of each list that is in the style kQueue and has acts.
+  // The length of each list that a unit wrote and that had only pushes and pops (Style::kQueue).
   using Lengths = std::map<const Touch*, std::int64_t>;
 
   // `loser` must outlive this object.
   Units(const Touches& loser, Lengths lengths);
 
-  // The first unit that has a share in the key; 0 if no unit wrote it.
+  // Returns the lowest-numbered unit that wrote the key, or 0 if no unit did.
   UnitId first_of(const Touch& touch) const;
-  // The shares of `change`, which has its values and was made from `touch`.
+  // Splits `change` by unit. `change` must have been made from `touch`, and already hold its
+  // values.
   std::vector<Change> split(Change change, const Touch& touch) const;
 
  private:
@@ -38,8 +38,8 @@ class Units {
   void assign(Change& share, UnitId unit) const;
 
   Lengths lengths_;
-  std::vector<UnitId> root_;           // by number: the lowest one that it is joined with
-  std::vector<bool> atomic_, broken_;  // by root
+  std::vector<UnitId> root_;  // for each unit, the lowest unit that it is joined with (union-find)
+  std::vector<bool> atomic_, broken_;  // indexed by a unit's entry in `root_`
 };
 
 }  // namespace azimuth::merge
