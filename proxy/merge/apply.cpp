@@ -20,11 +20,14 @@ namespace {
 // A batch is one transaction, for which the primary's clients wait. A key or a unit is never split.
 constexpr std::size_t kBatchKeysMax = 200;
 constexpr std::size_t kBatchBytesMax = 512 * kKiB;
-constexpr std::size_t kBytesPerWrite = 256;  // stands for its time in Redis
-// A larger unit would stop the primary for about a second, and is filed.
+// Added to each write's size, to account for the time that Redis takes to run it.
+constexpr std::size_t kBytesPerWrite = 256;
+// A larger unit (transaction or script) would block the primary for about a second, so it goes to
+// the conflict log.
 constexpr std::size_t kUnitKeysMax = 120'000;
 constexpr std::size_t kUnitBytesMax = 64 * kMiB;
-constexpr int kConfirmSeconds = 60;  // then other tails get their turn
+// How long to wait for a quorum before other merges get their turn.
+constexpr int kConfirmSeconds = 60;
 constexpr std::int64_t kClocksAgreeMs = 100;
 
 std::filesystem::path spool_path(std::filesystem::path tail) {
@@ -41,7 +44,7 @@ std::size_t weight_of(const Change& change) {
 
 class Applier {
  public:
-  // Reads the file once to its end, so that nothing of a damaged one is merged.
+  // Reads the whole file first, so that damage is found before anything is merged.
   Applier(const std::filesystem::path& file, const Primary& primary, Progress& progress)
       : data_dir_(file.parent_path()),
         spool_path_(spool_path(file)),
@@ -64,7 +67,8 @@ class Applier {
       }
       status_.keys_left = ++status_.keys;
     }
-    // What an earlier attempt has filed stays filed, even if its conflict is gone.
+    // A unit that an earlier attempt put into the conflict log is not merged, even if its conflict
+    // is gone.
     for (const auto& [unit, why] : losers_.units()) planner_.file(unit, why);
   }
 
@@ -81,8 +85,8 @@ class Applier {
     }
   }
 
-  // Returns whether a quorum holds the tail's writes. Until then the file is needed: should the
-  // primary be replaced, its own tail leaves these writes out.
+  // Returns whether a quorum holds the merged writes. Until then the file is needed: if the primary
+  // is replaced, its own merge will leave these writes out.
   bool confirm(bool last_attempt) {
     status_.stage = Stage::kConfirming;
     publish();
@@ -91,8 +95,9 @@ class Applier {
       return is_replicated(primary_.server, primary_.forks.back().replid, split_, primary_.replicas,
                            kConfirmSeconds);
     } catch (const LastingFailure&) {
-      if (!last_attempt) throw;  // a primary that has just stepped down refuses WAIT, too
-      return true;               // this one always does, so nobody will ever know more
+      // Retry, because a primary that has just stepped down also refuses WAIT.
+      if (!last_attempt) throw;
+      return true;  // this primary always refuses WAIT, so no confirmation will ever come
     }
   }
 
@@ -146,7 +151,8 @@ class Applier {
     const bool compares = next_ && next_->maybe_same && next_->share.unit != 0;
     const auto others = compares ? winner.track_other_keys() : std::vector<const Touch*>();
     read_history(winner);
-    // A key from before the fork that the loser lacks was deleted there, by any part of the unit.
+    // If the loser lacks a key that the winner has not written since the fork, the loser deleted
+    // it. That deletion may belong with any other write, so the whole unit counts as a conflict.
     const auto is_old = [](const Touch* touch) { return touch->written == 0; };
     if (winner.has_tail() && (!others || std::any_of(others->begin(), others->end(), is_old))) {
       planner_.file(next_->share.unit, reason::kConflict);
@@ -214,8 +220,9 @@ class Applier {
     }
   }
 
-  // How many items of the batch can be merged before more is read. The others are the beginning of
-  // a unit. If that outgrows one transaction, it is filed piece by piece.
+  // Returns how many items of the batch can be merged now. The remaining items begin a unit that is
+  // not fully read yet. A unit that outgrows one transaction goes to the conflict log piece by
+  // piece.
   std::size_t whole_units() {
     if (batch_.empty()) return 0;
     const UnitId first = batch_[0].change.share.unit, open = next_ ? next_->share.unit : 0;
@@ -232,7 +239,7 @@ class Applier {
     return static_cast<std::size_t>(std::ranges::find_if(batch_, is_open) - batch_.begin());
   }
 
-  // Counts and drops the items from `first` on that are done.
+  // Counts the finished items from index `first` on, and removes them from the batch.
   void settle(std::size_t first) {
     const auto begin = batch_.begin() + static_cast<std::ptrdiff_t>(first);
     const auto is_done = [](const Item& item) { return item.done; };
@@ -267,7 +274,8 @@ class Applier {
     losers_.sync();
   }
 
-  // Without a primary, only the spool shows what is merged already and must not be filed.
+  // Learns from the spool file which changes earlier attempts have merged, so that these stay out
+  // of the conflict log. Used when the primary's stream could not be read.
   void recall_earlier_attempts() {
     const std::optional<std::uint64_t> fork = fork_in(primary_.forks, split_);
     if (!fork) return;
@@ -278,7 +286,7 @@ class Applier {
         if (has_rule(lower_case(words[0]))) touches_.add(words, end, kLatest);
       });
     } catch (const Failure&) {
-      return;  // then all is filed
+      return;  // without the spool, every change goes to the conflict log
     }
   }
 
@@ -309,7 +317,9 @@ class Applier {
   std::uint64_t losers_published_ = 0;
   MergeStatus status_;
   KeyFilter superseded_;
-  bool at_fork_ = true;  // the tail begins there, so its pops can be carried over by position
+  // True if the saved writes begin exactly at the fork. Only then can list pops be merged by
+  // position.
+  bool at_fork_ = true;
   bool knows_history_ = false;
   std::int64_t shift_ms_ = 0;
   std::optional<UnitId> oversized_;

@@ -1,5 +1,6 @@
-// The second half of a merge: writes a saved tail to the primary, and removes its file once no
-// failover can lose the result. It may be interrupted anywhere and run again.
+// The second half of a merge: writes a saved tail (a former primary's unreplicated writes) to the
+// primary. The tail's file is removed once no failover can lose the result. This step may be
+// interrupted anywhere and run again.
 #pragma once
 
 #include <cstddef>
@@ -15,14 +16,15 @@ namespace azimuth::merge {
 
 struct Primary {
   Server server;
-  std::vector<Fork> forks;                // its history; the last one is its own
-  std::size_t replicas = 0;               // that must hold a write besides it, for a quorum
-  std::vector<std::string> keys = {"*"};  // that may be merged into it: the setting merge.keys
+  std::vector<Fork> forks;                // the primary's history, ending with its own epoch
+  std::size_t replicas = 0;               // how many replicas must also hold a write, for a quorum
+  std::vector<std::string> keys = {"*"};  // patterns of the keys to merge (the setting merge.keys)
 };
 
-// If the tail can never be merged, or `last_attempt` fails, its values go to the file of losers and
-// the log says why. Throws Failure, and keeps the file, if it is worth another attempt. The file
-// also stays if no quorum has the result after a minute; the next call waits again.
+// Merges the tail in `file`. If that can never succeed, or fails with `last_attempt` set, the
+// values go to the conflict log and the reason is logged. Throws Failure and keeps the file if a
+// retry may help. The file also stays if no quorum has the result after a minute; the next call
+// waits again.
 void apply_tail(const std::filesystem::path& file, const Primary& primary, bool last_attempt,
                 Progress& progress);
 

@@ -22,7 +22,7 @@ std::string decoded(const std::string& text) {
   return std::move(*bytes);
 }
 
-// JSON holds only UTF-8, so a name beyond ASCII is also given exactly.
+// JSON holds only UTF-8, so a non-ASCII name is also stored in base64.
 void put_name(Json& object, const std::string& field, const std::string& name) {
   object[field] = name;
   const bool ascii = std::all_of(name.begin(), name.end(), [](unsigned char c) { return c < 128; });
@@ -34,7 +34,8 @@ std::string get_name(const Json& object, const std::string& field) {
   return exact != object.end() ? decoded(*exact) : object.at(field).get<std::string>();
 }
 
-// Of all but the time and the reason, which come first and last, and may differ between attempts.
+// Hashes a line without its first field (the time) and its last (the reason), since these may
+// differ between attempts.
 std::size_t line_hash(std::string_view line) {
   line = line.substr(0, line.rfind(','));
   return std::hash<std::string_view>()(line.substr(line.find(',') + 1));
@@ -47,7 +48,7 @@ std::string time_text() {
   return {text.data(), std::strftime(text.data(), text.size(), "%FT%TZ", ::gmtime_r(&now, &utc))};
 }
 
-// Without a line end.
+// Returns `loser` as one line of JSON, without the newline.
 std::string to_line(const Loser& loser) {
   const Write& write = loser.loss.write;
   Json object;

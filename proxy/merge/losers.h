@@ -1,9 +1,8 @@
-// The file of losers, `data_dir/losers.jsonl`: one JSON object a line for each value that a merge
+// The conflict log, `data_dir/losers.jsonl`. It has one line of JSON for each value that a merge
 // gave up. examples/manual/splits.md describes the fields.
-//
-// Invariants: a merge that is repeated adds no line twice. A full file becomes `losers.1.jsonl` and
-// replaces the one before, so both take about twice `bytes_max` at most. But a merge never drops
-// lines of its own: it lets the file grow instead.
+// Invariants: a repeated merge adds no line twice. A full file is rotated to `losers.1.jsonl`, so
+// the two files take at most about twice `bytes_max`. But if a rotation would drop lines of the
+// running merge, the file grows instead.
 #pragma once
 
 #include <cstddef>
@@ -35,13 +34,15 @@ struct Loser {
   std::string key;
   std::uint64_t offset = 0;
   Loss loss;
-  UnitId unit = 0;  // the lines of one merge with the same number belong together; 0: none
+  // Lines of one merge with the same number form one transaction. 0 means that the line stands
+  // alone.
+  UnitId unit = 0;
 };
 
-// Nothing if the line is damaged.
+// Parses one line of the log. Returns nothing if the line is damaged.
 std::optional<Loser> loser_from(std::string_view line);
 
-// Appends the losers of one merge. It touches the disk only once there is one. Throws Failure.
+// Appends the lines of one merge. The file is not created before the first add(). Throws Failure.
 class LosersFile {
  public:
   LosersFile(std::filesystem::path data_dir, std::string merge_id,
@@ -51,7 +52,7 @@ class LosersFile {
   void add(const Change& change, const std::vector<Loss>& losses, UnitId unit = 0);
   // Returns when all that was added is on the disk.
   void sync();
-  // The units of this merge that the files have lines of, and the reason of each.
+  // Returns this merge's units that are already in the log, each with its reason.
   std::map<UnitId, std::string> units() const;
   // How many lines of this merge the files have, once they are synced.
   std::uint64_t lines() const;
@@ -71,7 +72,7 @@ class LosersFile {
   std::string time_;
   std::unique_ptr<OutputFile> file_;
   std::unordered_set<std::size_t> known_;     // hashes of this merge's lines in both files
-  bool in_newer_ = false, in_older_ = false;  // whether each file has some
+  bool in_newer_ = false, in_older_ = false;  // whether each file has lines of this merge
   std::uint64_t added_ = 0;
 };
 

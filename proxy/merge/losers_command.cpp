@@ -29,14 +29,15 @@ std::string_view present_name(std::string_view why) {
   return why == reason::kUnacknowledged ? reason::kQuorumListeners : why;
 }
 
-// As for KEYS, and with the shell's [!a] and [[:digit:]] besides.
+// Matches like KEYS, but also accepts the shell's [!a] and [[:digit:]].
 bool matches_key(const std::string& pattern, const std::string& key) {
   const bool is_shells = pattern.find("[!") != pattern.npos || pattern.find("[:") != pattern.npos;
   return is_shells ? ::fnmatch(pattern.c_str(), key.c_str(), 0) == 0
                    : matches_pattern(pattern, key);
 }
 
-// Why a filter could only mislead; empty if all are sound. Times are compared as text.
+// Returns an error message if a filter is invalid, or else "". Times are compared as text, so
+// --since must have the file's format.
 std::string mistake_in(const LosersOptions& wanted) {
   constexpr std::string_view kTime = "0000-00-00T00:00:00Z";
   const auto fits = [](char given, char form) {
@@ -65,7 +66,7 @@ std::string value_text(const Write& write) {
   return joined(decode(*write.value), " ");
 }
 
-// As in the log: values are escaped, and long ones are clipped.
+// Formats `loser` like a line of azimuth's log: values are escaped, and long ones are clipped.
 std::string listing(const Loser& loser) {
   const Write& write = loser.loss.write;
   std::string line;
@@ -127,15 +128,15 @@ class LosersPrinter {
   struct File {
     std::string name;
     std::ifstream stream;
-    std::streamoff position = -1;  // of the stream in the second reading
+    std::streamoff position = -1;  // the read position of `stream` in the second pass
   };
   struct Place {
     File* file = nullptr;
     std::streamoff position = 0;
-    std::size_t number = 1;  // of the line
+    std::size_t number = 1;  // the line number
     bool has_db = true;
   };
-  // A unit, or a line that belongs to none.
+  // The lines of one unit (a transaction), or a single line outside any unit.
   struct Group {
     std::vector<Place> places;
     std::size_t inherited = 0;  // lines that are left out of `places`

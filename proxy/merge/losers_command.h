@@ -9,15 +9,18 @@ namespace azimuth::merge {
 
 struct LosersOptions {
   std::string data_dir;
-  // Filters; each default lets everything pass. A unit passes if one of its lines passes them all.
+  // Filters; by default each matches everything. A whole unit (transaction) is selected if one of
+  // its lines matches all filters.
   std::string key;  // a pattern, as for KEYS
   std::string merge, reason;
   std::uint32_t unit = 0;
-  std::string since;  // a time as the file spells it, or its beginning
-  int db = -1;        // also stands for the database of lines that name none
+  std::string since;  // a UTC time such as 2026-01-31T23:59:59Z, or a prefix of one
+  int db = -1;        // also used as the database of lines whose database is unknown
   bool json = false;
   bool restore = false;
-  bool discard = false;  // instead: lets the node overwrite the data that `merge` cannot keep
+  // Prints nothing, and instead lets the node overwrite the data that the merge `merge` cannot
+  // save.
+  bool discard = false;
 };
 
 // Returns the exit code: 1 if a file or a line could not be read or used, 2 for a wrong filter.

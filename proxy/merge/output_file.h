@@ -20,7 +20,8 @@ class OutputFile {
   void sync();
   // Replaces `path` atomically and durably.
   void rename(const std::filesystem::path& path);
-  // Throws once the file has taken half of the free space. The node's state needs the rest.
+  // Throws if the file is larger than the remaining free space, so that the node can still save its
+  // state.
   void check_room() const;
   std::uint64_t size() const { return size_; }
 

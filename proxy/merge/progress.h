@@ -13,17 +13,17 @@ namespace azimuth::merge {
 
 enum class Stage : std::uint8_t {
   kNone,
-  kSaving,      // the tail is read from the local Redis
-  kWaiting,     // it is on disk, and waits for a primary or for the next attempt
-  kMerging,     // it is written to the primary
-  kConfirming,  // ... and has yet to reach a quorum of members
+  kSaving,      // the unreplicated writes are being read from the local Redis
+  kWaiting,     // the writes are on disk, and wait for a primary or for the next attempt
+  kMerging,     // the writes are being applied to the primary
+  kConfirming,  // the primary has the writes, but a quorum does not yet
   kDone,
   kFailed,
 };
 inline constexpr std::array<std::string_view, 7> kStageNames = {
     "none", "saving", "waiting", "merging", "confirming", "done", "failed"};
 
-// Keys by their Verdict (health/merge/rules.h).
+// The name of each Verdict (health/merge/rules.h). KeyCounts uses the same order.
 inline constexpr std::array<std::string_view, 5> kVerdictNames = {"unchanged", "taken", "merged",
                                                                   "superseded", "set_aside"};
 using KeyCounts = std::array<std::uint64_t, kVerdictNames.size()>;
@@ -42,10 +42,10 @@ struct MergeStatus {
 
 struct MergeReport {
   MergeStatus last;
-  // Since the node started.
+  // Totals since the node started.
   std::uint64_t done = 0, failed = 0, losers = 0;
   KeyCounts counts{};
-  MergedTail merged;  // the last one of which nothing was left out
+  MergedTail merged;  // the last merge that left no write out
 };
 
 // Thread-safe.

@@ -28,8 +28,8 @@ Reply reply_of(ParsedReply from) {
   return reply;
 }
 
-// Most commands have their keys at fixed places, which COMMAND INFO tells once. For the others the
-// server has to see each call.
+// Asks Redis for the keys of commands. Most commands have their keys at fixed positions, so one
+// COMMAND INFO is enough. The others need a COMMAND GETKEYS for each call.
 class KeyFinder {
  public:
   explicit KeyFinder(const Server& server) : server_(server) {}
@@ -52,7 +52,7 @@ class KeyFinder {
 
  private:
   struct Places {
-    std::int64_t first = 0, last = 0, step = 0;  // a step of 0: they are not fixed
+    std::int64_t first = 0, last = 0, step = 0;  // `step` is 0 if the positions are not fixed
   };
 
   Places places_of(const std::string& name) {
@@ -102,7 +102,7 @@ const Reply& expect(const Reply& reply, std::string_view command) {
   if (!reply.error) return reply;
   const std::string error = reply.text.value_or("");
   const std::string refuses = "Redis refuses " + std::string(command);
-  if (error.starts_with("NOPERM")) {  // its text may name a key
+  if (error.starts_with("NOPERM")) {  // A NOPERM error is not quoted, because it may name a key.
     const std::string needs = refuses + ": to merge, azimuth's login needs ";
     if (is_forbidden(reply)) {
       throw Forbidden(needs + "~*, or ~" + std::string(kMarkerPrefix) +
@@ -166,7 +166,8 @@ std::vector<Redis::KeyFacts> Redis::look_up(const std::vector<std::string>& keys
   const bool exact = has_command("PEXPIRETIME");
   const char* const expiry = exact ? "PEXPIRETIME" : "PTTL";
   for (const Command& command : first) send(command);
-  // In this order a key that expires in between is absent, instead of having no TTL.
+  // Ask for the expiry before the type. A key that expires in between then looks absent, not
+  // persistent.
   for (const std::string& key : keys) {
     send({expiry, key});
     send({"TYPE", key});
@@ -223,7 +224,8 @@ void Feed::receive() {
 }
 
 void Feed::read_commands(std::uint64_t end, const TakeCommand& take) {
-  channel_->send(encode({"REPLCONF", "ACK", "0"}));  // or Redis hangs up after repl-timeout
+  // Without an acknowledgement, Redis would disconnect after repl-timeout.
+  channel_->send(encode({"REPLCONF", "ACK", "0"}));
   Words words;
   while (offset_ < end) {
     const std::size_t size = parse_command(std::string_view(buffer_).substr(used_), words);
@@ -249,8 +251,9 @@ std::string Feed::read_bytes(std::size_t count) {
 
 // --- a full copy ---------------------------------------------------------------------------------
 
-// REDIS: a request joins a snapshot that is being written to disk (never a diskless one), however
-// old (syncCommand). The copy begins when that snapshot has ended, so any later one is new enough.
+// REDIS: a full resync may reuse a snapshot that is already being written to disk, however old
+// (syncCommand). A diskless snapshot is never reused. The transfer begins only after the snapshot
+// has ended, so a second request gets one that is new enough.
 FullCopy FullCopy::fresh(const Info& before, const std::function<FullCopy()>& begin) {
   FullCopy copy = begin();
   if (copy.mark_.empty() && before.text("rdb_bgsave_in_progress") != "0") copy = begin();
@@ -267,7 +270,7 @@ std::string FullCopy::ask(const Command& command) {
   return {};
 }
 
-// Nothing follows the mark, since this replica never acknowledges the copy.
+// Redis sends nothing after the EOF delimiter, since this client never acknowledges the copy.
 void FullCopy::read(const std::function<void(std::string_view bytes)>& take) {
   for (std::uint64_t left = size_;; buffer_ += channel_->receive()) {
     const std::size_t count = mark_.empty()
@@ -280,7 +283,7 @@ void FullCopy::read(const std::function<void(std::string_view bytes)>& take) {
   }
 }
 
-// Empty lines are signs of life.
+// Skips empty lines, which Redis sends as keep-alives.
 std::string FullCopy::next_line() {
   std::string line;
   while (line.empty()) {

@@ -24,7 +24,7 @@ namespace azimuth::merge {
 
 // The most that one key may take in Redis's memory if it has to be read whole.
 inline constexpr std::size_t kValueBytesMax = 64 * kMiB;
-// The most that the summary of one side's tail may take in azimuth's.
+// The most memory that azimuth may use for the summary of one side's writes (Touches).
 inline constexpr std::size_t kTouchesBytesMax = 256 * kMiB;
 
 inline constexpr std::string_view kMergeRights =
@@ -49,7 +49,7 @@ struct Forbidden : LastingFailure {
 
 std::int64_t unix_ms();
 
-// A connection as bytes.
+// A blocking connection that carries raw bytes.
 class Channel {
  public:
   virtual ~Channel() = default;
@@ -64,17 +64,18 @@ struct Server {
   std::string username, password;
 };
 
-// Throws if so many bytes of replies or commands are too many to hold at once.
+// Throws LastingFailure if `bytes` exceeds the limit for replies or commands held in memory at
+// once.
 void check_size(std::size_t bytes);
 // Whether expect() would throw Forbidden.
 bool is_forbidden(const Reply& reply);
-// Throws if `reply` is an error. `command` is its name.
+// Returns `reply`, or throws if it is an error. `command` names the command in the error message.
 const Reply& expect(const Reply& reply, std::string_view command);
 
 struct Info : InfoFields {
   using InfoFields::InfoFields;
 
-  // Whether the backlog holds everything behind `offset`.
+  // Whether the backlog holds everything after `offset`.
   bool backlog_reaches(std::uint64_t offset) const;
   // Whether any field of a hash has a TTL, or has expired since Redis started.
   bool has_field_ttls() const;
@@ -85,24 +86,28 @@ class Redis {
   // Connects and logs in.
   explicit Redis(const Server& server);
 
-  // For pipelines: commands leave at the next read(), which returns errors as replies.
+  // Queues a command for a pipeline. The next read() sends the queue. read() returns Redis's errors
+  // as replies.
   void send(const Command& command) { unsent_ += encode(command); }
   Reply read();
-  // Bytes so far.
+  // Returns the number of bytes received so far.
   std::size_t received() const { return received_; }
-  // One command with nothing outstanding. reply_to() returns an error, and ask() throws it.
+  // These run one command, and require that no reply is outstanding. If Redis answers with an
+  // error, reply_to() returns it and ask() throws.
   Reply reply_to(const Command& command);
   Reply ask(const Command& command) { return expect(reply_to(command), command[0]); }
   Info info() { return Info(ask({"INFO"}).text.value_or("")); }
-  // Whether the server has a command of this name, which must take arguments.
+  // Whether the server knows the command `name`. The test sends it without arguments, so it must be
+  // a command that requires some.
   bool has_command(const std::string& name);
 
   struct KeyFacts {
     std::string type;
     std::int64_t expires_ms = 0;  // Unix time; 0: never
-    bool forbidden = false;       // by the ACL; then nothing else is known
+    bool forbidden = false;  // the ACL denies access to the key, so the other fields are unknown
   };
-  // With nothing outstanding. The commands `first` go ahead in the same pipeline.
+  // Returns the type and expiry of each key. The commands `first` run before, in the same pipeline.
+  // No reply may be outstanding.
   std::vector<KeyFacts> look_up(const std::vector<std::string>& keys,
                                 const std::vector<Command>& first = {});
 
@@ -120,21 +125,24 @@ class Redis {
   std::map<std::string, bool> commands_;
 };
 
-// Asks `server`, which must outlive the result, for the keys of commands. It connects when needed.
+// Returns a callback that asks `server` for a command's keys, and connects on first use. `server`
+// must outlive the callback.
 KeysOf keys_by(const Server& server);
 
 // Takes a command of a stream, and the offset of its end.
 using TakeCommand = std::function<void(const Words&, std::uint64_t)>;
 
-// A server's replication stream. It acknowledges only offset 0, so it never counts as a copy (I3).
+// Reads a server's replication stream. It acknowledges only offset 0, so it never counts as a
+// replica that holds a write (I3).
 class Feed {
  public:
-  // Begins behind `offset` of the lineage `replid`, which the backlog must reach.
+  // Starts reading after `offset` under the replication id `replid`. The backlog must reach back
+  // that far.
   Feed(const Server& server, const std::string& replid, std::uint64_t offset);
 
   // Calls `take` with each command until `end` is reached.
   void read_commands(std::uint64_t end, const TakeCommand& take);
-  // Within `take`: the bytes of its command.
+  // Returns the raw bytes of the current command. Valid only inside the callback `take`.
   std::string_view command() const { return command_; }
   std::string read_bytes(std::size_t count);
 
@@ -145,7 +153,7 @@ class Feed {
   std::string buffer_;
   std::string_view command_;
   std::size_t used_ = 0;
-  std::uint64_t offset_;  // of the last byte used
+  std::uint64_t offset_;  // the replication offset of the last byte consumed
 };
 
 // Reads the RDB file that Redis sends in answer to SYNC or PSYNC, which needs no access to Redis's
@@ -154,14 +162,15 @@ class FullCopy {
  public:
   explicit FullCopy(Redis redis) : channel_(std::move(redis).release()) {}
 
-  // A copy with all that Redis held when it gave the INFO `before`, or at this call if that is
-  // empty. `begin` connects anew, and returns a copy that has begun. It is called once or twice.
+  // Returns a copy that is at least as new as the INFO reply `before`, or as this call if `before`
+  // is empty. The callback `begin` must open a new connection and start a copy. It is called once
+  // or twice.
   static FullCopy fresh(const Info& before, const std::function<FullCopy()>& begin);
 
   // Sends SYNC, or PSYNC for a full copy, and waits until the copy begins. Returns Redis's error,
   // or an empty string.
   std::string ask(const Command& command);
-  // In bytes; 0 if Redis does not say, as with a diskless copy.
+  // Returns the RDB file's size in bytes; 0 if Redis does not say, as with a diskless copy.
   std::uint64_t size() const { return size_; }
   void read(const std::function<void(std::string_view bytes)>& take);
 
@@ -170,7 +179,7 @@ class FullCopy {
 
   std::unique_ptr<Channel> channel_;
   std::string buffer_;
-  std::string mark_;  // ends a copy of unknown size
+  std::string mark_;  // the delimiter that ends a copy of unknown size
   std::uint64_t size_ = 0;
 };
 

@@ -25,9 +25,10 @@ namespace azimuth::merge {
 namespace {
 
 constexpr std::size_t kKeysPerRead = 200;
-// Read by its parts, a collection takes about 700 bytes for each.
+// A collection with more elements is read by DUMP. Reading the elements takes about 700 bytes each.
 constexpr std::int64_t kBulkyAbove = 50'000;
-// Without a tail the whole data set is compared, while the member waits to rejoin.
+// If the backlog has lost the unreplicated writes (the tail), the whole data set is compared. Its
+// size is limited, because the member cannot rejoin meanwhile.
 constexpr std::uint64_t kComparedKeysMax = 250'000;
 constexpr std::uint64_t kComparedBytesMax = 256 * kMiB;
 
@@ -45,10 +46,11 @@ struct Source {
 };
 using Sources = std::span<const Source>;
 
-// What the command that writes a key is filed as. An empty reason leaves it out.
+// The reason and unit under which a command goes to the conflict log. With an empty reason, the
+// command is not logged.
 struct Label {
   std::string_view reason;
-  UnitId unit = 0;  // 0: that of its transaction, if any
+  UnitId unit = 0;  // if 0, the number of the enclosing transaction is used, if any
 };
 using LabelOf = std::function<Label(int db, const std::string& key)>;
 
@@ -56,8 +58,8 @@ LabelOf all_as(std::string_view why) {
   return [why](int, const std::string&) { return Label{why}; };
 }
 
-// A transaction is numbered by its offset, which is the same in each attempt, and above all numbers
-// that the units of a tail can have.
+// Returns a unit number for the transaction at `offset`. The number is the same in each attempt,
+// and too high to collide with the units that Touches numbers.
 UnitId transaction_at(std::uint64_t offset) {
   constexpr UnitId kFirst = 1'000'000'000;
   return kFirst + static_cast<UnitId>(offset % kFirst);
@@ -127,7 +129,8 @@ class Saver {
     if (!db) db = survey.guess_database(loser_.server);
     if (!db) throw LastingFailure("the database of the unreplicated writes is unknown");
     first_db_ = *db;
-    // An earlier primary of this side has to merge these, but it may never return.
+    // An earlier primary must merge the inherited writes. It may never return, so log them here
+    // too.
     if (split_.inherits() && info_.backlog_reaches(split_.inherited_from())) {
       file_all(split_.inherited_from(), split_.begin, reason::kInherited);
     }
@@ -152,7 +155,8 @@ class Saver {
     Feed(loser_.server, split_.replid, begin).read_commands(end, take);
   }
 
-  // Without a tail, any key may have been replaced, but must not beat any write that is known.
+  // Used if the backlog has lost the writes. Treats every key as replaced, with the lowest
+  // timestamp, so that it overrides no known write.
   Touches list_all_keys() {
     // Redis subtracts an estimate of its overhead, which wraps around for a small data set.
     const std::uint64_t bytes =
@@ -219,7 +223,8 @@ class Saver {
     });
   }
 
-  // Keys are read in the order of their first units. A share in a later unit waits for its turn.
+  // Writes the changes to `file` in unit order. Keys are read in the order of the first unit that
+  // wrote them. A key's changes for later units are buffered until those units are due.
   void write_changes(const Touches& touches, TailWriter& file) {
     std::vector<Source> sources;
     for (const auto& [db, keys] : touches.databases()) {
@@ -291,7 +296,7 @@ class Saver {
       change.fields_expire = fields_expire_;
       if (change.type == Kind::kNone && has_expired) change.did.deleted = change.did.had_ttl = true;
       change.maybe_same = !has_tail_;
-      // Without a tail no unit is known, so all that is to be merged counts as one.
+      // Without the backlog, transaction boundaries are unknown, so all changes count as one unit.
       if (!has_tail_ && split_.evidence != Evidence::kNone) change.share = {1, true};
       if (touch.unknown) change.withheld = reason::kUnknownCommand;
       if (touches.swapped(db)) change.withheld = reason::kUnmerged;
@@ -304,7 +309,7 @@ class Saver {
     return changes;
   }
 
-  // The key's commands are filed in place of its value.
+  // Skips reading the key's value. The commands that wrote the key go to the conflict log instead.
   void leave_unread(Change& change, const Source& source, std::string_view why) {
     if (!has_tail_) {
       throw LastingFailure(
@@ -316,7 +321,8 @@ class Saver {
     unread_[{change.db, change.key}] = {why, source.first_unit};
   }
 
-  // Keys go on expiring behind the end of the tail, not least because they are looked up.
+  // Records which keys have expired since the last unreplicated write. The lookups made here can
+  // themselves trigger expiries.
   void note_expiries(const Touches& touches) {
     if (!behind_tail_)
       behind_tail_ = std::make_unique<Feed>(loser_.server, split_.replid, split_.end);
@@ -377,7 +383,7 @@ class Saver {
     }
   }
 
-  // On a second connection, since the first has replies outstanding.
+  // Reads the TTLs of hash fields on a second connection, since the first has replies outstanding.
   void read_field_ttls(Change& change) {
     if (change.writes.empty()) return;
     if (!second_) second_ = std::make_unique<Redis>(loser_.server);
@@ -388,17 +394,18 @@ class Saver {
     for (std::size_t i = 0; i < deadlines.elements.size(); ++i) {
       const std::int64_t ms = deadlines.elements[i].number();
       change.writes.at(i).field_expires_ms = std::max<std::int64_t>(ms, 0);
-      if (ms == -2) change.writes[i].value.reset();  // it has just expired
+      if (ms == -2) change.writes[i].value.reset();  // the field has just expired
     }
   }
 
   // --- if there are no values to be had ----------------------------------------------------------
 
-  // Puts the commands of the stream, which begins in database `db`, into the file of losers. A
-  // transaction's commands are filed as one unit.
+  // Puts the stream's commands between two offsets into the conflict log. `db` is the database
+  // selected at `begin`. A transaction's commands are logged as one unit.
   void file_commands(std::uint64_t begin, std::uint64_t end, int db, const LabelOf& label_of) {
-    UnitId unit = 0;      // of the open transaction
-    bool merged = false;  // that transaction is a merge's, whose owner merges it again
+    UnitId unit = 0;  // the number of the open transaction, or 0
+    // the open transaction came from another member's merge, which will repeat it
+    bool merged = false;
     each_command(begin, end, [&](const Words& words, std::uint64_t offset) {
       const std::string name = lower_case(words[0]);
       const std::string_view first = words.size() > 1 ? words[1] : "";
@@ -422,13 +429,14 @@ class Saver {
     losers_.sync();
   }
 
-  // For a part of the stream whose first database has yet to be found.
+  // Like file_commands(), but first finds out which database is selected at `begin`.
   void file_all(std::uint64_t begin, std::uint64_t end, std::string_view why) {
     const std::optional<int> db = survey_of(begin, end).find_database(loser_.server, begin);
     file_commands(begin, end, db.value_or(kUnknownDb), all_as(why));
   }
 
-  // Expiries move the offset, too, in a Redis that has only started or was only promoted here.
+  // Logs the extra writes of a Redis that was not the primary (Evidence::kCopied). A higher offset
+  // alone proves no write, since expiries also advance it after a start or promotion.
   void file_copied() {
     const bool ahead = split_.fork < split_.begin;
     if (!ahead && info_.number("rdb_changes_since_last_save") + info_.number("rdb_saves") == 0)
@@ -458,11 +466,12 @@ class Saver {
   const bool fields_expire_ = info_.has_field_ttls();
   LosersFile losers_;
   int first_db_ = kUnknownDb;
-  // Pops are carried over by position, which takes the right list as it was at the fork.
+  // True if the stream's first database is known, not guessed. Pops are merged by position, so they
+  // must be applied to the right list.
   bool pops_are_sure_ = false;
   bool timed_ = false;
   std::unique_ptr<Feed> behind_tail_;
-  std::set<std::string, std::less<>> expired_;  // keys of the tail, since its end
+  std::set<std::string, std::less<>> expired_;  // keys that have expired since the tail's end
   std::map<std::pair<int, std::string>, Label> unread_;
 };
 

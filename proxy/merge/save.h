@@ -1,5 +1,6 @@
-// The first half of a merge: saves what the local Redis wrote beyond the fork in `data_dir`, after
-// which that Redis may be overwritten. It needs no other node, and writes nothing to Redis.
+// The first half of a merge: saves the tail (the local Redis's writes that the new primary lacks)
+// in `data_dir`. Afterwards that Redis may be overwritten. This step needs no other node, and
+// writes nothing to Redis.
 #pragma once
 
 #include <cstddef>
@@ -14,39 +15,40 @@
 namespace azimuth::merge {
 
 struct FormerPrimary {
-  Server server;       // fenced
-  std::string run_id;  // of the process that `split` was found in
+  Server server;       // the local Redis, whose writes must be blocked
+  std::string run_id;  // identifies the Redis process in which `split` was found
   Split split;
-  // All its listeners wait for a quorum. Clients were then not told that a write of the tail
-  // succeeded, and have repeated it, unless their session or their sidecar chose `async`.
+  // True if all listeners of this node use `quorum` durability. Clients then got no success reply
+  // for the tail's writes and have retried them, unless their session or sidecar chose `async`.
   bool quorum_only = false;
   std::vector<EpochStart> history;  // its last epochs
   EpochStart successor;             // the epoch that it is about to follow
-  Checkpoint checkpoint = {};       // the latest in its data, of the history that it led
-  std::uint64_t last_seen = 0;      // the offset at which this node saw its stream end, or 0
+  Checkpoint checkpoint = {};   // the latest checkpoint in its data from the history that it led
+  std::uint64_t last_seen = 0;  // the offset at which this node saw its stream end, or 0
 
-  // Asks `redis`, a connection to it. Throws Failure unless that is still the same primary.
+  // Returns INFO from the connection `redis`. Throws Failure if Redis has restarted or become a
+  // replica.
   Info verified_info(Redis& redis) const;
 };
 
-// Writes a tail file, unless there is one already or the tail holds no writes. If that can never
-// succeed, it puts the tail's commands into the file of losers and logs why. Throws LastingFailure
-// if it cannot do that either, and Failure if it is worth another attempt.
+// Writes a tail file, unless one exists or the tail holds no writes. If that can never succeed,
+// puts the tail's commands into the conflict log and logs why. Throws LastingFailure if that is
+// impossible too, and Failure if a retry may help.
 void save_tail(const FormerPrimary& loser, const std::filesystem::path& data_dir,
                Progress& progress);
 
-// Logs that a tail will not be merged, and counts it. `kept`: where it is instead.
+// Logs and counts a failed merge. `kept` names the file that holds the unmerged data.
 void report_failure(Progress& progress, const std::string& id, const std::string& why,
                     const std::string& kept);
 
 inline constexpr std::size_t kSnapshotsKept = 3;
 
-// Holds the id of a merge whose data an operator gives up.
+// The file in which an operator names a merge whose data may be discarded.
 inline constexpr const char* kDiscardName = "merge.discard";
 
-// The last resort: writes all data to a snapshot (snapshot.cpp). Makes one attempt, or throws
-// Failure. Then it reports that the merge has failed because of `why`. It does neither if the
-// backlog shows that the primary lacks no write.
+// The last resort: writes all data to a snapshot (snapshot.cpp), and reports that the merge has
+// failed because of `why`. Throws Failure if its single attempt fails. Does nothing if the backlog
+// shows that the primary lacks no write.
 void keep_snapshot(const FormerPrimary& loser, const std::filesystem::path& data_dir,
                    const std::string& why, Progress& progress);
 

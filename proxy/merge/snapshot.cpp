@@ -18,7 +18,7 @@
 namespace azimuth::merge {
 namespace {
 
-// Whether all that the primary may lack is in the backlog, and is only checkpoints and pings.
+// Whether the backlog proves that the primary lacks only checkpoints and pings.
 bool has_no_write_to_keep(const FormerPrimary& loser) {
   const Split& split = loser.split;
   if (split.evidence != Evidence::kUnplaced || split.shared_replid.empty()) return false;

@@ -58,7 +58,8 @@ void Spool::set_notes(const SpoolNotes& notes) {
   write_at(0, header);
 }
 
-// The cut must be durable before the header names another primary.
+// Truncates the file at the replication offset `offset`. The truncation must be durable before the
+// header names another primary.
 void Spool::cut_at(std::uint64_t offset) {
   end_ = offset;
   const std::uint64_t size = kSpoolHeaderBytes + end_ - begin_;
@@ -73,7 +74,8 @@ void Spool::append(std::string_view command) {
   if (unwritten_.size() >= kSpoolChunkBytes) flush();
 }
 
-// It takes half of the free space at most, since the node's state and the losers need the rest.
+// The spool takes at most half of the free space, to leave room for the node's state and the
+// conflict log.
 void Spool::flush() {
   if (unwritten_.empty()) return;
   if (std::filesystem::space(path_).available < end_ - begin_) {

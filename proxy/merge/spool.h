@@ -1,8 +1,8 @@
-// `data_dir/merge-ID.spool`: a copy of the winner's replication stream from the fork on. With it a
-// merge can go on at a primary whose backlog begins later.
-//
-// Invariant: it holds only whole commands of the present history. It is not synced: what a crash
-// has torn is cut off, and read again from the primary. Errors are thrown as a Failure.
+// `data_dir/merge-ID.spool`: a copy of the present primary's replication stream, from the offset at
+// which the former primary diverged (the fork). It lets a merge continue after the primary's
+// backlog has lost that offset.
+// Invariant: the file holds only whole commands of the present history. It is not synced, so after
+// a crash a torn end is cut off and read again from the primary. Errors are thrown as a Failure.
 #pragma once
 
 #include <cstdint>
@@ -19,17 +19,18 @@
 
 namespace azimuth::merge {
 
-// What one attempt leaves for the next. An offset is 0 until it is known.
+// The state that one merge attempt saves for the next. An offset is 0 until it is known.
 struct SpoolNotes {
   int first_db = kUnknownDb;
-  std::uint64_t met = 0;       // the winner's offset when the loser first reached it
-  std::uint64_t finished = 0;  // ... and when all keys were merged
-  KeyCounts counts{};          // once finished
+  std::uint64_t met = 0;       // the primary's offset when this merge first reached it
+  std::uint64_t finished = 0;  // the primary's offset when all keys were merged
+  KeyCounts counts{};          // valid once `finished` is set
 };
 
 class Spool {
  public:
-  // Keeps as much of an earlier attempt's file as the history `forks` still holds behind `fork`.
+  // Opens the spool, which begins at the offset `fork`. An earlier attempt's file is truncated to
+  // the part that still belongs to the history `forks`.
   Spool(std::filesystem::path path, const std::vector<Fork>& forks, std::uint64_t fork);
 
   std::uint64_t begin() const { return begin_; }
@@ -53,7 +54,7 @@ class Spool {
   const OwnedFd file_;
   const std::uint64_t begin_;
   std::uint64_t end_;
-  std::string replid_;  // of the primary that was read last
+  std::string replid_;  // the replication id of the primary that was read last
   SpoolNotes notes_;
   std::string unwritten_;
 };

@@ -18,7 +18,8 @@ void Survey::add(const Words& words) {
   if (selected_) return;
   marked_ = marked_ || is_mark(words);
   if (keys_.size() >= kKeysMax) return;
-  // Every write depends on the database, but only known keys can show which one it is.
+  // An unknown command adds an empty key: it depends on the database too, but cannot help to
+  // identify it.
   for (const Effect& effect : effects_of(words, 0).value_or(std::vector<Effect>(1))) {
     keys_.insert(effect.key);
   }
@@ -27,7 +28,8 @@ void Survey::add(const Words& words) {
 std::optional<int> Survey::find_database(const Server& server, std::uint64_t offset) const {
   if (marked_) return 0;
   if (keys_.empty()) return kUnknownDb;
-  constexpr std::uint64_t kMargin = 256 * kKiB;  // a full backlog moves on meanwhile
+  // A full backlog keeps dropping its oldest bytes, so stay this far from its start.
+  constexpr std::uint64_t kMargin = 256 * kKiB;
   const Info info = Redis(server).info();
   const bool full =
       info.number("repl_backlog_histlen") + kMargin >= info.number("repl_backlog_size");

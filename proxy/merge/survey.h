@@ -18,16 +18,18 @@ class Survey {
   void add(const Words& words);
 
   const Timeline& timeline() const { return timeline_; }
-  // The first database of the stream, which began behind `offset` at `server`: by a time mark, or
-  // by the last SELECT in the backlog before it. kUnknownDb if no write depends on it.
+  // Returns the database that is selected where the stream begins, after `offset` at `server`. It
+  // is inferred from a clock record (timeline.h), or from the last earlier SELECT in the backlog.
+  // Returns kUnknownDb if no write depends on it, and nothing if it cannot be found.
   std::optional<int> find_database(const Server& server, std::uint64_t offset) const;
-  // If that fails: the only database that has any of the first keys.
+  // A fallback for find_database(). Returns the only database that holds any of the stream's first
+  // keys, or nothing if there is not exactly one.
   std::optional<int> guess_database(const Server& server) const;
 
  private:
   Timeline timeline_;
   bool selected_ = false;
-  // Before the first SELECT.
+  // Whether a clock record came before the first SELECT, and the keys written before that SELECT.
   bool marked_ = false;
   std::set<std::string> keys_;
 };

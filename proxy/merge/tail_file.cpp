@@ -120,7 +120,7 @@ bool TailReader::read_record() {
     if (size == kMalformed || (size == 0 && ended_)) fail();
     used_ += size;
     if (size != 0) return true;
-    // Doubling what is there keeps the time for a long record linear.
+    // Double the buffered data before parsing again, so that a long record takes linear time.
     plain_.erase(0, std::exchange(used_, 0));
     for (const std::size_t had = plain_.size(); !ended_ && plain_.size() <= 2 * had;) decompress();
   }

@@ -1,9 +1,8 @@
-// `data_dir/merge-ID.tail`: the changes of one tail, from when they are read until enough members
-// hold the result of their merge. It is a zstd frame of RESP arrays: a header, then one for each
-// change (health/merge/change.h). A unit's changes stand together, and units in their order.
-//
-// Invariants: a file has its name only once it is whole and durable. A reader that reaches the end
-// without throwing has seen it undamaged.
+// `data_dir/merge-ID.tail` holds a tail: a former primary's unreplicated writes. The file stays
+// until enough members hold the merged result. It is a zstd frame of RESP arrays: a header, then
+// one array for each change (health/merge/change.h). Changes are grouped by unit, in unit order.
+// Invariants: a file gets its final name only once it is whole and durable. If a reader reaches the
+// end without throwing, the file is undamaged.
 #pragma once
 
 #include <zstd.h>
@@ -25,9 +24,10 @@ namespace azimuth::merge {
 
 struct TailHeader {
   Split split;
-  // The loser's last epochs, if the changes stand for all that its history has behind the fork.
+  // The former primary's last epochs. Set only if the file covers all its writes since the
+  // histories diverged.
   std::vector<Position> history = {};
-  bool timed = false;  // its side was writable at the same time as another
+  bool timed = false;  // the writes have timestamps, because several sides were writable at once
 };
 
 struct DamagedFile : LastingFailure {
@@ -38,7 +38,8 @@ std::filesystem::path tail_path(const std::filesystem::path& data_dir, const Spl
 // The files `merge-*` with this ending, the oldest first. Empty if the folder cannot be read.
 std::vector<std::filesystem::path> merge_files(const std::filesystem::path& data_dir,
                                                std::string_view ending);
-// In the order in which they are to be merged, since a later tail may build on an earlier one.
+// Returns the tail files in merge order, oldest first, since a later tail may build on an earlier
+// one.
 std::vector<std::filesystem::path> pending_tails(const std::filesystem::path& data_dir);
 
 class TailWriter {
@@ -47,7 +48,7 @@ class TailWriter {
   // Leaves nothing behind unless commit() has succeeded.
   ~TailWriter();
 
-  // One or more changes, each as encode(to_record()) gives it.
+  // Appends one or more changes, each encoded by encode(to_record(change)).
   void add(std::string_view records);
   void commit();
 
@@ -66,7 +67,7 @@ class TailReader {
   explicit TailReader(const std::filesystem::path& path);
 
   const TailHeader& header() const { return header_; }
-  // Nothing at the end.
+  // Returns the next change, or nothing at the end of the file.
   std::optional<Change> next();
 
  private:
@@ -78,8 +79,8 @@ class TailReader {
   std::ifstream file_;
   std::unique_ptr<ZSTD_DCtx, std::size_t (*)(ZSTD_DCtx*)> zstd_;
   std::string packed_, plain_;
-  std::size_t used_ = 0;  // of plain_
-  bool ended_ = false;    // the frame
+  std::size_t used_ = 0;  // how many bytes of `plain_` are consumed
+  bool ended_ = false;    // the zstd frame has ended
   Words record_;
   int version_ = kRecordVersion;
   TailHeader header_;

@@ -11,14 +11,17 @@
 namespace azimuth::merge {
 namespace {
 
-constexpr int kWatchedAttempts = 3;  // for a unit on its own, before its keys count as busy
+// How often a single unit is tried with WATCH. After that, a script guards its busy keys instead.
+constexpr int kWatchedAttempts = 3;
 constexpr int kGuardedAttempts = 30;
-// Redis searches a client's watched keys for each new one, and serves others only between reads.
+// WATCH takes quadratic time, since Redis compares each new key with all the client's watched keys.
+// Redis serves other clients only between socket reads, so keys are watched in small groups.
 constexpr std::size_t kWatchedKeysMax = 10'000;
 constexpr std::size_t kKeysPerWatch = 200;
 constexpr int kReadRoundsMax = 4;
 constexpr int kClockQuestions = 5;
-constexpr std::uint64_t kSpoolGrowthMax = 512 * kMiB;  // beyond what the backlog held
+// How much the spool may grow after the primary's backlog was first copied into it.
+constexpr std::uint64_t kSpoolGrowthMax = 512 * kMiB;
 
 std::unique_ptr<Redis> connect_to_primary(const Server& server, const std::string& replid) {
   auto redis = std::make_unique<Redis>(server);
@@ -26,7 +29,7 @@ std::unique_ptr<Redis> connect_to_primary(const Server& server, const std::strin
   return redis;
 }
 
-// A backlog that has never been full has lost nothing: it was started behind the offset.
+// A backlog that was never full has dropped nothing, so it must have been created after the fork.
 std::string why_backlog_is_short(const Info& info) {
   const bool ran_over = info.number("repl_backlog_histlen") >= info.number("repl_backlog_size") / 2;
   return ran_over ? "the primary's backlog no longer reaches the fork; raise "
@@ -35,16 +38,17 @@ std::string why_backlog_is_short(const Info& info) {
                     "full copy or has restarted; a larger backlog would not have helped";
 }
 
-// Only the positions in a list or a stream cannot be guarded by a script.
+// Whether the change depends on positions in a list or stream, which only WATCH can guard.
 bool needs_watch(const Change& change) {
   return change.did.popped_shared() || change.did.style == Style::kStream;
 }
 
 // --- one transaction -----------------------------------------------------------------------------
 
-// ARGV holds commands, each behind the reply that it must give and its length. A reply is "-" for
-// nil, or "+" and its text; that of XINFO GROUPS is the groups' positions. Returns nil if a reply
-// differs. A command with "" is not checked, and the result has its error or 0.
+// A compare-and-set script. For each command, ARGV holds the expected reply, the number of words,
+// and the words. An expected reply is "-" for nil, or "+" followed by the text. For XINFO GROUPS,
+// the text is the groups' last delivered ids. The script returns nil if a reply differs. A command
+// that expects "" is not checked, and adds its error or 0 to the result.
 constexpr const char* kGuardedScript = R"(
 local at, results = 1, {}
 while at <= #ARGV do
@@ -75,11 +79,12 @@ std::string expectation(const Command& guard, const Reply& reply) {
   return positions;
 }
 
-// Runs `commands` behind one write of the marker. Returns their replies; nothing if a watched key
-// has changed.
+// Runs `commands` in a transaction that first sets and deletes the key `marker`. Returns their
+// replies, or nothing if a watched key has changed.
 std::optional<std::vector<Reply>> transact(Redis& redis, const std::string& marker,
                                            const std::vector<Command>& commands) {
-  // If MULTI were refused, commands behind it in a pipeline would run on their own.
+  // Wait for MULTI's reply. If Redis refused it, pipelined commands would run outside a
+  // transaction.
   redis.ask({"MULTI"});
   redis.send({"SET", marker, ""});
   redis.send({"DEL", marker});
@@ -100,7 +105,7 @@ std::optional<std::vector<Reply>> transact(Redis& redis, const std::string& mark
 // Runs the plans of a batch at the primary, as one transaction with the merge's marker.
 class Transaction {
  public:
-  // Takes the commands out of the items that are not done. They must outlive this object.
+  // Moves the planned commands out of the unfinished items. `items` must outlive this object.
   Transaction(Items items, const BatchPlanner& planner, std::string marker)
       : marker_(std::move(marker)), items_(items) {
     UnitId unit = 0;
@@ -169,7 +174,8 @@ class Transaction {
     owners_.push_back(nullptr);
   }
 
-  // The keys are declared so that the ACL refuses the script before it has written any.
+  // Wraps the commands in a call of kGuardedScript. The keys are declared, so that an ACL refusal
+  // comes before the first write.
   Command guarded() const {
     Command eval = {"EVAL", kGuardedScript, ""};
     for (const Item* item : owners_) {
@@ -197,7 +203,7 @@ class Transaction {
   const std::string marker_;
   const Items items_;
   std::vector<Command> commands_;
-  std::vector<Item*> owners_;  // of each command; null for SELECT and the marker's
+  std::vector<Item*> owners_;  // the item of each command; null for SELECT and writes of the marker
   bool has_guards_ = false;
   int db_ = kUnknownDb;
   Stamp stamp_ = 0;
@@ -250,7 +256,8 @@ bool Winner::read_history(bool timed) {
   }
   spool_.set_notes(notes);
 
-  // The loser was fenced before they met, so what came after is later whatever the clocks say.
+  // The former primary stopped taking writes before this primary reached `notes.met`. So writes
+  // after that offset are later, whatever the clocks say.
   const Timeline& timeline = survey.timeline();
   const std::uint64_t timed_until = timed ? std::min(notes.met, timeline.end()) : 0;
   touches_.begin_in(notes.first_db);
@@ -302,7 +309,8 @@ void Winner::merge(Items items) {
   try {
     if (items.size() <= kWatchedKeysMax && attempt(items)) return;
   } catch (const Forbidden&) {
-    redis_ = connect_to_primary(server_, replid_);  // replies are outstanding
+    // Reconnect, because the old connection has unread replies.
+    redis_ = connect_to_primary(server_, replid_);
   }
   while (half < items.size() / 2) {
     const std::size_t more = first_unit(items.subspan(half)).size();
@@ -328,7 +336,8 @@ void Winner::merge_unit(Items unit) {
     }
   } catch (const Forbidden&) {
     redis_ = connect_to_primary(server_, replid_);
-    redis_->ask({"WATCH", marker_});  // if it is the marker, nothing can be merged
+    // This throws if the marker itself is the forbidden key, since nothing can be merged then.
+    redis_->ask({"WATCH", marker_});
     why = reason::kForbidden;
   }
   if (const UnitId id = unit[0].change.share.unit; id != 0) planner_.file(id, why);
@@ -451,7 +460,8 @@ void Winner::finish(Item& item) {
   losers_.add(item.change, item.plan.losses, planner_.filed_with(item.change));
 }
 
-// WAIT goes by the connection's last write, so it first makes one.
+// WAIT covers only writes up to the connection's last one, so this function first writes the
+// marker.
 bool is_replicated(const Server& server, const std::string& replid, const Split& split,
                    std::size_t replicas, int seconds) {
   const std::unique_ptr<Redis> redis = connect_to_primary(server, replid);

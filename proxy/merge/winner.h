@@ -33,33 +33,35 @@ namespace azimuth::merge {
 
 class Winner {
  public:
-  // `replid`: the primary's lineage. `touches` must track the tail's keys. All references must
-  // outlive this object.
+  // `replid` is the primary's replication id. `touches` must track the keys to be merged. All
+  // references must outlive this object.
   Winner(const Server& server, const std::string& replid, const Split& split, Spool& spool,
          Touches& touches, BatchPlanner& planner, LosersFile& losers);
 
-  // Before read_history(): tracks the winner's keys that the tail lacks, and returns their touches.
-  // Nothing if they are too many.
+  // Also tracks the primary's keys that are not being merged, and returns their Touch objects.
+  // Returns nothing if there are too many. Call this before read_history().
   std::optional<std::vector<const Touch*>> track_other_keys();
 
-  // Reads what the winner has written since the fork; call it once, before merge(). Unless the tail
-  // is `timed`, all of that counts as later. Returns whether it goes by time instead.
+  // Reads the primary's writes since the histories diverged. Call this once, before merge().
+  // `timed` says whether the writes to be merged have timestamps. Returns true if both sides'
+  // writes are ordered by time, and false if all the primary's writes count as later.
   bool read_history(bool timed);
-  // Reads what it has written since.
+  // Reads the primary's new writes, up to its present offset.
   void catch_up();
-  // False if the backlog no longer reaches the end of the spool. Then nobody knows what the winner
-  // has written, and all that differs goes to the file of losers.
+  // False if the primary's backlog no longer reaches back to the end of the spool. The primary's
+  // writes are then unknown, so every differing value goes to the conflict log.
   bool has_tail() const { return feed_ != nullptr; }
-  // Why it has none, and what helps.
+  // If has_tail() is false, returns the cause and the remedy, for the operator.
   const std::string& why_no_tail() const { return why_no_tail_; }
-  // Units must be whole, unless they are filed. If it throws, some of the items may be done.
+  // Merges `items`. Each unit must be complete, unless it is already bound for the conflict log.
+  // After an exception, some items may be done.
   void merge(Items items);
-  // For a part of a unit that is a whole data set: finishes the keys that are the same on both
-  // sides, and files the unit if there is a conflict.
+  // Used when a whole data set is merged as one unit; `items` is a part of it. Finishes the keys
+  // that are equal on both sides. A conflict sends the unit to the conflict log.
   void compare(Items items);
   // The primary's replication offset.
   std::uint64_t offset();
-  // How far its clock is ahead of this machine's.
+  // Measures how far the primary's clock is ahead of this machine's.
   ClockSight::Ahead clock();
 
  private:
@@ -88,7 +90,8 @@ class Winner {
   bool evicts_ = false;
 };
 
-// Waits for up to `seconds` until so many replicas hold all that the primary has by now.
+// Waits up to `seconds` until `replicas` replicas hold all the primary's writes so far. Returns
+// false on a timeout.
 bool is_replicated(const Server& server, const std::string& replid, const Split& split,
                    std::size_t replicas, int seconds);
 
