@@ -18,13 +18,14 @@ inline std::string to_base64(std::string_view bytes) {
   return text;
 }
 
-// Nothing if `text` is no base64.
+// Returns nullopt if `text` is not valid base64.
 inline std::optional<std::string> from_base64(std::string_view text) {
   std::string bytes(text.size(), '\0');
   const int size = EVP_DecodeBlock(reinterpret_cast<unsigned char*>(bytes.data()),
                                    reinterpret_cast<const unsigned char*>(text.data()),
                                    static_cast<int>(text.size()));
-  const int padding = text.ends_with("==") ? 2 : text.ends_with('=') ? 1 : 0;  // OpenSSL counts it
+  // OpenSSL includes the padding in the size that it returns.
+  const int padding = text.ends_with("==") ? 2 : text.ends_with('=') ? 1 : 0;
   if (size < padding) return std::nullopt;
   bytes.resize(static_cast<std::size_t>(size - padding));
   return bytes;

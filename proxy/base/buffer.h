@@ -26,7 +26,8 @@ namespace azimuth {
 // The most iovecs passed to one system call.
 inline constexpr int kIovecsMax = 64;
 
-// The memory behind a buffer that grows by doubling. The end of a large one has never been touched.
+// Estimates the resident memory of a buffer that grows by doubling. At most 1 MiB of spare capacity
+// counts, because the end of a large buffer has never been touched.
 inline size_t touched_bytes(size_t size, size_t capacity) {
   return capacity < size + kMiB ? capacity : size + kMiB;
 }
@@ -74,8 +75,8 @@ class OutQueue {
  public:
   // append_shared() copies slices up to this size, and keeps a reference to larger ones.
   static constexpr size_t kCopyBytesMax = 1024;
-  // Sizes of the block that copies go into: short for a client, long for a connection to Redis.
-  // The first is always short, because many connections never send more than one command.
+  // Sizes of the block that append() copies into: short for a client, long for a connection to
+  // Redis. A queue starts with the short size, because many connections send only one command.
   static constexpr uint32_t kShortTailBytes = 512 - sizeof(Block);
   static constexpr uint32_t kLongTailBytes = 16 * 1024 - sizeof(Block);
 
@@ -83,7 +84,8 @@ class OutQueue {
 
   size_t size() const { return size_; }
   bool empty() const { return size_ == 0; }
-  // Bytes of memory. A block is divided among all that refer to it.
+  // Returns the queue's memory use in bytes. A shared block's size is split evenly among its
+  // references.
   size_t bytes_held() const {
     const auto share = [](const BlockRef& of) { return of ? of->capacity / of->refs : 0; };
     size_t bytes = slices_.capacity() * sizeof(Slice) + share(tail_);
@@ -113,9 +115,9 @@ class OutQueue {
     extend(block, bytes.data(), bytes.size());
   }
 
-  // Call when the socket takes no more and the remaining bytes must wait. Copies the slices that
-  // use only a small part of their block, so that a slow reader does not pin large shared blocks.
-  // `tightly`, for a long queue: new slices are copied unless they nearly fill their block.
+  // Call when the socket is full and the remaining bytes must wait. Copies each slice that uses
+  // less than a quarter of its block, so that a slow reader does not pin large shared blocks. Pass
+  // `tightly` for a long queue, to raise that threshold to 7/8 for new slices.
   void settle(bool tightly = false) {
     const auto wastes = [&](const Slice& slice, size_t index) {
       const size_t eighths = tightly && index >= settled_ && index != head_ ? 7 : 2;
@@ -267,7 +269,7 @@ class Ring {
   }
   void pop() { ++head_; }
   void clear() { head_ = tail_ = 0; }
-  // Frees what an empty ring has grown by.
+  // Shrinks the array to its initial size, if the ring is empty.
   void shrink() {
     if (empty() && items_.size() > kFirstItems) items_ = std::vector<T>(kFirstItems);
   }
@@ -300,7 +302,7 @@ class ByteRing {
     if (head_ == bytes_.size()) {
       bytes_.clear();
       head_ = 0;
-    } else if (head_ > 256 * 1024 && head_ > size() / 2) {  // so a byte is moved twice at most
+    } else if (head_ > 256 * 1024 && head_ > size() / 2) {  // amortized: two moves per byte
       bytes_.erase(bytes_.begin(), bytes_.begin() + static_cast<ptrdiff_t>(head_));
       head_ = 0;
     }

@@ -1,4 +1,5 @@
-// The clocks. That for leases and deadlines is monotonic and keeps running during a suspend.
+// The clocks. clock_now(), which times leases and deadlines, is monotonic and keeps running during
+// a suspend.
 //
 // It uses CLOCK_BOOTTIME, not CLOCK_MONOTONIC, because an expired lease must not look valid after a
 // suspended machine wakes up. Whether it also counts the time for which a hypervisor has paused a
@@ -26,15 +27,16 @@ inline Duration clock_day() noexcept {
   return Instant{day.tv_sec * 1000 + day.tv_nsec / 1'000'000} - clock_now();
 }
 
-// The clock of the event loops, read at this moment. It stands still during a suspend.
-// Inlined, its `timespec` would make each caller pay for the stack protector.
+// Reads the event loops' clock, which stops during a suspend. Not inlined, because the local
+// `timespec` would add the cost of the stack protector to every caller.
 [[gnu::noinline]] inline std::uint64_t monotonic_ns() noexcept {
   timespec now{};
   ::clock_gettime(CLOCK_MONOTONIC, &now);
   return static_cast<std::uint64_t>(now.tv_sec * 1'000'000'000 + now.tv_nsec);
 }
-// A time in milliseconds that is later than all that has happened, on any thread. A loop's own
-// clock is not: it stands still during a turn.
+// Returns the monotonic time rounded up to the next millisecond, which is later than every past
+// event on any thread. A loop's cached time cannot promise that, because it does not advance during
+// an iteration.
 inline std::uint64_t monotonic_next_ms() noexcept { return monotonic_ns() / 1'000'000 + 1; }
 
 }  // namespace azimuth

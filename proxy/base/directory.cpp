@@ -14,8 +14,9 @@
 namespace azimuth {
 namespace {
 
-// More is nearer. What is shared beyond a subnet (/24, /64) is chance, and so is less than a site's
-// network (/16, /48).
+// Scores how near a node is to a client by the common prefix of their addresses; higher is nearer.
+// A prefix shorter than a site's network (/16, or /48 in IPv6) is coincidence and scores 0. Bits
+// beyond a subnet (/24 or /64) count only if the addresses are equal.
 int nearness_of(std::string_view node_ip, std::string_view client_ip) {
   const int bits = common_prefix_bits(node_ip, client_ip);
   const bool v4 = node_ip.size() == sizeof(in_addr);
@@ -29,7 +30,8 @@ bool is_reached_alike(const ServiceAddress& own, const ServiceAddress& other) {
   return !other.name.empty() || (own.name.empty() && common_prefix_bits(own.ip, other.ip) >= 8);
 }
 
-// The same on every machine and in every release: FNV-1a, then MurmurHash3's finalizer.
+// FNV-1a followed by MurmurHash3's finalizer. The result must be the same on every machine and in
+// every release.
 std::uint64_t rendezvous_hash(std::string_view node_id, std::string_view client_ip) {
   std::uint64_t hash = fnv1a(client_ip, fnv1a(node_id));
   hash = (hash ^ (hash >> 33U)) * 0xff51afd7ed558ccdU;
@@ -37,7 +39,7 @@ std::uint64_t rendezvous_hash(std::string_view node_id, std::string_view client_
   return hash ^ (hash >> 33U);
 }
 
-// Each address is a block, so that a later release may add fields and services.
+// Each address is a length-prefixed block, so that a later release can add fields and services.
 std::string listing_of(const DirectoryEntry& entry, std::size_t bytes_max, bool names) {
   WireWriter out;
   out.boolean(entry.serving);
@@ -152,7 +154,8 @@ const DirectoryEntry* node_for(const Directory& directory, Service service,
     const ServiceAddress* const address = node.find(service);
     if (!node.serving || address == nullptr) return;
     const int nearness = nearness_of(address->ip, client_ip);
-    // A choice of another region by chance would fall back to this node, even if that is avoided.
+    // If this node is avoided, prefer another node in its region. If the hash picked another
+    // region, the check at the end would fall back to this node after all.
     const bool replaces_self =
         directory.self.avoided && nearness == 0 && node.region == directory.self.region;
     const std::tuple rank(address->ip == client_ip, !node.avoided, nearness, replaces_self,

@@ -1,5 +1,5 @@
-// Where clients can reach this node and the other nodes of its cluster: what SENTINEL and DNS
-// answer from. The control thread publishes immutable snapshots, which any thread may read.
+// The addresses at which clients can reach the nodes of this cluster. SENTINEL and DNS replies are
+// built from them. The control thread publishes immutable snapshots, which any thread may read.
 #pragma once
 
 #include <cstddef>
@@ -35,59 +35,63 @@ struct ServiceAddress {
   std::string name = {};  // the host name that is advertised for `ip`, if any
 
   Endpoint endpoint() const;
-  // The same by its name, if it has one, which a client's check of the certificate may need.
+  // Like endpoint(), but prefers the host name, which a client may need to verify the certificate.
   Endpoint named() const { return name.empty() ? endpoint() : tcp_endpoint(name, port); }
   friend bool operator==(const ServiceAddress&, const ServiceAddress&) = default;
 };
 
 struct DirectoryEntry {
   std::string id, zone;
-  // Clients should be sent here. Unlike readiness, it lasts through an ordinary failover.
+  // Clients may be sent to this node. Unlike readiness, this stays true during an ordinary
+  // failover.
   bool serving = false;
   std::vector<ServiceAddress> addresses;
-  // It is of a release that names itself as every client's master, and lists no host names.
+  // The node runs an older release, which names itself as every client's master and lists no host
+  // names.
   bool older = false;
   std::string region = {};
   bool has_redis = true;
-  // It is impaired and in the worst zone (I17), so clients are sent elsewhere if possible.
+  // The node is impaired and in the worst zone (I17), so clients are sent elsewhere if possible.
   bool avoided = false;
 
   // Returns the first address of that service, or null.
   const ServiceAddress* find(Service service) const;
-  // The same for the first of these services that the node has.
+  // Returns the address for the first of `services` that the node offers, or null.
   const ServiceAddress* find_any(std::initializer_list<Service> services) const;
 };
 
-// `serving` and `addresses` as gossip carries them. Addresses beyond `bytes_max` are left out, and
-// host names before them.
+// Encodes `serving` and `addresses` for gossip. To fit into `bytes_max`, the host names are dropped
+// first, and then whole addresses.
 std::string encode_listing(const DirectoryEntry& entry, std::size_t bytes_max);
-// The inverse. Bytes that are no listing give an entry that is not serving.
+// The inverse of encode_listing(). Malformed bytes give an entry that is not serving.
 DirectoryEntry decode_listing(std::string_view bytes);
 
 struct Directory {
   DirectoryEntry self;
-  bool ready = false;                  // as /readyz says at this moment
-  bool stopping = false;               // it has withdrawn for good
-  std::vector<Endpoint> listeners;     // as bound, in the order of Settings::listen
+  bool ready = false;                  // the current answer of /readyz
+  bool stopping = false;               // this node has stopped serving for good
+  std::vector<Endpoint> listeners;     // the bound addresses, in the order of Settings::listen
   std::vector<DirectoryEntry> others;  // the living nodes that list an address
 
   std::vector<std::string> avoided_ids() const;
-  // Whether a Sentinel or DNS listener of any node may have sent clients to this one, and has
-  // another serving node to send them to.
+  // Returns true if this node's clients can be sent elsewhere: some node has a Sentinel or DNS
+  // listener, and another node is serving.
   bool redirects_clients() const;
 };
 
-// 4 or 16 bytes, in network order; empty if `host` is no IP address.
+// Returns `host` as 4 or 16 bytes in network order, or empty if it is not an IP address.
 std::string ip_of(const std::string& host);
-// How many leading bits two such addresses share; 0 if they differ in kind.
+// Returns how many leading bits two results of ip_of() share; 0 if one is IPv4 and one IPv6.
 int common_prefix_bits(std::string_view a, std::string_view b);
 
-// The serving node that all nodes name to the client at `client_ip` (as ip_of() gives it) for this
-// service; null if there is none. It is on the client's machine, or else in the network that is
-// most like the client's. Among equals a hash decides, so a node that comes or goes moves only its
-// own clients, and a change of primary moves none. It is this node, if that serves, where the
-// client may be unable to use the other one, or would cross to another region by chance.
-// An avoided node comes last, except for a client on its machine, which shares its network anyway.
+// Chooses the serving node that the client at `client_ip` (from ip_of()) should use for `service`,
+// or returns null. All nodes apply the same ranking:
+// 1. A node on the client's machine, even if avoided, since the client shares its network anyway.
+// 2. A node that is not avoided.
+// 3. The node whose network is nearest to the client's.
+// A hash breaks ties, so a node that joins or leaves moves only its own clients, and a change of
+// primary moves none. If this node is serving, it replaces a winner that the client may be unable
+// to reach, or that is in another region and not near the client.
 const DirectoryEntry* node_for(const Directory& directory, Service service,
                                std::string_view client_ip);
 

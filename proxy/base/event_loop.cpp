@@ -8,14 +8,15 @@
 
 namespace azimuth {
 
-// libuv 1.45 and later opens an io_uring for each loop, and from 1.50 on no option stops it. Under
-// a seccomp filter that kills, that would end azimuth whatever node.io says. libuv asks through
-// syscall(), so this function takes the place of libc's and refuses that one call. liburing, which
-// opens the workers' rings, enters the kernel by itself on these two architectures.
-// It is weak, since tests/cmake/tsan_close.cpp takes the same place.
+// Replaces libc's syscall() in order to refuse io_uring_setup. Since 1.45, libuv opens an io_uring
+// for each loop through syscall(), and since 1.50 no option prevents that. A seccomp filter could
+// then kill azimuth, whatever node.io says. The workers' rings still work, because liburing
+// bypasses libc on these two architectures. The symbol is weak, because tests/cmake/tsan_close.cpp
+// also replaces syscall().
 #if defined(__x86_64__) || defined(__aarch64__)
-[[gnu::weak, gnu::visibility("default")]] long syscall_without_rings(
-    long number, long a, long b, long c, long d, long e, long f) asm("syscall");
+[[gnu::weak, gnu::visibility("default")]] long syscall_without_rings(long number, long a, long b,
+                                                                     long c, long d, long e,
+                                                                     long f) asm("syscall");
 
 long syscall_without_rings(long number, long a, long b, long c, long d, long e, long f) {
   long result = -ENOSYS;

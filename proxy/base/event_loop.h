@@ -19,14 +19,14 @@ class EventLoop : public uv_loop_t {
   EventLoop& operator=(const EventLoop&) = delete;
   static void* owner_of(const uv_loop_t* loop) { return loop->data; }
 
-  // Turns until finish() was called and nothing is left to wait for. Each turn ends with
-  // `before_sleep`, until then.
+  // Runs the loop until finish() has been called and nothing is left to wait for. Until finish(),
+  // each iteration ends with a call of `before_sleep`.
   void run(std::function<void()> before_sleep);
   void finish();
   bool finished() const {
     return uv_is_closing(reinterpret_cast<const uv_handle_t*>(&turn_end_)) != 0;
   }
-  // Monotonic. It stands still during a turn.
+  // Returns the loop's cached monotonic time, which does not advance during an iteration.
   std::uint64_t now_ms() const { return uv_now(this); }
 
  private:
@@ -34,8 +34,8 @@ class EventLoop : public uv_loop_t {
   std::function<void()> before_sleep_;
 };
 
-// Calls a function later, once or again and again. That function may close or destroy the timer.
-// A running timer keeps its loop from ending, and the loop must turn once more after close().
+// A one-shot or repeating timer. The callback may close or destroy the timer. A running timer keeps
+// its loop alive, and the loop must run one more iteration after close().
 class Timer {
  public:
   Timer() = default;
@@ -49,9 +49,9 @@ class Timer {
   bool is_open() const { return handle_ != nullptr; }
   // The calls below do nothing to a closed timer.
   void close();
-  // Replaces what was set. With an `every_ms` of 0 it is due once.
+  // Starts or restarts the timer. If `every_ms` is 0, the timer fires only once.
   void start(std::uint64_t after_ms, std::uint64_t every_ms = 0);
-  // As start(), unless it is due by then anyway.
+  // Like start(), but leaves the timer alone if it will fire within `ms` anyway.
   void start_within(std::uint64_t ms);
   void stop();
   bool running() const;

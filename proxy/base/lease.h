@@ -21,7 +21,7 @@ namespace azimuth {
 class Lease {
  public:
   static constexpr std::uint64_t kAnyProcess = 0;  // the process is not checked
-  static constexpr std::uint64_t kNoProcess = 1;   // none has been promoted yet
+  static constexpr std::uint64_t kNoProcess = 1;   // no process has been promoted yet
 
   // For a node in front of a single Redis, which has no elections: the lease never expires, and
   // covers whichever process answers.
@@ -55,10 +55,10 @@ class Lease {
   // When a worker last waited for replicas to confirm a write (its uv_now()), or 0 if none has.
   // Unlike the rest of the lease, workers write this.
   std::atomic<std::uint64_t> copies_awaited_ms{0};
-  // While there is a primary, the local Redis may answer reads as a replica before this uv_now():
-  // until then no change of users is answered without it (I12).
+  // While there is a primary, the local Redis may serve replica reads until this time (by
+  // uv_now()). Until then, no change of users is acknowledged before this Redis has it (I12).
   std::atomic<std::uint64_t> reads_until_ms{UINT64_MAX};
-  // The local redis-server that has all users which the cluster has given this node (I12).
+  // The id of the local redis-server process that has received all of the cluster's users (I12).
   std::atomic<std::uint64_t> users_process{kAnyProcess};
   Standbys standbys;
 

@@ -1,7 +1,7 @@
-// Samples of what clients ask, from which the status page ranks them.
+// Samples of clients' requests and large replies, for the rankings on the status page.
 //
-// Invariant: memory does not grow with the load. A worker takes a fixed number of samples a second,
-// and some more while its load rises; each is short, and is dropped when it is too old to count.
+// Invariant: memory does not grow with the load. A worker takes a fixed number of samples per
+// second, and a few more while its load rises. Samples are small, and are dropped when they expire.
 // Thread-safe, except for SamplePace, which is owned by one worker.
 #pragma once
 
@@ -17,15 +17,15 @@
 
 namespace azimuth {
 
-// How long a sample counts. Large replies are rare, so they count for longer.
+// How long a sample stays in the rankings. Large replies are rare, so they stay longer.
 inline constexpr Duration kRequestsRankedFor = seconds(10);
 inline constexpr Duration kRepliesRankedFor = seconds(60);
 
 // A request, or a large reply. All texts are printable ASCII.
 struct LoadSample {
   Instant at;                // by clock_now()
-  uint64_t weight = 0;       // the requests, or the bytes of large replies, that it stands for
-  uint64_t reply_bytes = 0;  // 0: it is a request
+  uint64_t weight = 0;       // how many requests, or bytes of large replies, this sample represents
+  uint64_t reply_bytes = 0;  // 0 if the sample is a request
   std::string address, name, user, command;
   std::vector<std::string> keys;  // some of the command's `key_count` keys
   uint32_t key_count = 0;
@@ -33,13 +33,13 @@ struct LoadSample {
   bool logged_in = false;  // the client has needed a password
 };
 
-// Chooses about `per_second` samples a second from a stream of requests or bytes. The gaps are
-// random, so a load that repeats itself cannot hide in them. Pure.
+// Chooses about `per_second` samples per second from a stream of requests or bytes. The gaps are
+// random, so that a periodic load cannot always fall between the samples. Pure.
 class SamplePace {
  public:
   explicit SamplePace(uint64_t per_second) : per_second_(per_second) {}
 
-  // Counts `amount`. True: this one is a sample, and take() must follow.
+  // Counts `amount`. Returns true if this item is to be sampled; the caller must then call take().
   bool draws(int64_t amount) { return (left_ -= amount) <= 0; }
   // Returns the amount since the last sample.
   uint64_t take(uint64_t random) {
@@ -65,7 +65,7 @@ class SamplePace {
 // The samples of all workers. Thread-safe.
 class LoadSamples {
  public:
-  // Empties `fresh`, and drops the samples that are too old.
+  // Moves all samples out of `fresh` into this store, and drops expired samples.
   void add(Instant now, std::vector<LoadSample>& fresh) {
     const std::lock_guard lock(mutex_);
     for (LoadSample& each : fresh) {

@@ -120,7 +120,7 @@ class EventLog::Sink {
       line += field.key;
       line += '=';
       field.value.append_to(line);
-      if (line.size() > kLogLineBytesMax - 64) {  // room for the time, level and this mark
+      if (line.size() > kLogLineBytesMax - 64) {  // leave room for the timestamp and "clipped"
         line.resize(before);
         line += " clipped=true";
         break;
@@ -158,8 +158,8 @@ class EventLog::Sink {
     Clock::time_point end;
     unsigned lines = 0;
     uint64_t suppressed = 0;
-    LogLevel level = LogLevel::kDebug;   // the highest of the suppressed lines
-    std::set<std::string> reasons = {};  // of the lines of kFoldedName
+    LogLevel level = LogLevel::kDebug;   // the highest level among the suppressed lines
+    std::set<std::string> reasons = {};  // reasons logged in this window, for kFoldedName only
   };
 
   bool admit(LogLevel level, std::string_view event, LogFields fields) {

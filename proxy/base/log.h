@@ -34,7 +34,8 @@ namespace azimuth {
 inline constexpr size_t kLogLineBytesMax = 4000;  // pipe writes are atomic up to 4096 bytes
 inline constexpr size_t kLogEventNamesMax = 256;  // event names with their own rate limit
 inline constexpr size_t kLogRecentMax = 256;      // events that wait for take_recent()
-// The event that carries a line of a supervised Redis, whose crash report has hundreds of them.
+// The event for one log line of a supervised Redis. Its rate limit is higher, because a crash
+// report has hundreds of lines.
 inline constexpr std::string_view kRedisLogEvent = "redis_log";
 inline constexpr unsigned kRedisLogLinesPerSecondMax = 2000;
 
@@ -50,7 +51,7 @@ class LogValue {
   template <std::unsigned_integral T>
   LogValue(T value) : kind_(Kind::kUnsigned), number_(value) {}  // NOLINT
   void append_to(std::string& line) const;
-  // Clipped to kLogValueBytesMax, but not escaped.
+  // Returns the value as text, clipped to kLogValueBytesMax but not escaped.
   std::string plain() const;
 
  private:
@@ -105,7 +106,8 @@ class EventLog {
 
   // From now on, keeps copies of events above debug level, whatever the log's level is.
   void keep_recent() { keeps_recent_.store(true, std::memory_order_relaxed); }
-  // Returns those kept since the last call: at most kLogLinesPerEventAndSecondMax of each name.
+  // Returns the events kept since the last call, at most kLogLinesPerEventAndSecondMax of each
+  // name.
   std::vector<LoggedEvent> take_recent();
 
  private:

@@ -1,7 +1,7 @@
 // Tasks that other threads post to the owner of a loop.
 //
-// Invariant: tasks run in the order of posting. post() and wake()
-// may be called on any thread, the rest on the loop's.
+// Invariant: tasks run in the order in which they were posted. Any thread may call post() and
+// wake(). All other methods belong to the loop's thread.
 #pragma once
 
 #include <uv.h>
@@ -19,21 +19,21 @@ class Mailbox {
  public:
   using Task = std::function<void(Owner&...)>;
 
-  // The loop calls `on_mail` after each post() or wake(); it must call run().
+  // The loop calls `on_mail` after post() or wake(). That callback must call run().
   void open(uv_loop_t* loop, std::function<void()> on_mail) {
     on_mail_ = std::move(on_mail);
     signal_.data = this;
     uv_async_init(loop, &signal_,
                   [](uv_async_t* signal) { static_cast<Mailbox*>(signal->data)->on_mail_(); });
   }
-  // Accepts no more tasks. One more run() takes those that were accepted.
+  // Stops accepting tasks. Call run() once more to run the tasks that are still queued.
   void close() {
     const std::lock_guard<std::mutex> lock(mutex_);
     closed_ = true;
     uv_close(reinterpret_cast<uv_handle_t*>(&signal_), nullptr);
   }
 
-  // False: the mailbox is closed, and the task will not run.
+  // Returns false if the mailbox is closed, in which case the task never runs.
   bool post(Task task) {
     const std::lock_guard<std::mutex> lock(mutex_);
     if (closed_) return false;

@@ -10,9 +10,10 @@
 namespace azimuth {
 namespace {
 
-// A client that holds no more is never disconnected. An idle subscriber holds about half of it.
+// A client that holds at most this much is never disconnected. An idle subscriber holds about half
+// as much.
 constexpr uint64_t kSmallClientBytes = 8 * kKiB;
-// What the kernel needs for a TCP socket, its descriptor and its place in epoll.
+// The kernel's memory for an empty TCP socket, its descriptor and its epoll entry.
 constexpr uint64_t kEmptySocketBytes = 4 * kKiB;
 constexpr uint64_t kCountsPerLimit = 16;
 constexpr int kWaitForWorkersMsMax = 100;
@@ -20,12 +21,14 @@ constexpr uint64_t kReturnMemoryAfterMs = 1000;
 
 using Holder = MemoryBoard::Holder;
 
-// The rest is for the program itself, and for what Redis has sent and azimuth has not read yet.
+// Clients and their sockets may use 60 % of the memory. The other 40 % is for the program itself,
+// and for replies from Redis that azimuth has not read yet.
 uint64_t limit_with_kernel(const MemoryBudget::Limits& limits) {
   return limits.memory_bytes / 5 * 3;
 }
 
-// The clients that are not small, under one of the two limits.
+// Compares the clients larger than kSmallClientBytes with one limit, which either includes or
+// excludes the kernel's socket buffers.
 class LargeHolders {
  public:
   // `total` includes the small clients.
@@ -39,17 +42,19 @@ class LargeHolders {
       }
     }
     room_ = std::max(limit - std::min(limit, total - bytes_), limit / 8);
-    // The sockets of a client that reads will empty by themselves.
+    // Clients that make progress get extra room, because their socket buffers drain on their own.
     moving_room_ = with_kernel ? room_ + room_ / 6 : room_;
   }
 
   bool above() const { return bytes_ > room_; }
   bool far_above() const { return bytes_ > room_ + limit_ / 8; }
-  // Sockets go on filling after their clients have been slowed down, so that begins earlier.
+  // Returns true if clients should be slowed down. The threshold is lower when socket buffers
+  // count, because they keep filling after the slowdown.
   bool tight() const { return bytes_ > room_ / 4 * (with_kernel_ ? 2 : 3); }
 
-  // Those that must go so that the rest fits. A stalled client counts as a quarter of the limit
-  // larger, so that a crowd of them goes before one that is busy with a large value.
+  // Returns the clients to disconnect so that the others fit, largest first. A stalled client's
+  // size is raised by a quarter of the limit, so that many stalled clients are disconnected before
+  // one active client with a large value.
   std::vector<Holder> leavers() {
     if (!above()) return {};
     const auto rank = [&](const Holder* of) { return size(*of) + (of->stalled ? limit_ / 4 : 0); };
@@ -76,7 +81,7 @@ class LargeHolders {
 
 }  // namespace
 
-// A socket that was empty stays so until bytes pass.
+// A socket that was empty and has had no traffic since need not be measured again.
 bool MemoryBudget::measures(const ClientMemory& use) const {
   if (!measures_ || use.client >= seen_.size()) return measures_;
   const Seen& seen = seen_[use.client];
@@ -139,11 +144,12 @@ void MemoryBudget::enforce(Holders& holders, const Limits& limits, uint64_t now_
   now_ms_ = now_ms;
   const uint64_t parts = kCountsPerLimit * limits.workers;
   const uint64_t kernel_step = limit_with_kernel(limits) / parts;
-  // Measuring takes a system call for each busy client. Sockets also empty without azimuth's doing.
+  // Socket buffers are measured rarely, because that takes a system call for each busy client. Full
+  // ones are also measured after some time, because they drain without azimuth noticing.
   bool measures = passed_ - measured_at_ >= kernel_step ||
                   (count_.socket_bytes > kernel_step && now_ms - measured_ms_ >= kStandsStillMs);
   Verdict verdict;
-  // Nobody goes on the first count, which may include replies that only have to be sent.
+  // Round 0 disconnects nobody, because its count may include replies that only need flushing.
   for (int round = 0, waited_ms = 0;; ++round) {
     verdict = count(holders, limits, measures);
     for (const unsigned worker : verdict.to_ask) holders.ask_to_count(worker);
@@ -165,8 +171,9 @@ void MemoryBudget::enforce(Holders& holders, const Limits& limits, uint64_t now_
   return_memory(verdict, limits);
 }
 
-// What one worker has freed is of no use to another, so the heaps could add up to several limits.
-// Below the limit, memory is kept for a moment, since the next pipeline may follow.
+// Returns free memory to the system. A worker cannot reuse memory that another has freed, so the
+// heaps could otherwise add up to several times the limit. Below the limit, free memory is kept for
+// a moment, because another pipeline may follow.
 void MemoryBudget::return_memory(const Verdict& verdict, const Limits& limits) {
   if (!board_.trim_heap) return;
   if (count_.bytes + kFreeMemoryKeptBytes / limits.workers >= peak_bytes_) peak_ms_ = now_ms_;

@@ -7,9 +7,9 @@
 // Small clients are never disconnected, and leave the others at least an eighth of each limit.
 // Well before a limit, memory is tight(), and clients are slowed down.
 //
-// That memory changes only when bytes pass. So a worker counts its clients anew whenever its part
-// of a sixteenth of the limit has passed, and a request pays for no more than one addition. Above a
-// limit, the largest holders of the whole node must go, each at the hands of its own worker.
+// Clients' memory changes only with traffic. So a worker recounts its clients after every limit /
+// (16 * workers) bytes of traffic, and a request costs only one addition. Above a limit, the
+// largest clients of the whole node are disconnected, each by its own worker.
 //
 // Each worker owns a MemoryBudget. They share the MemoryBoard, under its lock.
 #pragma once
@@ -22,14 +22,14 @@
 
 namespace azimuth {
 
-// What one client takes, in bytes.
+// One client's memory use, in bytes.
 struct ClientMemory {
-  uint32_t client = 0;  // its index in its worker
+  uint32_t client = 0;  // the client's index in its worker
   uint64_t bytes = 0;
-  uint64_t socket_bytes = 0;  // that wait in the kernel; known only if measures() says so
+  uint64_t socket_bytes = 0;  // bytes in kernel buffers; set only if measures() is true
   uint32_t sockets = 1;
-  uint32_t traffic = 0;     // any number that changes when it sends or reads
-  bool unfinished = false;  // it has replies to read, or the rest of a request to send
+  uint32_t traffic = 0;     // any number that changes when the client sends or reads
+  bool unfinished = false;  // the client has unread replies or a partly sent request
 };
 
 // The workers' latest counts.
@@ -43,11 +43,11 @@ struct MemoryBoard {
   struct Count {
     uint64_t bytes = 0, socket_bytes = 0, sockets = 0;
     std::vector<Holder> holders;  // all but the small clients
-    bool asked = false;           // to count again, and has not yet
+    bool asked = false;           // the worker was asked to recount, and has not done so yet
   };
   std::mutex mutex;
   std::vector<Count> counts;  // by worker
-  // Returns free memory to the system if more than so many bytes are resident. May be unset.
+  // Returns free memory to the system if more than `resident_bytes_max` is resident. May be unset.
   std::function<void(uint64_t resident_bytes_max)> trim_heap;
 };
 
@@ -60,7 +60,7 @@ class MemoryBudget {
  public:
   struct Limits {
     uint64_t buffered_bytes = 0;
-    uint64_t memory_bytes = UINT64_MAX;  // of the control group or the machine
+    uint64_t memory_bytes = UINT64_MAX;  // the memory of the control group or the machine
     size_t workers = 1;
   };
   // A worker's clients.
@@ -68,10 +68,10 @@ class MemoryBudget {
    public:
     // Calls add() for each client, with `socket_bytes` if measures() asks for them.
     virtual void count_memory() = 0;
-    // Sends what can be sent, and frees what disconnected clients have left.
+    // Flushes pending output, and frees the memory of disconnected clients.
     virtual void release_memory() = 0;
     virtual void disconnect_holder(uint32_t client, uint64_t bytes) = 0;
-    // Has that worker call enforce() soon.
+    // Makes `worker` call enforce() soon.
     virtual void ask_to_count(unsigned worker) = 0;
 
    protected:
@@ -80,16 +80,18 @@ class MemoryBudget {
 
   MemoryBudget(MemoryBoard& board, unsigned worker) : board_(board), worker_(worker) {}
 
-  // So many bytes have been received, made, sent from a buffer, or freed.
+  // Records that `bytes` were received, generated, sent from a buffer, or freed.
   void note(size_t bytes) { passed_ += bytes; }
   bool due() const { return passed_ >= due_at_; }
-  // Counts, and disconnects until the limits hold. Call it when due(), and every 100 ms. While the
-  // node is an eighth above a limit, it waits up to 100 ms for other workers to do their part.
+  // Counts the clients' memory, and disconnects clients until the limits hold. Call when due(), and
+  // every 100 ms. If the node exceeds a limit by an eighth, this blocks for up to 100 ms while
+  // other workers disconnect their clients.
   void enforce(Holders& holders, const Limits& limits, uint64_t now_ms);
   bool measures(const ClientMemory& use) const;
   void add(const ClientMemory& use);
 
-  // Both by the last count: what this worker's clients hold; the node is near a limit.
+  // As of the last count, bytes() is the memory of this worker's clients, and tight() says whether
+  // the node is near a limit.
   uint64_t bytes() const { return count_.bytes; }
   bool tight() const { return tight_; }
 
@@ -97,13 +99,13 @@ class MemoryBudget {
   // What is remembered of each client.
   struct Seen {
     uint32_t traffic = 0;
-    uint32_t moved_ms = 0;  // when `traffic` was found changed; it wraps
+    uint32_t moved_ms = 0;  // when `traffic` was last seen to change; wraps around
     uint32_t socket_bytes = 0;
-    bool measured = false;  // since `traffic` last changed
+    bool measured = false;  // `socket_bytes` was measured since `traffic` last changed
   };
   struct Verdict {
-    uint64_t bytes = 0, kernel_bytes = 0;      // of the node
-    std::vector<MemoryBoard::Holder> leavers;  // of all workers
+    uint64_t bytes = 0, kernel_bytes = 0;      // totals for the whole node
+    std::vector<MemoryBoard::Holder> leavers;  // the clients to disconnect, on all workers
     std::vector<unsigned> to_ask;
     bool tight = false, above_with_kernel = false, far_above = false;
   };
@@ -118,8 +120,11 @@ class MemoryBudget {
   MemoryBoard& board_;
   const unsigned worker_;
   uint64_t now_ms_ = 0;
-  uint64_t measured_at_ = 0, measured_ms_ = 0;  // `passed_` and the time, at the last measuring
-  uint64_t peak_bytes_ = 0, peak_ms_ = 0;       // since free memory was last returned
+  // The value of `passed_`, and the time, when the socket buffers were last measured.
+  uint64_t measured_at_ = 0, measured_ms_ = 0;
+  // The highest count since free memory was last returned, and when the count was last near that
+  // peak.
+  uint64_t peak_bytes_ = 0, peak_ms_ = 0;
   MemoryBoard::Count count_;
   std::vector<Seen> seen_;  // by client
 };

@@ -87,7 +87,7 @@ enum class CutReason : uint8_t {
   kTooManyClients,  // refused on accept: clients_max was reached
   kUpstream,        // its dedicated connection to Redis ended
   kDrain,           // this process is shutting down
-  kTls,             // failed at TLS, or spoke it to a plain listener
+  kTls,             // TLS failed, or the client used TLS on a plain listener
 };
 inline constexpr std::array<std::string_view, 12> kCutReasonNames = {
     "closed",         "reset",  "idle",        "output-limit", "buffered-limit", "protocol",
@@ -104,11 +104,11 @@ enum class ErrorKind : uint8_t {
 inline constexpr std::array<std::string_view, 5> kErrorKindNames = {"uncertain", "clusterdown",
                                                                     "protocol", "refused", "redis"};
 
-// Why a client was turned down, though its request was right in itself.
+// Why a client's well-formed request or its connection was refused.
 enum class RefusalCause : uint8_t {
   kLogin,       // a wrong user or password
   kPermission,  // NOPERM, NOAUTH
-  kServer,      // OOM, MISCONF, CLUSTERDOWN and their kin
+  kServer,      // OOM, MISCONF, CLUSTERDOWN and similar errors
   kConnection,  // clients_max, or a failure of TLS
 };
 inline constexpr std::array<std::string_view, 4> kRefusalCauseNames = {"login", "permission",
@@ -161,7 +161,8 @@ struct alignas(64) WorkerMetrics {
   Gauge dedicated_in_use, dedicated_idle;
   Gauge buffered_bytes;  // held requests and unsent replies of all this worker's clients
 
-  // How long writes waited for the primary of that epoch; the epoch is 0 until a primary changes.
+  // How long writes waited for the primary of `pause_epoch`, which is 0 until the primary first
+  // changes.
   Gauge pause_ms, pause_epoch;
   std::array<Histogram, kCommandIdCount> command_latency;  // by id, measured like read_latency
 

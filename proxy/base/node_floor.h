@@ -1,9 +1,10 @@
-// What every `causal` read at this node must reach, whatever its session: all that was written
-// before a pub/sub message or an invalidation that the node has delivered, and the offsets that the
-// primary's node has announced.
+// The node's floor: the replication position that every `causal` read at this node must reach,
+// whatever its session. It covers all writes that preceded a pub/sub message or an invalidation
+// delivered by this node, and the offsets announced by the primary's node.
 //
-// Invariants: a message is recorded here before its bytes are sent. The floor only routes reads: it
-// becomes part of no session's floor, so nobody is told if a failover loses it. Thread-safe.
+// Invariants: a message is recorded here before it is sent. This floor only routes reads. It is
+// never added to a session's floor, so no client is notified if a failover loses the position.
+// Thread-safe.
 #pragma once
 
 #include <atomic>
@@ -20,7 +21,8 @@ class NodeFloor {
   void raise(Position position) {
     const std::lock_guard<std::mutex> lock(mutex_);
     if (position <= get()) return;
-    // A reader between the stores takes the new epoch's floor for too high, and never for too low.
+    // Store the epoch first. A reader between the stores may then overestimate the new epoch's
+    // floor, but never underestimates it.
     epoch_.store(position.epoch);
     offset_.store(position.offset);
   }
@@ -29,18 +31,19 @@ class NodeFloor {
     return {epoch_.load(), offset};
   }
 
-  // For a message whose position is not known: the floor is whatever the primary had written at
-  // `now_ms`, which is monotonic_next_ms(). A later proof (session/freshness.h) tells how much.
+  // Call for a message whose position is unknown. Reads must then see everything that the primary
+  // had written by `now_ms` (from monotonic_next_ms()). The matching offset is learned later
+  // (session/freshness.h).
   void raise_to_time(std::uint64_t now_ms) {
     std::uint64_t last = time_ms_.load();
     while (last < now_ms && !time_ms_.compare_exchange_weak(last, now_ms)) {
     }
   }
-  // The latest such time; 0: none.
+  // Returns the latest time passed to raise_to_time(), or 0 if there was none.
   std::uint64_t time_ms() const { return time_ms_.load(); }
 
  private:
-  std::mutex mutex_;  // of writers
+  std::mutex mutex_;  // serializes raise(); readers take no lock
   std::atomic<std::uint64_t> epoch_{0}, offset_{0}, time_ms_{0};
 };
 

@@ -1,5 +1,5 @@
-// Owns objects, and lists them in the order in which they came. So what is done to each of them in
-// turn does not depend on their addresses, and the simulator can replay it. Used by one thread.
+// Owns objects and lists them in insertion order. Iteration therefore does not depend on their
+// addresses, which lets the simulator replay a run. Used by one thread.
 #pragma once
 
 #include <list>
@@ -17,14 +17,14 @@ class OwnedList {
     places_.emplace(&added, all_.insert(all_.end(), std::move(object)));
     return added;
   }
-  // `object` must be in the list. It takes constant time.
+  // Removes and returns `object`, which must be in the list. Takes constant time.
   std::unique_ptr<T> take(const T& object) {
     const auto place = places_.extract(&object).mapped();
     std::unique_ptr<T> taken = std::move(*place);
     all_.erase(place);
     return taken;
   }
-  // A copy, for loops that add or take.
+  // Returns a copy of the pointers, for loops that call add() or take().
   std::vector<T*> snapshot() const {
     std::vector<T*> copy;
     copy.reserve(size());

@@ -1,5 +1,5 @@
-// What gossip's pings have shown of each living node. The control thread writes; a worker reads
-// when something on a link is late, to tell a slow peer from a dead one.
+// The results of gossip's pings to each live node. The control thread writes them. A worker reads
+// them when a reply from another node is late, to tell a slow peer from a dead one.
 #pragma once
 
 #include <functional>

@@ -85,7 +85,7 @@ class QuorumCount {
     packed_.store(std::uint64_t{next.raises} << 32U | std::uint64_t{next.most} << 16U | next.now);
   }
 
-  std::atomic<std::uint64_t> packed_{0};  // a Seen
+  std::atomic<std::uint64_t> packed_{0};  // the fields of a Seen, packed into one word
   std::uint64_t epoch_ = 0;
   mutable std::mutex mutex_;  // guards the two members below
   std::uint64_t counted_epoch_ = 0;

@@ -1,4 +1,4 @@
-// Random numbers of the kernel, fit for keys. Thread-safe.
+// Random bytes from the kernel, suitable for cryptographic keys. Thread-safe.
 #pragma once
 
 #include <sys/random.h>

@@ -1,8 +1,8 @@
-// MONITOR's lines for the reads that replicas have answered to this node's clients. Workers write
-// them only while some node has a monitor, and each reader keeps a cursor of its own.
+// A buffer of MONITOR lines for this node's reads that replicas have served. Workers append lines
+// only while some node has a MONITOR client. Each reader keeps its own cursor.
 //
-// Invariants: it holds whole lines, and at most kBytesMax of them. A reader that was too slow is
-// told so. Times are a worker's milliseconds. Thread-safe.
+// Invariants: the buffer holds only whole lines, and at most kBytesMax bytes. A reader that has
+// missed lines gets Excerpt::gap. Times are in milliseconds on a worker's clock. Thread-safe.
 #pragma once
 
 #include <atomic>
@@ -19,7 +19,8 @@ namespace azimuth {
 class ReadLog {
  public:
   static constexpr size_t kBytesMax = 4 * kMiB;
-  static constexpr uint64_t kWantedForMs = 3000;  // after the last read()
+  // How long lines are still collected after the last read().
+  static constexpr uint64_t kWantedForMs = 3000;
 
   struct Excerpt {
     std::string lines;
@@ -35,7 +36,8 @@ class ReadLog {
     text_ += lines;
     if (text_.size() > kBytesMax) drop(text_.find('\n', text_.size() - kBytesMax / 2) + 1);
   }
-  // The lines after `cursor`. With 0 there are none, and the reader begins here.
+  // Returns the lines after `cursor`. A new reader passes 0, and gets no lines but a cursor for the
+  // current end.
   Excerpt read(uint64_t cursor, uint64_t now_ms) {
     const std::lock_guard lock(mutex_);
     const bool lapsed = !wanted(now_ms);

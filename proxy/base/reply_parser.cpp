@@ -8,8 +8,8 @@
 namespace azimuth {
 namespace {
 
-// COMMAND's reply nests 8 arrays, which is all that hiredis 0.14 reads. Version 1 has no limit, and
-// frees a reply by recursion.
+// Nesting must be limited, because hiredis 1.x has no limit and frees replies recursively.
+// COMMAND's reply nests 8 arrays, which is also the most that hiredis 0.14 reads.
 constexpr std::size_t kReplyDepthMax = 16;
 
 std::size_t depth_of(const redisReadTask* task) {
@@ -18,7 +18,7 @@ std::size_t depth_of(const redisReadTask* task) {
   return depth;
 }
 
-// False if the reply has a type of RESP3, which only hiredis 1 reads.
+// Returns false if the reply contains a RESP3 type, which only hiredis 1.x parses.
 bool convert_reply(const redisReply& from, ParsedReply& to) {
   using enum ParsedReply::Kind;
   switch (from.type) {
@@ -114,7 +114,8 @@ class ReplyParser::Hiredis {
   const std::size_t elements_max_;
   redisReplyObjectFunctions usual_{};
   redisReplyObjectFunctions bounded_{};
-  std::string_view refusal_;  // hiredis calls a refused array "Out of memory"
+  // Our own error text, because hiredis reports a refused array as "Out of memory".
+  std::string_view refusal_;
 };
 
 ReplyParser::ReplyParser(std::size_t elements_max)

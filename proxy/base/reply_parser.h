@@ -19,7 +19,7 @@ struct ParsedReply {
   enum class Kind : std::uint8_t { kNil, kText, kError, kInteger, kArray };
 
   Kind kind = Kind::kNil;
-  std::string text;  // of a status, a bulk string or an error
+  std::string text;  // the content of a status, a bulk string or an error
   std::int64_t integer = 0;
   std::vector<ParsedReply> elements;
 };
@@ -29,7 +29,7 @@ std::vector<std::string> flattened(const ParsedReply& array, std::size_t count_m
 
 class ReplyParser {
  public:
-  // `elements_max`: of one array.
+  // `elements_max` limits the number of elements in each array.
   explicit ReplyParser(std::size_t elements_max);
   ReplyParser(ReplyParser&&) noexcept;
   ~ReplyParser();
@@ -37,7 +37,7 @@ class ReplyParser {
   void feed(std::string_view bytes);
   // Empty if the next reply is not whole yet, or if there is an error().
   std::optional<ParsedReply> next();
-  // Why the bytes cannot be read; empty while they can. An error is final.
+  // Returns the parse error, or empty if there is none. The parser never recovers from an error.
   std::string_view error() const;
 
  private:

@@ -65,7 +65,7 @@ bool Scope::carry(const std::vector<EpochStart>& starts) {
 
 void Scope::recover(const MergedTails& tails, const std::vector<EpochStart>& starts) {
   const std::lock_guard<std::mutex> lock(mutex_);
-  // A worker with an older topology leaves it to those that know the floor's epoch.
+  // A worker with an outdated topology leaves the recovery to workers that know the floor's epoch.
   if (starts.empty() || starts.back().epoch != floor_.floor().epoch) return;
   if (azimuth::recover(lost_, tails, starts) != nullptr) floor_.raise(std::exchange(lost_, {}));
   for (auto& [user, report] : reports_) {

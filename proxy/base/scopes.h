@@ -34,21 +34,21 @@ namespace azimuth {
 class Scope {
  public:
   explicit Scope(std::string name) : name_(std::move(name)) {}
-  // "user app", "client-name web", "node", "crowd": for the log.
+  // Returns the name for the log, such as "user app", "client-name web", "node" or "crowd".
   const std::string& name() const { return name_; }
 
   // A snapshot of the scope, for routing a read that has just arrived.
   struct Sight {
     bool whole = true;  // `floor` covers every reply that the scope's clients have seen
     Position floor;     // the position that the read must reach
-    // The replica that was read last (Replica::Place::key) and the offset that it reported. Like
-    // the tap's offset (applied.h), this is only a routing hint.
+    // The replica that was read last (Replica::Place::key) and the offset that it reported. This is
+    // only a routing hint, not a proof of freshness.
     std::uint64_t replica = 0;
     std::uint64_t applied = 0;
   };
   Sight sight() const;
 
-  // The methods named like ScopeFloor's call those under the lock; see session/floor.h.
+  // These methods take the lock and call ScopeFloor's methods of the same name (session/floor.h).
   std::uint64_t show(std::uint64_t before);
   void lose(std::uint64_t number);
   // Records a reply whose position will never be known.
@@ -59,26 +59,28 @@ class Scope {
   void place_read(Position position, std::uint64_t number, std::uint64_t replica);
   void raise(Position position);
 
-  // Moves the floor into the current epoch. Returns true if a failover lost data that the scope had
-  // seen, that loss has not been reported yet, and a user has entered who is to hear of it.
+  // Moves the floor into the current epoch. Returns true if there is a new loss to report: a
+  // failover lost data that the scope had seen, and at least one user has called enter().
   bool carry(const std::vector<EpochStart>& starts);
-  // Withdraws pending reports if what was lost has been merged. Some of it may have been
-  // superseded, though, and that is reported in their place.
+  // Withdraws pending loss reports if the lost writes have been merged back. If newer writes
+  // superseded some of them, that is reported instead.
   void recover(const MergedTails& tails, const std::vector<EpochStart>& starts);
 
-  // --- A loss is reported to one connection of each user who was in the scope before it. Anybody
-  // may take a client name or connect to the node, and must not hear it in the writer's place (I9).
+  // Registers `user` for loss reports. A loss is reported to one connection of each user who
+  // entered before the loss. Reports are per user because anybody can join a scope, for example by
+  // taking a client name, and must not consume the writer's report (I9).
   void enter(std::string_view user);
-  // Marks the report as pending for all.
+  // Makes a loss report pending for every user of the scope.
   void owe_word();
   bool owes_word(std::string_view user) { return pending_ && read(user, &Report::owed, false); }
-  // True for the first connection that claims it.
+  // Claims the user's pending loss report. Returns true only for the first connection that does so.
   bool take_word(std::string_view user) { return pending_ && read(user, &Report::owed, true); }
   bool maybe_superseded(std::string_view user) {
     return pending_ && read(user, &Report::superseded, false);
   }
   void forget_superseded(std::string_view user) { read(user, &Report::superseded, true); }
-  // A connection's own floor was lost: true if no report to its user covers that yet.
+  // Call when a failover has lost a connection's own `floor`. Returns true if no earlier report to
+  // `user` covers that position.
   bool loses(std::string_view user, Position floor);
 
  private:
@@ -86,7 +88,7 @@ class Scope {
     bool owed = false;
     bool superseded = false;
     Position lost;  // the last floor that was lost, unless an earlier loss is still unreported
-    Position told;  // the highest one
+    Position told;  // the highest lost floor that a report covers
   };
   Report& report_of(std::string_view user);
   bool read(std::string_view user, bool Report::*flag, bool clears);
@@ -97,7 +99,7 @@ class Scope {
   Position lost_;  // the last floor that was lost
   std::uint64_t last_replica_ = 0;
   std::uint64_t last_replica_offset_ = 0;
-  // By user. Those beyond kScopesMax share the one without a name.
+  // Reports by user name. Users beyond kScopesMax share the entry with the empty name.
   std::map<std::string, Report, std::less<>> reports_;
   std::atomic<bool> pending_{false};  // some report is owed or superseded
 };
@@ -107,7 +109,9 @@ struct ScopePart {
   std::shared_ptr<Scope> scope;
   std::uint64_t asked = 0;  // Scope::last() from before the primary was asked for its position
 
-  std::uint64_t number = 0;  // of what was shown last while its position had not come; 0: nothing
+  // The result of Scope::show() for the last reply that was sent before its position was known, or
+  // 0.
+  std::uint64_t number = 0;
 };
 
 // All shared scopes of this node, by name.

@@ -1,4 +1,4 @@
-// The name by which Redis knows a script, and the hash by which it knows a password. Any thread.
+// The hashes that Redis uses for scripts and passwords. Thread-safe.
 #pragma once
 
 #include <openssl/evp.h>
@@ -10,7 +10,7 @@
 
 namespace azimuth {
 
-// Empty if OpenSSL refuses the algorithm.
+// Returns the digest in hexadecimal, or empty if OpenSSL refuses the algorithm.
 inline std::string hex_digest(std::string_view body, const EVP_MD* algorithm) {
   unsigned char digest[EVP_MAX_MD_SIZE];
   unsigned int size = 0;
@@ -20,7 +20,7 @@ inline std::string hex_digest(std::string_view body, const EVP_MD* algorithm) {
 
 // The script's SHA-1, as EVALSHA takes it.
 inline std::string script_name(std::string_view body) { return hex_digest(body, EVP_sha1()); }
-// As ACL GETUSER shows it.
+// Returns the password's SHA-256, as ACL GETUSER shows it.
 inline std::string password_hash(std::string_view password) {
   return hex_digest(password, EVP_sha256());
 }

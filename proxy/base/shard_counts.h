@@ -1,5 +1,5 @@
-// What the workers have sent to each server of a Redis Cluster. Workers add to it on their ticks,
-// so no request takes the lock. Any thread may use it.
+// Counts the workers' traffic to each server of a Redis Cluster. Workers add their counts
+// periodically, so no request takes the lock. Thread-safe.
 #pragma once
 
 #include <cstdint>
@@ -12,7 +12,7 @@ namespace azimuth {
 class ShardCounts {
  public:
   struct Counts {
-    uint64_t requests = 0;   // each part of a split command is one
+    uint64_t requests = 0;   // each part of a split command counts as one request
     uint64_t redirects = 0;  // MOVED and ASK that the server has answered
     uint64_t losses = 0;     // connections that failed or were lost
 

@@ -18,24 +18,26 @@ class Standbys {
   };
 
  public:
-  // Counts for as long as it is not null.
+  // A handle that keeps one subscriber counted until the handle is reset or destroyed.
   using Place = std::unique_ptr<const Standbys, Leave>;
   Place enter() const {
     ++count_;
     return Place(this);
   }
 
-  // This node is elected for `epoch`. True: its promotion is to wait. Once false, it stays so.
+  // Call when this node is elected for `epoch`. Returns true while the promotion should wait for
+  // subscribers. Once false, the result stays false for that epoch.
   bool delay(std::uint64_t epoch, Instant now) {
     if (std::exchange(epoch_, epoch) != epoch) until_ = now + kDelayMax;
     if (count_ == 0) until_ = now;
     return now < until_;
   }
-  // When to ask again.
+  // Returns when to call delay() again.
   Instant next_wakeup(Instant now) const { return now < until_ ? now + milliseconds(1) : kNever; }
 
  private:
-  // Only this node and its Redis are waited for, and need some 20 us for each subscriber.
+  // The limit can be short, because the wait involves only this node and its Redis, which need
+  // about 20 us per subscriber.
   static constexpr Duration kDelayMax = milliseconds(250);
 
   mutable std::atomic<std::uint32_t> count_{0};
