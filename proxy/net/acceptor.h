@@ -1,5 +1,6 @@
-// A listening socket on a loop. Out of descriptors or memory it pauses, so that the loop does not
-// spin; who connects meanwhile waits in the kernel's queue. Owned by the loop's thread.
+// A listening socket on a loop. Accepting pauses when descriptors or memory run out, so that the
+// loop does not spin. New connections then wait in the kernel's backlog. Owned by the loop's
+// thread.
 #pragma once
 
 #include <cerrno>
@@ -12,8 +13,9 @@ namespace azimuth {
 
 class Acceptor {
  public:
-  // Takes over the listening socket `fd`. `on_accept` takes over each connection. `on_pause`, if
-  // there is one, gets the -errno that made it pause; the owner calls resume() later.
+  // Takes over the listening socket `fd`. `on_accept` takes over each new connection. When
+  // accepting pauses, the optional `on_pause` gets the -errno, and the owner must call resume()
+  // later.
   void open(uv_loop_t* loop, int fd, std::function<void(int fd)> on_accept,
             std::function<void(int error)> on_pause = nullptr) {
     on_accept_ = std::move(on_accept);
@@ -25,7 +27,7 @@ class Acceptor {
     socket_.watch(Wire::kReadable,
                   [](void* self, int, int) { static_cast<Acceptor*>(self)->accept_waiting(); });
   }
-  // Accepts one turn's share of those who wait.
+  // Accepts up to kAcceptsPerTurn pending connections.
   void accept_waiting() {
     for (int i = 0; i < kAcceptsPerTurn && socket_.is_open(); ++i) {
       const int fd = accept_from(socket_.fd());

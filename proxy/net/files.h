@@ -1,5 +1,5 @@
-// Plain descriptors: their owner, and whole reads and writes. Those block, and return false with
-// errno set.
+// An owning file descriptor, and functions that read or write a whole buffer. The functions block,
+// and return false with errno set on failure.
 #pragma once
 
 #include <poll.h>
@@ -22,8 +22,8 @@ struct OwnedFd {
   const int fd;
 };
 
-// Appends to `text` until the file ends or `text` has `most` bytes. With that much reserved, no
-// copy of a secret is left behind.
+// Appends to `text` until the file ends or `text` has `most` bytes. To read a secret, reserve
+// `most` bytes first, so that no reallocation leaves a copy behind.
 inline bool read_up_to(int fd, std::size_t most, std::string& text) {
   constexpr std::size_t kStepBytes = 16384;
   while (text.size() < most) {

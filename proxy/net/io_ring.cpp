@@ -17,15 +17,16 @@ constexpr unsigned kRingRequests = 256;
 constexpr unsigned kRingCompletions = 1024;
 constexpr uint16_t kRingBuffers = 256;
 constexpr size_t kRingBufferBytes = 2048;
-// The kernel finishes about 20 receives a call. A turn asks this often, so that many clients'
-// requests go to Redis in one write.
+// The kernel completes about 20 receives per call. One loop iteration makes up to this many calls,
+// so that many clients' requests go to Redis in one write.
 constexpr int kRingCallsPerTurnMax = 16;
 
 // IORING_FEAT_NO_IOWAIT and IORING_ENTER_NO_IOWAIT, which older headers lack.
 constexpr unsigned kFeatureNoIowait = 1U << 17U;
 constexpr unsigned kEnterNoIowait = 1U << 7U;
 
-// A request's user data: what it is in the two lowest bits, and its Inbox or Send in the others.
+// A request's user data holds its kind in the two lowest bits, and the address of its Inbox or Send
+// in the other bits.
 enum RingRequest : uint64_t { kRingCancel, kRingEpoll, kRingReceive, kRingSend, kRingKindBits = 3 };
 
 uint64_t user_data(RingRequest kind, const void* subject = nullptr) {
@@ -38,7 +39,8 @@ Subject& subject_of(uint64_t data) {
   return *reinterpret_cast<Subject*>(data & ~kRingKindBits);
 }
 
-// On a UNIX socket, some kernels' multishot receive misses an end that comes along with data.
+// The ring receives only on TCP. On a UNIX socket, some kernels' multishot receive misses an EOF
+// that arrives together with data.
 bool is_tcp(int fd) {
   int protocol = 0;
   socklen_t size = sizeof(protocol);
@@ -59,7 +61,7 @@ ssize_t Inbox::take(char* to, size_t most) {
   return static_cast<ssize_t>(n);
 }
 
-// The list of free buffers, which the kernel wants at the start of a page, and the buffers.
+// The receive buffers and their free list, which the kernel requires to be page-aligned.
 struct IoRing::Memory {
   alignas(65536) io_uring_buf free[kRingBuffers] = {};
   char buffers[kRingBuffers][kRingBufferBytes];
@@ -123,8 +125,8 @@ void IoRing::turn(EventLoop& loop) {
     enter(0);
   }
   uv_update_time(&loop);
-  // Ends of connections come through libuv. They go first, so that a blocked client that has left
-  // is not given an element that was pushed afterwards.
+  // Run libuv first, because it reports disconnects. Otherwise a blocked client that has left could
+  // be given an element that was pushed afterwards.
   if (!watches_epoll_ || uv_backend_timeout(&loop) == 0) uv_run(&loop, UV_RUN_NOWAIT);
   report_ready();
 }
@@ -158,7 +160,7 @@ void IoRing::enter(int wait_ms) {
                                        reinterpret_cast<sigset_t*>(&wait), sizeof(wait));
     AZIMUTH_CHECK(result >= 0 || result == -ETIME || result == -EINTR || result == -EBUSY ||
                   result == -EAGAIN);
-    // One at a time, because complete() may enter again.
+    // Take completions one at a time, because complete() may call enter() recursively.
     while (io_uring_cq_ready(ring) != 0) {
       const io_uring_cqe& next = ring->cq.cqes[*ring->cq.khead & ring->cq.ring_mask];
       const Completion completion{next.user_data, next.res, next.flags};
@@ -199,7 +201,8 @@ void IoRing::stop(Inbox& inbox) {
   io_uring_sqe* const request = next_request();
   io_uring_prep_cancel64(request, user_data(kRingReceive, &inbox), 0);
   request->user_data = user_data(kRingCancel);
-  if (inbox.receiving()) inbox.state_ = Inbox::State::kCancelled;  // next_request() may end it
+  // Check again, because the receive may have ended inside next_request().
+  if (inbox.receiving()) inbox.state_ = Inbox::State::kCancelled;
 }
 
 void IoRing::on_received(Inbox& inbox, const Completion& completion) {
@@ -210,10 +213,10 @@ void IoRing::on_received(Inbox& inbox, const Completion& completion) {
     provide(buffer);
   } else if (completion.result != -ENOBUFS && completion.result != -ECANCELED) {
     inbox.error_ =
-        static_cast<int16_t>(completion.result);  // 0 at the end, which recv reports again
+        static_cast<int16_t>(completion.result);  // 0 at EOF, which recv will report again
   }
   const bool was_receiving = inbox.receiving();
-  announce(inbox);  // this also keeps the inbox until the turn's reports
+  announce(inbox);  // this also keeps the inbox alive until report_ready()
   if ((completion.flags & IORING_CQE_F_MORE) == 0) {
     inbox.state_ = Inbox::State::kIdle;
     --receives_;
@@ -228,8 +231,8 @@ void IoRing::provide(uint16_t buffer) {
   slot.addr = reinterpret_cast<uintptr_t>(memory_->buffers[buffer]);
   slot.len = kRingBufferBytes;
   slot.bid = buffer;
-  // The first slot's spare field is the tail. liburing's own functions for this need a header
-  // whose layout is wrong in C++ in some kernels.
+  // The buffer ring's tail index lives in the first slot's `resv` field. liburing's helpers are
+  // avoided, because some kernels' headers give their struct a wrong layout in C++.
   io_uring_smp_store_release(&memory_->free[0].resv, memory_->provided);
 }
 

@@ -1,6 +1,6 @@
-// A worker's io_uring. It receives for sockets that get many small messages, without a system call
-// for each, and sends to many sockets with one. All other waiting stays with libuv, whose epoll
-// descriptor the ring watches.
+// A worker's io_uring. It receives from sockets that get many small messages without a system call
+// per message, and sends to many sockets with one system call. libuv handles all other events, and
+// the ring watches libuv's epoll descriptor.
 //
 // Invariants:
 //   - The kernel works on the ring only inside enter() (DEFER_TASKRUN), and enter() moves all that
@@ -9,7 +9,7 @@
 //   - No request names a descriptor or the caller's memory after the call that made it has
 //     returned. So a descriptor's number may be used again at once, and no send stays queued.
 //
-// It may be made on any thread, and then belongs to the one that calls run().
+// A ring may be created on any thread, and then belongs to the thread that calls run().
 #pragma once
 
 #include <sys/types.h>
@@ -33,7 +33,7 @@ namespace azimuth {
 
 class Wire;
 
-// What a ring has received for one wire, and the wire's owner has not read yet.
+// The bytes that the ring has received for one Wire, and that the wire's owner has not read yet.
 class Inbox {
  public:
   explicit Inbox(Wire& wire) : wire_(&wire) {}
@@ -42,7 +42,8 @@ class Inbox {
   bool receiving() const { return state_ == State::kReceiving; }
   bool holds_input() const { return !bytes_.empty() || error_ != 0; }
   size_t size() const { return bytes_.size() - taken_; }
-  // While holds_input(): returns the number of bytes copied, and after the last of them -errno.
+  // Copies up to `most` bytes and returns their number. Once all bytes are taken, returns the
+  // pending -errno. Requires holds_input().
   ssize_t take(char* to, size_t most);
   // The -errno that a receive has taken from the socket, or 0.
   int error() const { return error_; }
@@ -56,17 +57,17 @@ class Inbox {
   uint32_t taken_ = 0;
   int16_t error_ = 0;
   State state_ = State::kIdle;
-  bool listed_ = false;  // in IoRing::ready_
+  bool listed_ = false;  // the inbox is in IoRing::ready_
 };
 
 class IoRing {
  public:
-  // Input of this size is cheaper to read straight from the socket. The ring stops receiving for
-  // an inbox that has more, so an inbox holds at most this and one filling of the ring's buffers.
+  // Larger input is cheaper to read straight from the socket, so the ring stops receiving for an
+  // inbox above this size. An inbox can exceed it by at most the total size of the ring's buffers.
   static constexpr size_t kSmallInputBytes = 16384;
 
-  // Fails with the reason: the kernel is older than 6.1, forbids io_uring, or locks too little
-  // memory.
+  // Creates a ring. Fails if the kernel is older than 6.1, forbids io_uring, or allows too little
+  // locked memory.
   static Result<std::unique_ptr<IoRing>> make();
   ~IoRing();
   IoRing(const IoRing&) = delete;
@@ -83,17 +84,19 @@ class IoRing {
   // lack of buffers. Does nothing unless `fd` is a TCP socket and the last receive has ended.
   void receive(Inbox& inbox, int fd);
   void stop(Inbox& inbox);
-  // Reports the inbox's bytes, and then its error, in each turn in which the wire wants input.
+  // Makes the wire report kReadable in every loop iteration, for as long as it wants input and the
+  // inbox holds bytes or an error.
   void announce(Inbox& inbox);
-  // Takes the inbox of a wire that closes. The ring lets go of its socket before the loop sleeps.
+  // Takes over the inbox of a closing wire. The ring releases the socket before the loop next
+  // sleeps.
   static void release(std::unique_ptr<Inbox> inbox);
 
   struct Send {
     int fd = -1;
-    std::string_view bytes;  // none: it is skipped
-    size_t taken = 0;        // the result; 0 for a full socket and for an error
+    std::string_view bytes;  // if empty, this send is skipped
+    size_t taken = 0;        // set to the bytes sent; 0 if the socket is full or has failed
   };
-  // Makes each send once, without blocking. All have ended when it returns.
+  // Tries each send once, without blocking. All sends have completed on return.
   void send(std::span<Send> sends);
 
  private:
@@ -120,8 +123,8 @@ class IoRing {
   std::unique_ptr<Memory> memory_;
   std::unique_ptr<io_uring> ring_;
   std::vector<Inbox*> ready_, reporting_;
-  size_t receives_ = 0;  // not ended yet
-  size_t sends_ = 0;     // not ended yet
+  size_t receives_ = 0;  // the number of receives in progress
+  size_t sends_ = 0;     // the number of sends in progress
   bool watches_epoll_ = false;
 };
 

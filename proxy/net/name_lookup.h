@@ -43,14 +43,15 @@ class NameLookup {
 // Resolves `endpoint`, blocking. A numeric address or UNIX path yields one address immediately.
 NameLookup::Answer look_up(const Endpoint& endpoint);
 
-// A server's host name, looked up once a second, and more often while it seems to be moving.
-// health/base/name_trail.h says when it has moved. It never blocks. Owned by one thread.
+// Resolves a server's host name once a second, and more often while its address seems to be
+// changing. health/base/name_trail.h decides when the address has changed. Never blocks. Owned by
+// one thread.
 class WatchedName {
  public:
   explicit WatchedName(Endpoint endpoint) : endpoint_(std::move(endpoint)) {}
 
-  // Returns a lookup's answer if one has arrived. Call it about ten times a second. `used`: the
-  // address that is connected to.
+  // Returns a lookup's answer if one has arrived. Call about ten times a second. `used` is the
+  // address that the caller is connected to.
   std::optional<NameLookup::Answer> poll(Instant now, const SocketAddress& used) {
     std::optional<NameLookup::Answer> answer = lookup_.fetch();
     if (answer) {
@@ -67,7 +68,8 @@ class WatchedName {
     lookup_.start(endpoint_);
   }
 
-  // `deposed`: the server there is known to serve no longer, so one answer without it is enough.
+  // Returns true if the name no longer points to `address`. Pass `deposed` if that server is known
+  // to have stopped serving; one answer without the address is then enough.
   bool has_left(const SocketAddress& address, bool deposed) const {
     return deposed ? trail_.lacks(text(address)) : trail_.has_left(text(address));
   }

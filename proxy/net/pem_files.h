@@ -12,11 +12,12 @@
 
 namespace azimuth {
 
-// At most kCertificateFileBytesMax. An error's text continues the file's name. `secret`: refused
-// where everybody could read it. A group may: that is how services are given keys.
+// Reads a file of at most kCertificateFileBytesMax bytes. An error's text is meant to follow the
+// file's name. A `secret` file is refused if all users have access. Group access is allowed,
+// because services are commonly given keys that way.
 Result<std::string> read_small_file(const std::string& path, bool secret);
-// Makes `context` trust every certificate in the file, whether it is a root or not. Errors
-// likewise.
+// Makes `context` trust every certificate in the file, whether it is a root or not. An error's text
+// is meant to follow the file's name.
 Outcome trust_file(SSL_CTX* context, const std::string& ca_file);
 
 class PemFiles {
@@ -32,16 +33,16 @@ class PemFiles {
   void trust(const std::string& ca_file);
   bool ok() const { return ok_; }
 
-  // The rest requires a successful present().
+  // The methods below require a successful present().
   struct Verdict {
     int error = X509_V_OK;
     std::int64_t ends_unix_s = INT64_MAX;  // the first expiry in the chain
   };
   // Checks only that the certificate is valid today.
   Verdict check_dates() const;
-  // Verifies it against the trusted CAs. `purpose` is "ssl_server" or "ssl_client".
+  // Verifies the certificate against the trusted CAs. `purpose` is "ssl_server" or "ssl_client".
   Verdict verify(const char* purpose) const;
-  // Reports a fault of the certificate. `what` continues "tls_cert_file PATH ".
+  // Reports a fault of the certificate, as "tls_cert_file PATH " followed by `what`.
   void reject(const std::string& what) { report("tls_cert_file", cert_file_, what); }
 
  private:

@@ -26,14 +26,15 @@ class PolledSocket {
     wire_ = std::make_unique<Wire>();
     wire_->open(loop, fd, owner);
   }
-  // As open(), for a socket that connect_to() has dialed to a server. It is kept alive, and fails
-  // if it dies silently.
+  // Like open(), for a socket from connect_to(). Enables keep-alive, and reports a failure if the
+  // connection dies silently.
   void open_dialed(uv_loop_t* loop, int fd, const TlsTarget& tls, void* owner) {
     open(loop, fd, owner);
     wire_->connect_tls(tls);
     silence_.start(loop, *wire_);
   }
-  // Starts to connect such a socket, which is writable once that has ended. Returns 0 or -errno.
+  // Starts connecting to `address` and calls open_dialed(). The socket becomes writable when the
+  // attempt ends. Returns 0 or -errno.
   int dial(uv_loop_t* loop, const SocketAddress& address, const TlsTarget& tls, void* owner) {
     const int fd = connect_to(address);
     if (fd >= 0) open_dialed(loop, fd, tls, owner);

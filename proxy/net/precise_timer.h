@@ -1,5 +1,5 @@
-// A timer for waits below a millisecond, which the loop's timers cannot keep. It takes a
-// descriptor. Owned by the loop's thread.
+// A timer for waits below a millisecond, which are too short for the loop's timers. It uses one
+// file descriptor. Owned by the loop's thread.
 #pragma once
 
 #include <sys/timerfd.h>
@@ -32,7 +32,8 @@ class PreciseTimer {
     });
     return 0;
   }
-  // Replaces what was set on an open timer. `at_us`: monotonic_ns() / 1000, above 0.
+  // Starts or restarts the open timer. `at_us` is an absolute time above 0, on the scale of
+  // monotonic_ns() / 1000.
   void start_at(std::uint64_t at_us) {
     itimerspec when{};
     when.it_value.tv_sec = static_cast<time_t>(at_us / 1'000'000);

@@ -13,17 +13,21 @@
 namespace azimuth {
 namespace {
 
-// Probes are a second apart at the least, and a few of them must fit in.
+// The smallest silence limit. It must span several keep-alive probes, which are at least a second
+// apart.
 constexpr uint32_t kSilenceMsLeast = 3000;
-// The long hold over shards is for their failovers, and no reason to keep a dead connection.
+// The largest silence limit with shards. There, hold.timeout_ms is long in order to outlast
+// failovers, which is no reason to keep a dead connection.
 constexpr uint32_t kShardSilenceMsMax = 5000;
 // Some NATs forget a flow after 30 s.
 constexpr uint32_t kProbeIdleSMax = 15;
-// Nothing lies in between that could forget a flow, so probes would mostly be wasted.
+// Loopback has no NAT that could forget a connection, so frequent probes would be wasted.
 constexpr unsigned kLoopbackIdleS = 300;
-// Fewer packets may simply have been lost.
+// A connection counts as dead only after this many unanswered packets. Fewer may be ordinary packet
+// loss.
 constexpr unsigned kUnansweredLeast = 4;
-// The most that Linux takes. The watch decides, so the kernel should not give up first.
+// The largest TCP_KEEPCNT that Linux accepts, so that the kernel does not give up before
+// SilenceWatch does.
 constexpr uint32_t kKernelProbesMax = 127;
 
 std::atomic<SilenceRule> silence_rule;
@@ -32,7 +36,7 @@ void set_tcp_option(int fd, int option, uint32_t value) {
   ::setsockopt(fd, IPPROTO_TCP, option, &value, sizeof(value));
 }
 
-// All workers' connections tend to die together, so there is one line for each `limit_ms`.
+// Logs at most one line per `limit_ms`, because all workers' connections tend to die together.
 void log_silence(int fd, uint64_t now_ms, uint32_t limit_ms) {
   static std::atomic<uint64_t> quiet_until_ms;
   uint64_t until_ms = quiet_until_ms.load();
@@ -66,7 +70,8 @@ SilenceRule SilenceRule::of(const Settings& settings) {
 uint32_t SilenceRule::idle_s() const { return std::min(limit_ms / 2500, kProbeIdleSMax); }
 
 bool SilenceRule::is_dead(const Hearing& hearing) const {
-  // A kernel that is out of memory answers each retransmission without taking it.
+  // Retransmissions count only if the last one got no response. A live peer that is out of memory
+  // responds to each one without accepting the data.
   const bool ignored = hearing.sent_ms >= step_ms() && hearing.sent_ms < hearing.heard_ms;
   const unsigned unanswered = std::max(hearing.probes, ignored ? hearing.retransmits : 0);
   const RoundTrip trip = RoundTrip::of(milliseconds(hearing.round_trip_ms));
@@ -94,7 +99,8 @@ void SilenceWatch::look(Wire& wire) {
     log_silence(wire.fd(), uv_now(wire.loop()), rule.limit_ms);
     return wire.give_up();
   }
-  // Setting the idle time anew sends the next probe now, ahead of the kernel's whole seconds.
+  // Setting TCP_KEEPIDLE again sends the next probe immediately. The kernel's own interval is whole
+  // seconds.
   if (hearing.probes != 0) set_tcp_option(wire.fd(), TCP_KEEPIDLE, rule.idle_s());
   const uint32_t idle_ms = rule.idle_s() * 1000;
   timer_.start(idle_ms - std::min(idle_ms, hearing.heard_ms) + rule.step_ms());

@@ -1,8 +1,8 @@
-// Notices a connection that has died without a word, as when a NAT forgets it, and ends it.
+// Detects and resets a connection that has died silently, for example because a NAT dropped it.
 //
-// Only the remote kernel is judged. It acknowledges data and keep-alive probes however busy its
-// process is, so a slow Redis is never cut. TCP_USER_TIMEOUT is no substitute: it also ends a
-// connection whose receive window stays full. Owned by the loop's thread.
+// Only the remote kernel's responses count. It acknowledges data and keep-alive probes however busy
+// its process is, so a slow Redis is never disconnected. TCP_USER_TIMEOUT is no substitute, because
+// it also ends a connection whose receive window stays full. Owned by the loop's thread.
 #pragma once
 
 #include <uv.h>
@@ -17,23 +17,25 @@ namespace azimuth {
 
 // What the kernel knows of a connection's other end.
 struct Hearing {
-  uint32_t heard_ms = 0;     // since its last segment
-  uint32_t sent_ms = 0;      // since data was last sent or retransmitted to it
-  unsigned probes = 0;       // unanswered in a row
-  unsigned retransmits = 0;  // of the oldest data that it has not acknowledged
+  uint32_t heard_ms = 0;     // time since the last segment from the peer
+  uint32_t sent_ms = 0;      // time since data was last sent or retransmitted
+  unsigned probes = 0;       // consecutive probes without an answer
+  unsigned retransmits = 0;  // retransmissions of the oldest unacknowledged data
   uint32_t round_trip_ms = 0;
 };
 // All zero unless `fd` is an established TCP connection.
 Hearing hearing_of(int fd);
 
-// The times of the watch, which all follow from how long a connection may be silent.
+// The timing of SilenceWatch, derived from `limit_ms`, which is how long a connection may be
+// silent.
 struct SilenceRule {
   uint32_t limit_ms = 5000;
 
   static SilenceRule of(const Settings& settings);
-  // A connection is probed after so many idle seconds, which keeps it in a NAT's table, too.
+  // Returns the idle seconds after which a connection is probed. Probes also keep its NAT entry
+  // alive.
   uint32_t idle_s() const;
-  // The time between two looks at a connection that is overdue.
+  // Returns the interval between checks of a connection whose response is overdue.
   uint32_t step_ms() const { return limit_ms / 20; }
   bool is_dead(const Hearing& hearing) const;
 };
@@ -42,8 +44,8 @@ void set_silence_rule(SilenceRule rule);
 
 class SilenceWatch {
  public:
-  // Sets the options of a socket that this process has dialed, and watches it unless it is on
-  // loopback. Its owner learns of its death as of a reset. The wire must stay until stop().
+  // Sets the options of an outgoing socket, and watches it unless it is on loopback. The wire's
+  // owner sees a dead connection as a reset. The wire must stay alive until stop().
   void start(uv_loop_t* loop, Wire& wire);
   void stop() { timer_.close(); }
 

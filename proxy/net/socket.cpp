@@ -69,10 +69,11 @@ void disable_pacing_on_loopback(int fd, const SocketAddress& address) {
   ::setsockopt(fd, IPPROTO_TCP, TCP_CONGESTION, kReno.data(), kReno.size());
 }
 
-// Linux lists the listeners first, and a long table is slow to read. gVisor keeps no such order.
+// Reading /proc/net/tcp is slow, so it stops after this many rows that are not listeners. Linux
+// lists the listeners first, but gVisor does not.
 constexpr int kConnectionRowsMax = 1000;
 
-// The table spells an address as 32-bit hexadecimal words, in this machine's byte order.
+// /proc/net/tcp shows an address as 32-bit hexadecimal words, in this machine's byte order.
 std::string host_of_row(int family, const std::string& hex) {
   std::array<std::uint32_t, 4> words{};
   for (std::size_t i = 0; i < words.size() && 8 * i < hex.size(); ++i)
@@ -171,7 +172,8 @@ bool is_local_address(const SocketAddress& address) {
     return ::setsockopt(bound.fd, IPPROTO_IP, IP_MULTICAST_IF, &ip, sizeof(ip)) == 0 ||
            errno != EADDRNOTAVAIL;
   }
-  // IPv6 has no such option, but sends to a local address from that same address (RFC 6724).
+  // IPv6 has no such option. But for a local destination, the kernel picks that same address as the
+  // source (RFC 6724).
   const OwnedFd sender(::socket(AF_INET6, SOCK_DGRAM | SOCK_CLOEXEC, 0));
   if (::connect(sender.fd, host.get(), host.size) != 0)
     return errno != ENETUNREACH && errno != EHOSTUNREACH && errno != EADDRNOTAVAIL;
@@ -283,7 +285,7 @@ void bound_unsent_bytes(int fd) {
 }
 
 void bound_unread_bytes(int fd, const SocketAddress& peer) {
-  const int bytes = 96 * 1024;  // the kernel doubles it, which makes three segments
+  const int bytes = 96 * 1024;  // the kernel doubles this, giving room for three segments
   if (is_loopback(peer)) ::setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &bytes, sizeof(bytes));
 }
 

@@ -24,7 +24,7 @@ struct SocketAddress {
 
   int family() const { return storage.ss_family; }
   const sockaddr* get() const { return reinterpret_cast<const sockaddr*>(&storage); }
-  // Of an IP address. sin_port and sin6_port are at the same place.
+  // Returns the port of an IPv4 or IPv6 address. sin_port and sin6_port are at the same offset.
   uint16_t port() const { return ntohs(reinterpret_cast<const sockaddr_in*>(&storage)->sin_port); }
   friend bool operator==(const SocketAddress& a, const SocketAddress& b) {
     return a.size == b.size && std::memcmp(&a.storage, &b.storage, a.size) == 0;
@@ -33,7 +33,7 @@ struct SocketAddress {
 
 // Converts a UNIX path or a numeric host. Returns nothing for a host name.
 std::optional<SocketAddress> numeric_address(const Endpoint& endpoint);
-// A numeric "host:port" as an address; of size 0 if it is none.
+// Parses a numeric "host:port". Returns an address of size 0 on failure.
 SocketAddress peer_address(const std::string& peer);
 
 // Like numeric_address(), but also resolves host names. It blocks, so use it only at start-up. On
@@ -50,16 +50,17 @@ SocketAddress unmapped(const SocketAddress& address);
 // Whether `address` leads to this machine, as loopback and wildcard addresses do. True also if the
 // kernel does not say. Sends no packet, and needs no netlink, which a sandbox may forbid.
 bool is_local_address(const SocketAddress& address);
-// Whether it is a TCP address outside the loopback range.
+// Returns true if `address` is an IP address outside the loopback range.
 bool is_remote(const SocketAddress& address);
-// Of size 0 if the socket has none.
+// Both return an address of size 0 if the socket has no such address.
 SocketAddress local_address(int fd);
 SocketAddress peer_address(int fd);
 
 // The remote and the local address of a socket, as redis-server prints them; "?:0" if it has none.
 std::string peer_text(int fd);
 std::string local_text(int fd);
-// The local addresses of this process's connections to `peer`, likewise. Nothing without /proc.
+// Returns the local_text() of each of this process's connections to `peer`, or nullopt if /proc is
+// unavailable.
 std::optional<std::set<std::string>> own_connections_to(const SocketAddress& peer);
 
 struct TcpListener {
@@ -67,11 +68,11 @@ struct TcpListener {
   uid_t user = 0;
 };
 
-// This machine's listeners on `port`, those with IPv4 sockets first. Nothing without /proc/net.
+// Returns this machine's listeners on `port`, IPv4 first, or nullopt if /proc/net is unavailable.
 std::optional<std::vector<TcpListener>> tcp_listeners(std::uint16_t port);
 
-// A listening socket or -errno. A `shared` TCP port takes one for each worker (SO_REUSEPORT).
-// A stale UNIX socket file with no listener behind it is removed first.
+// Returns a listening socket or -errno. With `shared`, each worker can open its own socket on the
+// same TCP port (SO_REUSEPORT). A stale UNIX socket file is removed first.
 int listen_on(const SocketAddress& address, unsigned unix_mode, bool shared = true);
 
 // Starts a non-blocking connect(), which may complete at once. Returns the socket or -errno.
@@ -83,7 +84,7 @@ int connect_result(int fd);
 // Accepts one connection, non-blocking; -EAGAIN when there is none.
 int accept_from(int listener);
 
-// Sends what fits of `last_words` to an accepted connection, and closes it.
+// Sends as much of `last_words` as the accepted socket takes at once, and closes the socket.
 void turn_away(int fd, std::string_view last_words);
 
 // Bytes that a TCP socket has taken, and its peer has not acknowledged; 0 if that is not known.
@@ -92,11 +93,11 @@ std::size_t unacknowledged_bytes(int fd);
 // Sets TCP_NODELAY and, unless `keepalive_s` is 0, TCP keep-alive. Does nothing to a UNIX socket.
 void tune(int fd, unsigned keepalive_s);
 
-// Keeps a TCP socket from queueing megabytes that its peer has no room for. What is under way is
-// not bounded, so a distant peer is served as fast as before.
+// Keeps a TCP socket from queueing megabytes that its peer has no room for. Bytes in flight are not
+// limited, so throughput to a distant peer is unaffected.
 void bound_unsent_bytes(int fd);
-// The same for bytes that have arrived and are not read. It would slow down a distant peer, so it
-// does nothing unless `peer` is on loopback.
+// Limits the socket's receive buffer. Does nothing unless `peer` is on loopback, because the limit
+// would slow down a distant peer.
 void bound_unread_bytes(int fd, const SocketAddress& peer);
 
 }  // namespace azimuth

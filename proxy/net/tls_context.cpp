@@ -35,8 +35,8 @@ TlsContext::Contents new_contents(const SSL_METHOD* method) {
   return {{context, SSL_CTX_free}, {}, {}, {}};
 }
 
-// A resumed handshake verifies nothing and yields a fresh ticket, so a client that reconnects often
-// enough would outlive its certificate.
+// Ignores a session ticket whose client certificate has expired. A resumed handshake verifies
+// nothing and yields a fresh ticket, so the client could otherwise keep reconnecting for ever.
 SSL_TICKET_RETURN judge_ticket(SSL* ssl, SSL_SESSION* session, const unsigned char*, size_t,
                                SSL_TICKET_STATUS status, void*) {
   if (status != SSL_TICKET_SUCCESS && status != SSL_TICKET_SUCCESS_RENEW) {
@@ -79,9 +79,9 @@ void free_fingerprints(void*, void* trusted, CRYPTO_EX_DATA*, int, long, void*) 
   delete static_cast<Fingerprints*>(trusted);
 }
 
-// Makes `context` accept these certificates whatever their names, dates and issuers, besides those
-// that its CAs vouch for. Any other fails with X509_V_ERR_APPLICATION_VERIFICATION.
-// The context owns the list, because a handshake may outlast the reload that replaces both.
+// Makes `context` accept the certificates with these fingerprints, whatever their names, dates and
+// issuers. Others must come from a trusted CA, or fail with X509_V_ERR_APPLICATION_VERIFICATION.
+// The context owns the list, because a handshake may still need it after a reload.
 void trust_fingerprints(SSL_CTX* context, const std::vector<std::string>& written) {
   static const int slot = SSL_CTX_get_ex_new_index(0, nullptr, nullptr, nullptr, free_fingerprints);
   auto* const trusted = new Fingerprints;

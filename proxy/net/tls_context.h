@@ -23,34 +23,38 @@ struct ssl_session_st;
 
 namespace azimuth {
 
-// The session that each server has last offered for resumption.
+// Stores the latest resumable TLS session for each server.
 //
 // Redis runs handshakes on its only thread, and clients that block or subscribe need a connection
 // each. A resumed handshake spares both sides the signatures and certificates. Thread-safe.
 //
-// `server` must include the verified host name, because a resumed handshake checks none.
+// The key `server` must include the verified host name, because a resumed handshake does not check
+// the name.
 class TlsTickets {
  public:
-  // Before the handshake: lets `ssl` offer the server's session. False if there is none.
+  // Call before the handshake, to make `ssl` offer the stored session. Returns false if there is
+  // none.
   bool offer(const std::string& server, SSL* ssl);
   // Keeps the session of a full handshake. Resumed ones are ignored, so that certificates are
   // verified again when the first ticket expires.
   void keep(const std::string& server, const SSL* ssl);
-  // The server fails a handshake instead of ignoring its own ticket, and is offered none again.
+  // Stops offering sessions to `server`. Call if it fails a handshake instead of ignoring an
+  // unusable ticket.
   void give_up(const std::string& server);
 
  private:
   std::mutex mutex_;
-  std::map<std::string, std::shared_ptr<ssl_session_st>> sessions_;  // null: given up
+  // A null session means that give_up() was called for that server.
+  std::map<std::string, std::shared_ptr<ssl_session_st>> sessions_;
 };
 
-// Thread-safe.
+// An OpenSSL context and its options, which a reload can replace. Thread-safe.
 class TlsContext {
  public:
   struct Contents {
     std::shared_ptr<SSL_CTX> openssl;
-    std::optional<std::int64_t> ends_unix_s;  // of azimuth's certificate, if it presents one
-    std::string server_name;                  // verified instead of the host, unless empty
+    std::optional<std::int64_t> ends_unix_s;  // when azimuth's certificate expires, if it has one
+    std::string server_name;                  // if set, this name is verified instead of the host
     std::shared_ptr<TlsTickets> tickets;      // null in a server's context
   };
 
@@ -74,16 +78,17 @@ struct TlsContexts {
   std::vector<std::shared_ptr<TlsContext>> listeners;  // in the order of Settings::listen
   std::shared_ptr<TlsContext> redis;
   std::shared_ptr<TlsContext> sentinels;  // the same context as `redis`, if both use TLS
-  // For the port that a member's Redis replicates from. Null unless redis.tls_cert_file is also
-  // valid for a server, according to redis.tls_ca_file.
+  // The context for the port that a member's Redis replicates from. Null unless redis.tls_cert_file
+  // also verifies as a server certificate against redis.tls_ca_file.
   std::shared_ptr<TlsContext> tunnel;
   std::shared_ptr<TlsContext> source;
-  std::optional<Endpoint> source_address;  // which target() tells from other servers
+  std::optional<Endpoint> source_address;  // target() uses `source` for this address
 
   std::shared_ptr<TlsContext> listener(size_t index) const {
     return index < listeners.size() ? listeners[index] : nullptr;
   }
-  // For a Redis or a Sentinel at `endpoint`. UNIX sockets stay plain.
+  // These return how to secure a connection to the Redis or Sentinel at `endpoint`. UNIX sockets
+  // stay plain.
   TlsTarget target(const Endpoint& endpoint) const;
   TlsTarget sentinel_target(const Endpoint& endpoint) const;
 };
@@ -91,7 +96,8 @@ struct TlsContexts {
 // The SHA-256 fingerprint, in the form of plain_fingerprint() in conf/fingerprint.h.
 std::string fingerprint_of(const X509* certificate);
 
-// For a server that `ca_file` vouches for. An error names the file. Blocks on the disk.
+// Returns a client context that trusts the CAs in `ca_file`. An error names the file. Blocks on the
+// disk.
 Result<std::shared_ptr<const TlsContext>> read_client_context(const std::string& ca_file);
 
 // Reads and checks the files that [[listen]] and [redis] name, unless `settings` has errors. The

@@ -8,7 +8,8 @@ namespace azimuth {
 namespace {
 
 static_assert(TlsEngine::kRecordBytes == SSL3_RT_MAX_PLAIN_LENGTH);
-// The work of one call. Messages are what TLS says beside the payload: tickets and key updates.
+// Limits on the work of one call. kMessagesMax counts TLS's own messages, such as tickets and key
+// updates.
 constexpr int16_t kPullsMax = kReceiveBlockBytes / TlsEngine::kRecordBytes;
 constexpr int kRecordsMax = 256;
 constexpr int16_t kMessagesMax = 32;
@@ -29,7 +30,9 @@ void TlsEngine::begin(SSL_CTX* context, Side side) {
         made, [](BIO*, int command, long, void*) { return command == BIO_CTRL_FLUSH ? 1L : 0L; });
     return made;
   }());
-  const Ssl earlier(ssl_);  // which may be the last owner of `context`
+  // Free the previous SSL object only on return, because it may hold the last reference to
+  // `context`.
+  const Ssl earlier(ssl_);
   ssl_ = SSL_new(context);
   BIO* const bio = BIO_new(method.get());
   AZIMUTH_CHECK(ssl_ != nullptr && bio != nullptr);
@@ -92,14 +95,15 @@ void TlsEngine::on_stopped() {
   buffered_ = false;
   if (starved_) return;
   cause_ = take_openssl_error();
-  // A fatal alert counts as a shutdown too, but leaves an error and undoes the handshake.
+  // OpenSSL also sets SSL_RECEIVED_SHUTDOWN for a fatal alert. Unlike a clean shutdown, that queues
+  // an error and makes SSL_in_init() true.
   const bool goodbye = (SSL_get_shutdown(ssl_) & SSL_RECEIVED_SHUTDOWN) != 0 &&
                        (cause_ == 0 || SSL_in_init(ssl_) == 0);
   if (end_ == End::kNone) end_ = goodbye ? End::kGoodbye : End::kFault;
 }
 
-// OpenSSL never learns that the input has ended. It would refuse to write after that, and a client
-// that has only finished sending is still owed its replies.
+// This callback never reports EOF to OpenSSL, which would then refuse to write. A client that has
+// only finished sending must still get its replies.
 int TlsEngine::on_bio_read(BIO* bio, char* to, size_t most, size_t* got) {
   TlsEngine& self = engine_of(bio);
   *got = 0;

@@ -1,7 +1,8 @@
-// One TLS connection as bytes in and bytes out, for wires and for links. It knows no descriptor.
+// One TLS connection as bytes in and bytes out, without a socket. Used by Wire and by the links
+// between nodes.
 //
-// Each call appends what is to be sent to its `out`, so nothing is ever half written, and does a
-// bounded amount of work, whatever the peer sends. Used by one thread at a time.
+// Each call appends the bytes to send to its argument `out`, so there are no partial writes. Each
+// call does a bounded amount of work, whatever the peer sends. Used by one thread at a time.
 #pragma once
 
 #include <openssl/types.h>
@@ -15,15 +16,16 @@ namespace azimuth {
 
 class TlsEngine {
  public:
-  static constexpr size_t kRecordBytes = 16384;  // of payload, at most
+  static constexpr size_t kRecordBytes = 16384;  // the largest payload of one record
   enum class Side : uint8_t { kServer, kClient };
-  // Why the input has ended. After kGoodbye, writing goes on.
+  // Why the input has ended. After kGoodbye (the peer's close_notify), writing still works.
   enum class End : uint8_t { kNone, kGoodbye, kFault, kRenegotiation, kFlood };
 
   // Input that is fetched straight into OpenSSL's buffer, which saves the copy that feed() takes.
   class Source {
    public:
-    // Returns the bytes that it has put at `to`. Fewer than `most`: there are no more for now.
+    // Copies input to `to`, and returns the number of bytes. Fewer than `most` means that no more
+    // is available for now.
     virtual size_t pull(char* to, size_t most) = 0;
 
    protected:
@@ -37,7 +39,7 @@ class TlsEngine {
 
   // Starts a connection, in the place of any earlier one.
   void begin(SSL_CTX* context, Side side);
-  // Null before begin(). For options and for what the handshake has agreed on.
+  // Gives access to options and to the handshake's results. Returns null before begin().
   SSL* ssl() const { return ssl_; }
 
   // Replaces the input. The bytes must stay until unread() is 0.
@@ -49,15 +51,16 @@ class TlsEngine {
   // Advances the handshake as far as the input goes.
   void shake_hands(std::string& out);
   bool secured() const { return secured_; }
-  // Returns the bytes decrypted, or 0 for none; requires secured(). `more`, unless null, is asked
-  // when the input runs out. Without `consume`, `most` must be 1.
+  // Decrypts into `to`, and returns the number of bytes, possibly 0. Requires secured(). When the
+  // input runs out, it is pulled from `more`, unless that is null. If `consume` is false, the call
+  // only peeks, and `most` must be 1.
   size_t read(char* to, size_t most, std::string& out, Source* more = nullptr, bool consume = true);
-  // False after a fault. Requires secured().
+  // Encrypts `plain` and appends it to `out`. Returns false on failure. Requires secured().
   bool write(std::string_view plain, std::string& out);
   void say_goodbye(std::string& out);
 
   End end() const { return end_; }
-  // OpenSSL's error code of kFault.
+  // Returns OpenSSL's error code if end() is kFault.
   unsigned long cause() const { return cause_; }
 
  private:
@@ -74,7 +77,7 @@ class TlsEngine {
   End end_ = End::kNone;
   bool secured_ = false;
   bool buffered_ = false;  // OpenSSL may hold a whole record
-  // Of the current call.
+  // The members below hold the state of the current call.
   bool starved_ = false;  // OpenSSL asked for input, and got none
   int16_t pulls_left_ = 0;
   int16_t messages_left_ = 0;

@@ -1,4 +1,4 @@
-// Failures of TLS in an operator's words.
+// Describes and logs TLS failures in words that an operator can act on.
 #pragma once
 
 #include <cstdint>

@@ -18,11 +18,11 @@ namespace azimuth {
 namespace {
 
 constexpr size_t kRecordBytes = TlsEngine::kRecordBytes;
-// Encrypted before each send, and therefore the bound of the backlog.
+// The payload that is encrypted for one send. This also bounds the backlog.
 constexpr size_t kBatchBytes = 4 * kRecordBytes;
-constexpr size_t kWriteBytesMax = kReceiveBlockBytes;  // the work of one call
+constexpr size_t kWriteBytesMax = kReceiveBlockBytes;  // limits the work of one write()
 
-// What the engine has written during the current call. Empty between calls.
+// The records that the engine has produced during the current call. Empty between calls.
 thread_local std::string new_records;
 
 // Cuts a list of pieces into the payloads of records. Small pieces are joined, because a record
@@ -32,7 +32,7 @@ class RecordCutter {
   explicit RecordCutter(std::span<const iovec> pieces) : pieces_(pieces) {}
 
   bool done() const { return front_.empty() && pieces_.empty(); }
-  // Valid until the next call.
+  // Returns the next record's payload, which is valid until the next call.
   std::string_view next() {
     const std::string_view first = take(kRecordBytes);
     if (first.size() == kRecordBytes || done()) return first;
@@ -77,7 +77,7 @@ TlsSession::TlsSession(Wire& wire, void* owner, Side side, TlsTarget target,
 
 void* TlsSession::close() {
   if (established_ && error_ == 0) {
-    if (!wrote_) flush();  // only the session ticket
+    if (!wrote_) flush();  // without a write(), the backlog holds only the session ticket
     engine_.say_goodbye(new_records);
     send_own_records();
   }
@@ -148,7 +148,7 @@ void TlsSession::begin_as_client() {
   compute_step();
 }
 
-// Whether the peer has sent something to go on with.
+// Reads the peer's next handshake bytes. Returns true if the handshake can continue with them.
 bool TlsSession::receive_flight() {
   char bytes[kRecordBytes];
   flight_in_.assign(bytes, pull(bytes, sizeof bytes));
@@ -172,11 +172,12 @@ void TlsSession::finish_step() {
   begun_ = engine_.ssl() != nullptr;
   end_with_engine();
   if (offered_ticket_ && error_ == -EPROTO) tickets_->give_up(server_);
-  if (!flight_out_.empty()) backlog_.swap(flight_out_);  // no step is taken with a backlog
+  // The backlog is empty here, because no handshake step runs while there is one.
+  if (!flight_out_.empty()) backlog_.swap(flight_out_);
   if (engine_.secured() && side_ == Side::kServer && SSL_version(engine_.ssl()) == TLS1_3_VERSION) {
-    // The session ticket waits for the first reply. On its own it would make the client's idle
-    // socket readable, and reset a client that sends a command and closes. The TCP acknowledgement
-    // must not wait with it, or Nagle's algorithm delays that command.
+    // Hold the session ticket back until the first reply. Sent alone, it would make the client's
+    // idle socket readable, and cause a reset if the client sends a command and closes. The TCP
+    // acknowledgement must still go out now, or Nagle's algorithm delays that command.
     const int on = 1;
     ::setsockopt(wire_.fd(), IPPROTO_TCP, TCP_QUICKACK, &on, sizeof on);
     established_ = true;
@@ -184,7 +185,7 @@ void TlsSession::finish_step() {
     if (const int error = flush(); error != 0) end(error);
     established_ = engine_.secured() && backlog_.empty();
   }
-  // The peek finds payload that came along, or else frees the read buffer.
+  // peek() finds payload that arrived with the handshake, or else frees OpenSSL's read buffer.
   if (established_) peek();
   update_watch();
   if (error_ != 0) on_event_(owner_, error_, 0);
@@ -256,7 +257,8 @@ ssize_t TlsSession::write(std::span<const iovec> pieces) {
     if (error == 0) taken += batch;
     new_records.clear();
   }
-  // Earlier batches may have arrived, so they must be reported (I6). The error comes again.
+  // Earlier batches may have reached the peer, so report them as written (I6). The next call
+  // returns the error.
   return taken != 0 ? static_cast<ssize_t>(taken) : error;
 }
 
@@ -267,7 +269,7 @@ int TlsSession::flush() {
   return send_records();
 }
 
-// Requires an empty backlog. What the socket does not take becomes the backlog.
+// Sends `new_records`, and keeps the unsent bytes as the backlog, which must be empty before.
 int TlsSession::send_records() {
   const ssize_t n = wire_.send(new_records);
   const auto sent = static_cast<size_t>(n);
@@ -276,7 +278,8 @@ int TlsSession::send_records() {
   return n < 0 ? static_cast<int>(n) : 0;
 }
 
-// Alerts and the like cannot overtake the backlog, and must not push it out.
+// Sends TLS's own records, such as alerts. They queue behind a backlog without flushing it, because
+// payload may leave only in write() or flush().
 void TlsSession::send_own_records() {
   if (new_records.empty()) return;
   if (backlog_.empty()) send_records();
@@ -297,7 +300,7 @@ HandshakeThread::~HandshakeThread() {
 
 bool HandshakeThread::enter(uv_loop_t* loop, TlsSession& session) {
   try {
-    // It inherits the worker's mask, which blocks all signals.
+    // The new thread inherits the worker's signal mask, which blocks all signals.
     if (!thread_.joinable()) thread_ = std::thread(&HandshakeThread::run, this);
   } catch (const std::system_error&) {
     return false;
@@ -320,7 +323,7 @@ void HandshakeThread::run() {
   for (unsigned turn = 0;; ++turn) {
     work_.wait(lock, [this] { return ending_ || !fresh_.empty() || !begun_.empty(); });
     if (ending_) return;
-    // Handshakes that have begun hold much memory, so their line moves twice as fast.
+    // Handshakes in progress hold much memory, so their queue gets two of every three turns.
     auto& line = begun_.empty() || (turn % 3 == 0 && !fresh_.empty()) ? fresh_ : begun_;
     TlsSession* const session = line.front();
     line.pop_front();
@@ -328,7 +331,7 @@ void HandshakeThread::run() {
     session->compute_step();
     lock.lock();
     computed_.push_back(session);
-    uv_async_send(bell_);  // under the lock, or collect() could close it first
+    uv_async_send(bell_);  // hold the lock, or collect() could close `bell_` first
   }
 }
 

@@ -1,5 +1,6 @@
-// TLS under a Wire, whose owner need not know the difference: it hears nothing during the
-// handshake but a failure, and input that waits in here is readable though the socket is empty.
+// TLS under a Wire, transparent to the wire's owner. During the handshake, the owner gets no events
+// except a failure. Input buffered in the session is reported as readable, even if the socket is
+// empty.
 //
 // Invariants:
 //   - Payload reaches the socket only inside write() and flush(). Reading and closing send none,
@@ -46,17 +47,18 @@ class TlsSession final : private TlsEngine::Source {
   // A server ignores the target's host, and computes its handshake on `thread` unless that is null.
   TlsSession(Wire& wire, void* owner, Side side, TlsTarget target, HandshakeThread* thread);
   void set_owner(void* owner) { owner_ = owner; }
-  // Tells the peer that the connection ends, unless payload would have to go first. Frees the
-  // session once the loop and the thread have let go of it. Returns the owner.
+  // Sends close_notify, unless unsent payload would have to go first. Frees the session once
+  // neither the loop nor the HandshakeThread uses it. Returns the owner.
   void* close();
 
   // The first step of the handshake has been taken.
   bool begun() const { return begun_; }
   bool established() const { return established_; }
   bool resumed() const;
-  // What ended the input: 0 or -errno, -EPROTO for a fault of TLS.
+  // Returns why the input ended: 0 for a clean end, -EPROTO for a TLS fault, or another -errno.
   int error() const { return error_; }
-  // That fault as a phrase for the log; empty if there was none. It holds no text of the peer's.
+  // Returns the TLS fault as a phrase for the log, or empty. It never contains text sent by the
+  // peer.
   const std::string& fault() const { return fault_; }
 
   // These behave like Wire's. peek() is a read() of one byte that does not consume it.
@@ -84,17 +86,17 @@ class TlsSession final : private TlsEngine::Source {
   void end(int error, std::string fault = {});
   void free_later();
 
-  // These three are the thread's while away_.
-  TlsEngine engine_;  // begun at the first byte, so that a silent connection costs little
+  // While `away_` is set, the next three members belong to the HandshakeThread.
+  TlsEngine engine_;  // starts only at the first byte, so a silent connection costs little
   std::string flight_in_, flight_out_;  // the input and output of one step of the handshake
 
-  Wire& wire_;  // not to be used once closed_
+  Wire& wire_;  // must not be used once `closed_` is set
   void* owner_;
   Callback on_event_ = nullptr;
   HandshakeThread* const thread_;
   uv_idle_t buffered_{};  // active while the owner wants input that epoll does not see
-  int wanted_ = 0;        // events, by the owner
-  int watched_ = 0;       // on the socket
+  int wanted_ = 0;        // the events that the owner has asked for
+  int watched_ = 0;       // the events that are polled on the socket
   int error_ = 0;
   const Side side_;
   bool begun_ = false;
@@ -102,25 +104,27 @@ class TlsSession final : private TlsEngine::Source {
   std::atomic<bool> closed_ = false;
   bool established_ = false;
   bool ended_ = false;
-  bool wrote_ = false;  // the backlog may hold payload
+  bool wrote_ = false;  // write() was called, so the backlog may hold payload
   bool offered_ticket_ = false;
   TlsTarget target_;
-  std::shared_ptr<TlsTickets> tickets_;  // on the client side, until the first payload has come
-  std::string server_;                   // the key for tickets_
+  // Set only on the client side, until the first payload arrives.
+  std::shared_ptr<TlsTickets> tickets_;
+  std::string server_;  // the key for tickets_
   std::string backlog_;
   std::string fault_;
 };
 
-// Runs the cryptography of TLS handshakes beside a loop.
+// Runs the cryptography of TLS handshakes on a separate thread, off the event loop.
 //
-// A handshake takes about a millisecond, so a thousand that arrive together would stall the
-// connected clients for a second. Used on the loop's thread; empty once the loop has ended.
+// A handshake takes about a millisecond, so a thousand at once would stall the connected clients
+// for a second. Call the methods on the loop's thread. No session is queued once the loop has
+// ended.
 class HandshakeThread {
  public:
   ~HandshakeThread();
 
-  // Calls `session.compute_step()` on the thread, which starts at the first call, and then
-  // `session.finish_step()` on `loop`. False, and calls neither, if the system has no thread.
+  // Runs `session.compute_step()` on the handshake thread, and then `session.finish_step()` on
+  // `loop`. The first call starts the thread. If that fails, returns false and runs neither step.
   bool enter(uv_loop_t* loop, TlsSession& session);
 
  private:
@@ -128,9 +132,10 @@ class HandshakeThread {
   void collect();
 
   std::thread thread_;
-  size_t away_ = 0;             // entered, and not yet collected
-  uv_async_t* bell_ = nullptr;  // exists, and keeps the loop alive, while any is away
-  std::mutex mutex_;            // guards the rest
+  size_t away_ = 0;  // sessions passed to enter() and not yet collected
+  // Wakes the loop. It exists, and keeps the loop alive, only while `away_` is above 0.
+  uv_async_t* bell_ = nullptr;
+  std::mutex mutex_;  // guards the members below
   std::condition_variable work_;
   std::deque<TlsSession*> fresh_, begun_;
   std::vector<TlsSession*> computed_;

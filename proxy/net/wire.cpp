@@ -16,11 +16,11 @@ namespace azimuth {
 
 namespace {
 
-// Moving to the ring and back costs seven system calls. A connection that logs in, sends a few
-// commands and closes would not regain them.
+// A wire moves to io_uring only after this many small reads in a row. Moving there and back costs
+// seven system calls, which a short-lived connection would never recoup.
 constexpr uint8_t kSmallReadsBeforeRing = 8;
-// Half of what makes a wire leave the ring, so that input near that size does not move it each
-// time.
+// This is half the size at which a wire leaves the ring, so that input near that size does not move
+// the wire back and forth.
 constexpr size_t kSmallReadBytesMax = IoRing::kSmallInputBytes / 2;
 
 }  // namespace
@@ -87,7 +87,7 @@ void Wire::update_poll() {
 }
 
 void Wire::report(int status, int events) {
-  // An error that the ring has taken from the socket is one that epoll no longer shows.
+  // Once the ring has consumed a socket's error, epoll no longer reports it.
   if (status == 0 && inbox_ != nullptr && inbox_->size() == 0) status = inbox_->error();
   if (status < 0) poll(0, callback_);  // a failure ends the watch
   callback_(poll_.data, status, status < 0 ? 0 : events);
@@ -103,7 +103,8 @@ void Wire::consider_ring(size_t bytes_read) {
 
 uint32_t Wire::round_trip_ms() const { return hearing_of(fd_).round_trip_ms; }
 
-// TCP reserves whole pages ahead. A UNIX socket has no queue, and charges the sender.
+// TCP reserves whole pages in advance (FWD_ALLOC). A UNIX socket has no send queue, and charges
+// unread bytes to the sender (WMEM_ALLOC).
 Wire::KernelBytes Wire::kernel_bytes() const {
   std::array<uint32_t, SK_MEMINFO_VARS> info{};
   socklen_t size = sizeof info;
@@ -135,7 +136,7 @@ std::string Wire::describe(ssize_t error) const {
   if (given_up_)
     return "its machine has not answered on this connection; a NAT may have dropped it";
   if (secure_) {
-    session().peek();  // an alert in front of a reset says more than the reset
+    session().peek();  // read any TLS alert, which explains more than the reset after it
     if (!tls()->fault().empty()) return "TLS: " + tls()->fault();
   }
   return std::strerror(static_cast<int>(-error));

@@ -1,11 +1,11 @@
 // A connected socket that a loop watches: the transport under clients and connections to Redis.
 //
-// Every byte of theirs passes through read() and write(), or is spliced by splice_fd(). With TLS
-// the owner sees the same events and results, and has one more duty: see backlog().
+// All traffic passes through read() and write(), or is spliced via splice_fd(). With TLS the owner
+// sees the same events and results, but must also flush the backlog().
 //
-// Events come from epoll. On a thread with a ring (io_ring.h), a wire that gets small messages
-// leaves the receiving to the ring, and returns to epoll when that ends. Its owner sees no
-// difference. Owned by one thread.
+// Events come from epoll. On a thread with an io_uring (io_ring.h), a wire receives through the
+// ring while its messages are small, and otherwise returns to epoll. The owner sees no difference.
+// Owned by one thread.
 #pragma once
 
 #include <sys/socket.h>
@@ -34,8 +34,8 @@ class Wire {
   // Takes over the non-blocking socket `fd`. The wire must not move until it is closed.
   void open(uv_loop_t* loop, int fd, void* owner);
   void set_owner(void* owner);
-  // Both start TLS between open() and the first watch(), and do nothing without a context. No event
-  // is reported until the handshake has ended; the owner limits how long that may take.
+  // To start TLS, call one of these between open() and the first watch(). They do nothing without a
+  // context. No event is reported until the handshake ends, so the owner must enforce a timeout.
   void connect_tls(const TlsTarget& target);
   void accept_tls(std::shared_ptr<const TlsContext> context, HandshakeThread* thread);
   // Null on a plain wire.
@@ -50,7 +50,7 @@ class Wire {
   void give_up();
   bool given_up() const { return given_up_; }
 
-  // Reports `events` (0: none) from now on.
+  // Calls `on_event` for `events` from now on. Pass 0 to stop watching.
   void watch(int events, Callback on_event);
 
   // Returns the bytes read, 0 at the end of the input, -EAGAIN if none have come, or another
@@ -68,8 +68,9 @@ class Wire {
     message.msg_iovlen = static_cast<size_t>(count);
     return written(::sendmsg(fd_, &message, MSG_NOSIGNAL));
   }
-  // Encrypted bytes that write() has taken and the socket has not; about 64 KiB at most. They count
-  // as sent, but leave only with the next write() or flush(), so the owner waits for kWritable.
+  // Returns the number of encrypted bytes that the socket has not taken yet, at most about 64 KiB.
+  // They count as sent, but leave only with the next write() or flush(), so the owner must wait for
+  // kWritable.
   size_t backlog() const { return secure_ ? tls()->backlog() : 0; }
   // Sends as much of the backlog as fits. Returns 0 or -errno.
   int flush() { return secure_ ? session().flush() : 0; }
@@ -79,7 +80,8 @@ class Wire {
   // A phrase for the log about `error`, an -errno that this wire has returned.
   std::string describe(ssize_t error) const;
 
-  // Whether read() would return bytes, or the end of the input. Neither consumes anything.
+  // has_input() is true if read() would return bytes, and at_end() if it would return EOF. Neither
+  // consumes input.
   bool has_input() const;
   bool at_end() const;
   // Closes the sending side of the socket. Reading goes on.
@@ -93,24 +95,26 @@ class Wire {
   // The addresses of both ends, as redis-server prints them; "?:0" if there is none.
   std::string peer_text() const { return azimuth::peer_text(fd_); }
   std::string local_text() const { return azimuth::local_text(fd_); }
-  // As the kernel has measured it; 0 unless it is an established TCP connection.
+  // Returns the kernel's estimate of the round trip, or 0 without an established TCP connection.
   uint32_t round_trip_ms() const;
-  // Sends small writes at once. Probes an idle peer after `keepalive_s` seconds, unless that is 0.
+  // Sets TCP_NODELAY, and enables keep-alive probes after `keepalive_s` idle seconds unless that is
+  // 0.
   void tune(unsigned keepalive_s) { azimuth::tune(fd_, keepalive_s); }
 
   uv_loop_t* loop() const { return poll_.loop; }
   // For addresses and socket options only.
   int fd() const { return fd_; }
-  // The descriptor that payload may be spliced from and to, or sent to by a ring; else -1.
+  // Returns the descriptor for splicing or for sending through the ring. Returns -1 with TLS, or
+  // while the inbox holds input.
   int splice_fd() const { return secure_ || in_inbox() ? -1 : fd_; }
-  // Bytes that have left the socket, and that read() has not returned yet.
+  // Returns how many bytes the ring has received that read() has not returned yet.
   size_t received_ahead() const { return inbox_ ? inbox_->size() : 0; }
 
  private:
   friend class IoRing;
   friend class TlsSession;
 
-  // As read(), write() and watch(), on the socket itself. TLS reaches it only through these.
+  // The raw forms of read(), write() and watch(). TlsSession does all its I/O through these.
   ssize_t receive(char* to, size_t most) {
     if (in_inbox()) return inbox_->take(to, most);
     const ssize_t n = ::recv(fd_, to, most, 0);
@@ -133,17 +137,18 @@ class Wire {
     return errno == EAGAIN || errno == EINTR ? 0 : -errno;
   }
 
-  // Kept in the handle, because a pointer of its own would make every plain client larger.
+  // The session is stored in `poll_.data`, because a separate pointer would make every plain client
+  // larger.
   TlsSession& session() const { return *static_cast<TlsSession*>(poll_.data); }
   void start_tls(TlsSession::Side side, TlsTarget target, HandshakeThread* thread);
   ssize_t write_tls(std::string_view bytes);
 
-  uv_poll_t poll_{};  // first, so that a callback finds the wire by it
+  uv_poll_t poll_{};  // must come first, because callbacks cast its address to the Wire
   Callback callback_ = nullptr;
-  Inbox* inbox_ = nullptr;  // from a ring's first receive until close() releases it
+  Inbox* inbox_ = nullptr;  // exists from the ring's first receive until close()
   int fd_ = -1;
   uint8_t events_ = 0;
-  uint8_t small_reads_ = 0;  // in a row
+  uint8_t small_reads_ = 0;  // the number of consecutive small reads
   bool secure_ = false;
   bool given_up_ = false;
 };
