@@ -13,14 +13,14 @@
 namespace azimuth {
 namespace {
 
-// A subcommand's reply, or the step of one that answers by itself.
+// A subcommand returns its reply, or a Step if it waits or sends the reply itself.
 using ReplyOrStep = std::variant<std::string, Step>;
 
 struct Invocation {
   Worker& worker;
   Client& client;
   Args args;                    // the whole command
-  std::string_view allowed_by;  // Redis's reply, if the subcommand needs a right
+  std::string_view allowed_by;  // Redis's reply to the permission check, if there was one
 };
 
 std::string unknown_error(const std::string& what) {
@@ -29,7 +29,8 @@ std::string unknown_error(const std::string& what) {
 
 // --- a session's settings ----------------------------------------------------------------------
 
-// "bounded-staleness 500" means milliseconds, "bounded-staleness 500 writes" writes.
+// The bound is in milliseconds ("bounded-staleness 500") or in writes ("bounded-staleness 500
+// writes").
 ReplyOrStep azimuth_consistency(const Invocation& asked) {
   Session& session = asked.client.session;
   if (asked.args.size() == 2) {
@@ -99,7 +100,8 @@ ReplyOrStep azimuth_session(const Invocation& asked) {
 
 // --- tokens ------------------------------------------------------------------------------------
 
-// Raises the floor of the client, and of its scope, to the token's position.
+// Raises the floor (the replication position that reads must reach) of the client and of its scope
+// to the token's position. Returns the reply.
 std::string take_token(Worker& worker, Client& client, Position token) {
   const Topology& topology = worker.backend().topology();
   const std::optional<Position> position =
@@ -116,21 +118,22 @@ std::string take_token(Worker& worker, Client& client, Position token) {
   const Position before = std::exchange(floor, *position);
   worker.backend().floors().carry(client);
   if (client.scope != nullptr && !topology.followed && floor.offset != kUnplaced) {
-    client.scope->raise(floor);  // the token alone: the connection's floor may have no position yet
+    // Use only the token's position, because the connection's own floor may have no offset yet.
+    client.scope->raise(floor);
   } else if (client.scope != nullptr && client.scope->sight().floor < floor) {
-    // Followers share no key, so anybody can make their tokens, which must not raise a floor that
-    // other clients share. Nor must a token without an offset, which no replica would ever reach.
-    // The scope's next read goes to the primary instead.
+    // Two kinds of token must not raise a floor that other clients share. In follow mode, nodes
+    // share no key, so anybody can forge a token. A token without an offset would never be reached
+    // by a replica. The scope's next read goes to the primary instead.
     client.scope->show_unplaced();
   }
   floor = with_token(before, floor);
   return std::string(kOkReply);
 }
 
-// `reply` has the primary's offset.
+// Returns the reply to AZIMUTH TOKEN. `reply` comes from the primary and contains its offset.
 std::string make_token(Worker& worker, const Client& client, const std::string& reply) {
   const Topology& topology = worker.backend().topology();
-  // A service that names no history has no readable replicas, so any token will do.
+  // A service that reports no replication id has no readable replicas, so any token will do.
   const bool nameless =
       topology.followed && topology.lineage.replid().empty() && !reply.starts_with('-');
   const std::optional<uint64_t> offset = nameless ? 0 : primary_offset(reply);
@@ -154,8 +157,8 @@ ReplyOrStep azimuth_token(const Invocation& asked) {
     const auto then = [&worker, &client](const std::string& reply) {
       answer(worker, client, make_token(worker, client, reply));
     };
-    // The primary's own offset is at or beyond all that this session has done and seen. The
-    // connection words the question, for its user and its kind of group.
+    // The primary's offset covers everything that this session has written or read. The connection
+    // chooses the command that asks for the offset, to suit its user and the kind of group.
     return ask_redis(worker, client, &command_row(CommandId::kRole), kAskRole, then, Topic::kToken);
   }
   const Result<Position> position = worker.peers().tokens().read(asked.args[2]);
@@ -172,7 +175,8 @@ ReplyOrStep azimuth_token(const Invocation& asked) {
 
 // --- the node's state --------------------------------------------------------------------------
 
-// The connection that a command would go on, or who answers it.
+// Names the kind of connection that a command would use, or "azimuth" or "refused" if it is not
+// forwarded.
 std::string_view connection_of(const SessionView& view, const CommandRow* row, bool blocks) {
   if (row != nullptr && row->handling == Handling::kRefused) return "refused";
   if (blocks) return "dedicated";
@@ -198,7 +202,7 @@ ReplyOrStep azimuth_route(const Invocation& asked) {
   const CommandRow* row = resolve(command, worker.extra_commands());
   if (row != nullptr) row = &routed_as(worker, *row, command);
   const bool blocks = row != nullptr && asks_to_block(*row, command);
-  // A client that is pinned to its own connection reads at no replica.
+  // A client that is pinned to its own connection never reads from a replica.
   const bool own = client.pinned() && !client.session.in_multi && !client.session.watching;
   const Scope::Sight shared = Floors::shared_sight(client);
   Backend& backend = worker.backend();
@@ -293,7 +297,7 @@ std::string slowlog_reply(std::string_view what, const std::vector<SlowlogEntry>
 ReplyOrStep azimuth_slowlog(const Invocation& asked) {
   Worker& worker = asked.worker;
   const std::string_view what = asked.args[2];
-  std::optional<int64_t> count = -1;  // all
+  std::optional<int64_t> count = -1;  // -1 means all entries
   if (same_word(what, "get")) count = asked.args.size() > 3 ? parse_integer(asked.args[3]) : 10;
   if (!count || *count < -1) return error_line("count should be greater than or equal to -1");
   // Each worker writes only its own element.
@@ -331,7 +335,8 @@ std::optional<Wish> region_wish(Args args) {
   return Wish{fewer ? Kind::kMoveToFewer : Kind::kMove, 0, names};
 }
 
-// What SWITCHOVER, ELECT, MEMBER or REGION asks for; nothing if its words are wrong.
+// Parses SWITCHOVER, ELECT, MEMBER or REGION into a Wish, an operator's request to the cluster.
+// Returns nullopt if the arguments are invalid.
 std::optional<Wish> wish_in(Args args) {
   using Kind = Wish::Kind;
   if (same_word(args[1], "region")) return region_wish(args);
@@ -344,7 +349,8 @@ std::optional<Wish> wish_in(Args args) {
   return std::nullopt;
 }
 
-// The control thread answers when the wish has succeeded or failed.
+// Passes the operator's request to the control thread, which answers once it has succeeded or
+// failed.
 ReplyOrStep azimuth_wish(const Invocation& asked) {
   Worker& worker = asked.worker;
   const auto then = [&worker, &client = asked.client](const std::string& why_not) {
@@ -408,7 +414,7 @@ ReplyOrStep azimuth_help(const Invocation&) {
 
 struct AzimuthSubcommand {
   std::string_view name;
-  size_t words_min, words_max;  // of the whole command
+  size_t words_min, words_max;  // these counts include AZIMUTH and the subcommand
   bool needs_right;             // Redis's ACL must allow it first (session/permission.h)
   ReplyOrStep (*run)(const Invocation&);
 };
@@ -429,7 +435,7 @@ constexpr AzimuthSubcommand kAzimuthSubcommands[] = {
     {"help", 2, SIZE_MAX, false, azimuth_help},
 };
 
-// Null if there is none, or if its words are wrong.
+// Returns the subcommand that `args` names, or null if it is unknown or its arguments are invalid.
 const AzimuthSubcommand* azimuth_subcommand(Args args) {
   for (const AzimuthSubcommand& each : kAzimuthSubcommands) {
     const bool fits = args.size() >= each.words_min && args.size() <= each.words_max;

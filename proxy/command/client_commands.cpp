@@ -1,7 +1,7 @@
-// The subcommands of CLIENT. They are about azimuth's clients, which Redis does not see, so azimuth
-// performs them. Redis's ACL still decides: it is first sent a harmless form of the same
-// subcommand, as the same user (permission.cpp). Other nodes do not check again: they trust this
-// one by the cluster key. A client is only touched on its own worker's thread.
+// The subcommands of CLIENT. Azimuth performs them itself, because Redis does not see azimuth's
+// clients. Redis's ACL still decides: azimuth first sends a harmless form of the subcommand as the
+// same user (permission.cpp). Other nodes do not repeat that check, because the cluster key
+// authenticates this node. A client is only touched on its own worker's thread.
 #include <algorithm>
 #include <memory>
 #include <utility>
@@ -27,7 +27,8 @@ constexpr std::string_view kAmbiguousAddress =
     "ID\r\n";
 
 struct FoundClients {
-  std::string lines;  // one for each client, as ClientAction says; none from nodes that are silent
+  // One line per client (see ClientAction). Clients of nodes that did not answer are missing.
+  std::string lines;
   std::string error;  // if not empty, the reply to give instead
 };
 using OnFound = std::function<void(const FoundClients&)>;
@@ -69,7 +70,7 @@ ClientDescription describe(Worker& worker, Client& client, uint64_t asker) {
   line.tot_net_in = worker.clients().total_of(client, Total::kBytesIn);
   line.tot_net_out = worker.clients().total_of(client, Total::kBytesOut);
   line.tot_cmds = worker.clients().total_of(client, Total::kCommands);
-  // As in Redis, the command that asks has not counted yet.
+  // As in Redis, the count excludes the CLIENT command that is running.
   if (client.id == asker && line.tot_cmds != 0) --line.tot_cmds;
   if (session.monitoring) line.flags |= kClientMonitor;
   if (line.sub + line.psub + line.ssub != 0) line.flags |= kClientPubsub;
@@ -86,16 +87,17 @@ ClientDescription describe(Worker& worker, Client& client, uint64_t asker) {
   return line;
 }
 
-// The id by which the asker's node can unblock `client` at Redis, as a line; empty if there is
-// none.
+// Returns a line with Redis's id for the blocked connection of `client`, or empty if there is none.
+// The requesting node uses the id for CLIENT UNBLOCK.
 std::string blocked_connection(Worker& worker, Client& client, const ClientQuery& query) {
   if (ShardPath* const shards = worker.shards()) {
     return shards->begin_unblock(client, same_word(query.words.back(), "error"));
   }
-  // At another primary the id would mean somebody else.
+  // The id is valid only at the same primary. At another, it would name an unrelated connection.
   if (client.dedicated == nullptr || client.dedicated->parked()) return {};
   if (worker.backend().target().epoch != query.epoch) return {};
-  client.dedicated->taint();  // no other client gets this connection while the id travels
+  // Never reuse this connection, or a late CLIENT UNBLOCK could hit another client.
+  client.dedicated->taint();
   return std::to_string(client.dedicated->connector().client_id()) + '\n';
 }
 
@@ -105,7 +107,7 @@ std::string search_worker(Worker& worker, const ClientQuery& query) {
   worker.clients().for_each([&](Client& client) {
     if (!query.concerns_client(client.id)) return;
     ClientDescription described = describe(worker, client, query.asker);
-    // A client whose user is unknown matches every KILL USER, or it could hide from it.
+    // A client whose user is unknown matches every KILL USER, so that it cannot evade the command.
     if (client.nameless && query.filter.user && query.action != ClientAction::kList) {
       described.user = *query.filter.user;
     }
@@ -193,7 +195,7 @@ void search_clients(Worker& home, const ClientQuery& query, const OnFound& done)
   if (!alone && query.action == ClientAction::kKill && by_address && query.ids.empty()) {
     return kill_by_address(home, query, done);
   }
-  // This node comes first: what it does must not wait for a silent node.
+  // Search this node first, so that an unresponsive node does not delay the local effect.
   search_node(home, query, [&home, query, done, alone](std::string lines) {
     if (alone) return done({std::move(lines), {}});
     const auto own = std::make_shared<std::string>(std::move(lines));
@@ -212,7 +214,7 @@ void answer_kill(Worker& worker, Client& client, const ClientQuery& query,
   if (out.empty()) append_kill_reply(out, query.filter, ids.size());
   answer(worker, client, out);
   if (std::find(ids.begin(), ids.end(), std::to_string(client.id) + '\n') == ids.end()) return;
-  worker.clients().close_when_flushed(client);  // it has killed itself
+  worker.clients().close_when_flushed(client);  // the client has killed itself
 }
 
 // Redis does the unblocking, given its own id for the blocked connection.
@@ -255,7 +257,8 @@ void perform_query(Worker& worker, Client& client, Args args) {
 constexpr std::string_view kConnectionGone =
     "-CLUSTERDOWN azimuth: the connection to Redis was lost; the command did not run\r\n";
 
-// Redis gets `sent` in place of the client's `args`.
+// Sends the command `sent` to Redis. On success, updates the session from the client's original
+// `args`.
 void send_tracking(Worker& worker, Client& client, const std::vector<std::string_view>& args,
                    Args sent) {
   const auto then = [&worker, &client, args](const std::string& reply) {
@@ -276,7 +279,7 @@ void send_tracking(Worker& worker, Client& client, const std::vector<std::string
 std::optional<size_t> redirect_position(Args args) {
   for (size_t i = 3; i + 1 < args.size(); ++i) {
     if (same_word(args[i], "prefix")) {
-      ++i;  // its value may look like an option
+      ++i;  // skip the prefix, which may look like an option
     } else if (same_word(args[i], "redirect")) {
       return i + 1;
     }
@@ -284,8 +287,8 @@ std::optional<size_t> redirect_position(Args args) {
   return std::nullopt;
 }
 
-// Gives the target of a REDIRECT a connection to keep, and tells Redis's id for it. The target has
-// not asked for this, so it must come to no harm.
+// Gives the target of a REDIRECT a dedicated connection, and calls `tell` with Redis's id for it
+// (empty on failure). The target client did not ask for this, so its session must not be disturbed.
 void pin_target(Worker& worker, Client& target, uint64_t epoch, const Tell& tell) {
   if (worker.backend().login().lets(target) != true) return tell({});
   if (target.dedicated == nullptr) {
@@ -312,8 +315,8 @@ void answer_redirect(Worker& worker, Client& client, const std::string& reply) {
                                 : with_client_id(reply, "redirect", id));
 }
 
-// Redis has allowed it. The target gets a connection of its own, and Redis is told the id of that
-// connection.
+// Performs CLIENT TRACKING with REDIRECT, after the permission check. The target gets a dedicated
+// connection, whose id is sent to Redis in place of the target's.
 void track_with_redirect(Worker& worker, Client& client,
                          const std::vector<std::string_view>& args) {
   const size_t at = *redirect_position(args);
@@ -333,7 +336,8 @@ void track_with_redirect(Worker& worker, Client& client,
     own_connection(worker, client);  // succeeds, since no reply is outstanding
     std::vector<std::string_view> sent = args;
     sent[at] = redis_id.empty() ? std::string_view("0") : redis_id;
-    // Without a primary, the target has waited for the next one.
+    // An `epoch` of 0 means that there was no primary, so the target has waited for the current
+    // one.
     client.dedicated->bind_to_epoch(epoch != 0 ? epoch : worker.backend().target().epoch);
     send_tracking(worker, client, args, sent);
   };
@@ -354,8 +358,9 @@ Step handle_tracking(Worker& worker, Client& client, const Request& request,
 
 }  // namespace
 
-// CLIENT KILL or UNBLOCK inside MULTI. Redis queues the harmless form if the user has the right.
-// That gives the true reply only if nobody matches; otherwise the transaction is aborted.
+// Handles CLIENT KILL or UNBLOCK inside MULTI. Redis queues a harmless form of the command, if the
+// user has the right. That form's reply is correct only if no client matches, so a match aborts the
+// transaction.
 std::optional<Step> queue_if_nobody(Worker& worker, Client& client, const Request& request,
                                     const CommandRow& row) {
   const bool names_clients =
@@ -389,8 +394,8 @@ Step handle_client(Worker& worker, Client& client, const Request& request, const
         worker, client, &row, request.bytes,
         [&worker, &client](const std::string& reply) { answer_redirect(worker, client, reply); });
   }
-  // Libraries ask for it on every connection. It is refused in front of any server, whose notices
-  // would send the client past azimuth.
+  // Client libraries send MAINT_NOTIFICATIONS on every connection. It is always refused, because
+  // the server's notifications would make the client bypass azimuth.
   if (same_word(sub, "maint_notifications")) {
     if (!drained_or_wait(client)) return Step::kWait;
     worker.record_command(&row, CommandRoute::kLocal);

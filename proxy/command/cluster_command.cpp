@@ -1,4 +1,4 @@
-// The commands that speak of a Redis Cluster.
+// CLUSTER, READONLY and the other commands of Redis Cluster.
 #include "proxy/base/script_name.h"
 #include "proxy/command/handlers.h"
 #include "proxy/net/socket.h"
@@ -7,7 +7,8 @@
 namespace azimuth {
 namespace {
 
-// The id follows from the address, so all azimuths behind one advertised address are one node.
+// The node id is a hash of the address, so all azimuths behind one advertised address appear as one
+// node.
 EmulatedNode emulated_node(const Worker& worker, const Client& client) {
   const ListenSettings& listener = worker.settings().listen[client.listener];
   const Endpoint address = listener.advertise.value_or(
@@ -15,8 +16,9 @@ EmulatedNode emulated_node(const Worker& worker, const Client& client) {
   return {script_name(to_string(address)), address, !listener.tls_cert_file.empty()};
 }
 
-// Valkey answers some of these without a cluster: READONLY and READWRITE since 8.0, KEYSLOT since
-// 9.1. Other commands of those releases show which one it is.
+// Returns true if the server would answer this command outside cluster mode. Valkey does so for
+// READONLY and READWRITE since 8.0, and for KEYSLOT since 9.1. The version is detected by other
+// commands that those releases added.
 bool single_server_answers(const Worker& worker, const CommandRow& row) {
   const ExtraCommands* const server = worker.extra_commands();
   if (server == nullptr) return false;
@@ -27,8 +29,8 @@ bool single_server_answers(const Worker& worker, const CommandRow& row) {
 
 }  // namespace
 
-// Redis gets the command all the same, to judge the user's right. None of them changes anything for
-// other clients of a connection to a primary.
+// Even an emulated command is sent to Redis, so that Redis checks the user's right. On a connection
+// to a primary, none of these commands affects other clients.
 Step handle_cluster(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
   const EmulatedMode mode = emulated_mode_of(worker.settings(), client.listener);
   const bool renamed = resolve(request.args(), nullptr) != &row;
@@ -36,7 +38,8 @@ Step handle_cluster(Worker& worker, Client& client, const Request& request, cons
     return forward_plain(worker, client, request, &row);
   }
   if (!drained_or_wait(client)) return Step::kWait;
-  // These might be answered by a redirect, or by more than azimuth reads of a reply.
+  // These two are not sent, because Redis might answer with a redirect, or with a reply too large
+  // for azimuth to read.
   if (is_any(row, CommandId::kClusterscan, CommandId::kClusterGetkeysinslot)) {
     return answer_in_turn(worker, client, kClusterDisabledReply);
   }

@@ -1,7 +1,7 @@
-// ACL and CONFIG commands that change the whole cluster (I12). The command itself runs at the
-// primary's Redis as the client's user. The leader is asked before it, and spreads the result after
-// it (health/config/README.md). Outside a cluster, the supervisor of redis.command plays the
-// leader. For servers that azimuth only follows, see spread_change.cpp.
+// ACL and CONFIG commands that change the whole cluster (I12). The leader first approves the change
+// (prepare). The command then runs at the primary's Redis as the client's user, and the leader
+// spreads the result (commit); see health/config/README.md. Outside a cluster, the supervisor of
+// redis.command acts as the leader. For servers that azimuth only follows, see spread_change.cpp.
 #include <algorithm>
 #include <memory>
 #include <utility>
@@ -21,7 +21,7 @@
 namespace azimuth {
 
 struct PreparedChange {
-  std::string request;  // the client's, as RESP
+  std::string request;  // the client's request, as RESP
   config::Verdict verdict;
 };
 
@@ -42,23 +42,26 @@ using ChangeVerdict = config::Verdict;
 using ConfigStep = config::Request::Step;
 using OnVerdict = std::function<void(const ChangeVerdict& verdict)>;
 
-// A script's client is answered in any case, and its own node can load the script again.
+// How long SCRIPT LOAD waits for the script to reach all members. The client gets its reply even
+// after a timeout, because its own node can load the script again.
 constexpr Duration kScriptSharedWithin = seconds(1);
 constexpr uint64_t kUsesGatheredMs = 1000;
-constexpr size_t kUsesGatheredMax = 1000;  // so many names fit into a change
+constexpr size_t kUsesGatheredMax = 1000;  // this many script names fit into one change
 constexpr size_t kScriptNameBytes = 40;
 constexpr size_t kSharedScriptBytesMax = 60 * kKiB;
 constexpr size_t kBatchCommandsMax = 1000;
 
 Duration patience(Worker& worker) { return milliseconds(worker.settings().hold.timeout_ms); }
 
-// Until a takeover, users, settings and scripts are the source's.
+// Returns true if a leader manages users, settings and scripts. While the cluster still replicates
+// from an external source, they belong to that source.
 bool has_shared_config(Worker& worker) {
   return worker.process().shared_config.ask && !worker.backend().topology().source;
 }
 
 void ask_leader(Worker& worker, config::Request request, Duration within, OnVerdict then) {
-  // A link to a far primary may have to be made first, and each question takes two round trips.
+  // Extend the timeout for a distant primary: the link may have to be opened first, and each
+  // request takes two round trips.
   const PingRecord pings = worker.process().pings.of(worker.backend().target().node);
   within = pings.round_trip.deadline(within, 16);
   worker.process().shared_config.ask(std::move(request), within,
@@ -74,8 +77,9 @@ void report_uses(Worker& worker) {
              [](const ChangeVerdict&) {});
 }
 
-// The reason may name azimuth's user, so it is only for those whom Redis allows the command (I9).
-// Redis is asked a form of it that it rejects after it has checked the right.
+// Refuses the command with the reason `why`. The reason may name azimuth's user, so only users who
+// may run the command see it (I9). To find out, azimuth sends an invalid form of the command, which
+// Redis rejects only after its ACL check.
 Step refuse_change(Worker& worker, Client& client, const Request& request, const CommandRow& row,
                    const std::string& why) {
   if (client.session.in_multi) return poison(client);
@@ -88,7 +92,8 @@ Step refuse_change(Worker& worker, Client& client, const Request& request, const
   return ask_redis(worker, client, &row, encode_request(question), then);
 }
 
-// The Spread of azimuth's own cluster.
+// Asks the leader to spread a change that the primary has made, and calls `tell` with the client's
+// reply. This implements Spread for azimuth's own cluster.
 void commit(Worker& worker, const config::Change& change, const ChangeVerdict& prepared,
             const std::string& reply, const Continuation& tell) {
   const OnVerdict then = [&worker, reply, tell](const ChangeVerdict& verdict) {
@@ -127,9 +132,11 @@ Step run_change(Worker& worker, Client& client, const Request& request, const Co
     if (reply.starts_with('-')) return;
     Client* const asking = worker.client(ref);
     if (asking == nullptr) return spread(reply, [](const std::string&) {});
-    spread(reply, continuation(worker, *asking, pass_reply(worker, *asking)));  // replaces `then`
+    // This continuation replaces `then` below.
+    spread(reply, continuation(worker, *asking, pass_reply(worker, *asking)));
   };
-  // A success comes here only if SentChanges has given the command up, so nobody has spread it.
+  // `then` sees a successful reply only if SentChanges has given up on the command. The change was
+  // not spread in that case, so the client is disconnected.
   const auto then = [&worker, &client](const std::string& reply) {
     reply.starts_with('-') ? answer(worker, client, reply)
                            : worker.clients().close_when_flushed(client);
@@ -137,9 +144,9 @@ Step run_change(Worker& worker, Client& client, const Request& request, const Co
   return send_change(worker, client, request, row, on_reply, then);
 }
 
-// The primary's INFO replication, as from heard_or_wait(). The client's user asks first, because it
-// has a connection already. The change may be what lets azimuth connect again, such as a higher
-// maxclients or a repair of azimuth's own user.
+// Returns the primary's INFO replication, or null while the client waits. The client's user asks
+// first, because it already has a connection. Azimuth's own login may be unable to connect until
+// this very change is made, such as a higher maxclients or a repair of its user.
 const std::string* replication_or_wait(Worker& worker, Client& client) {
   const std::string question(kAskReplication);
   const std::string* const reply = heard_or_wait(worker, client, *client.identity,
@@ -194,8 +201,9 @@ void add_to_batch(config::Change& batch, const config::Change& change) {
   }
 }
 
-// Commits what has gathered during the last commit, or ends the batch. Its replies say OK already,
-// so if a commit fails the client is disconnected without them, as after any uncertain write.
+// Commits the changes collected during the previous commit, or ends the batch if there are none.
+// The withheld replies already say OK. So if a commit fails, the client is disconnected without
+// them, as after any uncertain write.
 void advance_batch(Worker& worker, const std::shared_ptr<UserBatch>& batch) {
   if (batch->committing) return;
   if (!batch->change.names.empty()) {
@@ -279,7 +287,8 @@ std::string without_logins(const std::string& reply) {
   return shown;
 }
 
-// EXEC's reply passes unread, so the other settings in `reply` are queued by their names.
+// Queues CONFIG GET inside MULTI. Azimuth cannot filter EXEC's reply, so the queued command names
+// each setting in `reply` explicitly, except those that may hold a login.
 void queue_get(Client& client, const std::string& reply) {
   if (client.dedicated == nullptr) return;
   if (reply.starts_with('-') && !reply.starts_with("-NOPERM")) return void(poison(client));
@@ -309,7 +318,8 @@ Step get_settings(Worker& worker, Client& client, const Request& request, const 
   };
   if (!client.session.in_multi) return ask_redis(worker, client, &row, request.bytes, then);
   Upstream& reads = worker.backend().pool().shared(*client.identity, Role::kReads);
-  inquire(worker, client, reads, CommandId::kConfigGet, request.bytes, then);  // outside MULTI
+  // Expand the patterns on a shared connection, outside the transaction.
+  inquire(worker, client, reads, CommandId::kConfigGet, request.bytes, then);
   return Step::kDone;
 }
 
@@ -335,12 +345,12 @@ std::optional<Step> keep_protected(Worker& worker, Client& client, const Request
   const std::optional<bool> open = worker.backend().login().open();
   const config::Protection now{!mode->ends_with("\nno\r\n"), flags.find("\noff\r") == flags.npos,
                                hidden ? open == true : flags.find("\nnopass\r") != flags.npos};
-  // By EXEC, the transaction's other commands may have changed the user.
+  // Other commands of the transaction may change the default user before this one runs.
   const bool may_defeat = defeats({now.mode}) || defeats({now.mode, false, true}) ||
                           ((in_multi || !open) && defeats({now.mode, true, true}));
   if (!((in_multi || hidden) && !now.open() ? may_defeat : defeats(now))) {
-    // If the change has to wait for a leader, this is asked again. Without a leader, further
-    // questions follow, and their answers must stay.
+    // Drop the cached replies, so that the check is repeated after waiting for the leader. Without
+    // a leader, further queries follow, and their cached replies must be kept.
     if (has_shared_config(worker)) client.extra().heard.clear();
     return std::nullopt;
   }
@@ -365,8 +375,8 @@ std::optional<Step> keep_own_login(Worker& worker, Client& client, const Request
   const auto why_for = [&](const config::Value& user) {
     return why_follower_locked_out(user, change->rules, login->password, password_hash);
   };
-  // Rules that are harmless whether or not the user has a password need no question. They may be
-  // the repair of a login with which azimuth cannot ask.
+  // Skip ACL GETUSER if the rules are harmless both with and without a password. They may be
+  // repairing azimuth's login, in which case azimuth could not send that query.
   if (why_for(std::nullopt).empty() && why_for("on\nnopass").empty()) return std::nullopt;
   const std::string* const shown =
       heard_or_wait(worker, client, worker.backend().pool().own_identity(), CommandId::kConfigGet,
@@ -424,7 +434,8 @@ std::optional<Step> change_cluster(Worker& worker, Client& client, const Request
   }
   std::shared_ptr<PreparedChange> prepared = std::move(client.extra().prepared);
   if (!prepared || prepared->request != request.bytes) {
-    // The leader then keeps the password of `default`, if the mode is on and the file has none.
+    // With these names, the leader keeps the password of `default` if protected mode is on and the
+    // ACL file gives that user none.
     if (change->all_users && is_public(worker)) {
       change->names = {{config::Kind::kUser, "default"},
                        {config::Kind::kSetting, "protected-mode"}};
@@ -462,7 +473,7 @@ void share_script(Worker& worker, Client& client, const std::string& name, std::
                       body.size() <= kSharedScriptBytesMax &&
                       (flush || worker.backend().changes().share_script(name, worker.now_ms()));
   if (!shares) return answer(worker, client, reply);
-  report_uses(worker);  // the leader may have to make room
+  report_uses(worker);  // the leader may have to evict a script, and needs to know which are in use
   config::Change change;
   change.names = {flush ? config::Name{config::Kind::kCommand, std::string(config::kScriptFlush)}
                         : config::Name{config::Kind::kScript, name}};
@@ -471,7 +482,7 @@ void share_script(Worker& worker, Client& client, const std::string& name, std::
   const auto go_on =
       continuation(worker, client, [&worker, &client, reply] { answer(worker, client, reply); });
   ask_leader(worker, request, kScriptSharedWithin, [=, &worker](const ChangeVerdict& verdict) {
-    // The primary may have died meanwhile, and its successor needs the script all the more.
+    // Retry in the background: the primary may have died, and its successor will need the script.
     if (verdict.kind == ChangeVerdict::Kind::kDown && worker.backend().scripts().body(name))
       ask_leader(worker, request, patience(worker), [](const ChangeVerdict&) {});
     go_on();

@@ -98,7 +98,7 @@ Step subscribe(Worker& worker, Client& client, const Request& request, const Com
   own.begin_pubsub();
   client.session.subscribed = true;
   Entry entry = entry_for(client, &row, EntryKind::kReply, Topic::kSubscribe);
-  entry.repeatable = request.frame.argc > 1;  // idempotent
+  entry.repeatable = request.frame.argc > 1;  // subscribing or unsubscribing by name is idempotent
   const bool all = request.frame.argc == 1;   // UNSUBSCRIBE from an unknown number of channels
   entry.replies = all ? UINT32_MAX : request.frame.argc - 1;
   worker.record_command(&row, CommandRoute::kDedicated);
@@ -107,7 +107,7 @@ Step subscribe(Worker& worker, Client& client, const Request& request, const Com
 }
 
 Step monitor(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
-  if (client.session.monitoring) return Step::kDone;  // Redis does not answer a second one
+  if (client.session.monitoring) return Step::kDone;  // Redis ignores a second MONITOR
   if (!own_connection(worker, client) || !drained_or_wait(client) ||
       !worker.monitors().add_or_wait(client)) {
     return Step::kWait;
@@ -129,7 +129,8 @@ Step monitor(Worker& worker, Client& client, const Request& request, const Comma
 // True if Redis has just allowed this user to SELECT that database, and a connection to it is
 // ready. Saves a round trip for clients that SELECT before every few commands.
 bool has_just_selected(Worker& worker, Identity& there) {
-  if (!worker.backend().judge().hears_of_changes()) return false;  // I12
+  // The cached permission is safe only if this node hears of ACL changes (I12).
+  if (!worker.backend().judge().hears_of_changes()) return false;
   const Upstream* const reads = there.lone ? there.any_shared() : there.slot(Role::kReads);
   return reads != nullptr && reads->ready() && !reads->retired() &&
          there.selected.valid(worker.now_ms(), LoginRule::changes());
@@ -139,7 +140,7 @@ Step select_database(Worker& worker, Client& client, const Request& request,
                      const CommandRow& row) {
   uint32_t number = 0;
   const bool valid = read_number(request.frame.args[1], number) && number / 10 <= 100'000;
-  // -1: not a database number; Redis words the error.
+  // -1 stands for an invalid number, for which Redis produces the error.
   const int32_t wanted = valid ? static_cast<int32_t>(number) : -1;
   // Selecting the current database changes nothing, so later requests need not wait.
   if (wanted == client.session.db) return forward_plain(worker, client, request, &row);
@@ -185,9 +186,10 @@ Step select_database(Worker& worker, Client& client, const Request& request,
   return Step::kDone;
 }
 
-// INFO gets a section about azimuth. In a cluster, INFO and ROLE of the primary also list replicas
-// that WAIT does not count, so their replies are rewritten (session/replication_info.h). So is the
-// section on memory, which counts functions.
+// Handles INFO and ROLE. INFO gets an extra section about azimuth. In a cluster, both replies are
+// rewritten, because the primary also lists replicas that WAIT does not count
+// (session/replication_info.h). INFO's memory section is rewritten too, because it counts
+// functions.
 Step info(Worker& worker, Client& client, const Request& request, const CommandRow& row) {
   const bool role = is(row, CommandId::kRole);
   if (!role && !is(row, CommandId::kInfo)) return handle_cluster(worker, client, request, row);
@@ -285,7 +287,7 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
                                                : monitor(worker, client, request, row);
       }
       if (!drained_or_wait(client)) return Step::kWait;  // MULTI may yet be refused
-      client.dedicated->distrust();                      // Redis 6.0 runs even these
+      client.dedicated->distrust();  // Redis 6.0 runs SYNC and MONITOR even inside MULTI
       break;
     case Handling::kScriptLoad:
     case Handling::kScriptFlush:
@@ -293,7 +295,7 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
     case Handling::kEvalsha:
       return handle_script(worker, client, request, row);
     case Handling::kScan:
-      if (in_multi) break;  // its reply is a part of EXEC's
+      if (in_multi) break;  // inside MULTI, the reply is part of EXEC's reply
       return forward_plain(worker, client, request, &row, EntryKind::kReply, Topic::kScan);
     case Handling::kAclChange:
       if (is_role_at_one_of_several(worker.settings(), row)) {
@@ -311,7 +313,7 @@ Step special(Worker& worker, Client& client, const Request& request, const Comma
     case Handling::kPinned:
       if (!own_connection(worker, client)) return Step::kWait;
       client.dedicated->bind_to_owner();
-      // The Lua debugger answers in Redis's place, whatever it is asked.
+      // After SCRIPT DEBUG, the Lua debugger may answer any request in Redis's place.
       if (is(row, CommandId::kScriptDebug)) client.dedicated->distrust();
       break;
     case Handling::kForward:
@@ -340,7 +342,8 @@ Step refuse_name(Worker& worker, Client& client, const Request& request) {
   return refuse_with(worker, client, unknown_command(request.args()));
 }
 
-// For a command with kNoScript, which no plain read or write has. Nothing: it goes on as usual.
+// Runs the extra checks for commands with kNoScript, a flag that no plain read or write has.
+// Returns nullopt if the command should be dispatched as usual.
 std::optional<Step> look_closer(Worker& worker, Client& client, const Request& request,
                                 const CommandRow& row) {
   if (row.container != row.id && worker.settings().cluster) {
@@ -351,7 +354,7 @@ std::optional<Step> look_closer(Worker& worker, Client& client, const Request& r
   return is_local_only(row) ? keep_local(worker, client, request, &row) : std::nullopt;
 }
 
-// No check concerns the request, and azimuth need not read its reply.
+// Returns true if no check applies to the request, and azimuth need not read its reply.
 bool needs_no_look(Worker& worker, const Client& client, const Request& request,
                    const CommandRow& row) {
   using enum Handling;
@@ -363,8 +366,9 @@ bool needs_no_look(Worker& worker, const Client& client, const Request& request,
   return forwarded ? !needs_look(row, request.args()) : is_plain(row, request.args());
 }
 
-// Azimuth cannot read the replies of an opaque client, nor put an error among them. So any request
-// that needs a look disconnects that client.
+// Forwards a request of an opaque client, whose replies azimuth cannot parse (for example after
+// SYNC). No error can be inserted among those replies, so a request that fails needs_no_look()
+// disconnects the client.
 Step pass_on(Worker& worker, Client& client, const Request& request, const CommandRow* row) {
   if (row == nullptr || !needs_no_look(worker, client, request, *row)) {
     worker.metrics().count_error(ErrorKind::kRefused);
@@ -376,8 +380,9 @@ Step pass_on(Worker& worker, Client& client, const Request& request, const Comma
   return Step::kDone;
 }
 
-// No answer of azimuth's may come inside a line of MONITOR or a push. One answer can wait for the
-// end of a push, unless its command ends the connection.
+// Returns true if a reply from azimuth could land in the middle of a MONITOR line or a push
+// message. One reply can be held until the end of a push, but not that of QUIT or RESET, which
+// close the connection.
 bool would_tear(const DedicatedUpstream& own, const CommandRow* row) {
   if (!own.amid_push()) return own.amid_line();
   return own.holds_reply() ||
@@ -399,7 +404,7 @@ Step dispatch(Worker& worker, Client& client, const Request& request) {
     return Step::kWait;
   if (!client.session.authenticated) [[unlikely]] {
     LoginRule& login = worker.backend().login();
-    // A reply that is still owed could park the client for another reason.
+    // Drain first, because an outstanding reply could park the client for another reason.
     if (!login.lets(client).has_value() && !drained_or_wait(client)) return Step::kWait;
     if (login.awaits(client)) return Step::kWait;
     const std::optional<bool> lets = login.lets(client);

@@ -1,5 +1,6 @@
-// Where a front hands over its client's requests. Each is forwarded, answered by azimuth, or has to
-// wait for its turn. Called on the thread that owns the client.
+// The entry point for requests from a front (the code that speaks a client's protocol). Each
+// request is forwarded, answered by azimuth, or made to wait. Called on the thread that owns the
+// client.
 #pragma once
 
 #include <cstdint>
@@ -18,9 +19,11 @@ const char* forward_run(Worker& worker, Client& client, RequestFrame& frame, con
 enum class StreamDecision : uint8_t {
   kGather,  // azimuth must see the request whole
   kWait,
-  kStream,  // its entry is queued on client.dedicated, where its bytes are to follow
+  // The request's entry is queued on client.dedicated, and the caller sends the bytes there.
+  kStream,
 };
-// For a large request of which only the `beginning` has come. It takes at least `needed` bytes.
+// Decides whether to stream a large request of which only `beginning` has arrived. The whole
+// request has at least `needed` bytes.
 StreamDecision stream_decision(Worker& worker, Client& client, const RequestFrame& beginning,
                                uint64_t needed);
 

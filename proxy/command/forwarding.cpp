@@ -22,8 +22,8 @@ Upstream& urgent_connection(Worker& worker, const Client& client) {
   return pool.shared(pool.identity_like(now, now.protocol, 0), Role::kReads);
 }
 
-// How many requests of one client may be in flight there. A bulk connection crosses a long line,
-// where this number limits the rate.
+// Returns how many requests of one client may be in flight on `upstream`. A bulk connection has its
+// own limit, because on its long round trip this number caps the throughput.
 uint32_t inflight_max(const Upstream& upstream) {
   return upstream.bulk ? uint32_t{kUpstreamInflightMax / 2} : kClientInflightMax;
 }
@@ -43,9 +43,9 @@ void count_follower(Worker& worker, const Client& client, const Upstream& primar
                                                        : Reason::kPrimaryOnly);
 }
 
-// Where a request of that role goes for a client that wants a quorum. Reads follow its writes. The
-// credit brings back a client that always has reads in flight, which would otherwise wait there for
-// other clients' quorums for ever.
+// Returns the connection role for a client with `quorum` durability. Its reads follow its writes
+// onto the quorum connection, but at most kMixedCredit in a row. Otherwise a client that always has
+// reads in flight would stay there, and keep waiting for other clients' quorums.
 Role role_with_quorum(const Backend& backend, Client& client, Role role) {
   if (role != Role::kReads || backend.is_strong(client)) {
     client.mixed_credit = kMixedCredit;
@@ -64,7 +64,8 @@ bool may_follow(const Upstream& current, Role role) {
   return !current.retired() && (current.role() == role || (takes_any && role != Role::kQuorum));
 }
 
-// Chooses the connection for a stateless command of `size` bytes. Null: the client waits.
+// Chooses the connection for a stateless command of `size` bytes. Returns null if the client must
+// wait.
 Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t size, bool more) {
   Backend& backend = worker.backend();
   Role role = row != nullptr ? backend.plain_role(*row) : Role::kWrites;
@@ -74,7 +75,7 @@ Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t siz
   const bool quorum = backend.wants_quorum(client);
   if (quorum) role = role_with_quorum(backend, client, role);
   if (reads && row->place != Place::kAnywhere && backend.clustered()) [[unlikely]] {
-    // Behind a request that is on its way to the primary, it goes there too.
+    // If an earlier request is in flight to the primary, this read goes to the primary too.
     const bool follows = client.owed.any() && !client.owed.upstream()->traits().at_replica;
     const bool small = size <= kRetainedRequestBytesMax;
     Upstream* const near =
@@ -121,9 +122,9 @@ Upstream* pick(Worker& worker, Client& client, const CommandRow* row, size_t siz
   return &backend.pool().shared(*client.identity, role);
 }
 
-// Whether a write may follow in the pipeline of a client that has mixed reads and writes before.
-// Where a replica could answer the reads, that is worth a look at what has arrived, once, at the
-// pipeline's first request.
+// Returns true if a write may follow in the pipeline of a client that has mixed reads and writes
+// before. If a replica could serve the reads, the received requests are scanned for a write. That
+// happens once, at the pipeline's first request.
 bool may_mix(Worker& worker, Client& client, const Request& request) {
   const bool looks = request.more && !client.owed.any() && worker.backend().replica().there();
   if (!looks) return request.more;
@@ -141,8 +142,8 @@ bool may_mix(Worker& worker, Client& client, const Request& request) {
   return false;
 }
 
-// Puts a client with much in flight to a distant primary on the bulk connection beside `picked`.
-// Null: the client waits.
+// Returns `picked`, or its companion bulk connection if the client has much traffic in flight to a
+// distant primary. Returns null if the client must wait.
 Upstream* by_load(Pool& pool, Client& client, Upstream& picked, const Request& request) {
   const auto total = [&](Total which) { return client.totals[static_cast<size_t>(which)]; };
   const size_t arrived = request.bytes.size() + request.behind.size();
@@ -162,8 +163,9 @@ Upstream* by_load(Pool& pool, Client& client, Upstream& picked, const Request& r
   return &picked;
 }
 
-// Tells a session, once, when it comes to a key where a merge has let a later write stand. A read
-// always gets the error; a write is treated as after any loss, since job queues do not retry it.
+// Notifies a session, once, when it uses a key for which a merge kept a newer write over the lost
+// one. A read always gets the error. A write is handled as after any lost write, because job queues
+// do not retry a write that fails.
 [[gnu::cold]] std::optional<Step> tell_of_later_write(Worker& worker, Client& client,
                                                       const Request& request,
                                                       const CommandRow* row) {
@@ -185,7 +187,7 @@ bool may_begin_run(Backend& backend, Client& client, const Upstream& upstream) {
   }
   if (upstream.role() == Role::kReplicaSession || client.behind_loss) return false;
   if (backend.floors().owes_notice(client) || backend.floors().watches_keys(client)) return false;
-  // Only on the connection for `quorum` does a run of writes wait for the voters.
+  // Writes that need a quorum must use the quorum connection, since no other waits for the voters.
   return !backend.wants_quorum(client) || upstream.traits().quorum ||
          upstream.traits().reads_only();
 }
@@ -369,8 +371,8 @@ std::vector<std::string_view> keep(Client& client, std::string_view request) {
 }
 
 // --- the fast path for pipelines ----------------------------------------------------------------
-// The plain commands behind one that was just forwarded follow it in one piece, without going
-// through dispatch().
+// Plain commands that follow a forwarded command are sent on the same connection as one block (a
+// run), without going through dispatch().
 
 const char* forward_run(Worker& worker, Client& client, RequestFrame& frame, const BlockRef& block,
                         const char* p, const char* end) {

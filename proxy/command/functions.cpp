@@ -1,4 +1,5 @@
-// FUNCTION in a cluster, whose data may hold a library of azimuth's (session/function_filter.h).
+// The FUNCTION commands in a cluster. They hide the checkpoint, a function library that azimuth may
+// store in Redis (session/function_filter.h).
 #include "proxy/command/handlers.h"
 #include "session/function_filter.h"
 #include "session/words.h"
@@ -6,7 +7,7 @@
 namespace azimuth {
 namespace {
 
-// A dump that was not filtered would collide with the checkpoint, or put an old one in its place.
+// Removes the checkpoint from the dump, where it would collide with the current one or replace it.
 Step restore_functions(Worker& worker, Client& client, const Request& request,
                        const CommandRow& row) {
   std::vector<std::string_view> args = all_args(request);
@@ -16,8 +17,9 @@ Step restore_functions(Worker& worker, Client& client, const Request& request,
                             {request.frame, encode_request(args), BlockRef(), request.more}, row);
 }
 
-// REDIS: a lazy flush frees the functions on another thread, in the Lua state into which the next
-// checkpoint is loaded at once. That can crash the server (redis/redis#13383), so it is made SYNC.
+// REDIS: a lazy flush frees the functions on another thread, while azimuth loads the next
+// checkpoint into the same Lua state. That can crash the server (redis/redis#13383), so the flush
+// is sent with SYNC.
 std::optional<Step> flush_functions(Worker& worker, Client& client, const Request& request,
                                     const CommandRow& row) {
   const Args args = request.args();
@@ -42,7 +44,7 @@ std::optional<Step> hide_checkpoint(Worker& worker, Client& client, const Reques
   if (!arity_ok(row, request.frame.argc)) return std::nullopt;
   if (is(row, kFunctionRestore)) return restore_functions(worker, client, request, row);
   if (is(row, kFunctionFlush)) return flush_functions(worker, client, request, row);
-  // Inside MULTI the reply is a part of EXEC's.
+  // Inside MULTI the reply is part of EXEC's reply, and is not filtered.
   if (!is_any(row, kFunctionList, kFunctionDump) || client.session.in_multi) return std::nullopt;
   return read_functions(worker, client, request, row);
 }

@@ -6,8 +6,8 @@
 namespace azimuth {
 namespace {
 
-// It may be forwarded before it has arrived whole. For scripts, not buffering a large request is
-// worth more than remembering its body. `row` may be null.
+// Returns true if the command may be forwarded before it has fully arrived. That includes scripts,
+// since saving the buffer matters more than caching the body. `row` may be null.
 bool may_stream(const CommandRow* row) {
   using enum Handling;
   if (row == nullptr) return true;
@@ -21,14 +21,16 @@ bool may_stream(const CommandRow* row) {
 StreamDecision stream_decision(Worker& worker, Client& client, const RequestFrame& beginning,
                                uint64_t needed) {
   Backend& backend = worker.backend();
-  if (worker.shards() != nullptr) return StreamDecision::kGather;  // a redirect needs it again
+  // With shards, the whole request is kept, because a redirect requires sending it again.
+  if (worker.shards() != nullptr) return StreamDecision::kGather;
   if (backend.distant() && needed <= kDistantRetainedRequestBytesMax) {
-    return StreamDecision::kGather;  // so may a switchover
+    return StreamDecision::kGather;  // a switchover may require sending the request again
   }
   if (beginning.stored == 0) return StreamDecision::kGather;  // the name has not arrived
   const Args args(beginning.args.data(), beginning.stored);
   const CommandRow* row = resolve(args, worker.extra_commands());
-  if (is_own_name(args[0])) return StreamDecision::kGather;  // to be respelled
+  // A name spelled like azimuth's own commands must be rewritten before it is forwarded.
+  if (is_own_name(args[0])) return StreamDecision::kGather;
   const auto name_unclear = [&] {
     return (row != nullptr && row->has_subcommands && args.size() < 2) || hides_a_name(args, row);
   };
@@ -37,9 +39,10 @@ StreamDecision stream_decision(Worker& worker, Client& client, const RequestFram
   if (client.opaque || client.behind_loss) return StreamDecision::kGather;
   if (backend.login().lets(client) != true || !may_stream(row)) return StreamDecision::kGather;
   if (may_be_told(worker, client) && backend.floors().owes_notice(client)) {
-    if (needed <= kGatheredRequestBytesMax) return StreamDecision::kGather;  // for tell_of_loss()
+    // Gather the request, so that tell_of_loss() can answer it.
+    if (needed <= kGatheredRequestBytesMax) return StreamDecision::kGather;
     const std::optional<Step> told = tell_of_lost_write(worker, client);
-    // The rest of the request cannot be skipped.
+    // Disconnect after the notice, because the remaining bytes of the request cannot be skipped.
     if (told == Step::kDone) worker.clients().close_when_flushed(client);
     if (told) return StreamDecision::kWait;
   }
@@ -51,14 +54,14 @@ StreamDecision stream_decision(Worker& worker, Client& client, const RequestFram
   }
   if (row != nullptr && is(*row, CommandId::kFunctionRestore) && worker.settings().cluster &&
       needed < kGatheredRequestBytesMax) {
-    return StreamDecision::kGather;  // for hide_checkpoint()
+    return StreamDecision::kGather;  // hide_checkpoint() needs the whole dump
   }
   const bool unnamed = row == nullptr && is_unnamed(client, args[0]);
   if (unnamed && !may_stream_unnamed(client, args)) return StreamDecision::kGather;
   if (backend.pace().on() && !paced_or_wait(worker, client, row, needed))
     return StreamDecision::kWait;
   if (!own_connection(worker, client)) return StreamDecision::kWait;
-  // Distrust a script of which too little has arrived for may_forge() to judge.
+  // If too little of a script has arrived for may_forge(), assume that it could forge a reply.
   const bool may =
       row != nullptr && has_flag(*row, kNoScript) && (args.size() < 3 || may_forge(*row, args));
   if (may) client.dedicated->distrust();

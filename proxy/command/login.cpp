@@ -11,7 +11,8 @@ namespace {
 // Parses HELLO as the server in use does, or as Redis 7.0 if the server is not known yet.
 HelloRequest read_hello(const Worker& worker, Args args) {
   const ExtraCommands* const server = worker.extra_commands();
-  const bool whole = server != nullptr && server->lists(CommandId::kClientSetinfo);  // since 7.2
+  // Redis 7.2 changed how HELLO is parsed. CLIENT SETINFO came in the same release.
+  const bool whole = server != nullptr && server->lists(CommandId::kClientSetinfo);
   return parse_hello(args, whole ? HelloManner::kWhole : HelloManner::kStepByStep);
 }
 
@@ -50,7 +51,8 @@ void keep_database(Worker& worker, Client& client, std::string_view user) {
   client.keep_dedicated = true;
 }
 
-// A replica may have answered HELLO, but the client's commands reach the primary.
+// Rewrites the role in HELLO's reply to "master". A replica may have answered HELLO, but the
+// client's commands reach the primary.
 std::string as_primary(Worker& worker, std::string reply) {
   constexpr std::string_view kReplica = "\nrole\r\n$7\r\nreplica\r\n";
   const size_t at = worker.process().link ? reply.find(kReplica) : std::string::npos;
@@ -67,11 +69,12 @@ void answer_hello(Worker& worker, Client& client, const std::string& reply) {
 // The session adopts the effect of a HELLO that has run on the client's own connection.
 void adopt_hello(Worker& worker, Client& client, const HelloRequest& hello,
                  std::string_view reply) {
-  const bool failed = !reply.starts_with('*') && !reply.starts_with('%');  // +QUEUED is no yes
+  // Only an array or a map means success. +QUEUED does not.
+  const bool failed = !reply.starts_with('*') && !reply.starts_with('%');
   if (!failed) {
     if (hello.protocol) client.session.protocol = static_cast<uint8_t>(*hello.protocol);
     client.dedicated->set_protocol(client.session.protocol);
-    // The user may not be allowed the CLIENT GETNAME that follows.
+    // Record the name now, because the ACL may forbid the CLIENT GETNAME that follows.
     if (const HelloStep* const named = hello.set_name()) client.session.set_name(named->name);
     client.dedicated->on_named(client.session.name());
     worker.backend().pool().renew_identity(client);
@@ -123,7 +126,8 @@ void apply_hello_steps(Worker& worker, Client& client, const HelloRequest& hello
       continue;
     }
     if (std::max(step.user.size(), step.password.size()) > kUnauthBulkBytesMax) {
-      return answer_login(worker, client, step.user, kWrongPassReply);  // as handle_auth()
+      // Redis would close the login connection for so long an argument; see handle_auth().
+      return answer_login(worker, client, step.user, kWrongPassReply);
     }
     // Sent as HELLO, because AUTH may have been renamed.
     const std::vector<std::string_view> auth = {"HELLO", "2", "AUTH", step.user, step.password};
@@ -150,7 +154,7 @@ void finish_auth(Worker& worker, Client& client, Args args, const std::string& r
   Upstream& reads = worker.backend().pool().shared(*client.identity, Role::kReads);
   // Without a primary the local Redis has checked the password, and there is nothing to connect to.
   if (reads.ready() || worker.backend().topology().vacant()) return answer(worker, client, reply);
-  // A replica has checked it, and the connection to the primary is made meanwhile.
+  // If a replica checked the password, answer now, while the connection to the primary opens.
   if (client.owed.latest()->traits().at_replica) return answer(worker, client, reply);
   // Answer only when the new identity has a connection. The password may change right afterwards,
   // and a client that has logged in must stay logged in.

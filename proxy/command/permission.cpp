@@ -14,7 +14,9 @@ namespace {
 
 constexpr size_t kCommandNamesMax = 1024;  // unknown names cached for each identity
 constexpr size_t kCommandNameBytesMax = 1024;
-constexpr uint64_t kUnnamedMs = 10'000;  // Redis may have been busy, or the right granted since
+// How long a failed lookup of a command name is cached. It expires because Redis may have been
+// busy, or the right may have been granted since.
+constexpr uint64_t kUnnamedMs = 10'000;
 
 // The user's connection for questions about rights. It works without a primary and while the client
 // is subscribed or inside MULTI, and it selects no database.
@@ -22,15 +24,16 @@ Upstream& asker(Worker& worker, Client& client) {
   return worker.backend().pool().shared(*client.identity, Role::kAuth);
 }
 
-// Whether the server is new enough for FAILOVER. RESET came in the same release, and shows that
-// even if FAILOVER was renamed to hide it.
+// Returns true if the server is new enough for FAILOVER. RESET came in the same release, so it
+// reveals the version even if FAILOVER was renamed.
 bool has_failover(const Worker& worker) {
   const ExtraCommands* const server = worker.extra_commands();
   return server == nullptr || server->lists(CommandId::kFailover) ||
          server->lists(CommandId::kReset);
 }
 
-// The error for a reply that is neither yes nor no: the command asked is renamed or missing.
+// Returns the error for a permission check that Redis neither allowed nor denied, because the
+// command used for the check is renamed or missing.
 std::string not_permitted(std::string_view reply) {
   return error_line("-NOPERM azimuth: Redis has not said that this user may do this, but: " +
                     std::string(reply.substr(0, reply.find('\r'))) +
@@ -47,7 +50,8 @@ bool is_for_primary(Args args) {
 void on_permission(Worker& worker, Client& client, Args args, const std::string& reply) {
   const bool about_azimuth = same_word(args[0], "azimuth");
   if (says_yes(args, reply)) {
-    // This node's own Redis has said so, which counts only for what this node does by itself.
+    // Without a primary, the local Redis gave the permission, which covers only this node's own
+    // actions. So repeat the check at the primary.
     if (about_azimuth && worker.backend().topology().vacant() && is_for_primary(args)) {
       const auto then = [&worker, &client,
                          words = std::vector(args.begin(), args.end())](const std::string& second) {
@@ -60,7 +64,8 @@ void on_permission(Worker& worker, Client& client, Args args, const std::string&
     return about_azimuth ? perform_azimuth(worker, client, args, reply)
                          : perform_client(worker, client, args);
   }
-  // Pass Redis's error on, except for a malformed KILL, where Redis was asked something else.
+  // Relay Redis's error. A malformed KILL gets azimuth's parse error instead, because the
+  // permission check used different arguments.
   if (same_word(args[1], "kill") && reply.starts_with("-ERR ")) {
     const auto filter = parse_client_kill(args);
     if (!filter) return answer(worker, client, filter.error().message);
@@ -76,16 +81,18 @@ std::optional<const CommandRow*> real_row_in(std::string_view info, const std::s
   ReplyReader reader(info);
   ReplyElement list, command, original;
   if (!reader.read(list, command) || !list.is_aggregate()) return std::nullopt;
-  // No command at all is safe to forward.
+  // Redis has no such command, so forwarding it is safe.
   if (!command.is_aggregate() || command.null || !reader.next(original)) return nullptr;
   const std::string real = lower_case(original.text);
   const CommandRow* const row =
       real != name ? find_command(real) : &unlisted_row(is_familiar(name));
-  if (row == nullptr) return std::nullopt;  // renamed, and the original is unknown, too
+  // The command is renamed, and azimuth does not know its original name either.
+  if (row == nullptr) return std::nullopt;
   return row;
 }
 
-// Adds `name` to those of the client's identity. False: the client waits.
+// Looks up the command `name` at Redis, and caches the result in the client's identity. Returns
+// false while the client waits.
 bool learn_name_or_wait(Worker& worker, Client& client, const std::string& name) {
   Identity& user = *client.identity;
   const std::string question = own_request({"COMMAND", "INFO", name});
@@ -93,7 +100,8 @@ bool learn_name_or_wait(Worker& worker, Client& client, const std::string& name)
       heard_by_either_or_wait(worker, client, CommandId::kCommandInfo, question);
   if (info == nullptr) return false;
   if (info->starts_with('-')) {
-    // Redis checks the number of arguments first, so a bare DEBUG needs no right and is never BUSY.
+    // Test whether DEBUG is renamed. Redis checks the arity first, so a bare DEBUG needs no right
+    // and never gets -BUSY.
     const std::string* const debug =
         heard_or_wait(worker, client, user, CommandId::kDebug, "*1\r\n$5\r\nDEBUG\r\n");
     if (debug == nullptr) return false;
@@ -121,12 +129,13 @@ void adopt_user(Worker& worker, Client& client, Args args, const std::string& re
   if (!user.text.empty() && user.text == name) {
     return log_in(worker, client, name, login != nullptr ? login->password : args.back());
   }
-  // A user whose password azimuth has not seen: only the client's own connection can act as it.
+  // Azimuth has not seen this user's password, so only the client's dedicated connection can act as
+  // the user.
   if (!user.text.empty()) return lose_name(client);
   worker.clients().close_when_flushed(client);
 }
 
-// --- what Redis keeps for its own machine ------------------------------------------------------
+// --- commands that Redis allows only to local clients ------------------------------------------
 
 // True if Redis would call the client local: it connects from the primary's own machine.
 bool is_local(Worker& worker, const Client& client) {
@@ -136,8 +145,8 @@ bool is_local(Worker& worker, const Client& client) {
          (host == "127.0.0.1" || host == "::1" || host == "[::1]" || host.starts_with('/'));
 }
 
-// The Redis setting that decides whether this client may run it; empty if it needs none.
-// `row` is null for a command that azimuth does not know.
+// Returns the name of the Redis setting that must allow this request for a remote client, or empty
+// if none applies. `row` is null for a command that azimuth does not know.
 std::string_view kept_by(Worker& worker, const Client& client, const CommandRow* row,
                          const Request& request) {
   std::string_view setting;
@@ -200,7 +209,8 @@ Step ask_permission(Worker& worker, Client& client, const Request& request, cons
     return ask_redis(worker, client, &row, bytes, then,
                      changes ? Topic::kSessionChange : Topic::kAwaited);
   }
-  // Only a nameless client's own connection knows its user.
+  // If azimuth does not know the client's user, the check must run on the client's dedicated
+  // connection.
   const bool own = client.nameless && client.pinned();
   Upstream& asked = own ? *client.dedicated : asker(worker, client);
   if (own) client.dedicated->prove_in_step();
@@ -225,7 +235,8 @@ bool user_exists_or_wait(Worker& worker, Client& client) {
   return false;
 }
 
-// The hidden command might be forbidden, or change the state of a shared connection.
+// Such names are refused, because the real command might be forbidden or change the state of a
+// shared connection.
 bool hides_a_name(Args args, const CommandRow* row) {
   const auto holds_nul = [](std::string_view name) {
     return until_nul(name).size() != name.size();

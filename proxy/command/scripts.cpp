@@ -17,7 +17,8 @@ void on_all_workers(Worker& worker, const Mailbox<Worker>::Task& task) {
   }
 }
 
-// Not those of a followed group or of shards: nobody would end a script that keeps them busy.
+// Replicas of a followed group or of shards run no scripts, because nobody would kill a script that
+// hangs there.
 bool replicas_run_scripts(Worker& worker) {
   return worker.settings().reads.scripts && worker.backend().clustered() &&
          !worker.backend().topology().followed;
@@ -115,7 +116,8 @@ Step handle_script(Worker& worker, Client& client, const Request& request, const
       return load_script(worker, client, request, row);
     case Handling::kScriptFlush:
       if (!in_multi) return flush_scripts(worker, client, request, row);
-      // Spreading this flush after EXEC would also drop what the transaction loads behind it.
+      // The flush is not spread to other members. Doing so after EXEC would also drop scripts that
+      // the transaction loads after the flush.
       if (replicas_run_scripts(worker)) forget_scripts(worker, false);
       break;
     default:

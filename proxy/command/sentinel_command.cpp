@@ -1,4 +1,5 @@
-// SENTINEL on an ordinary listener, and the facts that a Sentinel listener shares with it.
+// Answers SENTINEL on an ordinary listener, and builds the view of the cluster that Sentinel
+// listeners use too.
 #include <algorithm>
 #include <string>
 #include <tuple>
@@ -21,8 +22,9 @@ std::vector<std::string> master_names(const Settings& settings) {
   return {group, kUsualName};
 }
 
-// The RESP address for a client that came in at `local`, by the listener `own`: that listener if it
-// speaks RESP, otherwise the one that is most like it. Empty if there is none.
+// Returns the RESP address to give a client that connected to address `local` of listener `own`.
+// Prefers that listener if it speaks RESP, and otherwise the most similar one. Empty if there is
+// none.
 Endpoint master_address(const Settings& settings, const Directory& directory, size_t own,
                         const Endpoint& local) {
   Endpoint best;
@@ -41,9 +43,9 @@ Endpoint master_address(const Settings& settings, const Directory& directory, si
   return best;
 }
 
-// What the other nodes call `own`; null if they do not know of it. A client that has come by
-// another network or to a second listener may not reach what the nodes list, or wants that
-// listener.
+// Returns the directory's entry for this node's address `own`, or null if it is not listed. A
+// client at an unlisted address came by another network or a second listener, so the listed
+// addresses may not suit it.
 const ServiceAddress* listed_as(const Directory& directory, const Endpoint& own) {
   for (const Service service : {Service::kRedis, Service::kRedisTls}) {
     const ServiceAddress* const listed = directory.self.find(service);
@@ -54,7 +56,8 @@ const ServiceAddress* listed_as(const Directory& directory, const Endpoint& own)
   return nullptr;
 }
 
-// Redisson takes any two different answers for a failover, and others ask all Sentinels at once.
+// Sets the master that all nodes name to this client. They must agree, because Redisson treats two
+// different answers as a failover, and other libraries ask all Sentinels at once.
 void name_agreed_master(SentinelView& view, const Directory& directory, const Client& client) {
   const ServiceAddress* const listed = listed_as(directory, view.self.address);
   const bool mixed = std::any_of(directory.others.begin(), directory.others.end(),

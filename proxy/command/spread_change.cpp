@@ -23,12 +23,12 @@ struct Spreading {
   std::string request;
   MissedServers missed;
   std::string replication;  // the primary's reply to INFO replication
-  std::string reply = {};  // the primary's
+  std::string reply = {};   // the primary's reply to the command
   Continuation tell = {};
-  size_t awaited = 1;  // servers, and the loop that asks them
+  size_t awaited = 1;  // the servers yet to answer, plus one until send_to_others() ends
 };
 
-// The command without the settings of one machine. Empty if nothing is left.
+// Returns the command without machine-specific settings, or empty if no setting is left.
 std::string request_for_others(const CommandRow& row, Args args) {
   if (!is(row, CommandId::kConfigSet)) return encode_request(args);
   std::vector<std::string_view> words = {args[0], args[1]};
@@ -106,7 +106,8 @@ std::string MissedServers::reply_or(std::string_view success) const {
                     ". Repeat it later, or make the change there");
 }
 
-// A REST client's connection has no state, so its end would tell nothing.
+// REST clients are skipped: their connections have no state, so a disconnect would tell them
+// nothing.
 void note_configured(Worker& worker, Client& client) {
   if (client.translated || client.extra().configured_ms != 0) return;
   client.extra().configured_ms = worker.now_ms();

@@ -60,8 +60,8 @@ LostState take_lost(Client& client) {
                        : LostState::kNothing;
 }
 
-// DISCARD is sent in place of EXEC if the session is to be told of a lost write, or if the primary
-// that had the watched keys or the transaction is gone.
+// Sends EXEC. Sends DISCARD instead if the session must be told of a lost write, or if the primary
+// that held the transaction or its watched keys is gone.
 Step exec_transaction(Worker& worker, Client& client, const Request& request,
                       const CommandRow& row) {
   Entry entry = entry_for(client, &row, EntryKind::kNotify, Topic::kExec);
@@ -75,10 +75,12 @@ Step exec_transaction(Worker& worker, Client& client, const Request& request,
   }
   std::string unused;
   losses.intercept(entry, unused);
-  if (client.dedicated == nullptr) return Step::kDone;  // it is told by being disconnected
+  // The client learns of the loss by being disconnected.
+  if (client.dedicated == nullptr) return Step::kDone;
   if (mixed && entry.topic == Topic::kExec) {
-    // Confirmations or MONITOR's lines come within EXEC's reply, which is then invalid RESP. It
-    // passes unread, so it cannot wait for a quorum (I3).
+    // Subscription confirmations or MONITOR lines will appear inside EXEC's reply and make it
+    // invalid RESP. The reply is relayed unparsed and cannot wait for a quorum, so a transaction
+    // with `quorum` writes is aborted (I3).
     if (client.session.multi_writes && worker.backend().wants_quorum(client)) {
       client.dedicated->send(own_entry(), {}, kPoisonRequest);
     }
@@ -97,7 +99,7 @@ Step exec_transaction(Worker& worker, Client& client, const Request& request,
   }
   if (client.extra_ && std::exchange(client.extra_->ask_after_exec, false)) {
     ask_state(client, std::exchange(client.extra_->ask_name, false));
-    drained_or_wait(client);  // the next request must meet the new protocol and name
+    drained_or_wait(client);  // the next request must see the new protocol and name
   }
   if (client.extra_) ask_who(worker, client);
   return Step::kDone;
@@ -123,7 +125,8 @@ Step handle_transaction(Worker& worker, Client& client, const Request& request,
       if (session.in_multi) return forward_plain(worker, client, request, &row);
       if (!own_connection(worker, client)) return Step::kWait;
       if (row.handling == Handling::kMulti) {
-        // +QUEUED may count as a yes, and no proof can be asked inside MULTI.
+        // Verify now that replies are not forged, which is impossible inside MULTI. A permission
+        // check may later rely on +QUEUED.
         if (!in_step_or_wait(client)) return Step::kWait;
         session.in_multi = true;
         session.multi_commands = 0;

@@ -5,7 +5,8 @@
 namespace azimuth {
 namespace {
 
-// More reads than this count as a long reply, even if Redis calls each of them `fast`.
+// A transaction with more reads than this is assumed to have a long reply, even if each read has
+// Redis's `fast` flag.
 constexpr uint32_t kShortReadsMax = 4;
 
 // Calls visit(frame, row, begin) for each request in `bytes`, until that returns false, or a
@@ -21,13 +22,13 @@ void walk_requests(std::string_view bytes, auto visit) {
   }
 }
 
-// What follows a MULTI, up to and with its EXEC.
+// The commands after a MULTI, up to and including EXEC.
 struct TransactionBody {
   size_t size = 0;
   uint32_t commands = 0;
   bool repeatable = true;
   bool reads_much = false;
-  const CommandRow* slowed = nullptr;  // one of its commands that back-pressure concerns
+  const CommandRow* slowed = nullptr;  // a command that is subject to back-pressure, if any
 };
 
 // If MULTI is refused, the commands run one by one. So each must be fit for a shared connection.
@@ -50,7 +51,8 @@ std::optional<TransactionBody> find_plain_body(Worker& worker, std::string_view 
   return ended && touches_data ? std::optional(body) : std::nullopt;
 }
 
-// WAIT takes the client's own connection, and would cost a round trip if it could not follow there.
+// WAIT needs a dedicated connection. A transaction in front of WAIT uses that connection too,
+// because changing connections would cost a round trip.
 bool begins_with_wait(std::string_view bytes) {
   bool waits = false;
   walk_requests(bytes, [&](const RequestFrame&, const CommandRow& row, const char*) {
@@ -60,8 +62,8 @@ bool begins_with_wait(std::string_view bytes) {
   return waits;
 }
 
-// Whether it will travel with reads alone. Other clients' reads can move away from behind a long
-// reply, but their writes cannot.
+// Returns true if the transaction will use a connection that carries only reads. Other clients'
+// reads that are stuck behind a long reply can be moved elsewhere, but their writes cannot.
 bool avoids_writes(Backend& backend, const Client& client, const TransactionBody& body) {
   const Upstream* const current = client.owed.upstream();
   return body.repeatable && !backend.is_strong(client) &&
