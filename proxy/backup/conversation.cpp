@@ -63,7 +63,8 @@ void Conversation::report(std::string_view step, std::uint64_t percent) {
 
 bool Conversation::is_report_due() const { return clock_now() - reported_ >= kReportEvery; }
 
-// A client that speaks out of turn would end each wait for it, and fill this side's memory.
+// Sends `message`, and throws if the client has sent anything. Input ends the wait in say(), so a
+// client that keeps sending without reading would make unsent output pile up here.
 void Conversation::say_alone(const Command& message) {
   say(message);
   if (is_spoken_to()) throw Failure("the client spoke out of turn");

@@ -1,5 +1,5 @@
-// What `azimuth backup` and `azimuth restore` say to a node, once the admin listener has handed
-// the connection over. A message is a RESP array of strings; README.md lists them. Both sides
+// The messages between a node and `azimuth backup` or `azimuth restore`, after the admin listener
+// has handed over the connection. A message is a RESP array of strings (see README.md). Both sides
 // block, and errors are thrown as a Failure.
 #pragma once
 
@@ -18,9 +18,10 @@ namespace azimuth::backup {
 using merge::Command;
 using merge::Failure;
 
-// The most that one message carries of a file.
+// The largest piece of a file that one message carries.
 inline constexpr std::size_t kPieceBytes = 256 * kKiB;
-// For a person who is asked, a slow pipe, or a Redis that frees a large data set.
+// A timeout long enough for an operator at a prompt, a slow pipe, or a Redis that frees a large
+// data set.
 inline constexpr Duration kLongPatience = seconds(600);
 
 class Conversation {
@@ -28,16 +29,17 @@ class Conversation {
   // `socket` must outlive this object. `lost` is the error when the connection ends.
   Conversation(BlockingSocket& socket, std::string lost);
 
-  // Waits until the kernel has the message, or until the other side speaks.
+  // Sends `message`. Blocks until the kernel has taken all of it, or until input arrives.
   void say(const Command& message);
-  // The next message. Missing words read as empty: it has at least four.
+  // Waits for the next message and returns it, padded with empty words to at least four.
   Command hear();
   // Whether the other side has begun a message.
   bool is_spoken_to() const { return !unread_.empty() || socket_.has_received(); }
 
-  // The next two are for the node, while the client has nothing to say. They throw if it has left.
+  // The node calls send_file() and report() while the client is expected to be silent. Both throw
+  // if the client has disconnected or has sent anything.
   void send_file(std::string_view bytes);
-  // A new `step` is told at once, and the same one when is_report_due(). `percent` is 0 to 100.
+  // Sends a progress message if `step` has changed or is_report_due(). `percent` is 0 to 100.
   void report(std::string_view step, std::uint64_t percent);
   bool is_report_due() const;
 
@@ -51,7 +53,7 @@ class Conversation {
   Instant reported_{};
 };
 
-// "1.5 GiB"
+// Formats a size for people, such as "1.5 GiB".
 std::string size_text(std::uint64_t bytes);
 
 }  // namespace azimuth::backup

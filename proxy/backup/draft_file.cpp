@@ -48,7 +48,7 @@ std::string DraftFile::read(std::uint64_t offset, std::size_t most) const {
   return bytes;
 }
 
-// A link cannot replace a file, so the draft passes through its hidden name.
+// linkat() cannot replace a file, so the draft is linked under a hidden name and then renamed.
 void DraftFile::publish() {
   check(::fsync(file_.fd) == 0);
   if (!has_hidden_name_) {

@@ -1,7 +1,8 @@
 // A file that has no name until it is whole, so that a failure or a kill leaves nothing behind.
 // Only its owner can read it. Errors are thrown as a merge::Failure.
 //
-// A file system without O_TMPFILE, such as NFS, gets a hidden name instead, which a kill can leave.
+// On a file system without O_TMPFILE, such as NFS, the draft gets a hidden name instead. That file
+// stays behind if the process is killed.
 #pragma once
 
 #include <cstddef>
@@ -21,7 +22,7 @@ class DraftFile {
   ~DraftFile();
 
   void append(std::string_view bytes);
-  // At most `most` bytes, and at least one. Any thread may call it.
+  // Returns between 1 and `most` bytes from `offset`, or throws. Any thread may call this.
   std::string read(std::uint64_t offset, std::size_t most) const;
   // Replaces the file at `path`, atomically and durably.
   void publish();

@@ -52,7 +52,7 @@ void serve_client(int fd, const std::string& peer, const Surroundings& around,
     Conversation client(socket, "the client has left");
     const Command last = run_job(client, peer, around, stop);
     client.say(last);
-    // Only the command knows whether a backup has reached its file whole.
+    // Only the client knows whether the backup was stored intact, and confirms that with "kept".
     if (last[0] == "done" && client.hear()[0] == "kept") around.on_backup_kept();
     // Closing with unread input would reset the connection, and the last message could be lost.
     for (;;) socket.receive();
@@ -78,7 +78,8 @@ merge::Redis Job::connect_as_azimuth(const Way& way, Duration patience) const {
                                       around.username, around.password));
 }
 
-// Redis checks the right before the port, which is none.
+// REPLICAOF with an invalid port tests the right and changes nothing, because Redis checks the ACL
+// before it parses the port.
 void Job::check_operator(const Way& way, const char* what) const {
   merge::Redis redis = connect_as_operator(way, seconds(15));
   const std::string error = redis.reply_to({"REPLICAOF", "127.0.0.1", "no-port"}).text.value_or("");

@@ -1,7 +1,8 @@
 // The backups and restores that are under way at this node, each on a thread of its own.
 //
-// Invariants: at most kJobsMax run at a time. Each ends with a last message to its client and a
-// line in the log. Owned by the control thread, which waits for the others only in close().
+// Invariants: at most kJobsMax jobs run at a time. Each ends with a final message to its client and
+// a line in the log. Owned by the control thread, which waits for the jobs' threads only in
+// close().
 #pragma once
 
 #include <cstddef>
@@ -26,28 +27,32 @@ class Group;
 
 namespace azimuth::backup {
 
-// The way to one Redis.
+// How to connect to one Redis.
 struct Way {
-  std::string name;                       // of its node, or its address
-  std::function<int(RedisSocket&)> open;  // on any thread; returns 0 or -errno
+  std::string name;  // the name of that Redis's node, or its address
+  // Connects the socket, and returns 0 or -errno. Any thread may call this.
+  std::function<int(RedisSocket&)> open;
 };
 
-// What the control thread knew when the request came.
+// A snapshot of the node's state, taken by the control thread when the request arrived.
 struct Surroundings {
   std::string node, cluster;
-  // Why this kind of node takes no backups or no restores, or cannot leave; empty if it can.
+  // The reasons why this node refuses a backup, a restore or `azimuth leave`. Each is empty if the
+  // request is allowed.
   std::string why_no_backup, why_no_restore, why_no_leave;
-  std::optional<Way> replica;  // the nearest one that is in sync
+  std::optional<Way> replica;  // the nearest replica that is in sync
   std::optional<Way> primary;
   std::optional<Way> local;
   bool single = false;                   // there is one Redis and no group
   std::string username, password;        // azimuth's own login; a sidecar has none
   std::function<void()> on_backup_kept;  // called on the job's thread
 
-  // For a restore.
+  // The following members are needed for a restore.
   std::filesystem::path data_dir;
-  std::string announced;                     // as Group::announced()
-  std::shared_ptr<const TlsContext> tunnel;  // for a port that the local Redis replicates from
+  // The "HOST PORT" that the local Redis announces to its primary (Group::announced()).
+  std::string announced;
+  // The TLS context for a port that the local Redis replicates from.
+  std::shared_ptr<const TlsContext> tunnel;
   // Runs a task on the control thread, or drops it if the node is stopping.
   std::function<void(std::function<void(Group&)>)> post;
 };
@@ -59,12 +64,13 @@ struct Job {
   std::stop_token stop;
   std::string username, password;  // the operator's login at Redis
 
-  // `patience`: how long that Redis may be silent.
+  // Both connect to a Redis and log in. `patience` is how long that Redis may stay silent.
   merge::Redis connect_as_operator(const Way& way, Duration patience) const;
   merge::Redis connect_as_azimuth(const Way& way, Duration patience) const;
-  // Throws unless the operator's login may run REPLICAOF at that Redis. `what`: the reason to.
+  // Throws unless the operator's login may run REPLICAOF at that Redis. `what` names the action in
+  // the error text, such as "replace its data".
   void check_operator(const Way& way, const char* what) const;
-  // Sleeps for a few milliseconds, between two looks at something. Throws if the node is stopping.
+  // Sleeps for 10 ms, for use in polling loops. Throws if the node is stopping.
   void pause() const;
   // Starts an operation on the control thread, and waits for the result. If `step` is given, the
   // wait reports `step` to the client, and throws if the client has disconnected.
@@ -86,7 +92,8 @@ inline constexpr std::size_t kJobsMax = 4;
 class Jobs {
  public:
   bool has_room();
-  // Takes over `fd`, the connection of the client at `peer`, which must not block.
+  // Starts a job for the client at address `peer`, and takes over its non-blocking socket `fd`.
+  // Closes the socket if no job can be started.
   void start(int fd, std::string peer, Surroundings around);
   // Ends all jobs, and starts no more.
   void close();

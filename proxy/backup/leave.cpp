@@ -19,7 +19,7 @@ OperationResult await_verdict(const Job& job, Question::Kind kind) {
     return job.operate(
         [wish](Group& group, const auto& answer) { group.leave_cluster(wish, answer); }, "leaving");
   } catch (const Failure&) {
-    // A command that was interrupted must not begin another attempt later.
+    // Cancel the request, so that the node does not retry it after the command was interrupted.
     job.around.post([wish](Group& group) { group.cancel(wish.plan.id); });
     throw;
   }

@@ -23,7 +23,7 @@ std::uint64_t little_endian(const char* bytes) {
   return le64toh(number);
 }
 
-// 0 if `header` is not that of an RDB file.
+// Returns the RDB version in `header`, or 0 if it is not the header of an RDB file.
 unsigned format_of(std::string_view header) {
   for (const std::string_view name : {"REDIS", "VALKEY"}) {
     unsigned format = 0;
@@ -50,7 +50,7 @@ std::string why_no_rdb(std::string_view header) {
   if (header.starts_with("\x1f\x8b") || header.starts_with("\x28\xb5\x2f\xfd")) {
     return "the file is compressed: unpack it into a pipe, and restore from -";
   }
-  // A command, a time stamp, or the first line of a manifest.
+  // An AOF begins with a command or a timestamp, and an AOF manifest begins with "file ".
   for (const std::string_view start : {"*", "#TS:", "file "}) {
     if (header.starts_with(start)) return why_no_aof();
   }

@@ -22,9 +22,10 @@ class RdbCheck {
   // After the last byte. Returns why the file is not whole; empty if it is.
   std::string finish();
 
-  // The number in the header; 0 until the header has come.
+  // Returns the RDB version, or 0 until the header has arrived.
   unsigned format() const { return format_; }
-  // Bytes so far. After finish(), without the mark that `redis-cli --rdb -` leaves at the end.
+  // Returns the number of bytes fed. After finish(), this excludes the 40-byte EOF delimiter that
+  // `redis-cli --rdb -` leaves at the end.
   std::uint64_t size() const { return size_; }
 
  private:
@@ -32,10 +33,11 @@ class RdbCheck {
 
   std::string header_;
   std::string tail_;       // the last bytes, which may hold the checksum
-  std::uint64_t crc_ = 0;  // of all bytes before `tail_`
+  std::uint64_t crc_ = 0;  // the checksum of all bytes before `tail_`
   std::uint64_t size_ = 0;
   unsigned format_ = 0;
-  bool has_commands_ = false;  // behind what may be the end of an RDB file
+  // AOF commands were seen after bytes that look like the end of an RDB file.
+  bool has_commands_ = false;
 };
 
 }  // namespace azimuth::backup

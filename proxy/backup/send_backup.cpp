@@ -1,5 +1,5 @@
-// A backup: a full copy of a replica, asked for with the operator's login and passed on as it
-// comes.
+// Takes a backup: requests a full resync with the operator's login, normally from a replica, and
+// streams the RDB file to the client.
 #include <algorithm>
 #include <utility>
 
@@ -14,12 +14,13 @@ constexpr Duration kSourcePatience = seconds(60);  // Redis's own repl-timeout
 constexpr Duration kInfoPatience = seconds(5);
 constexpr Duration kCatchUpWithin = seconds(10);
 
-// INFO on a connection of its own.
+// Reads a Redis's INFO over a separate connection.
 class Observer {
  public:
   Observer(const Job& job, const Way& way) : job_(job), way_(way) {}
 
-  // Empty if the login may not ask: a sidecar has none, and the operator's may lack the right.
+  // Returns an empty result if the login may not run INFO. A sidecar may have no login of its own,
+  // and the operator's login may lack the right.
   merge::Info info() {
     if (!redis_) {
       redis_.emplace(job_.around.local || !job_.around.password.empty()
@@ -56,7 +57,8 @@ const Way& choose_source(const Surroundings& around, bool from_primary) {
                 around.primary->name + ", which then forks");
 }
 
-// Until the replica has every write that the primary has acknowledged. False: INFO does not tell.
+// Waits until the replica has every write that the primary has acknowledged so far, and throws on a
+// timeout. Returns false if INFO is unavailable, so that the offsets cannot be compared.
 bool await_primary(const Job& job, const Way& source, Observer& replica) {
   if (!job.around.primary) return false;
   const merge::Info primary = Observer(job, *job.around.primary).info_or_empty();
@@ -86,8 +88,8 @@ std::uint64_t percent_copied(Observer& source, std::uint64_t bytes, std::uint64_
 
 merge::FullCopy begin_copy(const Job& job, const Way& source) {
   merge::Redis redis = job.connect_as_operator(source, kSourcePatience);
-  // Each may be refused. They ask for a copy that needs no disk there, for no stream behind it,
-  // and for Valkey's own format instead of that of its oldest replicas.
+  // These options ask for a diskless transfer, for no replication stream after it, and for Valkey's
+  // current RDB format instead of its oldest. Errors are ignored, since all are optional.
   redis.reply_to({"REPLCONF", "capa", "eof"});
   redis.reply_to({"REPLCONF", "rdb-only", "1"});
   redis.reply_to({"REPLCONF", "version", "99.0.0"});
@@ -121,7 +123,8 @@ std::string send_backup(const Job& job, bool from_primary) {
     if (const Instant asked = clock_now(); asked >= ask_at) {
       percent =
           std::clamp<std::uint64_t>(percent_copied(observer, bytes, copy.size()), percent, 99);
-      ask_at = asked + Duration{20 * (clock_now() - asked).ms};  // the copy stands still meanwhile
+      // INFO stalls the transfer, so spend only about a twentieth of the time on it.
+      ask_at = asked + Duration{20 * (clock_now() - asked).ms};
     }
     job.client.report(step, percent);
   });

@@ -1,13 +1,13 @@
 // A restore: the file is received and checked, loaded into the local Redis as a replica, and only
 // then is this node elected (health/leadership/leadership_types.h).
 //
-// To load the file, the job plays that Redis's primary for one full copy. That needs no access to
-// Redis's folder, and no right beyond those that azimuth has anyway.
+// To load the file, the job acts as the local Redis's primary for one full resync. That needs no
+// access to Redis's folder, and no rights beyond those that azimuth already has.
 //
-// Invariants: the pilot's order must be a fence during the load, so that it leaves Redis's role
-// alone. Redis loses its place in the group's history before it sees the file, so one that has
-// loaded half of it can never pass for a copy of the primary. The file reaches only a replica that
-// has azimuth's password and announces this node's address.
+// Invariants: the local Redis must be fenced during the load, so that the pilot (the code that
+// normally sets Redis's role) leaves it alone. Redis loses its replication id before it sees the
+// file, so a half-loaded Redis is never mistaken for a copy of the primary. The file is sent only
+// to a replica that has azimuth's password and announces this node's address.
 #include <poll.h>
 
 #include <algorithm>
@@ -52,8 +52,8 @@ struct Rdb {
   std::function<std::string(std::uint64_t offset, std::size_t most)> read;
 };
 
-// A loopback port that gives one full copy. It has a thread of its own, because a Redis that loads
-// from a socket answers INFO only as long as bytes keep coming.
+// A fake primary on a loopback port, which serves one full resync. It runs on its own thread,
+// because a Redis that loads from a socket answers INFO only while bytes keep arriving.
 class OneCopyPrimary {
  public:
   OneCopyPrimary(const Surroundings& around, Rdb rdb)
@@ -89,7 +89,8 @@ class OneCopyPrimary {
     ended_ = true;
   }
 
-  // Returns whether it is the local Redis that asks. Loopback ports are reused, and open to all.
+  // Answers a replica's handshake, and returns true if the replica is the local Redis. The check is
+  // needed because loopback ports are reused, and any local process can connect.
   bool shake_hands(BlockingSocket& socket) const {
     Conversation replica(socket, "Redis has closed the connection");
     std::string password, host, port;
@@ -102,7 +103,8 @@ class OneCopyPrimary {
     return password == around_.password && host + " " + port == around_.announced;
   }
 
-  // Ends with an exception, when the connection does. What Redis sends are signs of life.
+  // Sends the file, and discards Redis's keep-alives. Never returns, but throws when the connection
+  // ends.
   void send_copy(BlockingSocket& socket) {
     socket.send("+FULLRESYNC " + replid_ + " 0\r\n$" + std::to_string(rdb_.size) + "\r\n");
     while (sent_ < rdb_.size) {
@@ -140,12 +142,12 @@ class DisklessLoadSetting {
   ~DisklessLoadSetting() {
     try {
       merge::Redis redis = job_.connect_as_azimuth(*job_.around.local, kPutsBackWithin);
-      // Redis refuses until it has noticed that a load was broken off.
+      // Retry, because Redis refuses CONFIG SET until it notices that the load was aborted.
       for (const Instant deadline = clock_now() + kPutsBackWithin; clock_now() < deadline;) {
         if (!redis.reply_to({"CONFIG", "SET", kDisklessLoad, before_}).error) return;
         job_.pause();
       }
-    } catch (const std::exception& failure) {  // a Redis that has ended forgets the setting
+    } catch (const std::exception& failure) {  // harmless if Redis exited: it loses the setting
       log_debug("restore_connection_ended", {{"reason", failure.what()}});
     }
   }
@@ -155,7 +157,8 @@ class DisklessLoadSetting {
   const std::string before_;
 };
 
-// A cache that was full may take a little more after loading, and then evicts that much.
+// Throws if the loaded data exceeds maxmemory. With an eviction policy, 10 % more is allowed: a
+// full cache may need a little more memory after loading, and then evicts the excess.
 void check_memory(const Job& job, const merge::Info& info) {
   const std::uint64_t limit = info.number("maxmemory");
   const std::uint64_t slack = info.text("maxmemory_policy") == "noeviction" ? 0 : limit / 10;
@@ -175,7 +178,7 @@ merge::Info info_while_loading(const Job& job, merge::Redis& redis) {
   }
 }
 
-// Returns INFO as of the moment when Redis has loaded `rdb`.
+// Makes the local Redis load `rdb`, and returns its INFO from right after the load.
 merge::Info give_copy(const Job& job, merge::Redis& redis, const Rdb& rdb, bool is_backup) {
   const std::string& node = job.around.node;
   const OneCopyPrimary primary(job.around, rdb);
@@ -213,11 +216,12 @@ void await_append_only_file(const Job& job, merge::Redis& redis) {
 merge::Info load_into_local_redis(const Job& job, const DraftFile& file, std::uint64_t size) {
   merge::Redis redis = job.connect_as_azimuth(*job.around.local, kLongPatience);
   const DisklessLoadSetting setting(job, redis);
-  // The empty copy goes through the disk, where it replaces a snapshot of the old data.
+  // If Redis saves snapshots, load the empty RDB via the disk, to replace the old data's snapshot.
   if (!setting_of(redis, "save").empty()) redis.ask({"CONFIG", "SET", kDisklessLoad, "disabled"});
   const auto read_empty = [](std::uint64_t, std::size_t) { return std::string(kEmptyRdb); };
   give_copy(job, redis, {kEmptyRdb.size(), read_empty}, false);
-  // The file does not: a Redis that exits on it would find it again at each start.
+  // Load the real file from the socket. If a file that crashes Redis reached the disk, Redis would
+  // crash on it again at every start.
   redis.ask({"CONFIG", "SET", kDisklessLoad, "on-empty-db"});
   const auto read = [&](std::uint64_t offset, std::size_t most) { return file.read(offset, most); };
   merge::Info info = give_copy(job, redis, {size, read}, true);
@@ -230,14 +234,16 @@ merge::Info load_into_local_redis(const Job& job, const DraftFile& file, std::ui
 using Stage = RestoreProgress::Stage;
 
 constexpr Duration kReadyWithin = seconds(15);
-// A member that answers, and has not been copying for so long, is left to catch up by itself.
+// The restore stops waiting for the other members once none has been copying for this long. They
+// then catch up on their own.
 constexpr Duration kIdleMemberWait = seconds(15);
 constexpr const char* kKeepsOldData = ". The cluster keeps its old data";
 constexpr const char* kNoSpareCopy =
     "only the primary has the old data while this node loads the file. If the primary loses it "
     "meanwhile, it is gone: take a backup first. `quorum` writes wait or fail until the end";
 
-// Runs `task` on the control thread. It may outlive the job, and so must capture by value.
+// Runs `task` on the control thread and returns its result. The task may outlive the job, so it
+// must capture by value.
 template <class Task>
 auto ask_group(const Job& job, Task task) {
   using Answer = std::invoke_result_t<Task, Group&>;
@@ -261,7 +267,7 @@ bool has_spare_copy(const Job& job) {
   });
 }
 
-// A hand-over takes members out of sync for a moment.
+// Waits for has_spare_copy(), because a switchover takes members out of sync for a moment.
 void await_spare_copy(const Job& job) {
   for (const Instant deadline = clock_now() + kReadyWithin; !has_spare_copy(job); job.pause()) {
     if (clock_now() < deadline) continue;
@@ -269,7 +275,8 @@ void await_spare_copy(const Job& job) {
   }
 }
 
-// The keys in the local Redis, which `info` describes, without checkpoints.
+// Counts the keys in the local Redis, except azimuth's checkpoint keys. `info` is that Redis's
+// INFO.
 std::uint64_t application_keys(const Job& job, const merge::Info& info) {
   merge::Redis redis = job.connect_as_azimuth(*job.around.local, kReadyWithin);
   std::uint64_t sum = 0;
@@ -298,14 +305,15 @@ void check_fit(const Job& job, const merge::Info& info, const RdbCheck& check) {
   }
 }
 
-// Returns the size of the file, which is whole.
+// Receives and checks the client's file, and returns its size. Throws if the file is unusable.
 std::uint64_t receive_file(const Job& job, const merge::Info& info, DraftFile& file) {
   const std::filesystem::path& folder = job.around.data_dir;
   RdbCheck check;
   for (Command message = job.client.hear(); message[0] != "end"; message = job.client.hear()) {
     if (const std::string flaw = check.feed(message[1]); !flaw.empty()) throw Failure(flaw);
     check_fit(job, info, check);
-    if (std::filesystem::space(folder).available < check.size()) {  // the node's state needs room
+    // Leave disk space for the node's own state.
+    if (std::filesystem::space(folder).available < check.size()) {
       throw Failure(job.around.node + " has too little disk space for the file in " +
                     folder.string() + ": it uses at most half of what is free");
     }
@@ -315,7 +323,8 @@ std::uint64_t receive_file(const Job& job, const merge::Info& info, DraftFile& f
   return check.size();
 }
 
-// Another member keeps the old data and takes the writes while this one loads.
+// Switches over if this node is the primary, so that another member keeps the old data and takes
+// the writes during the load.
 void step_down(const Job& job) {
   const OperationResult result = job.operate([](Group& group, const Operations::Answer& answer) {
     group.leading() ? group.step_down(answer) : answer({});
@@ -325,7 +334,7 @@ void step_down(const Job& job) {
                 " must be a replica to load the file, and cannot switch over: " + result.text);
 }
 
-// Keeps the local Redis out of the group for its lifetime.
+// Keeps the local Redis out of the group for as long as this object exists.
 class Reservation {
  public:
   explicit Reservation(const Job& job) : job_(job) {
@@ -351,7 +360,7 @@ void await_fence(const Job& job) {
   }
 }
 
-// From here on the restore goes on without its client.
+// Makes this node the primary. From here on, the restore continues even if the client disconnects.
 void await_election(const Job& job, const std::string& replid) {
   job.client.report("making " + job.around.node + " the primary", 0);
   ask_group(job, [replid](Group& group) { group.commit_restore(replid); });
@@ -372,13 +381,14 @@ RestoreProgress await_copies(const Job& job) {
     try {
       job.client.report("copying to the other members", progress.holders.size() * 100 / members);
     } catch (const Failure&) {
-      continue;  // the client has left, and the log is still to say how the restore ended
+      continue;  // The client has disconnected. Keep waiting, so that the outcome is still logged.
     }
   }
 }
 
-// Returns the number of keys once this node leads with them. `reservation` is set on the way.
-// The question, the upload and the load can each take long, so what was checked is checked again.
+// Receives and loads the file, makes this node the primary, and returns the number of keys. Sets
+// `reservation` before the load. The operator's confirmation, the upload and the load can each take
+// long, so earlier checks are repeated.
 std::uint64_t replace_data(const Job& job, const merge::Info& info, bool had_spare_copy,
                            std::optional<Reservation>& reservation) {
   DraftFile file(std::filesystem::absolute(job.around.data_dir) / "restore.rdb");
@@ -386,7 +396,8 @@ std::uint64_t replace_data(const Job& job, const merge::Info& info, bool had_spa
   job.client.report("loading into " + job.around.node, 0);
   check_restorer(job);
   step_down(job);
-  reservation.emplace(job);  // at once, or cluster.prefer might make this node the primary again
+  // Reserve immediately, or cluster.prefer might make this node the primary again.
+  reservation.emplace(job);
   if (had_spare_copy) await_spare_copy(job);
   await_fence(job);
   log_info("restore_loading", {{"bytes", size}});
