@@ -9,7 +9,8 @@
 
 namespace azimuth {
 
-// Nothing if nobody can connect to it. Never a UNIX socket, whatever the host is called.
+// Returns nullopt for an address that nobody can connect to, such as port 0 or a wildcard host. The
+// result is never a UNIX socket, whatever the host is called.
 inline std::optional<Endpoint> announced_address(std::string_view host, std::string_view port) {
   const bool ipv6 = host.find(':') != std::string_view::npos;
   const std::string name = ipv6 ? "[" + std::string(host) + "]" : std::string(host);

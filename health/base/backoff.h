@@ -1,8 +1,8 @@
-// How long to wait before a lost connection is tried again: doubling, bounded, jittered.
+// Exponential back-off with jitter, for reconnecting after a lost connection.
 //
-// Invariants: the n-th delay in a row is at least half and at most the whole of
-// min(most, least * 2^n), so a crowd of connections that fell together does not come back together,
-// and none of them hammers. The random number is passed in. Pure.
+// Invariant: the n-th delay in a row is between 50 % and 100 % of min(most, least * 2^n). So
+// connections that failed together retry at different times, and none retries too often. The caller
+// supplies the random number. Pure.
 #pragma once
 
 #include <algorithm>
@@ -30,7 +30,7 @@ class Backoff {
     const auto spread = static_cast<uint64_t>(ceiling - half) + 1;
     return milliseconds(std::max<int64_t>(1, half + static_cast<int64_t>(random % spread)));
   }
-  // A try succeeded, and lasted: the next row starts from `least`.
+  // Call once a connection has succeeded and stayed up. The delays start from `least` again.
   void reset() { ceiling_ = least_; }
 
  private:

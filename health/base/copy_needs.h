@@ -6,9 +6,9 @@
 namespace azimuth {
 
 struct CopyNeeds {
-  std::uint32_t databases = 0;  // its setting; 0: nothing is known of this Redis
-  std::uint32_t format = 0;     // copy_format()
-  std::uint64_t modules = 0;    // module_bits()
+  std::uint32_t databases = 0;  // the setting `databases`; 0 if nothing is known of this Redis
+  std::uint32_t format = 0;     // the snapshot format, from copy_format()
+  std::uint64_t modules = 0;    // the loaded modules, from module_bits()
   friend bool operator==(const CopyNeeds&, const CopyNeeds&) = default;
 };
 

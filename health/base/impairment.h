@@ -11,7 +11,8 @@ struct Impairment {
   // What has happened to most of the bad probes.
   enum class Cause : std::uint8_t { kLate, kLost, kLargeLost };
 
-  // The share of bad probes that two other voters each see at least, up to 100. 0: not impaired.
+  // Two other voters each find at least this percentage of their probes to the member late or lost.
+  // It is 0 if the member is not impaired.
   std::uint8_t percent = 0;
   Cause cause = Cause::kLate;
   // Whether the cluster acts on the verdict. False if the member is well, and if its

@@ -1,9 +1,10 @@
-// Decides from a host name's answers when a connection has to leave the address that it uses.
+// Decides from successive DNS answers whether a host name has left an address, so that connections
+// to that address must move.
 //
-// An address that one answer lacks has not been left: many name servers give a few of a name's
-// addresses at a time. So the same answer must come several times in a row. A name that keeps
-// returning to earlier addresses rotates, and must stay away for much longer than it ever has.
-// Pure.
+// One answer without the address proves nothing, because many name servers return only a few
+// addresses at a time. So the same answer must come several times in a row. A name "rotates" if
+// earlier addresses keep coming back. An address of such a name must also be absent for much longer
+// than any address has been before. Pure.
 #pragma once
 
 #include <cstddef>
@@ -18,7 +19,7 @@ namespace azimuth {
 class NameTrail {
  public:
   static constexpr unsigned kLikeAnswersLeast = 10;
-  // An address that no answer has had for so long is left, whatever the answers were.
+  // An address that has been in no answer for this long counts as left, even if the answers vary.
   static constexpr Duration kMemory = seconds(300);
   static constexpr std::size_t kAddressesMax = 256;
 
@@ -35,14 +36,14 @@ class NameTrail {
   }
 
  private:
-  // One return is a failover that is undone.
+  // A single return to an old address is not rotation: it may be a failover that was undone.
   bool rotates() const { return returns_ > 1; }
 
   std::set<std::string> answer_;
   unsigned like_answers_ = 0;
   std::map<std::string, Instant> named_;  // when each address was last in an answer
-  unsigned returns_ = 0;                  // answers that brought one of those back
-  Duration longest_absence_{};            // that such an answer has ended
+  unsigned returns_ = 0;                  // how many answers have brought an earlier address back
+  Duration longest_absence_{};  // the longest time that an address was absent before it came back
   Instant first_answer_{}, last_answer_{}, last_return_{};
 };
 

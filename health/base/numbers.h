@@ -8,7 +8,8 @@
 
 namespace azimuth {
 
-// False: `text` as a whole is no number, or none that fits, and `out` stays what it was.
+// Parses all of `text`. Returns false, and leaves `out` unchanged, if `text` is not a number or
+// does not fit in T.
 template <std::integral T>
 bool read_number(std::string_view text, T& out) {
   T value{};
@@ -18,7 +19,7 @@ bool read_number(std::string_view text, T& out) {
   return true;
 }
 
-// The digits that `text` begins with, whatever comes behind them ("7.0.15"); 0: there are none.
+// Returns the number at the start of `text`, such as 7 for "7.0.15", or 0 if there is none.
 inline std::uint64_t leading_number(std::string_view text) {
   std::uint64_t value = 0;
   std::from_chars(text.data(), text.data() + text.size(), value);

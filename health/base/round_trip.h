@@ -1,8 +1,8 @@
-// The round trip to another machine, smoothed as in RFC 6298, and the rule by which deadlines
-// follow it.
+// Estimates the round-trip time to another machine as in RFC 6298, and derives timeouts from it.
 //
-// Invariants: no deadline is below its floor, which is what it is on a short line and before
-// anything is measured. None grows beyond kDeadlineMost. Pure.
+// Invariants: a timeout is never below the caller's minimum (`floor`), which applies on a fast
+// network and before the first measurement. The estimate never raises a timeout above
+// kDeadlineMost. Pure.
 #pragma once
 
 #include <algorithm>
@@ -18,18 +18,20 @@ class RoundTrip {
  public:
   static constexpr Duration kDeadlineMost = seconds(30);
 
-  // Of a line that was measured once, or by the kernel.
+  // Returns an estimate based on a single measurement, such as the kernel's.
   static RoundTrip of(Duration once) {
     RoundTrip trip;
     trip.on_answer(Instant() - once, Instant());
     return trip;
   }
 
-  // An answer has come `now` to what was sent at `asked`. One answer counts for each round trip,
-  // and no more than the one before it: a machine that stood still is not far away.
+  // Records the answer to a request that was sent at `asked`. At most one sample is taken per round
+  // trip. Each sample is capped by the previous one, so that a machine that paused once does not
+  // seem far away.
   void on_answer(Instant asked, Instant now) {
     const std::int64_t taken_us = std::clamp(now - asked, Duration{}, kDeadlineMost).ms * 1000;
-    if (8 * (taken_us + 1000) < smoothed_us_) *this = RoundTrip();  // no long line is so quick
+    // Start over if the answer is so fast that the estimate must be wrong.
+    if (8 * (taken_us + 1000) < smoothed_us_) *this = RoundTrip();
     if (known() && asked < answered_) return;
     answered_ = now;
     const std::int64_t sample_us = std::min(taken_us, std::exchange(last_us_, taken_us));
@@ -43,18 +45,18 @@ class RoundTrip {
   }
 
   bool known() const { return smoothed_us_ >= 0; }
-  // 0 unless known(), as is timeout().
+  // smoothed() and timeout() return 0 before the first measurement.
   Duration smoothed() const { return milliseconds((smoothed_us_ + 500) / 1000); }
   // An answer that takes longer is late.
   Duration timeout() const { return milliseconds((smoothed_us_ + 4 * variation_us_) / 1000); }
 
-  // How long to wait for what takes up to `trips` round trips.
+  // Returns the timeout for an exchange of up to `trips` round trips. It is at least `floor`.
   Duration deadline(Duration floor, unsigned trips) const {
     return std::max(floor, std::min(kDeadlineMost, milliseconds(timeout().ms * trips)));
   }
-  // The same for anything over TCP to a machine that is known to live. TCP doubles its wait with
-  // each loss in a row, so five of them take this long. The variation is left out, because on a
-  // short line it is a busy machine's and not the line's.
+  // Returns the timeout for a TCP exchange with a machine that is known to be alive. TCP doubles
+  // its wait after each loss, so 64 round trips allow for five losses in a row. That term omits the
+  // variation, which on a fast network comes from busy machines rather than from the network.
   Duration deadline_with_losses(Duration floor) const {
     return std::max(deadline(floor, 8), std::min(kDeadlineMost, milliseconds(smoothed().ms * 64)));
   }

@@ -1,11 +1,12 @@
-// Bytes of a packet: what is written with a WireWriter reads back with a WireReader in the same
-// order.
+// The binary encoding of packets. A WireReader reads values in the order in which a WireWriter
+// wrote them.
 //
-// Invariants: a reader never looks beyond what it was given; after the first thing that does not
-// fit, everything reads as zero or empty and ok() is false for good, so a decoder checks once, at
-// its end. Numbers are little-endian base-128 (at most ten bytes); texts and blocks are a length
-// and their bytes. A block is read by a reader of its own, so that a newer release may append
-// fields that an older one skips. Pure.
+// Numbers are little-endian base-128 (at most ten bytes). Texts and blocks have a length prefix. A
+// block gets its own reader, so a newer release can append fields that an older one skips.
+//
+// Invariants: a reader never reads beyond its input. After the first malformed value, all reads
+// return zero or empty and ok() stays false, so a decoder needs to check only once, at the end.
+// Pure.
 #pragma once
 
 #include <concepts>
@@ -81,7 +82,7 @@ class WireReader {
     if (value > 1) fail();
     return value == 1;
   }
-  // `most`: anything greater is a lie.
+  // Reads a number. The reader fails if the number exceeds `most`.
   std::uint64_t number(std::uint64_t most = UINT64_MAX) noexcept {
     std::uint64_t value = 0;
     for (unsigned shift = 0; shift < 64; shift += 7) {
@@ -95,7 +96,7 @@ class WireReader {
     fail();
     return 0;
   }
-  // Points into the bytes that are read.
+  // The result points into the reader's input.
   std::string_view text(std::size_t bytes_max) noexcept {
     const std::uint64_t size = number(bytes_max);
     if (size > rest_.size()) fail();
