@@ -3,9 +3,9 @@
 namespace azimuth {
 namespace {
 
-// How long an answer counts: clocks are set anew, and run at different speeds.
+// After this long, even a slower answer replaces the estimate, since clocks drift and get reset.
 constexpr Duration kSightLasts = seconds(10);
-// Beyond doubt: machines that keep time by NTP are a few milliseconds apart.
+// This much skew is clearly a fault: clocks that use NTP are only a few milliseconds apart.
 constexpr Duration kAheadMost = milliseconds(100);
 constexpr Duration kAgreesAgain = milliseconds(50);
 

@@ -1,5 +1,5 @@
-// How far another node's clock is ahead of this one's, by what it answers to probes: it was that
-// time there at some moment between the question and its answer. Pure.
+// Estimates how far another node's clock is ahead of this node's. The answer to a probe carries a
+// timestamp, which was taken between the sending of the probe and the arrival of the answer. Pure.
 #pragma once
 
 #include <optional>
@@ -15,9 +15,10 @@ class ClockSight {
     Duration give_or_take;
   };
 
-  // `there`, `here`: since 1970, by the clocks of both; `asked`, `now`: by that of deadlines.
+  // `there` and `here` are the Unix times of the other node and of this one. `asked` and `now` are
+  // the monotonic times at which the probe was sent and answered.
   void on_answer(Instant asked, Instant now, Duration there, Duration here);
-  // By the quickest answer of late; none: it has never said.
+  // Returns the estimate from the fastest recent answer, or nullopt before the first answer.
   const std::optional<Ahead>& ahead() const { return ahead_; }
 
  private:
@@ -25,9 +26,9 @@ class ClockSight {
   Instant at_{};
 };
 
-// Whether this node's clock is so far ahead of the primary's that keys expire too early in reads
-// here. (A replica's Redis hides what has expired by its own clock.)
-// `primary`: how far that one's is ahead; none where this node leads, or nobody knows.
+// Whether this node's clock is so far ahead of the primary's that reads here would see keys expire
+// too early. (A replica hides keys that have expired by its own clock.) `primary` is how far the
+// primary's clock is ahead. It is nullopt if that is unknown, or if this node is the primary.
 bool is_hasty(const std::optional<ClockSight::Ahead>& primary, bool was_hasty);
 
 }  // namespace azimuth

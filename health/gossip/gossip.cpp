@@ -9,26 +9,28 @@
 namespace azimuth {
 namespace {
 
-// Once in so long the dead are looked through, and forgotten after so long: by then nobody tells a
-// stale record of them any more.
+// A sweep every kForgetEvery drops the nodes that have been dead for kDeadKept. By then, no stale
+// record of them is still being gossiped.
 constexpr Duration kForgetEvery = seconds(10);
 constexpr Duration kDeadKept = seconds(600);
-// Urgent news go to so many nodes at once, and not more often than this.
+// Urgent news is pushed to kNewsTo nodes, at most once per kNewsGap.
 constexpr std::size_t kNewsTo = 3;
 constexpr Duration kNewsGap = milliseconds(50);
 constexpr std::size_t kGoodbyesTo = 8;
 // A tick that comes this late was held up by something: the machine was paused or starved.
 constexpr Duration kLate = milliseconds(50);
 
-// Missing answers in a row that other signs of life excuse. More, and the node may be deaf.
+// Other packets from a node excuse this many failed probes in a row. Beyond that, the node may be
+// able to send but not to receive.
 constexpr unsigned kExcusesMax = 3;
-// Others are asked so often in one probe. With 10 % of all packets lost, a single round would raise
-// two false suspicions in a thousand probes, each of them news for the whole group.
+// How many times one probe asks other nodes to ping the target. At 10 % packet loss, a single round
+// would cause two false suspicions per thousand probes, each gossiped to the whole cluster.
 constexpr unsigned kRoundsMax = 2;
-// A helper says "not yet" when so much of its own patience has gone (Lifeguard: 80 %).
+// A node that pings for another sends a kNack after this percentage of the timeout (Lifeguard).
 constexpr std::int64_t kNackShare = 80;
 constexpr Duration kRelayKept = seconds(2);
-// On top of four round trips, before others are asked: a turn of a busy loop.
+// Allows for one iteration of a busy event loop. A probe waits for four round trips plus this time
+// before it asks other nodes for help.
 constexpr Duration kTurn = milliseconds(20);
 // A probe has time for its first ping and for one round trip after each round of asking others.
 constexpr unsigned kProbeTrips = 1 + kRoundsMax;
@@ -112,7 +114,7 @@ void Gossip::on_tick(Instant now, std::uint64_t bits) {
   random_.stir(bits);
   last_ = now;
   if (now < silent_until_) return;
-  if (silent_until_.ms >= 0) {  // it is over: see who has our id by now
+  if (silent_until_.ms >= 0) {  // the silence is over, so check again whether our id is taken
     silent_until_ = Instant{-1};
     first_contact_ = kNever;
     next_probe_ = next_meet_ = now;
@@ -136,7 +138,8 @@ void Gossip::on_tick(Instant now, std::uint64_t bits) {
   tell_due_news(now);
 }
 
-// The time that we were not there is nobody's silence: an answer may lie in the socket, unread.
+// Extends the deadlines after this process was paused for `late`. Other nodes must not be blamed
+// for the pause, since their answers may be waiting in the socket.
 void Gossip::forgive(Duration late) {
   worsen(1);
   for (GossipProbe& probe : probes_) {
@@ -186,7 +189,8 @@ void Gossip::on_packet(Instant now, std::string_view from, std::string_view byte
   if (!packet) return;
   random_.stir(bits);
   if (packet->sender.id == self_.id) return on_namesake(now, from, *packet);
-  // A node that has left is no company. Probes speak as one, too.
+  // A sender with the status kLeft does not count as contact with the cluster. Diagnostic probes
+  // use that status too.
   const bool stays = packet->sender.status != NodeStatus::kLeft;
   if (first_contact_ == kNever && stays) first_contact_ = now;
 
@@ -199,7 +203,7 @@ void Gossip::on_packet(Instant now, std::string_view from, std::string_view byte
     if (remote(packet->sender) && tell_accused(item.record)) continue;
     learn(now, item, false, !page || !pull_ || pull_->tell_on);
   }
-  if (now < silent_until_) return;  // one of these has shown that our id is taken
+  if (now < silent_until_) return;  // one of the records has shown that our id is taken
   const GossipNode* about = misbelief(packet->sender);
   switch (packet->head.kind) {
     case GossipKind::kPing:
@@ -222,8 +226,8 @@ void Gossip::on_packet(Instant now, std::string_view from, std::string_view byte
     case GossipKind::kNews:
       break;
   }
-  // In these answers there is no room for it; who speaks and is believed dead is told all the same,
-  // now and then.
+  // The sender needs to refute our record of it, for example because we believe it dead. The
+  // answers above cannot carry that record, so send it separately, at a limited rate.
   GossipNode* sender = about == nullptr ? nullptr : nodes_.find(about->record.id);
   if (sender == nullptr || now - sender->told < kNewsGap + kNewsGap) return;
   sender->told = now;
@@ -293,10 +297,11 @@ Duration Gossip::scaled(Duration duration, const NodeRecord& record) const {
 }
 
 // --- Probes --------------------------------------------------------------------------------------
-// Whose turn it is, who is asked to try when there is no answer, and what the answers say
-// about the target and about ourselves.
+// Picks the next node to probe, asks other nodes to ping a silent one, and updates suspicions and
+// local health from the answers.
 
-// Returns its number. Lifeguard's buddy: a suspect hears of it from everybody who pings it.
+// Sends a ping and returns its number. A ping to a suspect includes the suspicion, so that the
+// suspect can refute it (Lifeguard's buddy system).
 std::uint64_t Gossip::ping(Instant now, const GossipNode& target) {
   while (!pings_.empty() && now - pings_.begin()->second > kPingKept) pings_.erase(pings_.begin());
   pings_[++numbers_] = now;
@@ -306,7 +311,7 @@ std::uint64_t Gossip::ping(Instant now, const GossipNode& target) {
   return numbers_;
 }
 
-// Only what went straight there and back tells the distance.
+// Updates the round-trip time and clock skew. Call only for a direct ack, not for a relayed one.
 void Gossip::measure(Instant now, const GossipHead& ack, GossipNode& target) {
   if (!pings_.contains(ack.number) || !target.record.lives()) return;
   const Instant sent = pings_.extract(ack.number).mapped();
@@ -322,7 +327,7 @@ void Gossip::measure(Instant now, const GossipHead& ack, GossipNode& target) {
 void Gossip::probe_next(Instant now) {
   next_probe_ = now + milliseconds(times_.probe_interval.ms * (health_ + 1));
   if (probes_.size() >= kGossipProbesMax) return;
-  // Other regions get their share, a smaller one; where there is nothing else, all of it.
+  // Nodes in other regions are skipped at random, so that they are probed less often.
   GossipNode* target = nodes_.next_turn(random_, [&](const GossipNode& node) {
     return !probed(node) &&
            (!remote(node.record) || random_.below(times_.remote_region_factor) == 0);
@@ -334,8 +339,8 @@ bool Gossip::probed(const GossipNode& node) const {
   return std::ranges::find(probes_, node.record.id, &GossipProbe::target) != probes_.end();
 }
 
-// The turn of a node in another region comes seldom, and each probe that fails makes the next one
-// wait longer. So where a primary falls silent there, all of its region are asked at once.
+// Probes all members and voters in the region of a remote leader that has gone silent. Regular
+// probes would be too slow: they seldom pick a remote node, and each failure delays the next probe.
 void Gossip::probe_region_of(Instant now, const std::string& leader) {
   const GossipNode* const lost = nodes_.find(leader);
   if (lost == nullptr || !remote(lost->record)) return;
@@ -381,12 +386,12 @@ void Gossip::ask_others(Instant now, GossipProbe& probe, const GossipNode& targe
          helper->record.id);
   }
   probe.nacks_due += static_cast<unsigned>(helpers.size());
-  // And once more ourselves: what was lost was a packet, more often than a node.
+  // Also repeat the direct ping, since a lost packet is more likely than a dead node.
   ping(now, target);
 }
 
 void Gossip::probe_failed(Instant now, const GossipProbe& probe, GossipNode& target) {
-  // Helpers that say nothing either speak against our own ears, not against the target.
+  // If the helpers did not even send a kNack, the fault is probably ours, so worsen local health.
   worsen(probe.nacks_due == 0 ? 1 : probe.nacks_due - std::min(probe.nacks, probe.nacks_due));
   if (target.heard >= probe.sent && target.excused < kExcusesMax) {
     ++target.excused;
@@ -396,7 +401,7 @@ void Gossip::probe_failed(Instant now, const GossipProbe& probe, GossipNode& tar
 }
 
 void Gossip::on_ping(std::string_view from, const GossipPacket& packet, const GossipNode* about) {
-  // Meant for whoever had this address before us: its silence is the answer.
+  // Ignore a ping for a node that had this address earlier, so that the probe of that node fails.
   if (packet.head.target != self_.id) return;
   send(from, {GossipKind::kAck, packet.head.number, self_.id, {}}, about, packet.sender.id);
 }
@@ -427,7 +432,7 @@ void Gossip::on_ack(Instant now, const GossipPacket& packet) {
   const GossipHead& head = packet.head;
   GossipNode* const target = nodes_.find(head.target);
   if (target != nullptr && packet.sender.id == head.target) measure(now, head, *target);
-  // The answer to any ping since a probe began will do for it.
+  // A probe succeeds on an ack for any ping that was sent to its target since the probe began.
   const auto probe = std::ranges::find_if(probes_, [&](const GossipProbe& each) {
     return each.number <= head.number && head.number <= numbers_ && each.target == head.target;
   });

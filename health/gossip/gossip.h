@@ -1,12 +1,12 @@
-// Who is there: SWIM with Lifeguard's suspicion, local health and refutation; records spread by
-// piggyback, whole states by pages.
+// Tracks which nodes exist and are alive, using SWIM with Lifeguard's suspicion, local health and
+// refutation. Changed records (news) are piggybacked on other packets. The full list of records is
+// fetched in pages. See README.md, the SWIM paper (sections 3 and 4) and arXiv 1707.00788.
 //
-// Invariants: what is sent a period does not depend on the number of nodes; a record is overwritten
-// only by the node that it is about (a higher incarnation or version), or by a verdict on it;
-// memory is bounded by kGossipNodesMax. Packets come in decrypted and authenticated; one that does
-// not parse changes nothing. Of two nodes that call themselves the same, one record stands, and one
-// of the two falls silent. Pure; owned by the control thread. Sources: the SWIM paper (sections 3
-// and 4), Lifeguard (arXiv 1707.00788). How it works: README.md.
+// Invariants: a node's traffic per period does not depend on the number of nodes. A record changes
+// only if its own node raises its incarnation or version, or if that node is suspected or declared
+// dead. kGossipNodesMax bounds the memory. Packets arrive decrypted and authenticated, and a
+// malformed one changes nothing. If two nodes have the same id, one of them stops sending. Pure;
+// owned by the control thread.
 #pragma once
 
 #include <algorithm>
@@ -23,15 +23,18 @@
 
 namespace azimuth {
 
-// The times for a node that is near. For one that is not, they grow with its round trip.
+// The timeouts for a nearby node. For a distant node, they grow with the round-trip time.
 struct GossipTimes {
-  Duration probe_interval = milliseconds(200);  // one node is probed in each
-  Duration probe_timeout = milliseconds(100);   // then others are asked to try (capped by RTT)
-  // Least time under suspicion, with all confirming; grows with log10 of the nodes beyond ten.
+  Duration probe_interval = milliseconds(200);  // one node is probed per interval
+  // After this long without an answer, other nodes are asked to ping the target. A short round-trip
+  // time shortens the wait.
+  Duration probe_timeout = milliseconds(100);
+  // The shortest time from suspecting a node to declaring it dead, used once enough nodes confirm
+  // the suspicion. Above ten nodes, it grows with log10 of their number.
   Duration suspicion = milliseconds(600);
   unsigned indirect_probes = 3;
-  unsigned suspicion_most_factor = 4;  // most time, unconfirmed: suspicion times this
-  unsigned remote_region_factor = 4;   // all times for nodes of another region
+  unsigned suspicion_most_factor = 4;  // multiplies `suspicion` while no other node confirms it
+  unsigned remote_region_factor = 4;   // multiplies all times for nodes of another region
 };
 
 struct GossipOutbox {
@@ -53,8 +56,8 @@ struct GossipOutbox {
   struct Event {
     News news;
     std::string id;
-    // For people: who accuses; kIdTaken: whom we share our id with, and where; kClock: how far ours
-    // is ahead of its.
+    // Details for the log, usually the accusers' ids. For kIdTaken, the text says where the other
+    // node with our id is. For kClock, it says how far our clock is ahead of that node's.
     std::string text;
     std::string address = {};  // kIdTaken: where the other node's packets come from
   };
@@ -62,19 +65,20 @@ struct GossipOutbox {
   std::vector<std::string> pinged;  // ids of the nodes whose pings_of() has changed
 };
 
-// One of our questions whether a node lives.
+// A running check of whether the node `target` is alive.
 struct GossipProbe {
   std::uint64_t number = 0;
   std::string target;
-  Instant sent, ask_at, deadline;  // ask_at: when others are asked, kNever once that is over
-  unsigned rounds = 0;             // of asking others
+  // At `ask_at`, other nodes are asked to ping the target. It is kNever after the last such round.
+  Instant sent, ask_at, deadline;
+  unsigned rounds = 0;  // how many times other nodes have been asked to ping the target
   unsigned nacks_due = 0, nacks = 0;
 };
 
-// A question of another node that we pass on.
+// A ping that this node has sent on behalf of another node (an indirect probe).
 struct GossipRelay {
   std::uint64_t number = 0, asked_number = 0;
-  std::string target, asker;  // id; address
+  std::string target, asker;  // the pinged node's id, and the requesting node's address
   Instant nack_at, expires;
   bool nacked = false;
 };
@@ -83,14 +87,14 @@ struct GossipRelay {
 struct GossipPull {
   std::uint64_t number = 0;
   std::string to;          // an address
-  std::string after = {};  // the id that the page begins behind
+  std::string after = {};  // the page begins after this node id
   Instant ask_again{};
   unsigned asked = 0, asked_max = 0;
   bool whole = false;    // go on until the last page
-  bool tell_on = false;  // what is new here may be new to others
+  bool tell_on = false;  // whether to gossip the newly learned records to other nodes
 };
 
-// Somebody else is said to have our id.
+// A running check of whether another live node has our id, as the record `other` claims.
 struct GossipContest {
   NodeRecord other;
   Instant ask_again, deadline;
@@ -101,25 +105,27 @@ class Gossip {
   Gossip(NodeRecord own, GossipTimes given_times, Instant start);
   Gossip(const Gossip&) = delete;
 
-  // Numeric addresses to introduce ourselves to as long as nobody else is known, and now and then
-  // after; at most kGossipSeedsMax, our own may be among them.
+  // Sets the numeric addresses through which this node joins. They are contacted often while no
+  // other node is known, and occasionally afterwards. At most kGossipSeedsMax are used. The list
+  // may include this node's own address.
   void set_seeds(std::vector<std::string> seeds);
-  // Own facts; id, boot, incarnation, version, status and `hasty` are kept by gossip itself. A
-  // change is told at once; one of the offset alone goes along with what is sent anyway.
+  // Updates this node's record. Gossip maintains id, boot, incarnation, version, status and `hasty`
+  // itself. A change is announced at once, unless only the offset has changed. The offset travels
+  // with the next regular packet.
   void update_self(const NodeRecord& facts);
   void on_tick(Instant now, std::uint64_t bits);
   // `from`: "host:port" that the packet came from.
   void on_packet(Instant now, std::string_view from, std::string_view bytes, std::uint64_t bits);
-  // What makes the time of day of an Instant here, since 1970; as often as it may have changed.
+  // Sets the amount to add to an Instant to get Unix time. Call whenever it may have changed.
   void set_day(Duration since_1970) { since_1970_ = since_1970; }
-  // How far that node's clock is ahead of ours; none: it does not say.
+  // Returns how far the clock of the node `id` is ahead of ours, or nullopt if that is unknown.
   std::optional<ClockSight::Ahead> clock_of(std::string_view id) const;
   // Empty for a node that is unknown or has not answered yet. A dead one has no `answers`.
   PingRecord pings_of(std::string_view id) const;
   // Pings a living node out of turn, at most every 50 ms. Its silence raises no suspicion.
   void ping(Instant now, std::string_view id);
-  // Evidence from elsewhere that a node lives (an authenticated packet of any kind from it). It
-  // excuses a few missing answers; a node that never answers is suspected all the same.
+  // Call when any authenticated packet arrives from the node `id`. This excuses a few unanswered
+  // probes, but a node that never answers is still suspected.
   void on_heard(Instant now, std::string_view id);
   // Says goodbye to a few nodes, which tell the others. Nothing is sent or heard after.
   void leave(Instant now, std::uint64_t random);
@@ -128,10 +134,10 @@ class Gossip {
   [[nodiscard]] GossipOutbox take_outbox() { return std::exchange(outbox_, {}); }
   const NodeRecord& self() const { return self_; }
   const NodeRecord* find(std::string_view id) const;
-  std::vector<const NodeRecord*> nodes() const;  // without self, by id
-  // Lifeguard's local health: 0 is well, up to 4 means that we ourselves are late.
+  std::vector<const NodeRecord*> nodes() const;  // all other nodes, sorted by id
+  // Lifeguard's local health, from 0 (healthy) to 4. Higher means that this node itself seems slow.
   unsigned local_health() const { return health_; }
-  // Another node has our id, and had it first: this one says nothing until that one is gone.
+  // Whether another node had our id first. This node stays silent until that node is gone.
   bool id_taken() const { return last_ < silent_until_; }
 
  private:
@@ -140,14 +146,14 @@ class Gossip {
   // gossip.cpp
   Instant timers() const;
   void forgive(Duration late);
-  // `about`: a node whose record goes first, because the receiver should know what is believed.
+  // If `about` is set, its record is added first, ahead of the queued news.
   void send(std::string_view to, const GossipHead& head, const GossipNode* about = nullptr,
             std::string_view to_id = {});
   void tell_due_news(Instant now);
   void send_news(std::size_t to_count);
   void emit(News news, const std::string& id, std::string text = {});
   bool remote(const NodeRecord& record) const { return record.region != self_.region; }
-  // Times for this node, and for our own health.
+  // Lengthens `duration` if `record` is in another region, or if our local health is poor.
   Duration scaled(Duration duration, const NodeRecord& record) const;
   void worsen(unsigned by) { health_ = std::min(health_ + by, kHealthMost); }
 
@@ -169,7 +175,8 @@ class Gossip {
   void judge_clock(NodeRecord& own);
 
   // gossip_news.cpp: other nodes
-  // `direct`: it came from the node itself. `tell_on`: to others, where it is news to us.
+  //
+  // `direct` is true if the record came from its own node. With `tell_on`, a change is gossiped on.
   void learn(Instant now, const GossipItem& item, bool direct, bool tell_on);
   void learn_unknown(Instant now, const NodeRecord& record, bool tell_on);
   bool tell_accused(const NodeRecord& said);
@@ -178,7 +185,7 @@ class Gossip {
   void suspect(Instant now, GossipNode& node, const std::vector<std::string>& accusers);
   void check_suspects(Instant now);
   void declare(Instant now, GossipNode& node, NodeStatus status);
-  // What `sender` should hear about itself; null: nothing.
+  // Returns our entry for `sender` if the sender needs to refute it; otherwise null.
   const GossipNode* misbelief(const NodeRecord& sender) const;
 
   // gossip_news.cpp: this node
@@ -200,12 +207,12 @@ class Gossip {
   void on_page(Instant now, std::string_view from, const GossipPacket& packet);
   std::optional<std::string> unmet_seed();
 
-  // Lifeguard goes to 8; in a group of three a node that was cut off would then need ten seconds to
-  // look around at its usual pace again.
+  // Lifeguard's limit is 8. With that limit, a node that was cut off from a cluster of three would
+  // need ten seconds to return to its usual probe rate.
   static constexpr unsigned kHealthMost = 4;
 
   struct Seed {
-    std::string address, id;  // who answered there; empty: nobody yet
+    std::string address, id;  // `id` is the node that answered at `address`, or empty
   };
 
   NodeRecord self_;
@@ -218,26 +225,27 @@ class Gossip {
   std::uint64_t numbers_ = 0;
   unsigned health_ = 0;
   bool left_ = false;
-  Instant last_;         // the latest instant that we were told
-  Duration since_1970_;  // what makes the time of day of it; 0: not known
+  Instant last_;         // the latest `now` that the caller has passed in
+  Duration since_1970_;  // see set_day(); 0 if unknown
 
   Instant next_probe_, next_meet_, next_pull_, next_forget_;
   Instant told_news_;  // when news were pushed last
   bool news_due_ = false;
 
   std::vector<GossipProbe> probes_;
-  std::string silent_leader_;  // that this member has just lost; its region is yet to be probed
+  // The leader that this member has just lost. The next tick probes that leader's region.
+  std::string silent_leader_;
   // When each ping was sent, by ping number. Entries outlive the probe, to time late answers too.
   std::map<std::uint64_t, Instant> pings_;
   std::vector<GossipRelay> relays_;
   std::optional<GossipPull> pull_;
-  std::string page_after_;  // where the slow round through everybody's records stands
+  std::string page_after_;  // the id after which the periodic sync fetches its next page
 
   Instant first_contact_ = kNever;
   std::optional<GossipContest> contest_;
-  Instant silent_until_{-1};      // our id is taken
-  std::uint64_t rival_boot_ = 0;  // of the last record of our id that was not ours
-  unsigned rival_rounds_ = 0;     // how often that one was exceeded
+  Instant silent_until_{-1};      // this node is silent until then, because its id is taken
+  std::uint64_t rival_boot_ = 0;  // the boot id of the last other process seen with our id
+  unsigned rival_rounds_ = 0;     // how often we raised our incarnation above that process's
   std::uint64_t reported_boot_ = 0;
   Instant reported_{-1};
 };

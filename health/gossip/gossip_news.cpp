@@ -14,11 +14,11 @@ namespace {
 
 // A suspect has time to be told and to refute, also when a few packets are lost.
 constexpr unsigned kSuspicionTrips = 4;
-// What a node's release can do. An older one drops these flags from the records that it passes on.
+// The flags that describe a node's release. Older releases drop them when they forward a record.
 constexpr bool NodeRecord::*kReleaseFlags[] = {
     &NodeRecord::knows_regions, &NodeRecord::marks_cursors, &NodeRecord::answers_probes};
 
-// Who has been among others for so long without being contradicted had its id first.
+// A node that has been in contact with others for this long assumes that it had its id first.
 constexpr Duration kEstablished = seconds(2);
 constexpr Duration kSilence = seconds(3);
 constexpr unsigned kRivalRoundsMax = 3;
@@ -26,7 +26,7 @@ constexpr Duration kReportEvery = seconds(60);
 
 constexpr Duration kSlowRound = seconds(3);
 constexpr unsigned kAskedMax = 5;
-// Unmet seeds are tried this much more seldom once we are among others.
+// Once this node has joined, the interval between attempts to reach seeds grows by this factor.
 constexpr std::int64_t kSeedPatience = 5;
 
 // Copies the fields that a release without `answers_probes` drops. Returns true if `to` has
@@ -43,11 +43,11 @@ bool copy_condition(const NodeRecord& from, NodeRecord& to) {
 }  // namespace
 
 // --- Other nodes ---------------------------------------------------------------------------------
-// Records that come in: which of two is newer, who is suspected, who is dead.
+// Merges incoming records into this node's table.
 //
-// The order: a higher incarnation beats everything; within one, facts by their version and, apart
-// from them, the worst verdict (alive < suspect < dead < left). So a verdict never undoes facts,
-// nor facts a verdict.
+// A record with a higher incarnation always wins. Within one incarnation, facts and status are
+// merged separately: the facts with the higher version win, and so does the worse status (alive <
+// suspect < dead < left). So a status never reverts facts, and facts never revert a status.
 
 void Gossip::learn(Instant now, const GossipItem& item, bool direct, bool tell_on) {
   const NodeRecord& record = item.record;
@@ -57,8 +57,8 @@ void Gossip::learn(Instant now, const GossipItem& item, bool direct, bool tell_o
   const NodeRecord& known = node->record;
   if (record.incarnation < known.incarnation) return;
   const bool refuted = record.incarnation > known.incarnation;
-  // Of another life, or of another node of this name: that one exceeds our incarnation as soon as
-  // it is told what is believed of it, if it may.
+  // The record is from a restarted process, or from another node with the same id. Ignore it for
+  // now. If that process may keep the id, it raises its incarnation when it sees our record.
   if (!refuted && record.boot != known.boot) return;
   const bool facts = refuted || record.version > known.version;
   if (facts) {
@@ -89,8 +89,9 @@ void Gossip::learn(Instant now, const GossipItem& item, bool direct, bool tell_o
   if (learn_status(now, *node, item, refuted, facts) && tell_on) nodes_.enqueue(*node);
 }
 
-// When a cut ends, each region has the other for dead. So another region's word does not kill a
-// member that is alive in this one: that member is told, and refutes. True: this is such a verdict.
+// After a partition, each region believes the other one dead. So if another region reports the
+// death of a member that is alive in our region, forward the report to that member to refute.
+// Returns true in that case, and the caller must then ignore the report.
 bool Gossip::tell_accused(const NodeRecord& said) {
   const GossipNode* node = said.status == NodeStatus::kDead ? nodes_.find(said.id) : nullptr;
   if (node == nullptr || !said.member || remote(said) ||
@@ -103,7 +104,7 @@ bool Gossip::tell_accused(const NodeRecord& said) {
 }
 
 void Gossip::learn_unknown(Instant now, const NodeRecord& record, bool tell_on) {
-  // Who is dead and was never known has no claim to memory.
+  // Do not store an unknown node that is already dead or has left.
   if (!record.lives()) return;
   GossipNode* node = nodes_.add(record, now, random_);
   if (node == nullptr) return;
@@ -112,7 +113,7 @@ void Gossip::learn_unknown(Instant now, const NodeRecord& record, bool tell_on) 
   if (record.status == NodeStatus::kSuspect) suspect(now, *node, {});
 }
 
-// True where others should hear of it.
+// Applies the status in `item`. Returns true if the record should be gossiped on.
 bool Gossip::learn_status(Instant now, GossipNode& node, const GossipItem& item, bool refuted,
                           bool facts_changed) {
   const NodeStatus said = item.record.status;
@@ -129,7 +130,7 @@ bool Gossip::learn_status(Instant now, GossipNode& node, const GossipItem& item,
   }
   if (facts_changed) emit(News::kUpdated, id);
   if (said == NodeStatus::kSuspect && (refuted || known <= NodeStatus::kSuspect)) {
-    // A new suspicion, of the new incarnation, with all its time.
+    // A suspicion of a new incarnation starts with a fresh timeout.
     if (refuted) nodes_.set_status(node, NodeStatus::kAlive, now);
     if (known > NodeStatus::kSuspect) emit(News::kJoined, id);
     suspect(now, node, item.accusers);
@@ -155,7 +156,7 @@ void Gossip::suspect(Instant now, GossipNode& node, const std::vector<std::strin
     suspicion.least = milliseconds(
         static_cast<std::int64_t>(static_cast<double>(least.ms) * std::max(1.0, crowd)));
     suspicion.most = milliseconds(suspicion.least.ms * times_.suspicion_most_factor);
-    // Of a group of three, one is left to confirm.
+    // Expect no more confirmations than are possible: in a cluster of three, only one.
     suspicion.wanted = static_cast<unsigned>(
         std::min<std::size_t>(kGossipAccusersMax - 1, nodes_.live() > 1 ? nodes_.live() - 1 : 0));
   }
@@ -206,22 +207,22 @@ const GossipNode* Gossip::misbelief(const NodeRecord& sender) const {
 }
 
 // --- This node -----------------------------------------------------------------------------------
-// What others say of this node: refuting what is wrong, and telling a former life of ours, whose
-// record still goes around, from another node that has our id.
+// Handles records that carry this node's id, and refutes wrong ones by raising our incarnation.
 //
-// A record of our id with another boot is either: the same address speaks for a former life, which
-// is exceeded. Another address is asked: if our id answers there, one of the two falls silent, the
-// newcomer or, where neither is new, the one with the higher boot number. A second process that has
-// our address in its settings too shows by exceeding us again and again.
+// A record with another boot id is from our own earlier process, or from another node with our id
+// (a namesake). If it has our address, we assume an earlier process and refute it. Otherwise we
+// ping its address. If a namesake answers, the newcomer falls silent, or the node with the higher
+// boot id if neither is new. A namesake that is also configured with our address is detected
+// because it keeps raising its incarnation above ours.
 
 void Gossip::on_own_record(Instant now, const NodeRecord& record) {
   if (record.boot == self_.boot) {
     if (record.status == NodeStatus::kAlive || record.incarnation < self_.incarnation) return;
-    // Accused, or even buried: perhaps we are the slow one.
+    // Other nodes suspect this node or believe it dead, so this node may be the slow one.
     if (record.status != NodeStatus::kLeft) worsen(1);
     return exceed(record.incarnation);
   }
-  // What has been exceeded already goes around a little longer.
+  // A record that we have already refuted may still circulate for a while.
   if (record.incarnation < self_.incarnation) return;
   if (!record.lives()) return exceed(record.incarnation);
   if (record.address == self_.address) {
@@ -244,7 +245,7 @@ void Gossip::ask_namesake(Instant now) {
 
 void Gossip::check_contest(Instant now) {
   if (!contest_) return;
-  if (now >= contest_->deadline) {  // nobody there: the id is ours again
+  if (now >= contest_->deadline) {  // no node with our id has answered, so we keep the id
     exceed(contest_->other.incarnation);
     return contest_.reset();
   }
@@ -253,7 +254,7 @@ void Gossip::check_contest(Instant now) {
 
 void Gossip::on_namesake(Instant now, std::string_view from, const GossipPacket& packet) {
   const NodeRecord& other = packet.sender;
-  if (other.boot == self_.boot) {  // ourselves: our own address is among the seeds
+  if (other.boot == self_.boot) {  // we sent this packet: our own address is among the seeds
     if (!pull_ || packet.head.kind != GossipKind::kPull) return;
     for (Seed& seed : seeds_) {
       if (seed.address == pull_->to) seed.id = self_.id;
@@ -274,7 +275,7 @@ void Gossip::on_namesake(Instant now, std::string_view from, const GossipPacket&
     return fall_silent(now);
   }
   if (!was_established) return fall_silent(now);
-  // So that it learns of us, whatever it was that it said.
+  // Answer any packet but an ack, so that the other node learns that its id is taken.
   if (packet.head.kind != GossipKind::kAck) {
     send(from, {GossipKind::kAck, packet.head.number, self_.id, {}});
   }
@@ -282,7 +283,7 @@ void Gossip::on_namesake(Instant now, std::string_view from, const GossipPacket&
 
 void Gossip::exceed(std::uint32_t incarnation) {
   self_.incarnation = std::max(self_.incarnation, incarnation);
-  // Nobody gets to the end by refuting; who is put there by a lie stays there.
+  // Do not wrap around. Only a bogus record can drive the incarnation to its maximum.
   if (self_.incarnation != std::numeric_limits<std::uint32_t>::max()) ++self_.incarnation;
   news_due_ = true;
 }
@@ -315,21 +316,21 @@ void Gossip::report_namesake(Instant now, const NodeRecord& other, std::string_v
 }
 
 // --- Pages ---------------------------------------------------------------------------------------
-// Whole states by pages: joining through a seed, meeting again after a partition, and a slow round
-// through everybody's records that mends what was lost.
+// Fetches another node's records page by page: to join through a seed, to rejoin after a partition,
+// and in a periodic sync that repairs lost updates.
 //
-// A page is asked for by number, again until it comes; the id that it ends with begins the next,
-// and an empty one ends the row. A joiner asks for all pages in a row. The slow round takes one
-// page every few seconds, from a random node: its cost does not grow with the number of nodes, only
-// its length does.
+// An unanswered request is repeated. Each page begins after the last id of the previous one, and an
+// empty page ends the list. A joining node fetches all pages at once. The periodic sync fetches one
+// page every few seconds from a random node, so its traffic does not grow with the cluster.
 
-// As long as no member is known, or some nodes are lost: seeds and the dead, one after the other.
+// Requests the records of one unmet seed or dead node, to join or to heal a partition.
 void Gossip::meet(Instant now) {
   const bool alone = nodes_.live() == 0;
   const bool lost = std::ranges::any_of(nodes_.dead(), [](const GossipNode* node) {
     return node->record.status == NodeStatus::kDead;
   });
-  // Members that stopped in order are not lost, and have forgotten the sidecars when they return.
+  // A client node that knows no live member must keep trying the seeds. Members that stopped
+  // cleanly do not count as `lost`, and no longer know the client nodes when they restart.
   const bool no_member = !self_.member && std::ranges::none_of(nodes_.all(), [](const auto& each) {
     return each.second.record.lives() && each.second.record.member;
   });
@@ -350,7 +351,7 @@ void Gossip::meet(Instant now) {
   ask_page(now);
 }
 
-// The next seed that is not known to be a live node, or ourselves.
+// Returns the next seed, skipping this node and the nodes that are known to be alive.
 std::optional<std::string> Gossip::unmet_seed() {
   for (std::size_t tried = 0; tried < seeds_.size(); ++tried) {
     const Seed& seed = seeds_[seed_turn_++ % seeds_.size()];
@@ -374,7 +375,7 @@ void Gossip::pull_some(Instant now) {
 }
 
 void Gossip::ask_page(Instant now) {
-  // A page that is asked for again keeps its number, since its answer may only be far away.
+  // A repeated request keeps its number, so that a slow answer to the first one still counts.
   if (pull_->asked == 0) pull_->number = ++numbers_;
   pull_->ask_again = now + milliseconds(2 * times_.probe_interval.ms);
   ++pull_->asked;
@@ -395,7 +396,7 @@ void Gossip::on_pull(Instant now, std::string_view from, const GossipPacket& pac
     if (!page.add(at->second.record, {})) break;
   }
   outbox_.packets.push_back({std::string(from), page.take()});
-  // Whom we did not know may know others whom we do not.
+  // A sender that is new to us may know more such nodes, so fetch its records too.
   if (!stranger || pull_) return;
   pull_ = GossipPull{.to = std::string(from), .asked_max = 2, .whole = true, .tell_on = true};
   ask_page(now);
@@ -407,7 +408,7 @@ void Gossip::on_page(Instant now, std::string_view from, const GossipPacket& pac
     if (seed.address == pull_->to || seed.address == from) seed.id = packet.sender.id;
   }
   const std::string end = packet.items.empty() ? std::string() : packet.items.back().record.id;
-  const bool more = end > pull_->after;  // an empty page is behind the last one
+  const bool more = end > pull_->after;  // an empty page ends the list
   if (!pull_->whole) page_after_ = more ? end : std::string();
   if (!pull_->whole || !more) return pull_.reset();
   pull_->after = end;

@@ -8,13 +8,13 @@
 namespace azimuth {
 namespace {
 
-// Records that do not fit into the rest of a packet before it is taken for full.
+// A packet counts as full once this many records have failed to fit.
 constexpr unsigned kMissesMax = 3;
 
 constexpr unsigned kQuestionsMax = 3;
 
-// Lifeguard (section IV.B): the time that a suspect has to refute shrinks, from `most` to `least`,
-// with the logarithm of the others that found it silent too. `wanted` of them give `least`.
+// Returns how long a suspect has to refute (Lifeguard, section IV.B). The time starts at `most`,
+// shrinks with the logarithm of `confirmations`, and reaches `least` at `wanted` confirmations.
 Duration suspicion_time(Duration least, Duration most, unsigned wanted, unsigned confirmations) {
   if (wanted == 0 || confirmations >= wanted || most <= least) return least;
   const double share = std::log(confirmations + 1.0) / std::log(wanted + 1.0);
@@ -55,8 +55,7 @@ GossipNode* GossipNodes::add(const NodeRecord& record, Instant now, GossipRandom
   node.record = record;
   node.record.status = NodeStatus::kAlive;
   node.since = now;
-  // Somewhere in what is left of this round or in the next, so that those who join together are not
-  // probed together by all.
+  // Insert at a random place, so that nodes that join together are not all probed at the same time.
   ring_.push_back(&node);
   std::swap(ring_.back(), ring_[random.below(ring_.size())]);
   return &node;

@@ -1,9 +1,9 @@
-// What gossip knows of each other node, whose turn it is to be probed, and which records still have
-// to be told on.
+// Gossip's table of the other nodes, with the order of probes (the ring) and the queue of records
+// that still have to be spread.
 //
-// Invariants: a node is in the ring of turns exactly as long as it is known; in the queue at most
-// once. Of a record that is to be told on, the queue holds no copy: what leaves is what is known at
-// that moment. Pointers to nodes stay good until the node is forgotten. Pure.
+// Invariants: the ring holds exactly the known nodes. A node is in the queue at most once. The
+// queue holds no copies, so a packet always carries the current record. Pointers to a node stay
+// valid until the node is forgotten. Pure.
 #pragma once
 
 #include <cstdint>
@@ -25,29 +25,30 @@ namespace azimuth {
 
 struct Suspicion {
   Instant begun;
-  Instant not_before{};  // however many confirm: there was time for a last question since
+  // The earliest deadline. It leaves time for one more ping after the latest confirmation.
+  Instant not_before{};
   Duration least, most;
   unsigned wanted = 0;
-  std::vector<std::string> accusers;  // the first one is no confirmation
-  unsigned asked = 0;                 // last questions that it was asked, see next_question()
+  std::vector<std::string> accusers;  // all but the first count as confirmations
+  unsigned asked = 0;                 // how many pings next_question() has triggered
 
   Instant deadline() const;
-  // Half of the time gone, and half of the rest twice more, the suspect is asked by each that still
-  // suspects it: a refutation may have missed just this one. Then kNever.
+  // When to ping the suspect again, in case this node has missed its refutation. The pings are due
+  // after 1/2, 3/4 and 7/8 of the suspicion time. Returns kNever after the third.
   Instant next_question() const;
-  // False where this accuser is known, or there are enough.
+  // Adds an accuser. Returns false if it is already listed, or if the list is full.
   bool accuse(const std::string& accuser);
 };
 
 struct GossipNode {
   NodeRecord record;
-  Instant since;       // it has this status
-  Instant heard{-1};   // a packet from itself, of any kind
-  Instant told{-1};    // it was last told what is wrongly believed of it
-  Instant pinged{-1};  // out of turn
+  Instant since;       // when the node got its current status
+  Instant heard{-1};   // when any packet last arrived from the node
+  Instant told{-1};    // when the node was last sent a record of itself to refute
+  Instant pinged{-1};  // when the node was last pinged outside the probe order
   PingRecord pings;
   ClockSight clock;
-  unsigned excused = 0;                // probes in a row that only `heard` spoke against
+  unsigned excused = 0;  // failed probes in a row that were ignored because of `heard`
   std::optional<Suspicion> suspicion;  // while kSuspect
 
   std::vector<std::string> accusers() const {
@@ -60,7 +61,7 @@ struct GossipNode {
   std::uint64_t queued_ = 0;  // its place in the queue; 0: not in it
 };
 
-// SplitMix64: small and good enough to spread load; nothing secret hangs on it.
+// SplitMix64. It is good enough to spread load, and is not used for secrets.
 class GossipRandom {
  public:
   void stir(std::uint64_t bits) { state_ ^= bits; }
@@ -75,13 +76,13 @@ class GossipNodes {
  public:
   GossipNode* find(std::string_view id) { return find_in(nodes_, id); }
   const GossipNode* find(std::string_view id) const { return find_in(nodes_, id); }
-  // Null where there is no room.
+  // Returns null if the table already holds kGossipNodesMax nodes.
   GossipNode* add(const NodeRecord& record, Instant now, GossipRandom& random);
-  // Dead and left ones whose status is older than `before`.
+  // Forgets the nodes that died or left earlier than `before`.
   void forget(Instant before);
 
-  // SWIM's round robin over a shuffled list: the next live node that `wanted` does not pass over,
-  // or null. No node waits longer than two rounds.
+  // Returns the next live node that `wanted` accepts, or null. This is SWIM's round robin over a
+  // shuffled list, so each node comes up at least once in two rounds.
   template <class Wanted>
   GossipNode* next_turn(GossipRandom& random, Wanted wanted) {
     for (std::size_t tried = 0; tried < ring_.size(); ++tried) {
@@ -91,11 +92,11 @@ class GossipNodes {
     }
     return nullptr;
   }
-  // Up to `count` different nodes that `wanted` accepts, at random.
+  // Returns up to `count` different nodes that `wanted` accepts, chosen at random.
   template <class Wanted>
   std::vector<GossipNode*> pick(GossipRandom& random, std::size_t count, Wanted wanted) {
     std::vector<GossipNode*> picked;
-    // A walk from a random place: even enough, as the ring is shuffled each round.
+    // Consecutive nodes from a random start are random enough, as the ring is shuffled each round.
     const std::size_t from = random.below(ring_.size());
     for (std::size_t i = 0; i < ring_.size() && picked.size() < count; ++i) {
       GossipNode* node = ring_[(from + i) % ring_.size()];
@@ -104,13 +105,13 @@ class GossipNodes {
     return picked;
   }
 
-  // To be told on, from the start.
+  // Queues the node's record to be spread, and resets its count of sends.
   void enqueue(GossipNode& node);
-  // Adds what has been told least, as far as there is room; `except` is not told. Each record is
-  // told `sends_max` times.
+  // Fills the packet with queued records, the least often sent first, skipping the node `except`. A
+  // record leaves the queue after `sends_max` sends.
   void fill(GossipPacketWriter& writer, unsigned sends_max, std::string_view except);
 
-  // By status; a caller that changes a record's status says so here.
+  // Always change a status through this method, which keeps suspects() and dead() up to date.
   void set_status(GossipNode& node, NodeStatus status, Instant now);
   std::size_t live() const { return nodes_.size() - dead_.size(); }
   std::size_t size() const { return nodes_.size(); }
@@ -119,7 +120,8 @@ class GossipNodes {
   const std::vector<GossipNode*>& dead() const { return dead_; }
 
  private:
-  using Queued = std::tuple<unsigned, std::uint64_t, GossipNode*>;  // sends, newest first
+  // Sorts by the number of sends, and then the newest entry first.
+  using Queued = std::tuple<unsigned, std::uint64_t, GossipNode*>;
 
   static Queued key(GossipNode& node) { return {node.sends_, ~node.queued_, &node}; }
   void shuffle(GossipRandom& random);

@@ -11,7 +11,7 @@ namespace {
 
 constexpr std::uint8_t kFormatVersion = 1;
 
-// A release that adds a flag leaves the others alone.
+// These bits are part of the wire format. Add new flags without changing the existing ones.
 constexpr std::pair<std::uint64_t, bool NodeRecord::*> kFlags[] = {
     {1, &NodeRecord::member},
     {2, &NodeRecord::wants_vote},
@@ -93,7 +93,8 @@ void fields(auto& codec, MaybeConst<NodeRecord> auto& m) {
   // Any cause is accepted, so that a later release can add one.
   codec.byte(m.impairment.percent, 100), codec.byte(m.impairment.cause, UINT8_MAX);
   codec(m.impairment.avoided), codec.byte(m.slow_save_tenths, UINT8_MAX);
-  // This number of up to ten bytes shares the room of the names, and is left out if they fill it.
+  // `lossless_from` takes up to ten bytes of the space reserved for names. Omit it if the names are
+  // too long.
   const std::size_t names = m.id.size() + m.zone.size() + m.region.size() + m.leader.size();
   if (codec.more(m.lossless_from != 0 && names + 10 <= 4 * kNameBytesMax)) codec(m.lossless_from);
 }

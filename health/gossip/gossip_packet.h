@@ -23,28 +23,28 @@
 namespace azimuth {
 
 enum class GossipKind : std::uint8_t {
-  kPing = 1,         // answer me: an ack
+  kPing = 1,         // asks for a kAck
   kPingRequest = 2,  // ask `target` at `address` for me
   kAck = 3,          // `target` lives
   kNack = 4,         // `target` has not answered me yet, but I am here
   kPull = 5,         // send me the records that follow `target` in the order of ids
-  kPage = 6,         // here they are; none: there are no more
-  kNews = 7,         // asks for nothing
+  kPage = 6,         // answers kPull; an empty page means that no records follow
+  kNews = 7,         // only carries records, and needs no answer
 };
 
 struct GossipHead {
   GossipKind kind = GossipKind::kNews;
-  std::uint64_t number = 0;  // of the question, repeated in its answer
+  std::uint64_t number = 0;  // identifies a request; the answer repeats it
   std::string target;        // a node's id
   std::string address;       // kPingRequest: where the target is
-  std::uint64_t day_ms = 0;  // the time of day where it is sent, since 1970; 0: not told
+  std::uint64_t day_ms = 0;  // the sender's Unix time; 0 if not given
 
   friend bool operator==(const GossipHead&, const GossipHead&) = default;
 };
 
 struct GossipItem {
   NodeRecord record;
-  std::vector<std::string> accusers;  // of a suspect: who has found it silent
+  std::vector<std::string> accusers;  // if the node is suspected: the nodes whose probes failed
 
   friend bool operator==(const GossipItem&, const GossipItem&) = default;
 };
@@ -59,7 +59,8 @@ struct GossipPacket {
 class GossipPacketWriter {
  public:
   GossipPacketWriter(const GossipHead& head, const NodeRecord& sender);
-  // False, and nothing is added, where it does not fit. Accusers are left out before the record is.
+  // Adds a record, without its accusers if space is short. Returns false, and adds nothing, if even
+  // the record alone does not fit.
   bool add(const NodeRecord& record, const std::vector<std::string>& accusers);
   std::string take() { return out_.take(); }
 

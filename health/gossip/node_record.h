@@ -11,7 +11,8 @@ namespace azimuth {
 
 enum class NodeStatus : std::uint8_t { kAlive, kSuspect, kDead, kLeft };
 
-// What a node says of itself. Everything but `status` and `incarnation` is its own to say.
+// A node's description of itself. Other nodes may affect only `status` and `incarnation`. In the
+// comments below, "it" is the described node, and "its release" is its version of azimuth.
 struct NodeRecord {
   std::string id, zone, region;  // at most kNameBytesMax each
   // "host:port" of its peer endpoint, UDP and TCP; at most kGossipAddressBytesMax.
@@ -24,45 +25,45 @@ struct NodeRecord {
   bool wants_vote = true;
   bool has_state = false;
   bool redis_ready = false, redis_empty = true;
-  bool readable = false;        // a replica that is in sync: may serve reads
-  bool counts_reads = false;    // its Redis evicts what is read least (LocalRedis)
-  bool hasty = false;           // by its clock keys expire before they do at the primary's Redis
+  bool readable = false;      // a replica that is in sync: may serve reads
+  bool counts_reads = false;  // its Redis evicts the least-read keys (LocalRedis)
+  bool hasty = false;         // its clock is ahead of the primary's, so keys expire too early there
   bool shares_config = false;   // its release keeps users and settings alike (health/config)
   bool outdated = false;        // its Redis may lack the cluster's latest users, and is not read
   bool users_alike = false;     // the leader has found its Redis's users to be the primary's
-  bool direct_clients = false;  // are connected to its Redis (direct_clients.h)
-  bool sentinels = false;       // likewise
+  bool direct_clients = false;  // clients bypass azimuth to use its Redis (direct_clients.h)
+  bool sentinels = false;       // Sentinels are connected to its Redis
   bool members_differ = false;  // it leads, and has found members with other users or settings
   bool can_leave = false;       // its release supports `azimuth leave` (leave.h)
   bool has_left = false;        // its cluster was dissolved
   bool forwards = false;        // there is no cluster yet, and it passes requests on to the source
   std::uint32_t bootstrap_expect = 1;
-  bool tries_tcp = false;      // its release tries other members by TCP, and expects to be tried
+  bool tries_tcp = false;      // its release takes part in the TCP reachability checks
   bool redis_loading = false;  // its Redis is reading its data at this moment
   bool knows_regions = false;  // its release obeys Electorate::region
-  bool marks_cursors = false;  // its release does (session/scan_cursor.h)
-  std::uint64_t epoch = 0;     // that it follows, or leads
-  std::string leader;          // of that epoch, as it knows
-  std::string replid;          // of its Redis
-  std::uint64_t offset = 0;    // applied by its Redis
-  // As a replica it follows the primary of `epoch` through this port of its node's; 0: it does not.
+  bool marks_cursors = false;  // its release tags SCAN cursors (session/scan_cursor.h)
+  std::uint64_t epoch = 0;     // the epoch that the node follows or leads
+  std::string leader;          // the leader of `epoch`, as far as the node knows
+  std::string replid;          // the replication id of its Redis
+  std::uint64_t offset = 0;    // the replication offset that its Redis has applied
+  // The node's port through which its Redis replicates from the primary of `epoch`; 0 if none.
   std::uint16_t replica_port = 0;
-  // Of the epoch that it leads: the offset where its history begins, and the epoch that it goes on
-  // from (0: from nothing). For those who keep no state of the group.
+  // Set by a leader, for nodes that save no cluster state. `begin` is the offset at which the
+  // leader's epoch began. `after` is the epoch that it continues, or 0 if there is none.
   std::uint64_t begin = 0, after = 0;
-  std::uint32_t founding = 0;  // of its group (GroupState), or the one that it follows; 0: none yet
-  std::uint32_t release = 0;   // of its Redis (release_number); 0: not known
+  std::uint32_t founding = 0;  // the random id of its cluster (GroupState); 0 if none yet
+  std::uint32_t release = 0;   // its Redis's version (release_number); 0 if unknown
   // Where it serves clients (proxy/base/directory.h); opaque to gossip. Together with `address`, at
   // most kGossipAddressBytesMax.
   std::string listing = {};
-  std::uint32_t lease_ms = 0;   // its cluster.lease_ms, if it has a Redis; 0: not known
-  bool diverged = false;        // its Redis has failed to apply a write (LocalRedis)
-  bool was_busy = false;        // its Redis has lately stalled as the primary (LocalRedis)
-  CopyNeeds needs = {};         // of its Redis, if that leads, has diverged or has few databases
-  bool answers_probes = false;  // its release has the probes of health/impairment
-  bool aof_pending = false;     // no write reaches its append-only file yet (LocalRedis)
-  bool needs_checkpoints = false;  // its Redis does (LocalRedis)
-  bool knows_checkpoints = false;  // its release elects by them
+  std::uint32_t lease_ms = 0;  // its cluster.lease_ms, if it has a Redis; 0: not known
+  bool diverged = false;       // its Redis has failed to apply a write (LocalRedis)
+  bool was_busy = false;       // its Redis has lately stalled as the primary (LocalRedis)
+  CopyNeeds needs = {};  // set only if its Redis is the primary, has diverged or has few databases
+  bool answers_probes = false;     // its release has the probes of health/impairment
+  bool aof_pending = false;        // no write reaches its append-only file yet (LocalRedis)
+  bool needs_checkpoints = false;  // its Redis needs checkpoints (LocalRedis)
+  bool knows_checkpoints = false;  // its release compares checkpoints in elections
   Impairment impairment = {};
   // How long a save to its data_dir takes, in tenths of a second, if its disk is slow; otherwise 0.
   std::uint8_t slow_save_tenths = 0;
