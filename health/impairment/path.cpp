@@ -10,8 +10,8 @@ constexpr Duration kWindow = seconds(10);
 constexpr Duration kLateBy = milliseconds(50);
 constexpr Duration kStoppedAfter = seconds(2);
 constexpr Duration kDay = seconds(86'400);
-// While large probes vanish, every fourth of the quick probes is one. That share is enough for the
-// verdict, so large packets need no rule of their own.
+// While large probes are being lost, this interval makes every fourth quick probe large. That share
+// is enough to find a member impaired, so large packets need no separate rule.
 constexpr Duration kLargeAgain = milliseconds(400);
 
 }  // namespace

@@ -13,9 +13,9 @@
 
 namespace azimuth::impairment {
 
-// What a path is like in health.
+// The baseline of a path: how it behaves while it is healthy.
 struct Usual {
-  std::uint16_t round_trip_ms = 1000;  // a longer one is never usual
+  std::uint16_t round_trip_ms = 1000;  // the default is also the upper limit
   bool carries_large = false;
 
   friend bool operator==(const Usual&, const Usual&) = default;
@@ -24,17 +24,18 @@ struct Usual {
 class Path {
  public:
   void on_sent(Instant now, std::uint16_t number, bool large);
-  // An unknown or repeated `number` is ignored. `told` is the other end's usual(). The first answer
-  // adopts it, so that a node that restarts on a bad day does not take that day for usual.
+  // Ignores an unknown or repeated `number`. `told` is the other node's usual(). It is adopted on
+  // the first answer, so that a node that restarts while the network is slow keeps the old
+  // baseline.
   void on_answer(Instant now, std::uint16_t number, Usual told);
-  // The other node has died or restarted, which explains the probes since its last answer.
+  // Discards the probes sent since the last answered one. Call if the other node died or restarted.
   void excuse_silence();
 
   Usual usual() const;
   Tally tally(Instant now) const;
   // Whether the path is worth more probes: a twentieth of the last ones are bad or overdue.
   bool is_doubtful(Instant now) const;
-  // Whether a large probe is due out of turn: the first one, or one after a large one has vanished.
+  // Whether an extra large probe is due, because none was sent yet or the last one was lost.
   bool needs_large(Instant now) const;
   Instant last_large() const { return large_sent_; }  // kNever before the first
 
@@ -57,8 +58,9 @@ class Path {
   std::deque<Sent> sent_;  // the oldest first
   Instant answered_{};     // when the latest probe that has an answer was sent
   Instant heard_{};        // when the last answer arrived; {} before the first
-  // The usual round trip is the shortest one of today and yesterday. So a zone that stays slow for
-  // hours stays impaired, while a lasting change of the network becomes usual in the end.
+  // The baseline is the shortest round trip of today and yesterday. So a zone that is slow for
+  // hours stays impaired, while a permanent change of the network eventually becomes the new
+  // baseline.
   Duration shortest_today_ = kUnmeasured, shortest_yesterday_ = kUnmeasured;
   Instant day_ends_{};
   Instant large_sent_ = kNever;

@@ -12,7 +12,7 @@ namespace {
 // While all is well: the time between two probes of this node, and between two large ones.
 constexpr Duration kCalmEvery = milliseconds(500);
 constexpr Duration kCalmLargeEvery = seconds(8);
-// In doubt: the same times, but for each path.
+// While a path is doubtful: the time between two probes, and two large ones, on each path.
 constexpr Duration kQuickEvery = milliseconds(100);
 constexpr Duration kQuickLargeEvery = seconds(2);
 constexpr Duration kQuickAfterDoubt = seconds(2);
@@ -21,10 +21,10 @@ constexpr Duration kReportLasts = seconds(3);
 
 // A verdict must stand for this long, so that reports of different ages cannot bring it about.
 constexpr Duration kConfirmedAfter = seconds(2);
-// A verdict outlasts its evidence by this long. A voter's death ends its reports, just when the
-// election needs the verdict.
+// A member stays impaired for this long after the evidence ends. Otherwise a voter's death, which
+// stops its reports, would clear the verdict just when an election needs it.
 constexpr Duration kVerdictLasts = seconds(10);
-// New figures are news for all nodes, so they are given out only this often.
+// The verdict's figures are updated only this often, since each update is gossiped to all nodes.
 constexpr Duration kEvidenceEvery = seconds(5);
 
 static_assert(Prober::kTargetsMax * (kNameBytesMax + 10) + 12 <= kGroupMessageBytesMax);

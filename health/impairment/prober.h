@@ -25,7 +25,7 @@ namespace azimuth::impairment {
 struct Message {
   enum class Kind : std::uint8_t { kProbe, kAnswer, kReport };
   Kind kind = Kind::kProbe;
-  std::uint16_t number = 0;  // of a probe; its answer repeats it
+  std::uint16_t number = 0;  // identifies a probe; the answer repeats it
   bool large = false;        // the sender pads the probe or answer with zeros, to fill a packet
   bool doubtful = false;     // in a report: one of the sender's own paths is doubtful
   Tallies tallies = {};      // in a report
@@ -38,7 +38,7 @@ std::optional<Message> decode(std::string_view bytes);
 
 class Prober {
  public:
-  // So many nodes are probed at most, the voters first. A report on them fits into one datagram.
+  // The maximum number of probed nodes; voters come first. A report on them fits into one datagram.
   static constexpr std::size_t kTargetsMax = 16;
 
   struct Outbox {
@@ -87,11 +87,11 @@ class Prober {
   Outbox outbox_;
 
   std::uint16_t number_ = 0;
-  std::size_t turn_ = 0, large_turn_ = 0;  // count the calm probes, to pick their targets
+  std::size_t turn_ = 0, large_turn_ = 0;  // round-robin counters that pick probe_one()'s target
   Instant next_tick_{}, next_large_{}, next_report_{}, quick_until_{};
 
   Impairment impairment_;
-  Instant accused_since_ = kNever;  // since when judge() has found this node impaired each time
+  Instant accused_since_ = kNever;  // since when judge() has continuously found this node impaired
   Instant impaired_until_{}, next_evidence_{};
 };
 

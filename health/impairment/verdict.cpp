@@ -13,7 +13,8 @@ constexpr int kBadPercentLeast = 10;
 constexpr int kTimesWorseLeast = 4;
 // With fewer probes, equally lossy paths would often differ fourfold by chance.
 constexpr int kProbesLeast = 50;
-// One pause or cut spoils many probes, but touches at most three seconds: Path excuses longer ones.
+// Bad probes must occur in this many different seconds, so that one pause or outage is not enough.
+// A short outage touches at most three seconds, and Path ignores longer ones.
 constexpr int kBadSecondsLeast = 4;
 
 std::optional<Tally> tally_of(const Voter& from, std::string_view to) {

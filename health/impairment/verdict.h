@@ -35,7 +35,7 @@ struct Voter {
 
 struct Verdict {
   Impairment impairment = {};  // `avoided` is for the caller to set
-  std::string seen_by = {};    // the two voters, in words
+  std::string seen_by = {};    // names the two complaining voters, as in "a1 and b2"
 };
 
 Verdict judge(const std::string& member, std::span<const Voter> voters);
