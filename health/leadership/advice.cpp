@@ -151,7 +151,7 @@ std::string Advice::explain(Instant now, const GroupView& seen, PodCount pods) c
 
 std::string Advice::worded(const Why& why) const {
   if (why.force_advice.empty()) return why.fact;
-  // A node that runs, and whose answer only its disk holds up, must not be given up by force.
+  // Do not advise a forced election while a live node is merely waiting for its disk.
   Names loading, hanging;
   if (core_.slow_save >= kSaveHangs) hanging.push_back(core_.settings.node);
   if (core_.redis.is_reading_data()) loading.push_back(core_.settings.node);
@@ -167,7 +167,8 @@ std::string Advice::worded(const Why& why) const {
   }
   if (!hanging.empty() && core_.hears_majority())
     return why.fact + "; the disk of " + listed(hanging) + " hangs: fix that";
-  // All awaited nodes run, so their data can be repaired, or given up there.
+  // The awaited nodes run, and only their Redis is down. So the operator can repair or discard the
+  // data at those nodes.
   if (loading.empty() && why.fact.starts_with("waiting for the Redis of"))
     return why.fact + "; start that Redis as `azimuth doctor` advises at its node";
   if (loading.empty()) return why.text();

@@ -42,7 +42,7 @@ bool disobeys(const Promise* promise) {
   return promise != nullptr && promise->has_redis && !promise->trouble.empty();
 }
 
-// It has restarted from a file that keeps no offset, such as an AOF.
+// Whether the voter's Redis has data without a known offset, as after a restart from an AOF.
 bool is_unplaced(const Promise* promise) {
   return answers(promise) && !promise->known && !promise->empty;
 }
@@ -55,7 +55,7 @@ const Promise& promise_of(const Question& q, std::string_view voter) {
   return q.promises.find(voter)->second;
 }
 
-// How many could load a full copy of its Redis: older ones cannot.
+// Counts the voters whose Redis is new enough to load a full copy from `voter`.
 std::size_t copied_by(const Question& q, const std::string& voter) {
   const unsigned own = promise_of(q, voter).copy_format;
   const auto can_load = [&](const Promise* other) {
@@ -64,19 +64,19 @@ std::size_t copied_by(const Question& q, const std::string& voter) {
   return voters_where(q, can_load).size();
 }
 
-// Higher is better.
+// Scores `voter` by cluster.prefer. Higher is better.
 std::size_t liking(const Question& q, const std::string& voter) {
   const auto found = q.places.find(voter);
   return found == q.places.end() ? 0 : SIZE_MAX - found->second;
 }
 
-// Higher is better.
+// Scores `voter` by how many nodes can reach it by TCP. Higher is better.
 std::size_t reachability(const Question& q, const std::string& voter) {
   const auto found = q.unreached.find(voter);
   return SIZE_MAX - (found == q.unreached.end() ? 0 : found->second);
 }
 
-// "n1 (Redis refuses ...) and n2 (...)"
+// Lists the voters with their troubles, as in "n1 (Redis refuses ...) and n2 (...)".
 std::string with_troubles(const Question& q, Names names) {
   for (std::string& name : names) {
     const Promise& promise = promise_of(q, name);
@@ -100,7 +100,7 @@ bool has_data(const Promise& promise) { return promise.known || !promise.empty; 
 
 bool has_no_key(const Holding& other) { return other.position == Position{} && !other.unplaced; }
 
-// What a Redis that answers is known to hold, at least.
+// Returns a lower bound on the position of a Redis that answers.
 Position holds(const Promise& promise) {
   if (promise.known) return promise.position;
   return promise.empty ? Position{} : promise.checkpoint;
@@ -108,7 +108,8 @@ Position holds(const Promise& promise) {
 
 Position holds(const Holding& other) { return std::max(other.position, other.at_least); }
 
-// No later epoch has had a lease, if a majority has promised.
+// Returns the latest epoch that a promising voter has accepted. If a majority has promised, no
+// later epoch can have had a lease.
 std::uint64_t last_epoch(const Question& q) {
   std::uint64_t last = 1;
   for (const auto& [voter, promise] : q.promises) last = std::max(last, promise.accepted);
@@ -119,8 +120,9 @@ bool led_last(const Question& q, const Promise& promise) {
   return promise.has_redis && promise.led == last_epoch(q);
 }
 
-// The last leader, if it has stopped in order and is back with data; otherwise "". Its own
-// records of the other voters may show that this data ends before the stop.
+// Returns the last leader if it shut down cleanly ("rested") and is back with its data; otherwise
+// "". The leader does not qualify if its `behind` records show that it once held more than it does
+// now.
 std::string rested_leader(const Question& q) {
   const Names found = voters_where(q, [&](const Promise* promise) {
     if (!answers(promise) || !has_data(*promise) || !led_last(q, *promise)) return false;
@@ -133,13 +135,14 @@ std::string rested_leader(const Question& q) {
   return found.empty() ? "" : found.front();
 }
 
-// Whether its position shows all of its `quorum` writes.
+// Whether the voter's offset or checkpoint accounts for all `quorum` writes that it holds.
 bool has_position(const Promise& promise) {
   return promise.known || promise.checkpoint >= promise.checkpoints_from;
 }
 
-// That leader, if it has written no checkpoints: only its file is then known to hold everything.
-// The file may have lost its end since, so it yields to a running Redis and to a later checkpoint.
+// Returns rested_leader() if that leader wrote no checkpoints, since only its file is then known to
+// hold every write. The file may have been truncated since, so returns "" if another voter has an
+// intact Redis or a later checkpoint.
 std::string rested_without_checkpoints(const Question& q) {
   std::string leader = rested_leader(q);
   if (leader.empty() || promise_of(q, leader).known) return {};
@@ -153,7 +156,7 @@ std::string rested_without_checkpoints(const Question& q) {
   return wins || defective(Defect::kAnyLeaderAofWins) ? leader : "";
 }
 
-// How far the history at `position` falls short of what the last leader is known to have had.
+// Returns how many bytes of the last leader's known writes a Redis at `position` lacks.
 std::uint64_t behind(const Question& q, Position position) {
   Position known;
   for (const auto& [voter, promise] : q.promises) known = std::max(known, promise.leader_at);
@@ -166,7 +169,8 @@ std::uint64_t behind(const Question& q, Position position) {
   return known.offset > common ? known.offset - common : 0;
 }
 
-// I15: it has failed to apply a write, and a Redis that has not has that write and is current.
+// Whether a Redis that failed to apply a write must be passed over (I15). That requires a healthy
+// Redis that has the write and lags by at most kElectionLagBytesMax.
 bool is_outdone(const Question& q, const Promise& diverged) {
   const auto has_the_data = [&](const Promise* other) {
     return obeys(other) && other->diverged_at == Position{} && has_data(*other) &&
@@ -182,7 +186,7 @@ Names contenders(const Question& q) {
       q, [&](const Promise* promise) { return answers(promise) && !is_outdone(q, *promise); });
 }
 
-// No `quorum` write beyond this rests on the voter's copy.
+// Returns the position beyond which no `quorum` write relies on the voter's copy, or kNoLimit.
 Position counted_to(const Question& q, const std::string& voter) {
   Position limit = kNoLimit;
   for (const auto& [node, promise] : q.promises) {
@@ -199,7 +203,8 @@ Position counted_to(const Question& q, const std::string& voter) {
   return limit;
 }
 
-// The members on which a `quorum` write may rest that no Redis here is known to hold.
+// Returns the "uncertain" members. They may have acknowledged a `quorum` write that no candidate is
+// known to hold.
 Names uncertain_members(const Question& q) {
   Position most;
   if (!rested_without_checkpoints(q).empty()) most = {last_epoch(q), UINT64_MAX};
@@ -211,11 +216,13 @@ Names uncertain_members(const Question& q) {
   return members;
 }
 
-// I3: somebody here is known to hold each `quorum` write. For each is on the last leader and on
-// copies_for() of the members, and the uncertain ones are fewer. Before an electorate is changed,
-// all that is older is on as many of the next one (copies_are_there); and no majority is without
-// one that knows of the change once writes are counted by the next one alone. To take a witness for
-// a member makes this stricter, never laxer.
+// Whether a voter that has promised is known to hold every `quorum` write (I3). Each such write is
+// on the last leader, and on copies_for() members. So it is enough that the last leader is intact,
+// or that fewer than copies_for() members are `uncertain`.
+//
+// This also holds across a change of voters. Older writes reach enough new voters before the change
+// (copies_are_there()). Once only the new voters count, every majority knows of the change.
+// Mistaking a witness for a member only makes the test stricter.
 bool has_all(const Question& q, const Names& uncertain) {
   const auto leader_is_whole = [&](const auto& entry) {
     return q.electorate.has(entry.first) && led_last(q, entry.second) && is_whole(&entry.second);
@@ -228,8 +235,9 @@ bool has_all(const Question& q, const Names& uncertain) {
 
 // --- who holds most ------------------------------------------------------------------------------
 
-// Higher wins. Where the known amounts are equal, an AOF may hold more and a position saves the
-// others a full copy. `whole`: no `quorum` write is among that more.
+// Returns a sort key; the highest wins. At equal known positions, a Redis loaded from an AOF wins,
+// since it may hold more. But if `whole`, that extra data includes no `quorum` write. A Redis with
+// a known offset then wins, because it spares the others a full resync.
 auto rank(const Question& q, const std::string& voter, bool whole) {
   const Promise& promise = promise_of(q, voter);
   Position at = holds(promise);
@@ -245,7 +253,7 @@ auto rank(const Question& q, const std::string& voter, bool whole) {
                     copied_by(q, voter), has_data(promise) ? promise.led : 0, liking(q, voter));
 }
 
-// Of the Redises that answer; the lowest id among equals. Empty: none does.
+// Returns the top-ranked voter whose Redis answers, or "". The lowest id wins a tie.
 std::string fullest(const Question& q, bool whole) {
   const Names there = contenders(q), unplaced = voters_where(q, is_unplaced);
   if (there.empty()) return {};
@@ -258,9 +266,9 @@ std::string fullest(const Question& q, bool whole) {
   });
 }
 
-// No side had a majority, and `best` left the common history last. A side that has written more
-// wins instead if it cannot lack a `quorum` write: fewer members are ahead of it than hold each
-// (I3).
+// Picks the winner after a split in which no side had a majority. `best` left the common history
+// last. A voter whose side wrote more wins instead, if it cannot lack a `quorum` write (I3). That
+// is so if fewer members are ahead of it than such a write has copies.
 std::string with_most_writes(const Question& q, std::string best) {
   const Names whole = voters_where(q, is_whole);
   if (whole.size() < members_of(q)) return best;
@@ -277,7 +285,7 @@ std::string with_most_writes(const Question& q, std::string best) {
 }
 
 // --- what speaks against it ----------------------------------------------------------------------
-// Each gives a reason for people, or nothing.
+// Each check returns a message that says why `best` must not win, or an empty Why.
 
 Choice nobody(std::string fact) { return {{}, {std::move(fact)}}; }
 
@@ -285,14 +293,14 @@ std::string force_advice(const std::string& node) {
   return std::string(kForceCommand) + " " + node;
 }
 
-// Of q.others, those that are known to hold more than `best` (which may be empty), the fullest
-// last.
+// Returns the non-voters known to hold more than `best`, which may be "". The last one holds most.
 Names others_with_more(const Question& q, const std::string& best) {
   const Promise its = best.empty() ? Promise{} : promise_of(q, best);
   Names holders;
   if (!best.empty() && best == rested_without_checkpoints(q)) return holders;
   for (const auto& [node, other] : q.others) {
-    // An offset always lies behind the same data's checkpoint, so like is compared with like.
+    // A Redis's offset is always higher than its checkpoint. So if `best` has only a checkpoint,
+    // compare it with the other member's checkpoint.
     const bool by_checkpoint =
         is_unplaced(&its) && has_position(its) && other.at_least != Position{};
     if ((by_checkpoint ? other.at_least : holds(other)) > holds(its)) holders.push_back(node);
@@ -308,7 +316,8 @@ std::string advised(const Question& q, const std::string& best) {
   return more.empty() ? best : more.back();
 }
 
-// Who holds as much could lead in its place, and ranks higher.
+// Objects if the Redis of `best` cannot be controlled. No healthy voter holds as much data then, or
+// it would have ranked higher.
 Why cannot_lead(const Question& q, const std::string& best) {
   if (promise_of(q, best).trouble.empty()) return {};
   return {"the Redis of " + with_troubles(q, {best}) +
@@ -316,8 +325,9 @@ Why cannot_lead(const Question& q, const std::string& best) {
           "; " + force_advice("<node>") + " goes on without what it alone holds"};
 }
 
-// Whether a checkpoint covers every `quorum` write beyond `position`. Whoever has led without them
-// is among the `uncertain`, unless somebody is known to hold all of its writes.
+// Whether a checkpoint covers every `quorum` write beyond `position`. Only the `uncertain` members
+// are checked. A leader that wrote without checkpoints is one of them, unless a candidate is known
+// to hold all of its writes.
 bool is_covered_from(const Question& q, Position position, const Names& uncertain) {
   const auto has_gap = [&](const auto& entry) {
     const auto& [voter, promise] = entry;
@@ -336,15 +346,16 @@ bool reaches_file(const Question& q, const std::string& best, const std::string&
   return its.known && (!its.restarted || (end.offset != 0 && its.position >= end));
 }
 
-// I3: a file may hold a `quorum` write that `best` lacks, and no checkpoint tells.
+// Objects if a restarted voter's file may hold a `quorum` write that `best` lacks, and no
+// checkpoint can rule that out (I3).
 Why held_by_files(const Question& q, const std::string& best, const Names& uncertain) {
   if (const std::string rested = rested_leader(q); !rested.empty()) {
     const Promise& its = promise_of(q, rested);
     if (has_position(its) || (best == rested && its.checkpoints_from == kNoLimit)) return {};
   }
   const bool covered = is_covered_from(q, holds(promise_of(q, best)), uncertain);
-  // Data from before the cluster has no position either. Its Redis has kept running, or no leader
-  // has ever been ready.
+  // Data that predates the cluster has no position either, but is no reason to object. Either its
+  // Redis has not restarted, or no leader has ever taken writes.
   if (q.forks.empty() && holds(promise_of(q, best)) == Position{}) return {};
   Names files =
       voters_where(q, [](const Promise* each) { return is_unplaced(each) && each->restarted; });
@@ -352,7 +363,7 @@ Why held_by_files(const Question& q, const std::string& best, const Names& uncer
     return voter == best || std::ranges::count(uncertain, voter) == 0 ||
            (covered && promise_of(q, voter).checkpoint != Position{});
   });
-  // A winner that died during its promotion has written nothing, under an id that nobody knows.
+  // A winner that died during its promotion has an unknown replication id, but took no writes.
   const bool never_ready = files.size() == 1 && led_last(q, promise_of(q, files.front())) &&
                            !q.forks.empty() && q.forks.back().epoch < last_epoch(q);
   if (files.empty() || (never_ready && reaches_file(q, best, files.front()))) return {};
@@ -362,7 +373,7 @@ Why held_by_files(const Question& q, const std::string& best, const Names& uncer
           ": " + force_advice(likeliest) + " goes on from there"};
 }
 
-// I5: the members without a vote would be made copies of `best`.
+// Objects if a non-voter may hold more than `best`, since following `best` would erase that (I5).
 Why held_by_others(const Question& q, const std::string& best) {
   const Promise& its = promise_of(q, best);
   const bool rested = !rested_leader(q).empty();
@@ -394,14 +405,16 @@ Why held_by_others(const Question& q, const std::string& best) {
         ": " + (without.empty() ? "" : without + ", ") + force_advice(unknown.front()) +
             " goes on from there"};
   }
-  // A snapshot may be from long before the stop, if Redis did not save then.
+  // Even after a clean shutdown, wait for non-voters if `best` has loaded a snapshot. The snapshot
+  // may be old, if Redis did not save when it stopped.
   if (q.awaited.empty() || (rested && !(its.known && its.restarted))) return {};
   return {lost + listed(q.awaited) +
               ", without a vote, may hold more, and is waited for up to a minute",
           ": " + force_advice(best) + " goes on without"};
 }
 
-// I15: after a restart, nobody knows since when `best` has failed to apply writes.
+// Objects if `best` has failed to apply a write and has restarted, because it is then unknown where
+// its data began to diverge (I15).
 Why has_diverged(const Question& q, const std::string& best) {
   const Promise& its = promise_of(q, best);
   const Names sound = voters_where(q, [](const Promise* other) {
@@ -414,7 +427,7 @@ Why has_diverged(const Question& q, const std::string& best) {
           ": " + force_advice(next) + " goes on without what it alone holds"};
 }
 
-// Where nobody is known to hold each `quorum` write.
+// Returns the first objection to `best`. Used when no voter is known to hold every `quorum` write.
 Why doubt_about(const Question& q, const std::string& best, const Names& uncertain) {
   Why why = cannot_lead(q, best);
   if (why.empty()) why = has_diverged(q, best);
@@ -422,7 +435,8 @@ Why doubt_about(const Question& q, const std::string& best, const Names& uncerta
   return why.empty() ? held_by_others(q, best) : why;
 }
 
-// Nobody by the rules; `why` says whom an operator may choose. `without`: Choice::without_absent.
+// Returns a Choice without a winner, whose `why` advises a forced election. `without` becomes
+// Choice::without_absent.
 Choice only_by_force(Why why, std::string without = {}) {
   why.force_advice += kForceCosts;
   return {{}, std::move(why), false, std::move(without)};
@@ -448,10 +462,11 @@ Choice invite_or_ask_operator(const Question& q, const std::string& best, const 
   return confirms ? Choice{choice.invited, {}} : choice;
 }
 
-// `best` would win if `missing`, and the Redises of `unseen`, had lost all.
+// Returns a Choice that waits for the `missing` voters, and for the silent Redis of the `unseen`
+// ones. `best` is the voter that would win if all of them had lost their data.
 Choice await(const Question& q, std::string best, const Names& uncertain, const Names& missing,
              const Names& unseen) {
-  // Nothing is worth losing what the others may have.
+  // Do not suggest `best` without a majority, or if it is empty while absent voters may have data.
   if (!majority_promised(q) || (!best.empty() && !has_data(promise_of(q, best)))) best.clear();
   const Names disobedient = voters_where(q, disobeys);
   const bool is_certain =
@@ -486,8 +501,8 @@ Choice nobody_can_lead(const Question& q) {
 
 // --- the two exceptions --------------------------------------------------------------------------
 
-// Its Redis is a replica from before the group, of which another voter's has all. Of equal replicas
-// the one with the lowest id is none.
+// Whether the voter's Redis was already a replica before the cluster existed, and another voter has
+// all of its data. Among equal replicas, the one with the lowest id does not count as a copy.
 bool is_copy(const Question& q, const std::string& voter) {
   const Provenance& own = promise_of(q, voter).provenance;
   return std::ranges::any_of(q.promises, [&](const auto& other) {
@@ -496,7 +511,7 @@ bool is_copy(const Question& q, const std::string& voter) {
   });
 }
 
-// There is no history to go by: the one Redis that holds anything wins.
+// Decides a new cluster's first election. No positions exist yet, so the only Redis with data wins.
 Choice choose_first(const Question& q, const Names& missing) {
   if (!missing.empty()) return nobody("waiting for the vote of " + listed(missing));
   Names full =
@@ -514,8 +529,8 @@ Choice choose_first(const Question& q, const Names& missing) {
   }
   const Names able = full.empty() ? voters_where(q, obeys) : full;
   if (able.empty()) return nobody_can_lead(q);
-  // Who has just failed comes last; then an application's Redis is preferred, and one whose copies
-  // others can load.
+  // A member that has just failed as primary comes last. Next, prefer a Redis that an application
+  // uses, and one whose snapshots the others can load.
   const std::string& winner = *std::ranges::max_element(able, {}, [&](const std::string& member) {
     const Promise& promise = promise_of(q, member);
     return std::tuple(!promise.reluctant, promise.provenance.use, !promise.priority_zero,
@@ -575,7 +590,7 @@ Choice choose(const Question& q) {
   const bool whole = has_all(q, uncertain);
   const std::string best = fullest(q, whole);
   if (majority_promised(q)) {
-    // A majority tells of each epoch that had a lease, so the others matter only for their data.
+    // A majority knows every epoch that had a lease, so absent voters matter only for their data.
     const auto is_not_needed = [&](const std::string& voter) {
       return whole ? is_witness(q, voter) : std::ranges::count(uncertain, voter) == 0;
     };

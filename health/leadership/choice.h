@@ -24,7 +24,7 @@ namespace azimuth {
 
 using Promises = std::map<std::string, Promise, std::less<>>;  // by voter
 
-// What the Redis of a member without a vote holds of the group's history (ProbeReply).
+// How much of the cluster's data a member without a vote holds. See ProbeReply for the fields.
 struct Holding {
   Position position;
   bool unplaced = false;
@@ -38,14 +38,15 @@ struct Question {
   const Promises& promises;
   const std::vector<Fork>& forks;
   std::string_view preferred;  // wins among equals: the successor of a planned hand-over
-  std::string_view forced;     // an operator's word; empty: none
+  std::string_view forced;     // the winner that an operator has forced, or empty
   bool bootstrap = false;
   Holdings others = {};
-  // Voters known to have no Redis, for as long as they have not promised.
+  // The voters known to have no Redis. A voter's Promise overrides this list.
   std::vector<std::string> witnesses = {};
   // Each voter's rank by cluster.prefer, lower is better. It breaks the last tie before the id.
   std::map<std::string, std::size_t> places = {};
-  // How many nodes cannot reach a voter by TCP; absent: none. Among the most current, fewest wins.
+  // For each voter, how many nodes cannot reach it by TCP (0 if not listed). Among voters with
+  // equal data, the lowest count wins.
   std::map<std::string, std::size_t> unreached = {};
   // Members without a vote that have not answered, and are still worth waiting for.
   std::vector<std::string> awaited = {};
@@ -72,21 +73,21 @@ struct Why {
 struct Choice {
   std::string winner;  // empty: nobody yet
   Why why;             // why there is no winner; empty if there is one
-  bool whole = false;  // it has each `quorum` write, so nobody else need be asked
-  // Where only those that are away are waited for: who has all that is there. Empty: nobody has
-  // anything, or somebody may hold more, or more promises are needed.
+  bool whole = false;  // the winner has every `quorum` write, so no more answers are needed
+  // If only absent members block the election: the voter that would win without them. Empty if no
+  // voter has data, if another node may hold more, or if more promises are needed.
   std::string without_absent = {};
   // A member without a vote that will win if its Promise confirms what it has reported.
   std::string invited = {};
 };
 
-// How many of an electorate's `members`, its voters with a Redis, hold each `quorum` write: so many
-// that every majority finds one, at least two, and never more than there are.
+// Returns how many copies a `quorum` write needs, so that every majority of voters includes one.
+// `members` is the number of voters with a Redis. The result is at least two if `members` allows.
 std::size_t copies_for(const Electorate& electorate, std::size_t members);
 
 Choice choose(const Question& question);
 
-// "a1, b2 and c3"
+// Joins names for a message, as in "a1, b2 and c3".
 std::string listed(const std::vector<std::string>& names);
 
 }  // namespace azimuth

@@ -10,24 +10,27 @@
 
 namespace azimuth {
 
-inline constexpr std::uint64_t kEraEpochs = 10'000'000'000;     // room for nearly 10,000 splits
-inline constexpr std::uint64_t kEraReserve = kEraEpochs / 100;  // at its end; no split begins there
+inline constexpr std::uint64_t kEraEpochs = 10'000'000'000;  // room for nearly 10,000 splits
+// No split may begin within this many epochs of an era's end.
+inline constexpr std::uint64_t kEraReserve = kEraEpochs / 100;
 inline constexpr std::uint64_t kSecondEra = 100'000'000'000'000;
-// Epochs below this are exact as doubles, so in JSON and in metrics.
+// Epochs below this limit are exact as doubles, which JSON and metrics use.
 inline constexpr std::uint64_t kExactEpochs = std::uint64_t{1} << 53U;
 
-// The epoch at which the era of `epoch` begins; 0 before the first loss.
+// Returns the first epoch of the era that contains `epoch`. The first era begins at 0.
 constexpr std::uint64_t era_of(std::uint64_t epoch) noexcept {
   return epoch < kSecondEra ? 0 : epoch - epoch % kEraEpochs;
 }
 
-// The last epoch of the era of `epoch`. Nobody leads it: a sidecar names it to ask for a later era.
+// Returns the last epoch of the era that contains `epoch`. That epoch never has a leader. A client
+// node reports it to ask for a later era.
 constexpr std::uint64_t era_end(std::uint64_t epoch) noexcept {
   return std::max(era_of(epoch) + kEraEpochs, kSecondEra) - 1;
 }
 
-// An era after that of `epoch`, chosen by `draw` among the next quarter of the exact ones: among
-// 222,000 at the first loss. Draws that differ by less than 1,000 never get the same.
+// Returns the first epoch of an era later than that of `epoch`. `draw` selects it from the next
+// quarter of the eras left below kExactEpochs, which is 222,000 eras the first time. Two draws that
+// differ by 1 to 999 never select the same era.
 constexpr std::uint64_t next_era(std::uint64_t epoch, std::uint64_t draw) noexcept {
   const std::uint64_t first = era_end(epoch) + 1;
   const std::uint64_t left = (kExactEpochs - std::min(first, kExactEpochs)) / kEraEpochs;

@@ -17,7 +17,7 @@ namespace {
 
 constexpr std::string_view kTitle = "azimuth group state 1";
 constexpr std::string_view kMembersTitle = "azimuth group members 1";
-constexpr std::string_view kNobody = "-";  // no name: one is never empty, and none is this
+constexpr std::string_view kNobody = "-";  // stands for an empty name; no real name is "-"
 constexpr char kRegionMark = '@';
 
 std::string hexadecimal(std::uint64_t value) {
@@ -81,7 +81,7 @@ void append_fork(std::string& out, std::string_view name, const Fork& fork) {
   append_line(out, name, {std::to_string(fork.epoch), fork.replid, std::to_string(fork.begin)});
 }
 
-// False: no line that this release writes.
+// Parses one line into `state`. Returns false if the line is malformed or unknown.
 bool read_line(std::string_view line, GroupState& state) {
   const std::vector<std::string_view> words = split(line);
   const auto is = [&](std::string_view what, std::size_t count) {
@@ -143,7 +143,7 @@ Result<std::vector<std::string_view>> lines_of(std::string_view text, std::strin
   return lines;
 }
 
-// False: a line of a known kind is malformed.
+// Returns false if a line of a known kind is malformed. Unknown lines are skipped.
 bool read_members_line(std::string_view line, MembersState& members) {
   const std::vector<std::string_view> words = split(line);
   const std::string_view what = words[0];
@@ -326,7 +326,7 @@ std::optional<Position> position_of(const std::vector<Fork>& forks, std::string_
     at.epoch = fork->epoch;
     if (fork->begin <= at.offset) return at;
   }
-  at.epoch = forks.front().epoch - 1;  // before all that is remembered
+  at.epoch = forks.front().epoch - 1;  // the offset precedes every epoch in the table
   return at;
 }
 
@@ -338,7 +338,7 @@ std::optional<Checkpoint> checkpoint_of(const GroupState& state, const LocalRedi
   std::optional<Checkpoint> latest;
   if (!state.adopted || state.restoring) return latest;
   for (const Checkpoint& each : redis.checkpoints) {
-    // Redis follows an epoch only after the node has accepted it.
+    // Skip checkpoints of another cluster, and of an epoch that this node has never accepted.
     if (each.founding != state.founding || each.position.epoch > state.accepted) continue;
     if (!latest ||
         std::pair(each.position, each.offset) > std::pair(latest->position, latest->offset))

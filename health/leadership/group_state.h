@@ -1,8 +1,9 @@
-// What a node must not forget: its promises, the epochs and their lineages, the group's voters.
+// The state that a node keeps on disk: its promises, the voters, and the fork table, which lists
+// the replication id and first offset of each epoch.
 //
-// Invariants: saved, and on the disk (fsync), before the message that depends on it leaves (I1).
-// Epochs only grow. `forks` is in the order of epochs, each epoch once. A text that is cut short,
-// altered or of another cluster does not decode: a node with such a file does not vote. Pure.
+// Invariants: the state is fsynced before any message that depends on it is sent (I1). Epochs only
+// grow. `forks` is sorted by epoch, without duplicates. A node does not vote if its file is
+// truncated, altered or from another cluster. Pure.
 #pragma once
 
 #include <cstdint>
@@ -17,12 +18,12 @@
 
 namespace azimuth {
 
-// Where an epoch's history begins (the leader-epoch cache of Kafka's KIP-101): what an older epoch
-// wrote beyond `begin` is not in it.
+// Records where an epoch begins, like the leader-epoch cache of Kafka's KIP-101. Writes of older
+// epochs beyond the offset `begin` are not part of this epoch's history.
 struct Fork {
   std::uint64_t epoch = 0;
   std::string replid;
-  std::uint64_t begin = 0;  // offset
+  std::uint64_t begin = 0;  // a replication offset
 
   friend bool operator==(const Fork&, const Fork&) = default;
 };
@@ -31,14 +32,14 @@ struct Fork {
 // (Raft's single-server change), so that any majority of one meets any majority of the next. No
 // node is in both lists.
 struct Electorate {
-  std::uint64_t epoch = 0;          // of the leader that made it
+  std::uint64_t epoch = 0;          // the epoch of the leader that made this version
   std::uint64_t version = 0;        // 0: the group does not exist yet
   std::vector<std::string> voters;  // sorted
   // Taken out by an operator, and kept out until an operator takes them in again. Sorted; at most
   // kRemovedMax with kRemovedBytesMax of names.
   std::vector<std::string> removed = {};
-  // The primary region, by an operator's command: its members are to vote and no others, whatever
-  // their cluster.voter says. Empty: that setting decides.
+  // The primary region, if an operator has set one. Only its members should then vote, regardless
+  // of cluster.voter. If this is empty, cluster.voter decides.
   std::string region = {};
 
   std::size_t majority() const noexcept { return voters.size() / 2 + 1; }
@@ -46,13 +47,15 @@ struct Electorate {
   bool removes(std::string_view node) const noexcept;
   bool has_room_to_remove(std::string_view node) const;
   bool has_room_for_region(std::string_view name) const;
-  // `removed` as it is saved and sent: with the region as one more name, which no node can have. So
-  // a release without regions keeps it and passes it on. The limits of `removed` hold for this.
+  // Returns `removed` in the form that is saved and sent, with "@" + region as an extra name. A
+  // release without regions thus preserves the region. The size limits of `removed` include it.
   std::vector<std::string> removed_and_region() const;
   void set_removed_and_region(std::vector<std::string> names);
-  // Sorted, each once, no one both in and out, and names that a file's words can hold.
+  // Whether both lists are sorted and share no name, and all names are unique and consist of
+  // printable ASCII without spaces.
   bool well_formed() const;
-  // A leader whose predecessor's last change did not reach a majority may overrule it.
+  // The epoch is compared first, so that a new leader can overrule its predecessor's unfinished
+  // change.
   bool newer_than(const Electorate& other) const noexcept {
     return epoch != other.epoch ? epoch > other.epoch : version > other.version;
   }
@@ -63,30 +66,30 @@ bool fit_as_removed(const std::vector<std::string>& names);
 
 // What a node remembers of a split (splits.md). Empty again once it has rejoined a majority.
 struct SplitState {
-  // While it accepts a split's epoch: the last one that it accepted of a majority, and whether it
-  // led that one and has followed nobody since.
+  // During a split, `accepted` is the last epoch that this node accepted from a majority's leader.
+  // `led` is true if this node was that leader, and has followed no other node since.
   std::uint64_t accepted = 0;
   bool led = false;
-  // The table of its Redis's data, from learning another table until that Redis is in sync.
-  // Also after a restore or an election that parts the histories as a split does.
+  // The old fork table, which still describes the local Redis's data. It is kept from the arrival
+  // of a diverging table until Redis is in sync. A restore or an election can also bring such a
+  // table.
   std::vector<Fork> kept;
   bool wrote = false;  // its Redis has been a primary, and may hold writes to merge
 
   friend bool operator==(const SplitState&, const SplitState&) = default;
 };
 
-// Versions of the electorate that a majority has saved, with one leader and the same voters. In one
-// history no version is saved by two majorities in different ways.
+// A run of electorate versions that a majority has saved, all with the same leader and voters.
+// Within one history, a version number never stands for two different saved electorates.
 struct VersionRange {
   std::uint64_t first = 0, last = 0;
-  std::uint32_t digest = 0;  // of that leader and those voters
+  std::uint32_t digest = 0;  // a hash of the leader's and the voters' ids
 
   friend bool operator==(const VersionRange&, const VersionRange&) = default;
 };
 inline constexpr std::size_t kVersionRangesMax = 4;
 
-// A voter whose copies the leader does not count: no `quorum` write beyond `counted_to` rests on
-// it.
+// A lagging voter. No `quorum` write beyond `counted_to` relies on this voter's copy.
 struct Behind {
   std::string node;
   Position counted_to;
@@ -99,65 +102,65 @@ struct Behind {
 struct MembersState {
   // Other nodes with a Redis, and witnesses. Sorted; each at most kRememberedMax.
   std::vector<std::string> with_redis = {}, witnesses = {};
-  std::vector<Behind> behind = {};           // of the last epoch, if this node led it
-  std::vector<VersionRange> committed = {};  // the last ones, in order
-  std::uint32_t lease_ms = 0;                // no longer grant of this node's may be alive
-  // A checkpoint covers every `quorum` write beyond this, in the epochs that this node has
-  // accepted. kNoLimit: that does not hold for the last of them.
+  std::vector<Behind> behind = {};           // the lagging voters, if this node led the last epoch
+  std::vector<VersionRange> committed = {};  // the latest ranges, oldest first
+  // an upper bound on the length of any live lease granted by this node
+  std::uint32_t lease_ms = 0;
+  // In the epochs that this node has accepted, every `quorum` write beyond this position is covered
+  // by a checkpoint. kNoLimit means that even the latest epoch has no such guarantee.
   Position checkpoints_from = kNoLimit;
 
   friend bool operator==(const MembersState&, const MembersState&) = default;
 };
 inline constexpr std::size_t kRememberedMax = 256;
 
-// Whether `old` may stay on a disk that does not take `now`.
+// Whether it is safe to leave `old` on disk if saving `now` fails.
 bool is_still_true(const MembersState& old, const MembersState& now);
 
 struct GroupState {
   std::string cluster, node;
-  std::uint64_t promised = 0;  // no older epoch gets anything from this node
+  std::uint64_t promised = 0;  // this node refuses all epochs below this one
   std::string promised_to;     // the coordinator that the promise was given to
-  std::uint64_t accepted = 0;  // the epoch whose leader it follows, or is
-  std::string leader;          // of `accepted`
+  std::uint64_t accepted = 0;  // the epoch that this node follows or leads
+  std::string leader;          // the leader of the epoch `accepted`
   Electorate electorate;
   std::vector<Fork> forks;
-  // A voter that came back without its state: it may have given promises that it does not know of,
-  // and gives none until the leader has admitted it again.
+  // True if this voter has lost its saved state. It may have forgotten promises, so it gives no new
+  // ones until the leader readmits it.
   bool forgetful = false;
-  // Its Redis is one of the group's: what it holds may be overwritten by the group's data.
+  // True if the local Redis belongs to the cluster, which may therefore overwrite its data.
   bool adopted = false;
-  // The process of the local Redis that was last known to hold all that it ever acknowledged;
-  // another run_id may have forgotten.
+  // The run id of the last local Redis process known to hold every write that it acknowledged. A
+  // process with another run id may have lost writes in the restart.
   std::string intact_run_id;
-  // The epoch that this node led when it was ended in an orderly way, its Redis fenced and whole:
-  // no write came after, so what that Redis keeps on its disk is all that was ever acknowledged. 0:
-  // none.
+  // The epoch that this node led when it shut down cleanly, or 0. Its Redis had lost nothing and
+  // took no further writes, so that Redis's files hold every acknowledged write.
   std::uint64_t rested = 0;
-  // Drawn when the group's first leader took over, and the same at all its nodes: two groups of one
-  // name are told apart by it. 0: not known (yet).
+  // The cluster's random id, chosen by its first leader; 0 if not known yet. It tells apart two
+  // clusters with the same name.
   std::uint32_t founding = 0;
   SplitState split = {};
-  // Its Redis, or that Redis's disk, may hold a backup that the group has not taken.
+  // True if the local Redis or its files may hold a backup whose restore has not completed.
   bool restoring = false;
   MembersState members = {};
 
   friend bool operator==(const GroupState&, const GroupState&) = default;
 };
 
-// The files' texts: line-oriented documents with a checksum over all of it. `members` is not in the
-// first, since older releases take a line that they do not know for damage.
+// Both files are lines of text with a final checksum. GroupState::members goes into a separate
+// file, because older releases treat an unknown line in the state file as damage.
 std::string encode(const GroupState& state);
 Result<GroupState> decode_group_state(std::string_view text);
 std::string encode(const MembersState& members);
-// Damaged text holds nothing. Lines of a newer release are skipped.
+// Returns an empty state if the text is damaged. Skips unknown lines from a newer release.
 MembersState decode_members(std::string_view text);
 
-// Of the history that `forks` tells: the last epoch whose lineage `replid` is; 0 if none.
+// Returns the last epoch in `forks` that has the replication id `replid`, or 0.
 std::uint64_t epoch_of(const std::vector<Fork>& forks, std::string_view replid);
 
-// Where the history of a Redis ends, in terms of `forks`; nothing if it is of no known lineage.
-// `replid2` holds up to and without `second_offset`. What an epoch's lineage holds from before that
-// epoch began counts as its predecessor's: a replica has the new replid as soon as it is attached.
+// Returns the epoch and offset at which a Redis's data ends, or nullopt if neither replication id
+// is in `forks`. `replid2` applies to offsets below `second_offset`. An offset before an epoch's
+// start belongs to the previous epoch, because a replica takes the new id before it has caught up.
 std::optional<Position> position_of(const std::vector<Fork>& forks, std::string_view replid,
                                     std::uint64_t offset, std::string_view replid2,
                                     std::int64_t second_offset);
@@ -167,7 +170,8 @@ std::optional<Position> position_of(const std::vector<Fork>& forks, const LocalR
 // that data may be a backup.
 std::optional<Checkpoint> checkpoint_of(const GroupState& state, const LocalRedis& redis);
 
-// The table of a history that goes on from `from` (nothing: from the empty one) as `fork`.
+// Returns `forks` cut off after the epoch of `from`, with `fork` appended. Without `from`, the
+// result holds only `fork`.
 std::vector<Fork> forked(std::vector<Fork> forks, const std::optional<Position>& from, Fork fork);
 
 // Equal tables have equal digests.
@@ -187,8 +191,8 @@ Position base_of(const std::vector<Fork>& forks, Position position);
 // The table that describes the data of `redis`: the leader's, or the one that the node has kept.
 const std::vector<Fork>& history_of(const GroupState& state, const LocalRedis& redis);
 
-// `forks` up to `from`, such that forked() can add a split's epoch without dropping the base.
-// Nothing if that is impossible.
+// Returns `forks` up to `from`, with room for forked() to add a split's epoch without dropping the
+// majority's last epoch. Returns nullopt if no room can be made.
 std::optional<std::vector<Fork>> with_room_for_split(std::vector<Fork> forks, Position from);
 
 }  // namespace azimuth

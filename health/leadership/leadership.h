@@ -1,10 +1,10 @@
-// Who leads the group: leases, promises, elections, hand-overs. One of these in each node; it is
-// told what happens and lists what to do.
+// Decides which node leads the cluster, by leases, elections and hand-overs (switchovers). Each
+// node has one Leadership, a state machine that takes events and returns actions. See README.md.
 //
-// Invariants: at most one leader an epoch (I1); a promise is saved before it is answered; a leader
-// counts its lease from before it asked (I2); the winner of an election is the highest position
-// among a majority whose memory is whole, or nobody (I3, I5). Offsets of two lineages are never
-// compared. Pure; owned by the control thread. The protocol: README.md.
+// Invariants: an epoch has at most one leader (I1). A promise is saved before it is sent. A leader
+// counts its lease from before it asked (I2). Only the highest position among a majority that has
+// lost no state can win an election (I3, I5). Offsets of unrelated histories are never compared.
+// Pure; owned by the control thread.
 #pragma once
 
 #include "conf/result.h"
@@ -18,19 +18,20 @@ namespace azimuth {
 // from Consensus: more input methods, next_wakeup() and take_outbox().
 class Leadership final : public Consensus {
  public:
-  // `saved`: what the state file held; none: a node that has never been in a group, or has lost its
-  // disk. `boot`: any number that differs at each start.
+  // `saved` is the content of the state file, or nullopt if the node is new or has lost its disk.
+  // `boot` is any number that differs at each start.
   Leadership(LeadershipSettings given, std::optional<GroupState> saved, std::uint64_t boot,
              Instant now);
 
   void on_message(Instant now, std::string_view from, const GroupMessage& message,
                   std::uint64_t random);
   void on_pods(Instant now, PodCount count);
-  // A member or a voter, now or once.
+  // Whether `node` is or was a member or a voter.
   bool knows(std::string_view node) const { return core_.peers.contains(node); }
 
-  // The nodes that this one cannot connect to by TCP; the first kVotersMax count. Repeat it every
-  // two seconds while there are any. The first election waits for `all_tried`: none is in doubt.
+  // Reports the nodes that this node cannot reach by TCP. Only the first kVotersMax are used.
+  // Repeat the call every two seconds while there are any. `all_tried` means that the result for
+  // every node is known. The cluster's first election waits for that.
   void on_reach(Instant now, std::vector<std::string> unreached, bool all_tried);
   // The ids of the nodes that report that they cannot connect to `node` by TCP. Such reports go
   // mainly to voters, so the result is incomplete if this node is not a voter.
@@ -40,13 +41,13 @@ class Leadership final : public Consensus {
   // Whether datagrams arrive that were sealed with another cluster key.
   void on_other_key(Instant now, bool heard);
 
-  // Another list also ends the effect of a switchover by hand.
+  // Sets cluster.prefer. A changed list applies even after an operator's switchover.
   void set_preference(Instant now, Preference preference);
   const Preference& preference() const { return core_.settings.prefer; }
   // While this node leads: why the primary is not where it is preferred. Empty if it is.
   const std::string& placing() const { return mover_.placement.why(); }
-  // The Redis of `node` asks this node's for a full copy, and waits. While this node leads, it may
-  // have that of another one: whoever is in copied_elsewhere() is not to be copied to from here.
+  // Call when the Redis of `node` is waiting for a full resync from this node. A leader may direct
+  // it to another replica instead. Do not send a copy to the nodes in copied_elsewhere().
   void on_copy_wanted(Instant now, std::string_view node, std::uint64_t dataset_bytes);
   std::set<std::string> copied_elsewhere() const;
   // The members whose Redis is too old to load a full copy from this node's Redis.
@@ -61,7 +62,8 @@ class Leadership final : public Consensus {
   // with WishStanding::kRefused follows. While a successor catches up for a command, an answer
   // that is `accepted` and has WishStanding::kNotYet comes each second.
   void ask(Instant now, const Wish& wish);
-  // What this node tells the others: its setting, unless an operator has named the primary region.
+  // Whether this node announces that it wants a vote. cluster.voter decides, unless an operator has
+  // set a primary region.
   bool wants_vote() const;
 
   // A restore (RestoreProgress). Only a replica that votes and is in sync can begin one.
@@ -75,10 +77,10 @@ class Leadership final : public Consensus {
   const GroupView& view() const { return core_.view; }
   const GroupState& state() const { return core_.state; }
 
-  // While this node leads: what the group's others with a Redis last told of how far they are. The
-  // ids are good until the next call of anything here.
+  // At the leader, returns the progress that each replica last reported. The ids in the result are
+  // valid only until the next call on this object.
   std::vector<ReplicaProgress> replicas() const;
-  // ... and where the tunnels of the others lead, as far as they have told; by node.
+  // At the leader, returns each in-sync replica paired with the node that it replicates from.
   std::vector<std::pair<std::string, std::string>> sources() const;
   // Whether writes are to be slowed, so that the successor of a switchover can catch up.
   bool awaits_successor() const { return catch_up_.has_value(); }
@@ -142,7 +144,7 @@ class Leadership final : public Consensus {
   std::optional<policy::Restorer> restorer_;
   std::uint64_t restores_ = 0, source_changes_ = 0;
 
-  // A switchover whose successor lags by too much for writes to be held yet.
+  // A switchover that waits for a lagging successor to catch up before it pauses writes.
   struct CatchUp {
     Transfer plan;
     Need need;

@@ -8,7 +8,7 @@
 namespace azimuth {
 namespace {
 
-// The first byte. A kind is its place in the variant, and stays what it is for good.
+// A message's first byte is kFirstKind plus its index in GroupMessage. Never reorder that variant.
 constexpr std::uint8_t kFirstKind = 0x40;
 
 void node_names(auto& codec, auto& nodes, std::size_t most) {
@@ -59,7 +59,8 @@ void fields(auto& codec, MaybeConst<Provenance> auto& m) {
 namespace {
 
 void promise_fields(auto& codec, auto& m) {
-  // The trouble keeps cluster.force_after_ms of release 0.4.0 from going on without this member.
+  // Release 0.4.0 is told that a `hidden_from_older` member does not answer. Also send a made-up
+  // `trouble`, so that its cluster.force_after_ms does not force an election without this member.
   constexpr const char* kNewer = "a newer release";
   std::string trouble = m.hidden_from_older && m.trouble.empty() ? kNewer : m.trouble;
   bool alive = m.alive && !m.hidden_from_older;
@@ -211,7 +212,7 @@ std::string written(const GroupMessage& message) {
   return out.take();
 }
 
-// All names, the reason, and the numbers of a Promise.
+// The sum covers a Promise's node names, its `trouble`, and 190 bytes for its numbers.
 static_assert(kVotersMax * (kNameBytesMax + 1) + kRemovedBytesMax + kRemovedMax +
                       kReasonBesideElectorateBytesMax + 190 <=
                   kGroupMessageBytesMax,

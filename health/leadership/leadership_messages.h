@@ -1,9 +1,9 @@
-// What the nodes of a group say to each other about who leads: one struct a message, one datagram
-// each.
+// The messages for leases and elections (README.md). Each struct is sent as one datagram. In the
+// comments on fields, "it" is the sender. A boot id identifies one run of a node's process.
 //
-// Invariants: an encoded message fits in kGroupMessageBytesMax; fields that a newer release appends
-// are skipped, and a kind or a text that does not fit is refused as a whole. A message may be lost,
-// doubled or late: nothing here is right only in order. Pure. The conversation: README.md.
+// Invariants: an encoded message fits in kGroupMessageBytesMax. Fields appended by a newer release
+// are skipped. A message of an unknown kind, or with an oversized text, is rejected. Messages may
+// be lost, duplicated or reordered. Pure.
 #pragma once
 
 #include <cstdint>
@@ -22,30 +22,30 @@ namespace azimuth {
 // The leader asks for its lease to be renewed, and says what its followers must know.
 struct Renew {
   std::uint64_t epoch = 0;
-  std::uint64_t boot = 0;        // of the leader's process: an answer to another life is none
-  std::uint64_t asked_ms = 0;    // the leader's clock; comes back in the answer
-  std::uint64_t offset = 0;      // of its Redis
-  bool ready = false;            // promoted: `forks` ends in this epoch
-  std::uint64_t readmitted = 0;  // the receiver's boot that may vote again; 0: none
-  // Only where the receiver is not known to have them: version 0, and empty, otherwise.
+  std::uint64_t boot = 0;  // the leader's boot id, so it can ignore answers to an earlier process
+  std::uint64_t asked_ms = 0;  // the leader's clock; comes back in the answer
+  std::uint64_t offset = 0;    // the primary's replication offset
+  bool ready = false;  // the leader's Redis is promoted, so its fork table ends in this epoch
+  std::uint64_t readmitted = 0;  // the receiver's boot id if it may vote again, or 0
+  // `electorate` and `forks` are left empty if the receiver is known to have them already.
   Electorate electorate;
   std::vector<Fork> forks;
   std::uint64_t quorum_copies = 0;  // as the leader's view says
-  // The receiver's source (tunnel_tree.h): its number among this leader's orders, and the node;
-  // empty: the leader. 0: no order.
+  // Tells the receiver to replicate from `source`, or from the leader if that is empty
+  // (tunnel_tree.h). `source_version` rises with each such order, and is 0 if there is no order.
   std::uint64_t source_version = 0;
   std::string source;
-  std::uint32_t founding = 0;  // of the group; here and below: GroupState::founding
+  std::uint32_t founding = 0;  // the cluster's random id (GroupState::founding), in all messages
   bool restored = false;       // `forks` begins with a backup that an operator is restoring
-  Position counted_to = {};    // the receiver's, as in Behind; {}: its copies count
-  std::vector<VersionRange> committed = {};  // left out where there is no room
+  Position counted_to = {};    // the receiver's Behind::counted_to; {} if it is not lagging
+  std::vector<VersionRange> committed = {};  // as in MembersState; omitted if it does not fit
   Position checkpoints_from = kNoLimit;      // as in MembersState
   std::uint64_t lossless_from = 0;           // as in GroupView
 
   friend bool operator==(const Renew&, const Renew&) = default;
 };
 
-// Why a member may be reluctant to lead. For people, behind its name.
+// Follows a member's name in a message, to explain why the member asks not to lead.
 inline constexpr const char* kReluctantText =
     " has failed as primary, lacks users, or its disk fails or lacks its data yet";
 
@@ -53,24 +53,26 @@ struct Grant {
   std::uint64_t epoch = 0;
   std::uint64_t leader_boot = 0;
   std::uint64_t asked_ms = 0;
-  bool granted = false;    // false: heard, and no vote (it has no state yet, or has forgotten it)
+  bool granted = false;    // false if the sender cannot vote, since it has no state yet or lost it
   bool forgetful = false;  // was a voter and has lost its state: waits to be readmitted
   std::uint64_t boot = 0;
   bool has_redis = false;
   bool in_sync = false;      // its first sync of this epoch is over, and it counts as a copy
   bool intact = false;       // its Redis holds all that it ever acknowledged
-  std::uint64_t offset = 0;  // applied, of this epoch's lineage (if in_sync)
+  std::uint64_t offset = 0;  // the replication offset; belongs to this epoch if `in_sync`
   std::uint64_t electorate_epoch = 0, electorate_version = 0;
   std::uint64_t forks_digest = 0;
-  bool leaving = false;        // is about to end: nobody hands over to it
-  bool knows_sources = false;  // its release does
+  bool leaving = false;        // the sender is shutting down, so it must not become the successor
+  bool knows_sources = false;  // the sender's release understands Renew::source
   bool copying = false;        // a copy is on its way to its Redis
-  // The order about its source that it has carried out last, and where its tunnel leads.
+  // The last Renew::source_version that the sender has obeyed, and the node that it replicates
+  // from.
   std::uint64_t source_version = 0;
   std::string source;
-  bool waits = false;               // in the queue of those that copy its source's Redis
-  std::uint64_t copies_broken = 0;  // on their way to its Redis, since its node has started
-  std::uint32_t copy_format = 0;    // that its Redis writes and loads (server_release.h)
+  bool waits = false;  // the sender is queued for a full resync from its source
+  // how many full resyncs have broken off since the sender started
+  std::uint64_t copies_broken = 0;
+  std::uint32_t copy_format = 0;    // the snapshot format of its Redis (server_release.h)
   std::uint32_t prefer_digest = 0;  // a hash of the sender's cluster.prefer setting
   bool reluctant = false;           // see kReluctantText
   std::uint32_t lease_ms = 0;       // how long the grant lasts; 0: an older release does not say
@@ -81,48 +83,51 @@ struct Grant {
 
 // A Renew came too late: another epoch has been promised.
 struct Refuse {
-  std::uint64_t epoch = 0;  // that was refused
+  std::uint64_t epoch = 0;  // the epoch of the refused Renew
   std::uint64_t promised = 0;
 
   friend bool operator==(const Refuse&, const Refuse&) = default;
 };
 
-// "Does the leader's lease still live with you?" Changes nothing. A sidecar asks why nobody leads.
+// Asks whether the receiver still honours a leader's lease. A Probe changes no state. Client nodes
+// send it to learn why there is no leader.
 struct Probe {
-  std::uint64_t epoch = 0;     // the last one the asker knows
+  std::uint64_t epoch = 0;     // the latest epoch that the sender knows
   std::uint64_t released = 0;  // the epoch that the asker itself led and does not lead any more
 
   friend bool operator==(const Probe&, const Probe&) = default;
 };
 
 struct ProbeReply {
-  std::uint64_t epoch = 0;     // of the Probe
-  std::uint64_t accepted = 0;  // the voter's
+  std::uint64_t epoch = 0;     // repeats Probe::epoch
+  std::uint64_t accepted = 0;  // the epoch that the sender follows or leads
   std::uint64_t promised = 0;
-  std::uint64_t busy_ms = 0;  // its lease, its wait after a start or a ballot, has this long to go
-  Position position;          // how far its Redis holds the group's history; {}: nothing known
-  // It may hold some of it, and nobody can say how much: it does not answer (yet), or has lost the
-  // lineage.
+  // How long the sender still cannot vote, because of a lease, a recent start or another ballot.
+  std::uint64_t busy_ms = 0;
+  Position position;  // where the data of the sender's Redis ends; {} if unknown
+  // True if the sender's Redis may hold cluster data at an unknown position, because it does not
+  // answer or has lost its replication id.
   bool unplaced = false;
   std::string why;         // for an asker without a vote: why there is no leader
   bool forgetful = false;  // it has lost its state, and promises nothing
   std::uint32_t founding = 0;
-  bool restarted = false;             // its Redis: as in a Promise
-  Position leader_at = {};            // likewise
-  std::uint64_t leader_heard_ms = 0;  // how long ago that was
-  // Its checkpoint. Without one, the position of an empty Redis, which `position` leaves out.
+  bool restarted = false;             // as in Promise
+  Position leader_at = {};            // as in Promise
+  std::uint64_t leader_heard_ms = 0;  // the age of `leader_at`
+  // The latest checkpoint in the sender's Redis. If Redis has neither a checkpoint nor keys, its
+  // position is sent here instead of in `position`.
   Position at_least = {};
 
   friend bool operator==(const ProbeReply&, const ProbeReply&) = default;
 };
 
-// A coordinator asks for the promise to take nothing from epochs before `epoch`.
+// An election's coordinator asks a voter to promise to ignore all epochs before `epoch`.
 struct Prepare {
   std::uint64_t epoch = 0;
   std::uint64_t released = 0;  // the epoch whose lease the coordinator held and has given up
-  bool forced = false;         // an operator's word
+  bool forced = false;         // an operator has forced this election
   bool bootstrap = false;      // there is no group yet: `electorate` is the one proposed
-  Electorate electorate;       // the coordinator's
+  Electorate electorate;       // the voters as the coordinator knows them
   std::uint32_t founding = 0;
   std::uint32_t round = 0;  // how often the ballot was repeated in this epoch, for a slow disk
 
@@ -133,43 +138,44 @@ struct Promise {
   std::uint64_t epoch = 0;
   bool has_redis = false;
   bool alive = false;
-  bool empty = false;     // no key, and no sign that the keys were deleted and not lost
-  bool intact = false;    // holds all that it ever acknowledged, and has shown its position
-  bool known = false;     // its data is of the group's lineage
+  bool empty = false;     // Redis has no keys, and nothing shows that clients deleted them
+  bool intact = false;    // Redis has lost no acknowledged write, and `position` is final
+  bool known = false;     // Redis's replication id is in the fork table
   Position position;      // where its history ends; unless `known`, only a snapshot's offset
-  std::uint64_t led = 0;  // the epoch that it accepted last, if it led that one
+  std::uint64_t led = 0;  // equals `accepted` if the sender led that epoch; otherwise 0
   std::uint64_t accepted = 0;
-  std::string trouble;     // why its Redis cannot lead; what it holds counts all the same
-  bool rested = false;     // led `led`, and ended it in an orderly way
-  bool reluctant = false;  // as in Grant, or it is impaired, or about to leave
-  Position leader_at;      // the last offset of a leader that it heard of, and that leader's epoch
-  Electorate electorate;   // version 0: none that is newer than the coordinator's
+  std::string trouble;            // why its Redis cannot be the primary; its data is still compared
+  bool rested = false;            // the sender shut down cleanly as the leader of the epoch `led`
+  bool reluctant = false;         // as in Grant, or it is impaired, or about to leave
+  Position leader_at;             // the epoch and offset that a leader last reported to the sender
+  Electorate electorate;          // set only if it is newer than the coordinator's
   std::uint32_t copy_format = 0;  // as in Grant
-  bool restarted = false;  // its Redis has taken no part since: it holds what its disk had kept
-  // Release 0.4.0 cannot compare this member's data. It is told that the Redis does not answer.
+  bool restarted = false;  // its Redis has restarted and not synced, so it has only its files' data
+  // True if release 0.4.0 could not compare this member's data. The encoding then tells that
+  // release that the member's Redis does not answer.
   bool hidden_from_older = false;
-  // Unless `known`: it holds at least this.
+  // If `known` is false: the latest checkpoint in Redis, which is a lower bound of its position.
   Position checkpoint;
-  // 1 + the bytes that a split wrote behind `position`; 0: its history does not end in a split.
+  // If the data ends in a split: 1 + the number of bytes written after `position`. Otherwise 0.
   std::uint64_t apart = 0;
-  bool restored = false;       // its Redis holds a backup that an operator is restoring
-  Provenance provenance = {};  // of a node that is in no group yet
-  Position counted_to = {};  // as its leader said; {}: not known
-  std::vector<Behind> behind =
-      {};  // as it saved them while it led; left out where there is no room
-  std::vector<VersionRange> committed = {};  // likewise; only beside `electorate`
-  // Its Redis has failed to apply a write, and no copy beyond this was counted (I15). {}: none.
+  bool restored = false;            // its Redis holds a backup that an operator is restoring
+  Provenance provenance = {};       // where Redis's data came from; set only before the node joins
+  Position counted_to = {};         // the last Renew::counted_to received; {} if unknown
+  std::vector<Behind> behind = {};  // as in MembersState; omitted if it does not fit
+  std::vector<VersionRange> committed = {};  // sent only with `electorate`, and only if it fits
+  // The position at which the sender's Redis failed to apply a write, or {}. No later `quorum`
+  // write relies on that Redis (I15).
   Position diverged_at = {};
   bool priority_zero = false;  // as in Grant
-  std::uint64_t boot = 0;  // of the sender's process; 0: left out for lack of room, or by 0.4.0
-  std::uint32_t round = 0;  // of the Prepare that this answers
+  std::uint64_t boot = 0;      // the sender's boot id; 0 if it did not fit, or from release 0.4.0
+  std::uint32_t round = 0;     // repeats Prepare::round
   Position checkpoints_from = kNoLimit;  // as in MembersState
 
   friend bool operator==(const Promise&, const Promise&) = default;
 };
 
 enum class RejectReason : std::uint8_t {
-  kPromised,    // to another coordinator, this epoch or a later one
+  kPromised,    // the voter has promised this epoch to another coordinator, or a later epoch
   kLease,       // another leader's lease lives
   kWaiting,     // has just started, and may have granted a lease that it forgot
   kForgetful,   // has lost its state
@@ -182,7 +188,7 @@ struct Reject {
   std::uint64_t promised = 0;
   std::string promised_to;
   RejectReason reason = RejectReason::kPromised;
-  std::uint64_t wait_ms = 0;  // kLease, kWaiting: ask again then
+  std::uint64_t wait_ms = 0;  // for kLease and kWaiting: how long to wait before asking again
 
   friend bool operator==(const Reject&, const Reject&) = default;
 };
@@ -193,8 +199,8 @@ struct Elected {
   bool forced = false;
   Electorate electorate;
   std::uint32_t founding = 0;
-  bool by_hand = false;  // an operator's switchover: cluster.prefer is not to undo it
-  std::uint64_t boot = 0;  // from the Promise that has won; 0: that had none, or 0.4.0 coordinates
+  bool by_hand = false;    // an operator's switchover: cluster.prefer is not to undo it
+  std::uint64_t boot = 0;  // the winner's Promise::boot; always 0 if release 0.4.0 coordinates
   std::uint64_t lossless_from = 0;  // as in GroupView
 
   friend bool operator==(const Elected&, const Elected&) = default;
@@ -208,15 +214,17 @@ struct BallotOver {
   friend bool operator==(const BallotOver&, const BallotOver&) = default;
 };
 
-// An operator's wish, passed on to whom it concerns.
+// An operator's command. It is forwarded to the node that can carry it out, usually the leader.
 struct Wish {
-  // kRemove, kAdd: take a node out of the group for good; let it in again.
-  // kRestore: the sender has loaded a backup, and is to be elected with it (RestoreProgress).
-  // kMove: `node` is to be the primary region; kMoveToFewer: even if fewer members vote then. Both
-  // are done when a majority knows; kAwaitMove when the votes and the primary are there.
-  // kResetRegion: cluster.voter is to decide again.
-  // kLose: what if the nodes or regions in `node`, with spaces between them, were given up?
-  // kLoseConfirmed: they are. Both are for the node that is asked, and are never sent.
+  // kRemove removes `node` from the cluster, and kAdd lets it back in. kRestore asks to elect the
+  // sender, which has loaded a backup (RestoreProgress).
+  //
+  // kMove makes `node` the primary region. kMoveToFewer does so even if fewer members vote then.
+  // Both are done once a majority has saved the region. kAwaitMove is done once the votes and the
+  // primary have moved there. kResetRegion lets cluster.voter decide again.
+  //
+  // kLose previews giving up the nodes or regions listed in `node`, separated by spaces.
+  // kLoseConfirmed gives them up. These two are handled locally, and are never sent.
   enum class Kind : std::uint8_t {
     kSwitchOver,
     kForce,
@@ -231,8 +239,8 @@ struct Wish {
     kLoseConfirmed,
   };
   Kind kind = Kind::kSwitchOver;
-  std::uint64_t id = 0;  // of a change of members: the same when it is asked again
-  std::string node;      // empty: the best one
+  std::uint64_t id = 0;  // stays the same when a change of members is resent
+  std::string node;      // the target; for a switchover, empty means the best successor
   // Whether an operator asked for the switchover. If so, cluster.prefer must not undo it.
   bool by_hand = true;  // never sent to peers
 
@@ -241,38 +249,37 @@ struct Wish {
   friend bool operator==(const Wish&, const Wish&) = default;
 };
 
-// A switchover or an election is taken on, or not; how it ends shows in the view. The answer about
-// a change of members comes when it is done, or will not be.
+// The status of a Wish. For a switchover or an election, the answer only says whether it has begun,
+// and GroupView shows the outcome. A change of members is answered when it is done or has failed.
 enum class WishStanding : std::uint8_t {
-  kTaken,    // no change of members: see `accepted`
-  kDone,     // a majority has it on the disk
+  kTaken,    // the command is not a change of members; see WishResult::accepted
+  kDone,     // a majority has saved the change
   kRefused,  // for the reason that the text says; nothing was changed
-  kAlready,  // it was so before; nothing was changed
+  kAlready,  // the requested state already held, so nothing was changed
   kNotYet,   // nobody can say at this moment: ask again
 };
 
-// How the answer to Wish::Kind::kLose begins, if nothing speaks against it. What would happen
-// follows.
+// The prefix of the answer to a Wish::Kind::kLose that passes all checks. The preview follows it.
 inline constexpr std::string_view kNotConfirmed = "not confirmed, so nothing was changed: ";
 
 struct WishResult {
   std::uint64_t id = 0;
   bool accepted = false;
-  std::string text;  // why not
+  std::string text;  // the reason, if the command was not carried out
   WishStanding standing = WishStanding::kTaken;
 
   friend bool operator==(const WishResult&, const WishResult&) = default;
 };
 
-// The leader's clients wait for copies: for kTellCopiesMs the voter is to say at once how far its
-// Redis has come.
+// Asks a voter to report its replication progress immediately for the next kTellCopiesMs, because
+// clients of the leader are waiting for their writes to be replicated.
 struct TellApplied {
   std::uint64_t epoch = 0;
 
   friend bool operator==(const TellApplied&, const TellApplied&) = default;
 };
 
-// So far has the sender's Redis applied the history of `position`'s epoch (safe_offset.h).
+// Reports the position up to which the sender's Redis has applied writes (safe_offset.h).
 struct HasApplied {
   Position position;
 
@@ -282,8 +289,8 @@ struct HasApplied {
 // A voter on a side without a majority offers to lead it.
 struct Claim {
   std::uint64_t promised = 0;
-  Position base;             // of its Redis's history (splits.md)
-  std::uint64_t offset = 0;  // where that history ends
+  Position base;             // where the sender's data left the majority's history (splits.md)
+  std::uint64_t offset = 0;  // the replication offset of the sender's Redis
   bool primary = false;      // its Redis needs no promotion
   std::uint32_t founding = 0;
 
@@ -313,7 +320,7 @@ struct AskOffset {
   friend bool operator==(const AskOffset&, const AskOffset&) = default;
 };
 
-// All that was written before the question came lies below `position`.
+// Answers AskOffset. Every write made before that request arrived lies below `position`.
 struct HasOffset {
   std::uint64_t asked_ms = 0;
   Position position;
@@ -337,14 +344,14 @@ struct Saving {
   friend bool operator==(const Saving&, const Saving&) = default;
 };
 
-// A release refuses kinds that it does not know, and nothing else.
+// A release rejects only the messages whose kind it does not know, so new kinds can be appended.
 using GroupMessage =
     std::variant<Renew, Grant, Refuse, Probe, ProbeReply, Prepare, Promise, Reject, Elected, Wish,
                  WishResult, BallotOver, TellApplied, HasApplied, Claim, SplitRenew, Unreached,
                  AskOffset, HasOffset, NewEra, Saving>;
 
 std::string encode(const GroupMessage& message);
-// Whether it can be encoded: all that a Renew may say at once does not always fit.
+// Whether `message` fits into a datagram. A Renew with all of its optional parts may not.
 bool fits(const GroupMessage& message);
 Result<GroupMessage> decode_group_message(std::string_view bytes);
 

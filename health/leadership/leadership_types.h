@@ -51,7 +51,7 @@ struct PodCount {
   friend bool operator==(const PodCount&, const PodCount&) = default;
 };
 
-// A save that takes this long hangs, unless the disk is known to be that slow. Its node then
+// A save counts as hung after this long, unless the disk is known to be that slow. The node then
 // neither votes nor leads.
 inline constexpr Duration kSaveHangs = seconds(5);
 
@@ -68,10 +68,10 @@ struct PeerFacts {
   std::uint32_t bootstrap_expect = 1;
   std::string zone, region;
   bool tries_tcp = true;       // as in NodeRecord
-  bool redis_loading = false;  // likewise
-  bool knows_regions = true;   // likewise
-  bool impaired = false;       // and to be avoided (health/base/impairment.h)
-  Duration slow_save{};        // how long a save takes, if its disk is slow; otherwise 0
+  bool redis_loading = false;  // as in NodeRecord
+  bool knows_regions = true;   // as in NodeRecord
+  bool impaired = false;  // the node is impaired and should be avoided (health/base/impairment.h)
+  Duration slow_save{};   // how long a save takes, if its disk is slow; otherwise 0
   bool knows_checkpoints = true;  // as in NodeRecord
 
   bool takes_part() const { return member || wants_vote; }  // false for a client node
@@ -100,8 +100,9 @@ struct GroupView {
   Electorate electorate;
   // A message for operators: why there is no leader, or what else is wrong. Empty if all is well.
   std::string why;
-  bool awaits_work = false;  // while `handing_over`: the clients' work is not to be broken off yet
-  // Only completed switchovers lead from this epoch to `epoch`, so they have lost nothing. 0: none.
+  bool awaits_work = false;  // during a hand-over: running client requests may still finish
+  // The epoch since which every change of primary was a completed switchover, so that no write was
+  // lost. It is 0 if there is no such epoch.
   std::uint64_t lossless_from = 0;
 
   friend bool operator==(const GroupView&, const GroupView&) = default;
@@ -127,7 +128,7 @@ struct RestoreProgress {
     kFailed,
   };
   Stage stage = Stage::kFailed;
-  std::string why = {};  // kFailed
+  std::string why = {};  // the reason, if `stage` is kFailed
   // From kSpreading on: the members that have the data, this one included, and those that lack it.
   std::vector<std::string> holders = {}, lacking = {};
   bool copying = false;  // a member is taking its copy, or is queued for one

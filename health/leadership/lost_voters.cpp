@@ -10,7 +10,7 @@
 namespace azimuth::policy {
 namespace {
 
-// Two of the longest round trips that azimuth is made for.
+// How long to wait for the survivors' answers: twice the longest supported round trip.
 constexpr Duration kSurveyTakes = milliseconds(1200);
 
 // What a survivor's Redis is worth as the new primary; higher is better.
@@ -123,16 +123,16 @@ Objection Survey::objection_to_loss(Instant now, const NodeSet& lost) const {
     else
       silent.push_back(node);
   }
-  // Survivors that are cut off from each other are not both to go on.
+  // Require a majority of the survivors, so that two separated groups cannot both continue.
   if (answering > silent.size()) return {};
   if (silent.empty()) return refusal("no member is left");
   return refusal("no majority of the other members answers: no word from " + listed(silent) +
                  ". Name those that are lost too");
 }
 
-// The new voters are the members of one region: that of the survivor with the most data, which the
-// ordinary election among them then finds. Members without a region count as one; no primary region
-// is named then, so only those with cluster.voter can vote.
+// The new voters come from the region of the survivor with the most data. An ordinary election
+// among them then picks that survivor. Members without a region are treated as one region. In that
+// case no primary region is set, so only members with cluster.voter can vote.
 Objection Survey::choose_survivors(Instant now, const NodeSet& lost, Electorate& next,
                                    std::string& outlook) const {
   Names members, unseen;
@@ -177,7 +177,7 @@ Objection Survey::choose_survivors(Instant now, const NodeSet& lost, Electorate&
     return refusal(
         best + " has the most data, and the list of removed nodes leaves no room for its region");
   }
-  // The others of the region get their votes once they are in sync.
+  // Members of the region that are left out here become voters later, once they are in sync.
   next.voters.clear();
   for (const std::string& node : members) {
     if (!core_.is_self(node) && !core_.peers.at(node).facts.knows_regions)

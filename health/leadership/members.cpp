@@ -45,7 +45,8 @@ Objection objection_to_voters(const Core& core, Instant now, const Electorate& n
   }
   const std::size_t needed = core.copies_for(next);
   if (copies >= needed) return {};
-  // A primary that has just taken over waits a moment for replicas that come back to it.
+  // Answer "not yet" instead of refusing, since replicas may still be reconnecting to a new
+  // primary.
   silent.insert(silent.end(), behind.begin(), behind.end());
   return not_yet("without " + without + " `quorum` writes need " + std::to_string(needed) +
                  " copies, and " + listed(silent) + (silent.size() == 1 ? " is" : " are") +
@@ -132,7 +133,8 @@ Objection objection_to_move(const Core& core, const Successors& successors, Inst
         "there is no room to record it: it takes a name of at most 63 bytes, or `azimuth member "
         "add NODE` to forget a node that was removed and is gone for good");
   }
-  // While a move is under way, two regions vote.
+  // Count the members that vote now. Cap the count at the primary region's size, because two
+  // regions vote while an earlier move is unfinished.
   const std::size_t before =
       std::min(present.voters.size() - core.witnesses_of(present).size(),
                present.region.empty() ? kVotersMax : members_in(core, present.region).size());
@@ -149,7 +151,8 @@ Objection objection_to_move(const Core& core, const Successors& successors, Inst
     if (std::string flaw = successors.unready(now, node); !flaw.empty()) return not_yet(flaw);
   }
   if (core.settings.region == region) return {};
-  // As in a switchover, this member may be the one that is upgraded next.
+  // The region needs a member whose snapshots all others can load. This primary's Redis is exempt,
+  // since an operator can upgrade it after the move.
   std::string flaw;
   for (const std::string& node : members) {
     Names older = too_old_for(core, node);
@@ -231,7 +234,7 @@ std::optional<Electorate> VoterChanges::wanted(const Core& core, Instant now) co
       const bool fit =
           !facts.member || (known.grant && known.grant->in_sync && known.grant->intact);
       if (!heard || !fit || full) continue;
-      // If only the primary has a copy so far, `quorum` writes wait even for a proposed voter.
+      // Do not propose a lagging second voter, because `quorum` writes would at once wait for it.
       const bool lags =
           facts.member && known.grant->offset + kHandOverLagBytesMax < core.redis.offset;
       if (lags && core.quorum_copies() == 1) continue;
@@ -269,7 +272,8 @@ bool is_outside(const Core& core, std::string_view node) {
 
 bool is_to_vote(const Core& core, std::string_view node) {
   const bool named = !core.state.electorate.region.empty();
-  // A primary outside votes, and so does its region once the named one has no member left.
+  // A primary outside the primary region keeps its vote. If the primary region has no members left,
+  // the other members in the primary's own region vote too.
   const bool stands_in =
       core.lead && is_outside(core, core.settings.node) &&
       core.region_of(node) == core.settings.region &&

@@ -32,10 +32,12 @@ namespace {
 // The delay before moving a primary that some node cannot reach. It gives all nodes time to try
 // connecting, which they do every two seconds (proxy/group/network/port_watch.h).
 constexpr Duration kAllHaveTried = seconds(3);
-// On a lossy path, a few attempts in a row fail by chance. A complaint must then last this long.
+// On a lossy path, several connection attempts in a row can fail by chance. A node must then report
+// the primary unreachable for this long before the primary moves.
 constexpr Duration kNoLongerChance = seconds(20);
-constexpr std::int64_t kLossyFromRenewals = 3;  // unanswered since the complaint began
-// An impaired primary steps down if no healthy member has applied a write of it for this long.
+// A path counts as lossy if this many Renews went unanswered since the first such report.
+constexpr std::int64_t kLossyFromRenewals = 3;
+// An impaired primary steps down if no healthy member has applied any of its writes for this long.
 constexpr Duration kReplicationStands = seconds(5);
 
 constexpr const char* kImpairedEvent = "primary_impaired";

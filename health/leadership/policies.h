@@ -59,7 +59,7 @@ class Successors {
   // If `node` has been impaired of late: for how long it must be well to count as recovered. That
   // is a minute, and twice as long after each relapse. Otherwise 0.
   Duration recovery_of(Instant now, const std::string& node) const;
-  // At the leader: whether `node` lacks so little that writes may be held for it.
+  // At the leader: whether `node` lags so little that writes can be paused while it catches up.
   bool is_close(const std::string& node) const;
   // At the leader: for how long `node` has lacked writes without applying any.
   Duration stands_still_for(Instant now, const std::string& node) const;
@@ -91,9 +91,9 @@ class Successors {
 
   const Core& core_;
   std::map<std::string, History> histories_;  // for each of Core::peers
-  Names unreached_;                        // the nodes that this node cannot reach
-  std::map<std::string, Report> reports_;  // for each other node, the nodes that it cannot reach
-  OffsetTrail offsets_;                    // this primary's recent offsets, to measure replica lag
+  Names unreached_;                           // the nodes that this node cannot reach
+  std::map<std::string, Report> reports_;     // for each other node, the nodes that it cannot reach
+  OffsetTrail offsets_;  // this primary's recent offsets, to measure replica lag
 };
 
 // --- moves.cpp ---
@@ -127,7 +127,7 @@ class Placement {
   // Call after attempting a move, unless on_tick() chose that move. Starts a pause (is_paused()).
   // The first pause lasts for `first`. Each further attempt doubles the pause.
   void pause_after_attempt(Instant now, Duration first);
-  // Call when an attempt has failed only after `taken`, so that the pause still follows it.
+  // Extends the pause by the duration of a failed attempt, so that the attempt does not use it up.
   void prolong_pause(Duration taken) { paused_until_ = paused_until_ + taken; }
   // Whether a move must still wait. An `urgent` move (one that ends an outage) waits 60 s at most.
   bool is_paused(Instant now, bool urgent) const {
@@ -264,7 +264,7 @@ class Survey {
 
   const Core& core_;
   Instant since_ = kLongAgo, asked_ = kLongAgo;
-  std::map<std::string, Surveyed, std::less<>> answers_;  // this node's own, too
+  std::map<std::string, Surveyed, std::less<>> answers_;  // includes this node's own answer
 };
 
 // --- restore.cpp ---

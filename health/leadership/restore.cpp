@@ -7,7 +7,8 @@
 namespace azimuth::policy {
 namespace {
 
-// The primary is asked for this many times `patience`, which outlasts an election.
+// How long to keep asking the primary to step down, in units of times.patience. This outlasts an
+// election.
 constexpr std::int64_t kRestoreAsks = 2;
 
 }  // namespace
@@ -130,7 +131,7 @@ bool Restorer::holds(Instant now, const std::string& node) const {
   if (core_.is_self(node))
     return core_.ready_redis() &&
            core_.fork_of(core_.own_position().value_or(Position{}).epoch) != nullptr;
-  if (!core_.alive(node)) return false;  // its last answer may have outlived its data
+  if (!core_.alive(node)) return false;  // a dead node may have lost its data since it answered
   if (core_.leading(now)) {
     const std::optional<Grant>& grant = core_.peers.at(node).grant;
     return grant && grant->in_sync && grant->intact;

@@ -66,7 +66,8 @@ LeadershipOutbox SaveBarrier::take() {
   return std::exchange(ready_, {});
 }
 
-// A lease that the node acts on grows with the latest grants, and ends as soon as it is given up.
+// Applies lease changes to the published view without waiting for the disk. New grants extend the
+// lease, and giving it up ends it at once.
 void SaveBarrier::follow_lease(const GroupView& latest) {
   if (!view_.leading) return;
   if (latest.leading && latest.epoch == view_.epoch) {
@@ -81,8 +82,8 @@ void SaveBarrier::follow_lease(const GroupView& latest) {
   if (order_->kind == OrderKind::kLead) order_ = order_->withheld();
 }
 
-// The lease's messages never wait, since they would be outdated afterwards. Those that cannot pass
-// are dropped, and Leadership sends new ones after the save.
+// Sends the batch's Renews and Grants now, since they would be outdated after the save. If
+// cut_down() rejects one, it is dropped, and Leadership sends a new one after the save.
 void SaveBarrier::pass_lease(Batch& batch) {
   for (LeadershipOutbox::Send& send : std::exchange(batch.outbox.sends, {})) {
     bool passes = true;
@@ -116,7 +117,8 @@ bool SaveBarrier::cut_down(Renew& renew) const {
 }
 
 bool SaveBarrier::cut_down(Grant& grant, const GroupState& made_from) const {
-  // After a restart, a voter waits only for as long a lease as it has saved.
+  // Grant no lease longer than the saved lease_ms, which is all that this voter would wait out
+  // after a restart.
   if (!has_accepted(state_, grant.epoch) || state_.members.lease_ms < grant.lease_ms) return false;
   grant.granted = grant.granted && !state_.forgetful;
   grant.intact = grant.intact && made_from.intact_run_id == state_.intact_run_id;

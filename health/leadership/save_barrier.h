@@ -28,7 +28,8 @@ class SaveBarrier {
   // Whether anything waits for the disk. Pass this on to Leadership::set_saving().
   bool holds() const { return running_ || next_; }
 
-  // What may be done now. `save` is unset, and `view_changed` also stands for a new state().
+  // Returns the actions that are safe now. `save` is never set. `view_changed` is also true if
+  // state() has changed.
   [[nodiscard]] LeadershipOutbox take();
   // The view and the state that belong to the last take().
   const GroupView& view() const { return view_; }
@@ -44,7 +45,7 @@ class SaveBarrier {
   void release(LeadershipOutbox outbox, const GroupView& view);
   void follow_lease(const GroupView& latest);
   void pass_lease(Batch& batch);
-  // Each removes from a message what is not saved yet. False: the message cannot be sent at all.
+  // Both overloads strip unsaved facts from a message. They return false if it must not be sent.
   bool cut_down(Renew& renew) const;
   bool cut_down(Grant& grant, const GroupState& made_from) const;
 

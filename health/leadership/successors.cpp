@@ -17,8 +17,8 @@ namespace {
 // How long a peer's report of the nodes that it cannot reach stays valid. This covers three of the
 // peer's connection attempts, which are two seconds apart (proxy/group/network/port_watch.h).
 constexpr Duration kReportLasts = seconds(6);
-// A hand-over waits about a second for its successor, and a thin line cannot carry
-// kHandOverLagBytesMax in that time. So a successor is close only if it also lacks at most
+// A hand-over waits about a second for its successor, and a slow link cannot carry
+// kHandOverLagBytesMax in that time. So is_close() also requires that the successor lacks at most
 // kNextToNothing bytes of the writes that are older than kCloseAge.
 constexpr Duration kCloseAge = milliseconds(300);
 constexpr std::uint64_t kNextToNothing = 64 * kKiB;

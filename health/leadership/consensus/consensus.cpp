@@ -182,7 +182,8 @@ void Consensus::on_followed(Instant now, std::uint64_t epoch) {
 void Consensus::on_rest(Instant now) {
   const bool whole =
       ready_redis() && redis.run_id == state.intact_run_id && !redis.spared && !redis.aof_pending;
-  // No later write rests on any voter, so a file with this checkpoint need wait for none of them.
+  // Record that no write after the last checkpoint relies on another voter. If this node returns
+  // with that checkpoint in its file, the election need not wait for the other voters.
   if (lead && !in_split() && redis.last_checkpoint.epoch == lead->epoch) {
     for (const std::string& voter : other_voters()) {
       if (counted_to(voter) == Position{})
@@ -290,7 +291,8 @@ GroupView Consensus::present_view(Instant now) const {
   if (const Fork* fork = fork_of(state.accepted)) seen.replid = fork->replid;
 
   seen.quorum_copies = quorum_copies();
-  if (lead && !redis.counts_as_copy()) ++seen.quorum_copies;  // a replica must stand in for it
+  // If the primary's own copy does not count, one more replica must acknowledge instead.
+  if (lead && !redis.counts_as_copy()) ++seen.quorum_copies;
   if (lead) seen.counted = counted();
   std::erase_if(seen.counted, [&](const std::string& node) {
     const bool is_behind = counted_to(node) != Position{} || known_of(node).uncounted;

@@ -33,7 +33,7 @@ struct LeaseTimes {
 
   Duration lease;
   Duration grant{lease.ms * 11 / 10};  // how long a voter honours the lease: +10% for clock drift
-  Duration renew{std::max<std::int64_t>(lease.ms / 5, 1)};        // between two rounds
+  Duration renew{std::max<std::int64_t>(lease.ms / 5, 1)};  // the interval between lease renewals
   Duration again{std::max<std::int64_t>(lease.ms * 6 / 100, 1)};  // wait before resending a message
   Duration rank_step{std::max<std::int64_t>(lease.ms / 25, 1)};   // staggers the start of ballots
   // The time limit of a ballot (one attempt at an election). Votes that arrive later are ignored.
@@ -105,7 +105,7 @@ struct ConsensusState {
     Instant lease_until = kLongAgo;
     Instant without_since = kNever;  // since when the leader has had no lease, or kNever
     bool ready = false;
-    std::string run_id;  // of the Redis that won
+    std::string run_id;  // the run id of the Redis that won the election
     bool claimed = false;
     std::uint64_t lossless_from = 0;  // as in GroupView
     // The position of the winning Redis before its promotion.
@@ -117,8 +117,8 @@ struct ConsensusState {
     Instant round{}, next_round{}, next_again{};
     Instant refused_since = kNever;
     std::optional<Electorate> before;  // the voters before this leader last changed them
-    Why forced_while;  // why the cluster had no primary. Only a forced election sets this.
-    bool invited = false;  // it has won without a vote, only because it held most
+    Why forced_while;      // why the cluster had no primary. Only a forced election sets this.
+    bool invited = false;  // this node is no voter, and won only because it held the most data
   };
 
   // A proposed change of the electorate (the list of voters) that has not been saved yet.
@@ -140,7 +140,7 @@ struct ConsensusState {
     std::uint64_t target = 0;  // the offset that the successor must reach
     Instant work_until{};      // the wait for the clients' work ends then
     bool awaits_work = true;
-    std::string busy_client = {};  // whose request has been waited for longest; empty: nobody's
+    std::string busy_client = {};  // the client whose request has been awaited longest, or empty
   };
 
   // What a follower remembers of the leader's last Renew, and of the Grant that it sent back.
@@ -197,8 +197,8 @@ struct ConsensusState {
   std::uint64_t pledged_epoch = 0;  // the epoch in which this node agreed to `azimuth leave`, or 0
   bool leaving = false;
   Instant work_deadline = kNever;  // see set_work_deadline()
-  bool impaired = false;   // as in PeerFacts, but of this node
-  Duration slow_save{};    // likewise
+  bool impaired = false;           // as in PeerFacts, but of this node
+  Duration slow_save{};            // as in PeerFacts, but of this node
   bool stays_out = false;  // Redis has data that the cluster lacks, so it must not replicate
   Why why;                 // why there is no primary, such as the last ballot's failure
   RedisOrder order;

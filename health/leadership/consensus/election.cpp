@@ -199,7 +199,8 @@ Instant Consensus::decides_at(bool awaits_non_voters) const {
                         : awaits_non_voters ? times.hearing
                                             : times.grace;
   if (last_saving_ <= ballot_->since) return ballot_->since + wait;
-  // Slow disks may have used up the wait, though the next promise is only a moment away.
+  // Slow disks may have used up the wait, so allow `grace` after the latest promise for the next
+  // one.
   const Instant at = later_of(ballot_->since + wait, ballot_->last_promised + times.grace);
   return awaited ? later_of(at, ballot_->preferred_saves_until) : at;
 }
@@ -226,8 +227,8 @@ void Consensus::ballot_progress(Instant now) {
   });
   if (now >= awaits_since_ + (rested ? times.patience : kAwaitNonVoters)) unheard.clear();
   const Choice choice = choose_winner(std::move(unheard));
-  // The invited member may be far away, so it gets a round of its own. An older release answers
-  // only in the first round.
+  // A non-voter that holds the most data is invited to promise. It may be far away, so start a new
+  // round for it. Skip that if a node runs an older release, which answers only the first round.
   if (!choice.invited.empty() && choice.invited != ballot_->named) {
     ballot_->promises.erase(std::exchange(ballot_->named, choice.invited));
     const bool all_new = std::ranges::all_of(others_asked(), [&](const std::string& node) {
@@ -245,7 +246,7 @@ void Consensus::ballot_progress(Instant now) {
   } else if (hopeless()) {
     return try_again_or_yield(now);
   }
-  // A round that somebody's disk has held up does not fail.
+  // If a slow disk has delayed this round, repeat the round on timeout instead of failing.
   if (last_saving_ > ballot_->since)
     return now >= ballot_->since + times.ballot ? next_round(now) : send_prepares(now);
   const bool complete =
@@ -465,7 +466,8 @@ void Consensus::on_ballot_over(Instant now, std::string_view from, const BallotO
   why = Why::from_text(over.why);
   // The sender's ballot failed. Shorten this node's wait, but leave the sender time to retry first.
   quiet_until_ = earlier_of(quiet_until_, now + times.renew + times.renew);
-  // An older coordinator would fail again and again, so this node takes the next ballot.
+  // A coordinator of an older release cannot compare this node's data, and would fail every time.
+  // So this node starts the next ballot.
   const bool hidden = pending_ && pending_->answer && pending_->answer->hidden_from_older;
   if (hidden && !known_of(from).facts.knows_checkpoints) quiet_until_ = search_.ballot_at = now;
 }

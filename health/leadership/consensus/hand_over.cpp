@@ -13,7 +13,8 @@ namespace azimuth {
 void Consensus::transfer(Instant now, const Transfer& plan) {
   if (!leads_undisturbed(now)) return;
   hand_over = HandOver{plan, Stage::kDraining, now};
-  // The requests that are held meanwhile must also outlast the election.
+  // Give running requests only part of `hold`, because paused requests must wait for the election
+  // too.
   hand_over->work_until =
       now + std::min(milliseconds(kOpenWorkMsMax), Duration{settings.hold.ms * 2 / 5});
 }
@@ -24,13 +25,16 @@ void Consensus::stand_aside(Instant now, std::string_view reason) {
   aside_until_ = now + times.grant + times.lease + times.lease;
 }
 
-// An impaired leader that lives but has stopped renewing its lease has stood aside. Its impaired
-// neighbours do the same. They may hold more than the healthy members, and would otherwise win.
+// If an impaired leader is alive but no longer renews its lease, it has called stand_aside(). An
+// impaired follower then stays out of the election too. It may hold more data than the healthy
+// members, and would otherwise win.
 void Consensus::stand_aside_with_leader(Instant now) {
   if (is_self(state.leader)) return;
   const PeerFacts& leader = known_of(state.leader).facts;
   if (!impaired || !leader.impaired || !leader.alive)
-    aside_until_ = kLongAgo;  // a dead leader merges nothing, so this node's data must count
+    // A dead leader cannot merge its last writes later, so this node's data must count in the
+    // election.
+    aside_until_ = kLongAgo;
   else if (now >= held_until_ - times.renew)
     aside_until_ = later_of(aside_until_, held_until_ + times.lease + times.lease);
 }
@@ -39,12 +43,13 @@ void Consensus::on_drained(Instant now) {
   if (hand_over && hand_over->stage == Stage::kDraining) {
     hand_over->stage = Stage::kStanding;
     hand_over->stage_since = now;
-    hand_over->target = UINT64_MAX;  // not read yet
+    hand_over->target = UINT64_MAX;  // Redis's offset has not been read yet
   }
   settle(now);
 }
 
-// When the time for the clients' work is over, a move that can wait gives way to that work.
+// Enforces the time limit on the clients' running requests. If one is still running at the limit,
+// the hand-over is abandoned, unless the primary has to move.
 void Consensus::drain_progress(Instant now) {
   HandOver& plan = *hand_over;
   if (now >= plan.stage_since + settings.hold)
@@ -122,7 +127,7 @@ bool Consensus::winner_lacks_nothing() const {
   };
   const Promise& winner = ballot_->promises.at(ballot_->winner);
   const Fork* const fork = fork_of(end.epoch);
-  // An epoch without a write ends at a position of its predecessor.
+  // If the epoch had no writes, the winner's position may still name the previous epoch.
   const bool same_history = winner.position.epoch == end.epoch ||
                             (fork != nullptr && winner.position.offset == fork->begin);
   return winner.known && same_history && winner.position.offset >= end.offset &&

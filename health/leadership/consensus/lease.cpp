@@ -15,8 +15,8 @@ constexpr std::size_t kBootsLeftMost = 8;
 
 void Consensus::start_leading(Instant now, std::uint64_t epoch, std::string run_id, bool by_hand) {
   if (state.accepted != epoch || state.leader != settings.node) accept(epoch, settings.node);
-  // An earlier leader may have left a change of voters unfinished. To overrule that change, stamp
-  // the electorate with this epoch. Each voter saves the stamp before it grants the lease.
+  // An earlier leader may have left a change of voters unfinished. To overrule that change, give
+  // the electorate this epoch and a new version. Each voter saves them before it grants the lease.
   if (state.electorate.epoch != epoch && !in_split()) {
     state.electorate.epoch = epoch;
     ++state.electorate.version;
@@ -145,7 +145,8 @@ void Consensus::hold_or_lose(Instant now) {
     end_lead(now, "no majority of the voters has answered for long");
 }
 
-// The first grants wait for the voters' disks.
+// Returns when a leader without a lease steps down. A new leader waits longer, because the voters
+// must save the epoch before their first grants.
 Instant Consensus::gives_up_at() const {
   if (lead->without_since != lead->since) return lead->without_since + times.lease;
   return later_of(lead->since, last_saving_) + times.ballot;
@@ -275,7 +276,7 @@ bool ConsensusState::in_sync() const {
 
 std::uint64_t Consensus::offset_to_keep() const {
   if (in_sync() || intact() || !state.electorate.has(settings.node)) return 0;
-  // A checkpoint follows the offset that it names, so a copy that has it is beyond that offset.
+  // A checkpoint is written after the offset that it records, so a copy must exceed that offset.
   const std::optional<Checkpoint> kept = checkpoint_of(state, redis);
   return kept ? kept->position.offset + 1 : 0;
 }
@@ -330,7 +331,8 @@ void Consensus::tell_sync() {
 bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   if (!in_group()) {
     if (renew.electorate.version == 0) return false;
-    // A voter that knows of no promise has lost its state.
+    // If the leader lists this node, but the node remembers no promise, it has lost its saved
+    // state.
     const bool was = renew.electorate.has(settings.node) || renew.electorate.removes(settings.node);
     state.forgetful = state.promised == 0 && was && !defective(Defect::kAmnesiacVotes);
     // `adopted` lets the cluster overwrite this voter's Redis. If that Redis may still take writes
@@ -368,10 +370,11 @@ bool Consensus::learn(Instant now, std::string_view from, const Renew& renew) {
   if (!renew.committed.empty() && renew.committed.back().last <= state.electorate.version &&
       (committed.empty() || committed.back().last < renew.committed.back().last))
     committed = renew.committed;
-  // An earlier Renew may come late, from before this Redis's copies were counted again.
+  // Ignore `counted_to` in a delayed Renew: the leader may be counting this Redis's copy again.
   const bool is_newest = renew.boot != news.leader_boot || renew.asked_ms >= news.asked_ms;
   if (is_newest && now > in_sync_at_ + times.grace) news.counted_to = renew.counted_to;
-  // The leader knows best about its own epoch, but may have missed a gap in an earlier one.
+  // Take the leader's value for its own epoch. But do not forget writes without checkpoints in an
+  // earlier epoch, which the leader may not know of.
   if (Position& own = state.members.checkpoints_from; is_newest && !in_split())
     own = std::max(std::min(own, {renew.epoch, 0}), renew.checkpoints_from);
   if (state.forgetful && renew.readmitted == boot_) {
@@ -477,8 +480,8 @@ void Consensus::re_elect(Instant now, std::string_view reason) {
   last_re_election_ = now;
   event("re_election", std::string(reason));
   why = {std::string(reason)};
-  // A leader without a lease may have been replaced already, so it only steps down.
-  // So does an invited one without a vote, since its own ballot would not count its data.
+  // A leader without a lease may have been replaced already, so it only steps down. So does a
+  // leader that won as a non-voter (`invited`), since its own ballot would ignore its data.
   if (!leading(now) || in_split() || (lead->invited && !votes())) return end_lead(now, reason);
   const bool willing = now >= reluctant_until_ && !redis.priority_zero && !impaired;
   start_ballot(now, {.preferred = willing ? settings.node : std::string()});

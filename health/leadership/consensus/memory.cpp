@@ -12,7 +12,8 @@ void Consensus::memory_progress(Instant now) {
     in_sync_at_ = now;
     news.counted_to = {};
   }
-  // A longer lease is saved before it is granted, and a shorter one when the longer has run out.
+  // The saved length must cover every live grant. So save an increased lease_ms at once, but a
+  // decreased one only after the grants from before the restart have expired.
   std::uint32_t& saved = state.members.lease_ms;
   if (saved < times.lease.ms || (saved > times.lease.ms && now >= resting_until))
     saved = static_cast<std::uint32_t>(times.lease.ms);
@@ -49,7 +50,8 @@ void Consensus::forget(const std::function<bool(const std::string&)>& is_gone) {
 
 // --- checkpoints ---------------------------------------------------------------------------------
 
-// A leader saves that checkpoints have ceased before it acknowledges a write without one.
+// Updates `checkpoints_from` when the primary starts or stops writing checkpoints. A stop must be
+// saved before a write without a checkpoint is acknowledged.
 void Consensus::watch_checkpoints(Instant now) {
   Position& from = state.members.checkpoints_from;
   const Position last = redis.last_checkpoint;
@@ -78,7 +80,8 @@ void Consensus::watch_behind(Instant now) {
     } else if (!known.uncounted) {
       known.uncounted = now;
     } else if (redis.asked.at > *known.uncounted + times.again && counted_to(voter) == Position{}) {
-      // Pings move the offset beyond anything that a file can show, so a checkpoint is better.
+      // Prefer the last checkpoint to the offset. Replication pings also advance the offset, so a
+      // Redis that restarts from its file could never prove that it has reached that offset.
       const Position last = redis.last_checkpoint;
       behind.push_back(
           {voter, last.epoch == lead->epoch ? last : Position{lead->epoch, redis.offset}});

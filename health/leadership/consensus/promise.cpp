@@ -8,7 +8,6 @@
 
 namespace azimuth {
 
-// {} if Redis holds none.
 Position Consensus::checkpoint() const {
   return ready_redis() ? checkpoint_of(state, redis).value_or(Checkpoint{}).position : Position{};
 }
@@ -113,7 +112,7 @@ void Consensus::finish_restore() {
     restore->epoch = lead->epoch;
 }
 
-// For how long this voter will have no part in an election.
+// Returns how long this voter must still wait before it may vote in an election by `asker`.
 Duration Consensus::busy(Instant now, std::string_view asker, std::uint64_t released) const {
   Instant until = now;
   const bool given_up = released != 0 && released == state.accepted && asker == state.leader;
@@ -159,7 +158,7 @@ ProbeReply Consensus::reply_to(Instant now, std::string_view from, const Probe& 
   if (const std::optional<Position> at = own_position(); at && ready_redis())
     (redis.empty ? reply.at_least : reply.position) = base_of(history(), *at);
   if (checkpoint() != Position{}) reply.at_least = checkpoint();
-  // A founder that has given way still has the table of another history.
+  // This node's fork table is from an outdated data_dir (notice_put_back()), so report no position.
   if (state.forgetful && is_self(state.leader)) reply.position = reply.at_least = {};
   reply.unplaced = holds_unplaced();
   reply.restarted = settings.has_redis && restarted();
@@ -193,7 +192,8 @@ std::optional<Reject> Consensus::objection(Instant now, std::string_view from,
       (prepare.epoch == state.promised && state.promised_to != from &&
        !defective(Defect::kPromiseToAnyone)))
     return reject(RejectReason::kPromised);
-  if (prepare.epoch == state.promised) return std::nullopt;  // asked again
+  // a repeat of a Prepare already promised
+  if (prepare.epoch == state.promised) return std::nullopt;
   // A voter that `forgot` its state may have granted a lease before it restarted. It must wait
   // until that lease has expired.
   const bool forgot = !prepare.bootstrap && (!in_group() || state.forgetful);
@@ -212,7 +212,8 @@ void Consensus::on_prepare(Instant now, std::string_view from, const Prepare& pr
   if (is_foreign(from, prepare.founding)) return;
   see(prepare.epoch);
   if (!prepare.bootstrap) notice_put_back(now, from, prepare.electorate);
-  if (is_split_epoch(prepare.epoch)) return;  // an older release has counted up to it
+  // This epoch is reserved for splits. Only an older release would use it for a ballot.
+  if (is_split_epoch(prepare.epoch)) return;
   if (const std::optional<Reject> reject = objection(now, from, prepare)) {
     send(from, *reject);
     // If `from` and this node both began a ballot for this epoch, the one with the higher id quits.
@@ -290,7 +291,8 @@ Promise Consensus::stated(bool shown) const {
   promise.known = at.has_value();
   if (!at) promise.checkpoint = checkpoint();
   promise.checkpoints_from = state.members.checkpoints_from;
-  // Without a key, only a checkpoint or an AOF with commands shows that the data was not lost.
+  // A Redis without keys has either lost its data, or clients have deleted it (`emptied`). Only a
+  // checkpoint, or an AOF that contains commands, shows that it was deleted.
   const bool emptied =
       promise.checkpoint != Position{} || (redis.has_appended && state.adopted && restarted());
   promise.empty = (redis.empty && (!emptied || defective(Defect::kEmptyIsLost))) || holds_untaken();

@@ -12,7 +12,8 @@ constexpr Duration kTellSavingEvery = milliseconds(100);
 // An election that could go on without a saving node waits only so long for it, unless this node's
 // disk is slow too. Clients' writes are held meanwhile, by default for five seconds at most.
 constexpr Duration kOptionalWait = milliseconds(2500);
-// That wait outlasts a few lost notices, and the fencing of Redis after the save.
+// How long an election waits after a node's last Saving notice. This allows for a few lost notices,
+// and for blocking writes at Redis after the save.
 constexpr Duration kAfterLastNotice = milliseconds(500);
 
 }  // namespace
@@ -24,7 +25,7 @@ bool Consensus::set_saving(Instant now, bool waits, std::uint64_t saved_promise)
   saving_ = {.saved_promise = saved_promise};
   if (waits) {
     saving_.since = now;
-    // A coordinator speaks at once, before a rival begins a ballot of its own.
+    // A coordinator sends its notice at once, before another node begins a rival ballot.
     saving_.tell_at = ballot_ ? now : now + kTellSavingEvery;
   }
   // The Renews and Grants that were sent during the save have left out what was being saved.
@@ -61,10 +62,11 @@ void Consensus::saving_progress(Instant now) {
 void Consensus::on_saving(Instant now, std::string_view from, const Saving& saving) {
   if (foreign.contains(from)) return;
   const bool is_worth_waiting = std::cmp_less(saving.for_ms, kOptionalWait.ms + 2 * slow_save.ms);
-  // A later ballot is about to begin. A rival one would cost everybody another save.
+  // The sender is saving for a later ballot. Start no rival ballot, which all would have to save
+  // too.
   if (saving.epoch > state.promised && is_worth_waiting)
     quiet_until_ = later_of(quiet_until_, now + kAfterLastNotice);
-  // A node that stands aside would win after all if it joined a slow election halfway.
+  // Keep staying out (stand_aside()) during a slow election, or this node could join late and win.
   if (saving.epoch > state.promised && now < aside_until_)
     aside_until_ = later_of(aside_until_, now + times.ballot);
   if (saving.epoch != state.promised || std::cmp_less(saving.for_ms, kTellSavingEvery.ms)) return;

@@ -1,4 +1,5 @@
-// A side without a majority goes on (`partition = "merge"`). The protocol: splits.md.
+// Lets a side of a network split elect a leader without a majority (`partition = "merge"`). See
+// ../splits.md.
 #include <algorithm>
 #include <string>
 #include <tuple>
@@ -10,8 +11,8 @@
 namespace azimuth {
 namespace {
 
-// Differs between the voters of one electorate. The digest tells apart two sides of which only one
-// has heard of a change of voters.
+// Returns a number that gives each side of a split its own epoch. It differs for each voter. The
+// digest separates two sides that know different lists of voters.
 std::uint64_t side_number(const Electorate& electorate, std::string_view node) {
   if (defective(Defect::kSidesShareEpoch)) return 0;
   const auto& voters = electorate.voters;
@@ -52,13 +53,14 @@ void Consensus::split_progress(Instant now) {
     lead_split(now);
 }
 
-// Nothing if this node cannot lead its side.
+// Returns this node's offer to lead its side, or nullopt if it cannot lead.
 std::optional<Claim> Consensus::own_claim(Instant now) const {
   if (!votes() || !intact() || !redis.trouble.empty() || leaving || now < reluctant_until_)
     return std::nullopt;
   if (redis.diverged || (redis.priority_zero && !redis.master)) return std::nullopt;
   if (is_beyond_era(highest_ + kEraReserve)) return std::nullopt;
-  // A majority has replaced this primary, so its tail may be partly merged and must not grow.
+  // A majority has replaced this primary. Its unreplicated writes may already be partly merged into
+  // the new primary, so it must not add more.
   const std::uint64_t wrote = redis.master ? epoch_of(history(), redis.replid) : 0;
   if (wrote != 0 && wrote < majority_epoch()) return std::nullopt;
   const std::optional<Position> at = own_position();
@@ -102,7 +104,8 @@ void Consensus::on_split_renew(Instant now, std::string_view from, const Renew& 
   on_renew(now, from, renew);
 }
 
-// A Redis that may not follow stays fenced until a majority leads. Its node still serves clients.
+// Whether the local Redis may replicate from this side's leader without losing data. If not, Redis
+// refuses writes until a majority has a leader again. The node still serves clients.
 bool Consensus::may_follow_split() {
   if (side_.joined == state.accepted || defective(Defect::kSplitOverwrites)) return true;
   if (!ready_redis() || redis.done != OrderKind::kFence || redis.done_epoch != state.accepted)
@@ -140,9 +143,10 @@ void Consensus::accept(std::uint64_t epoch, std::string_view leader) {
   state.leader = leader;
 }
 
-// A restore, and a winner with an AOF, begin a new table. Another winner may branch off before the
-// old table's end. The old data keeps its position until it is replaced, so that an election still
-// finds the most current copy if the new data is lost first. A failed restore keeps no position.
+// Adopts the leader's fork table. If it diverges from the old table, the old one goes into `kept`
+// until Redis has synced. Redis's data thus keeps a position, which an election needs if the new
+// leader's data is lost first. Tables diverge after a restore, after a winner that loaded an AOF,
+// or if the winner branched off early. The data of a failed restore gets no position.
 void Consensus::take_forks(const std::vector<Fork>& forks, bool restored) {
   const bool lacks_last = !state.forks.empty() && epoch_of(forks, state.forks.back().replid) == 0;
   const auto is_shared = [&](const Fork& old) { return epoch_of(forks, old.replid) != 0; };
@@ -164,7 +168,7 @@ void Consensus::add_fork(std::vector<Fork> forks, const std::optional<Position>&
   state.restoring = false;
 }
 
-// A Redis that is in sync holds its leader's history and nothing else.
+// Forgets the old history once Redis is in sync, since Redis then holds only the leader's data.
 void Consensus::note_rejoined() {
   if (lead || !in_sync()) return;
   state.split.kept.clear();
