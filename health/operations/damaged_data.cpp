@@ -21,7 +21,8 @@ constexpr std::string_view kDamageWords[] = {"Bad file format reading the append
                                              "Short read or OOM loading DB",
                                              "Wrong RDB checksum",
                                              "Wrong signature trying to load DB"};
-// Redis follows some of these with words from the list above, or with a crash report.
+// Log messages that point to a cause other than damage. They take precedence, because Redis follows
+// some of them with one of kDamageWords, or with a crash report.
 constexpr std::string_view kOtherCauseWords[] = {
     "Out Of Memory",      "failed allocating",       "OOM in ",
     "Cannot allocate",    "allocation of",           "Permission denied",
@@ -37,7 +38,8 @@ void LoadEvidence::on_line(std::string_view line) {
   refused_ |= std::ranges::any_of(kDamageWords, has);
   other_cause_ |= std::ranges::any_of(kOtherCauseWords, has);
   is_valkey_ |= has("Valkey") || has("valkey-check-aof");
-  // A crash report includes INFO. A replica that loads may be loading its primary's data.
+  // A crash report includes INFO. Only a primary's crash during loading points to the local files,
+  // because a replica may have been loading a full resync.
   crashed_loading_ |= line.starts_with("loading:1");
   crashed_as_primary_ |= line.starts_with("role:master");
 }
@@ -47,8 +49,8 @@ bool LoadEvidence::blames_files(bool valkeys_format) const {
   return refused_ || (crashed_loading_ && crashed_as_primary_);
 }
 
-// The primary of a side without a majority may lack acknowledged writes. Data that the cluster has
-// not adopted is somebody else's.
+// A primary in a split does not qualify, since it may lack acknowledged writes. And unless the
+// local Redis is `adopted`, its data is not the cluster's to replace.
 bool has_primary_to_copy(const GroupView& view, const GroupState& state) {
   return view.leader_ready && !view.leader.empty() && view.leader != state.node &&
          !is_split_epoch(view.epoch) && !view.removed && state.adopted;
@@ -61,7 +63,7 @@ Result<std::size_t> choose_aside_folder(unsigned failed_loads, bool has_primary,
   const auto first = [&](auto holds) {
     return static_cast<std::size_t>(std::ranges::find_if(folders, holds) - folders.begin());
   };
-  // A crash between two files leaves a folder with room for the rest.
+  // If a crash interrupted an earlier move, put the remaining files into the same folder.
   const std::size_t begun = first([](auto& each) { return each.exists && !each.has_namesake; });
   if (begun < folders.size()) return begun;
   const std::size_t unused = first([](auto& each) { return !each.exists; });

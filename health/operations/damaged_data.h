@@ -22,10 +22,11 @@ namespace azimuth {
 class LoadEvidence {
  public:
   void on_line(std::string_view line);
-  // Redis has loaded its files, so they are not the cause of its end.
+  // Call when Redis has loaded its files. A later exit is then not blamed on them.
   void on_loaded() { loaded_ = true; }
-  // Call after the process has ended. False for wrong settings, a lack of memory, or a kill.
-  // `valkeys_format`: a file has the format of Valkey 9, which Redis takes for damage.
+  // Whether damaged files made Redis exit, rather than wrong settings, a lack of memory or a kill.
+  // Call after the exit. `valkeys_format` is true if a file is in Valkey 9's format, which Redis
+  // wrongly reports as damage.
   bool blames_files(bool valkeys_format) const;
 
  private:
@@ -41,12 +42,12 @@ inline constexpr std::size_t kAsideFoldersMax = 3;
 // One of the folders for damaged files.
 struct AsideFolder {
   bool exists = false;
-  bool has_namesake = false;  // of a file that is to be set aside now
-  Duration age{};             // since its last change; negative if the clock was set back
+  bool has_namesake = false;  // the folder already has a file named like one that is to be moved
+  Duration age{};  // time since the folder last changed; negative if the clock was set back
 };
 
-// The index of the folder that takes the files, or why they stay. `failed_loads` counts the starts
-// in a row for which blames_files() held.
+// Returns the index of the folder to move the files to, or an error that says why they must stay.
+// `failed_loads` counts the consecutive starts for which blames_files() was true.
 Result<std::size_t> choose_aside_folder(unsigned failed_loads, bool has_primary,
                                         const std::vector<AsideFolder>& folders);
 

@@ -32,8 +32,8 @@ DirectClients read_direct_clients(std::string_view list, const std::set<std::str
     const auto has = [&](char flag) { return flags.find(flag) != std::string_view::npos; };
     if (address.empty() || has('M') || own.contains(address) || (has('U') && own_by_unix)) continue;
     const std::string host = host_of_client(address);
-    // Redis lists a closed connection until the end of its turn, and a reset one without its
-    // address. Either may have been azimuth's own.
+    // Skip closing connections, which Redis lists until the end of its event loop iteration, and
+    // reset ones, which have no address. Either kind may have been azimuth's own.
     if (has('A') || has('c') || host == "?") continue;
     // A new connection from this machine may be azimuth's own, opened after `own` was read.
     const std::string_view age = named_part(line, "age", ' ');
@@ -45,7 +45,7 @@ DirectClients read_direct_clients(std::string_view list, const std::set<std::str
   return found;
 }
 
-// A client takes about 350 bytes, so 10,000 are listed every two minutes.
+// Each client adds about 350 bytes to the reply, so 10,000 clients give a pause of two minutes.
 Duration pause_after_list(std::size_t bytes) {
   constexpr std::size_t kBytesPerMs = 30;
   return milliseconds(static_cast<std::int64_t>(std::max<std::size_t>(bytes / kBytesPerMs, 1500)));

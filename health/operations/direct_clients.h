@@ -1,5 +1,5 @@
-// Who is connected straight to a member's Redis, past azimuth: such a client gets -READONLY when
-// the primary moves, and a Sentinel holds failovers of its own. Pure.
+// Finds the clients that bypass azimuth and connect straight to a member's Redis. Such a client
+// gets -READONLY when the primary moves, and a Sentinel runs its own failovers. Pure.
 //
 // Source: catClientInfoString in Redis's networking.c; sentinelSetClientName in its sentinel.c.
 #pragma once
@@ -15,7 +15,8 @@
 namespace azimuth {
 
 struct DirectClients {
-  using ByHost = std::map<std::string, std::uint32_t>;  // connections; at most kHostsMax hosts
+  // The number of connections from each host, for at most kHostsMax hosts.
+  using ByHost = std::map<std::string, std::uint32_t>;
   static constexpr std::size_t kHostsMax = 64;
 
   ByHost clients, sentinels;
@@ -29,14 +30,15 @@ struct DirectClients {
 DirectClients read_direct_clients(std::string_view list, const std::set<std::string>& own,
                                   bool own_by_unix);
 
-// How long until CLIENT LIST is asked again, after a reply of `bytes`: Redis serves nobody while it
-// writes that.
+// Returns how long to wait before the next CLIENT LIST, after a reply of `bytes` bytes. A larger
+// reply means a longer wait, because Redis serves nobody while it builds the reply.
 Duration pause_after_list(std::size_t bytes);
 
-// "10.0.0.7 (12) and 10.0.0.8 (3)"
+// Lists the hosts with their connection counts, as in "10.0.0.7 (12) and 10.0.0.8 (3)".
 std::string hosts_text(const DirectClients::ByHost& hosts);
 
-// What an operator is to know of the member `node`. `hosts`: by hosts_text(); empty at other nodes.
+// These return warnings about the member `node`. `hosts` comes from hosts_text(), and is empty if
+// `node` is not this node.
 std::string warn_of_clients(const std::string& node, const std::string& hosts);
 std::string warn_of_sentinels(const std::string& node, const std::string& hosts);
 

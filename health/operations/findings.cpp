@@ -14,7 +14,8 @@
 namespace azimuth {
 namespace {
 
-constexpr std::int64_t kClocksApartMs = 100;  // from here on a replica is not read (is_hasty)
+// A replica whose clock is further ahead than this serves no reads (is_hasty).
+constexpr std::int64_t kClocksApartMs = 100;
 
 Finding as_warning(Finding finding) {
   finding.level = Finding::Level::kWarning;
@@ -66,13 +67,14 @@ std::optional<Finding> advertise_finding(const NetworkSight& sight) {
     if (sight.boot == 0) return std::nullopt;
     return wrong("where this node does not answer (" + there.detail + ")");
   }
-  // Not every NAT leads a machine back to itself.
+  // The address may still be right: behind some NATs, a machine cannot reach its own public
+  // address.
   const Finding foreign = wrong("which is not an address of this machine",
                                 "; behind NAT, forward both TCP and UDP from there");
   return sight.doubted ? foreign : as_warning(foreign);
 }
 
-// Another process with the id of `node`: this node itself, or one of the others.
+// Reports a problem if `node` has the same id as this node, or as another of `sight.others`.
 std::optional<Finding> namesake_finding(const NetworkSight& sight, const NodeAnswer& node) {
   const auto is_ours = [&](const NodeAnswer& each) {
     return each.boot != 0 && (each.cluster.empty() || each.cluster == sight.cluster);
@@ -128,7 +130,7 @@ Finding memory_finding(const RedisSight& sight) {
                     "set maxmemory to about 60 % of the memory, or the kernel may kill Redis");
 }
 
-// Sentences of other parts have the form "what is wrong: what to do".
+// Makes a finding from a sentence of the form "what is wrong: what to do", split at index `colon`.
 Finding split_at(std::string name, std::string subject, const std::string& sentence,
                  std::size_t colon) {
   return problem_of(
@@ -225,7 +227,7 @@ Findings network_findings(const NetworkSight& sight) {
   };
   add(advertise_finding(sight));
   for (const NodeAnswer& node : sight.others) add(namesake_finding(sight, node));
-  // These two mistakes stop traffic, too, and no firewall is to blame then.
+  // A wrong peer.advertise or a duplicate id also stops traffic, so do not blame a firewall then.
   const bool explained = std::ranges::any_of(
       findings, [](const Finding& each) { return each.level == Finding::Level::kProblem; });
   for (const NodeAnswer& node : sight.others) {
@@ -286,7 +288,7 @@ Finding login_refused(const std::string& address, const std::string& error, bool
   const Finding refused = problem_of(
       "wrong_password", address, "Redis at " + address + " refuses azimuth's login (" + error + ")",
       "set redis.password, and redis.username if there is one, to what it accepts");
-  // In front of a single Redis, clients log in by themselves.
+  // Outside a cluster, NOAUTH is only a warning, because clients send their own credentials.
   return member || !error.starts_with("NOAUTH") ? refused : as_warning(refused);
 }
 
@@ -388,7 +390,7 @@ Findings redis_findings(const RedisSight& sight) {
                                   "`sudo systemctl restart azimuth`)"
                                 : "restart that Redis"));
   }
-  if (state.loading) {  // it reports no append-only file meanwhile
+  if (state.loading) {  // Redis reports no append-only file while it loads
     findings.push_back(warning_of(
         "loading", address, "Redis at " + address + " is loading its data", "wait, and ask again"));
     return findings;
@@ -465,7 +467,8 @@ Findings admin_findings(const Settings& settings) {
   return all;
 }
 
-// A pod's listener is in its arguments, which `azimuth doctor` does not see.
+// A pod is assumed to be reachable from other machines. Its listener is set by command-line
+// arguments, which `azimuth doctor` does not see.
 Finding redis_open(const std::string& address, const Settings& settings) {
   const std::string text = "Redis at " + address + " has no password, so ";
   const auto is_local = [](const ListenSettings& each) { return is_loopback(each.address); };

@@ -21,7 +21,7 @@ namespace azimuth {
 struct Finding {
   enum class Level : std::uint8_t { kOk, kWarning, kProblem };
   Level level = Level::kOk;
-  std::string name;     // for scripts: "wrong_key"
+  std::string name;     // an identifier for scripts, such as "wrong_key"
   std::string subject;  // an address, a node or a setting; with `name` it identifies the finding
   std::string text;
   std::string advice = {};
@@ -65,21 +65,22 @@ struct NodeAnswer {
 // `address` is "host:port".
 bool is_loopback_address(const std::string& address);
 
-// Whether a node can be worked with. `cluster` is this node's cluster.name.
+// Reports whether `node` is reachable and in our cluster. `cluster` is this node's cluster.name.
 Finding node_finding(const NodeAnswer& node, std::string_view cluster);
 
 struct NetworkSight {
   std::string id, cluster;
-  std::uint64_t boot = 0;  // 0: this node does not run
-  std::string advertise;   // numeric
+  std::uint64_t boot = 0;  // this node's boot id; 0 if the node is not running
+  std::string advertise;   // peer.advertise as a numeric address
   bool advertise_is_local = true;
-  // What answers at `advertise`. Unset where that is plainly where this node listens.
+  // The result of contacting `advertise`. Unset if this node obviously listens at that address.
   std::optional<NodeAnswer> advertised = {};
   bool doubted = false;  // no other node is known to reach this one by UDP
   std::vector<NodeAnswer> others = {};
-  std::vector<std::string> unheard = {};       // voters whose address is not known
-  std::vector<std::string> unreached_by = {};  // nodes that say that they cannot connect to it
-  std::vector<NodeRecord> records = {};        // the newest known of this node and of `others`
+  std::vector<std::string> unheard = {};  // voters whose address is not known
+  // nodes that report that they cannot connect to this one
+  std::vector<std::string> unreached_by = {};
+  std::vector<NodeRecord> records = {};  // the latest gossip records of this node and of `others`
 };
 Findings network_findings(const NetworkSight& sight);
 // Heavy loss and a hanging disk look like a firewall or like wrong TLS settings. If `sight.records`
@@ -91,12 +92,12 @@ void add_record_findings(const NodeRecord& record, Findings& all);
 
 // --- Redis ---------------------------------------------------------------------------------------
 
-// `listening`: where else on this machine something listens on that port; empty: nowhere.
+// `listening` is another local address at which something listens on the same port, or empty.
 Finding redis_unreachable(const std::string& address, const std::string& error,
                           const std::string& listening);
 // A Redis of redis.command that does not answer. `found`: whether `program` can be run.
 Finding own_redis_down(const std::string& program, bool found, bool node_runs);
-// `error`: Redis's reply. `member`: a cluster depends on the login.
+// `error` is Redis's reply. `member` is true for a cluster member, which needs the login to work.
 Finding login_refused(const std::string& address, const std::string& error, bool member);
 // `fault`: a sentence about the password_file or password_command of the listener at `address`.
 Finding secret_fails(const std::string& address, const std::string& fault);
@@ -106,27 +107,29 @@ Finding writes_fail(const std::string& address, const std::string& why);
 Finding stray_redis(const std::string& address, std::uint64_t keys);
 // `why`: a sentence that names the slots and their server.
 Finding shard_down(const std::string& why);
-// The primary's Redis has answered `error` to the login that works at this node's.
+// Reports that the primary's Redis answered `error` to a login that the local Redis accepts.
 Finding password_differs(const std::string& primary, const std::string& error);
-// `lack`: why it is given no full copy (why_no_copy); empty if nothing is known to be missing.
+// Reports a replica that has failed to apply a write. `lack` says why it may be unable to load a
+// full copy (why_no_copy), and is empty if no obstacle is known.
 Finding replica_diverged(const std::string& replica, const std::string& lack = {});
 // `refusal`: a result of explain_refusal().
 Finding command_refused(const std::string& refusal);
-// What a member's login may do, beyond the commands that were refused.
+// Whether a member's Redis login has all rights, or lacks those to merge a former primary's writes.
+// Refused commands are reported separately, by command_refused().
 enum class Rights : std::uint8_t { kAll, kNoMerge, kUnknown };
 Finding rights_finding(const std::string& address, Rights rights);
-// `error`: its reply, if it does not know the primary of `group`.
+// Reports whether a Sentinel `knows` the primary of `group`. `error` is its error reply, if any.
 Finding sentinel_finding(const std::string& address, const std::string& group, bool knows,
                          const std::string& error);
 
-// A Redis that has answered.
+// The facts gathered about a Redis that has answered.
 struct RedisSight {
   std::string address;
   RedisState state = {};
   bool sharded = false;            // the settings expect a Redis Cluster
-  std::optional<bool> saves = {};  // unset: CONFIG GET was refused
+  std::optional<bool> saves = {};  // whether Redis saves snapshots; unset if CONFIG GET was refused
   bool appends = false;
-  std::uint64_t machine_bytes = 0;  // of memory; 0: not known
+  std::uint64_t machine_bytes = 0;  // the machine's memory; 0 if unknown
   bool is_own = false;              // the node starts this Redis itself (redis.command)
   // The fields below are read from /proc. They keep their defaults if Redis's process is not found.
   bool program_replaced = false;
@@ -139,10 +142,10 @@ Findings redis_findings(const RedisSight& sight);
 // Reports that Redis may not write to its folder. Call it only if `sight.denied_folder` is set.
 Finding cannot_save(const RedisSight& sight);
 
-// `here` and `there` are this node's value of `what`, and that of `node`.
+// Reports that the setting `what` is `here` on this node, but `there` on `node`.
 Finding members_differ(const std::string& what, const std::string& here, const std::string& node,
                        const std::string& there);
-// `difference`: a sentence of the cluster's own comparison (health/config).
+// `difference` is a sentence from the cluster's comparison of its members (health/config).
 Finding members_differ(const std::string& difference);
 
 // --- the node ------------------------------------------------------------------------------------

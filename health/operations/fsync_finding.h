@@ -1,4 +1,5 @@
-// Whether a member's Redis has the settings that I18 needs. Pure.
+// Checks that a member's Redis is configured so that `quorum` writes survive a power cut (I18).
+// Pure.
 #pragma once
 
 #include <optional>
@@ -9,8 +10,8 @@
 namespace azimuth {
 
 // `fsync` and `skips_on_rewrite` are the values of appendfsync and no-appendfsync-on-rewrite.
-// Returns nothing without `appendfsync always`, by which an operator asks for that guarantee.
-// If only some members have it, the cluster's own comparison says so (health/config).
+// Returns nullopt unless `fsync` is "always", which is how an operator asks for the guarantee.
+// Differences between members are reported by health/config.
 std::optional<Finding> fsync_finding(const RedisSight& sight, std::string_view fsync,
                                      std::string_view skips_on_rewrite);
 

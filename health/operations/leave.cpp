@@ -10,7 +10,7 @@
 namespace azimuth::leave {
 namespace {
 
-// For each step of an attempt. Nobody can be elected while the pledges are gathered.
+// The time limit for each step of an attempt. No election is possible while pledges are gathered.
 constexpr Duration kStepWithin = seconds(8);
 constexpr Duration kBusyInterval = milliseconds(20);
 constexpr Duration kWaitingInterval = milliseconds(250);
@@ -99,7 +99,7 @@ Answer Machine::answer(Instant now, const Question& question, const Sight& sight
     case Question::Kind::kPreview:
     case Question::Kind::kWish:
       return answer_wish(now, question, sight, random);
-    case Question::Kind::kOutcome:  // a decision is told by kLeave
+    case Question::Kind::kOutcome:  // never answered with yes: kLeave announces a decision
       return has_left() || is_attempting() ? not_yet() : no({});
     case Question::Kind::kCheck:
     case Question::Kind::kPledge:
@@ -142,7 +142,7 @@ Answer Machine::answer_check(const Question& question, const Sight& sight) {
 
 Answer Machine::answer_leave(const Plan& plan, const Sight& sight) {
   if (!has_left()) {
-    // Only an operator's force can have brought that about.
+    // This node had pledged, so only a forced election can have produced a later primary.
     if (sight.epoch > plan.epoch && !sight.leader.empty()) {
       return not_yet(node_ + " follows " + sight.leader + ", a later primary");
     }
@@ -160,7 +160,8 @@ void Machine::on_answer(const std::string& node, const Question& asked,
   if (asked.kind == Question::Kind::kOutcome) {
     const bool given_up =
         answer->kind == Answer::Kind::kNo && state_.stage == Stage::kPledged && !pledged_anew_;
-    // A pledge that stays on the disk is asked about again after a restart.
+    // Drop the pledge even if the save fails. After a restart, the node just asks the primary
+    // again.
     if (given_up && !save({}).empty()) state_ = {};
     return;
   }
@@ -193,7 +194,8 @@ void Machine::on_job(Instant now, const Job& job) {
   unfenced_ = is_primary();
   if (job.kind == Job::Kind::kUnfence) return;
   State done{Stage::kDone, state_.plan, job.text};
-  // At another node, `answers_` is of an attempt that was refused while it was the primary.
+  // Only the primary adds the members' reports. At a replica, `answers_` may be left over from a
+  // refused attempt that the node coordinated as an earlier primary.
   if (is_primary()) {
     for (const auto& [node, answer] : answers_) done.report += answer.text;
   }
@@ -207,7 +209,7 @@ Outbox Machine::turn(Instant now, const Sight& sight) {
   if (to_check_ && !working_) start({Job::Kind::kCheck, *std::exchange(to_check_, {})}, out);
   if (is_attempting()) attempt(now, sight, out);
   if (state_.stage == Stage::kPledged) {
-    // An election shows that the pledge's primary has given the attempt up.
+    // A later epoch shows that the primary has given up the attempt, so drop the pledge.
     if (sight.epoch > state_.plan.epoch && save({}).empty()) return out;
     if (!asking_.contains(state_.plan.primary)) pledged_anew_ = false;
     ask(state_.plan.primary, {Question::Kind::kOutcome, state_.plan}, out);
@@ -219,7 +221,7 @@ Outbox Machine::turn(Instant now, const Sight& sight) {
   return out;
 }
 
-// What the primary's node itself can tell. Empty if nothing is in the way.
+// Returns an obstacle that the primary's node can see without asking the others, or "".
 std::string Machine::obstacle(const Plan& plan, const Sight& sight) const {
   if (!sight.why_not.empty()) return sight.why_not;
   if (sight.leader != node_ || sight.epoch != plan.epoch) return "the primary has moved";
@@ -280,7 +282,8 @@ void Machine::next_step(Instant now) {
   } else if (attempt.step == Attempt::Step::kChecks) {
     attempt.step = Attempt::Step::kPledges;
   } else {
-    // A write that fails may have reached the disk all the same, so there is no way back from here.
+    // The decision is final even if saving it fails, since a failed save may still have reached the
+    // disk.
     attempt.step = Attempt::Step::kOver;
     state_ = {Stage::kLeft, attempt.plan};
     unsaved_ = true;

@@ -28,11 +28,11 @@
 namespace azimuth::leave {
 
 struct Plan {
-  std::uint64_t id = 0;  // of the attempt; in a wish, of the operator's command
+  std::uint64_t id = 0;  // identifies the attempt; in kPreview and kWish, the operator's command
   std::uint64_t epoch = 0;
   std::string primary = {};
   std::vector<std::string> replicas = {};  // the other members
-  // The primary's Redis, as the replicas are to reach it.
+  // The run id of the primary's Redis, and the address at which the replicas will reach it.
   std::string run_id = {}, host = {};
   std::uint16_t port = 0;
   bool tls = false;
@@ -43,7 +43,7 @@ struct Plan {
 enum class Stage : std::uint8_t {
   kMember,
   kPledged,
-  kLeft,  // the cluster has ended, and this node's Redis is still to be handed back
+  kLeft,  // the cluster has ended, but Redis's original settings are not restored yet
   kDone,
 };
 
@@ -51,14 +51,15 @@ enum class Stage : std::uint8_t {
 struct State {
   Stage stage = Stage::kMember;
   Plan plan = {};
-  std::string report = {};  // kDone: lines for the operator; at the primary, those of all members
+  // At kDone, the report for the operator. The primary's report covers all members.
+  std::string report = {};
 };
 
 struct Question {
   enum class Kind : std::uint8_t {
-    kPreview,  // to the primary's node: would it work? The text of a yes says what would happen
-    kWish,     // ... do it. The text of a yes is the report
-    kOutcome,  // ... from a node that has pledged: no means that the attempt was given up
+    kPreview,  // asks the primary's node for a dry run; a yes says what would happen
+    kWish,     // asks the primary's node to dissolve the cluster; a yes carries the report
+    kOutcome,  // a pledged node asks the primary's node; a no means that the attempt was given up
     kCheck,
     kPledge,
     kLeave,
@@ -77,21 +78,21 @@ std::string encode(const State& state);
 std::string encode(const Question& question);
 std::string encode(const Answer& answer);
 bool is_question(std::string_view bytes);
-// Nothing if the bytes are not such a value.
+// The decode functions return nullopt for malformed bytes.
 std::optional<State> decode_state(std::string_view bytes);
 std::optional<Question> decode_question(std::string_view bytes);
 std::optional<Answer> decode_answer(std::string_view bytes);
 
-// Work at this node's Redis.
+// A task that the caller must carry out on this node's Redis.
 struct Job {
   enum class Kind : std::uint8_t {
     kCheck,    // a read-only test; at the primary it also sets `plan`'s run_id, host, port and tls
-    kUnfence,  // at the primary, as soon as the cluster has ended
-    kFinish,   // at the primary, only after all replicas
+    kUnfence,  // lets the primary take writes without a lease, once the cluster has ended
+    kFinish,   // restores Redis's settings; the primary does this after all replicas
   };
   Kind kind = Kind::kCheck;
   Plan plan = {};
-  // When it has ended: why it failed or, if it did not, lines for the operator.
+  // The job's result. `text` is the error if `failed`, and otherwise a report for the operator.
   bool failed = false;
   std::string text = {};
 };
@@ -101,15 +102,15 @@ struct Sight {
   struct Node {
     std::string id;
     bool alive = true;
-    bool able = true;  // its release knows these questions
+    bool able = true;  // the node's release supports `azimuth leave`
     bool has_redis = true;
-    bool asked = true;     // a member or a witness; not a sidecar
-    bool removed = false;  // by an operator
+    bool asked = true;     // true for a member or a witness; client nodes are not asked
+    bool removed = false;  // an operator has removed the node
     bool has_left = false;
   };
   std::uint64_t epoch = 0;
-  std::string leader = {};   // empty: there is none
-  std::string why_not = {};  // this node cannot leave now; empty: it can
+  std::string leader = {};   // empty if there is no leader
+  std::string why_not = {};  // why this node cannot leave now; empty if it can
   std::vector<Node> others = {};
 };
 
@@ -120,14 +121,14 @@ struct Outbox {
 
 class Machine {
  public:
-  // Returns when the state is on the disk.
+  // Saves the state, and blocks until it is on the disk.
   using Disk = std::function<Outcome(const State&)>;
 
   Machine(std::string node, State saved, Disk disk);
 
-  // `random` names an attempt, if this question begins one.
+  // If `question` begins an attempt, `random` becomes that attempt's id.
   Answer answer(Instant now, const Question& question, const Sight& sight, std::uint64_t random);
-  // Nothing: the node has not answered.
+  // `answer` is nullopt if the node did not answer.
   void on_answer(const std::string& node, const Question& asked, std::optional<Answer> answer);
   void on_job(Instant now, const Job& job);
   // Call at next_wakeup().
@@ -140,7 +141,8 @@ class Machine {
   bool is_final() const { return has_left() && !unsaved_; }
   // The primary's Redis takes writes without azimuth's help.
   bool unfenced() const { return unfenced_; }
-  // What keeps this node, or at the primary any member, from being done. Empty if nothing does.
+  // Returns why this node has not finished leaving, or "". The primary also reports on its
+  // replicas.
   std::string unfinished() const;
 
  private:
@@ -178,12 +180,12 @@ class Machine {
 
   std::optional<Attempt> attempt_;
   std::set<std::string> asking_;           // nodes with an open question
-  std::map<std::string, Answer> answers_;  // to the question of the present step
+  std::map<std::string, Answer> answers_;  // each node's answer in the current step
 
   std::optional<Plan> to_check_;
   std::optional<Job> checked_;
   bool working_ = false;
-  std::string trouble_;  // of the last job that was to change Redis
+  std::string trouble_;  // the error of the last save, or of the last job that changes Redis
 };
 
 }  // namespace azimuth::leave

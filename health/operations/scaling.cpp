@@ -9,17 +9,20 @@
 namespace azimuth {
 namespace {
 
-// How often the API is asked by the primary and by pods that see trouble, and by all others.
+// How often to ask the Kubernetes API. The primary and pods that see trouble use the short
+// interval.
 constexpr Duration kScaleAskOften = seconds(2);
 constexpr Duration kScaleAskSeldom = seconds(20);
-// The primary has so long to follow `replicas`. Then the other pods ask it to, and status warns.
+// If the primary has not matched `replicas` after this long, the other pods request the change, and
+// the status shows a warning.
 constexpr Duration kScaleOverdue = seconds(4);
 constexpr Duration kScaleWishAgain = milliseconds(200);
 constexpr Duration kScaleRefusedAgain = seconds(2);
-// A pod without state listens for a group before it founds one alone, or by the file's number.
+// How long a new pod listens for an existing cluster before it creates one. The first wait applies
+// if `replicas` is 1. The second applies if the API fails and cluster.bootstrap_expect is used.
 constexpr Duration kListenAlone = seconds(2);
 constexpr Duration kListenWithoutApi = seconds(5);
-// A pod that is told to stop waits so long for the answer, and for its removal.
+// How long a stopping pod waits for the API's answer, and for its own removal from the cluster.
 constexpr Duration kStopQuestionWithin = seconds(2);
 constexpr Duration kStopRemovalWithin = seconds(60);
 
@@ -58,7 +61,7 @@ std::vector<Wish> changes_due(std::string_view set, const ScaleAnswer& answer, c
                               const GroupView& view) {
   if (answer.replicas == 0 || view.electorate.version == 0) return {};
   std::vector<Wish> due;
-  std::string gone;  // a removed pod that the group may forget
+  std::string gone;  // a dead pod that can be dropped from the list of removed nodes
   for (const std::string& node : view.electorate.removed) {
     const std::optional<std::uint32_t> ordinal = pod_ordinal(set, node);
     if (ordinal && *ordinal < answer.replicas) due.push_back({Wish::Kind::kAdd, 0, node});
@@ -90,7 +93,7 @@ void Scaling::on_node(Instant now, std::string_view node, std::uint64_t boot, bo
 }
 
 void Scaling::on_view(Instant now, const GroupView& view) {
-  // An earlier primary may have acted on a later answer than this pod has.
+  // Ignore API answers from before this epoch: the previous primary may have acted on a newer one.
   if (view.epoch != view_.epoch) epoch_since_ = now;
   view_ = view;
   // Forget a dead pod once it is removed. The cluster may later drop it from its list of removed
@@ -100,8 +103,8 @@ void Scaling::on_view(Instant now, const GroupView& view) {
   });
   due_.clear();
   if (answer_ && answer_->asked >= epoch_since_) due_ = changes_due(set_, *answer_, pods_, view_);
-  // A pod that leads lets the others in by itself. If it is of an older release it has allowed
-  // `member remove`, which must not be undone.
+  // If the leader is a pod, leave it to the leader to add pods back. A leader of an older release
+  // may have accepted an operator's `member remove`, which this pod must not undo.
   if (!view_.leading && pod_ordinal(set_, view_.leader)) {
     std::erase_if(due_, [](const Wish& each) { return each.kind == Wish::Kind::kAdd; });
   }
@@ -150,7 +153,8 @@ void Scaling::on_answer(ScaleAnswer answer) {
   answer_ = std::move(answer);
 }
 
-// The file's 1 never founds a group: the StatefulSet may have grown since it was written.
+// If the API fails, cluster.bootstrap_expect gives the number of founders, but only if it is above
+// 1. The StatefulSet may have grown since that setting was written.
 PodCount Scaling::count(Instant now) const {
   PodCount count{answer_ ? answer_->replicas : 0, last_replicas_};
   if (count.founders == 1 && now < started_ + kListenAlone) count.founders = 0;
@@ -198,15 +202,16 @@ bool Scaling::may_stop(Instant now) const {
 
 // --- what is shown -------------------------------------------------------------------------------
 
-// The budget does not miss a surplus voter that is dead. It takes two unready pods to hold it,
-// since Kubernetes lets a single one be evicted.
+// The PodDisruptionBudget does not count a dead voter beyond `replicas`, so it could allow an
+// eviction that ends the majority. Two pods must appear unready to block that, since Kubernetes
+// still lets a single unready pod be evicted.
 std::string Scaling::why_budget_is_held() const {
   std::vector<std::string> dead = surplus_voters(), living = view_.electorate.voters;
   std::erase_if(dead, [this](const std::string& voter) { return lives(voter); });
   std::erase_if(living, [this](const std::string& voter) { return !lives(voter); });
   const std::size_t majority_without = (view_.electorate.voters.size() - dead.size()) / 2 + 1;
   if (living.size() > view_.electorate.majority() || living.size() <= majority_without) return {};
-  // One pod stays in the Service: the primary, or else the first.
+  // Keep one pod ready for the Service: the primary, or else the first live pod.
   std::erase_if(living, [this](const std::string& voter) { return !pod_ordinal(set_, voter); });
   if (std::erase(living, view_.leader) == 0 && !living.empty()) living.erase(living.begin());
   const auto own = std::ranges::find(living, pod_name(set_, ordinal_));

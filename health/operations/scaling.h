@@ -1,8 +1,9 @@
-// Makes the members follow the `replicas` of a Kubernetes StatefulSet. Why so: scaling.md.
+// Adds and removes members to match the `replicas` of a Kubernetes StatefulSet. See scaling.md.
 //
-// Invariants: it only asks for what `azimuth member remove` and `add` ask for, so leadership's
-// rules keep every `quorum` write (I3). No pod is removed by an answer that was asked for before
-// that pod was seen. Nodes with other names are never touched. Pure; owned by the control thread.
+// Invariants: it sends the same requests as `azimuth member remove` and `add`, so no `quorum` write
+// is lost (I3). A pod is never removed on the basis of a `replicas` value that was requested before
+// the pod appeared. Nodes outside the StatefulSet are never touched. Pure; owned by the control
+// thread.
 #pragma once
 
 #include <cstdint>
@@ -19,11 +20,11 @@
 
 namespace azimuth {
 
-// What came of one question to the Kubernetes API.
+// The result of asking the Kubernetes API for the StatefulSet's `replicas`.
 struct ScaleAnswer {
   Instant asked{};
-  std::uint32_t replicas = 0;  // 0 also if there is trouble
-  std::string trouble = {};    // why there is no number
+  std::uint32_t replicas = 0;  // 0 if the request failed
+  std::string trouble = {};    // why the request failed; empty on success
   std::string advice = {};     // set with `trouble`
 };
 
@@ -38,10 +39,11 @@ using PodLives = std::map<std::uint32_t, PodLife>;  // by ordinal
 std::vector<Wish> changes_due(std::string_view set, const ScaleAnswer& answer, const PodLives& pods,
                               const GroupView& view);
 
-// One in each pod of the StatefulSet.
+// Each pod of the StatefulSet runs one instance of this class.
 class Scaling {
  public:
-  // `ordinal`: this pod's. `expected`: cluster.bootstrap_expect.
+  // `ordinal` is this pod's number in the StatefulSet `set`. `expected` is
+  // cluster.bootstrap_expect.
   Scaling(std::string set, std::uint32_t ordinal, std::uint32_t expected, Instant now);
 
   void on_node(Instant now, std::string_view node, std::uint64_t boot, bool alive);
@@ -63,13 +65,15 @@ class Scaling {
   // Whether this pod is beyond `replicas` and still a member.
   bool awaits_removal() const;
 
-  // Why this pod must look unavailable to the disruption budget; empty: it need not.
+  // Returns why this pod must appear unready, so that the PodDisruptionBudget blocks evictions.
+  // Empty if there is no need.
   std::string why_budget_is_held() const;
   Findings findings(Instant now) const;
 
  private:
   bool lives(std::string_view node) const;
-  // Voters beyond `replicas`. Without an answer: the dead ones beyond the last pod that lives.
+  // Returns the voters whose ordinal is `replicas` or higher. If the API request has failed,
+  // returns the dead voters above the highest live pod.
   std::vector<std::string> surplus_voters() const;
 
   const std::string set_;
@@ -79,15 +83,15 @@ class Scaling {
   GroupView view_;
   Instant epoch_since_;
 
-  std::optional<Instant> asked_;  // the last question
+  std::optional<Instant> asked_;  // when the API was last asked
   bool asking_ = false;
   std::optional<ScaleAnswer> answer_;
-  std::uint32_t last_replicas_ = 0;  // of the last answer without trouble
+  std::uint32_t last_replicas_ = 0;  // `replicas` from the last successful request
 
   std::vector<Wish> due_;
-  Instant unsettled_since_ = kNever;  // since then the members differ from `replicas`
+  Instant unsettled_since_ = kNever;  // since when the members have differed from `replicas`
   Instant next_wish_{};
-  std::size_t failures_ = 0;  // in a row; selects one of due_
+  std::size_t failures_ = 0;  // failed changes in a row; each failure moves on to the next in due_
   std::string obstacle_;      // the last failure
   std::optional<Instant> stop_since_;
 };

@@ -15,12 +15,14 @@ namespace {
 constexpr std::size_t kWritersNamedMax = 6;
 constexpr std::size_t kWriterFieldBytesMax = 64;
 
-// The last commands of monitoring, and those of a connection that has only just been made.
+// A client does not count as a writer if its last command is typical of monitoring
+// (kWatchingCommands), or of a connection that was just opened (kOpeningCommands).
 constexpr std::array<std::string_view, 9> kWatchingCommands = {
     "info", "role", "config", "slowlog", "latency", "memory", "dbsize", "replconf", "psync"};
 constexpr std::array<std::string_view, 8> kOpeningCommands = {"acl",  "client", "NULL",  "hello",
                                                               "auth", "ping",   "reset", "select"};
-// Azimuth may have made such a connection at any time of the hold, after it told its ports.
+// A connection counts as just opened for this many seconds. It may be azimuth's own, opened while
+// writes were paused but after the member reported its ports.
 constexpr std::uint64_t kOpeningAgeMaxS = 4;
 
 struct SourceClient {
@@ -34,7 +36,7 @@ struct SourceClient {
     const std::string_view address = field("addr");
     return static_cast<std::uint16_t>(leading_number(address.substr(address.rfind(':') + 1)));
   }
-  // Not so replicas, monitors, subscribers and Sentinels.
+  // Returns false for replicas, monitoring, subscribers, Sentinels and newly opened connections.
   bool may_write() const {
     if (field("flags").find_first_of("SMOP") != std::string_view::npos) return false;
     const std::string_view command = field("cmd").substr(0, field("cmd").find('|'));
@@ -104,7 +106,8 @@ std::vector<std::vector<std::string>> commands_for_users(const UserRules& copied
     auto& command =
         commands.emplace_back(std::vector<std::string>{"ACL", "SETUSER", name, "reset"});
     command.insert(command.end(), rules.begin(), rules.end());
-    // Redis 6.0 has no rules for channels, and allows all. They came with RESET.
+    // Redis 6.0 has no channel rules, and allows all channels. So allow them explicitly on a newer
+    // Redis. has_reset() detects one, since RESET came in the same release as channel rules.
     const bool names_channels = std::ranges::any_of(rules, [](const std::string& rule) {
       return rule == "resetchannels" || rule.starts_with('&');
     });

@@ -17,7 +17,7 @@ constexpr std::array<std::string_view, 8> kTakeoverStageNames = {
     "waiting", "copying", "cut off", "following", "holding", "drained", "caught up", "committed"};
 constexpr Duration kNoticeEvery = milliseconds(250);
 constexpr Duration kNoticeEveryHeld = milliseconds(20);
-// Writes flow for so long between two attempts that no operator has asked for.
+// Writes flow for at least this long before a takeover is retried automatically.
 constexpr Duration kResumeAfter = seconds(3);
 
 bool is_held(TakeoverStage stage) {
@@ -118,7 +118,7 @@ void Takeover::resume(const TakeoverTerms& terms) {
   own_.terms = terms;
 }
 
-// What is on its way to a lost source is never answered, so there is nothing to wait for.
+// With `without_source`, skip straight to kCaughtUp, because a lost source will never answer.
 void Takeover::enter(Instant now, std::uint64_t attempt, const TakeoverTerms& terms) {
   if (!holds()) held_since_ = now;
   own_.stage = terms.without_source ? TakeoverStage::kCaughtUp

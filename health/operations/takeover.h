@@ -1,16 +1,18 @@
-// How the members of a cluster that copies from a source agree to take over from it. Each voting
-// member has one of these, and tells the others its stage again and again.
+// How the members agree to take over from the source, an external Redis that they replicate. Each
+// voting member runs one Takeover, and keeps sending its stage to the others.
 //
-//   following -> holding: no new write leaves -> drained: all are answered -> (all are drained)
-//   -> caught up: its Redis has what the source had then -> (all have) -> committed
+// From kFollowing, a member enters kHolding and pauses new writes. It is kDrained once the source
+// has answered all of its requests. When all members are drained, each waits for its Redis to reach
+// the source's offset (kCaughtUp). When all have caught up, they enter kCommitted.
 //
-// Invariants: a member goes back to the source from any stage but the last. Only a committed member
-// takes part in the first ballot, which needs every voter: so a cluster exists only when nobody
-// forwards to the source any more, and its primary has all that the source acknowledged through
-// azimuth. Members that find one committed finish the takeover as soon as they can. Pure.
+// Invariants: a member can go back to the source from any stage but kCommitted. Only a committed
+// member votes in the first election, which needs every voter. So a cluster exists only when nobody
+// forwards to the source any more, and its primary has every write that the source acknowledged
+// through azimuth. A member that sees another one committed finishes as soon as it can. Pure.
 //
-// After a scale-down, the ballot no longer needs a pod that may have gone back to the source. So
-// the ballot waits until all have committed, and until then a scale-down undoes a commit too.
+// After a scale-down, the election no longer needs the removed pod, which may have gone back to the
+// source. So the election waits until all have committed, and until then a scale-down undoes a
+// commit too.
 #pragma once
 
 #include <cstdint>
@@ -24,7 +26,7 @@
 
 namespace azimuth {
 
-// Sent as a number.
+// The values are part of the wire format, so keep their order.
 enum class TakeoverStage : std::uint8_t {
   kWaiting,  // has not begun to copy
   kCopying,
@@ -38,24 +40,26 @@ enum class TakeoverStage : std::uint8_t {
 std::string_view to_string(TakeoverStage stage);
 
 struct TakeoverTerms {
-  bool force = false;           // in spite of direct clients, and of Sight::unlike
+  bool force = false;  // take over despite direct clients of the source, and despite Sight::unlike
   bool without_source = false;  // the source is lost: the copies are taken as they are
-  bool keep_source = false;     // the source is not fenced afterwards
+  bool keep_source = false;     // do not block writes at the source afterwards
 
   friend bool operator==(const TakeoverTerms&, const TakeoverTerms&) = default;
 };
 
-// So many of a member's connections to the source fit into a notice.
+// The maximum size of TakeoverNotice::ports.
 inline constexpr std::size_t kTakeoverPortsMax = 240;
 
 struct TakeoverNotice {
   std::uint64_t boot = 0, number = 0;  // a later notice of one process has a higher number
   TakeoverStage stage = TakeoverStage::kWaiting;
-  std::uint64_t attempt = 0;  // the last that it took part in, or refused
+  std::uint64_t attempt = 0;  // the last attempt that the sender joined or refused
   TakeoverTerms terms;
-  // Why it does not follow, or else why it gave `attempt` up. At most kReasonBytesMax.
+  // Why the sender does not follow the source or, if it does, why it gave up `attempt`. At most
+  // kReasonBytesMax bytes.
   std::string why;
-  std::vector<std::uint16_t> ports;  // from kDrained on: of its connections to the source
+  // The local ports of the sender's connections to the source. Set from kDrained on.
+  std::vector<std::uint16_t> ports;
 
   friend bool operator==(const TakeoverNotice&, const TakeoverNotice&) = default;
 };
@@ -64,17 +68,18 @@ std::optional<TakeoverNotice> decode_takeover_notice(std::string_view bytes);
 
 class Takeover {
  public:
-  // A member gives up after it has held writes for so long.
+  // A member gives up an attempt after pausing writes for this long.
   static constexpr Duration kHoldMax = milliseconds(2000);
 
   struct Sight {
-    TakeoverStage stage = TakeoverStage::kWaiting;  // up to kFollowing
-    std::string why = {};                           // it does not follow
-    std::string unlike = {};  // why clients would fail here afterwards: at a login, or for a lack
-    std::string replid = {};  // of the local Redis, while it has a whole copy
+    TakeoverStage stage = TakeoverStage::kWaiting;  // never later than kFollowing
+    std::string why = {};  // why the local Redis does not follow the source
+    // How the local Redis differs from the source so that clients would fail, for example at login.
+    std::string unlike = {};
+    std::string replid = {};  // the local Redis's replication id, while it has a whole copy
     std::uint64_t offset = 0;
     std::vector<std::string> others = {};  // the other voting members
-    std::string absent = {};    // why the first ballot could not be held; empty: it could
+    std::string absent = {};    // why the first election could not be held now; empty if it could
     std::uint32_t members = 0;  // how many members the first ballot needs
     bool voted = false;         // this member has made a promise in a ballot
     bool leaves = false;        // this member is a pod that is being scaled away
@@ -89,20 +94,21 @@ class Takeover {
   std::string obstacle(const TakeoverTerms& terms) const;
   // Requires that there is no obstacle.
   void begin(Instant now, const TakeoverTerms& terms);
-  // This member had committed on these terms before its restart, and may have voted.
+  // Call after a restart if this member had committed on `terms`. It may already have voted.
   void resume(const TakeoverTerms& terms);
-  // No request of this member's is on its way to the source any more.
+  // Call once the source has answered all requests from this member.
   void on_drained(std::vector<std::uint16_t> ports);
-  // The attempt for which the source is to be asked where its stream ends; 0: none.
+  // If the caller should now ask the source for its final offset, returns the attempt; otherwise 0.
   std::uint64_t wants_end() const;
-  // The answer to a question that was sent while wants_end() said `attempt`.
+  // Reports the source's final offset. `attempt` is what wants_end() returned before the request.
   void on_end(std::uint64_t attempt, std::string replid, std::uint64_t offset);
   // Does nothing unless holds().
   void give_up(std::string why);
 
   bool holds() const;
   bool committed() const { return own_.stage == TakeoverStage::kCommitted; }
-  // True if this member would call the first ballot, and another is absent or has not committed.
+  // Whether this member, as coordinator of the first election, must wait for another member that is
+  // absent or has not committed.
   bool awaits_commits() const;
   const TakeoverNotice& own() const { return own_; }
   // Why the last attempt was given up; empty if it was not.

@@ -36,7 +36,7 @@ class AofCursor {
     if (good()) at_ += bytes;
   }
 
-  // 0 after a failure.
+  // Returns the next byte, or 0 after a failure.
   std::uint8_t byte() {
     const std::uint64_t offset = at_;
     skip(1);
@@ -80,13 +80,14 @@ void skip_rdb_string(AofCursor& in) {
   in.skip(bytes);
 }
 
-// The fields behind a type or opcode; empty if it is unknown. `s` is a string, `n` a number, a
-// digit so many bytes, and `m` a module's data. Brackets repeat as often as a number in the file
-// says; each depth has its own kind of bracket.
+// Returns the layout of the fields that follow an RDB type or opcode, or "" if it is unknown. `s`
+// is a string, `n` a number, `m` a module's data, and a digit is that many raw bytes. Brackets
+// stand for a count followed by that many repetitions, so "s(ss)" is a key and a list of pairs.
+// Each nesting depth has its own kind of bracket.
 std::string_view rdb_fields(std::uint8_t type) {
   // clang-format off
   switch (type) {
-    case 0: case 9: case 10: case 11: case 12: case 13: return "ss";  // a string, or packed in one
+    case 0: case 9: case 10: case 11: case 12: case 13: return "ss";  // a string or a packed value
     case 1: case 2: case 14: return "s(s)";                           // list, set, quicklist
     case 4: return "s(ss)";                                           // hash
     case 5: return "s(s8)";                                           // sorted set
@@ -105,7 +106,8 @@ std::string_view rdb_fields(std::uint8_t type) {
 
 void skip_rdb_fields(AofCursor& in, std::string_view fields) {
   constexpr std::string_view kOpening = "([{", kClosing = ")]}";
-  constexpr std::string_view kModuleFields = "nn48s";  // by opcode, from 1; 0 ends the data
+  // The layouts for the module opcodes 1 to 5. Opcode 0 ends a module's data.
+  constexpr std::string_view kModuleFields = "nn48s";
   for (std::size_t i = 0; i < fields.size(); ++i) {
     if (fields[i] == 's') {
       skip_rdb_string(in);
@@ -127,7 +129,7 @@ void skip_rdb_fields(AofCursor& in, std::string_view fields) {
   }
 }
 
-// Nothing if the RDB part is damaged.
+// Returns the offset at which the RDB part ends, or nullopt if that part is damaged.
 std::optional<std::uint64_t> end_of_preamble(std::uint64_t bytes, const ReadAt& read) {
   AofCursor in(read, kPreambleHead.size(), bytes);
   for (std::uint8_t type = in.byte(); in.good() && type != kPreambleEnd; type = in.byte()) {
@@ -156,8 +158,8 @@ std::uint64_t aof_number(AofCursor& in) {
   return number;
 }
 
-// Passes a command, or an annotation such as a time stamp. Returns the name of a command that has
-// no arguments.
+// Skips a command, or an annotation such as a timestamp. Returns the command's name if it has no
+// arguments, like MULTI and EXEC.
 std::string skip_aof_entry(AofCursor& in) {
   const std::uint8_t kind = in.byte();
   if (kind == '#') return "#" + aof_line(in);
@@ -185,7 +187,8 @@ std::optional<std::uint64_t> end_of_writes(AofCursor in) {
   return in.ran_out() ? std::optional(end) : std::nullopt;
 }
 
-// Spares most starts the reading of the whole file. Redis copes with a MULTI of whole commands.
+// Checks only the last block, so that most starts need not read the whole file. This misses an
+// unfinished MULTI that consists of whole commands, but Redis handles that case itself.
 bool looks_whole(std::uint64_t bytes, const ReadAt& read, bool has_preamble) {
   const std::size_t wanted = std::min<std::uint64_t>(bytes, kAofBlockBytes);
   const std::string last = read(bytes - wanted, wanted);
@@ -227,7 +230,8 @@ std::uint64_t aof_bytes_to_keep(std::uint64_t bytes, const ReadAt& read, bool dr
   return drops_writes ? *whole : zeros;
 }
 
-// A line has pairs in any order, quoted as in redis.conf: file NAME seq 1 type i.
+// Each manifest line has key-value pairs in any order, quoted as in redis.conf, for example "file
+// NAME seq 1 type i".
 std::vector<std::string> appended_files_in(std::string_view manifest) {
   std::vector<std::string> names;
   for (const Directive& line : parse_conf(manifest, "", false).value_or({})) {

@@ -20,8 +20,9 @@ namespace azimuth {
 // Returns `bytes` bytes from `offset` on, or fewer if they cannot be read.
 using ReadAt = std::function<std::string(std::uint64_t offset, std::size_t bytes)>;
 
-// How many of the file's `bytes` to keep. Unless `drops_writes` (aof-load-truncated), only zeros
-// go. Reads the whole file, unless its last block ends with a whole command.
+// Returns the length to truncate a file of `bytes` bytes to. Unless `drops_writes`
+// (aof-load-truncated) is set, only trailing zeros are cut. Reads the whole file, unless its last
+// block ends with a whole command.
 std::uint64_t aof_bytes_to_keep(std::uint64_t bytes, const ReadAt& read, bool drops_writes);
 
 // The names of the files that Redis 7 or later has appended to, the oldest first. Empty if the
