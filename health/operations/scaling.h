@@ -50,7 +50,7 @@ class Scaling {
   // Call at least once a second, and whenever the view changes.
   void on_view(Instant now, const GroupView& view);
 
-  // Returns true if the API is to be asked now; a question that is still open is then dropped.
+  // Returns true if the caller should ask the API now, cancelling any request still open.
   bool take_question(Instant now);
   void on_answer(ScaleAnswer answer);
   PodCount count(Instant now) const;
