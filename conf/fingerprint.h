@@ -7,8 +7,9 @@
 
 namespace azimuth {
 
-// "AB:CD:...", from 32 hexadecimal pairs in any case, with or without colons and the label that
-// `openssl x509 -fingerprint -sha256` prints. Empty if `text` is anything else.
+// Returns the fingerprint in the form "AB:CD:...". `text` must hold 32 hexadecimal pairs in any
+// case, with or without colons and the label that `openssl x509 -fingerprint -sha256` prints.
+// Returns an empty string if `text` is anything else.
 inline std::string plain_fingerprint(std::string_view text) {
   constexpr std::size_t kLength = 32 * 3 - 1;
   std::string plain;

@@ -1,5 +1,5 @@
-// FNV-1a of 64 bits: a hash that is the same in every build, for stored formats and for what nodes
-// must agree on. It does not withstand malice. Pure.
+// The 64-bit FNV-1a hash. It is the same in every build, so it suits stored formats and values that
+// nodes must agree on. It does not resist deliberate collisions. Pure.
 #pragma once
 
 #include <cstdint>
@@ -7,7 +7,7 @@
 
 namespace azimuth {
 
-// `hash`: that of the bytes in front of these.
+// To hash data in pieces, pass the result for the earlier pieces as `hash`.
 constexpr std::uint64_t fnv1a(std::string_view bytes,
                               std::uint64_t hash = 0xcbf29ce484222325U) noexcept {
   for (const char c : bytes) hash = (hash ^ static_cast<unsigned char>(c)) * 0x100000001b3U;

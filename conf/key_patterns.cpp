@@ -12,7 +12,8 @@ unsigned char take_pattern_byte(std::string_view& pattern) {
   return byte;
 }
 
-// Takes what follows a `[` off the pattern, up to its `]`. Returns whether the class has the byte.
+// Consumes a character class from `pattern`, which starts just after the `[`. Returns whether
+// `byte` matches the class.
 bool take_pattern_class(std::string_view& pattern, unsigned char byte) {
   const bool negated = pattern.starts_with('^');
   if (negated) pattern.remove_prefix(1);
@@ -25,7 +26,7 @@ bool take_pattern_class(std::string_view& pattern, unsigned char byte) {
       first = last = take_pattern_byte(pattern);
     } else if (pattern.size() >= 2 && pattern.front() == '-') {
       pattern.remove_prefix(1);
-      last = take_pattern_byte(pattern);  // even a `]`, as in Redis
+      last = take_pattern_byte(pattern);  // As in Redis, even a `]` can end a range.
     }
     found = found || (byte >= std::min(first, last) && byte <= std::max(first, last));
   }
@@ -42,11 +43,11 @@ bool take_pattern_element(std::string_view& pattern, unsigned char byte) {
 
 }  // namespace
 
-// After a mismatch only the last star takes one more byte. An earlier star never needs to, since
-// the last one can take whatever that one would.
+// After a mismatch, only the latest `*` backtracks, by consuming one more byte. Earlier stars need
+// not backtrack, because the latest one can absorb any bytes that they could.
 bool matches_pattern(std::string_view pattern, std::string_view key) {
-  std::string_view after_star;  // empty until a star is met
-  std::size_t star_end = 0;     // where in the key the bytes end that this star has taken
+  std::string_view after_star;  // the pattern after the latest `*`; empty before the first
+  std::size_t star_end = 0;     // the index in `key` where the match of the latest `*` ends
   for (std::size_t next = 0; next < key.size();) {
     if (pattern.starts_with('*')) {
       pattern.remove_prefix(1);

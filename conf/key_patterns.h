@@ -17,9 +17,9 @@ namespace azimuth {
 // Binary safe. The time is at most proportional to the product of the two lengths.
 bool matches_pattern(std::string_view pattern, std::string_view key);
 
-// Whether the key matches some plain pattern and none that has `!` in front, in whatever order they
-// stand. A list of `!` patterns alone implies `*`; an empty list selects nothing. `\!` is a
-// literal.
+// Returns true if `key` matches at least one plain pattern, and no pattern that begins with `!`.
+// The order does not matter. A list with only `!` patterns implies `*`, and an empty list selects
+// nothing. Write `\!` for a literal `!`.
 bool selects(const std::vector<std::string>& patterns, std::string_view key);
 
 }  // namespace azimuth

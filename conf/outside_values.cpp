@@ -42,7 +42,7 @@ Result<std::string> place_name(std::string_view bytes) {
   const std::string_view name = found.substr(found.rfind('/') + 1);
   if (is_name(name)) return std::string(name);
   if (found.empty()) return Error{.message = "it is empty"};
-  // (Not every file is a text.)
+  // The file may be binary, so the message shows non-ASCII bytes as '?'.
   std::string shown(found.substr(0, kQuotedInErrorBytesMax + 1));
   std::replace_if(
       shown.begin(), shown.end(), [](char c) { return (c & 0x80) != 0; }, '?');
@@ -65,7 +65,7 @@ Result<std::string> from_environment(std::string_view text, Environment environm
     return Error{.message =
                      "names the environment variable " + name + ", which is not set: set it"};
   }
-  // `echo` adds a line end on the way into a Kubernetes Secret.
+  // A Kubernetes Secret that was made with `echo` ends in a newline, so trim line ends.
   const std::string_view found = trimmed(value, "\r\n");
   if (!found.empty()) return std::string(found);
   return Error{.message = "names the environment variable " + name + ", which is empty: set it"};

@@ -1,12 +1,12 @@
-// Values that are kept out of the settings file: a node's place, and passwords. Instead of a name,
-// node.zone and node.region may say where the name is found.
+// Values that are kept out of the settings file: a node's place (its zone and region), and
+// passwords. Instead of a name, node.zone and node.region may say where the name is found.
 //
 //   "use1-az1"                 the name itself
 //   "env:AZ"                   an environment variable
 //   "file:/etc/podinfo/zone"   a file that is mounted in
 //
-// A password may be in the environment too, or in a file of its own. No error shows a password.
-// What is found there is read elsewhere (proxy/control/reload/reload.h) and brought back. Pure.
+// A password may also be in the environment, or in its own file. No error shows a password. The
+// caller reads the files (proxy/control/reload/reload.h), and passes their content here. Pure.
 #pragma once
 
 #include <cstddef>
@@ -23,19 +23,20 @@ namespace azimuth {
 struct PlaceSource {
   enum class Kind : std::uint8_t { kEnvironment, kFile };
   Kind kind = Kind::kEnvironment;
-  std::string_view name;  // of the variable, or the file's path; part of the text that was parsed
+  std::string_view name;  // The variable's name or the file's path. It points into the parsed text.
 };
 
-// None: the text is a name, or meant to be one.
+// Parses "env:NAME" or "file:PATH". Returns nothing for other text, which counts as a literal name.
 std::optional<PlaceSource> place_source(std::string_view text);
 
-// What is wrong with the source itself; empty: nothing.
+// Returns why the variable's name or the path is malformed, or an empty string if it is valid.
 std::string_view fault_of(const PlaceSource& source);
 
 bool is_name(std::string_view text) noexcept;
 
-// The name in what was found: without white space around it, and of a path as clouds write it
-// ("projects/1234/zones/europe-west1-b") the last part.
+// Extracts a zone's or region's name from the content of a variable or file. Trims white space, and
+// keeps only the last part of a path such as "projects/1234/zones/europe-west1-b". Returns an error
+// if the result is not a valid name.
 Result<std::string> place_name(std::string_view bytes);
 
 // Looks a variable up and returns null if it is not set, like getenv.

@@ -20,7 +20,7 @@ std::string from_utf16(std::string_view bytes, bool little_endian) {
   };
   const auto is_low = [](std::uint32_t value) { return value >= 0xDC00 && value < 0xE000; };
   std::string out;
-  out.reserve(bytes.size() / 2 * 3);  // three bytes for two at the most
+  out.reserve(bytes.size() / 2 * 3);  // Two bytes of UTF-16 need at most three in UTF-8.
   for (std::size_t i = 0; i + 1 < bytes.size(); i += 2) {
     std::uint32_t letter = unit(i);
     if (letter >= 0xD800 && letter < 0xDC00 && i + 3 < bytes.size() && is_low(unit(i + 2))) {

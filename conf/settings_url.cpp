@@ -8,7 +8,7 @@
 namespace azimuth {
 namespace {
 
-// Empty if the URL suits the row.
+// Returns why `url` is not allowed for the setting `row`, or an empty string if it is.
 std::string_view why_unsuitable(const SettingRow& row, const Url& url) {
   const bool http = url.kind == Url::Kind::kHttp;
   if (url.kind == Url::Kind::kSentinel && row.section != "redis") {

@@ -1,5 +1,6 @@
-// A URL as the value of a setting. Its address goes into that setting, and the rest of it (login,
-// TLS, Sentinels) stands for other settings, so that nothing outside conf/ knows of URLs. Pure.
+// Handles a URL as the value of a setting. The URL's address goes into that setting. Its other
+// parts (login, TLS, Sentinels) become other settings, so no code outside conf/ deals with URLs. A
+// "row" describes one setting in the settings table. Pure.
 #pragma once
 
 #include <string>
@@ -20,11 +21,13 @@ Result<Endpoint> address_in_url(const SettingRow& row, std::string_view text);
 
 struct ImpliedSetting {
   const SettingRow* row;
-  std::string value;  // as override_value() takes it, except that a text is never in quotes
+  // The format is that of override_value(), except that strings are never quoted.
+  std::string value;
 };
 
-// What the URLs in `value`, which the row has accepted, say about other settings. An empty value
-// means that the URL needs that setting, and cannot give it.
+// Returns the other settings that the URLs in `value` imply. `value` must be valid for `row`. An
+// empty ImpliedSetting::value means that the user must supply that setting, as with the certificate
+// of a rediss:// listener.
 std::vector<ImpliedSetting> implied_by(const SettingRow& row, const TomlValue& value);
 
 }  // namespace azimuth

@@ -17,13 +17,14 @@ bool needs_stand_in(std::uint32_t letter) {
          (letter >= 0xFB26 && letter <= 0xFEFE);
 }
 
-// By the size of its encoding. A smaller letter is overlong, which is not UTF-8.
+// The smallest code point for each encoded length. A smaller one is overlong, and so invalid UTF-8.
 constexpr std::uint32_t kLeastLetter[] = {0, 0, 0x80, 0x800, 0x10000};
 
 // Moves the letters that need a stand-in from the plane that begins at `from` to that at `to`.
 std::string moved_to_plane(std::string_view text, std::uint32_t from, std::uint32_t to) {
   std::string moved;
-  moved.reserve(to > from ? 2 * text.size() : text.size());  // a secret leaves no copy behind
+  // Avoid a reallocation, which would leave a copy of a secret in freed memory.
+  moved.reserve(to > from ? 2 * text.size() : text.size());
   while (!text.empty()) {
     const std::string_view before = text;
     const std::uint32_t letter = next_letter(text);

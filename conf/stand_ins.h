@@ -1,9 +1,9 @@
-// Keeps from toml++ the letters that it cannot be asked about.
+// Hides from toml++ the characters that cause undefined behaviour in its parser.
 //
 // Outside of a string, and behind a line-ending backslash, toml++ 3.3 and 3.4 ask whether a letter
 // is a space. For three ranges, among them Latin, Greek and Cyrillic, that function runs into
 // __builtin_unreachable(). So each such letter is parsed as a stand-in: the same code point in
-// plane 13, where Unicode has no characters. Lines and columns stay what they were. Pure.
+// plane 13, where Unicode has no characters. Lines and columns do not change. Pure.
 #pragma once
 
 #include <string>
@@ -11,7 +11,7 @@
 
 namespace azimuth {
 
-// Bytes that are not UTF-8 stay as they are.
+// Replaces each affected character with its stand-in. Invalid UTF-8 is left unchanged.
 std::string with_stand_ins(std::string_view text);
 
 // Restores a key or a string.

@@ -1,4 +1,4 @@
-// Texts made of parts, and bytes spelt as text. Pure.
+// Helpers to join strings, to encode bytes in hexadecimal, and to decode URL escapes. Pure.
 #pragma once
 
 #include <functional>
@@ -9,7 +9,7 @@
 
 namespace azimuth {
 
-// `text_of` each part, with `separator` between them.
+// Converts each part with `text_of`, and joins the results with `separator`.
 template <class Parts, class TextOf = std::identity>
 std::string joined(const Parts& parts, std::string_view separator = ", ", TextOf text_of = {}) {
   std::string text;
@@ -21,7 +21,7 @@ std::string joined(const Parts& parts, std::string_view separator = ", ", TextOf
   return text;
 }
 
-// Two small hexadecimal digits for each byte.
+// Returns two lower-case hexadecimal digits for each byte.
 inline std::string to_hex(std::string_view bytes) {
   constexpr std::string_view kDigits = "0123456789abcdef";
   std::string text;
@@ -39,7 +39,7 @@ constexpr bool has_valid_escapes(std::string_view url) noexcept {
   }
   return true;
 }
-// A % that begins no escape stays. A plus sign is no space.
+// Decodes %XX escapes. A % that begins no valid escape is kept, and so is a plus sign.
 inline std::string percent_decoded(std::string_view url) {
   std::string decoded;
   while (!url.empty()) {

@@ -36,13 +36,14 @@ constexpr Unit kSizes[] = {{"b", 1},     {"byte", 1},   {"k", 1000},
 
 template <std::size_t N>
 std::uint64_t size_of(const Unit (&units)[N], std::string_view name) {
-  if (name.size() > 3 && name.ends_with('s')) name.remove_suffix(1);  // "seconds", "bytes"
+  // Accept plurals, such as "seconds" and "bytes".
+  if (name.size() > 3 && name.ends_with('s')) name.remove_suffix(1);
   const auto* found = std::find_if(std::begin(units), std::end(units),
                                    [name](const Unit& unit) { return unit.name == name; });
   return found == std::end(units) ? 0 : found->size;
 }
 
-// "10,000" and "1 000 000": with what separates thousands taken out.
+// Removes the thousands separators from numbers such as "10,000" and "1 000 000".
 std::string without_separators(std::string_view typed) {
   constexpr std::string_view kSeparators = ",_' ";
   std::string digits(typed);
@@ -90,7 +91,7 @@ std::optional<std::uint64_t> count_of(std::string_view key, std::string_view tex
   }
   constexpr double kExact = 1ULL << 53U;
   const double whole = std::round(std::min(number, kExact));
-  // 1.1 s are 1100 ms, but for the error of a binary fraction.
+  // Reject fractions, but tolerate floating-point error, so that "1.1 s" gives 1100 ms.
   if (std::abs(whole - number) > whole * 1e-14) return std::nullopt;
   return static_cast<std::uint64_t>(whole);
 }

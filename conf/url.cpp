@@ -99,7 +99,8 @@ class UrlReader {
     if (login.find(kSchemeEnd) != kNowhere) {
       fail("holds more than one URL: write one, such as \"sentinel://s1,s2/mymaster\"");
     }
-    // The end of that option would be taken for the host, and be sent the password.
+    // The last @ may be inside an option, as in "host?password=a@b". Then "b" would be taken for
+    // the host, and would receive the password.
     if (holds_option(login) || login.find(kPasswordOption) != kNowhere) {
       fail("has an @ behind an option: write @ in an option as %40, and ? in a password as %3F");
     }
@@ -137,7 +138,7 @@ class UrlReader {
     read_database(path);
   }
 
-  // Ignoring another database would put the application's keys into database 0 without a word.
+  // Refuses any database but 0. Ignoring the number would silently put the keys into database 0.
   void read_database(std::string_view number) {
     if (number.empty() || number == "0") return;
     fail(std::all_of(number.begin(), number.end(), is_digit)

@@ -26,9 +26,9 @@ struct Url {
 
   Kind kind = Kind::kRedis;
   bool tls = false;
-  std::vector<Endpoint> addresses;  // one, unless it names a group
+  std::vector<Endpoint> addresses;  // exactly one address, unless names_group() is true
   std::string username, password;
-  std::string master_name, sentinel_username, sentinel_password;  // of kSentinel
+  std::string master_name, sentinel_username, sentinel_password;  // set only for kSentinel
 
   bool names_group() const { return kind == Kind::kSentinel || kind == Kind::kCluster; }
   bool has_login() const { return !username.empty() || !password.empty(); }
@@ -40,7 +40,8 @@ bool is_url(std::string_view text);
 // An error's message is a phrase that follows the key's name, and says what to write instead.
 Result<Url> parse_url(std::string_view text);
 
-// Whether a message must not show this text, which was typed where an address or a setting goes.
+// Returns true if `text`, typed as an address or a setting, may contain a password. Messages must
+// not quote such text.
 bool may_hold_password(std::string_view text);
 
 // A command-line argument with stars in the place of its passwords. The length stays the same.
