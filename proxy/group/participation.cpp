@@ -11,7 +11,7 @@ constexpr Duration kSaveAgain = milliseconds(250);
 constexpr Duration kIdTakenFor = seconds(5);
 constexpr Duration kTryLasts = seconds(2);
 constexpr Duration kSlowSave = milliseconds(500);
-// A cluster at rest saves nothing, so a slow disk is tried this often, to notice its recovery.
+// An idle cluster saves nothing, so a slow disk is tested this often, to notice its recovery.
 constexpr Duration kTrySlowDiskEvery = seconds(30);
 constexpr Duration kSaveHangsMost = seconds(30);
 
@@ -40,11 +40,11 @@ Participation::~Participation() {
 
 void Participation::save(Instant now, Instant other_save) {
   collect(now);
-  // A mere try of the disk may hang without harm, as long as no state waits behind it.
+  // A test write may hang without harm, as long as no real save waits for it.
   busy_since_ = earlier_of(is_saving() || queued_ ? disk_.since() : kNever, other_save);
   watch_hanging(now);
-  // Without a say nothing is sent anyway, and the node's clients should learn of a new primary. So
-  // the barrier then holds nothing back.
+  // While saves fail or hang, this node sends no votes anyway. So release the barrier, which lets
+  // the node's clients learn of a new primary.
   failing_ |= hangs_ && barrier_.holds();
   if (failing_) barrier_.end_save();
   if (std::optional<GroupState> state = barrier_.take_save()) queued_ = std::move(state);
@@ -87,7 +87,8 @@ void Participation::collect(Instant now) {
   log_not_saved(saved->error().message);
 }
 
-// A disk that is known to be slow gets three times as long as its last save took.
+// Decides whether the running save hangs. The limit for a disk that is known to be slow is three
+// times the duration of its last save.
 void Participation::watch_hanging(Instant now) {
   const Duration limit = std::clamp({3 * last_slow_save().ms}, kSaveHangs, kSaveHangsMost);
   if (!std::exchange(hangs_, now >= busy_since_ + limit) && hangs_)
@@ -103,14 +104,14 @@ Duration Participation::last_slow_save() const {
 }
 
 Duration Participation::slow_save(Instant now) const {
-  // Whole seconds for a save that still runs, because each change is news for all nodes.
+  // Round a running save down to whole seconds, because each change is gossiped to all nodes.
   const Duration running = seconds((now - earlier_of(now, busy_since_)).ms / 1000);
   return std::max(running, last_slow_save());
 }
 
-// Two nodes with one id are a voter that can vote twice, so the one that gossip silences loses its
-// say. That lasts kIdTakenFor longer, to cover the moments when gossip checks whether the other
-// node is still there.
+// Two nodes with one id could vote twice, so the node that gossip silences may neither vote nor
+// lead. The ban outlasts the conflict by kIdTakenFor, to cover the moments when gossip checks
+// whether the other node is still there.
 void Participation::watch_id(Instant now, const std::string& id, bool conflict) {
   if (conflict) id_taken_until_ = now + kIdTakenFor;
   const bool taken = now < id_taken_until_;

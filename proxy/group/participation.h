@@ -26,16 +26,18 @@ class Participation {
   ~Participation();
 
   bool has_say() const { return !failing_ && !hangs_ && !id_taken_ && !stopping_ && !after_leave_; }
-  // For operators. Meaningful only while has_say() is false.
+  // Explains to operators why has_say() is false. The text is meaningless while it is true.
   std::string why_no_say() const;
 
-  // Saves what the barrier waits for, and tells the barrier when that is done. Call in every turn.
-  // After a failure, later calls retry at intervals, with the newest state only. `other_save` is
-  // when the oldest running save of another vital file began, or kNever. It may hang just as well.
+  // Saves the state that the barrier waits for, and tells the barrier when that is done. Call in
+  // every turn. After a failure, later calls retry at intervals, with the newest state only.
+  // `other_save` is when the oldest running save of another vital file began, or kNever. If that
+  // save hangs, has_say() becomes false too.
   void save(Instant now, Instant other_save);
   // Whether a state is on its way to the disk.
   bool is_saving() const { return barrier_.holds() || writing_; }
-  // Tries the disk by rewriting the state. Returns whether that, or a recent try, has worked.
+  // Tests the disk by rewriting the state file. Returns true if the latest write is recent and
+  // worked.
   bool can_save(Instant now);
   // When save() should be called again.
   Instant next_wakeup(Instant now) const;
@@ -44,13 +46,13 @@ class Participation {
 
   // Call in every turn. `conflict` is whether gossip currently sees another node with this `id`.
   void watch_id(Instant now, const std::string& id, bool conflict);
-  // Records gossip's description of that other node.
+  // Records gossip's description of the other node that uses this node's id.
   void set_id_taken_by(std::string text) { id_taken_by_ = std::move(text); }
 
   // Makes has_say() false permanently.
   void stop() { stopping_ = true; }
   bool stopping() const { return stopping_; }
-  // Returns true if that is a change.
+  // Records whether the cluster has been dissolved. Returns true if the value has changed.
   bool set_after_leave(bool after) { return std::exchange(after_leave_, after) != after; }
   bool after_leave() const { return after_leave_; }
 
@@ -63,8 +65,9 @@ class Participation {
   SaveBarrier& barrier_;
   BackgroundSave disk_;
   std::optional<GroupState> queued_;
-  std::optional<GroupState> writing_;  // unset while `disk_` is idle, or only tries the disk
-  Instant busy_since_ = kNever;        // when the oldest running save of any vital file began
+  // The state being saved. It is unset while `disk_` is idle or only runs a test write.
+  std::optional<GroupState> writing_;
+  Instant busy_since_ = kNever;  // when the oldest running save of any vital file began
   struct {
     Instant ended{};
     Duration took{};

@@ -22,8 +22,9 @@ void Sidecar::choose_group(GroupView& view, NodeRecord& record) {
     record.founding = anew;
     voters_.clear();
     // Sessions must not mistake an epoch of the new group for one of the old. The new leader sees
-    // this epoch in gossip and moves on to a later one. It would ignore any of a later era but
-    // the last, as voters that were given up must.
+    // this epoch in gossip, and moves to a higher one. An era is a range of epochs, and a new era
+    // begins when lost voters are given up. Those voters must ignore later eras, so a leader
+    // accepts only the last epoch of a later era.
     view.epoch = era_of(view.epoch) == 0 ? view.epoch + 1 : era_end(view.epoch);
     first_epoch_ = record.epoch = view.epoch;
   }
@@ -33,7 +34,8 @@ void Sidecar::follow(const GroupView& view) {
   const NodeRecord* leader = view.leader_ready ? gossip_.find(view.leader) : nullptr;
   if (leader == nullptr) return;
   follow_history(history_, *leader, first_epoch_);
-  // Voters that were given up still ask for a vote in their last records.
+  // Skip nodes of earlier eras. They were given up as lost, but their records still have
+  // wants_vote.
   std::vector<const NodeRecord*> nodes = gossip_.nodes();
   std::erase_if(nodes,
                 [&](const NodeRecord* each) { return era_of(each->epoch) < era_of(view.epoch); });

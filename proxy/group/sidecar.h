@@ -1,5 +1,5 @@
 // What a sidecar remembers about the group that it follows. A sidecar has neither a Redis nor a
-// vote, and no leader writes to it, so it learns from gossip alone.
+// vote, and gets no messages from the leader, so it learns from gossip alone.
 //
 // Invariants: it follows the first group in which it saw a primary, until most of that group's
 // voters have founded a new one. Epoch numbers of the old group are never used for the new one.
@@ -26,13 +26,13 @@ class Sidecar {
   // Sets the group to follow in `record`, this node's next gossip record. On a change of group,
   // also advances the epoch in `record` and `view`.
   void choose_group(GroupView& view, NodeRecord& record);
-  // Takes the history and the voters from gossip, if `view` has a primary.
+  // Updates the epochs' history and the list of voters from gossip, if `view` has a primary.
   void follow(const GroupView& view);
   // Where each epoch began, as far as leaders have announced it.
   const std::vector<Fork>& history() const { return history_; }
 
   // While there is no primary, appends a voter's explanation to `view.why`. Returns the voter to
-  // send a Probe to for a fresh one, if that is due and `may_ask` is set; otherwise null.
+  // send a Probe to for a fresh explanation, if that is due and `may_ask` is set; otherwise null.
   const NodeRecord* explain_vacancy(Instant now, GroupView& view, bool may_ask,
                                     std::mt19937_64& random);
   void on_probe_reply(const std::string& voter, const ProbeReply& reply);

@@ -16,7 +16,7 @@ class TurnRunner {
  public:
   struct Hooks {
     std::function<void(Instant now)> round;
-    // Asked after each turn: when to call `on_timer`.
+    // Called after each turn. Returns when `on_timer` should be called.
     std::function<Instant(Instant now)> next_wakeup;
     std::function<void()> on_timer;
   };
@@ -26,7 +26,7 @@ class TurnRunner {
   void start(Hooks hooks);
   // Runs a turn now. Called from inside a turn, it only requests another round.
   void run();
-  // Has `on_timer` called within a few milliseconds, so that frequent news shares one turn.
+  // Schedules `on_timer` within a few milliseconds, so that frequent events share one turn.
   void run_soon();
   // Adds a round to the turn in progress.
   void request_round() { round_requested_ = true; }

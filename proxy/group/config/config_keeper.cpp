@@ -52,7 +52,8 @@ Outcome ConfigKeeper::open() {
   if (!bytes.ok()) return bytes.error();
   Result<config::Store> store = config::Store::load(*bytes, settings_.cipher);
   if (!store.ok()) return file_.damaged(saved::kConfig, store.error().message);
-  if (!store->passwords.empty()) store->rewrite();  // the key may have changed meanwhile
+  // Encrypt the passwords again, since the cluster key may have changed while the node was down.
+  if (!store->passwords.empty()) store->rewrite();
   machine_ = std::make_unique<config::ClusterConfig>(settings_, std::move(*store));
   return Done{};
 }
@@ -90,7 +91,8 @@ void ConfigKeeper::on_group(const GroupView& view, bool adopted, bool peers_chan
   sight_.view = view;
   sight_.run_id = run_id;
   sight_.adopted = adopted;
-  // The former process may have vanished with its machine, which ends no connection.
+  // Redis has a new run id, so reconnect. If the old process vanished with its machine, the old
+  // connection would still look open.
   if (run_id != connected_to_ && !connected_to_.empty()) disconnect();
   if (run_id != std::exchange(connected_to_, run_id) && client_.socket().closed()) connect_at_ = {};
   machine_->on_group(clock_now(), sight_);
@@ -184,12 +186,14 @@ void ConfigKeeper::publish(Instant now) {
                           : left_ms == 0  ? 0
                                           : uv_now(turns_.loop()) + left_ms;
   if (machine_->password() != password_) hooks_.on_password(password_ = machine_->password());
-  // A proof logs out by RESET (redis/handshake.h).
+  // To prove which Redis process it has reached, a connection with a password must be able to log
+  // out by RESET (redis/handshake.h).
   const bool provable = password_.empty() || has_reset(redis_.reported_facts().release);
   lease_.users_process = !connected_ || !machine_->has_recorded_users() ? Lease::kNoProcess
                          : provable                                     ? process_of(sight_.run_id)
                                                                         : Lease::kAnyProcess;
-  // A Redis that has restarted with an older password has refused the pilot until now.
+  // A Redis that restarted with an older password has been refusing RedisControl's login. Tell
+  // RedisControl as soon as the login works again.
   const bool worked = std::exchange(login_works_, machine_->login_works());
   if (login_works_ && !worked) redis_.control().on_login_works();
   const bool replica = settings_.has_redis && sight_.view.leader != settings_.node;

@@ -1,8 +1,9 @@
-// Carries out what health/config decides about the cluster's users and settings: a connection to
-// the local Redis, the file `cluster.config`, datagrams and questions.
+// Carries out the decisions of health/config about the cluster's users and settings. ConfigKeeper
+// sends commands to the local Redis, writes the file `cluster.config`, and talks to other nodes.
 //
-// Invariants: a change is on the disk, and the permission to read is published, before a datagram
-// that reports either leaves (I12). Owned by the control thread; destroy it after close().
+// Invariants: a change is saved to disk before any datagram reports it. Likewise, this replica's
+// permission to serve reads is published before any datagram reports it (I12). Owned by the control
+// thread. Call close() before destroying it.
 #pragma once
 
 #include <uv.h>
@@ -28,7 +29,7 @@
 
 namespace azimuth {
 
-// From the replies to config::startup_questions().
+// Parses the replies to config::startup_questions(), which show how a Redis was started.
 config::Startup startup_in(const std::vector<ParsedReply>& replies);
 
 class ConfigKeeper {
@@ -36,13 +37,14 @@ class ConfigKeeper {
   using TakeAnswer = std::function<void(const std::string& bytes)>;
   using TakeVerdict = std::function<void(const config::Verdict&)>;
   struct Hooks {
-    // Asks over a link. `take` runs later on this thread, with nothing if that has failed.
+    // Sends `question` to `node` over TCP. `take` runs later on this thread, and gets the answer,
+    // or an empty string on failure.
     std::function<void(PeerNode node, std::string question, TakeAnswer take)> ask;
-    // Redis has other users or settings now.
+    // Called after users or settings have been changed in the local Redis.
     std::function<void()> on_applied;
-    // Azimuth's own login has another password now.
+    // Called when the password of azimuth's own Redis user has changed.
     std::function<void(const std::string& password)> on_password;
-    // may_lead(), outdated(), reluctant() or members_differ() has changed.
+    // Called when standing() has changed.
     std::function<void()> on_news = {};
   };
 
@@ -50,39 +52,40 @@ class ConfigKeeper {
   ConfigKeeper(uv_loop_t* loop, const Settings& settings, const StateFile& file, KeyChange& keys,
                Messenger& messenger, MemberRedis& redis, Lease& lease, Hooks hooks);
 
-  // Reads the file. An error means that the node cannot start; all else requires success.
+  // Reads cluster.config. On an error the node cannot start, and no other method may be used.
   Outcome open();
-  // After the local Redis's control has started.
+  // Call after the local Redis's RedisControl has started.
   void start();
   void close();
 
-  // Call in each round of the group. `adopted`: as in GroupState. `peers_changed`: gossip has had
-  // news since the last call.
+  // Call in each Group::run_round(). `adopted` is GroupState::adopted. `peers_changed` says whether
+  // gossip's records have changed since the last call.
   void on_group(const GroupView& view, bool adopted, bool peers_changed);
   void on_datagram(Instant now, const Envelope& envelope);
   std::string answer(std::string_view question);
-  // `take` is called once, unless the node stops first: within `within`, plus three of the longest
-  // lease for the commit of a client's change or an alignment.
+  // Submits `request`, and calls `take` once with the result, unless the node stops first. The
+  // timeout is `within`. Committing a client's change, or aligning the members' settings, may take
+  // three times the longest lease on top of that.
   void request(config::Request request, Duration within, TakeVerdict take);
-  // Takes the login of the settings, and returns the password to use for it.
+  // Sets azimuth's own login from the settings, and returns the password to log in with.
   std::string set_login(const RedisSettings& redis);
   // The content of cluster.users_dir.
   void set_user_files(const config::Folder& folder);
-  // The users that a takeover has yet to record.
+  // Names the users that a takeover of an external Redis must still add to the configuration.
   void set_owed_users(std::vector<config::Name> users) {
     machine_->set_owed_users(std::move(users));
   }
   // What the local Redis was started with.
   void set_startup(config::Startup startup) { machine_->set_startup(std::move(startup)); }
   const config::Startup& startup() const { return machine_->startup(); }
-  // Once the cluster is dissolved, nothing is shared, and a change concerns the primary alone.
+  // Pass true once the cluster is dissolved. Changes then apply only to the primary's Redis.
   void set_alone(bool alone);
 
   struct Standing {
     bool may_lead = false;  // the local Redis has the cluster's users and settings
-    bool outdated = false;  // as a replica it must not answer reads
+    bool outdated = false;  // this replica's permission to serve reads has run out
     bool reluctant = false, members_differ = false, users_alike = false;
-    bool caught_up = false;  // the local Redis was given all that the cluster has
+    bool caught_up = false;  // the local Redis was sent all of the cluster's changes
     friend bool operator==(const Standing&, const Standing&) = default;
   };
   const Standing& standing() const { return standing_; }
@@ -118,12 +121,13 @@ class ConfigKeeper {
   bool alone_ = false;
   std::map<std::uint64_t, TakeVerdict> requests_;
   BackgroundSave save_;
-  std::vector<config::Command> held_commands_;  // until that save has ended
+  // These commands for Redis wait until `save_` has finished.
+  std::vector<config::Command> held_commands_;
 
   RedisClient client_;
   bool connected_ = false;
-  Instant connect_at_{};      // of the next attempt, which ends one that hangs
-  std::string connected_to_;  // the run id that the pilot knew when this one was made
+  Instant connect_at_{};      // When to connect next. A new attempt replaces one that hangs.
+  std::string connected_to_;  // Redis's run id as last reported, to detect a restart
   std::uint64_t connections_ = 0;
 };
 

@@ -8,7 +8,7 @@
 namespace azimuth {
 
 void BackgroundSave::start(std::function<Outcome()> save) {
-  // Well below the delay at which other nodes count this node's answers as late.
+  // This wait is well below the delay at which other nodes count this node's answers as late.
   constexpr std::chrono::milliseconds kHealthySave{20};
   AZIMUTH_CHECK(!pending());
   started_ = clock_now();

@@ -21,7 +21,7 @@ class BackgroundSave {
   void start(std::function<Outcome()> save);
   // Whether a save has been started, and its result has not been taken.
   bool pending() const { return result_.valid(); }
-  // When that save was started; kNever if there is none.
+  // Returns when the pending save was started, or kNever if there is none.
   Instant since() const { return pending() ? started_ : kNever; }
   // Returns the result of a save that has ended, once. Never waits.
   std::optional<Outcome> take_result();

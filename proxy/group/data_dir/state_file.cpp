@@ -127,14 +127,16 @@ Result<std::optional<GroupState>> StateFile::load(const std::string& cluster,
   }
   state->members = decode_members(read(saved::kMembers));
   keep_spares(directory_.fd);
-  // An older release has run here. It has written no checkpoints, and may have left their line in
-  // group.members. Its own files would be outdated if it returned.
+  // The file aof.mark shows that an older release has run here. That release wrote no checkpoints,
+  // so clear any `checkpoints_from` left in group.members. Also remove that release's own files,
+  // which would be stale after another downgrade.
   if (!read(saved::kAofMark).empty()) {
     if (std::exchange(state->members.checkpoints_from, kNoLimit) != kNoLimit) {
       if (Outcome done = replace(saved::kMembers, encode(state->members)); !done.ok())
         return done.error();
     }
-    if (read(saved::kAofReached) == "0 \n") state->rested = 0;  // its AOF may lack a full copy
+    // This content means that Redis's AOF may lack the data of a full resync.
+    if (read(saved::kAofReached) == "0 \n") state->rested = 0;
     for (const SavedFile& file : {saved::kAofReached, saved::kAofSize, saved::kAofMark})
       (void)remove(file);
   }

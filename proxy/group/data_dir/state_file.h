@@ -49,7 +49,7 @@ inline constexpr SavedFile kMembers{"group.members"};
 inline constexpr SavedFile kConfig{
     "cluster.config", 16 * config::kRecordBytesMax,
     "Move it away: the node then fetches the cluster's users and settings from the primary"};
-// Releases up to 0.4.0 keep these three. StateFile::load() removes them.
+// Only releases up to 0.4.0 write the next three files. StateFile::load() removes them.
 inline constexpr SavedFile kAofMark{"aof.mark"};
 inline constexpr SavedFile kAofReached{"aof.reached"};
 inline constexpr SavedFile kAofSize{"aof.size"};

@@ -1,8 +1,8 @@
-// Servers whose failover is not azimuth's, as the control thread sees them: a replicated group
+// The base class for watching servers whose failover azimuth does not manage: a replicated group
 // (following.h) or a Redis Cluster (shard_watch.h).
 //
-// Invariant: nothing that it sends changes a server. Owned by the control thread; freed after
-// close(), once the loop has ended.
+// Invariant: no command sent from here changes a server. Owned by the control thread. Destroy it
+// after close(), once the loop has ended.
 #pragma once
 
 #include <functional>
@@ -18,12 +18,12 @@ namespace azimuth {
 
 class Followed {
  public:
-  // Called at each change, in the loop's check phase.
+  // Called whenever the topology changes, in libuv's check phase.
   using OnTopology = std::function<void(const std::shared_ptr<const Topology>&)>;
 
   virtual ~Followed() = default;
 
-  // Before start(), and after a reload. New logins are used from the next connect on.
+  // Call before start(), and after a reload. New logins are used from the next connect on.
   virtual void set_settings(const Settings& settings) = 0;
   virtual void start(const TlsContexts& tls) = 0;
   virtual void close() {
@@ -41,7 +41,7 @@ class Followed {
     turn_end_.data = this;
   }
   Instant now() const { return {static_cast<std::int64_t>(uv_now(loop_))}; }
-  // Calls decide() once, after all that this turn of the loop has received.
+  // Schedules one call of decide(), after this loop iteration has handled all its input.
   void decide_soon() {
     uv_check_start(&turn_end_, [](uv_check_t* handle) {
       uv_check_stop(handle);

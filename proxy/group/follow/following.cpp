@@ -28,8 +28,8 @@ std::string trouble_of(const Follower& follower, const FollowedServer& server) {
   return rival ? "it says that it is a primary, too" : server.trouble;
 }
 
-// Names the candidates between which only an operator can decide. Sentinels demote a second
-// primary of their own group themselves.
+// Returns a warning if several servers may be the primary, and only an operator can choose. A
+// second primary within the Sentinels' own group needs no warning, because they demote it.
 std::optional<Finding> doubt_about_primary(const Follower& follower) {
   const SentinelPanel& panel = follower.sentinels();
   const std::optional<SentinelWord>& verdict = panel.verdict();
@@ -143,8 +143,8 @@ void Following::poll_all() {
   decide_soon();
 }
 
-// A load balancer sends only new connections to a new primary. A second connection finds that out,
-// so that a failed connect or login does not cost the poll that works.
+// A load balancer sends only new connections to a new primary, so redial the address regularly.
+// This uses a second connection, so that a failed connect or login does not break `lone`.
 void Following::scout(PolledServer& lone) {
   if (std::exchange(address_moved_, false)) lone.look_elsewhere();
   if (now() < scout_at_) return;
@@ -158,7 +158,7 @@ void Following::scout(PolledServer& lone) {
     hooks.on_trouble = nullptr;
     scout_.emplace(loop_, lone.endpoint(), server_access_, std::move(hooks));
   }
-  if (topology_->vacant()) return;  // the poll itself is dialing again
+  if (topology_->vacant()) return;  // Without a primary, poll_all() already redials `lone`.
   scout_->look_elsewhere();
   scout_->poll();
 }

@@ -18,14 +18,14 @@ namespace azimuth {
 
 class Following final : public Followed {
  public:
-  // `lease` gets what `quorum` writes are acknowledged by.
+  // The replica count and the offset that `quorum` writes wait for are published in `lease`.
   Following(uv_loop_t* loop, const FollowSettings& follow, Lease& lease, OnTopology on_topology);
 
   void set_settings(const Settings& settings) override;
   void start(const TlsContexts& tls) override;
   void close() override;
 
-  // `quorum` writes are waiting: polls the replicas without pause for kTellCopiesMs.
+  // Call when `quorum` writes are waiting. Polls the replicas continuously for kTellCopiesMs.
   void await_copies();
 
   void describe(NodeReport& node) const override;
@@ -53,8 +53,10 @@ class Following final : public Followed {
 
   PolledServer::Access server_access_, sentinel_access_;
   Polls servers_, sentinels_;
-  std::optional<PolledServer> scout_;  // dials a lone address again and again
-  bool address_moved_ = false;         // the scout has reached a new primary
+  // With only one server address, this second connection redials it regularly. That reveals a new
+  // primary behind a load balancer.
+  std::optional<PolledServer> scout_;
+  bool address_moved_ = false;  // the scout has reached a new primary
   Duration interval_;
   Instant poll_at_, scout_at_, hurry_until_;
 };

@@ -119,7 +119,7 @@ void ShardWatch::describe(NodeReport& node) const {
 // --- polling -----------------------------------------------------------------------------------
 
 void ShardWatch::on_timer() {
-  // What a round costs a server grows with the cluster.
+  // Larger clusters are polled less often, because each poll costs their servers more.
   const Duration gap = std::max(kShardRoundGapLeast,
                                 milliseconds(static_cast<std::int64_t>(survey_.server_count())));
   const Duration waited = now() - round_at_;
@@ -133,7 +133,8 @@ void ShardWatch::on_timer() {
   decide_soon();
 }
 
-// A server that the workers have lost may be down, or its name may have a new address.
+// Reports a server as suspect if the workers have lost a connection to it. The server may be down,
+// or its name may have a new address.
 void ShardWatch::read_counts() {
   ShardCounts::ByServer before = std::exchange(counted_, counts_.all());
   for (const auto& [id, counts] : counted_) {

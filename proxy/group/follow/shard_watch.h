@@ -1,5 +1,5 @@
-// Keeps the map of a Redis Cluster fresh: polls the servers that health/shards/shard_survey.h
-// wants, gives it their answers, and publishes what it decides.
+// Keeps the slot map of a Redis Cluster up to date. ShardWatch polls the servers that ShardSurvey
+// (health/shards/shard_survey.h) selects, passes the replies on, and publishes the resulting map.
 #pragma once
 
 #include <atomic>
@@ -24,8 +24,8 @@ class ShardWatch final : public Followed {
   void close() override;
   void describe(NodeReport& node) const override;
 
-  // Has the map read again within 50 ms, or in a large cluster within 1 ms for each server. Any
-  // thread may call it, at any rate.
+  // Requests a refresh of the slot map within 50 ms, or 1 ms per server if that is longer. Any
+  // thread may call this, at any rate.
   void doubt() { doubted_.store(true, std::memory_order_relaxed); }
 
  private:
@@ -37,8 +37,8 @@ class ShardWatch final : public Followed {
 
   ShardCounts& counts_;
   ShardSurvey survey_;
-  std::map<std::string, std::string> troubles_;  // as last logged
-  ShardCounts::ByServer counted_;                // at the last round
+  std::map<std::string, std::string> troubles_;  // each server's problem, as last logged
+  ShardCounts::ByServer counted_;                // the workers' counters at the last round of polls
 
   PolledServer::Access access_;
   std::list<PolledServer> polls_;

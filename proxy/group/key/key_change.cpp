@@ -16,7 +16,7 @@ namespace {
 constexpr std::size_t kAskedForKeysPerTickMax = 64;
 constexpr std::size_t kLackingNamedMax = 8;
 
-// The file's content is sealed like a datagram, under a key for this purpose alone.
+// The file former.keys is encrypted like a datagram, with a key derived for this purpose alone.
 SealedDatagrams former_keys_seal(const ClusterKeys& key) {
   return {derive_key(key.root, "azimuth former keys v1"), saved::kFormerKeys.name,
           random_bytes(SealedDatagrams::kRandomBytes)};
@@ -85,14 +85,14 @@ void KeyChange::set_file(Instant now, KeyList in_file, Duration limit) {
   on_tick(now, limit);
 }
 
-// A voter is awaited even while it is away, since it may come back with the old file. So is every
-// node that lives.
+// Lists the other nodes for the key ring. A key change waits for every live node. It also waits for
+// voters that are down, since they may come back with the old key file.
 std::vector<KeyRing::Node> KeyChange::nodes() const {
   const Gossip& gossip = messenger_.gossip();
   std::vector<KeyRing::Node> all;
   for (const NodeRecord* each : gossip.nodes()) {
     const bool alive = each->lives();
-    // A sidecar does not know the electorate.
+    // A sidecar (client node) does not know the set of voters, so it relies on gossip.
     const bool votes = electorate_.version > 0 ? electorate_.has(each->id) : each->wants_vote;
     all.push_back({each->id, each->address, each->boot, alive, alive || votes});
   }

@@ -1,9 +1,10 @@
-// A change of the cluster key while the node runs: it feeds the ring (proxy/peer/key_ring.h), asks
-// other nodes for their keys, and tells whoever uses keys which are in force.
+// Rotates the cluster key while the node runs. KeyChange updates the key ring
+// (proxy/peer/key_ring.h), asks other nodes for their keys, and tells its watchers which keys are
+// in force.
 //
 // Invariants: former keys survive a restart in data_dir, encrypted under a key of the key file; no
-// key is on that disk in plain text. Watchers hear of a retirement before the disk forgets the
-// key. Owned by the control thread.
+// key is on that disk in plain text. Watchers learn that a key is retired before it is removed from
+// the disk. Owned by the control thread.
 #pragma once
 
 #include <cstddef>
@@ -22,14 +23,15 @@
 
 namespace azimuth {
 
-// The former keys that `file` has kept, if one of `in_file` opens them.
+// Returns the former keys saved in data_dir. The list is empty if no key of `in_file` decrypts
+// them.
 KeyList load_former_keys(const StateFile& file, const KeyList& in_file);
 
 class KeyChange {
  public:
   using Watcher = std::function<void(const std::shared_ptr<const KeysInForce>&)>;
 
-  // All must outlive this object. The ring is the messenger's.
+  // All arguments must outlive this object. The key ring belongs to `messenger`.
   KeyChange(Messenger& messenger, const StateFile& file, const Electorate& electorate);
 
   const std::shared_ptr<const KeysInForce>& in_force() const { return in_force_; }
@@ -41,13 +43,14 @@ class KeyChange {
   // may still use an older key.
   config::Cipher cipher(std::function<void()> reseal);
 
-  // The key file holds these keys now. `limit`, here and below: cluster.old_key_ms.
+  // Call with the keys read from the key file. `limit`, here and in on_tick(), is the longest time
+  // for which a former key stays accepted (cluster.old_key_ms).
   void set_file(Instant now, KeyList in_file, Duration limit);
   // Call once a second.
   void on_tick(Instant now, Duration limit);
   void on_notice(Instant now, std::string_view from, const Envelope& envelope);
 
-  // Fills in the keys' ids, and adds to `why` whom a change waits for.
+  // Fills in the keys' ids, and adds to `report.why` which nodes still lack the new key.
   void describe(NodeReport& report) const;
 
  private:

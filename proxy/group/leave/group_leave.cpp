@@ -12,7 +12,7 @@
 namespace azimuth {
 namespace {
 
-// Beyond every offset: no `quorum` write waits for copies any more.
+// Higher than any real offset. Publishing it as safe stops `quorum` writes waiting for replicas.
 constexpr std::uint64_t kEveryOffset = UINT64_MAX / 2;
 
 }  // namespace
@@ -55,7 +55,8 @@ leave::Answer Group::answer_leave(const leave::Question& question) {
   return given;
 }
 
-// The primary's renewals end with its decision, which this node may hear of only later.
+// Whether this node has agreed to a leave in the current epoch, and awaits the outcome. The primary
+// stops renewing its lease when it decides, and this node may learn the decision only later.
 bool Group::is_pledged() const {
   const leave::State& state = leave_.machine().state();
   return state.stage == leave::Stage::kPledged && state.plan.epoch == leadership_.state().promised;
@@ -83,7 +84,7 @@ leave::Sight Group::leave_sight() const {
   std::erase(unseen, gossip_.self().id);
   for (const NodeRecord* each : gossip_.nodes()) {
     const bool asked = each->takes_part();
-    // The Redis of a node that has never joined is not the cluster's to hand back.
+    // Skip nodes that have never joined this cluster, since the leave must not change their Redis.
     if (asked && each->founding != gossip_.self().founding) continue;
     std::erase(unseen, each->id);
     seen.others.push_back({each->id, each->lives(), each->can_leave, each->member, asked,
@@ -123,7 +124,8 @@ void Group::follow_leave() {
     lease_.set(plan.epoch, kNever);
   }
   if (!redis_.started()) return;
-  // The primary's Redis needs the tap's acknowledgements until its fence is gone.
+  // Keep the primary's tap (azimuth's own replication connection) open until min-replicas-to-write
+  // is lifted. Without the tap's ACKs, Redis would refuse writes.
   redis_.control().release();
   if (redis_.control().pilot().left() && (!primary || machine.unfenced())) redis_.control().close();
 }
@@ -144,7 +146,8 @@ GroupView Group::view_after_leaving() const {
   return view;
 }
 
-// Sidecars go by the primary's record, as before. No replica is read.
+// Fills in this node's gossip record after the leave. Client nodes still find the primary by its
+// record. Replicas no longer serve reads.
 void Group::share_leaving(NodeRecord& record) const {
   const std::vector<Fork>& forks = leadership_.state().forks;
   record.has_left = leave_.machine().is_final();

@@ -41,7 +41,8 @@ class LeaveJob {
         stop_(stop),
         redis_(server_at("the Redis of " + with_.node, with_.redis.address, with_.tls)) {
     RedisValues& found = with_.found;
-    // A release without redis.found has left its own values, if it was killed.
+    // An older release kept no redis.found. If it was killed, the "original" settings are really
+    // azimuth's own. Detect that case, and use Redis's defaults.
     const bool taken_over = found["replica-announce-ip"] == with_.announced.host &&
                             found["replica-announce-port"] == std::to_string(with_.announced.port);
     if (taken_over) {
@@ -114,10 +115,11 @@ class LeaveJob {
                          with_.node + "`");
   }
 
-  // An operator's own min-replicas-to-write would refuse writes while the replicas reconnect.
+  // Sets min-replicas-to-write to 0. The operator's original value is restored later, because it
+  // would make Redis refuse writes while the replicas reconnect.
   void unfence_primary() {
     const merge::Info info = check_is_primary();
-    // Redis reports that field only while min-replicas-to-write is in force.
+    // Redis reports min_slaves_good_slaves only while min-replicas-to-write is in force.
     if (info.text("run_id") != plan_.run_id && !info.text("min_slaves_good_slaves").empty()) {
       throw merge::Failure("the Redis of " + with_.node +
                            " has restarted, and may lack data that its replicas have. If it does "
@@ -128,8 +130,9 @@ class LeaveJob {
     rewrite();
   }
 
-  // Errors are ignored, since azimuth has stored no form that Redis or its user lacks. SWAPDB or a
-  // restore may have put the key into any database.
+  // Deletes azimuth's checkpoint library and key. Errors are ignored: if Redis or its user cannot
+  // use one of these forms, azimuth has not stored that form. SWAPDB or a restore may have put the
+  // key into any database.
   void delete_checkpoints() {
     error_of({"FUNCTION", "DELETE", kCheckpointLibrary});
     for (const auto& [database, keys] : redis_.info().keyspace()) {
@@ -199,7 +202,8 @@ class LeaveJob {
                          info.text("master_host") + ":" + info.text("master_port"));
   }
 
-  // A primary that has restarted empty, or from an older snapshot, would wipe the replica.
+  // Throws if the primary may lack this replica's data. A primary that has restarted empty, or from
+  // an older snapshot, would wipe the replica.
   void check_history(const merge::Info& own) {
     const merge::Info other = merge::Redis(primary()).info();
     const bool has_all = other.text("master_replid2") == own.text("master_replid") &&
@@ -211,7 +215,8 @@ class LeaveJob {
                          std::to_string(plan_.port) + "` at the Redis of " + with_.node);
   }
 
-  // A Redis that was no replica before has no login of its own for the primary.
+  // Keeps the original masteruser and masterauth if the primary accepts them, and otherwise uses
+  // azimuth's login. A Redis that was never a replica has no such login of its own.
   void choose_login() {
     merge::Server server = primary();
     server.username = with_.found["masteruser"];
@@ -220,7 +225,8 @@ class LeaveJob {
       merge::Redis(server).ask({"REPLCONF", "capa", "eof"});
       return;
     } catch (const merge::Failure&) {
-      merge::Redis(primary()).ask({"REPLCONF", "capa", "eof"});  // throws if it is not the login
+      // This throws if the failure had another cause than the login.
+      merge::Redis(primary()).ask({"REPLCONF", "capa", "eof"});
     }
     with_.found["masteruser"] = with_.redis.username;
     with_.found[kSecretSetting] = with_.redis.password;
@@ -239,7 +245,8 @@ class LeaveJob {
     return reply.error ? std::optional(reply.text.value_or("")) : std::nullopt;
   }
 
-  // The backlog comes last, since partial syncs need it and Redis 6 empties it when it is resized.
+  // Restores the repl-backlog-* settings if `backlog` is set, and otherwise the other settings. The
+  // backlog is restored last, since partial resyncs need it and Redis 6 empties it on a resize.
   void restore(bool backlog) {
     for (const auto& [name, value] : with_.found) {
       if (name == kFenceDirective || name.starts_with("repl-backlog-") != backlog) continue;
@@ -258,7 +265,8 @@ class LeaveJob {
                : file + " is rewritten");
   }
 
-  // Without this, a restart would bring the fence back, or make a primary of a replica.
+  // Saves Redis's configuration. Otherwise a restart would bring back azimuth's
+  // min-replicas-to-write (the fence), or turn a replica into a primary.
   void rewrite() {
     const merge::Info info = redis_.info();
     const std::string file = info.text("config_file");
@@ -296,7 +304,7 @@ class LeaveJob {
   bool found_fenced_ = false;
 };
 
-// Carries `job` out, and returns it with its result. It blocks: for a thread of its own.
+// Runs `job`, and returns it with its result. This blocks, so call it on a separate thread.
 leave::Job run_leave_job(leave::Job job, LeaveContext with, const std::stop_token& stop) {
   try {
     LeaveJob(std::move(with), job, stop).run(job.kind);

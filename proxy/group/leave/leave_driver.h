@@ -38,8 +38,8 @@ class FoundSettings {
   FoundSettings(const FoundSettings&) = delete;
   FoundSettings& operator=(const FoundSettings&) = delete;
 
-  // Saves those of `seen` that the file lacks, and waits for the disk. Call before Redis is
-  // changed.
+  // Saves the settings in `seen` that the file lacks, and waits for the disk. Call before changing
+  // Redis.
   void add(const RedisValues& seen);
   const RedisValues& values() const { return values_; }
 

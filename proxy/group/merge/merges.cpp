@@ -16,17 +16,21 @@
 namespace azimuth {
 namespace {
 
-// How long a member stays out: to save its tail; and for the merge, which can go on without it.
+// How long a member delays following the primary: first to save its tail (its unreplicated writes),
+// and then for the merge, which can continue afterwards. The shorter limits are for a member that
+// `quorum` writes wait for.
 constexpr Duration kSaveWithin = seconds(60);
 constexpr Duration kSaveWithinIfNeeded = seconds(5);
 constexpr Duration kMergeWithin = seconds(10);
 constexpr Duration kMergeWithinIfNeeded = seconds(1);
 
-// Nobody tells the origin of a fork table that an older release has begun.
+// How long to wait for the origin of a fork table (merges.h). If an older release began the table,
+// no node will answer.
 constexpr Duration kOriginWithin = seconds(3);
 constexpr Duration kSnapshotRetryMax = seconds(60);
 
-// Members look apart for a moment at each start and switchover, which needs no larger backlog.
+// The backlog grows only after a suspected split has lasted this long. Members also disagree
+// briefly at each start and switchover, which needs no larger backlog.
 constexpr Duration kStretchAfter = seconds(1);
 
 constexpr Duration kMergePoll = milliseconds(20);
@@ -64,7 +68,8 @@ bool is_needed(const Merges::Sight& sight) {
   return std::cmp_less(replicas + 1, sight.view.quorum_copies);
 }
 
-// Whether a voter with a Redis is not following this node's primary, and so may have another.
+// Whether a voter with a Redis is not following this node's primary, and so may follow another
+// primary.
 bool is_apart(const Merges::Sight& sight) {
   return std::ranges::any_of(sight.view.electorate.voters, [&](const std::string& id) {
     if (id == sight.gossip.self().id) return false;
@@ -115,14 +120,15 @@ Merges::Merges(uv_loop_t* loop, const Settings& settings, const Membership& memb
   }
   if (saved) notes_.text = directory_.read(saved::kPast);
   past_ = merge::past_from(notes_.text).value_or(past_);
-  notes_.seen = std::exchange(past_.ended, {});  // the file must not keep it if Redis leads again
+  // Take the end offset out of merge.past, since it would be wrong once Redis leads again.
+  notes_.seen = std::exchange(past_.ended, {});
   if (saved && past_.history.empty()) past_.history = saved->forks;
   if (pending_) progress_.update([](auto& report) { report.last.stage = merge::Stage::kWaiting; });
 }
 
 RedisOrder Merges::on_round(const RedisOrder& wanted, const Sight& sight) {
-  // A hand-over orders the old primary to follow an epoch that has yet to begin, and leaves no
-  // tail.
+  // A switchover orders the old primary to follow an epoch that has not begun yet. It leaves no
+  // unreplicated writes, so that order is not held back.
   const bool has_begun = !sight.forks.empty() && sight.forks.back().epoch == wanted.epoch;
   const LocalRedis& redis = sight.redis.pilot().facts();
   reign_.file.poll();
@@ -130,13 +136,15 @@ RedisOrder Merges::on_round(const RedisOrder& wanted, const Sight& sight) {
   if (has_begun) keep_custody(wanted, sight);
   note_past(wanted, has_begun, sight);
   if (sides_go_on_ && !closed_) prepare_for_merge(sight);
-  // After a full copy, the spool should soon reach the new backlog, in case this member is elected.
+  // Retry the merge as soon as Redis follows. After a full resync, the spool (the merge's copy of
+  // the primary's stream) should soon reach the new backlog, in case this member is elected.
   const bool followed = std::exchange(rejoin_.follows, redis.done == OrderKind::kFollow);
   if (rejoin_.follows && !followed) retry_at_ = sight.now;
   const bool holding =
       wanted.kind == OrderKind::kFollow && has_begun && !may_follow(wanted.epoch, sight);
   if (!holding) rejoin_.stuck.clear();
-  // With `pause` the node's state tells enough until then, so an election need not wait for this.
+  // With partition = "pause", group.state suffices until an order is held back. Skipping
+  // merge.reign until then saves elections a wait for the disk.
   if (sides_go_on_ || holding || !reign_.stored.forks.empty()) store_reign();
   if (thread_.valid() && (job_epoch_ != wanted.epoch || (job_ != Job::kApply && !holding))) {
     stop_.request_stop();
@@ -145,7 +153,8 @@ RedisOrder Merges::on_round(const RedisOrder& wanted, const Sight& sight) {
   if (may_have_to_save && job_ == Job::kApply) stop_.request_stop();
   if (pending_ && has_begun && !may_have_to_save && may_start(sight.now)) start_applying(sight);
   if (holding) return reign_.ordered = {OrderKind::kFence, wanted.epoch, wanted.leader, {}};
-  // After a crash, merge.reign must describe the data that Redis holds. So a new role waits for it.
+  // After a crash, merge.reign must describe the data that Redis holds. So a new role waits until
+  // that file is saved.
   const bool begins = wanted.kind != OrderKind::kFence &&
                       (wanted.kind != reign_.ordered.kind || wanted.epoch != reign_.ordered.epoch);
   return reign_.ordered = begins && reign_.file.pending() ? wanted.withheld() : wanted;
@@ -194,7 +203,8 @@ void Merges::close() {
   if (!std::exchange(notes_.has_ended, false)) return;
   notes_.writer = {};
   past_.ended = notes_.seen;
-  (void)directory_.replace(saved::kPast, to_text(past_));  // without it, the data is compared
+  // A failure is tolerable: without the saved end offset, the merge compares the data.
+  (void)directory_.replace(saved::kPast, to_text(past_));
 }
 
 // --- before a merge ------------------------------------------------------------------------------
@@ -238,7 +248,8 @@ void Merges::note_past(const RedisOrder& wanted, bool has_begun, const Sight& si
   notes_.has_ended =
       notes_.seen.offset != 0 && (redis.fenced || redis.replid != notes_.seen.replid);
   if (std::exchange(notes_.asked, redis.asked.at) == redis.asked.at) return;
-  if (notes_.writer.valid() && !has_ended(notes_.writer)) return;  // leases wait for no disk
+  // Do not wait for a running write, because this thread must keep renewing the lease.
+  if (notes_.writer.valid() && !has_ended(notes_.writer)) return;
   if (notes_.writer.valid() && !notes_.writer.get().ok()) notes_.text.clear();
   if (const std::string was = std::exchange(notes_.text, to_text(past_)); was == notes_.text)
     return;
@@ -246,7 +257,8 @@ void Merges::note_past(const RedisOrder& wanted, bool has_begun, const Sight& si
       std::async([this, text = notes_.text] { return directory_.replace(saved::kPast, text); });
 }
 
-// Replicas keep their backlogs, too, since any of them may lead when the split ends.
+// During a suspected split, enlarges the backlog and timestamps the writes. Replicas enlarge their
+// backlogs too, since any of them may lead when the split ends.
 void Merges::prepare_for_merge(const Sight& sight) {
   const bool apart = is_split_epoch(sight.view.epoch) || is_apart(sight);
   apart_since_ = apart ? earlier_of(apart_since_, sight.now) : kNever;
@@ -258,7 +270,8 @@ void Merges::prepare_for_merge(const Sight& sight) {
 
 bool Merges::may_follow(std::uint64_t epoch, const Sight& sight) {
   const LocalRedis& redis = sight.redis.pilot().facts();
-  // The next process must be looked at before it is told to follow. A copy is not broken off.
+  // If Redis is down, its next process must be checked for unreplicated writes before it follows. A
+  // full resync in progress is not interrupted.
   if (!redis.alive && !redis.fenced && !redis.copying) return false;
   if (rejoin_.epoch != epoch || rejoin_.run_id != redis.run_id) {
     if (job_ != Job::kApply) stop_.request_stop();
@@ -273,7 +286,8 @@ bool Merges::may_follow(std::uint64_t epoch, const Sight& sight) {
   return rejoin_.allowed;
 }
 
-// Asks the others what a table that has nothing in common with this node's went on from.
+// If the cluster's fork table shares no replication id with this node's history, asks the other
+// nodes which data that table started from. Returns true while the answer is awaited.
 bool Merges::awaits_origin(const Sight& sight) {
   const auto is_shared = [&](const Fork& own) { return epoch_of(sight.forks, own.replid) != 0; };
   if (past_.origin.follows(past_.history) || std::ranges::any_of(past_.history, is_shared))
@@ -283,18 +297,20 @@ bool Merges::awaits_origin(const Sight& sight) {
   return notes_.tells;
 }
 
-// Starts to save the tail if there is one.
+// Returns true if Redis has no unreplicated writes to keep. If it has some, starts saving them.
 bool Merges::has_nothing_to_save(const Sight& sight) {
   const LocalRedis& redis = sight.redis.pilot().facts();
   if (!redis.alive) return false;
-  if (sight.state.restoring || (redis.loading && !redis.copying)) return true;  // replaced by now
-  // Only an offset that was measured behind the fence shows where a primary's tail ends.
+  // In these cases, Redis's former data has already been replaced.
+  if (sight.state.restoring || (redis.loading && !redis.copying)) return true;
+  // A primary's final offset is known only once the fence has stopped its writes.
   const bool fenced = redis.done == OrderKind::kFence && redis.done_epoch == rejoin_.epoch;
   if (redis.master && !fenced) return false;
   const bool is_placed = epoch_of(sight.forks, redis.replid) != 0;
   if (!is_placed && (redis.loading || (!redis.empty && awaits_origin(sight)))) return false;
   const merge::Reign& reign = custody_.reign();
-  // To ask for a snapshot may cost Redis its position, so what was found before stays.
+  // Requesting a snapshot may make Redis lose its replication position. So after falling back to a
+  // snapshot, keep the split that was found earlier.
   std::optional<merge::Split>& split = rejoin_.split;
   if (rejoin_.given_up == kNever)
     split = find_unshared(sight.forks, redis, sight.state, reign, past_);
@@ -341,8 +357,8 @@ bool Merges::has_waited_for_merge(const Sight& sight) const {
 
 // --- the thread ----------------------------------------------------------------------------------
 
-// A replica without its link gives neither its backlog nor a snapshot, so it is promoted first.
-// Behind the fence that changes neither its data nor its position.
+// A disconnected replica serves neither its backlog nor a snapshot, so it is promoted first. The
+// fence blocks writes, so the promotion changes neither its data nor its position.
 void Merges::start_saving(const merge::Split& split, const Sight& sight) {
   stop_ = {};
   job_end_ = split.end;
@@ -356,7 +372,8 @@ void Merges::start_saving(const merge::Split& split, const Sight& sight) {
       merge::checkpoint_in(custody_.reign().forks, sight.redis.pilot().facts()),
       notes_.seen.replid == split.replid ? notes_.seen.offset : 0};
   if (!sight.redis.pilot().facts().master) {
-    retry_at_ = sight.now + kMergeRetryStep;  // until the facts show it
+    // Leave time for the promotion to show in Redis's reported state.
+    retry_at_ = sight.now + kMergeRetryStep;
     start(Job::kPromote, sight, [loser] {
       merge::Redis(loser.server).ask({"REPLICAOF", "NO", "ONE"});
     });
@@ -367,7 +384,9 @@ void Merges::start_saving(const merge::Split& split, const Sight& sight) {
   } else {
     start(Job::kSave, sight, [this, loser] {
       merge::save_tail(loser, data_dir_, progress_);
-      ::malloc_trim(0);  // the merge needs as much again, and its thread may get another arena
+      // Return freed memory to the system. The merge needs as much again, and its thread may use
+      // another malloc arena.
+      ::malloc_trim(0);
     });
   }
 }
@@ -375,7 +394,8 @@ void Merges::start_saving(const merge::Split& split, const Sight& sight) {
 void Merges::start_applying(const Sight& sight) {
   const std::uint64_t epoch = sight.forks.back().epoch;
   if (sight.topology.vacant() || sight.topology.epoch != epoch) return;
-  if (is_split_epoch(epoch)) return;  // that side may lose in turn
+  // Do not merge into a minority side, whose own history may be replaced later.
+  if (is_split_epoch(epoch)) return;
   const Member& leader = sight.topology.members[static_cast<std::size_t>(sight.topology.primary)];
   const SocketAddress to = peer_address(leader.peer);
   if (to.size == 0 || sight.view.removed) return;

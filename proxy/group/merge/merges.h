@@ -1,13 +1,17 @@
-// Keeps a member's Redis from being overwritten while it holds writes that the group lacks, and
-// runs their merge (proxy/merge) on a thread that exists only meanwhile.
+// Keeps a member's Redis from being overwritten while it holds writes that the cluster lacks. These
+// writes are called the tail. Merges saves and merges them (proxy/merge) on a temporary thread.
 //
-//   ordered to follow -> fenced -> tail saved -> merged, or the wait is over  -> follows
-//                               -> saving given up -> a snapshot, or discarded -> follows
+// When ordered to follow, such a Redis is first fenced, so that it refuses writes. It follows once
+// its tail is saved, and the merge has finished or the wait has timed out. If the tail cannot be
+// saved, Redis follows after a snapshot, or after an operator discards the data.
 //
-// Invariants: it only ever replaces an order by a fence, so the member keeps its vote. Redis does
+// The fork table lists the offset at which each epoch began. Its origin names the data that the
+// table started from. The file merge.reign describes the history that this node has led.
+//
+// Invariants: an order is only ever replaced by a fence, so the member keeps its vote. Redis does
 // not begin to lead or follow, and no job starts, while merge.reign is being saved. A saved tail is
-// merged into whoever leads, also after this node has rejoined or restarted. Owned by the control
-// thread, which waits for other ones only in close() and when it is destroyed.
+// merged into the current primary, even after this node has rejoined or restarted. Owned by the
+// control thread, which waits for other threads only in close() and in the destructor.
 #pragma once
 
 #include <cstdint>
@@ -39,11 +43,11 @@ namespace azimuth {
 
 class Merges {
  public:
-  // Joins the socket `fd` to the Redis of `node`, which leads `epoch`, or closes it. It is called
-  // on the merging thread.
+  // Connects the socket `fd` to the Redis of `node`, the primary of `epoch`. Closes `fd` on
+  // failure. Called on the merging thread.
   using PipeToPrimary = std::function<void(int fd, const SocketAddress& address,
                                            const std::string& node, std::uint64_t epoch)>;
-  // What the group knows at one moment.
+  // The state of the Group that on_round() works from.
   struct Sight {
     Instant now;
     RedisControl& redis;
@@ -60,7 +64,7 @@ class Merges {
 
   // Call in every round. Returns the order that Redis is to get in place of `wanted`.
   RedisOrder on_round(const RedisOrder& wanted, const Sight& sight);
-  // The tap has read `bytes`, which end at `offset`.
+  // Call with each chunk of the local Redis's replication stream. `bytes` end at `offset`.
   void on_written(std::uint64_t offset, std::string_view bytes) {
     marks_.on_written(offset, bytes);
   }
@@ -69,39 +73,42 @@ class Merges {
   void set_keys(std::vector<std::string> keys) { keys_ = std::move(keys); }
   Instant next_wakeup(Instant now) const;
   merge::MergeReport report() const { return progress_.get(); }
-  // This node has a tail that is still to be merged.
+  // Whether this node has a saved tail that is still to be merged.
   bool pending() const { return pending_; }
   merge::News& news() { return news_; }
-  // Another node's datagram, and one for all others (or an empty one).
+  // on_message() handles another node's merge datagram. origin_to_tell() returns a datagram to send
+  // to all other nodes, or an empty string if none is due.
   void on_message(Instant now, std::string_view message);
   std::string origin_to_tell(Instant now);
-  // Data that waits for an operator.
+  // Adds warnings about unmerged data that an operator must deal with.
   void add_findings(Findings& all) const;
   void close();
   // When the running save of merge.reign began; kNever if there is none.
   Instant saving_since() const { return reign_.file.since(); }
 
  private:
-  // The way of the local Redis into one epoch.
+  // The local Redis's progress towards following the primary of `epoch`.
   struct Rejoin {
     std::uint64_t epoch = 0;
     std::string run_id = {};
     bool allowed = false, follows = false;
-    Instant asked = kNever;                  // for the origin of the fork table
-    Instant found = kNever, saved = kNever;  // its tail
-    std::optional<merge::Split> split = {};  // ... and where that lies
-    Instant given_up = kNever;               // saving it
-    std::string why = {};                    // ... was given up
-    std::string stuck = {};                  // why there is no snapshot either
+    Instant asked = kNever;  // when this node first asked for the origin of the fork table
+    Instant found = kNever, saved = kNever;  // when the tail was found, and when it was saved
+    std::optional<merge::Split> split = {};  // where the tail lies in the replication stream
+    Instant given_up = kNever;               // when saving the tail was given up
+    std::string why = {};                    // why saving the tail was given up
+    std::string stuck = {};                  // why the fallback snapshot has failed too
   };
-  // What keeps `past_` up to date.
+  // The working state for keeping `past_` and the file merge.past up to date.
   struct Notes {
-    merge::Origin claimed;  // if the epoch that this node is about to lead begins a table
+    // The origin to record if the epoch that this node is about to lead starts a new fork table.
+    merge::Origin claimed;
     Instant asked{}, tell_at{};
-    bool tells = false;      // the origin, which also asks for a later one
-    merge::StreamEnd seen;   // of the lineage that it led
-    bool has_ended = false;  // that Redis takes no more writes
-    std::string text;        // as it is on disk
+    // Whether to broadcast the origin. A node that knows a later origin replies with it.
+    bool tells = false;
+    merge::StreamEnd seen;   // the last offset seen in the history that this node led
+    bool has_ended = false;  // Redis adds no more writes to the history in `seen`
+    std::string text;        // the content of merge.past
     std::future<Outcome> writer;
   };
   enum class Job : std::uint8_t { kPromote, kSave, kSnapshot, kApply };
@@ -137,8 +144,8 @@ class Merges {
   merge::News news_;
   struct {
     BackgroundFile file;
-    merge::Reign stored;      // as last given to that file
-    RedisOrder ordered = {};  // the last result of on_round(), which that file describes
+    merge::Reign stored;      // the value last passed to `file`
+    RedisOrder ordered = {};  // the last result of on_round(), which `file` describes
   } reign_;
   merge::Custody custody_;
   merge::Past past_;
@@ -149,12 +156,13 @@ class Merges {
 
   Job job_ = Job::kSave;
   std::uint64_t job_epoch_ = 0;
-  std::uint64_t job_end_ = 0;  // of the tail that is being saved
-  int failures_ = 0;           // in a row
+  std::uint64_t job_end_ = 0;  // the end offset of the tail that is being saved
+  int failures_ = 0;           // the number of consecutive failed jobs
   std::string last_error_;
   Instant retry_at_{};
   std::stop_source stop_;
-  std::future<Outcome> thread_;  // kRefused: another attempt would fail in the same way
+  // The running job. The error kRefused means that a retry would fail in the same way.
+  std::future<Outcome> thread_;
 };
 
 }  // namespace azimuth

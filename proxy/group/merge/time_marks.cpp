@@ -9,7 +9,8 @@ namespace {
 
 constexpr Duration kMarkInterval = milliseconds(20);
 constexpr Duration kMarkReconnect = milliseconds(250);
-// Marks go on for a while, since a member may be back before its side's primary has stopped.
+// Timestamps continue this long after a split, since a member may be back before its side's primary
+// has stopped.
 constexpr Duration kMarksLinger = seconds(2);
 
 std::uint64_t mark_time() { return static_cast<std::uint64_t>(merge::unix_ms()); }
@@ -28,7 +29,7 @@ void TimeMarks::on_round(Instant now, bool apart, const GroupView& view,
   lease_until_ = view.lease_until;
   if (apart) wanted_until_ = now + kMarksLinger;
   if (now >= wanted_until_) {
-    if (writer_) send(now);  // the time of the last mark stands for all later writes
+    if (writer_) send(now);  // Send a final timestamp, which applies to all later writes.
     return close();
   }
   if (!writer_) writer_.emplace(facts.offset);
@@ -66,7 +67,7 @@ void TimeMarks::send(Instant now) {
   send_at_ = now + kMarkInterval;
 }
 
-// Other refusals, such as a fence or a lack of memory, stop the clients' writes as well.
+// Warns only of NOPERM. Other errors, such as NOREPLICAS or OOM, stop the clients' writes as well.
 void TimeMarks::on_replies(std::string_view bytes) {
   if (warned_ || bytes.find("-NOPERM") == std::string_view::npos) return;
   warned_ = true;

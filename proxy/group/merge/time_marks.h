@@ -1,8 +1,9 @@
-// Adds time marks (health/merge/timeline.h) to the stream of the local Redis, while this node leads
-// and another side may be writable, too.
+// Adds timestamps (health/merge/timeline.h) to the local Redis's replication stream, while this
+// node leads and another side of a split may also take writes.
 //
-// Invariants: it writes only under a live lease (I2), and only behind other writes. While it is not
-// wanted it has no connection and does no work. Owned by the control thread.
+// Invariants: timestamps are written only under a live lease (I2), and only after other writes.
+// While none are needed, this class has no connection and does no work. Owned by the control
+// thread.
 #pragma once
 
 #include <uv.h>
@@ -23,9 +24,9 @@ class TimeMarks {
  public:
   explicit TimeMarks(uv_loop_t* loop);
 
-  // `apart`: a member is missing that may lead another side.
+  // `apart` means that a member is missing, and may be the primary of another side.
   void on_round(Instant now, bool apart, const GroupView& view, const RedisControl& redis);
-  // The tap has read `bytes`, which end at `offset`.
+  // Call with each chunk of the local Redis's replication stream. `bytes` end at `offset`.
   void on_written(std::uint64_t offset, std::string_view bytes);
   bool wanted() const { return writer_.has_value(); }
   Instant next_wakeup(Instant now) const;

@@ -26,7 +26,7 @@ void Messenger::take_keys() {
   }
 }
 
-// A node whose key is not known gets a copy under each. Any datagram may arrive twice anyway.
+// If the node's key is unknown, sends one copy under each key. Receivers tolerate duplicates.
 void Messenger::seal_and_send(std::string_view address, std::string_view envelope) {
   const std::string_view known = ring_.key_for(address);
   for (const ClusterKeys& key : ring_.keys()) {

@@ -44,7 +44,7 @@ class Messenger {
   void send(const std::string& node, const GroupMessage& message);
   // Does nothing while the socket is closed, or if `address` is empty.
   void send(DatagramKind kind, std::string_view address, std::string_view message);
-  // To every node of this group, unless `message` is empty.
+  // Sends `message` to every node of this cluster, unless it is empty.
   void send_merge_news(std::string_view message);
   // Counts a message that the caller dropped instead of sending it.
   void count_unsent() { ++messages_unsent_; }

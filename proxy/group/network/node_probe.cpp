@@ -38,7 +38,7 @@ class DatagramProbe {
     if (opened.ok()) socket_ = std::move(*opened);
   }
 
-  // Returns true once all is known.
+  // Sends the current request if it is due. Returns true once the probe has finished.
   bool ask_again() {
     if (!socket_ || done_) return true;
     if (clock_now() >= asked_ + milliseconds(kProbeAgainMs)) ask();
@@ -95,7 +95,7 @@ class DatagramProbe {
   const std::string address_;
   std::vector<NodeRecord> records_;
   ClockSight clock_;
-  // A question is repeated under a new number, and the answer to any repetition counts.
+  // Each retry of a request gets a new number. Any answer from `first_of_step_` on is accepted.
   std::uint64_t number_ = 0, first_of_step_ = 0;
   Instant asked_{}, step_began_{};
   bool listed_ = false, done_ = false;
@@ -125,7 +125,8 @@ std::vector<NodeAnswer> probe_nodes(const std::vector<Endpoint>& nodes, const Pe
     bool done = true;
     for (std::size_t i = 0; i < nodes.size(); ++i) {
       if (!links[i] || links[i]->overdue(clock_now(), patience)) continue;
-      // A machine that has refused TCP is there, and would not be slow to answer by UDP.
+      // A machine that has refused TCP is reachable, so a UDP answer would come quickly. Give up
+      // early in that case.
       const NodeAnswer::Tcp tcp = links[i]->answer().tcp;
       const bool hopeless = tcp == NodeAnswer::Tcp::kOtherKey ||
                             (tcp == NodeAnswer::Tcp::kNotListening && clock_now() > soon);
@@ -191,7 +192,7 @@ void LinkProbe::on_bytes(std::string_view bytes) {
   channel_->receive(bytes);
   std::array<char, 4 * kKiB> plain{};
   while (const std::size_t size = channel_->read(plain.data(), plain.size())) {
-    flush();  // the last bytes of the handshake
+    flush();  // Send the last bytes of the handshake.
     for (const char *at = plain.data(), *const stop = at + size;;) {
       FrameView frame{};
       const FrameReader::Got got = frames_.next(at, stop, frame);
@@ -223,7 +224,7 @@ void LinkProbe::on_frame(const FrameView& frame) {
   answer_.cluster = hello->cluster;
   answer_.boot = hello->boot;
   if (errand_.commands.empty()) return socket_.close();
-  HelloFrame own = *hello;  // in the same zone, so that nothing is packed
+  HelloFrame own = *hello;  // Claim the peer's own zone, so that nothing is compressed.
   own.node = "doctor";
   own.packs = 0;
   frames.put(FrameType::kHello, 0, encode(own));
@@ -237,7 +238,7 @@ void LinkProbe::on_lost(int error) {
   if (answer_.tcp == Tcp::kAnswers) return;
   const std::string detail = error == 0 ? "it closed the connection" : std::strerror(error);
   if (!channel_) return end(error == ECONNREFUSED ? Tcp::kNotListening : Tcp::kUnreachable, detail);
-  // In plain text a node greets, and closes without a word if the proof of the key is wrong.
+  // Without TLS, a node sends its greeting, and then silently closes if our key is wrong.
   end(heard_ && access_.plaintext ? Tcp::kOtherKey : Tcp::kRefuses, detail);
 }
 

@@ -1,9 +1,9 @@
-// Tries other nodes by TCP and by UDP with the cluster key, to tell a node that is down from a
-// firewall and from a foreign key. health/operations/findings.h puts the answers into words.
+// Probes other nodes by TCP and UDP with the cluster key. The results distinguish a node that is
+// down, a firewall, and a different key. health/operations/findings.h turns them into messages.
 //
-// Invariants: a probe leaves no trace in the cluster. By TCP it ends before its own HELLO, unless
-// it has commands to send; by UDP it speaks as a node that has left, which gossip does not record.
-// Nodes of the last release answer, too. Owned by its loop's thread.
+// Invariants: a probe leaves no trace in the cluster. A TCP probe closes before sending its HELLO,
+// unless it has commands to send. A UDP probe poses as a node that has left, which gossip does not
+// record. Nodes of the previous release answer too. Owned by its loop's thread.
 #pragma once
 
 #include <uv.h>
@@ -28,8 +28,9 @@ namespace azimuth {
 
 // What nodes must have in common to speak to each other.
 struct PeerAccess {
-  std::string cluster;  // its name. If it is wrong, TCP still answers, and tells the right one
-  KeyList keys;         // not empty; tried in this order
+  // The cluster's name. If it is wrong, the TCP probe still works, and reports the right name.
+  std::string cluster;
+  KeyList keys;  // not empty; tried in this order
   bool plaintext = false;
   std::shared_ptr<const LinkCertificates> certificates = {};
 };
@@ -42,15 +43,15 @@ std::vector<NodeAnswer> probe_nodes(const std::vector<Endpoint>& nodes, const Pe
                                     Duration patience = kProbePatience);
 
 // Sends RESP `commands`, which end with QUIT, to the Redis of the node that leads `epoch`, and
-// returns the replies that came in time, as above. Blocks.
+// returns the replies that came within the default time limit of probe_nodes(). Blocks.
 std::string ask_primary(const std::string& address, std::uint64_t epoch, std::string commands,
                         const PeerAccess& access);
 
-// The TCP half of a probe. It has no timer: answer() is at any moment what is known so far.
+// The TCP half of a probe. It has no timer, and answer() always returns the result so far.
 class LinkProbe {
  public:
   struct Errand {
-    std::uint64_t epoch = 0;  // as for ask_primary()
+    std::uint64_t epoch = 0;  // the epoch that the probed node must lead to accept `commands`
     std::string commands = {};
   };
 
@@ -58,7 +59,7 @@ class LinkProbe {
   LinkProbe(uv_loop_t* loop, std::string address, PeerAccess access, Errand errand);
 
   bool done() const { return socket_.closed(); }
-  // It has lasted for `patience`, and for as long as the round trip explains.
+  // Whether the probe has timed out. The limit is `patience`, or more if the round trip is long.
   bool overdue(Instant now, Duration patience) const;
   const NodeAnswer& answer() const { return answer_; }
   const std::string& replies() const { return replies_; }
@@ -75,10 +76,10 @@ class LinkProbe {
   const PeerAccess access_;
   const Errand errand_;
   NodeAnswer answer_;
-  std::size_t key_ = 0;  // of access_.keys
+  std::size_t key_ = 0;  // the index in access_.keys of the key being tried
   bool heard_ = false;
   const Instant began_;
-  Duration connecting_took_;  // the first time: one round trip
+  Duration connecting_took_;  // the duration of the first connect, which is one round trip
   std::optional<SecureChannelMaker> maker_;
   std::unique_ptr<SecureChannel> channel_;
   FrameReader frames_;

@@ -13,10 +13,10 @@ namespace {
 constexpr Duration kReachAttempt = seconds(1);
 constexpr Duration kReachPause = seconds(2);
 constexpr int kReachFailures = 3;
-constexpr std::size_t kPortTargetsMax = 32;  // voting members have room beyond that
+constexpr std::size_t kPortTargetsMax = 32;  // Voting members may exceed this limit.
 
-// A reset comes only after a connection was made. The other errors are this machine's own want of
-// descriptors, memory or ports.
+// Whether `error` means that the other node is unreachable. A reset does not, because a connection
+// was made first. The other exceptions mean that this machine lacks descriptors, memory or ports.
 bool blames_other_node(int error) {
   return error != 0 && error != ECONNRESET && error != EPIPE && error != EMFILE &&
          error != ENFILE && error != ENOMEM && error != ENOBUFS && error != EADDRNOTAVAIL;
@@ -39,7 +39,7 @@ void PortWatch::on_node(const NodeRecord& record) {
   changed_ = true;
 }
 
-// An attempt that fails at once fails by its deadline, like any other.
+// Even an immediate failure is counted only at the attempt's deadline.
 void PortWatch::begin_attempt(uv_loop_t* loop, Target& target) {
   const SocketAddress address = peer_address(target.address);
   const auto end = [&target](int outcome) {
@@ -55,7 +55,8 @@ void PortWatch::begin_attempt(uv_loop_t* loop, Target& target) {
 
 bool PortWatch::on_round(uv_loop_t* loop, Instant now, const Gossip& gossip) {
   for (auto& [id, target] : targets_) {
-    // After a stall of this thread the deadline comes before the loop's news of the socket.
+    // After this thread has stalled, the deadline may fire before the loop reports the connect. So
+    // ask the kernel whether the socket is connected.
     const bool overdue = now >= target.due && target.socket && !target.socket->closed();
     if (overdue && peer_text(target.socket->fd()) != "?:0") target.outcome = 0;
     if (target.socket && !blames_other_node(target.outcome)) {
@@ -71,7 +72,7 @@ bool PortWatch::on_round(uv_loop_t* loop, Instant now, const Gossip& gossip) {
       target.error = target.failures == kReachFailures ? target.outcome : 0;
       changed_ = true;
     }
-    // On a long line that leaves time for a lost SYN to be sent again.
+    // For a distant node, this deadline leaves time to retransmit a lost SYN.
     target.due = now + gossip.pings_of(id).round_trip.deadline(kReachAttempt, 4);
     begin_attempt(loop, target);
   }

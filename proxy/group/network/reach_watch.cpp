@@ -8,7 +8,7 @@
 namespace azimuth {
 namespace {
 
-// A node that has just started, or has just lost its primary, is left in peace for so long.
+// Probing starts this many ticks after start-up. Seeds are probed after as many without a primary.
 constexpr unsigned kReachAfterTicks = 3;
 constexpr unsigned kSuspectedTicks = 15;
 constexpr Duration kReachAgainEvery = milliseconds(1500);
@@ -59,14 +59,15 @@ std::map<std::string, std::string> ReachWatch::wanted(const GroupView& view,
   if (!advertise_is_bound_) add(advertise_, "");
   add(namesake_, "");
   const std::vector<const NodeRecord*> nodes = gossip_.nodes();
-  // There may be thousands of sidecars, so one tries only while it is alone.
+  // There may be thousands of sidecars (client nodes), so a sidecar probes other nodes only while
+  // it knows no live node.
   const bool sidecar = !has_say_or_data(gossip_.self());
   if (sidecar && std::ranges::any_of(nodes, &NodeRecord::lives)) return addresses;
   for (const NodeRecord* each : nodes) {
     if (!has_say_or_data(*each) || view.electorate.removes(each->id)) continue;
     if (each->lives() || view.electorate.has(each->id)) add(each->address, each->id);
   }
-  // A seed that was replaced long ago is no fault of a cluster that works.
+  // Probe seeds only while there is no primary. An outdated seed does not harm a working cluster.
   if (vacant_ticks_ <= kReachAfterTicks) return addresses;
   for (const std::string& seed : seeds) add(seed, "");
   return addresses;
@@ -144,7 +145,7 @@ Findings ReachWatch::findings(const GroupView& view, std::vector<std::string> un
     NodeAnswer answer = target.answer;
     const bool udp = living(answer.id) != nullptr;
     heard = heard || udp;
-    // Neither TCP nor UDP gets an answer, or both do: that needs no second try.
+    // If TCP and UDP both work or both fail, one probe is enough. Otherwise require two.
     const bool plain = udp == (answer.tcp == NodeAnswer::Tcp::kAnswers);
     if (target.alike < (plain ? 1U : 2U) || udp != answer.udp) continue;
     if (udp) answer.clock = gossip_.clock_of(answer.id);
@@ -158,7 +159,8 @@ Findings ReachWatch::findings(const GroupView& view, std::vector<std::string> un
   }
   const bool alone = !heard && vacant_ticks_ > kReachAfterTicks;
   sight.doubted = alone || ticks_ < suspected_until_tick_ || !sight.unreached_by.empty();
-  // Behind NAT a node that is well may never reach itself, and status would warn for ever.
+  // Behind NAT, a healthy node may never reach its own advertised address. Avoid a permanent
+  // warning about that.
   if (!sight.doubted && !advertise_is_local_) sight.advertised.reset();
   for (const std::string& voter : view.electorate.voters) {
     const auto answers = [&](const NodeAnswer& each) { return each.id == voter; };

@@ -1,10 +1,10 @@
 // Finds out why nodes do not hear from each other, for `azimuth status`. It tries a handshake with
 // the other members and witnesses, with the seeds while there is no primary, and at this node's own
-// advertised address. Whether a node that gossip hears takes connections is for PortWatch to say.
+// advertised address. PortWatch decides whether a live node accepts TCP connections.
 //
-// Invariants: a node that is well gets one handshake in each of its lives. A failure that may be a
-// passing one counts from the second try in a row. At most kTargetsMax addresses are tried. Owned
-// by the control thread.
+// Invariants: a healthy node gets only one handshake after each of its starts. A failure that may
+// be transient counts only if it occurs twice in a row. At most kTargetsMax addresses are tried.
+// Owned by the control thread.
 #pragma once
 
 #include <uv.h>
@@ -37,23 +37,24 @@ class ReachWatch {
   ReachWatch(uv_loop_t* loop, const Settings& settings, const std::string& advertise,
              Messenger& messenger, const PortWatch& ports);
 
-  // Call once a second. Null `certificates`: links use only the cluster key.
+  // Call once a second. `certificates` is null if links use only the cluster key.
   void on_tick(Instant now, const GroupView& view, const std::vector<std::string>& seeds,
                const std::shared_ptr<const LinkCertificates>& certificates);
-  // Gossip has heard a node with this node's id at `address`.
+  // Call when gossip has found another node with this node's id at `address`.
   void on_namesake(std::string address) { namesake_ = std::move(address); }
   void close();
 
-  // Warnings and problems only. `unreached_by`: the nodes that say that they cannot connect here.
+  // Returns only warnings and problems. `unreached_by` lists the nodes that report that they cannot
+  // connect to this node.
   Findings findings(const GroupView& view, std::vector<std::string> unreached_by) const;
 
  private:
   struct Target {
-    std::string id;  // by gossip; empty for a seed that is not known yet
+    std::string id;  // the node's id from gossip; empty for a seed that is not known yet
     std::unique_ptr<LinkProbe> probe;
     Instant began{};
-    NodeAnswer answer;   // of the last try
-    unsigned alike = 0;  // how many tries in a row had that outcome
+    NodeAnswer answer;   // the result of the last probe
+    unsigned alike = 0;  // how many probes in a row had the same result as `answer`
   };
 
   std::map<std::string, std::string> wanted(const GroupView& view,
@@ -72,9 +73,10 @@ class ReachWatch {
   const bool plaintext_;
   bool advertise_is_local_ = true, advertise_is_bound_ = true;
   std::map<std::string, Target> targets_;  // by address
-  std::string namesake_;                   // its address, while it answers there
-  unsigned ticks_ = 0, vacant_ticks_ = 0;  // the latter in a row, without a primary
-  std::uint32_t incarnation_ = 0;          // rises whenever this node has been suspected
+  std::string namesake_;  // the address of another node with this node's id, while it answers
+  // `vacant_ticks_` counts consecutive ticks without a primary.
+  unsigned ticks_ = 0, vacant_ticks_ = 0;
+  std::uint32_t incarnation_ = 0;  // rises whenever this node has been suspected
   unsigned suspected_until_tick_ = 0;
   bool closed_ = false;
 };

@@ -57,7 +57,7 @@ bool Seeds::take(const NameLookup::Answer& answer) {
                                    {"reason", answer.error},
                                    {"advice", "correct cluster.seeds, or the name server"}});
     }
-    return false;  // what was known is better than nothing
+    return false;  // Keep the addresses from the last successful lookup.
   }
   seed.error.clear();
   seed.addresses.clear();

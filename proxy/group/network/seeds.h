@@ -1,9 +1,9 @@
-// The addresses of the seeds: what the settings write as numbers or names, as numbers.
+// Resolves the configured seeds (the nodes to contact first) to numeric addresses.
 //
-// Invariants: a look-up blocks nobody, and one is under way at a time; an address that was found
-// stays until its name resolves to another. Names are looked up anew, often while the node is alone
-// and seldom later: where a pod is rescheduled its name finds it again. Owned by one thread; the
-// owner calls on_tick() when next_wakeup() has come.
+// Invariants: lookups never block, and run one at a time. An address is kept until its name
+// resolves to another. Names are looked up repeatedly, so that a rescheduled pod is found again.
+// That happens often while this node is alone, and seldom otherwise. Owned by one thread, which
+// calls on_tick() at next_wakeup().
 #pragma once
 
 #include <string>
@@ -17,21 +17,21 @@ namespace azimuth {
 
 class Seeds {
  public:
-  // `own`: this node's advertised address, which is no seed of itself.
+  // `own` is this node's advertised address, which is left out of addresses().
   Seeds(const std::vector<Endpoint>& endpoints, std::string own);
 
-  // `alone`: no other node is known. True: addresses() has changed.
+  // `alone` means that no other node is known. Returns true if addresses() has changed.
   bool on_tick(Instant now, bool alone);
   Instant next_wakeup() const { return next_; }
   const std::vector<std::string>& addresses() const { return addresses_; }
-  // As the settings write them, for people: "a:7380 (unknown name), 10.0.0.1:7380".
+  // Lists the configured seeds for messages, as in "a:7380 (unknown name), 10.0.0.1:7380".
   std::string text() const;
 
  private:
   struct Seed {
     Endpoint endpoint;
     std::vector<std::string> addresses = {};
-    std::string error = {};  // of the last look-up
+    std::string error = {};  // why the last lookup failed; empty if it succeeded
   };
 
   bool take(const NameLookup::Answer& answer);
@@ -42,7 +42,7 @@ class Seeds {
   const std::string own_;
   std::vector<std::string> addresses_;
   NameLookup lookup_;
-  std::size_t at_ = 0;  // of names_: that is looked up, or is next
+  std::size_t at_ = 0;  // the index in `names_` of the current or next lookup
   Instant next_ = kNever;
 };
 

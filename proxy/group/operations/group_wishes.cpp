@@ -82,7 +82,8 @@ void Group::ask(Wish wish, const Operations::Answer& answer, std::optional<Durat
 }
 
 void Group::step_down(Operations::Answer answer, std::optional<Duration> retry_for) {
-  // The other half is left for the successor's catching up and its election.
+  // Clients' requests get half of the time. The successor needs the rest to catch up and be
+  // elected.
   if (retry_for) leadership_.set_work_deadline(clock_now() + Duration{retry_for->ms / 2});
   pursue({Wish::Kind::kSwitchOver, 0, {}, false}, std::move(answer), retry_for);
 }

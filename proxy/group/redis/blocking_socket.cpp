@@ -89,7 +89,7 @@ void BlockingSocket::flush() {
 
 void BlockingSocket::wait_until(const std::function<bool()>& ready) {
   loop_.run_until(patience_, [&] { return stop_.stop_requested() || ready() || !error_.empty(); });
-  // Not a merge::Failure, since it says nothing about whether the merge can succeed.
+  // A stop request is not a merge::Failure, since it does not show whether the merge can succeed.
   if (stop_.stop_requested()) throw std::runtime_error("interrupted by an election");
   if (ready()) return;
   if (!error_.empty()) throw merge::Failure("no connection to " + peer_ + ": " + error_);

@@ -1,5 +1,5 @@
-// A RedisSocket for a thread that may block: it has a loop of its own, and runs it while it waits.
-// Waiting ends with an exception when the peer is silent for long, or the thread is asked to stop.
+// A RedisSocket for a thread that may block. Each call runs a private event loop while it waits. A
+// call throws if the peer is silent for too long, or if the thread is asked to stop.
 #pragma once
 
 #include <uv.h>
@@ -23,7 +23,8 @@ class BlockingLoop {
   ~BlockingLoop();
 
   uv_loop_t* get() { return &loop_; }
-  // Asks `done` after each event, and every 20 ms. False: it has not held within `patience`.
+  // Runs the loop until `done` returns true, checking after each event and every 20 ms. Returns
+  // false if `patience` runs out first.
   bool run_until(Duration patience, const std::function<bool()>& done);
 
  private:
@@ -33,19 +34,19 @@ class BlockingLoop {
 
 // Starts to connect a socket, and returns 0 or -errno.
 using Opener = std::function<int(RedisSocket&)>;
-// For a connected `fd`, as in RedisSocket::adopt().
+// Returns an Opener that takes over the connected socket `fd` (see RedisSocket::adopt()).
 Opener adopter_of(int fd, const std::shared_ptr<const TlsContext>& tls = {});
 // Returns an Opener that makes a socket pair. `take_other_end` gets and owns the other end's fd.
 Opener pipe_opener(std::function<void(int fd)> take_other_end);
 
-// Each connection to it is a BlockingSocket with these arguments.
+// Returns a merge::Server whose connections are BlockingSockets with these arguments.
 merge::Server blocking_server(const std::string& peer, const std::stop_token& stop,
                               const Opener& open, Duration patience, std::string username = {},
                               std::string password = {});
 
 class BlockingSocket final : public merge::Channel {
  public:
-  // `peer` names it in errors. `patience`: how long one call may wait.
+  // `peer` names the other side in error messages. `patience` is the timeout of each call.
   BlockingSocket(std::string peer, std::stop_token stop, const Opener& open, Duration patience);
 
   void send(std::string_view bytes) override;

@@ -1,5 +1,7 @@
-// A member's Redis as leadership deals with it: the order that it was given, the facts last
-// reported about it, and the tunnel that it replicates through. RedisControl does the talking.
+// Leadership's interface to a member's Redis. MemberRedis holds Redis's current order (lead, follow
+// or fence), its last reported state, and its tunnel, the loopback port through which it
+// replicates. RedisControl sends the commands that its state machine, the pilot, chooses. The tap
+// is azimuth's own replication connection to that Redis.
 //
 // Invariants: an order or a tunnel source is passed on only when it changes. A source is named only
 // for the epoch whose tunnel port is open, and again whenever a port is opened. A primary's tap
@@ -57,7 +59,7 @@ class MemberRedis {
 
   // Connects to Redis, unless this node has none. The primary will list this replica as
   // `announced`. The hooks `on_event` and `may_ack` are supplied here. The pilot's divergence() is
-  // kept beside `state`, which must outlive this object.
+  // saved in the directory of `state`, which must outlive this object.
   void start(uv_loop_t* loop, const Endpoint& announced, const StateFile& state,
              const TlsContexts& tls, RedisControl::Hooks hooks);
   // See RedisPilot::expect_aof(). Call it before start().
@@ -68,16 +70,16 @@ class MemberRedis {
   RedisControl& control() const { return *control_; }
   Endpoint address() const { return settings_ ? settings_->address : Endpoint{}; }
 
-  // Whether Redis is queued at its source for a full copy. Returns true if that is a change.
+  // Records whether Redis is queued at its source for a full resync. Returns true on a change.
   bool set_waits(bool waits) { return std::exchange(waits_, waits) != waits; }
-  // The pilot's current facts, plus that flag.
+  // Returns the pilot's current facts about Redis, plus the flag from set_waits().
   LocalRedis current_facts() const;
   struct Changes {
     bool any = false;
     bool release = false;         // Redis is a different server or version
-    bool followed_epoch = false;  // it has begun to follow another epoch's primary
+    bool followed_epoch = false;  // Redis has begun to follow another epoch's primary
   };
-  // Updates reported_facts() and what is saved of them. Once Redis is promoted, also binds the
+  // Updates reported_facts() and the file redis.applied. Once Redis is promoted, also binds the
   // lease to its process.
   Changes refresh_facts(const LocalRedis& facts);
   const LocalRedis& reported_facts() const { return reported_; }
@@ -86,9 +88,9 @@ class MemberRedis {
   bool order(RedisOrder wanted);
   // Returns true if Redis is ordered to follow the primary of `epoch`, and has carried that out.
   bool follows(std::uint64_t epoch) const;
-  // If `epoch` is the last that Redis has followed, and it still holds what it has applied of it:
-  // the tunnel port that it was given for that, even if the link is gone. Otherwise 0. The tap
-  // shows this: it ends with the process, and before a full copy replaces the data.
+  // Returns the tunnel port through which Redis followed `epoch`, even if the link is now down.
+  // Returns 0 if Redis has followed another epoch since, or may have lost the data. An attached tap
+  // proves that the data is intact, because a restart or a full resync disconnects the tap.
   std::uint16_t held_port(std::uint64_t epoch) const;
 
   void on_tunnel_port(std::uint64_t epoch, std::uint16_t port);
@@ -124,14 +126,14 @@ class MemberRedis {
   Lease& lease_;
   Bypass bypass_;
   std::unique_ptr<BackgroundFile> divergence_file_;
-  std::string divergence_;  // as last given to that file
+  std::string divergence_;  // the text last passed to `divergence_file_`
   std::unique_ptr<RedisControl> control_;
 
   LocalRedis reported_;
   bool waits_ = false, expects_aof_ = false;
   RedisOrder ordered_;
   bool ordered_once_ = false;
-  std::uint64_t followed_epoch_ = 0;  // of the last order to follow that Redis carried out
+  std::uint64_t followed_epoch_ = 0;  // the last epoch whose primary Redis has followed
   std::string followed_replid_;
   std::uint16_t followed_port_ = 0;
 

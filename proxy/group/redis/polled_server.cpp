@@ -14,7 +14,7 @@ constexpr std::size_t kPolledErrorBytesMax = 200;
 constexpr const char* kNotLikeRedis = "it does not answer as Redis does";
 constexpr Duration kThoroughEvery = seconds(1);
 constexpr Duration kRedialEvery = milliseconds(250);
-// After so many timeouts a silent connection is replaced.
+// A connection is replaced after it has been silent for this many timeouts.
 constexpr std::int64_t kTimeoutsMax = 3;
 
 }  // namespace
@@ -77,7 +77,8 @@ void PolledServer::resolve() {
   if (name_->has_left(address(), !has_answered_ || overdue)) connect();
 }
 
-// It does not wait for the lookup: resolve() starts over if the name has moved.
+// Dials a known address without waiting for the lookup. resolve() reconnects if the address
+// changes.
 void PolledServer::connect() {
   if (name_) name_->look_up_now(now());
   dialed_at_ = now();
@@ -97,8 +98,8 @@ void PolledServer::log_in(Phase phase) {
   enter(phase);
 }
 
-// Sentinel closes all connections of the server that it promotes, so the loss of one that has
-// worked is no sign of death, and the next one is urgent.
+// Sentinel closes all connections of the server that it promotes. So if a working connection is
+// lost, reconnect at once, and do not report the server as down.
 void PolledServer::on_lost(std::string_view why, int error) {
   if (error == RedisClient::kUnreadable) return fail(Contact::kDown, kNotLikeRedis);
   if (!has_answered_) return fail(Contact::kDown, std::string(why));
@@ -124,7 +125,8 @@ void PolledServer::ask() {
   enter(Phase::kAsking);
 }
 
-// The login goes step by step: some servers do not answer a failed AUTH in a pipeline.
+// Each login command waits for its reply, since some servers do not answer a failed AUTH in a
+// pipeline.
 void PolledServer::on_reply(std::string reply) {
   if (phase_ == Phase::kIdle) return fail(Contact::kDown, kNotLikeRedis);
   const bool error = reply.starts_with('-');

@@ -1,9 +1,9 @@
-// A connection over which a followed server or a Sentinel is asked round after round: it resolves
-// the name, connects, logs in, and starts over when any of that fails.
+// A connection that polls a Redis or a Sentinel. Each poll is a "round" of pipelined requests.
+// PolledServer resolves the name, connects, logs in, and starts over after any failure.
 //
-// Invariants: at most one round is open, and its replies are bounded. A name is looked up at each
-// connect and once a second, and the connection moves when the name does. Owned by the control
-// thread, and not to be destroyed by one of its hooks.
+// Invariants: at most one round is in progress, and its replies have a size limit. A host name is
+// looked up at each connect and once a second, and a change of address causes a reconnect. Owned by
+// the control thread. A hook must not destroy this object.
 #pragma once
 
 #include <uv.h>
@@ -30,9 +30,10 @@ class PolledServer {
   struct Access {
     std::string username, password;
     std::function<TlsTarget(const Endpoint&)> tls;
-    Duration timeout;  // for a connect or a round; then the server counts as silent
+    // The server counts as silent if a connect or a round takes longer than this.
+    Duration timeout;
     std::size_t reply_bytes_max = 1 * kMiB;  // read only when the server is constructed
-    // An error for a round's first question is trouble, unless this says that it is an answer.
+    // An error reply to a round's first request goes to on_trouble, unless this returns true.
     bool (*is_answer)(std::string_view error) = nullptr;
   };
   struct Round {
@@ -40,35 +41,37 @@ class PolledServer {
     bool thorough = false;
   };
   struct Hooks {
-    // The requests of a round. It is thorough on a new connection, and then once a second.
+    // Returns the requests of a round. `thorough` asks for the detailed set. It is true on a new
+    // connection, and then once a second.
     std::function<std::vector<std::string>(const Endpoint& asked, bool thorough)> questions;
     std::function<void(const PolledServer&, const Round&)> on_round;
     std::function<void(const PolledServer&, Contact, const std::string& why)> on_trouble = {};
   };
 
-  // `access` must outlive it, and is read at each connect.
+  // `access` must outlive this object, and is read at each connect.
   PolledServer(uv_loop_t* loop, Endpoint endpoint, const Access& access, Hooks hooks);
 
-  // Begins a round unless one is open, and does whatever else is due.
+  // Starts a round unless one is in progress. Also handles lookups, reconnects and timeouts.
   void poll();
   // As poll(), but it begins only thorough rounds.
   void poll_thoroughly() { !idle() || now() >= thorough_at_ ? poll() : resolve(); }
-  // The part of poll() that follows the name.
+  // Checks the host name, and reconnects if its address has changed. poll() does this too.
   void resolve();
   // Makes the next round a thorough one.
   void look_closer() { thorough_at_ = {}; }
-  // Replaces a connection that is not new: behind one address there may be another server by now.
+  // Reconnects, because the same address may lead to another server by now. Does nothing if the
+  // connection is busy or was just made.
   void look_elsewhere();
 
   const Endpoint& endpoint() const { return endpoint_; }
   const SocketAddress& address() const { return client_.address(); }
-  // It is connected, and no round is open.
+  // Whether the server is connected, with no round in progress.
   bool idle() const { return phase_ == Phase::kIdle; }
-  // Its name has several addresses, and not all of them have failed yet.
+  // Whether the host name has several addresses, and not all of them have failed yet.
   bool has_untried_address() const {
     return addresses_.size() > 1 && attempts_ < addresses_.size();
   }
-  // It needs no login, or knows RESET.
+  // Whether the server supports RESET, or needs no login.
   bool can_log_out() const { return can_log_out_; }
 
  private:
@@ -99,13 +102,13 @@ class PolledServer {
   RedisClient client_;
 
   std::optional<WatchedName> name_;       // nothing for a numeric address
-  std::vector<SocketAddress> addresses_;  // of the last lookup that succeeded
-  std::size_t attempts_ = 0;              // selects one of them
+  std::vector<SocketAddress> addresses_;  // the result of the last successful lookup
+  std::size_t attempts_ = 0;              // selects the entry of `addresses_` to dial
 
   Phase phase_ = Phase::kApart;
   Instant phase_since_, dialed_at_, retry_at_, thorough_at_;
   Backoff backoff_{milliseconds(20), milliseconds(500)};
-  bool has_answered_ = false;  // on this connection
+  bool has_answered_ = false;  // a round has completed on the current connection
   bool can_log_out_ = true;
 
   Round round_;

@@ -11,7 +11,8 @@
 namespace azimuth {
 namespace {
 
-constexpr std::size_t kFlatElementsMax = std::size_t{3} * 1024;  // ROLE has three a replica
+// The reply to ROLE has three elements for each replica.
+constexpr std::size_t kFlatElementsMax = std::size_t{3} * 1024;
 constexpr std::size_t kLoginErrorBytesMax = 200;
 constexpr std::uint64_t kLookupPollMs = 20;
 
@@ -61,7 +62,7 @@ void RedisClient::wake_in(std::uint64_t delay_ms) {
   timer_.start(lookup_.running() ? std::min(delay_ms, kLookupPollMs) : delay_ms);
 }
 
-// An answer that comes after its attempt has ended serves the next one.
+// If a lookup finishes after its connection attempt has ended, the next attempt uses the result.
 void RedisClient::on_timer() {
   if (const std::optional<NameLookup::Answer> answer = lookup_.fetch()) {
     untried_.assign(answer->addresses.rbegin(), answer->addresses.rend());

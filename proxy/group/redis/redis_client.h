@@ -26,12 +26,12 @@
 
 namespace azimuth {
 
-// A reply as the probe and the pilot take it.
+// Converts a reply to the form that RedisPilot and the health probe take, without nested arrays.
 RedisReply flat_reply(const ParsedReply& reply);
 
 class RedisClient {
  public:
-  // on_lost's `error` for a reply that is no RESP or too large.
+  // on_lost gets this `error` if a reply is not valid RESP or is too large.
   static constexpr int kUnreadable = -EBADMSG;
 
   using Commands = std::vector<std::vector<std::string>>;
@@ -52,27 +52,28 @@ class RedisClient {
     // Called when Redis refuses the login. The same error twice in a row is reported only once.
     std::function<void(const std::string& error)> on_login_refused = {};
     std::function<void()> on_wake = {};  // see wake_in()
-    // Around each chunk that is read. Both may be unset.
+    // Optional. Called before and after each chunk of input is handled.
     std::function<void()> before_bytes = {}, after_bytes = {};
   };
 
-  // `elements_max`: of one array in a parsed reply.
+  // `elements_max` limits the length of each array in a parsed reply.
   RedisClient(uv_loop_t* loop, Hooks hooks, std::size_t reply_bytes_max = 0,
               std::size_t elements_max = 0);
   ~RedisClient() { stop(); }
 
-  // Closes what was open, and connects to `address`.
+  // Closes any open connection, and connects to `address`.
   void dial(const SocketAddress& address, const TlsTarget& tls);
-  // Dials the next address of `server`. Once all were tried, or one has worked, its name is looked
-  // up anew. The owner must keep calling wake_in(), whose timer collects the answer.
+  // Dials the next address of `server`. The name is looked up again once all addresses were tried,
+  // or one has worked. The owner must keep calling wake_in(), whose timer collects the lookup's
+  // result.
   void connect(const Endpoint& server, const TlsTarget& tls);
   // Makes `address` the next one that connect() tries.
   void try_first(const SocketAddress& address) { untried_.push_back(address); }
-  // Has on_wake called after `delay_ms` at the latest, in the place of an earlier such wish.
+  // Schedules on_wake within `delay_ms`. This replaces any earlier schedule.
   void wake_in(std::uint64_t delay_ms);
   // Ends the connection, or the attempt at one.
   void close();
-  // Also ends the timer, which the loop frees in its next turn.
+  // Like close(), but also closes the timer, which the loop frees in its next iteration.
   void stop();
 
   // Sets the login that is sent first on each new connection. An empty `secret` means no login.
@@ -92,7 +93,7 @@ class RedisClient {
 
   bool connected() const { return socket_.connected(); }
   const RedisSocket& socket() const { return socket_; }
-  // What was dialed last.
+  // Returns the address that was dialed last.
   const SocketAddress& address() const { return address_; }
   // Redis's error for the last login; empty if that login worked.
   const std::string& login_error() const { return login_error_; }
@@ -113,7 +114,7 @@ class RedisClient {
   Timer timer_;
 
   NameLookup lookup_;
-  std::optional<Endpoint> awaited_;     // whose addresses an attempt waits for
+  std::optional<Endpoint> awaited_;     // the server whose name lookup connect() is waiting for
   std::vector<SocketAddress> untried_;  // the next one is at the back
   SocketAddress address_;
   TlsTarget tls_;

@@ -15,12 +15,12 @@
 namespace azimuth {
 namespace {
 
-// CONFIG GET has two elements, ROLE three a replica.
+// The reply to CONFIG GET has two elements, and the reply to ROLE has three for each replica.
 constexpr std::size_t kElementsMax = 3 * 1024;
-// A Redis at rest is asked every half a second, and answers at once.
+// Redis's process is checked after this much silence. An idle Redis is polled every 500 ms.
 constexpr Duration kLookAfter = milliseconds(550);
 constexpr Duration kLookEvery = milliseconds(80);
-// A disk may take a moment, too.
+// How long a frozen primary may stay silent. This leaves time for a short wait on the disk.
 constexpr Duration kStandstillMost = milliseconds(700);
 
 // /proc/PID/stat reads "4711 (redis-server) S 1 ...". The name may contain spaces and brackets.
@@ -70,7 +70,8 @@ RedisClient::Hooks RedisControl::client_hooks() {
     hooks_.on_event({"redis_login_refused", error, LogLevel::kError});
   };
   const auto on_lost = [this](std::string_view reason, int) {
-    catch_up();  // the pilot takes no offset from a Redis that it knows to be gone
+    // Read the remaining replication stream first. The pilot ignores offsets once Redis is down.
+    catch_up();
     lost(reason);
   };
   return {.on_open = [this] { on_open(); },
@@ -99,7 +100,7 @@ Tap::Hooks RedisControl::tap_hooks() {
     carry_out(true);
   };
   hooks.may_ack = [this] {
-    // A primary that this node cannot command (any more) is not to be kept writable by it (I2).
+    // ACKs keep a primary writable, so stop them if this node cannot control that primary (I2).
     const bool commanded = pilot_.facts().alive || !pilot_.facts().master;
     return commanded && hooks_.may_ack();
   };
@@ -144,7 +145,8 @@ void RedisControl::set_settings(const RedisSettings& settings) {
   if (!other_login || !running_) return;
   pilot_.set_login(settings.username, settings.password);
   tap_.set_target(client_.address(), settings.username, settings.password);
-  // A connection that serves is logged in, and to lose it is to lose the lead.
+  // Reconnect only if the connection does not work. A working one is already logged in, and
+  // dropping it would cost this node its leadership.
   const LocalRedis& facts = pilot_.facts();
   if (!facts.alive || !facts.trouble.empty()) lost("the settings have a new login");
 }
@@ -196,7 +198,7 @@ void RedisControl::on_timer() {
   carry_out();
 }
 
-// A busy Redis and a frozen one look the same from its socket, but not from its machine.
+// Checks Redis's process in /proc, because the socket cannot tell a busy Redis from a frozen one.
 void RedisControl::look_at_process() {
   const Instant now = clock_now();
   if (now < look_at_) return;
@@ -205,7 +207,7 @@ void RedisControl::look_at_process() {
   const std::optional<ProcessSight> sight = read_process(process_id_);
   // A forked child outlives a Redis that is killed, and keeps its connections open.
   if (sight ? sight->state == 'Z' : is_gone(process_id_)) return lost("its process has ended");
-  // Only for a primary is there no time to lose: a replica that stands still is one that lags.
+  // Only a frozen primary is urgent. A frozen replica merely lags.
   const bool leads = pilot_.facts().done == OrderKind::kLead;
   if (!leads || !sight || !pulse_.on_look(*sight)) return;
   stands_still_ = true;
@@ -218,7 +220,7 @@ void RedisControl::look_at_process() {
 
 void RedisControl::carry_out(bool only_offset) {
   if (!running_) return;
-  // A hook that comes back here finds the loop below at work, which goes round again.
+  // If a hook calls this function recursively, the running loop below makes one more pass.
   again_ = true;
   if (carrying_out_) return;
   carrying_out_ = true;
@@ -273,7 +275,7 @@ void RedisControl::drop_connection() {
 
 void RedisControl::before_bytes() {
   if (hooks_.on_woken) hooks_.on_woken();
-  if (!client_.connected()) return;  // that has ended the connection
+  if (!client_.connected()) return;  // on_woken has closed the connection
   pulse_.reset();
   if (std::exchange(stands_still_, false)) pilot_.set_silence(silence_);
   look_at_ = process_id_ != 0 ? clock_now() + kLookAfter : kNever;

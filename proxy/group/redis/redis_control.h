@@ -28,36 +28,35 @@ namespace azimuth {
 class RedisControl {
  public:
   struct Hooks {
-    // pilot().facts() have changed, or the tap is lost. `only_offset`: Redis has merely applied
-    // more of its stream.
+    // Called when pilot().facts() have changed, or the tap has disconnected. `only_offset` means
+    // that only the replication offset has advanced.
     std::function<void(bool only_offset)> on_facts;
-    // In front of what Redis says: the process may have been stopped meanwhile, and its timers come
-    // behind its sockets. An order that is over must be taken back first.
+    // Called before Redis's replies are handled, so that the owner can withdraw an expired order.
+    // After this process has been suspended, socket events arrive before the overdue timers fire.
     std::function<void()> on_woken;
-    // For the log.
+    // Called with each event that should be logged.
     std::function<void(const Event&)> on_event;
-    // Open the tunnel port of this epoch and cut every other; 0: cut all. Answered by
-    // on_tunnel_port(), as soon as it listens.
+    // Asks the owner to open the tunnel port of `epoch`, through which Redis replicates, and to
+    // close all others. 0 closes all. The owner calls on_tunnel_port() once the port listens.
     std::function<void(std::uint64_t epoch)> on_want_tunnel;
-    // What the local Redis has applied of its lineage; after each bite of
-    // the stream.
+    // Called after each chunk of the replication stream, with the offset that Redis has applied.
     std::function<void(std::string_view replid, std::uint64_t offset, std::string_view bytes)>
         on_applied;
-    // The dead man's switch, asked before each ACK of the tap: a leader says whether its lease
-    // holds, anybody else yes.
+    // Called before each ACK of the tap. A leader returns whether its lease holds, so that Redis
+    // refuses writes after the lease ends. Any other node returns true.
     std::function<bool()> may_ack;
-    // In front of commands to Redis: the last moment to save pilot().found().
+    // Called before commands go to Redis. This is the last chance to save Redis's original
+    // settings, pilot().found().
     std::function<void()> before_commands;
     // Optional. Called when a client has bypassed azimuth and sent REPLICAOF to Redis.
     std::function<void(const std::string& warning)> on_repointed = {};
   };
 
-  // `announce_*`: how this node's replica is listed by the primary.
+  // The primary lists this node's replica under `announce_host` and `announce_port`.
   RedisControl(uv_loop_t* loop, const RedisSettings& settings, std::string announce_host,
                std::uint16_t announce_port, Hooks hooks);
 
-  // How long a busy Redis may leave a question without an answer. (One that is seen to stand still
-  // is given up sooner.)
+  // Sets how long a busy Redis may take to reply. A frozen process is given up sooner.
   void set_silence(Duration most) {
     silence_ = most;
     pilot_.set_silence(most);
@@ -65,22 +64,25 @@ class RedisControl {
   void start(const TlsContexts& tls);
   void set_order(const RedisOrder& order);
   void on_tunnel_port(const TunnelPort& port);
-  // After a reload. A new login is for the next connection; that is now where the old one is of no
-  // use.
+  // Call after a reload. A new login applies to the next connection. If the current connection does
+  // not work, it is replaced at once.
   void set_settings(const RedisSettings& settings);
-  // Redis logs in at its primary with this login, until set_settings() brings a new one.
+  // Sets the login that Redis uses at its primary, until set_settings() brings a new one.
   void set_replica_login(const RedisSettings& login) {
     pilot_.set_login(login.username, login.password);
   }
-  // Redis accepts the login now. A connection on which it was refused is made anew.
+  // Call when Redis accepts azimuth's login again. Reconnects if the current login was refused.
   void on_login_works();
-  // Runs CONFIG REWRITE with the fence up. `done` gets Redis's error, or an empty text.
+  // Runs CONFIG REWRITE while min-replicas-to-write blocks writes (the fence). `done` gets Redis's
+  // error, or an empty text.
   void rewrite_config(std::function<void(const std::string& error)> done);
-  // Asks Redis for its offset as a primary, on the pilot's connection; one question at a time.
-  // `take` is called once, perhaps at once; with nothing if Redis is away or is no primary.
+  // Asks the primary's Redis for its replication offset. Only one request may be open at a time.
+  // `take` is called once, possibly inside this call. It gets nothing if Redis is down or a
+  // replica.
   using TakeOffset = std::function<void(std::optional<std::uint64_t> offset)>;
   void ask_offset(TakeOffset take);
-  // Puts back what was changed; pilot().left() says when that is done (at most a second or so).
+  // Restores the Redis settings that azimuth has changed. pilot().left() becomes true when that is
+  // done, within about a second.
   void leave();
   // Stops controlling Redis, and leaves it as it is. The tap stays until close(). Idempotent.
   void release();
@@ -88,7 +90,8 @@ class RedisControl {
   void close();
 
   const RedisPilot& pilot() const { return pilot_; }
-  RedisPilot& pilot() { return pilot_; }  // only for what leaves its outbox empty
+  // Use this only for calls that add nothing to the pilot's outbox, which is not processed here.
+  RedisPilot& pilot() { return pilot_; }
   const RedisSettings& settings() const { return settings_; }
   // Connects `client` to the Redis that this object controls.
   void dial(RedisClient& client) const { client.dial(client_.address(), tls_); }
@@ -108,7 +111,7 @@ class RedisControl {
   RedisClient::Hooks client_hooks();
   Tap::Hooks tap_hooks();
   void on_timer();
-  // Does what the pilot wants, until it wants nothing more.
+  // Processes the pilot's outbox until it stays empty.
   void carry_out(bool only_offset = false);
   void look_at_process();
   void on_open();
@@ -123,15 +126,16 @@ class RedisControl {
   std::mt19937_64 random_;
   bool running_ = false;
   bool carrying_out_ = false;
-  bool again_ = false;  // something has come in the middle of it
+  bool again_ = false;  // carry_out() must run its loop once more
 
   RedisClient client_;
   TlsTarget tls_;
   Tap tap_;
   std::string tap_replid_;
-  bool tap_lost_ = false;  // and on_facts has not said so
+  bool tap_lost_ = false;  // the tap has disconnected, and on_facts has not reported that yet
   std::uint64_t wanted_tunnel_ = 0;
-  std::size_t before_offset_ = 0;  // the pilot's replies in front of the one for `take_offset_`
+  // The number of replies for the pilot that precede the reply for `take_offset_`.
+  std::size_t before_offset_ = 0;
   TakeOffset take_offset_;
   std::function<void(const std::string& error)> on_rewritten_;
 
@@ -140,7 +144,7 @@ class RedisControl {
   std::uint64_t process_id_ = 0;
   ProcessPulse pulse_;
   Duration silence_ = seconds(1);
-  Instant look_at_ = kNever;  // when its process is looked at, unless it has answered by then
+  Instant look_at_ = kNever;  // when to check Redis's process in /proc, unless Redis replies first
   bool stands_still_ = false;
 };
 

@@ -37,7 +37,7 @@ bool RedisSocket::handshaking() const {
 void RedisSocket::send(std::string_view bytes) {
   if (!connected_ || bytes.empty()) return;
   out_ += bytes;
-  flush();  // an error is left for the loop to find
+  flush();  // on_poll() will notice and report any error.
 }
 
 void RedisSocket::pause(bool paused) {
@@ -72,7 +72,8 @@ void RedisSocket::on_poll(int status, int events) {
   }
   const ssize_t sent = (events & Wire::kWritable) != 0 ? flush() : 0;
   if ((events & Wire::kWritable) != 0 && !has_unsent() && hooks_.on_sent) hooks_.on_sent();
-  // Redis's last words come first. A hook may close the connection, or open the next one.
+  // Read Redis's remaining output before reporting an error. A hook may close the connection, or
+  // open a new one.
   if (status < 0 || (events & Wire::kReadable) != 0) read();
   if (connected_ && sent < 0) return lost(sent);
   if (connected_ && status < 0) lost(socket_->take_error(status));
@@ -93,7 +94,8 @@ void RedisSocket::read() {
     if (n == -EAGAIN) return;
     if (n <= 0) return lost(n);
     hooks_.on_bytes({bytes.data(), static_cast<std::size_t>(n)});
-    // A read of TLS also stops short after many small records.
+    // A short read means that the socket is drained, except with TLS, where a read also stops short
+    // after many small records.
     if (static_cast<std::size_t>(n) < bytes.size() && (!connected_ || socket_->tls() == nullptr))
       return;
   }

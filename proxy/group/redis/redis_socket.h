@@ -1,5 +1,4 @@
-// A connection to a Redis as bytes: made without blocking, written when the socket takes
-// it, read in bounded bites.
+// A non-blocking byte stream to a Redis. Output is buffered, and input is read in bounded chunks.
 //
 // Invariants: on_lost comes once for each connection that was lost, and never after close(); no
 // hook is called from within open(), send() or close(). Owned by its loop's thread.
@@ -21,33 +20,34 @@ class RedisSocket {
  public:
   struct Hooks {
     std::function<void()> on_open;
-    // What was read in one bite; the hook may close().
+    // Called with each chunk that is read. The hook may call close().
     std::function<void(std::string_view bytes)> on_bytes;
     std::function<void(std::string_view reason)> on_lost;
-    // The kernel has taken the last of what had to wait for it. May be unset.
+    // Optional. Called when all buffered output has been passed to the kernel.
     std::function<void()> on_sent = {};
   };
 
   RedisSocket(uv_loop_t* loop, Hooks hooks);
 
-  // Closes what was open. The negative errno of a connect that fails at once; 0 otherwise.
+  // Closes any open connection, and starts to connect. Returns -errno on an immediate failure, or
+  // 0.
   int open(const SocketAddress& address, const TlsTarget& tls = {});
   // As open(), for a socket that is connected already. Takes over `fd`. With `tls`, this side is
   // the server of a TLS session.
   void adopt(int fd, std::shared_ptr<const TlsContext> tls = {});
-  // Written at once as far as the socket takes it, the rest when it does.
+  // Writes as much as the socket accepts now, and buffers the remainder.
   void send(std::string_view bytes);
-  // Nothing is read while it is paused. A new connection is not.
+  // Pauses or resumes reading. A new connection starts unpaused.
   void pause(bool paused);
   // Input wakes the loop only once `bytes` have gathered, or the connection ends. A new connection
-  // starts at 1, and a UNIX socket stays there.
+  // starts with 1 byte. This has no effect on a UNIX socket.
   void set_wake_bytes(int bytes) const;
   // Reads the input that has arrived, and calls the hooks.
   void read();
   void close();
   bool closed() const { return !socket_.is_open(); }
   bool connected() const { return connected_; }
-  // Whether the kernel has yet to take bytes that were sent.
+  // Whether bytes passed to send() are still buffered in this process.
   bool has_unsent() const { return connected_ && (!out_.empty() || socket_->backlog() != 0); }
   // TCP has connected, and the TLS handshake has not ended.
   bool handshaking() const;

@@ -12,15 +12,16 @@
 namespace azimuth {
 namespace {
 
-// A third of min-replicas-max-lag's second, and far below repl-timeout.
+// This is about a third of min-replicas-max-lag (one second), and far below repl-timeout.
 constexpr Duration kAckInterval = milliseconds(300);
 constexpr Duration kStartInterval = milliseconds(20);
-// Slower writes gain too little from batches to pay for the timer.
+// Batching starts when two reads are at most this far apart. Slower writes would not repay the
+// timer.
 constexpr Duration kBatchGapMax = milliseconds(4);
-// Longer than the announcer's default tick, whose wake-ups then read all batches
-// (replication/proofs.h).
+// A batch waits at most this long. Announcer's default tick (replication/proofs.h) is shorter, so
+// its wake-ups normally read the batches first.
 constexpr std::uint64_t kBatchMs = 10;
-// Far less than a socket holds, so that the stream never backs up into Redis.
+// A batch is far smaller than a socket's buffer, so that the stream never backs up into Redis.
 constexpr int kBatchBytes = 16 * kKiB;
 
 // The n-th word of a line, counted from 0.
@@ -124,13 +125,14 @@ void Tap::on_open() {
   phase_ = Phase::kGreeting;
   greetings_ = client_.has_login() ? 3 : 2;
   command({"REPLCONF", "capa", "eof", "capa", "psync2"});
-  // A copy without any data. Redis 6 does not know it and sends them all.
+  // Ask for an RDB without data. Redis 6 lacks this option, and sends the whole data set.
   command({"REPLCONF", "rdb-filter-only", ""});
 }
 
-// Refused, lost, or a reply that no Redis gives: again later.
+// Closes the connection after a refusal, a disconnect or an invalid reply, and schedules a retry.
 void Tap::end() {
-  // A promotion ends every stream, and a primary without its tap refuses writes: no time to lose.
+  // Reconnect at once if the stream was stable. A promotion disconnects the tap, and the new
+  // primary refuses writes until the tap is back.
   const bool at_once = std::exchange(settled_, false);
   if (at_once) backoff_.reset();
   client_.close();
@@ -158,7 +160,7 @@ void Tap::on_bytes(std::string_view bytes) {
     if (!whole) break;
     if (line_.ends_with('\r')) line_.pop_back();
     const std::string line = std::exchange(line_, {});
-    if (!line.empty()) on_line(line);  // an empty one keeps a waiting replica patient
+    if (!line.empty()) on_line(line);  // Redis sends empty lines as keep-alives.
     if (phase_ == Phase::kAway) return;
   }
   if (line_.size() > kSyncLineBytesMax) return end();
@@ -172,10 +174,11 @@ void Tap::on_bytes(std::string_view bytes) {
 void Tap::on_line(const std::string& line) {
   if (phase_ == Phase::kAsking) return on_sync_reply(line);
   if (phase_ == Phase::kCopyHead) return on_copy_head(line);
-  // Refusals show in what follows; which Redis takes only when nothing else is outstanding.
+  // Redis accepts PSYNC only when no reply is outstanding, so wait for the replies to AUTH and
+  // REPLCONF. Their errors are ignored, since any that matter also show in the reply to PSYNC.
   if (phase_ != Phase::kGreeting || --greetings_ != 0) return;
   phase_ = Phase::kAsking;
-  // What is known may change before the answer comes, and that goes by the question.
+  // Remember the position sent in PSYNC, because set_lineage() may be called before the reply.
   replid_ = known_replid_;
   applied_ = known_offset_;
   if (known_replid_.empty()) return command({"PSYNC", "?", "-1"});
@@ -219,7 +222,8 @@ void Tap::on_copy_head(const std::string& line) {
   if (!awaiting_start_ && copy_left_ == 0) start_stream();
 }
 
-// Behind a copy with a mark nothing comes until it is ACKed.
+// Discards the RDB payload. After an EOF delimiter, Redis sends nothing until it gets an ACK, so
+// the delimiter always ends a chunk.
 void Tap::skip_copy(std::string_view& bytes) {
   if (!awaiting_start_) {
     const std::size_t part = std::min<std::uint64_t>(copy_left_, bytes.size());

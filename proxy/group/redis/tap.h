@@ -1,18 +1,19 @@
-// A replication connection to the local Redis, from which azimuth sees how far that Redis has
-// applied its stream, and which keeps a primary's offset counting.
+// The tap is azimuth's own replication connection to the local Redis. It shows how much of the
+// replication stream that Redis has applied, and it keeps a primary's offset advancing.
 //
 //   kAway -> kConnecting -> kGreeting (AUTH, REPLCONF) -> kAsking (PSYNC) -> [kCopy] -> kStream
 //     ^__________ lost, refused: again after a while, as long as it is wanted ____|
 //
 // While writes come fast and nobody waits for the offset, the tap reads in batches: the stream
-// gathers in the socket until catch_up(), for 10 ms or 16 KiB at most. The end of the connection is
+// gathers in the socket until catch_up(), for 10 ms or 16 KiB at most. A disconnect is still
 // noticed at once.
 //
-// Invariants: it ACKs offset 0 and nothing else, so that it never counts as a durable copy; it ACKs
-// only while may_ack says so, so that a Redis whose azimuth is frozen, or has no lease, falls
-// behind its dead man's switch (min-replicas-max-lag); the copy of a full sync, empty by
-// rdb-filter-only where Redis knows that, is thrown away as it comes. The applied offset is that of
-// the stream's start plus the bytes received. Owned by the control thread.
+// Invariants: the tap only ever ACKs offset 0, so it never counts as a durable copy. It ACKs only
+// while may_ack returns true. So if azimuth freezes or loses its lease, min-replicas-max-lag makes
+// Redis refuse writes. The RDB of a full resync is discarded as it arrives, and is empty if Redis
+// supports rdb-filter-only. The applied offset is the stream's start plus the bytes received. Owned
+// by the control thread.
+//
 // Source: syncCommand and masterTryPartialResynchronization in Redis's replication.c.
 #pragma once
 
@@ -37,24 +38,25 @@ class Tap {
   struct Hooks {
     std::function<void(std::string_view replid)> on_attached;
     std::function<void()> on_detached;
-    // After each bite of the stream. `bytes` end at `offset`.
+    // Called after each chunk of the replication stream. `bytes` end at `offset`.
     std::function<void(std::uint64_t offset, std::string_view bytes)> on_applied;
     std::function<bool()> may_ack;
     std::function<std::uint64_t()> random;
-    // Why Redis refuses it and what to do.
+    // Called when Redis refuses PSYNC, with the reason and advice for the operator.
     std::function<void(std::string_view reason)> on_trouble;
   };
 
   Tap(uv_loop_t* loop, Hooks hooks);
 
-  // For the next connection.
+  // Sets the address and the login for the next connection.
   void set_target(const SocketAddress& address, const std::string& username,
                   const std::string& password);
   void set_tls(const TlsTarget& tls) { tls_ = tls; }
-  // Where the stream is known to be, so that a partial sync will do; for the next connection.
+  // Sets the position for the next connection's PSYNC, so that a partial resync is enough.
   void set_lineage(std::string_view replid, std::uint64_t offset);
   void set_wanted(bool wanted);
-  // Turns reading in batches on or off. When off, a timer reads the rest, so this calls no hook.
+  // Turns reading in batches on or off. This calls no hook, because a timer reads any pending
+  // batch.
   void allow_batches(bool allowed);
   // Reads the batch that has gathered, if any, and calls the hooks.
   void catch_up();
@@ -107,14 +109,14 @@ class Tap {
   std::string known_replid_;
   std::uint64_t known_offset_ = 0;
 
-  int greetings_ = 0;  // unanswered
-  std::string line_;   // so far
+  int greetings_ = 0;  // the number of AUTH and REPLCONF replies still awaited
+  std::string line_;   // the part of the current line that has arrived
   std::string replid_;
   std::uint64_t applied_ = 0;
   CopyMark mark_;
   std::uint64_t copy_left_ = 0;
-  // A stream behind a diskless copy starts with an ACK, which counts only once Redis has noticed
-  // that the copy is over: until a byte has come, ACKs come fast.
+  // After a diskless sync, Redis starts the stream on an ACK, but only once it has noticed that the
+  // transfer is over. So ACKs are repeated quickly until the first byte arrives.
   bool awaiting_start_ = false;
   bool settled_ = false;  // the stream has lasted for a while
 

@@ -25,7 +25,8 @@ CheckpointWriter::CheckpointWriter(uv_loop_t* loop, const MemberRedis& redis, co
               {.on_open = [this] { write_if_due(); },
                .on_lost = [this](std::string_view reason, int) { on_lost(reason); },
                .on_reply = [this](const ParsedReply& reply) { on_reply(reply); },
-               .on_login_refused = [](const std::string&) {},  // the next reply shows if it matters
+               // If a refused login matters, the next command fails too.
+               .on_login_refused = [](const std::string&) {},
                .on_wake = [this] { tell(); }},
               kControlReplyBytesMax, kRoleElementsMax) {}
 
@@ -77,7 +78,7 @@ Position CheckpointWriter::covered(Position copied) {
     acknowledged_ = uncovered_ = copied;
   } else if (const auto offset = is_current ? machine_->covered(copied.offset) : std::nullopt) {
     acknowledged_ = std::max(acknowledged_, {copied.epoch, *offset});
-    write_if_due();  // the next one may have waited for this one's copies
+    write_if_due();  // The next checkpoint may have been waiting for this one to replicate.
   }
   return acknowledged_;
 }
@@ -117,7 +118,7 @@ void CheckpointWriter::on_reply(const ParsedReply& reply) {
   on_lost(reply.kind == ParsedReply::Kind::kError ? reply.text : "another Redis answers");
 }
 
-// This may run inside a turn, so the timer calls the hooks.
+// This may run inside a turn of the Group, so the hooks are deferred to the timer.
 void CheckpointWriter::on_lost(std::string_view reason) {
   if (!machine_) return;
   machine_->on_lost(clock_now(), reason);

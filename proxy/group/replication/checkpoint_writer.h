@@ -1,10 +1,10 @@
-// Writes the primary's checkpoints (health/replication/checkpoints.md), and holds `quorum` writes
-// back until one covers them. It has its own connection, because CLIENT PAUSE blocks whoever
-// writes.
+// Writes the primary's checkpoints, which store the replication position inside Redis's data
+// (health/replication/checkpoints.md). The reply to a `quorum` write waits until a checkpoint
+// covers that write. This class has its own connection, because CLIENT PAUSE blocks any writer.
 //
-// Invariants: it writes only under a live lease (I2). No write is acknowledged without a checkpoint
-// while the node's state, on disk or in memory, says that all have one (I5). Owned by the control
-// thread.
+// Invariants: checkpoints are written only under a live lease (I2). While the node's state, on disk
+// or in memory, promises checkpoints, no `quorum` write is acknowledged without one (I5). Owned by
+// the control thread.
 #pragma once
 
 #include <uv.h>
@@ -26,8 +26,9 @@ namespace azimuth {
 class CheckpointWriter {
  public:
   struct Hooks {
-    std::function<void()> on_written;  // covered() may return more
-    std::function<void()> on_news;     // checkpoints have begun or ceased, so a turn is due
+    std::function<void()> on_written;  // called when the result of covered() may have risen
+    // Called when checkpointing has started or stopped, so that the Group runs a turn.
+    std::function<void()> on_news;
   };
 
   // `redis` and `lease` must outlive this object.
@@ -36,19 +37,19 @@ class CheckpointWriter {
   // `saved` is the node's state on disk, and `latest` that in memory.
   void on_round(const GroupView& view, const GroupState& saved, const GroupState& latest,
                 const Gossip& gossip);
-  // The primary's tap has read `bytes`, which end at `offset`.
+  // Call with each chunk of the primary's replication stream. `bytes` end at `offset`.
   void on_stream(std::uint64_t offset, std::string_view bytes);
-  // Replies wait for checkpoints, or the node is about to stop. Lasts for kTellCopiesMs.
+  // Speeds up checkpoints for kTellCopiesMs. Call when replies wait for them, or before a shutdown.
   void hurry();
   bool hurries(Instant now) const { return machine_ && machine_->hurries(now); }
   void close();
 
-  // Enough members hold the history up to `copied`. Returns how far `quorum` writes may be
-  // acknowledged; Position{}: not at all yet. Within an epoch the result never falls.
+  // `copied` is the position that enough members hold. Returns the position up to which `quorum`
+  // writes may be acknowledged, or Position{} if none may be yet. It never falls within an epoch.
   Position covered(Position copied);
   // See LocalRedis::last_checkpoint.
   Position last() const;
-  // Why checkpoints are wanted and cannot be written; otherwise empty.
+  // Returns why needed checkpoints cannot be written, or an empty string.
   std::string trouble() const { return machine_ ? machine_->trouble() : ""; }
 
  private:
@@ -65,7 +66,7 @@ class CheckpointWriter {
   bool closed_ = false;
   bool promised_ = false;  // the node's state says that every `quorum` write is covered
   Position acknowledged_;  // the last result of covered()
-  Position uncovered_;     // the last one that needed no checkpoint
+  Position uncovered_;     // the last result of covered() that needed no checkpoint
   std::string told_trouble_;
 };
 

@@ -1,12 +1,13 @@
-// Who holds what the primary has written: as its node, this hears of the voters' copies and tells
-// the workers how much is safe; as another member's, it tells the primary's node of its own.
+// Tracks how far the voters have replicated, for `quorum` writes. On the primary's node, this class
+// collects the voters' offsets, and tells the workers the safe offset, which enough voters hold. On
+// other members, it reports the local offset to the primary's node.
 //
 //   worker --await()--> leader --TellApplied--> voters
 //   worker <--safe----- leader <--HasApplied--- each time that their taps have pushed more
 //
-// Voters speak only while they are asked to, so that nobody pays for `quorum` who does not use it.
-// A datagram may be lost: while somebody waits, they are asked again, and answer at once. Owned by
-// the control thread.
+// Voters report only on request, so clusters without `quorum` writes pay nothing. Datagrams may be
+// lost, so the request is repeated while a write waits, and voters answer it at once. Owned by the
+// control thread.
 #pragma once
 
 #include <functional>
@@ -27,34 +28,39 @@ namespace azimuth {
 class Copies {
  public:
   using Send = std::function<void(const std::string& node, const GroupMessage& message)>;
-  // Returns how much of the history that enough members hold may be acknowledged.
+  // Given the position that enough members hold, returns the position that may be acknowledged.
   using Limit = std::function<Position(Position copied)>;
 
   Copies(Applied& safe, Send send, Limit limit = std::identity{})
       : safe_(safe), send_(std::move(send)), limit_(std::move(limit)) {}
 
   // --- as the primary's node
-  // `view` says whose copies count; the local Redis had written `offset` when it was last asked.
+  //
+  // `view` says which members count for the quorum. `offset` is the local Redis's last known
+  // offset.
   void lead(const GroupView& view, const std::string& self, std::uint64_t offset);
   void on_written(std::uint64_t offset);
-  // Takes each member's latest Grant, which comes a few times a second. A member that is not
-  // `whole` may have lost the writes that it reported earlier, so those reports stop counting.
+  // Takes each member's latest Grant (its answer to a lease renewal), which comes a few times a
+  // second. A member that is not `whole` may have lost the writes that it reported earlier, so
+  // those reports stop counting.
   void on_grants(const std::vector<ReplicaProgress>& replicas);
-  // `quorum` writes are under way. Returns the voters that have never said how far they are: those
-  // of a release that does not know the question, whose Grants have to do.
+  // Asks the voters to report their offsets, because `quorum` writes are waiting. Returns the
+  // voters that have never answered. Older releases ignore TellApplied, and report only in their
+  // Grants.
   std::vector<std::string> await();
-  // Tells the workers what is safe. Call it when the limit has risen.
+  // Publishes the safe offset to the workers. Call when the result of the Limit callback has risen.
   void publish();
 
   // --- as another member's node
-  // The local Redis has applied that much of what `leader` writes.
+  //
+  // Call when the local Redis has applied the writes of `leader` up to `applied`.
   void on_applied(Instant now, const std::string& leader, Position applied);
   // A local Redis that is down or loading may lose data, so its last offset is no longer reported.
   void on_redis(const LocalRedis& redis);
   // Whether the primary's node wants to hear of each new offset.
   bool asked(Instant now) const { return now < asked_until_; }
 
-  // True: the message was for this, and nothing else follows from it.
+  // Returns true if the message was handled here, and the caller need not process it.
   bool on_message(Instant now, const std::string& from, const GroupMessage& message);
 
  private:
@@ -62,8 +68,8 @@ class Copies {
   Send send_;
   Limit limit_;
   SafeOffset offset_;
-  std::vector<std::string> voters_;  // that are asked: those that count, but for this node
-  std::set<std::string, std::less<>> talking_;  // those that have answered
+  std::vector<std::string> voters_;             // the other voters that count for the quorum
+  std::set<std::string, std::less<>> talking_;  // the voters that have reported an offset
   Position applied_;
   Instant asked_until_{};
 };

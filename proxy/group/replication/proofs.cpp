@@ -9,11 +9,13 @@ namespace azimuth {
 namespace {
 
 constexpr unsigned kUnansweredProofsTold = 50;
-// A primary of an older release counts each question as a refused message.
+// A primary of an older release is asked less often, since it counts each question as an error.
 constexpr Duration kAskOlderEvery = seconds(2);
-// As HasOffset::asked_ms. An older release passes over an answer to a question of the future.
+// This HasOffset::asked_ms identifies an announcement. Older releases ignore the message, because
+// the time lies in the future.
 constexpr std::uint64_t kUnasked = UINT64_MAX;
-// Redis sends its replicas a PING every few seconds. Every write is longer.
+// Redis sends its replicas a PING every few seconds, which needs no announcement. The size
+// identifies a PING, because every write is longer.
 constexpr std::uint64_t kPingBytes = std::string_view("*1\r\n$4\r\nPING\r\n").size();
 
 }  // namespace

@@ -1,4 +1,4 @@
-// How members learn how far the primary has written: Proofs asks, and Announcer tells unasked.
+// Two ways for members to learn the primary's offset: Proofs polls for it, and Announcer pushes it.
 // Owned by the control thread.
 #pragma once
 
@@ -24,18 +24,19 @@
 
 namespace azimuth {
 
-// Keeps a member's proof of freshness (session/freshness.h) standing while nobody reads, so that a
-// first read need not go to the primary for one.
+// Keeps a member's proof of freshness (session/freshness.h) current while nobody reads, so that the
+// first read need not go to the primary. A proof is the primary's offset at a known time.
 //
 //   member --AskOffset--> leader --ROLE--> its Redis
 //   member <--HasOffset-- leader           and on to the member's workers
 //
-// Invariants: an offset is given only if Redis was asked for it after the question had come, and
-// the lease still holds when Redis has answered. One ROLE serves all who have asked since the last.
-// Sidecars do not ask here, but at the member that they read (proxy/data/replicas.md).
+// Invariants: the leader answers only with an offset that it requested from Redis after the
+// question arrived. The lease must still hold when Redis replies. One ROLE serves all questions
+// since the previous ROLE. Sidecars (client nodes) instead ask the member that they read from
+// (proxy/data/replicas.md).
 class Proofs {
  public:
-  // The primary, asked at `asked` by this node's clock, had got as far as `position`.
+  // Receives the primary's `position`, and the time by this node's clock at which it was requested.
   using Take = std::function<void(Instant asked, Position position)>;
 
   // All but `take` must outlive this object. `view` is the one that the node publishes.
@@ -50,9 +51,10 @@ class Proofs {
 
   void on_tick(Instant now);
   Instant next_wakeup() const { return asks() ? ask_at_ : kNever; }
-  // True: the message was for this, and nothing else follows from it.
+  // Returns true if the message was handled here, and the caller need not process it.
   bool on_message(Instant now, const std::string& from, const GroupMessage& message);
-  // How old the local replica's state is at most. Nothing: no proof has shown it, or it leads.
+  // Returns an upper bound on the local replica's staleness. Returns nothing on the primary, or if
+  // the replica has not reached any proof's offset yet.
   std::optional<Duration> lag(Instant now) const;
 
  private:
@@ -68,24 +70,27 @@ class Proofs {
   Messenger& messenger_;
   const Take take_;
 
-  // As a replica's node.
+  // The following fields are used on a replica's node.
   Instant ask_at_{};
   std::uint64_t answered_epoch_ = 0;
   unsigned unanswered_ = 0;  // questions to a leader that has never answered one
   Freshness freshness_;
-  std::optional<Instant> reached_;  // outlasts the proofs that `freshness_` keeps
+  // The time of the newest proof that the replica has reached, even if `freshness_` has dropped it.
+  std::optional<Instant> reached_;
 
-  // As the primary's: each node's last `asked_ms`, for the next ROLE and for the open one.
+  // Used on the primary's node. Both hold each asking node's latest `asked_ms`. `waiting_` is for
+  // the next ROLE, and `asked_` for the ROLE in flight.
   std::map<std::string, std::uint64_t> waiting_, asked_;
 };
 
-// Tells the members of the primary's region how far the primary has written, without waiting for
-// the replication stream. They make their `causal` reads reach that offset (proxy/data/proofs.md).
+// Sends the primary's offset to the members of its region, independently of the replication stream.
+// Each member raises its floor, the offset that its `causal` reads must reach
+// (proxy/data/proofs.md).
 //
 //   leader --HasOffset, unasked--> member --> its floor, and those who read its replica
 //
-// Invariants: an offset is sent one tick after it was seen, so the stream has had a head start, and
-// only under a lease of its epoch. A primary that nobody writes to sends nothing. Pure.
+// Invariants: an offset is sent one tick after it was seen, to give the stream a head start. It is
+// sent only under a lease of its epoch. An idle primary sends nothing. Pure.
 class Announcer {
  public:
   // A write is announced within two ticks. A tick outlasts the time for which the stream may be
@@ -96,20 +101,21 @@ class Announcer {
 
   struct Hooks {
     std::function<void(const std::string& node, const GroupMessage&)> send;
-    std::function<void()> start_timer;  // on_tick() is to be called once, in a tick
+    std::function<void()> start_timer;  // must schedule one call of on_tick(), a tick from now
     std::function<void(Position)> on_announced;
   };
 
   // `view` is the one that the node publishes, and must outlive this object.
   Announcer(const GroupView& view, Hooks hooks) : view_(view), hooks_(std::move(hooks)) {}
 
-  // While this node leads: the tap has received the stream of `replid` up to `offset`.
+  // Call on the primary's node when the replication stream of `replid` has reached `offset`.
   void on_written(std::string_view replid, std::uint64_t offset);
   // `leased`: this node holds the lease of the view's epoch.
   void on_tick(const Topology& topology, bool leased);
-  // Whether on_tick() is due. Until then, only the last offset of on_written() matters.
+  // Whether on_tick() is scheduled. Until it runs, only the last offset given to on_written()
+  // matters.
   bool ticking() const { return due_.has_value(); }
-  // True: the message was for this, and nothing else follows from it.
+  // Returns true if the message was handled here, and the caller need not process it.
   bool on_message(const std::string& from, const GroupMessage& message) const;
 
  private:
@@ -118,7 +124,8 @@ class Announcer {
   const GroupView& view_;
   const Hooks hooks_;
   Position written_;
-  std::optional<Position> due_;  // at the next tick; nothing: no timer runs
+  // the position to announce at the next tick; unset if none is scheduled
+  std::optional<Position> due_;
 };
 
 }  // namespace azimuth

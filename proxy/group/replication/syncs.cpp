@@ -8,10 +8,11 @@
 namespace azimuth {
 namespace {
 
-// A replica tries again each second.
+// How long a refused login stays reported. A replica retries each second, which renews the report.
 constexpr Duration kLoginRefusalLasts = seconds(10);
 
-// "feed_started" at the source, "sync_started" at the replica.
+// Logs `event`. `side` prefixes its name: "feed_started" at the source, "sync_started" at the
+// replica.
 void tell(std::string_view side, const SyncEvent& event) {
   const std::string name(side);
   const std::string_view node = side == "feed" ? "to" : "from";

@@ -1,9 +1,9 @@
-// What this node knows of replication's catching up: the queue of replicas that copy its Redis, and
-// how its own Redis caught up with the primary. Brings the workers' news to the machines of
-// health/, carries out what they say, and logs it.
+// Tracks resyncs in both directions: the queue of replicas that copy this node's Redis (CopyQueue),
+// and this Redis's own sync with the primary (CatchUp). Syncs passes the workers' events to these
+// state machines, carries out their decisions, and logs the progress.
 //
-// Invariants: one line when something begins, at most one every few seconds, one at its end. Owned
-// by the control thread.
+// Invariants: a sync logs one line at its start, at most one every few seconds, and one at its end.
+// Owned by the control thread.
 #pragma once
 
 #include <functional>
@@ -22,21 +22,22 @@ namespace azimuth {
 
 class Syncs {
  public:
-  // Takes an order to its relay.
+  // Delivers an order of the CopyQueue to the worker's relay that serves the replica.
   using Send = std::function<void(const CopyQueue::Outbox::Send& order)>;
   explicit Syncs(Send send) : send_(std::move(send)) {}
 
   void set_short_of_replicas(bool is_short) { copies_.set_short_of_replicas(is_short); }
   void set_readers(std::set<std::string> nodes) { copies_.set_readers(std::move(nodes)); }
   void on_copy(Instant now, unsigned worker, const CopyNews& news);
-  // These are not copied to from here, but by a nearer one.
+  // `nodes` are to get their full resync from a nearer member, not from this node.
   void on_elsewhere(Instant now, std::set<std::string> nodes);
-  // The Redises of these are too old for a copy of this node's.
+  // `nodes` run a Redis version that is too old to load this node's RDB.
   void on_too_old(Instant now, std::set<std::string> nodes);
   void on_sync(Instant now, const SyncNews& news);
-  // The local Redis's facts may have changed. `pilot`: of a member that runs; else null.
+  // Call when the local Redis's state may have changed. `pilot` is null unless this node controls a
+  // Redis.
   void on_redis(Instant now, const RedisPilot* pilot);
-  // About once a second.
+  // Call about once a second.
   void on_tick(Instant now, const RedisPilot* pilot);
   bool waits(Instant now) const { return catch_up_.waits(now); }
   // Adds a warning to `all` if the replication source recently refused the local Redis's login.

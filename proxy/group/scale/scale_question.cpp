@@ -28,7 +28,7 @@ std::optional<Endpoint> kubernetes_api() {
   return endpoint.ok() ? std::optional(*endpoint) : std::nullopt;
 }
 
-// The file's text, if it can stand in a request: one word of printable ASCII.
+// Returns the file's text if it is one word of printable ASCII, and so safe in an HTTP request.
 Result<std::string> word_in_file(const std::string& path) {
   Result<std::string> text = read_small_file(path, false);
   if (!text.ok()) return system_fault(path + " " + text.error().message);

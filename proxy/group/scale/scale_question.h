@@ -2,7 +2,8 @@
 // This GET is all that azimuth ever sends there.
 //
 // Invariants: one question is open at a time, and it is bounded in time and size. The token goes
-// only to a server that ca.crt vouches for, and into no text. Owned by the control thread.
+// only to a server that ca.crt vouches for, and never appears in a message. Owned by the control
+// thread.
 #pragma once
 
 #include <uv.h>
@@ -25,7 +26,7 @@ class ScaleQuestion {
   // `on_ended` is called from the loop when a connection has ended: poll() then has the answer.
   ScaleQuestion(uv_loop_t* loop, const ClusterSettings& cluster, std::function<void()> on_ended);
 
-  // Drops a question that is still open.
+  // Starts a new request, and cancels any that is still open.
   void ask(Instant now);
   // Returns each question's answer once. Call it several times a second.
   std::optional<ScaleAnswer> poll(Instant now);

@@ -1,5 +1,5 @@
-// A pod's part in cluster.stateful_set: it carries out what health/operations/scaling.h decides.
-// Owned by the control thread.
+// Keeps the cluster's membership in step with the Kubernetes StatefulSet in cluster.stateful_set,
+// by carrying out the decisions of health/operations/scaling.h. Owned by the control thread.
 #pragma once
 
 #include <uv.h>
@@ -16,7 +16,8 @@ namespace azimuth {
 
 class StatefulSet {
  public:
-  // Null unless the node is a pod of cluster.stateful_set. `on_news` asks for a round.
+  // Returns null unless the node is a pod of cluster.stateful_set. `on_news` is called when the
+  // Group should run a round.
   static std::unique_ptr<StatefulSet> of(uv_loop_t* loop, const Settings& settings, Instant now,
                                          const std::function<void()>& on_news);
   StatefulSet(uv_loop_t* loop, const ClusterSettings& cluster, std::uint32_t ordinal, Instant now,
@@ -27,10 +28,10 @@ class StatefulSet {
   void poll(Instant now);
   // Runs the Scaling machine. Call from Group::run_round(), before Leadership::take_outbox().
   void on_round(Instant now, Leadership& leadership);
-  // At the first call: returns true, and a later round calls `go_on` when the node may stop. Any
-  // further call cancels that and returns false.
+  // The first call returns true, and `go_on` is called later, when the node may stop. Any further
+  // call cancels `go_on` and returns false.
   bool delay_stop(Instant now, std::function<void()> go_on);
-  // The node has left its cluster. Like close(), and a stop that was delayed goes on.
+  // Call when the node has left its cluster. Works like close(), and lets a delayed stop proceed.
   void resign();
   void close();
 

@@ -37,7 +37,7 @@ struct MemberPressure {
   int64_t lag_ms = 0;
   double position = 0;  // on the ramp from no delay (0) to the full delay (1)
   double weight = 1;
-  int64_t age_ms = 0;  // of the oldest write that it lacks
+  int64_t age_ms = 0;  // the age of the oldest write that the replica lacks
 };
 
 struct MemberStatus {
@@ -48,9 +48,10 @@ struct MemberStatus {
   Position position;
   uint64_t lag_bytes = 0;                       // behind the primary
   std::optional<MemberPressure> pressure = {};  // set for replicas, on the primary's node only
-  // Of the reporting node: why /readyz/synced fails even if its copy is whole.
+  // Why /readyz/synced fails even if Redis is in sync. Set only for the reporting node.
   std::string not_counted = {};
-  // From the reporting node. Unset for that node itself, and for one that is dead or not measured.
+  // Measured from the reporting node. Unset for that node itself, and for dead or unmeasured
+  // members.
   std::optional<int64_t> round_trip_ms = {};
   Impairment impairment = {};  // `avoided` is set only in the worst zone (avoided_members)
   bool aof_pending = false;    // a replica that will be `ready` once it has rewritten its AOF
@@ -63,7 +64,7 @@ std::string_view cause_name(const Impairment& impairment);
 struct WitnessStatus {
   std::string id, zone, region;
   bool alive = false;
-  std::optional<int64_t> round_trip_ms = {};  // as of a member
+  std::optional<int64_t> round_trip_ms = {};  // see MemberStatus::round_trip_ms
 };
 
 // One counter of the datagrams or links between nodes; see proxy/peer.
@@ -79,9 +80,9 @@ inline constexpr std::string_view kWishRefused = "refused: ";
 struct SourceReport {
   std::string address;
   std::string stage;     // a TakeoverStage, or "over"
-  std::string text;      // for people
-  bool fails = false;    // the source stands in the way, as `text` says
-  std::string obstacle;  // why a takeover would be refused; empty: it may be tried
+  std::string text;      // a description of the stage for operators
+  bool fails = false;    // a problem at the source blocks progress, and `text` names it
+  std::string obstacle;  // why a takeover would be refused; empty if it may be tried
   bool copied = false;   // this member's Redis has a whole copy, and the stage is not "over"
 
   friend bool operator==(const SourceReport&, const SourceReport&) = default;
@@ -129,8 +130,8 @@ struct SyncsReport {
 struct ClusterReport {
   std::string name;
   std::vector<std::string> voters;
-  std::vector<std::string> removed;  // taken out by an operator
-  std::string primary_region;        // named by an operator; empty: none
+  std::vector<std::string> removed;  // the nodes that an operator has removed
+  std::string primary_region;        // the region that an operator chose for the primary, if any
   std::vector<WitnessStatus> witnesses;
   std::map<std::string, std::string> addresses;  // each member's node-to-node address, by id
   uint64_t sidecars = 0;                         // known other nodes that do not vote
@@ -138,29 +139,33 @@ struct ClusterReport {
   std::string change;      // outcome of the last membership change requested here
   // A wish is an operator's request. Each pair holds a wish's id and its progress.
   std::vector<std::pair<std::string, std::string>> wishes;
-  std::string aligned;  // what the last align requested here has done, in lines
+  // The report, in lines, of the last request at this node to align the members' settings.
+  std::string aligned;
   // How far this member's clock is ahead of the primary's. Unset if unknown, and on the primary.
   std::optional<int64_t> clock_ahead_ms;
-  // How old the state of this member's replica is at most. Unset in the same cases.
+  // An upper bound on this replica's staleness. Unset if unknown, and on the primary.
   std::optional<int64_t> lag_ms;
   uint32_t write_delay_us = 0;  // on the primary: the delay of each write due to back-pressure
   // Pairs of a member and the node that it replicates from. The primary lists all members, a
   // replica only itself.
   std::vector<std::pair<std::string, std::string>> sources;
-  uint64_t source_changes = 0;       // changes of source that this node ordered as the primary
-  std::vector<config::Note> config;  // where members differ, and what is not shared
-  DirectClients direct;              // at this node's Redis
-  std::vector<std::string> bypass;   // warnings about clients that bypass azimuth, at any member
+  uint64_t source_changes = 0;  // changes of source that this node ordered as the primary
+  // Notes on users and settings that differ between members, or are not shared.
+  std::vector<config::Note> config;
+  DirectClients direct;             // the clients that connect directly to this node's Redis
+  std::vector<std::string> bypass;  // warnings about clients that bypass azimuth, at any member
   std::optional<SourceReport> source;
   std::vector<NamedCount> datagrams;
   std::vector<NamedCount> links;                   // three gauges, then totals since the start
   std::vector<PeerReport> peers;                   // link traffic by peer
   std::optional<SyncsReport> syncs;                // set if this node has a Redis
-  std::optional<merge::MergeReport> merges;        // likewise
+  std::optional<merge::MergeReport> merges;        // set if this node has a Redis
   std::optional<int64_t> certificate_ends_unix_s;  // unset if links use only the cluster key
-  // The ids of the cluster keys in the key file, and of those that are still accepted beside them.
+  // The ids of the cluster keys in the key file, and of the former keys that are still accepted.
   std::vector<std::string> keys, former_keys;
-  std::string placing;  // on the primary: what cluster.prefer is waiting for; empty: nothing
+  // What moving the primary to its preferred place (cluster.prefer) is waiting for, if anything.
+  // Set only on the primary.
+  std::string placing;
 };
 
 // The part of the report that only a node with [follow] has.
@@ -170,8 +175,8 @@ struct FollowReport {
     bool answers = false;
     std::string trouble;
   };
-  std::string name;    // that the Sentinels know the group by
-  std::string replid;  // of the present history
+  std::string name;    // the master name in the Sentinels' configuration
+  std::string replid;  // the current replication id
   bool holding = false;
   unsigned quorum_replicas = 0;
   std::vector<Polled> servers, sentinels;
@@ -202,7 +207,7 @@ struct ShardsReport {
 struct RedisUsage {
   uint64_t memory_bytes = 0;
   uint64_t memory_bytes_max = 0;                    // 0: no limit
-  uint64_t keys = 0;                                // of all databases
+  uint64_t keys = 0;                                // summed over all databases
   uint64_t evicted_keys = 0, hits = 0, misses = 0;  // since Redis started
   std::string policy = {};                          // maxmemory-policy
 };
@@ -248,8 +253,8 @@ struct NodeReport {
   bool isolated = false;
   std::string why;  // why there is no primary, or another problem for operators
   bool ready = false;
-  std::string not_ready_reason;  // for /readyz and people
-  bool ready_for_reads = false;  // it is ready, or cut off with a replica to read
+  std::string not_ready_reason;  // shown by /readyz and to operators
+  bool ready_for_reads = false;  // the node is ready, or is cut off but can read a replica
   bool draining = false;
   bool admin_password = false;  // whether the [admin] settings have a password
   uint32_t workers = 0;

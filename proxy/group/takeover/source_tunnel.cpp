@@ -64,7 +64,7 @@ void SourceTunnel::on_accept(int fd) {
   replica_.adopt(fd, listener_tls_);
 }
 
-// REDIS: a replica sends PSYNC in one piece, once all that it has asked before is answered.
+// REDIS: a replica sends PSYNC in one piece, once its earlier commands are answered.
 void SourceTunnel::from_replica(std::string_view bytes) {
   std::string passed;
   if (!requests_.feed(bytes, true, passed)) return cut();
@@ -73,7 +73,8 @@ void SourceTunnel::from_replica(std::string_view bytes) {
   replica_.pause(source_.has_unsent());
 }
 
-// A refused replica would go on with SYNC, whose stream has no offsets.
+// Closes the connection if the source refuses PSYNC. Otherwise the replica would fall back to SYNC,
+// whose stream has no offsets.
 void SourceTunnel::from_source(std::string_view bytes) {
   if (const std::size_t at = bytes.find_first_not_of('\n'); asks_sync_ && at != bytes.npos) {
     asks_sync_ = false;

@@ -1,9 +1,9 @@
-// A port on loopback through which the local Redis replicates from the source. Redis never learns
-// the source's address, so it cannot go back there by itself (I5), and needs no TLS settings for
-// it.
+// A port on loopback through which the local Redis replicates from the source, the external Redis
+// that is being migrated. Redis never learns the source's address, so it cannot go back there by
+// itself (I5), and needs no TLS settings for it.
 //
-// Invariants: one connection at a time, and a newer one replaces it. The source is read only as
-// fast as Redis takes the bytes (I8). Owned by the control thread.
+// Invariants: there is one connection at a time, and a newer one replaces it. The source is read
+// only as fast as Redis takes the bytes (I8). Owned by the control thread.
 #pragma once
 
 #include <uv.h>
@@ -23,13 +23,14 @@ class SourceTunnel {
  public:
   explicit SourceTunnel(uv_loop_t* loop);
 
-  // Listens unless it does already, and returns the port; 0 if none can be had. With `tls`, the
-  // port speaks only TLS.
+  // Starts listening if needed. Returns the port, or 0 on failure. With `tls`, the port speaks only
+  // TLS.
   std::uint16_t open(std::shared_ptr<const TlsContext> tls);
-  // Where connections lead. Another address ends the one that there is; one of size 0 lets none in.
+  // Sets the source's address. A change closes the current connection. While the address has size
+  // 0, connections are refused.
   void lead_to(const SocketAddress& source, TlsTarget tls);
   void close();
-  // What the source said instead of accepting the last PSYNC; empty if it accepted.
+  // Returns why the source refused the last PSYNC, or an empty string if it accepted.
   const std::string& refusal() const { return refusal_; }
 
  private:

@@ -22,7 +22,8 @@ constexpr Duration kRecordPauseMin = milliseconds(100);
 constexpr Duration kRecordPauseMax = seconds(30);
 constexpr Duration kUsersRecordedWithin = seconds(2);
 
-// The replies about the source's start are large, so they are asked for only when this changes.
+// Returns a signature of the source's run id, modules and highest used database. The replies to
+// config::startup_questions() are large, so they are requested only when the signature changes.
 std::string sign_of_startup(std::string_view info) {
   const InfoFields fields(info);
   std::string sign;
@@ -106,7 +107,8 @@ void SourceWatch::on_source(const PolledServer::Round& round) {
   trouble_.clear();
   address_ = source_.address();
   apply_info(state_, round.replies.front());
-  const bool has_startup = round.replies.size() > 4;  // more than any other round has
+  // Only a round that includes config::startup_questions() has more than four replies.
+  const bool has_startup = round.replies.size() > 4;
   if (has_startup) {
     std::vector<ParsedReply> replies(round.replies.size() - 3);
     std::transform(round.replies.begin() + 3, round.replies.end(), replies.begin(), parsed_reply);
@@ -118,7 +120,7 @@ void SourceWatch::on_source(const PolledServer::Round& round) {
     if (wants_startup_) source_.look_closer();
     const std::vector<std::string> setting = flattened(parsed_reply(round.replies[1]), 2);
     fenced_ = setting.size() == 2 && setting[1] == kSourceFence;
-    // A Redis that loads refuses the list, and has its users all the same.
+    // A loading Redis refuses ACL LIST but still has its users, so keep the previous list.
     if (UserRules users = users_in(round.replies[2]); !users.empty()) users_ = std::move(users);
   }
   if (asks_fence_) {
@@ -137,7 +139,7 @@ void SourceWatch::compare(const config::Startup& local) {
 
 void SourceWatch::on_source_trouble(Contact contact, const std::string& why) {
   const std::string before = std::exchange(trouble_, why);
-  startup_sign_.clear();  // the answer to that question may be lost
+  startup_sign_.clear();  // The replies to config::startup_questions() may be lost, so ask again.
   const RedisRefusal refusal = refusal_of(why);
   if (refusal == RedisRefusal::kNoPerm) {
     trouble_ += ": source.username needs +info +psync +replconf +ping +client +acl +config";
@@ -220,7 +222,8 @@ void SourceUsers::on_replies(const PolledServer::Round& round) {
   }
   if (refusal_.empty()) copied_ = sent_;
   if (run_id != state_.run_id) {
-    // This Redis may or may not have the users. The next copy sets or deletes each of them.
+    // A new Redis process may or may not have the users. The next copy sets or deletes each of
+    // them.
     for (auto& user : copied_) user.second.clear();
   }
   if (std::exchange(recording_, false) && (copied_ == owed_ || !refusal_.empty())) record();

@@ -27,9 +27,9 @@ class SourceWatch {
  public:
   struct Hooks {
     std::function<void()> on_news;
-    // Asked when a round begins. If it is not 0, the round also lists the source's clients, and
-    // ends in on_end() with that number and the reply to CLIENT LIST. `again`: it is not the first
-    // for that number.
+    // wants_end is called before each poll. It returns the number of a takeover attempt that needs
+    // the source's final offset, or 0. For an attempt, the poll also sends CLIENT LIST, and passes
+    // the reply to on_end. `again` is true if on_end has already been called for that attempt.
     std::function<std::uint64_t()> wants_end;
     std::function<void(std::uint64_t attempt, const ParsedReply& clients, bool again)> on_end;
   };
@@ -39,22 +39,24 @@ class SourceWatch {
   // Sends the next batch of requests to the source, unless the last batch is still unanswered.
   void poll() { source_.poll(); }
 
-  // Why the source does not answer, and what to do; empty while it does.
+  // Returns why the source does not answer, with advice. The text is empty while it answers.
   const std::string& trouble() const { return trouble_; }
-  // As of its last answer. The address has size 0 before the first.
+  // The source's state and address at its last reply. The address has size 0 until the first reply.
   const RedisState& state() const { return state_; }
   const SocketAddress& address() const { return address_; }
-  // Compares the local Redis with what the source has last told of its start.
+  // Compares the start-up configuration of the local Redis with the source's, for differences().
   void compare(const config::Startup& local);
   const config::Differences& differences() const { return differences_; }
-  // It has the fence of a cluster's member, or of a source that was taken over from.
+  // Whether the source has min-replicas-to-write 999999. Azimuth sets that on fenced members, and
+  // on a source after a takeover.
   bool fenced() const { return fenced_; }
-  // The local ports of this process's connections to it.
+  // The local ports of this process's connections to the source.
   std::vector<std::uint16_t> own_ports() const;
   // The source's ACL users. The result is empty until the source has answered ACL LIST.
   const UserRules& users() const { return users_; }
 
-  // The next round fences the source. The result is its error, or empty; nothing until it answers.
+  // Makes the next poll fence the source. fence_result() is unset until the source replies. It then
+  // holds the error, or an empty string on success.
   void fence() { wants_fence_ = true; }
   const std::optional<std::string>& fence_result() const { return fence_result_; }
 
@@ -76,7 +78,7 @@ class SourceWatch {
   std::string startup_sign_;
   bool wants_startup_ = true;
   bool fenced_ = false;
-  std::uint64_t asked_for_ = 0;  // what wants_end() said for the open round
+  std::uint64_t asked_for_ = 0;  // the result of wants_end() for the poll in progress
   std::uint64_t listed_for_ = 0;
   bool wants_fence_ = false, asks_fence_ = false;
   std::optional<std::string> fence_result_;

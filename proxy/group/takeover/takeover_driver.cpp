@@ -77,12 +77,12 @@ void TakeoverDriver::start(uv_loop_t* loop, const TlsContexts& tls, Instant now,
   }
   if (!settings_.source || !votes(settings_)) return;
   const std::uint32_t expected = gossip_.self().bootstrap_expect;
-  if (expected == 0) return;  // it founds no cluster
+  if (expected == 0) return;  // This node does not create a cluster.
   tls_ = tls;
   report_.address = to_string(settings_.source->address);
   mark_ = load_source_mark(file_);
   over_ = mark_.over;
-  // A cluster of one first listens whether there is one already.
+  // A sole founding member first waits to hear whether a cluster already exists.
   listen_until_ =
       now + milliseconds(expected == 1 ? std::max(settings_.cluster->lease_ms, 1000U) : 0);
   watch_ = std::make_unique<SourceWatch>(
@@ -166,12 +166,14 @@ bool TakeoverDriver::on_round(Instant now, const GroupState& state, const GroupV
 }
 
 void TakeoverDriver::watch_cluster(const GroupState& state) {
-  // A promise alone proves no takeover: a member makes one in any start without [source]. And one
-  // that had committed and promised nothing may go back to the source.
+  // Resume a takeover after a restart only if this member had both committed to it and voted
+  // (`promised`). A vote alone proves nothing, since a member also votes in any start without
+  // [source]. A member that had committed but not voted may go back to the source.
   if (!adopted_ && mark_.committed && state.promised > 0) {
     voted_ = adopted_ = true;
     TakeoverTerms terms = *mark_.committed;
-    terms.keep_source = terms.keep_source || !marked();  // nobody asked to fence another server
+    // If [source] now names another server, do not fence that server.
+    terms.keep_source = terms.keep_source || !marked();
     takeover_.resume(terms);
   }
   over_ = over_ || state.electorate.version > 0 ||
@@ -182,7 +184,7 @@ void TakeoverDriver::watch_cluster(const GroupState& state) {
 bool TakeoverDriver::keep_users() { return !has_users() || users_->owe(watch_->users()); }
 
 // Saves the SourceMark, and returns true if its file is up to date. The source's users are saved
-// first, as they must be on disk before the mark says `committed`. If the cluster already exists
+// first, as they must be on disk before the file says `committed`. If the cluster already exists
 // and this member never committed to the takeover, the saved users are deleted instead.
 bool TakeoverDriver::keep_mark() {
   SourceMark wanted{report_.address, gossip_.self().bootstrap_expect, std::nullopt, over_};
@@ -221,8 +223,9 @@ std::string TakeoverDriver::about_source(const std::string& what) const {
   return "the source " + report_.address + what;
 }
 
-// A member that has lost its disk must not take an old source for the present one. So it needs to
-// hear that there is no cluster: from all members, or from most if the copying is known to be on.
+// Returns why copying must not begin yet, or an empty string. A member that has lost its disk could
+// mistake an obsolete source for the live one, so it must first hear that no cluster exists. That
+// takes all members, or a majority if copying is known to have begun.
 std::string TakeoverDriver::why_not_begun(Instant now) const {
   std::size_t present = 1;
   for (const NodeRecord* each : gossip_.nodes()) present += each->member && each->lives();
@@ -231,7 +234,8 @@ std::string TakeoverDriver::why_not_begun(Instant now) const {
                   });
   const std::size_t expected = gossip_.self().bootstrap_expect;
   if (present < (on ? expected / 2 + 1 : expected)) return why_no_ballot();
-  // The others could take over without one that is cut off, and it would go on forwarding.
+  // With more members than expected, a takeover could succeed without a member that is cut off.
+  // That member would keep forwarding writes to the source.
   if (!marked() && present > expected) return why_no_ballot();
   return now < listen_until_ ? "waiting to hear from the other nodes" : "";
 }
@@ -392,7 +396,8 @@ void TakeoverDriver::on_datagram(const Envelope& envelope) {
   takeover_.on_notice(std::string(envelope.sender), std::move(*notice));
 }
 
-// Other nodes' connections end with the hold, and the source may list them for a moment longer.
+// Also reports the ports from when the takeover began to hold clients. Connections made for other
+// nodes close at that point, but the source may list them for a moment longer.
 void TakeoverDriver::on_drained() {
   if (!watch_ || !takeover_.holds()) return;
   std::set<std::uint16_t> ports(ports_.begin(), ports_.end());
@@ -418,7 +423,8 @@ void TakeoverDriver::on_end(std::uint64_t attempt, const ParsedReply& clients, b
                        way));
     }
     if (const std::string names = source_writers(clients.text, ports, complete); !names.empty()) {
-      if (!again) return;  // it may have listed a connection that azimuth had just closed
+      // Poll once more, since the source may have listed a connection that azimuth had just closed.
+      if (!again) return;
       return takeover_.give_up("these clients still go straight to " + about_source(": ") + names +
                                "; point them at azimuth" + way);
     }
@@ -472,7 +478,7 @@ void TakeoverDriver::finish(Instant now, const GroupView& view) {
 
 void TakeoverDriver::route(Topology& topology) {
   const NodeRecord& self = gossip_.self();
-  // It stays with its member, since a change would cost the requests in flight.
+  // Prefer the current gateway, since a change would lose the requests in flight.
   const auto rank = [&](const NodeRecord* each) {
     return std::tuple(each->id != gateway_, each->zone != self.zone, each->region != self.region,
                       std::hash<std::string>{}(each->id + self.id));
@@ -485,7 +491,7 @@ void TakeoverDriver::route(Topology& topology) {
   }
   gateway_ = way != nullptr && way != &self ? way->id : "";
   if (way == nullptr && !abstains()) return;
-  // The local Redis may hold other data or a part of a copy, and answers no read.
+  // Clear the topology, so that no read goes to the local Redis. It may hold other or partial data.
   const bool marks_cursors = std::exchange(topology, {}).marks_cursors;
   topology.why = way == nullptr ? report_.text : "";
   if (way == nullptr) return;
@@ -499,7 +505,8 @@ void TakeoverDriver::route(Topology& topology) {
   topology.members.push_back(std::move(member));
   topology.primary = 0;
   topology.source = true;
-  topology.process = "source";  // only the nodes that forward know its run_id
+  // This is a placeholder, since only the forwarding nodes know the source's run_id.
+  topology.process = "source";
   topology.marks_cursors = marks_cursors;
   topology.quorum_replicas = way->bootstrap_expect / 2;
 }

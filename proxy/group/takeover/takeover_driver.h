@@ -1,9 +1,11 @@
-// A cluster that does not exist yet, and copies from a source ([source]). Each voting member has
-// its Redis replicate from the source and forwards its clients there; other nodes go through such a
-// member. A takeover (health/operations/takeover.h) ends that, and lets the first ballot be held.
+// Migrates from an external Redis, the source ([source]), before the cluster exists. Each voting
+// member's Redis replicates from the source, and the member forwards its clients there. Other nodes
+// go through one of these members. A takeover (health/operations/takeover.h) ends this phase, and
+// allows the first election (ballot).
 //
-// Invariants: a node that is of a cluster, or hears of one, never forwards to the source or copies
-// from it again. A Redis with other data is not made a replica (I5). Owned by the control thread.
+// Invariants: a node that belongs to a cluster, or hears of one, never forwards to the source or
+// copies from it again. A Redis with other data is not made a replica (I5). Owned by the control
+// thread.
 #pragma once
 
 #include <uv.h>
@@ -56,16 +58,17 @@ class TakeoverDriver {
   TakeoverDriver(uv_loop_t* loop, const Settings& settings, const StateFile& file,
                  Messenger& messenger, MemberRedis& redis, ConfigKeeper& config);
 
-  // Before the first round. `on_news` asks for one.
+  // Call before the first on_round(). `on_news` is called when the Group should run another round.
   void start(uv_loop_t* loop, const TlsContexts& tls, Instant now, std::function<void()> on_news);
   void set_settings(const Settings& settings);
-  // Idempotent. Not from within a round.
+  // Idempotent. Do not call this from within a round.
   void close();
 
-  // Call first in each round. Returns true if route() or describe() may say something else now.
+  // Call first in each round. Returns true if route() or describe() may now give a different
+  // result.
   bool on_round(Instant now, const GroupState& state, const GroupView& view);
   void on_datagram(const Envelope& envelope);
-  // No worker has a request on its way to the source any more.
+  // Call once no worker has a request in flight to the source.
   void on_drained();
   // Call from the group's timer, outside a round.
   void on_tick();
@@ -74,19 +77,21 @@ class TakeoverDriver {
   // `reply` is then called later, when the cluster has a primary or the takeover has failed.
   std::string take_over(Instant now, const TakeoverTerms& terms, Reply reply);
 
-  // This member must have no part in a first ballot yet: not before its commit is on the disk.
+  // Whether this member must stay out of the first election. It may take part only once its
+  // commitment to the takeover is on disk.
   bool abstains() const { return watch_ && !over_ && !(takeover_.committed() && mark_.committed); }
-  // Leadership must not call or join the first ballot yet.
+  // Whether Leadership must still wait before it starts or joins the first election.
   bool delays_ballot() const {
     return abstains() || (watch_ && !over_ && takeover_.awaits_commits());
   }
-  // This member sends requests to the source, its own clients' and other nodes'.
+  // Whether this member forwards requests to the source, for its own clients and for other nodes.
   bool forwards() const {
     return abstains() && adopted_ && !takeover_.committed() && watch_->address().size != 0;
   }
-  // What the local Redis is to be, instead of what leadership says.
+  // While the local Redis copies the source, returns the order that overrides Leadership's order.
   std::optional<RedisOrder> order() const;
-  // Makes the source the primary of `topology`, if this node has a way there.
+  // Makes the source the primary of `topology`, if this node can reach the source directly or
+  // through a member.
   void route(Topology& topology);
   void describe(NodeReport& report) const;
 
@@ -127,19 +132,21 @@ class TakeoverDriver {
 
   Takeover takeover_;
   SourceTunnel tunnel_;
-  std::unique_ptr<SourceWatch> watch_;    // null on a node that does not copy, or no longer
-  std::unique_ptr<SourceWatch> retired_;  // until the next tick: one of its hooks may be running
-  std::unique_ptr<SourceUsers> users_;    // null when no user is left to copy or record
+  std::unique_ptr<SourceWatch> watch_;  // null unless this node is migrating from the source
+  // The former `watch_`, kept until the next tick because one of its hooks may still be running.
+  std::unique_ptr<SourceWatch> retired_;
+  std::unique_ptr<SourceUsers> users_;  // null when no user is left to copy or record
   Instant listen_until_{}, poll_at_{};
 
-  SourceMark mark_;       // as it is on the disk
-  bool adopted_ = false;  // this process has found it right to copy from the source
+  SourceMark mark_;       // the progress as saved on disk
+  bool adopted_ = false;  // this process has checked that it may copy from the source
   bool copies_ = false;
-  std::string synced_run_id_;         // the local Redis's run id when last in sync with the source
-  bool over_ = false;                 // there is a cluster
-  bool voted_ = false;                // in a takeover, before this process began
-  std::vector<std::uint16_t> ports_;  // of the connections to the source when the hold began
-  std::string gateway_;               // the member that this node goes through; empty: none
+  std::string synced_run_id_;  // the local Redis's run id when last in sync with the source
+  bool over_ = false;          // the cluster has been created
+  bool voted_ = false;         // this member voted in a takeover before its last restart
+  // The local ports of the connections to the source, from when the takeover began to hold clients.
+  std::vector<std::uint16_t> ports_;
+  std::string gateway_;  // the member through which this node reaches the source, if any
 
   Reply reply_;  // the callback passed to take_over(); null once it has been called
   Instant fence_by_ = kNever;
