@@ -11,7 +11,7 @@
 namespace azimuth {
 namespace {
 
-// A node that has been silent for so long, and is not alive, may come back with any key.
+// A dead node's keys are forgotten after this much silence, since it may return with any key.
 constexpr Duration kForgetKeysAfter = seconds(3);
 constexpr std::size_t kKeyIdBytesMax = 16;
 
@@ -43,7 +43,7 @@ bool KeyRing::set_file(Instant now, KeyList in_file) {
   const KeyList before = std::exchange(keys_, std::move(in_file));
   in_file_ = keys_.size();
   for (const ClusterKeys& key : before) {
-    // The last place is kept for the key that all have, however often the file changes.
+    // Reserve one slot for the key that all nodes have, however often the file changes.
     const std::size_t room = kFormerMax - (key.id == common_ || accepts(common_) ? 0 : 1);
     if (!accepts(key.id) && keys_.size() < in_file_ + room) keys_.push_back(key);
   }
@@ -75,7 +75,8 @@ bool KeyRing::accepts(std::string_view id) const {
   return std::ranges::any_of(keys_, [id](const ClusterKeys& key) { return key.id == id; });
 }
 
-// A node that sends no notices has a single key.
+// Whether the node at `address` has the key `id`. A node that sends no notices has a single key,
+// the one that it last used.
 bool KeyRing::has(std::string_view address, std::string_view id) const {
   const Peer* const peer = find_in(peers_, address);
   if (peer == nullptr) return false;
@@ -126,7 +127,7 @@ KeyList KeyRing::on_tick(Instant now, const std::vector<Node>& nodes, bool alone
     const auto there = [&](const std::string& id) { return has(node.address, id); };
     if (node.awaited && std::ranges::none_of(wanted, there)) lacking_.push_back(node.id);
   }
-  // A node that is cut off knows nothing of the others' files.
+  // A node that knows no peers may be cut off, so it cannot conclude that all have the new key.
   const bool informed = alone || std::ranges::any_of(nodes, &Node::awaited);
   if (informed) choose_common(nodes);
   all_have_since_ = informed && lacking_.empty() ? earlier_of(all_have_since_, now) : kNever;

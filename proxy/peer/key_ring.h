@@ -1,10 +1,9 @@
-// The cluster keys that a node accepts, and which of them it uses with whom. There is one, except
-// while the key is being changed: then the keys of the key file are joined by the former ones,
-// which the file held before.
+// The cluster keys that a node accepts, and the key that it uses with each peer. Normally there is
+// one key. During a key change, the ring holds the key file's keys and the file's former keys.
 //
-// Invariants: a former key is kept until every awaited node has had one of the file's keys in its
-// own file for kRetireAfter, or until the operator's limit. Nodes are known by their addresses, at
-// most 2 * kGossipNodesMax of them. Pure; owned by the control thread.
+// Invariants: a former key is kept until every awaited node (see Node) has had a new key in its own
+// file for kRetireAfter, or until the operator's time limit. Nodes are identified by address, and
+// at most 2 * kGossipNodesMax are tracked. Pure; owned by the control thread.
 #pragma once
 
 #include <cstddef>
@@ -20,23 +19,25 @@
 
 namespace azimuth {
 
-// What a node says about its key file, by datagram. The last release ignores it.
+// A datagram that lists the keys in the sender's key file. Older releases ignore it.
 struct KeyNotice {
-  bool asks = false;  // the receiver is to answer with its own
+  bool asks = false;  // the receiver should reply with its own KeyNotice
   std::uint64_t boot = 0;
-  std::vector<std::string> in_file;  // ClusterKeys::id
+  std::vector<std::string> in_file;  // the ClusterKeys::id of each key in the file
 };
 std::string encode(const KeyNotice& notice);
 std::optional<KeyNotice> decode_key_notice(std::string_view bytes);
 
-// An immutable picture of the ring, for workers and for whoever encrypts under the cluster key.
+// An immutable snapshot of the ring, for workers and other code that encrypts with the cluster key.
 struct KeysInForce {
-  // Never empty. The first is the one that all nodes have: sign and encrypt with that one, and try
-  // each when reading.
+  // Never empty. Sign and encrypt with the first key, which all nodes have. Try every key when
+  // reading.
   KeyList accepted;
-  // The key's id for each node with which links are not to be opened by the first.
+  // Maps a node's address to the id of the key for links to that node, unless it is
+  // accepted.front().
   std::map<std::string, std::string, std::less<>> by_address;
-  // Keys that were retired lately. They open nothing, but sessions may still hold their tokens.
+  // Recently retired keys. Links and datagrams reject them, but sessions may still hold tokens that
+  // were signed with them.
   KeyList retired;
 
   friend bool operator==(const KeysInForce&, const KeysInForce&) = default;
@@ -45,11 +46,12 @@ struct KeysInForce {
 class KeyRing {
  public:
   static constexpr std::size_t kFormerMax = 2;
-  // Lets datagrams and handshakes under a former key arrive, and all notices be repeated.
+  // This delay lets datagrams and handshakes under a former key arrive, and all notices be
+  // repeated.
   static constexpr Duration kRetireAfter = seconds(10);
   static constexpr Duration kTokensOutlive = seconds(3600);
 
-  // Another node. One that is `awaited` keeps former keys accepted until it has a new one.
+  // Another node. Former keys stay accepted until every `awaited` node has a new key.
   struct Node {
     std::string id, address;
     std::uint64_t boot = 0;
@@ -57,17 +59,17 @@ class KeyRing {
     bool awaited = false;
   };
 
-  // `in_file` is not empty. `former`: as former() was before a restart.
+  // `in_file` must not be empty. `former` is the result of former() from before a restart.
   KeyRing(KeyList in_file, const KeyList& former, Instant now);
 
-  // The key file holds these keys now. Returns false if it did before.
+  // Sets the keys read from the key file. Returns false if they have not changed.
   bool set_file(Instant now, KeyList in_file);
-  // An authentic datagram under the key `id` came from `address`.
+  // Call when a valid datagram under the key `id` has arrived from `address`.
   void on_heard(Instant now, std::string_view address, std::string_view id);
   void on_notice(Instant now, std::string_view address, KeyNotice notice);
-  // Call about once a second. `alone`: the cluster needs no other node, so having heard of none
-  // is no reason to wait. `limit`: the longest life of a former key; 0: none. Returns the keys that
-  // have been retired by this call.
+  // Call about once a second. `alone` means that the cluster needs no other node, so keys may be
+  // retired although no peer is known. `limit` is the longest life of a former key, or 0 for no
+  // limit. Returns the keys that this call has retired.
   KeyList on_tick(Instant now, const std::vector<Node>& nodes, bool alone, Duration limit);
 
   // The file's keys, then the former ones.
@@ -82,7 +84,7 @@ class KeyRing {
 
  private:
   struct Peer {
-    std::string last_key;  // of its last datagram
+    std::string last_key;  // the id of the key of the peer's last datagram
     Instant heard{};
     std::optional<KeyNotice> notice;
   };
@@ -94,7 +96,7 @@ class KeyRing {
   void choose_common(const std::vector<Node>& nodes);
 
   KeyList keys_;
-  std::size_t in_file_;  // how many of keys_
+  std::size_t in_file_;  // how many keys at the front of `keys_` are from the key file
   std::string common_;   // the id of the last key that all awaited nodes had
   KeyList retired_;
   Instant changed_at_, retired_at_{};

@@ -1,6 +1,7 @@
-// The timeouts of one link: its handshake, its heartbeat, and the end of an unused link. They
-// follow the round trip. After losses TCP may be silent for many seconds, so a far peer is given
-// that time as long as it answers gossip's pings. SilenceProbe suspects a peer much sooner.
+// The timeouts of one link: its handshake, its heartbeat, and the closing of an unused link. They
+// grow with the round-trip time. After packet loss, TCP may be silent for many seconds, so a far
+// peer is given that time as long as it answers gossip's pings. SilenceProbe suspects a peer much
+// sooner.
 //
 // Invariant: a peer's silence only counts while the link has streams, since a link without streams
 // sends no pings. Pure: the link reports what happens, and asks at each tick what is due.
@@ -19,7 +20,8 @@ class LinkTimeouts {
  public:
   enum class Due : std::uint8_t { kNothing, kPing, kCloseSilent, kCloseIdle };
 
-  // `opener`: this side made the link. It closes an idle link; the other side waits twice as long.
+  // `opener` means that this side made the link. The opener normally closes an idle link, because
+  // the other side waits twice as long.
   void start(bool opener, std::uint64_t now_ms) {
     opener_ = opener;
     begun_ms_ = heard_ms_ = pinged_ms_ = used_ms_ = now_ms;
@@ -31,16 +33,19 @@ class LinkTimeouts {
     quiet_ = doubted_ = false;
     heard_ms_ = now_ms;
   }
-  // PONGs come in the order of the PINGs, and the one that found none under way is timed.
+  // PONGs arrive in the order of their PINGs. A regular PING is timed only if no other regular PING
+  // was in flight when it was sent.
   void on_pong(std::uint64_t now_ms) {
     if (std::exchange(extra_ping_, false)) return;
     if (unanswered_ != 0) --unanswered_;
     if (timed_ms_ != 0) round_trip_.on_answer(at(std::exchange(timed_ms_, 0)), at(now_ms));
   }
-  // Whether to send a PING out of turn: only if none is under way. It is not timed, since it is
-  // sent just when the peer is slow. The regular ones behind it still are.
+  // Returns true if the caller should send an extra PING, which requires that none is in flight. An
+  // extra PING is not timed, since it is sent only when the peer is slow. Later regular PINGs still
+  // are.
   bool takes_extra_ping() { return unanswered_ == 0 && !std::exchange(extra_ping_, true); }
-  // The peer should have been heard by now. The link then calls on_gossip() at each tick.
+  // Whether bytes from the peer are overdue. While they are, the link calls on_gossip() at each
+  // tick.
   bool is_late(std::uint64_t now_ms) const {
     return milliseconds(kLinkPingMs) + round_trip_.smoothed() <= since(silent_from_ms(), now_ms);
   }
@@ -49,18 +54,20 @@ class LinkTimeouts {
     if (std::exchange(doubted_, true) && answered) vouched_ms_ = now_ms;
     gossip_ = record;
   }
-  // Gossip's answers would gain the peer time.
+  // Whether the peer is so distant that its answers to gossip's pings would extend the timeouts.
   bool is_far() const { return slower().deadline_with_losses(kMake) > kMake; }
 
   const RoundTrip& round_trip() const { return round_trip_; }
-  // That or gossip's, which is known before the link stands and is measured while it is silent.
+  // Returns the slower of the link's round trip and gossip's. Gossip's is known before the link is
+  // up, and is still measured while the link is silent.
   const RoundTrip& slower() const {
     return gossip_.round_trip.timeout() > round_trip_.timeout() ? gossip_.round_trip : round_trip_;
   }
-  // This process stood still, so the time since the last bytes says nothing about the peer.
+  // Call after this process has stalled, so that the stall does not count as the peer's silence.
   void excuse_silence(std::uint64_t now_ms) { heard_ms_ = now_ms; }
-  // A link without streams gets one. Opening streams again and again does not restart the count,
-  // but a rest, in which the link has asked nothing, is left out of it.
+  // Call when a link without streams gets one. Repeatedly opening streams does not restart the
+  // silence timeout. But a long time without streams, in which no PING was sent, does not count as
+  // silence.
   void on_first_stream(std::uint64_t now_ms) {
     const std::uint64_t rest_ms = now_ms - std::exchange(used_ms_, now_ms);
     if (asked_ms_ <= heard_ms_) {
@@ -71,7 +78,7 @@ class LinkTimeouts {
   }
   void on_stream_closed(std::uint64_t now_ms) { used_ms_ = now_ms; }
 
-  // For a link that is up.
+  // Returns the action that is due. Call only after the handshake has finished.
   Due on_tick(std::uint64_t now_ms, bool has_streams) {
     const std::uint32_t idle_ms_max = opener_ ? kLinkIdleMsMax : kLinkIdleMsMax * 2;
     if (!has_streams) return now_ms - used_ms_ >= idle_ms_max ? Due::kCloseIdle : Due::kNothing;
@@ -85,14 +92,14 @@ class LinkTimeouts {
     return Due::kPing;
   }
 
-  // Gossip cannot vouch for the peer of an accepted link, which has no name yet.
+  // Gossip's pings cannot extend the timeout of an accepted link, whose peer is not identified yet.
   bool handshake_overdue(std::uint64_t now_ms) const {
     return opener_ ? is_over(begun_ms_, kMake, now_ms)
                    : since(begun_ms_, now_ms) >= slower().deadline_with_losses(kAccept);
   }
   bool ever_heard() const { return ever_heard_; }
-  // True once for each pause in the peer's bytes: the time to free buffers. The pause is shorter
-  // than that between two pings, so that streams that only wait do not keep the buffers.
+  // Returns true once for each pause in the peer's bytes, when the link should free its buffers.
+  // The threshold is below the ping interval, so that links with only idle streams free them too.
   bool fell_quiet(std::uint64_t now_ms) {
     return now_ms - heard_ms_ >= kLinkPingMs / 2 && !std::exchange(quiet_, true);
   }
@@ -100,7 +107,8 @@ class LinkTimeouts {
  private:
   static constexpr Duration kMake = milliseconds(kLinkMakeMsMax);
   static constexpr Duration kAccept = milliseconds(kLinkAcceptMsMax);
-  // Making a link takes three round trips. Silence needs one to be noticed, and some for gossip.
+  // The number of round trips that a timeout allows for. Making a link takes three. Noticing
+  // silence takes one, and checking the peer by gossip takes some more.
   static constexpr unsigned kTrips = 5;
 
   static Instant at(std::uint64_t ms) { return {static_cast<std::int64_t>(ms)}; }
@@ -117,14 +125,14 @@ class LinkTimeouts {
   RoundTrip round_trip_;
   PingRecord gossip_;
   std::uint64_t begun_ms_ = 0;
-  std::uint64_t vouched_ms_ = 0;  // when the peer last answered gossip while it was late here
-  std::uint64_t timed_ms_ = 0;    // when the PING that is timed was sent; 0: none is
+  std::uint64_t vouched_ms_ = 0;  // when the peer last answered gossip while is_late() was true
+  std::uint64_t timed_ms_ = 0;    // when the timed PING was sent; 0 if there is none
   std::uint64_t heard_ms_ = 0;
   std::uint64_t asked_ms_ = 0;  // when the first stream was opened since the peer was last heard
   std::uint64_t pinged_ms_ = 0;
   std::uint64_t used_ms_ = 0;  // when the link last had a stream
   std::uint32_t unanswered_ = 0;
-  bool extra_ping_ = false;  // is under way, in front of the `unanswered_` ones
+  bool extra_ping_ = false;  // an extra PING is in flight, ahead of the `unanswered_` PINGs
   bool opener_ = false;
   bool doubted_ = false;  // on_gossip() has been called since the last bytes
   bool ever_heard_ = false;
@@ -132,10 +140,12 @@ class LinkTimeouts {
 };
 
 // A peer is silent if it has sent nothing for 20 ms and three round trips after it was sent bytes.
-// Its Redis may only be slow, so a PING goes in between, which the peer's worker answers itself.
+// The peer's Redis may only be slow, so a PING is sent partway through the wait. The peer's worker
+// answers that PING itself.
 class SilenceProbe {
  public:
-  // Each returns the milliseconds after which on_due() is to be called; 0: no new call is needed.
+  // on_sent() and on_due() return the milliseconds until on_due() must be called, or 0 if no new
+  // call is needed.
   std::uint64_t on_sent(Duration round_trip, std::uint64_t now_ms) {
     return stage_ == Stage::kHeard ? enter(Stage::kSent, round_trip.ms, now_ms) : 0;
   }
@@ -146,10 +156,10 @@ class SilenceProbe {
     stage_ = Stage::kSilent;
     return 0;
   }
-  // True if that ends a silence.
+  // Call when bytes arrive. Returns true if the peer counted as silent until now.
   bool on_heard() { return std::exchange(stage_, Stage::kHeard) == Stage::kSilent; }
 
-  // A PING must be under way.
+  // Whether the link must make sure that a PING is in flight.
   bool pings() const { return stage_ == Stage::kPinged; }
   bool silent() const { return stage_ == Stage::kSilent; }
 

@@ -11,7 +11,7 @@
 namespace azimuth {
 namespace {
 
-// After a failure, whoever asks gets that error for so long.
+// After a failure, ask() answers with the same error for this long, without reconnecting.
 constexpr uint64_t kAskerRestMs = 20;
 
 std::string_view user_of(const PositionAsker::Access& access) {
@@ -48,7 +48,8 @@ void PositionAsker::forget(StampListener& listener) {
 void PositionAsker::go_on() {
   if (asked_ms_ != 0) return;
   if (!renewal_.empty() && connector_.state() == Connector::State::kReady) {
-    asked_ms_ = uv_now(loop_);  // for nobody: if it is refused, the old login lasts
+    // No listener waits for this AUTH. If Redis refuses it, the old login stays valid.
+    asked_ms_ = uv_now(loop_);
     return send(std::exchange(renewal_, {}));
   }
   if (waiting_.empty()) return;
@@ -72,7 +73,7 @@ void PositionAsker::dial() {
   socket_.watch(Wire::kWritable, on_poll);
 }
 
-// The socket is idle, so it takes a few hundred bytes at once.
+// The socket is idle and the request is small, so a partial write counts as a failure.
 void PositionAsker::send(std::string_view request) {
   if (socket_->write(request) != static_cast<ssize_t>(request.size()) || socket_->backlog() != 0) {
     fail("a request was not sent");
@@ -108,7 +109,8 @@ void PositionAsker::on_readable() {
     const Handshake::Progress progress = connector_.handshake().feed(p, p + size);
     if (progress == Handshake::Progress::kGarbage) fail("the peer does not speak RESP");
     if (progress != Handshake::Progress::kAnswered) return;
-    return on_greeting(std::string(connector_.handshake().reply()));  // outlives the handshake
+    // Copy the reply, because it must outlive the handshake object.
+    return on_greeting(std::string(connector_.handshake().reply()));
   }
   bool whole = false;
   const size_t used = cursor_.feed(bytes.data(), size, whole);
@@ -127,7 +129,8 @@ void PositionAsker::on_readable() {
 void PositionAsker::on_greeting(const std::string& reply) {
   const Greeting greeting = greeting_of(reply);
   if (greeting != Greeting::kAccepted) {
-    // A wrong password may be one that is just being changed, and must not weaken `quorum`.
+    // A wrong password does not count as denied. It may be in the middle of a rotation, which must
+    // not weaken `quorum` writes.
     const bool denied = greeting == Greeting::kForbidden || greeting == Greeting::kNeedsLogin;
     return fail(error_text(reply), denied);
   }
@@ -135,7 +138,7 @@ void PositionAsker::on_greeting(const std::string& reply) {
   go_on();
 }
 
-// A connection that had worked is replaced at once, and nobody hears of it.
+// If the connection had been working, reconnects at once, and the listeners see no error.
 void PositionAsker::fail(std::string_view why, bool denied) {
   const bool was_ready = connector_.state() == Connector::State::kReady;
   const std::string error = error_line((denied ? "-NOPERM" : "-TRYAGAIN") +

@@ -1,9 +1,11 @@
-// A connection of azimuth's own login that asks one server how far it is, for the connections of
-// users who may not (redis/position_stamps.h). No client's request ever goes on it (I9).
+// Asks one server for its replication offset, over a connection with azimuth's own login. This
+// serves connections whose users may not run ROLE (redis/position_stamps.h). No client's request is
+// ever sent on this connection (I9).
 //
-// Invariants: each ask() gets one stamp, unless a later one of the same listener replaces it, and
-// that stamp's question was sent after the call. One question is open at a time, and serves all who
-// have asked since the last. Owned by one worker, and shared by its connections to that server.
+// Invariants: each ask() gets one answer, unless a later ask() of the same listener replaces it.
+// The answer comes from a request that was sent after the call. One request is in flight at a time,
+// and serves all calls since the previous request. Owned by one worker, and shared by its
+// connections to that server.
 #pragma once
 
 #include <uv.h>
@@ -26,7 +28,7 @@ namespace azimuth {
 
 class StampListener {
  public:
-  // May be called inside PositionAsker::ask(), and may call that and forget().
+  // May be called inside PositionAsker::ask(), and may itself call ask() and forget().
   virtual void on_stamp(Stamp stamp) = 0;
 
  protected:
@@ -35,26 +37,27 @@ class StampListener {
 
 class PositionAsker {
  public:
-  // Looked up again and again, since passwords and certificates change.
+  // These values are fetched anew for each use, since passwords and certificates change.
   struct Access {
     TlsTarget tls;
     std::string username, password;
-    uint64_t timeout_ms = 0;  // for connecting
+    uint64_t timeout_ms = 0;  // the timeout for connecting
   };
-  // `question`: ROLE or INFO replication. `syncs` counts the connections that the server has made
-  // to replicate, as far as azimuth sees them. Both outlive the asker.
+  // `question` is an encoded ROLE or INFO replication. `syncs` counts the replication connections
+  // that azimuth has seen the server make. Both must outlive this object.
   PositionAsker(uv_loop_t* loop, const SocketAddress& address, std::string_view question,
                 const std::atomic<uint64_t>& syncs, std::function<Access()> access);
 
   const SocketAddress& address() const { return address_; }
-  // What Stamp::series would be at this moment.
+  // Returns the `series` that an answer would carry now. It rises with each reconnect or resync.
   uint64_t series() const { return dials_ + syncs_.load(); }
 
-  // `frames` comes back in the stamp. If the server is not reached, the stamp holds an error.
+  // Requests the server's offset for `listener`. The answer carries `frames` unchanged. If the
+  // server cannot be reached, the answer holds an error.
   void ask(StampListener& listener, uint64_t frames);
   void forget(StampListener& listener);
   void on_tick();
-  // Final. Nobody is told.
+  // Closes the connection for good, without calling any listener.
   void close();
 
  private:
@@ -82,13 +85,14 @@ class PositionAsker {
   PolledSocket socket_;
   Connector connector_;
   uint64_t dials_ = 0;
-  uint64_t asked_ms_ = 0;     // 0: no question is open
+  uint64_t asked_ms_ = 0;     // when the request in flight was sent; 0 if there is none
   uint64_t replaced_ms_ = 0;  // when a connection last failed
-  std::string password_;      // the last one that was sent, or is about to be
+  std::string password_;      // the password that was sent last, or is about to be sent
   std::string renewal_;       // AUTH with a new password, until it is sent
   ReplyCursor cursor_;
   std::string reply_;
-  std::vector<Asking> waiting_, asked_;  // for the next question; for the open one
+  // The listeners that wait for the next request, and those that wait for the request in flight.
+  std::vector<Asking> waiting_, asked_;
   std::deque<std::pair<StampListener*, Stamp>> answered_;
   bool telling_ = false;
 };

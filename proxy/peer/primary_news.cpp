@@ -35,7 +35,8 @@ void PrimaryNews::tell_pace(Link& link) {
   LinkNews& news = link.news_;
   if (news.command_streams == 0 || !differs_enough(news.pace_us, own_pace_us_)) return;
   const std::uint64_t now_ms = links_.now_ms();
-  if (own_pace_us_ != 0 && now_ms - news.pace_sent_ms < kPaceTellMs) return;  // at the next tick
+  // Limit the rate of PACE frames. A later tick sends the new delay.
+  if (own_pace_us_ != 0 && now_ms - news.pace_sent_ms < kPaceTellMs) return;
   news.pace_us = own_pace_us_;
   news.pace_sent_ms = now_ms;
   link.put_frame(FrameType::kPace, 0, encode_number(own_pace_us_));
@@ -71,8 +72,9 @@ void PrimaryNews::look_at_quorum() {
   for (const auto& link : links_.accepted_) send_quorum(*link, since, seen.now);
 }
 
-// `since` is the largest quorum since the last one sent. The peer judges a reply by the largest
-// number it has heard since the request, so a reply behind these frames is never judged too mildly.
+// `since` is the largest quorum since the last QUORUM frame. For each reply, the peer requires the
+// largest quorum that it has received since the request. So a reply that follows these frames never
+// waits for too few replicas.
 void PrimaryNews::send_quorum(Link& link, std::uint16_t since, std::uint16_t now) {
   if (link.news_.command_streams == 0) return;
   link.put_frame(FrameType::kQuorum, 0, encode_number(since));

@@ -1,9 +1,10 @@
 // What the primary's node tells the nodes that send it commands: the write delay (PACE), how many
 // replicas a `quorum` write needs (QUORUM), and the offset that enough voters hold (SAFE).
 //
-// Invariants: a link is told all three before its first command stream opens, and nothing while it
-// has none. A new quorum is sent ahead of every reply that Redis gave after the change (I3). Only
-// the side that made a link believes what it is told. Used on the worker's thread.
+// Invariants: all three values are sent on a link before its first command stream opens. None is
+// sent while the link has no command stream. A new quorum is sent ahead of every reply that Redis
+// gave after the change (I3). Only the side that made a link accepts these values. Used on the
+// worker's thread.
 #pragma once
 
 #include <cstddef>
@@ -22,7 +23,7 @@ namespace azimuth {
 class Link;
 class Links;
 
-// The state of one link: what the peer has told if we made the link, else what it has been told.
+// The values last received on a link that this node made, or last sent on a link that it accepted.
 struct LinkNews {
   std::uint32_t pace_us = 0;
   std::uint64_t pace_sent_ms = 0;
@@ -30,7 +31,7 @@ struct LinkNews {
   std::optional<Position> safe;
   std::uint64_t safe_awaited_until_ms = 0;  // the peer wants each new offset until then
   std::uint64_t await_sent_ms = 0;
-  std::size_t command_streams = 0;  // opened by the peer
+  std::size_t command_streams = 0;  // the number of command streams that the peer has open
 };
 
 // Sends and receives the news on all links of one worker. Owned by its Links.
@@ -39,31 +40,35 @@ class PrimaryNews {
   explicit PrimaryNews(Links& links) : links_(links) {}
 
   // --- at the primary's node
-  // How long other nodes are to delay each write; 0: not at all.
+  //
+  // Sets how long other nodes must delay each write, for back-pressure. 0 means no delay.
   void set_pace(std::uint32_t delay_us);
-  // Where the quorum is looked up. `count` outlives this object.
+  // Sets where the quorum is read from. `count` must outlive this object.
   void set_quorum(const QuorumCount& count) { quorum_ = &count; }
   // Sends the quorum if it has changed.
   void look_at_quorum();
-  // Where the safe offset is looked up. `awaited` is called when a peer has `quorum` writes under
-  // way. `lease` outlives this object.
+  // Sets where the safe offset is read from. `awaited` is called when a peer has `quorum` writes
+  // under way. `lease` must outlive this object.
   void set_safe(const Lease& lease, std::function<void()> awaited) {
     lease_ = &lease;
     awaited_ = std::move(awaited);
   }
-  // Sends the safe offset, if it has changed, to the peers that await it. False: there are none.
+  // Sends the safe offset, if it has changed, to the peers that await it. Returns false if no peer
+  // does.
   bool tell_safe();
   // Whether a `quorum` write waits for replicas, so that replication must not be delayed.
   bool awaits_copies() const;
 
   // --- at the other nodes
-  // The write delay that the node at `address` asks for; 0 without a link to it.
+  //
+  // Returns the write delay that the node at `address` asks for, or 0 if there is no link to it.
   std::uint32_t pace_us(const SocketAddress& address) const;
   void on_pace_changed(std::function<void()> changed) { pace_changed_ = std::move(changed); }
   void on_safe_changed(std::function<void()> changed) { safe_changed_ = std::move(changed); }
 
   // --- called by links
-  // The peer has opened a command stream.
+  //
+  // Call when the peer has opened a command stream.
   void on_commands_opened(Link& link);
   // Sends the write delay if it has changed enough and was not sent a moment ago.
   void tell_pace(Link& link);
@@ -73,8 +78,8 @@ class PrimaryNews {
   static void on_quorum(Link& link, std::string_view payload);
   void on_await(Link& link);
   void on_safe(Link& link, std::string_view payload);
-  // A link that we made has died, and its write delay with it. Links die where no callback may run,
-  // so report_lost_pace() follows in the next turn.
+  // Call when a link that this node made has died, which cancels its write delay. No callback may
+  // run at that point, so report_lost_pace() reports the change in the loop's next turn.
   void on_link_dead(const Link& link);
   void report_lost_pace();
 

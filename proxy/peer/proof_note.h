@@ -1,9 +1,10 @@
-// The notes by which a node that reads at another's replica learns how old that is, without a word
-// to the primary. The member passes on proofs of its own (session/freshness.h). It gives their
-// ages, which the asker counts back from the moment of its question, so no clocks are compared.
+// Messages (notes) that tell a node how stale another member's replica is, without asking the
+// primary. The member passes on its own proofs (session/freshness.h), each of which is the
+// primary's offset at a known time. It sends their ages, and the asker subtracts these from the
+// time of its question. So no clocks are compared.
 //
-// Invariant: a proof that is passed on is never younger than it was. Older releases pass over the
-// question. Pure.
+// Invariant: passing a proof on never makes it look newer. Older releases ignore the question.
+// Pure.
 #pragma once
 
 #include <cstdint>
@@ -17,23 +18,24 @@
 namespace azimuth {
 
 std::string proof_question(std::uint64_t now_ms);
-// The answer of a member whose replica has `applied` so much. Empty if `note` is no such question,
-// or the replica has reached no proof.
+// Returns the answer of a member whose replica is at `applied`. The result is empty if `note` is
+// not a proof_question(), or if the replica has not reached any proof's offset.
 std::string answer_proof_question(std::string_view note, const Freshness& freshness,
                                   Position applied, std::uint64_t now_ms);
 
 struct PassedProofs {
   Position applied;
-  // By the asker's clock: the youngest proof that the replica has reached, and the youngest of all.
+  // The newest proof that the replica has reached, and the newest of all. Both use the asker's
+  // clock.
   Freshness::Proof reached, youngest;
 };
-// Nothing if `note` is no answer to a question up to `now_ms`.
+// Returns nothing unless `note` answers a question that was asked at or before `now_ms`.
 std::optional<PassedProofs> decode_proofs(std::string_view note, std::uint64_t now_ms);
 
-// Unasked: the primary's node has announced `floor`, and the member's replica lacked it. Older
-// releases pass over this, too.
+// Encodes a note that a member sends unasked, when the primary has announced the position `floor`
+// and the member's replica has not reached it. Older releases ignore this note.
 std::string floor_note(Position floor);
-// Nothing if `note` is no such note.
+// Returns the position in a floor_note(), or nothing for any other note.
 std::optional<Position> decode_floor(std::string_view note);
 
 }  // namespace azimuth

@@ -8,10 +8,11 @@
 namespace azimuth {
 namespace {
 
-// An answer this short is always taken: long lists must not crowd out the result of a CLIENT KILL.
+// An answer this short is accepted even beyond kAnswersBytesMax, so that long lists cannot crowd
+// out the result of a CLIENT KILL.
 constexpr std::size_t kShortAnswerBytes = 256;
 
-// Sends as much of `text` as the stream takes now. True: all of it has been sent.
+// Sends as much of `text` as the stream takes now. Returns true once all of it has been sent.
 bool send_rest(Stream& stream, std::string& text) {
   const iovec rest{text.data() + stream.sent(), text.size() - stream.sent()};
   return stream.send(&rest, 1) == rest.iov_len;
@@ -21,7 +22,7 @@ bool send_rest(Stream& stream, std::string& text) {
 
 // --- asking ------------------------------------------------------------------------------------
 
-// One ask(), shared by its calls.
+// The state of one ask(), shared by its Call objects, one for each node.
 struct Asker::Round {
   std::string question;
   Finished finished;
@@ -41,7 +42,7 @@ class Asker::Call final : public StreamUser {
   void start(std::list<Call>::iterator self) {
     self_ = self;
     begun_ms_ = asker_.links_.now_ms();
-    // An address that cannot be read comes back empty, and Links::open() refuses it.
+    // peer_address() returns an empty address for invalid text, and Links::open() refuses that.
     stream_ =
         asker_.links_.open(peer_address(node_.address), node_.id, StreamKind::kQuestion, 0, *this);
   }
@@ -87,7 +88,7 @@ class Asker::Call final : public StreamUser {
   Asker& asker_;
   std::shared_ptr<Round> round_;
   PeerNode node_;
-  std::list<Call>::iterator self_;  // in started_
+  std::list<Call>::iterator self_;  // this call's position in Asker::started_
   Stream* stream_ = nullptr;
   std::uint64_t begun_ms_ = 0;
   std::string answer_;
@@ -120,7 +121,8 @@ void Asker::ask(std::vector<PeerNode> nodes, std::string question, Finished fini
   if (!tick_.running()) tick_.start(kQuestionTickMs, kQuestionTickMs);
 }
 
-// Calls are paced, not limited to a few at a time: silent nodes would take all the places.
+// Limits the rate of new calls. With a small limit on concurrent calls, silent nodes would occupy
+// every slot.
 void Asker::start_calls() {
   for (; !queued_.empty() && starts_in_tick_ < kQuestionsPerTickMax; ++starts_in_tick_) {
     started_.splice(started_.end(), queued_, queued_.begin());
@@ -132,7 +134,7 @@ void Asker::on_tick() {
   starts_in_tick_ = 0;
   start_calls();
   if (started_.empty()) tick_.stop();
-  // The oldest calls come first, and far nodes among them have more time.
+  // Calls are sorted oldest first. Distant nodes get more time, so check each old call's deadline.
   for (auto next = started_.begin(); next != started_.end();) {
     Call& call = *next++;
     if (call.age_ms() < kQuestionWaitMsMax) break;

@@ -46,7 +46,7 @@ struct GivenAnswer {
 struct NodeAnswers {
   std::vector<GivenAnswer> given;
   std::vector<std::string> missing;  // ids of the nodes without an answer
-  bool over_limit = false;           // some are missing because a limit of this node was reached
+  bool over_limit = false;           // some answers are missing because this node reached a limit
 };
 
 // The asking side.
@@ -73,7 +73,7 @@ class Asker {
   std::list<Call> queued_;          // oldest first
   std::list<Call> started_;         // oldest first, and so by deadline
   std::size_t starts_in_tick_ = 0;  // calls started since the last tick
-  std::size_t answer_bytes_ = 0;    // received for rounds that are not finished
+  std::size_t answer_bytes_ = 0;    // bytes of answers buffered for unfinished ask() calls
 };
 
 // The answering side. It works on one question at a time, so that many askers neither multiply the
@@ -99,7 +99,7 @@ class Answerer {
 
   Handler handler_;
   std::list<std::shared_ptr<Call>> calls_;  // oldest first
-  std::size_t answer_bytes_ = 0;            // of answers that are being sent
+  std::size_t answer_bytes_ = 0;            // the total size of the answers that are being sent
   bool handler_busy_ = false;
 };
 
