@@ -1,4 +1,8 @@
-// The control thread takes up new settings after SIGHUP, and secrets whose files have changed.
+// The part of the control thread that reloads the settings after SIGHUP, and reloads secrets when
+// their files change.
+//
+// A listener may log in to Redis on behalf of its clients. If azimuth has no Redis login of its
+// own, it borrows that listener's login, which the code calls "lent".
 #include <algorithm>
 #include <cstdlib>
 #include <utility>
@@ -43,7 +47,8 @@ void Control::reload() {
   std::vector<SettingsError> errors = parsed.errors;
   errors.insert(errors.end(), certificates.errors.begin(), certificates.errors.end());
   const TlsContexts tls = read_tls_contexts(parsed, errors);
-  // A listener's login lasts until a restart, so who may use it must, too.
+  // If a listener logs in to Redis for its clients, only a restart can remove that login. So the
+  // client certificate checks that protect the login must not change in a reload either.
   const Settings in_force = without_restart(*settings_, parsed.settings);
   for (size_t i = 0; parsed.ok() && i < settings_->listen.size(); ++i) {
     const ListenSettings &was = settings_->listen[i], &now = in_force.listen[i];
@@ -88,7 +93,8 @@ std::pair<size_t, size_t> Control::put_in_force(const Settings& wanted) {
   const auto applied = std::make_shared<const Settings>(without_restart(*settings_, wanted));
   const std::vector<SettingChange> changed = diff(*settings_, *applied);
   std::vector<SettingChange> left = diff(*applied, wanted);
-  // `azimuth init` lowers bootstrap_expect in the file of a running node.
+  // `azimuth init` lowers bootstrap_expect in the file while the node runs. Do not report that
+  // change as needing a restart.
   if (group_ && wanted.cluster && !group_->would_found_otherwise(wanted)) {
     std::erase_if(left, [](const auto& each) { return each.key == "cluster.bootstrap_expect"; });
   }
@@ -122,8 +128,8 @@ void Control::set_certificates(std::shared_ptr<const LinkCertificates> certifica
 }
 
 // --- watched secrets ---------------------------------------------------------------------------
-// Each secret is read by itself and by the settings in force: a faulty one holds up no other, and
-// the settings file is not read.
+// Each secret is reloaded separately, so a bad one does not block the others. The paths come from
+// the running settings, and the settings file is not read again.
 
 void Control::watch_secrets() {
   for (const WatchedSecret& secret : files_.look(*settings_)) {
@@ -180,7 +186,8 @@ void Control::read_key_file() {
                           milliseconds(settings_->cluster->old_key_ms));
 }
 
-// Files that change meanwhile may be of two versions. The watch has them read again.
+// Reloads the ACL users from cluster.users_dir. If a file changes during the read, the result may
+// mix old and new files and is dropped. The file watch then triggers another read.
 void Control::read_users() {
   if (!group_ || !follows_users_dir(*settings_)) return;
   const std::string stamp = stamp_files(*settings_)[kUsersSecret];
@@ -260,7 +267,7 @@ void Control::on_listener_secret(size_t listener, const ListenerSecret& secret) 
   process_.post_to_workers(
       [listener, secret](Worker& each) { each.backend().login().set_secret(listener, secret); });
   if (listener != lent_.listener) return refresh_board();
-  try_password();  // the secret before, whose verdict may not have been looked at yet
+  try_password();  // first collect any pending verdict on the previous secret
   lent_.newest = secret;
   try_lent_secret();
   try_password();
@@ -269,14 +276,16 @@ void Control::on_listener_secret(size_t listener, const ListenerSecret& secret) 
 void Control::on_secret_judged(size_t listener, uint32_t number, const std::string& refusal) {
   listener_secrets_.on_judged(listener, number, refusal);
   const bool lent = listener == lent_.listener && number == lent_.newest.number;
-  if (lent && refusal.empty() && !shutdown_.begun()) use_lent_secret();  // it needs no trial
+  // Redis has just accepted this secret for the listener, so azimuth can use it without a
+  // PasswordTrial.
+  if (lent && refusal.empty() && !shutdown_.begun()) use_lent_secret();
 }
 
 void Control::try_lent_secret() {
   const bool refused = lent_.used && watch_ && !watch_->login_error().empty();
   if (refused) listener_secrets_.hurry(lent_.listener);
   if (lent_.newest.text == lent_.secret) return;
-  // Without a login that works there is nothing to lose.
+  // Switch to the new secret untested if there is no working login that the switch could break.
   if (refused || !lent_.used || !watch_ || lent_.secret.empty()) return use_lent_secret();
   if (password_trial_ && password_trial_->password() == lent_.newest.text) return;
   password_trial_ = std::make_unique<PasswordTrial>(&loop_, process_.tls, lent_.newest.text);

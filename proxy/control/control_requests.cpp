@@ -1,5 +1,6 @@
-// The control thread takes operators' requests: changes to the cluster, and backups and restores,
-// which it tells about their surroundings (proxy/backup).
+// The part of the control thread that handles operators' requests. It starts changes to the
+// cluster, such as a switchover (the code calls such a request a "wish"). It also gives backup and
+// restore jobs the facts that they need about this node (proxy/backup).
 #include <tuple>
 #include <utility>
 
@@ -70,7 +71,8 @@ void Control::align(const Operations::Answer& answer) {
   });
 }
 
-// What POST asks for: /switchover[?to=NODE], /elect?force=NODE, /member?remove=NODE or ?add=NODE,
+// Handles an admin POST, or returns nullopt for an unknown path. The paths are
+// /switchover[?to=NODE], /elect?force=NODE, /member?remove=NODE or ?add=NODE,
 // /region?move=REGION[&fewer_voters=yes] or ?lost=NAMES[&confirmed=yes] or ?reset=yes, /align,
 // /takeover.
 std::optional<AdminResponse> Control::admin_action(std::string_view path, std::string_view query) {
@@ -121,7 +123,8 @@ std::optional<AdminResponse> Control::admin_action(std::string_view path, std::s
 
 // --- backups and restores ----------------------------------------------------------------------
 
-// Another member's Redis is reached through worker 0's link, like that of a merge.
+// Returns how a backup job can connect to the Redis of `member`, or nullopt if it cannot. Another
+// member's Redis is reached through worker 0's link to that node.
 std::optional<backup::Way> Control::way_to(const Member* member) {
   if (member == nullptr) return std::nullopt;
   const bool is_own = !following_ && member->id == settings_->node.id;

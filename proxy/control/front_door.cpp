@@ -14,8 +14,9 @@
 namespace azimuth {
 namespace {
 
-// During a failover no node is ready, and commands wait at any of them. Sending clients away for
-// that moment would turn their delay into errors.
+// How long a node stays listed after it stops being ready. During a failover no node is ready, but
+// every node holds its clients' commands. Unlisting the nodes would turn that short delay into
+// errors.
 constexpr Duration kServingGrace = seconds(3);
 
 std::string ip_bytes(const SocketAddress& address) {
@@ -27,7 +28,7 @@ std::string ip_bytes(const SocketAddress& address) {
   return {reinterpret_cast<const char*>(&ip), sizeof(ip)};
 }
 
-// The endpoint with a number as its host; empty if its name does not resolve.
+// Resolves the endpoint's host to an IP address. Returns an empty endpoint on failure.
 Endpoint resolved(const Endpoint& endpoint) {
   const Result<Endpoint> numeric = numeric_endpoint(endpoint, "address");
   if (!numeric.ok()) log_warning("address_not_listed", {{"reason", numeric.error().message}});
@@ -38,11 +39,12 @@ Endpoint resolved(const Endpoint& endpoint) {
 
 std::vector<ServiceAddress> listed_addresses(const Settings& settings,
                                              const std::vector<Endpoint>& listeners) {
-  // A sidecar belongs to one application, and there may be thousands.
+  // Sidecars (nodes with neither a Redis nor a vote) are not listed. Each serves only one
+  // application, and there may be thousands.
   const bool listed_by_role = settings.peer && (settings.redis || votes(settings));
   if (!listed_by_role && !settings.dns) return {};
   const Endpoint dns = settings.dns ? resolved(settings.dns->address) : Endpoint{};
-  // Where others reach this machine, which also stands for a listener on every interface.
+  // The address at which others reach this machine. It replaces wildcard addresses such as 0.0.0.0.
   Endpoint machine = settings.peer ? resolved(settings.peer->advertise) : dns;
   std::vector<ServiceAddress> addresses;
   const auto list = [&](Service service, Endpoint endpoint, const Endpoint* advertised) {
@@ -78,7 +80,8 @@ FrontDoor::FrontDoor(DirectoryBoard& board, const Settings& settings,
   own_.self.region = settings.node.region;
   own_.self.has_redis = settings.redis.has_value();
   own_.self.addresses = listed_addresses(settings, own_.listeners);
-  // A lone node has nobody to leave its first clients to. They wait for Redis, as all others do.
+  // A node without a cluster is listed from the start, because no other node could take its
+  // clients. Their commands wait until Redis is up.
   if (!settings.cluster) serving_until_ = clock_now() + kServingGrace;
 }
 
@@ -112,8 +115,8 @@ std::string FrontDoor::respond(std::string_view packet, const SocketAddress& sen
                                DnsTransport transport) {
   const std::optional<DnsQuery> query = parse_dns_query(packet);
   if (!query || !dns_) return {};
-  // Query ids are random. A counter would fall into step with clients that ask for A and AAAA in
-  // turn.
+  // Rotate the records by the query id, which is random. With a counter, a client that alternates A
+  // and AAAA queries could get the same order every time.
   const DnsAnswer answer =
       answer_dns_query(*dns_, *board_.read(), *query, ip_bytes(sender), query->id);
   return encode_dns_response(*query, answer, transport);

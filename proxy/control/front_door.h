@@ -1,6 +1,6 @@
-// Keeps the directory (proxy/base/directory.h) current: tells the cluster where this node serves
-// clients, gathers the same of the other nodes, and runs the DNS listener. Owned by the control
-// thread.
+// Maintains the directory (proxy/base/directory.h), which lists the addresses where each node
+// serves clients. FrontDoor announces this node's addresses, collects those of the other nodes, and
+// runs the DNS listener. Owned by the control thread.
 #pragma once
 
 #include <uv.h>
@@ -22,8 +22,9 @@ namespace azimuth {
 
 class Group;
 
-// The addresses of a node that others may be sent to. `listeners` are as bound, in the order of the
-// settings. Resolves host names, so for start-up only.
+// Returns the addresses that this node advertises to clients. `listeners` holds the bound
+// addresses, in the order of settings.listen. Call only at start-up, because it blocks on DNS
+// lookups.
 std::vector<ServiceAddress> listed_addresses(const Settings& settings,
                                              const std::vector<Endpoint>& listeners);
 
@@ -39,8 +40,8 @@ class FrontDoor {
   void close() { dns_server_.reset(); }
   void set_settings(const Settings& settings) { dns_ = settings.dns; }
 
-  // Call it whenever the report may have changed, and once a second. `group` is null without a
-  // cluster.
+  // Publishes a new directory. Call it whenever the report may have changed, and once a second.
+  // `group` is null without a cluster.
   void refresh(Instant now, const NodeReport& report, Group* group);
 
  private:
@@ -48,8 +49,8 @@ class FrontDoor {
 
   DirectoryBoard& board_;
   const std::vector<std::string> listening_;
-  Directory own_;            // without the other nodes
-  Instant serving_until_{};  // counts while the node is not ready
+  Directory own_;            // the directory with only this node's entry
+  Instant serving_until_{};  // a node that is not ready stays listed as serving until this time
   std::optional<DnsSettings> dns_;
   std::unique_ptr<DnsServer> dns_server_;
 };

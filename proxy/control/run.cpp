@@ -36,18 +36,20 @@ int fail_start(const std::string& text) {
   return kExitFault;
 }
 
-// Buffers are allocated and freed in blocks of up to a few hundred KiB. By default glibc raises its
-// thresholds after the first large ones and then keeps them all, in up to eight arenas per core.
+// Stops glibc from hoarding freed buffers, which are up to a few hundred KiB each. By default,
+// glibc raises its mmap and trim thresholds after the first large blocks are freed. It then keeps
+// such blocks, in up to eight arenas per core.
 void tune_memory(unsigned workers) {
   ::mallopt(M_ARENA_MAX, static_cast<int>(workers) + 1);
   ::mallopt(M_MMAP_THRESHOLD, static_cast<int>(4 * kMiB));
   ::mallopt(M_TRIM_THRESHOLD, static_cast<int>(1 * kMiB));
 }
 
-// Linux doubles its table of descriptors on demand. In a process with threads each doubling waits
-// for an RCU grace period, which would stall the accepting worker and its clients.
+// Grows the file descriptor table before the threads start. Linux doubles the table on demand. In a
+// process with threads each doubling waits for an RCU grace period, which would stall the accepting
+// worker and its clients.
 void reserve_descriptors(rlim_t count) {
-  constexpr rlim_t kReservedMax = 65536;  // half a MiB in the kernel
+  constexpr rlim_t kReservedMax = 65536;  // a table this large takes 512 KiB of kernel memory
   const int last = static_cast<int>(std::min(count, kReservedMax)) - 1;
   if (const int fd = ::fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, last); fd >= 0) ::close(fd);
 }
@@ -59,7 +61,8 @@ void raise_open_files(const Settings& settings) {
   if (::getrlimit(RLIMIT_NOFILE, &limit) != 0) return;
   limit.rlim_cur = limit.rlim_max;
   ::setrlimit(RLIMIT_NOFILE, &limit);
-  constexpr rlim_t kOtherFiles = 256;  // listeners, connections to Redis, the process's own
+  // The allowance for listeners, connections to Redis and other files.
+  constexpr rlim_t kOtherFiles = 256;
   const rlim_t needed = settings.limits.clients_max + kOtherFiles;
   reserve_descriptors(std::min(needed, limit.rlim_max));
   if (limit.rlim_max < needed) {
@@ -98,7 +101,7 @@ std::unique_ptr<Front> make_front(Worker& worker, const ListenSettings& listener
   return std::make_unique<RespFront>(worker);
 }
 
-// A ring for each worker, or none at all for epoll.
+// Creates one io_uring per worker. Leaves `rings` empty if the workers are to use epoll.
 Outcome make_rings(const NodeSettings& node, std::vector<std::unique_ptr<IoRing>>& rings) {
   while (node.io != Io::kEpoll && rings.size() < node.workers) {
     Result<std::unique_ptr<IoRing>> ring = IoRing::make();

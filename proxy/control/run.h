@@ -26,17 +26,16 @@ struct RunOptions {
   std::vector<std::string> overrides;  // --set and its shorthand flags, in order
   Settings settings;                   // the file with the overrides applied
   std::shared_ptr<const LinkCertificates> certificates;  // loaded from the peer.tls_* files
-  TlsContexts tls;                                       // from those of listen and redis
-  std::optional<KeyList> keys;                           // from cluster.key_file
-  FileStamps stamps;  // of all these files, before they were read
-  // `azimuth wrap`: redis.command keeps its data where it would without azimuth.
+  TlsContexts tls;              // loaded from the listen.tls_* and redis.tls_* files
+  std::optional<KeyList> keys;  // from cluster.key_file
+  FileStamps stamps;            // the signatures of the secrets' files, taken before reading them
+  // True under `azimuth wrap`. Redis then keeps its data where it would without azimuth.
   bool stands_in = false;
   std::optional<Endpoint> spare_admin;  // fallback address if admin.address cannot be bound
 };
 
-// Runs the node until SIGTERM or SIGINT has drained it and ended its Redis, if it runs one, and
-// returns 0. If start-up fails, prints
-// the reason on standard error and returns kExitFault.
+// Runs the node until SIGTERM or SIGINT. Then drains the clients, stops any Redis that it started,
+// and returns 0. If start-up fails, prints the reason on standard error and returns kExitFault.
 int run_proxy(const RunOptions& options);
 
 }  // namespace azimuth

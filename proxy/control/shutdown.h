@@ -23,20 +23,23 @@ class Shutdown {
     serves_until_ms_ = now_ms + std::min(drain_timeout_ms / 2, kServesOnMsMax);
   }
   bool begun() const { return deadline_ms_ != kNoDeadline; }
-  // Call at a further signal: only the grace period remains.
+  // Call at a second signal. Shortens the deadline to at most kGraceMs from now.
   void hurry(uint64_t now_ms) { deadline_ms_ = std::min(deadline_ms_, now_ms + kGraceMs); }
   // Returns true if the workers should have ended long ago.
   bool stuck(uint64_t now_ms) const { return now_ms >= deadline_ms_; }
 
-  // Whether clients that Sentinel or DNS sends elsewhere still have time to move.
+  // Whether the node should keep serving, to give clients time to find another node through
+  // Sentinel or DNS.
   bool serves_on(uint64_t now_ms) const { return now_ms < serves_until_ms_; }
-  // Ends that time and the hand-over. False: this was called before.
+  // Ends the hand-over phase and enters the drain phase. Returns false if draining had already
+  // begun.
   bool begin_drain() {
     end_step_down();
     return !std::exchange(drains_, true);
   }
 
-  // Returns how long the hand-over may take. At least half of the timeout is left for clients.
+  // Starts the primary's hand-over, and returns its time limit in ms. At least half of
+  // `drain_timeout_ms` is left for draining clients.
   uint64_t begin_step_down(uint64_t now_ms, uint64_t drain_timeout_ms) {
     const uint64_t within_ms = std::min(drain_timeout_ms / 2, kStepDownMsMax);
     step_down_deadline_ms_ = now_ms + within_ms;
@@ -47,7 +50,7 @@ class Shutdown {
   bool step_down_overdue(uint64_t now_ms) const { return now_ms >= step_down_deadline_ms_; }
 
  private:
-  // Workers end at drain_timeout_ms. One that still runs this much later never will.
+  // Workers should exit by drain_timeout_ms. A worker that runs this much longer counts as stuck.
   static constexpr uint64_t kGraceMs = 5000;
   static constexpr uint64_t kStepDownMsMax = 5000;
   static constexpr uint64_t kServesOnMsMax = 4000;  // more than the default of dns.ttl_s

@@ -1,5 +1,5 @@
-// Who asks the admin listener: admin.password in HTTP's Authorization header, and where a request
-// comes from. Pure.
+// Authenticates requests to the admin listener. Checks the password in the Authorization header,
+// the Host header and the client's address. The functions are pure.
 #pragma once
 
 #include <string>
@@ -10,21 +10,24 @@
 
 namespace azimuth {
 
-// Whether the header's value holds `password`: as Basic with any user name, or as Bearer. How long
-// this takes does not depend on how much of the password is right.
+// Whether the Authorization header holds `password`, either as Basic with any user name or as
+// Bearer. The comparison takes constant time.
 bool proves_password(std::string_view authorization, std::string_view password);
 
-// A value for that header.
+// Returns an Authorization header value that carries `password` as Basic authentication.
 std::string basic_authorization(std::string_view password);
 
-// What stands for the password under admin.protect_operations. It tells nothing of the key.
+// Derives the password that admin.protect_operations requires from the cluster key. The key cannot
+// be recovered from the result.
 std::string operations_password(const ClusterKeys& keys);
 
-// Whether admin.hosts lets a request with this Host header in. No browser sends an empty one.
+// Whether admin.hosts allows a request with this Host header. An empty header is allowed, because
+// the check guards against browsers, which always send one.
 bool is_known_host(const AdminSettings& admin, std::string_view host);
 
-// Whether a request from `peer` with this Host header was made on this machine and for it. Another
-// host name may be that of a reverse proxy, or of a web site that resolves to 127.0.0.1.
+// Whether the request comes from this machine (`peer`) and its Host header names loopback. A local
+// request with any other Host may come through a reverse proxy, or from a web site whose name
+// resolves to 127.0.0.1.
 bool is_local_request(std::string_view peer, std::string_view host);
 
 }  // namespace azimuth

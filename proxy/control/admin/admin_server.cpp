@@ -18,7 +18,8 @@ namespace {
 HttpResponse perform(const AdminServer::Action& action, const HttpRequest& request,
                      bool has_password) {
   if (request.method == rest::Method::kPost && action && request.path.starts_with('/')) {
-    // A browser sends a remembered password with other sites' forms, too.
+    // Guard against cross-site requests: a browser also attaches its cached password to a form that
+    // another site submits here.
     const bool is_button = has_password && request.from_own_page && request.path == "/switchover";
     if (request.from_page && !is_button) return {.status = 403, .body = "Not for web pages.\n"};
     if (auto done = action(request.path, request.query)) {
@@ -60,7 +61,7 @@ HttpResponse answer(const AdminServer::Handler& handler, const AdminServer::Acti
     return {.status = 403, .body = "This Host is not in admin.hosts.\n"};
   }
   if (!is_probe && !password.empty() && !proves_password(request.authorization, password)) {
-    // A browser tries without a password first.
+    // Do not log a request without credentials, because a browser always tries that first.
     if (!request.authorization.empty()) log_warning("admin_login_failed", {{"addr", request.peer}});
     return {.status = 401,
             .body = "This needs admin.password, with any user name.\n",
@@ -92,8 +93,8 @@ HttpResponse answer(const AdminServer::Handler& handler, const AdminServer::Acti
   return response;
 }
 
-// Whether the node is a member whose Redis is neither the primary nor in sync with it. Before a
-// takeover, a copy of the source counts.
+// Whether the node is a member whose Redis is neither the primary nor in sync with it. Before
+// `azimuth takeover`, a full copy of the external Redis ([source]) counts as in sync.
 bool lacks_copy(const NodeReport& node) {
   if (node.cluster && node.cluster->source && node.cluster->source->copied) return false;
   const auto own_copy = [&](const MemberStatus& each) { return each.id == node.id && each.ready; };

@@ -1,10 +1,10 @@
-// The admin listener: a few pages over HttpServer, by GET and HEAD, and what an operator may ask a
-// node to do, by POST.
+// The admin listener. It serves status pages by GET and HEAD, and runs operations such as a
+// switchover by POST.
 //
-// Invariants: with a password, only /healthz and /readyz answer without it. Without one, who
-// reaches the address is an operator, unless admin.protect_operations is set. Nothing is done for a
-// web page, except a switchover that the status page asks for with the password. Data passes only
-// with the password, or on this machine. Owned by the thread of its loop.
+// Invariants: if admin.password is set, every path but /healthz and /readyz requires it. Otherwise
+// anyone who can connect may run operations, unless admin.protect_operations is set. A POST from a
+// web page is refused, except a switchover that the status page requests with the password. Backups
+// and restores require the password or a local client. Owned by the thread of its loop.
 #pragma once
 
 #include <atomic>
@@ -41,20 +41,22 @@ class LastBackup {
 
 class AdminServer {
  public:
-  // Called for each request with a path that begins with '/', without the query.
+  // Answers a GET or HEAD request. `path` begins with '/' and excludes the query.
   using Handler = std::function<AdminResponse(std::string_view path)>;
-  // Called for each POST; nothing: that path takes none.
+  // Answers a POST request. Returns nullopt if `path` does not accept POST.
   using Action =
       std::function<std::optional<AdminResponse>(std::string_view path, std::string_view query)>;
 
   // POST /transfer hands its connection to a backup or a restore (proxy/backup).
   struct Transfers {
-    std::function<backup::Surroundings()> surroundings;  // unset: there is no such path
-    LastBackup last_backup;                              // must outlive `jobs`
+    // Supplies the facts about this node that a job needs. If unset, /transfer is disabled.
+    std::function<backup::Surroundings()> surroundings;
+    LastBackup last_backup;  // must outlive `jobs`
     backup::Jobs jobs;
   };
 
-  // Under admin.protect_operations: whether a POST with this Authorization header gets its Action.
+  // Returns whether a POST with this Authorization header may run. Used only if
+  // admin.protect_operations is set.
   using MayOperate = std::function<bool(std::string_view authorization)>;
 
   AdminServer(uv_loop_t* loop, Handler handler, HttpLimits limits = {}, Action action = {},
@@ -64,12 +66,13 @@ class AdminServer {
   // Applies from the next request on.
   void set_settings(const AdminSettings& settings) { settings_ = settings; }
   bool has_password() const { return !settings_.password.empty(); }
-  // Inside a Handler: the request was made on this machine (admin_login.h).
+  // Whether the current request came from this machine (admin_login.h). Valid only inside a
+  // Handler.
   bool asked_locally() const { return asked_locally_; }
 
   Outcome listen(const Endpoint& endpoint) { return server_.listen(endpoint); }
   const Endpoint& bound() const { return server_.bound(); }
-  // Idempotent.
+  // Ends all transfers and closes the listener. Safe to call twice.
   void close() {
     transfers_.jobs.close();
     server_.close();
@@ -86,8 +89,8 @@ class AdminServer {
 // none. Pure.
 std::string query_value(std::string_view query, std::string_view name);
 
-// The pages: /tables /status /metrics /healthz /readyz /readyz/synced; 404 for anything else.
-// /healthz is 200 as long as this thread turns: a Redis that is away is no reason to restart
+// Serves /tables /status /metrics /healthz /readyz /readyz/synced; 404 for anything else. /healthz
+// is 200 as long as this thread responds, because a Redis that is down is no reason to restart
 // azimuth.
 AdminResponse admin_page(std::string_view path, const NodeReport& node, WorkerMetricsView workers);
 

@@ -20,7 +20,8 @@ constexpr uint64_t kAcceptPauseMs = 100;
 constexpr uint32_t kLingerMs = 1000;
 constexpr size_t kRequestPieceBytes = 4096;
 
-// The request that begins with `head`. Its target may be absolute, as clients send it to a proxy.
+// Builds a request, still without a body, from `head`. The target may be an absolute URL, which is
+// the form that clients send to an HTTP proxy.
 HttpRequest request_of(const rest::HttpHead& head) {
   std::string_view target = head.target;
   target = target.substr(0, target.find('#'));
@@ -57,7 +58,8 @@ std::string serialise(const HttpResponse& response, bool keep_alive, bool with_b
 
 }  // namespace
 
-// One client:  reading -> (a whole request) -> writing -> reading ... -> lingering
+// One client's connection. It alternates between reading a whole request and writing the response.
+// After the last response it discards input for a moment (see linger()).
 class HttpServer::Connection {
  public:
   Connection(HttpServer& server, int fd)
@@ -89,7 +91,7 @@ class HttpServer::Connection {
     });
   }
 
-  // False, here and in on_writable(): the connection has ended.
+  // on_readable() and on_writable() return false if the connection must be closed.
   bool on_readable() {
     const ssize_t n = socket_->read(input_.data(), input_.size());
     if (n <= 0) return n == -EAGAIN;
@@ -98,7 +100,7 @@ class HttpServer::Connection {
     return true;
   }
 
-  // Parses until a request is whole, the input is used up or it is no HTTP.
+  // Parses until a request is complete, the input runs out, or the input proves invalid.
   void parse() {
     using Event = rest::HttpReader::Event;
     for (;;) {
@@ -135,7 +137,7 @@ class HttpServer::Connection {
   void respond() {
     keep_alive_ = reader_.head().keep_alive && !reader_.head().offers_upgrade;
     const bool with_body = request_.method != rest::Method::kHead;
-    // Handlers make documents with libraries that may throw; none of it may end the process.
+    // Handlers use libraries that may throw, and an exception must not end the process.
     try {
       send(server_.handler_(request_), with_body);
     } catch (const std::exception& fault) {
@@ -144,14 +146,15 @@ class HttpServer::Connection {
     }
   }
 
-  // What follows the response waits for the next turn, so a pipeline cannot hold up the loop.
+  // Starts writing the response. The next request is parsed only in a later loop iteration, so that
+  // a client that pipelines cannot stall the loop.
   void send(const HttpResponse& response, bool with_body) {
     restart_timer();
     output_ = serialise(response, keep_alive_, with_body);
     unsent_ = output_;
     take_over_ = response.take_over;
     writing_ = true;
-    write();  // an error comes again
+    write();  // if this fails, on_writable() will get the error too
     await(Wire::kWritable);
   }
 
@@ -176,9 +179,9 @@ class HttpServer::Connection {
     return true;
   }
 
-  // A close with unread input would reset the connection, and the peer might lose the response: so
-  // our side ends first, and what the peer still says is read and dropped until it ends or the
-  // time is over.
+  // Closes gracefully. Calling close() with unread input would reset the connection, and the peer
+  // might lose the response. So shut down only the sending side, and discard input until the peer
+  // closes or the timer fires.
   bool linger() {
     lingering_ = true;
     timer_.start(std::min(kLingerMs, server_.limits_.idle_ms));
@@ -196,7 +199,7 @@ class HttpServer::Connection {
   HttpRequest request_;
   std::function<void(int fd)> take_over_;
   std::string output_;
-  std::string_view unsent_, unread_;  // the ends of output_ and input_
+  std::string_view unsent_, unread_;  // the remaining parts of output_ and input_
   std::array<char, kRequestPieceBytes> input_{};
 };
 

@@ -1,13 +1,12 @@
-// A small HTTP/1.1 server on a libuv loop: requests in, whole responses out. It knows nothing of
-// what it serves.
+// A small HTTP/1.1 server on a libuv loop. A callback turns each request into a whole response.
 //
 // Invariants, whatever a peer sends or fails to read:
-//  - at most connections_max connections; a further one takes the place of the one that has waited
-//    longest, so nobody can lock others out by sitting there;
-//  - one request at a time on each: the next is not read before the response to the last was taken,
-//    so a connection costs one read buffer, one request of bounded size and one response;
-//  - a request has idle_ms to arrive whole, and its response idle_ms to be taken: dripping bytes
-//    buys no time.
+//  - There are at most connections_max connections. A new one evicts the one that has waited
+//    longest, so idle clients cannot lock others out.
+//  - A connection's next request is read only after the previous response has been written. So a
+//    connection costs one read buffer, one request of bounded size and one response.
+//  - A whole request must arrive within idle_ms, and its response must be read within idle_ms.
+//    Trickling bytes does not extend these deadlines.
 // Owned by the thread of its loop.
 #pragma once
 
@@ -35,27 +34,29 @@ struct HttpRequest {
   rest::Method method = rest::Method::kGet;
   std::string path;        // as sent, without the query; begins with '/' or is "*"
   std::string query;       // what follows the '?'
-  bool from_page = false;  // a web page's script or form sent it (the Origin header)
-  // It has the header X-Azimuth-Page. A browser lets only this server's own pages add that.
+  bool from_page = false;  // true if it has an Origin header, so a web page sent it
+  // True if the request has the header X-Azimuth-Page. A browser lets only this server's own pages
+  // add this header.
   bool from_own_page = false;
-  std::string authorization;  // that header's value
+  std::string authorization;  // the Authorization header
   std::string body;
   std::string host = {};  // the Host header
-  std::string peer = {};  // the address that it came from, as in CLIENT LIST
+  std::string peer = {};  // the client's address, formatted as in CLIENT LIST
 };
 
 struct HttpResponse {
   int status = 200;
   std::string content_type = "text/plain; charset=utf-8";
   std::string body = {};
-  std::vector<std::pair<std::string, std::string>> headers = {};  // further ones
-  // If set, it gets the connection once the response is written, and must close it.
+  std::vector<std::pair<std::string, std::string>> headers = {};  // additional headers
+  // If set, this callback receives the socket once the response is written, and must close it.
   std::function<void(int fd)> take_over = {};
 };
 
 struct HttpLimits {
-  size_t header_bytes_max = kAdminRequestBytesMax;  // the request line and the headers: 431
-  size_t body_bytes_max = kAdminRequestBytesMax;    // 413
+  // Limits the request line plus the headers. A larger request gets status 431.
+  size_t header_bytes_max = kAdminRequestBytesMax;
+  size_t body_bytes_max = kAdminRequestBytesMax;  // a larger body gets status 413
   size_t connections_max = kAdminConnectionsMax;
   uint32_t idle_ms = kAdminIdleMsMax;
 };
@@ -69,9 +70,9 @@ class HttpServer {
   HttpServer(const HttpServer&) = delete;
   HttpServer& operator=(const HttpServer&) = delete;
 
-  // Once. Resolves a host name, so for start-up only.
+  // Starts listening. Call it once, at start-up, because it may block on a DNS lookup.
   Outcome listen(const Endpoint& endpoint);
-  // Where it listens: with the port that the kernel chose, if 0 was asked for.
+  // The bound address. If port 0 was requested, this has the port that the kernel chose.
   const Endpoint& bound() const { return bound_; }
 
   // Idempotent. Drops all connections; the loop frees them in its next turn.
@@ -87,7 +88,7 @@ class HttpServer {
   HttpLimits limits_;
   Endpoint bound_;
   Acceptor acceptor_;
-  Timer pause_;  // runs while the process is out of descriptors
+  Timer pause_;  // resumes accepting after the process ran out of file descriptors
   std::list<std::unique_ptr<Connection>> connections_;
 };
 

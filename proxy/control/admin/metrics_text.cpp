@@ -19,7 +19,7 @@ Labels labels_of(const MemberStatus& member) {
 Labels labels_of(const PeerReport& peer) { return {{"peer", peer.node}, {"zone", peer.zone}}; }
 Labels labels_of(const NamedCount& count) { return {{"kind", count.name}}; }
 
-// One metric family after another: its HELP and TYPE, then its samples.
+// Builds the response text. Each metric family gets its HELP and TYPE lines, then its samples.
 class Text {
  public:
   // Begins a metric. By Prometheus's convention, a name ending in "_total" gets the type counter.
@@ -62,7 +62,7 @@ class Text {
     for (const auto& item : items) sample(item.*field, labels_of(item));
   }
 
-  // One sample for each of `names`, as the value of `label`.
+  // Writes a metric with one sample per entry of `counts`. Sample i has `label` set to names[i].
   template <class Names, class Counts>
   void counters(std::string_view name, std::string_view help, std::string_view label,
                 const Names& names, const Counts& counts) {
@@ -148,7 +148,7 @@ void append_usage(Text& text, const NodeReport& node) {
   }
 }
 
-// What the links have carried, by the peer at their other end.
+// Writes the traffic and compression metrics of the links to other nodes, labelled by peer.
 void append_peers(Text& text, const std::vector<PeerReport>& peers) {
   const auto both_ways = [&](auto sample) {
     for (const PeerReport& peer : peers) {

@@ -212,7 +212,8 @@ Json cluster_json(const ClusterReport& cluster) {
   return object;
 }
 
-// Beside the members, whose fields are promised to scripts.
+// Back-pressure has its own object instead of fields in "members", because the fields of "members"
+// are a stable interface for scripts.
 Json back_pressure_json(const NodeReport& node) {
   Json replicas = Json::object();
   for (const MemberStatus& each : node.members) {
@@ -306,7 +307,8 @@ ProcessFacts read_process_facts() {
       if (entry->d_name[0] != '.') ++facts.open_files;
     }
     closedir(directory);
-    if (facts.open_files > 0) --facts.open_files;  // the directory itself
+    // Do not count the descriptor that opendir() used.
+    if (facts.open_files > 0) --facts.open_files;
   }
   static const int64_t start_s = std::time(nullptr);
   facts.start_unix_time_s = start_s;
@@ -335,7 +337,7 @@ void hide_users_and_clients(ClusterReport& cluster) {
 }
 
 std::string status_json_without_info(const NodeReport& node) {
-  // Copies what may be told, so that a field added later stays hidden.
+  // Copy only the allowed fields, so that a field added later is hidden by default.
   NodeReport told;
   told.id = node.id;
   told.zone = node.zone;
@@ -384,7 +386,8 @@ std::string info_section(const NodeReport& node, WorkerMetricsView workers) {
   std::string text = "# Azimuth\r\n";
   const auto add = [&](std::string_view key, std::string_view value) {
     text.append("azimuth_").append(key).append(":");
-    // A value ends where its line does, whatever a Redis or a file has put into it.
+    // Replace line breaks, which would corrupt the INFO format. A value may come from Redis or a
+    // file.
     for (const char c : value) text += c == '\r' || c == '\n' ? ' ' : c;
     text += "\r\n";
   };

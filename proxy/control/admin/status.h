@@ -14,18 +14,19 @@ namespace azimuth {
 
 using WorkerMetricsView = std::span<const WorkerMetrics* const>;
 
-// Of this process, from /proc/self. What cannot be read stays 0.
+// Reads this process's memory, CPU time and number of open files. Unreadable values stay 0.
 ProcessFacts read_process_facts();
 
-// The upper end, in microseconds, of the bucket that holds the given share (0..1) of what was
-// counted; 0 if nothing was.
+// Estimates a quantile of a latency histogram, such as p99 for a `share` of 0.99. Returns the upper
+// bound of the quantile's bucket in microseconds, or 0 if the histogram is empty.
 uint64_t quantile_us(std::span<const uint64_t> buckets, double share);
 
 // status_json() for a user who may not run INFO: which node this is, and whether it is ready. All
 // other fields are empty or zero.
 std::string status_json_without_info(const NodeReport& node);
 
-// The document of GET /status, whose fields scripts rely on; one line, no newline.
+// Returns the JSON of GET /status as one line, without a newline. Users' scripts rely on its
+// fields.
 std::string status_json(const NodeReport& node, WorkerMetricsView workers);
 
 // The body of GET /metrics. A command that has never run gets no per-command metrics.
@@ -36,7 +37,8 @@ std::string status_page(const NodeReport& node, WorkerMetricsView workers);
 // The `# Azimuth` section of INFO, in Redis's own key:value format.
 std::string info_section(const NodeReport& node, WorkerMetricsView workers);
 
-// For AZIMUTH STATUS, whose user may not be allowed to list users or clients.
+// Removes details of ACL users and clients from `cluster`. AZIMUTH STATUS needs this, because its
+// caller may lack the permission to list them.
 void hide_users_and_clients(ClusterReport& cluster);
 
 }  // namespace azimuth

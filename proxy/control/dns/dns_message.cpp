@@ -103,7 +103,8 @@ std::string encode_edns(const DnsQuery& query, DnsCode code) {
     const std::size_t bits = query.subnet->bits;
     const std::string prefix = query.subnet->ip.substr(0, (bits + 7) / 8);
     const unsigned family = query.subnet->ip.size() == NS_INADDRSZ ? 1 : 2;
-    // The answer holds for the subnet that was named, and no wider.
+    // Set the scope prefix equal to the source prefix, so that resolvers cache the answer only for
+    // this subnet.
     options = dns_words({kSubnetOption, 4 + prefix.size(), family, bits << 8U | bits}) + prefix;
   }
   const unsigned upper_code = static_cast<unsigned>(code) >> 4U;

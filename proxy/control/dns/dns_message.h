@@ -31,7 +31,7 @@ enum class DnsCode : std::uint8_t {
 };
 enum class DnsTransport : std::uint8_t { kUdp, kTcp };
 
-// The network on whose behalf a resolver asks.
+// The client's network, as a resolver passes it in the EDNS client subnet option.
 struct DnsSubnet {
   std::string ip;  // 4 or 16 bytes
   std::uint8_t bits = 0;
@@ -39,27 +39,28 @@ struct DnsSubnet {
 
 struct DnsQuery {
   std::uint16_t id = 0, flags = 0;
-  DnsCode fault = DnsCode::kNoError;  // anything else is the answer, whatever was asked
-  std::string question;               // as on the wire; empty if it could not be read
-  std::string name;                   // in the asker's case, without a final dot
+  DnsCode fault = DnsCode::kNoError;  // if not kNoError, respond with this error code
+  std::string question;  // the question section in wire format; empty if it is malformed
+  std::string name;      // the queried name in its original letter case, without the final dot
   DnsType type = DnsType::kA;
   bool edns = false, dnssec_ok = false;
   std::uint16_t udp_bytes_max = 512;
   std::optional<DnsSubnet> subnet;
 };
 
-// Returns nothing for what must not be answered: a response, or less than a header.
+// Parses a query. Returns nullopt if the packet must be ignored, because it is a response or is
+// shorter than a DNS header.
 std::optional<DnsQuery> parse_dns_query(std::string_view packet);
 
 // Names that are passed to the functions below must be valid.
 struct DnsRecord {
   std::string name;
   DnsType type;
-  std::string data;  // as on the wire
+  std::string data;  // the RDATA, in wire format
 
   friend bool operator==(const DnsRecord&, const DnsRecord&) = default;
 };
-// A or AAAA, by the size of `ip`.
+// Returns an A record if `ip` has 4 bytes, and otherwise an AAAA record.
 DnsRecord address_record(const std::string& name, const std::string& ip);
 DnsRecord ns_record(const std::string& name, const std::string& server);
 DnsRecord srv_record(const std::string& name, std::uint16_t priority, std::uint16_t port,
@@ -73,8 +74,9 @@ struct DnsAnswer {
   std::vector<DnsRecord> answers, authorities, additionals;
 };
 
-// The response, within the size that the asker takes. Additional records are dropped first; if
-// others must go too, it is marked as truncated. Over TCP the caller adds the length.
+// Encodes the response within the client's size limit. Additional records are dropped first. If
+// other records do not fit either, a UDP response gets the truncation flag. Over TCP the caller
+// must add the length prefix.
 std::string encode_dns_response(const DnsQuery& query, const DnsAnswer& answer,
                                 DnsTransport transport);
 

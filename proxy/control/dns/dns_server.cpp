@@ -17,15 +17,17 @@ namespace {
 constexpr int kDnsDatagramsPerTurn = 32;
 constexpr size_t kDnsLengthBytes = 2;
 
-// How many bytes the query that begins with `input` has, as far as that is known yet.
+// Returns the size of the TCP query in `input`, including its length prefix. While the prefix is
+// incomplete, returns only the size of the prefix.
 size_t framed_size(const std::string& input) {
   if (input.size() < kDnsLengthBytes) return kDnsLengthBytes;
   return kDnsLengthBytes +
          (static_cast<unsigned char>(input[0]) << 8U | static_cast<unsigned char>(input[1]));
 }
 
-// A datagram's packet info, sent back, makes the response come from the address that was asked. The
-// interface is taken out of it, to be chosen by the routing table.
+// Clears the interface index in the query's packet info (IP_PKTINFO), so that the routing table
+// picks the outgoing interface. The response reuses that packet info, so that it comes from the
+// address to which the query was sent.
 void forget_interface(msghdr& message) {
   cmsghdr* const info = CMSG_FIRSTHDR(&message);
   if (info == nullptr) return;
@@ -100,7 +102,7 @@ bool DnsServer::answer_datagram() {
   if (response.empty()) return true;
   bytes = {response.data(), response.size()};
   forget_interface(message);
-  ::sendmsg(udp_.fd(), &message, 0);  // if it is lost, the resolver asks again
+  ::sendmsg(udp_.fd(), &message, 0);  // errors are ignored, because the resolver will retry
   return true;
 }
 
@@ -112,7 +114,9 @@ void DnsServer::on_accept(int fd) {
   connection.sender = peer_address(fd);
   connection.deadline_ms = uv_now(loop_) + kDnsIdleMsMax;
   connection.socket.open(loop_, fd, &connection);
-  on_connection(&connection, 0, 0);  // in a burst, it may be dropped before the next turn
+  // Serve the connection at once, because a burst of new connections could evict it before the next
+  // loop iteration.
+  on_connection(&connection, 0, 0);
 }
 
 void DnsServer::on_connection(void* owner, int status, int) {
@@ -127,7 +131,7 @@ void DnsServer::on_connection(void* owner, int status, int) {
   }
 }
 
-// Reads no further than the end of one query. Those behind it wait in the kernel.
+// Reads and answers at most one query. Pipelined queries stay in the kernel's buffer.
 bool DnsServer::read_query(Connection& connection) {
   if (!connection.output.empty()) return true;
   std::string& input = connection.input;

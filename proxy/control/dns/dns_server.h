@@ -1,9 +1,9 @@
-// The UDP and TCP sockets of the DNS listener. It knows nothing of what is asked or answered.
+// The UDP and TCP sockets of the DNS listener. A callback parses and answers the queries.
 //
-// Invariants: a turn of the loop answers a bounded number of queries, so that a flood cannot delay
-// leases. A connection holds one query and one response at most, and has kDnsIdleMsMax for each.
-// Beyond kDnsConnectionsMax, the oldest connection makes room. Owned by the thread of its loop,
-// which must turn once more after the server is destroyed.
+// Invariants: each loop iteration answers a bounded number of queries, so that a flood cannot delay
+// lease renewals. A TCP connection buffers at most one query and one response, and times out after
+// kDnsIdleMsMax. At kDnsConnectionsMax, a new connection evicts the oldest. Owned by the thread of
+// its loop, which must run once more after the server is destroyed.
 #pragma once
 
 #include <uv.h>
@@ -30,7 +30,7 @@ class DnsServer {
 
   DnsServer(uv_loop_t* loop, Handler handler);
 
-  // Once. Resolves a host name, so for start-up only.
+  // Opens both sockets. Call it once, at start-up, because it may block on a host name lookup.
   Outcome listen(const Endpoint& endpoint);
   // Closes connections that are overdue. Call it about once a second.
   void on_tick();
@@ -40,14 +40,15 @@ class DnsServer {
     DnsServer* server = nullptr;
     PolledSocket socket;
     SocketAddress sender;
-    std::string input, output;  // each with its length in front
+    std::string input, output;  // both include the two-byte length prefix
     std::uint64_t deadline_ms = 0;
   };
 
   static void on_datagrams(void* owner, int status, int events);
   void on_accept(int fd);
   static void on_connection(void* owner, int status, int events);
-  // Each returns false if there is nothing more to do with that socket.
+  // answer_datagram() returns false if no datagram is waiting. The other two return false if the
+  // connection must be closed.
   bool answer_datagram();
   bool read_query(Connection& connection);
   static bool write_response(Connection& connection);

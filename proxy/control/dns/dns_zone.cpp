@@ -13,7 +13,7 @@
 namespace azimuth {
 namespace {
 
-// A node's id or zone as one label of a host name.
+// Converts a node's id or zone to a valid DNS label.
 std::string dns_label(std::string_view name) {
   constexpr std::size_t kLabelBytesMax = 63;
   std::string label = lower_case(name.substr(0, kLabelBytesMax));
@@ -22,13 +22,15 @@ std::string dns_label(std::string_view name) {
   return label;
 }
 
-// The labels of `name` in front of `parent`; nothing if it is not below it.
+// Strips the domain `parent` from `name`: "a.b.example" and "example" give "a.b". Returns nullopt
+// if `name` is not a subdomain of `parent`.
 std::optional<std::string_view> labels_below(std::string_view name, const std::string& parent) {
   if (!name.ends_with("." + parent)) return std::nullopt;
   return name.substr(0, name.size() - parent.size() - 1);
 }
 
-// Builds the answer to one query. Nodes on one machine would repeat a record, hence add_once().
+// Builds the answer to one query. Records are added with add_once(), because nodes on the same
+// machine would produce duplicates.
 class DnsLookup {
  public:
   enum class Avoided : std::uint8_t { kLeftOut, kListed };
@@ -68,8 +70,8 @@ class DnsLookup {
  private:
   using Nodes = std::vector<const DirectoryEntry*>;
 
-  // Zones have subnets of their own, so the asker is in the zone of the node whose address begins
-  // most like its own. A tie goes to this node.
+  // Guesses the client's zone. Each zone has its own subnets, so pick the zone of the node whose IP
+  // address shares the longest prefix with the client's. This node wins a tie.
   void find_near_zone(const DnsSubnet& asker) {
     near_zone_ = nodes_.front()->zone;
     int best = 0;
@@ -106,7 +108,8 @@ class DnsLookup {
       const Nodes inside = serving(*zone);
       return answer_nodes(inside.empty() ? serving() : inside);
     }
-    // NXDOMAIN for one of these would tell resolvers that nothing exists below it (RFC 8020).
+    // These names have no records but must exist, because NXDOMAIN would tell resolvers that their
+    // subdomains do not exist either (RFC 8020).
     bool exists = labels == "_tcp" || labels == "zone" || labels == "node" || labels == "ns";
     for (const DirectoryEntry* node : nodes_) {
       const std::string label = dns_label(node->id);
@@ -124,8 +127,8 @@ class DnsLookup {
 
   // Answers SRV with the first of `services` that each node has.
   void answer_services(const Nodes& nodes, std::initializer_list<Service> services) {
-    // This node may be cut off from the others. Unlike an empty answer, SERVFAIL makes the resolver
-    // ask one of them.
+    // If no node seems to serve, this node may just be cut off from the others. Unlike an empty
+    // answer, SERVFAIL makes the resolver try another name server.
     if (nodes.empty()) answer_.code = DnsCode::kServFail;
     if (query_.type != DnsType::kSrv) return;
     for (const DirectoryEntry* node : nodes) {
@@ -153,13 +156,14 @@ class DnsLookup {
     }
   }
 
-  // The service whose addresses stand for the node.
+  // Returns the service whose IP addresses go into the node's A and AAAA records.
   static Service data_service(const DirectoryEntry& node) {
     const ServiceAddress* const address = node.find_any({Service::kRedis, Service::kRedisTls});
     return address != nullptr ? address->service : Service::kRest;
   }
 
-  // The serving nodes, of one zone if its label is given, in the order of the answer.
+  // Returns the nodes that serve clients, with those in the client's zone first. A non-empty `zone`
+  // restricts the result to that zone.
   Nodes serving(std::string_view zone = {}) const {
     Nodes nodes = nodes_;
     std::erase_if(nodes, [&](const DirectoryEntry* node) {
@@ -191,7 +195,7 @@ class DnsLookup {
   const DnsQuery& query_;
   const Avoided avoided_;
   std::string apex_;
-  Nodes nodes_;  // this one first
+  Nodes nodes_;  // all nodes, starting with the local one
   std::string_view near_zone_;
   std::uint32_t rotation_ = 0;
   DnsAnswer answer_;

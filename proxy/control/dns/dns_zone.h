@@ -6,7 +6,8 @@
 //   ID.node.NAME        A, AAAA        the targets of SRV records
 //   ID.ns.NAME          A, AAAA        the targets of NS records
 //
-// An avoided node counts as serving only where the answer would otherwise be empty.
+// A node that the cluster avoids, because it is slow to reach or loses packets, is listed only if
+// the answer would otherwise be empty.
 #pragma once
 
 #include <cstdint>

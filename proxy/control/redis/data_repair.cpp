@@ -34,14 +34,16 @@ Error repair_fault(const char* verb, const fs::path& path) {
                       " (" + why + ")");
 }
 
-// Returns false with errno set.
+// Reads the first `bytes_max` bytes of the file into `text`. On failure, returns false with errno
+// set.
 bool read_start(const fs::path& path, std::size_t bytes_max, std::string& text) {
   const int fd = ::open(path.c_str(), O_RDONLY | kDataFileFlags);
   return fd >= 0 && read_up_to(OwnedFd(fd).fd, bytes_max, text);
 }
 
-// Finds a Redis that azimuth has not started, even in another container: the kernel grants no read
-// lease on a file that is open for writing. Network file systems refuse leases for other reasons.
+// Fails if any process has `path` open for writing, such as a Redis in another container. The test
+// relies on the kernel refusing a read lease (F_SETLEASE) on such a file. It is skipped on network
+// file systems, which also refuse leases for other reasons.
 Outcome check_no_writer(const fs::path& path) {
   const OwnedFd file(::open(path.c_str(), O_RDONLY | kDataFileFlags));
   struct statfs disk {};
@@ -49,12 +51,13 @@ Outcome check_no_writer(const fs::path& path) {
   const auto kind = static_cast<std::uint32_t>(disk.f_type);
   if (kind == NFS_SUPER_MAGIC || kind == CIFS_SUPER_MAGIC || kind == SMB2_SUPER_MAGIC)
     return Done{};
-  ::fcntl(file.fd, F_SETSIG, SIGURG);  // a broken lease would otherwise end this process by SIGIO
+  // The kernel signals a broken lease with SIGIO by default, which would kill this process.
+  ::fcntl(file.fd, F_SETSIG, SIGURG);
   if (::fcntl(file.fd, F_SETLEASE, F_RDLCK) == 0 || errno != EAGAIN) return Done{};
   return system_fault("another process writes to " + printable(path.string()));
 }
 
-// Returns how many bytes are left.
+// Truncates an incomplete write at the end of one AOF file. Returns the file's new size in bytes.
 Result<std::uint64_t> trim_file(const fs::path& path, bool drops_writes,
                                 std::vector<TrimmedFile>& trimmed) {
   if (Outcome unused = check_no_writer(path); !unused.ok()) return unused.error();
@@ -72,14 +75,16 @@ Result<std::uint64_t> trim_file(const fs::path& path, bool drops_writes,
   if (kept == bytes) return kept;
   if (::ftruncate(file.fd, static_cast<off_t>(kept)) != 0) return repair_fault("shorten", path);
   trimmed.push_back({path, kept, bytes - kept});
-  // The file's time tells whether the AOF or the snapshot has the later writes.
+  // Restore the modification time, which is used to decide whether the AOF or the snapshot is
+  // newer.
   const timespec times[] = {found.st_atim, found.st_mtim};
   ::futimens(file.fd, times);
   if (::fsync(file.fd) != 0) return repair_fault("sync", path);
   return kept;
 }
 
-// The snapshot comes first. Were the AOF moved first, a crash would let Redis load that older data.
+// Returns the existing data files in the order in which to move them. The snapshot goes first. If
+// the AOF went first and azimuth then crashed, Redis would load the older snapshot.
 std::vector<fs::path> paths_to_move(const DataPaths& data) {
   std::vector<fs::path> paths = {data.snapshot, data.single_aof, data.manifest.parent_path()};
   std::erase_if(paths, [](const fs::path& each) { return ::access(each.c_str(), F_OK) != 0; });
@@ -132,7 +137,7 @@ bool syncs_folder(const fs::path& folder) {
   return fd >= 0 && ::fsync(OwnedFd(fd).fd) == 0;
 }
 
-// Returns the folder that has the files now.
+// Moves the data files to a "damaged-N" folder, and returns that folder's path.
 Result<std::string> move_aside(const RedisConf& conf, unsigned failed_loads, bool has_primary) {
   const DataPaths data = data_paths(conf);
   const std::vector<fs::path> paths = paths_to_move(data);
@@ -154,8 +159,9 @@ Result<std::string> move_aside(const RedisConf& conf, unsigned failed_loads, boo
 
 }  // namespace
 
-// A rewrite begins a new file before the former one is synced, so the torn end may lie before an
-// empty file. A torn end before later writes stays: without it, Redis would load data with a gap.
+// Trims the last non-empty file of the AOF. An empty file may follow the torn one, because a
+// rewrite opens a new file before the previous one is synced. A torn file that is followed by later
+// writes is left alone, because trimming it would let Redis load data with a gap.
 Outcome trim_aof(const DataPaths& data, bool drops_writes, std::vector<TrimmedFile>& trimmed) {
   if (::access(data.single_aof.c_str(), F_OK) == 0) {
     if (auto left = trim_file(data.single_aof, drops_writes, trimmed); !left.ok())
@@ -200,7 +206,8 @@ void DataRepair::on_end(const RedisConf& conf) {
     std::string head;
     return read_start(file, kHead.size(), head) && head == kHead;
   };
-  // The first test keeps an ordinary failover from waiting for the disk.
+  // The first blames_files() call needs no disk access. It rules out an ordinary crash, so that the
+  // failover does not wait for the file checks.
   const DataPaths data = data_paths(conf);
   const bool blamed = evidence_.blames_files(false) && !paths_to_move(data).empty() &&
                       evidence_.blames_files(std::ranges::any_of(data_files(data), is_valkeys));

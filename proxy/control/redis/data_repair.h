@@ -1,8 +1,10 @@
-// Gets a Redis over damaged data files: cuts the torn end off its AOF, or sets the files aside.
-// health/operations/torn_aof.h and damaged_data.h decide.
+// Lets a Redis start despite damaged data files. Either truncates an incomplete (torn) write at the
+// end of the AOF, or moves the files to another folder. The decisions are made in
+// health/operations/torn_aof.h and damaged_data.h.
 //
-// Invariants: a crash at any step leaves files that the next start repairs in the same way, and
-// never an older snapshot without the AOF that hides it. Blocks. Owned by the main thread.
+// Invariants: after a crash at any step, the next start repeats the same repair. A crash never
+// leaves an old snapshot in place without the newer AOF. The functions block. Owned by the main
+// thread.
 #pragma once
 
 #include <cstdint>
@@ -23,32 +25,37 @@ struct TrimmedFile {
 };
 
 // Cuts the torn end off the AOF, if there is one. Adds each file that it shortens to `trimmed`.
-// Refuses a file that a process has open for writing. `drops_writes`: as in aof_bytes_to_keep().
+// Refuses a file that a process has open for writing. See aof_bytes_to_keep() for the meaning of
+// `drops_writes`.
 Outcome trim_aof(const DataPaths& data, bool drops_writes, std::vector<TrimmedFile>& trimmed);
 
-// A warning for each folder with files that were set aside.
+// Returns a warning for each "damaged-N" folder, to which damaged files were moved.
 Findings aside_findings(const RedisConf& conf);
 
-// Follows the starts of a supervised Redis. Each `conf` is that of the latest start.
+// Tracks whether a supervised Redis fails to load its files, and repairs them between starts. Pass
+// each method the `conf` with which Redis was last started.
 class DataRepair {
  public:
-  // Call with the lock on Redis's files. `loads_aof`: this start will load the AOF.
+  // Truncates a torn AOF if `loads_aof` says that this start will load it. The caller must hold the
+  // lock on Redis's files.
   void before_start(const RedisConf& conf, bool loads_aof);
   void on_log(std::string_view lines);
   void on_loaded();
-  // Call once when Redis has ended, after its log.
+  // Call once when Redis has exited, after passing its remaining log to on_log().
   void on_end(const RedisConf& conf);
   // Whether the last process that ended could not load its files.
   bool is_damaged() const { return failed_loads_ > 0; }
-  // For a member, right after on_end(), with the lock. True: the files are gone from their place.
+  // Tries to move the damaged files to a "damaged-N" folder, and returns true on success. Call only
+  // on a cluster member, right after on_end(), while holding the lock on Redis's files.
   bool set_aside(const RedisConf& conf, bool has_primary);
-  // Requires is_damaged().
+  // Describes the damage for the operator. Requires is_damaged().
   Finding damage_finding(const RedisConf& conf) const;
 
  private:
   LoadEvidence evidence_;
-  unsigned failed_loads_ = 0;  // in a row
-  // To find a torn end may take seconds, which a running node must not spend at every restart.
+  unsigned failed_loads_ = 0;  // consecutive starts that failed to load the files
+  // Whether the next start should check the AOF for a torn end. The check can take seconds, so it
+  // does not run at every restart of Redis.
   bool may_be_torn_ = true;
   std::string why_kept_;
 };

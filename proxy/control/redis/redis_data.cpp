@@ -26,7 +26,8 @@ struct AofFiles {
   std::uintmax_t bytes = 0;
 };
 
-// Until its first AOF is whole, Redis 7 has no manifest, and Redis 6 has an empty file.
+// Returns nullopt if there is no complete AOF. Until the first rewrite finishes, Redis 7 has no
+// manifest, and Redis 6 has an empty file.
 std::optional<AofFiles> find_aof(const RedisConf& conf) {
   const DataPaths data = data_paths(conf);
   std::error_code error;
@@ -116,12 +117,13 @@ LastSave last_save(std::string_view replies) {
   const auto is = [replies](std::string_view key, std::string_view value) {
     return info_value(replies, key) == value;
   };
-  // A replica whose copy broke off has no position, and gives its offset as 1.
+  // After an interrupted full resync, a replica has no valid replication offset and reports 1.
   const bool placed = is("role", "slave") && is("loading", "0") &&
                       is("master_sync_in_progress", "0") && !is("slave_repl_offset", "1");
   if (!placed || !has("\nsave\r\n$") || has("nosave")) return LastSave::kNone;
   if (!has("\nsave\r\n$0\r\n")) return LastSave::kByItself;
-  // If the request is refused, the older snapshot of a BGSAVE must not pass for its result.
+  // Do not request a save during a BGSAVE. If Redis refused the request, the BGSAVE's older
+  // snapshot would be mistaken for the final one.
   const bool asks = is("aof_enabled", "1") && is("rdb_bgsave_in_progress", "0");
   return asks ? LastSave::kOnRequest : LastSave::kNone;
 }

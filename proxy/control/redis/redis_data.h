@@ -14,33 +14,39 @@
 
 namespace azimuth {
 
-// read_redis_command() with this machine's files.
+// Calls read_redis_command(), and reads the configuration files that it needs from disk.
 Result<RedisCommand> load_redis_command(const std::vector<std::string>& words);
 
 // Whether Redis's writes reach an AOF that a start would load.
 enum class AofUse : std::uint8_t { kUnknown, kOn, kOff };
 
-// From a reply to INFO persistence. Unknown while Redis loads, and until a rewrite has succeeded:
-// the first rewrite looks like any other.
+// Derives the AOF's state from a reply to INFO persistence. Returns kUnknown while Redis is
+// loading, and while a rewrite is pending or has failed. That rewrite might be the first one,
+// before which there is no usable AOF.
 AofUse aof_use(std::string_view info);
 
-// Whether Redis must start with `appendonly no` to find its data. `last` is about the last Redis.
-// If that was off, an AOF that is older than the snapshot is renamed to NAME.outdated. It is an
-// error if it was on, and `conf` would load an older snapshot or none, unless `save` is "".
+// Returns whether Redis must start with `appendonly no`, because its latest data is in the
+// snapshot. `last` says whether the previous Redis process wrote an AOF.
+//
+// If `last` is kOff, an AOF older than the snapshot is renamed to NAME.outdated. If `last` is kOn
+// and `conf` disables an AOF that holds the latest writes, the call fails, unless `save` is "".
 Result<bool> must_load_snapshot(const RedisConf& conf, AofUse last);
 
 // Fails if `conf` makes Redis save to a folder that this process cannot write to. Such a Redis
 // would start normally, but lose its data when it stops.
 Outcome check_can_save(const RedisConf& conf);
 
-// How a member's Redis comes to a snapshot at its exit, from which it can go on following.
+// Whether a replica saves a snapshot at exit: not at all, by itself, or only on SHUTDOWN SAVE. That
+// snapshot allows a partial resync after the restart.
 enum class LastSave : std::uint8_t { kNone, kByItself, kOnRequest };
 
-// From the replies to CONFIG GET save, CONFIG GET shutdown-on-sigterm and INFO. None for a primary:
-// it is likely to lead again, and with its AOF it can do so as soon as it has loaded.
+// Derives LastSave from the replies to CONFIG GET save, CONFIG GET shutdown-on-sigterm and INFO.
+// Returns kNone for a primary, which will probably be the primary again, and can resume as soon as
+// it has loaded its AOF.
 LastSave last_save(std::string_view replies);
 
-// Texts that change whenever the files do. Empty: there is no such file.
+// The signatures (size and modification time) of the data files. A missing file has an empty
+// signature.
 struct DataStamps {
   std::string snapshot, aof;
 };
@@ -50,8 +56,9 @@ std::filesystem::path data_directory(const RedisConf& conf);
 
 struct DataPaths {
   std::filesystem::path snapshot;
-  std::filesystem::path single_aof;  // of Redis 6
-  std::filesystem::path manifest;    // of later releases, in one folder with the parts of the AOF
+  std::filesystem::path single_aof;  // the one AOF file of Redis 6
+  // The AOF manifest of Redis 7 and later, in the same folder as the AOF's parts.
+  std::filesystem::path manifest;
 };
 DataPaths data_paths(const RedisConf& conf);
 

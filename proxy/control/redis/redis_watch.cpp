@@ -17,11 +17,12 @@ namespace {
 
 constexpr size_t kArrayElementsMax = 65536;            // COMMAND of Redis 7.0 has 240 entries
 constexpr size_t kKeySpecsAt = 8, kSubcommandsAt = 9;  // indexes in a COMMAND entry (Redis 7.0+)
-// Stands for the run_id of a Redis that does not say who it is: INFO may be forbidden.
+// A placeholder run_id for a Redis that reports none, for example because an ACL forbids INFO.
 constexpr std::string_view kNameless = "nameless";
 constexpr Duration kLoginAgainAfter = seconds(2);
 constexpr uint64_t kNamePollMs = 100;
-// The watch asks for the name by itself, and may be given the old address once more.
+// The minimum time between two forced reconnects of the RedisWatch. The watch does its own DNS
+// lookup, which may still return the old address.
 constexpr Duration kWatchStays = seconds(2);
 
 int small_int(const ParsedReply& reply) {
@@ -164,7 +165,7 @@ void RedisWatch::on_lost(std::string_view reason, int error) {
     return lost(reason);
   }
   if (error == -ECONNREFUSED) silent_since_ms_ = 0;  // a refusal shows that the host is up
-  // REDIS: its TLS port resets a connection that sends plain text.
+  // REDIS: a TLS port resets a connection that sends plain text.
   const bool may_want_tls = error == -ECONNRESET && !ever_heard_ && !tls_.context;
   replace(std::string(reason) + (may_want_tls ? "; if this is a TLS port, set redis.tls" : ""));
 }
@@ -196,7 +197,7 @@ uint64_t RedisWatch::machine_silent_ms() {
   }
   const uint64_t silent_ms = silent_since_ms_ == 0 ? 0 : now_ms - silent_since_ms_;
   if (silent_ms == 0 || !client_.connected()) return silent_ms;
-  // Perhaps nothing but this connection is cut. Another one shows that, if it can be made.
+  // Only this connection may be broken. Reconnect to find out before reporting the host as silent.
   lost("its machine has not answered for " + std::to_string(silent_ms) + " ms");
   return 0;
 }
@@ -217,7 +218,7 @@ void RedisWatch::drop_connection() {
 
 // --- asking and answers ------------------------------------------------------------------------
 
-// After MODULE LOAD or UNLOAD, the commands are asked for again.
+// Handles the reply to INFO. If the list of modules has changed, COMMAND will be sent again.
 void RedisWatch::on_usage_reply(std::string_view info) {
   usage_ = read_usage(info);
   hooks_.on_free_connections(free_connections_in(info));
@@ -237,7 +238,7 @@ void RedisWatch::on_probe_reply(const ParsedReply& reply) {
   if (std::exchange(unsupported_, why) != why && !why.empty())
     log_error("redis_unsupported", {{"reason", why}});
   hooks_.on_news();
-  // Redis may have been given the password since.
+  // Retry a rejected login, because the password may have been set in Redis in the meantime.
   if (!login_error().empty() && now() >= login_again_at_) {
     login_again_at_ = now() + kLoginAgainAfter;
     client_.log_in();
@@ -248,7 +249,8 @@ void RedisWatch::on_probe_reply(const ParsedReply& reply) {
   client_.ask({{"INFO"}}, [this](const ParsedReply& info) { on_usage_reply(info.text); });
 }
 
-// Once for each Redis, after its first round of answers; a nameless one after each connect.
+// Sends COMMAND once per Redis process, after its first probe. If Redis reports no run_id, a
+// restart cannot be detected, so COMMAND is sent after every connect.
 void RedisWatch::ask_commands() {
   const RedisRefusal refusal = probe_.state().refusal;
   if (probe_.loading() || refusal == RedisRefusal::kNoAuth || refusal == RedisRefusal::kBusy)
@@ -273,7 +275,8 @@ void RedisWatch::ask_commands() {
 void RedisWatch::ask_clients() {
   if (!hooks_.on_direct_clients || now() < list_clients_at_) return;
   if (probe_.loading() || probe_.state().refusal != RedisRefusal::kNone) return;
-  // This pause stays if Redis refuses the question, or answers with more than can be read.
+  // Schedule the longest pause first. It applies if Redis refuses CLIENT LIST or the reply is too
+  // large. A good reply shortens the pause below.
   list_clients_at_ = now() + pause_after_list(kReplyBytesMax);
   std::optional<std::set<std::string>> own = own_connections_to(found_);
   if (!own) return;
@@ -307,7 +310,7 @@ void MovingRedis::on_timer() {
   const RedisProbe& probe = hooks_.watch().probe();
   const RedisState& state = probe.state();
   const SocketAddress watched = hooks_.watched();
-  if (probe.status() == RedisStatus::kDown) return;  // the watch is looking for it already
+  if (probe.status() == RedisStatus::kDown) return;  // the RedisWatch is already reconnecting
   if (watched == served_.address) {
     if (probe.reachable()) served_.run_id = state.run_id;
     served_.was_primary = served_.was_primary || state.role == RedisRole::kMaster;

@@ -1,10 +1,11 @@
-// The control thread's connection to the local Redis: it carries out what health's RedisProbe
-// decides, and asks each new Redis once which commands it has. MovingRedis has it follow a name.
+// RedisWatch is the control thread's connection to the local Redis. It sends the health probes that
+// RedisProbe schedules, and sends COMMAND once to each new Redis process. MovingRedis makes it
+// reconnect when Redis's host name points to a new address.
 //
-// Invariants: it never blocks; a reply is bounded (kReplyBytesMax); what it sends changes nothing
-// in Redis. A Redis that wants a password that we do not have is alive all the same. A host name is
-// looked up anew whenever the connection was lost, and its addresses are tried in turn.
-// Owned by the control thread.
+// Invariants: RedisWatch never blocks, never changes anything in Redis, and limits replies to
+// kReplyBytesMax. A Redis that rejects our login still counts as alive. After each lost connection
+// the host name is resolved again, and its addresses are tried in turn. Owned by the control
+// thread.
 #pragma once
 
 #include <uv.h>
@@ -29,7 +30,7 @@
 
 namespace azimuth {
 
-// COMMAND's reply as the list of commands that it is; entries that are none are passed over.
+// Parses the reply to COMMAND. Skips malformed entries.
 std::vector<BackendCommand> backend_commands(const ParsedReply& reply);
 
 class RedisWatch {
@@ -38,50 +39,51 @@ class RedisWatch {
 
   struct Hooks {
     std::function<void(const RedisEvent&)> on_event;
-    // After each round of answers, and whenever the status has changed.
+    // Called after each completed probe, and whenever Redis's status changes.
     std::function<void()> on_news;
     std::function<void(std::shared_ptr<const ExtraCommands>)> on_commands;
-    // Redis answers at another address than it did.
+    // Called when the watch connects to Redis at a new address.
     std::function<void(const SocketAddress&)> on_address;
-    // Who is connected past azimuth. Without this hook Redis is not asked.
+    // Receives the clients that connect to Redis directly, bypassing azimuth. If unset, CLIENT LIST
+    // is not sent.
     std::function<void(DirectClients)> on_direct_clients;
-    // The replies to config::startup_questions(). Without this hook Redis is not asked.
+    // Receives the replies to config::startup_questions(). If unset, those commands are not sent.
     std::function<void(const std::vector<ParsedReply>&)> on_startup = {};
-    // After each round: how many more connections `maxclients` allows; UINT32_MAX if it is not
-    // told.
+    // Called after each probe with the number of further connections that `maxclients` allows, or
+    // UINT32_MAX if that is unknown.
     std::function<void(uint32_t)> on_free_connections = [](uint32_t) {};
   };
 
-  // `address`: where Redis was found at start-up; none if it was not.
+  // `address` is Redis's address as resolved at start-up, or empty if the lookup failed.
   RedisWatch(uv_loop_t* loop, const RedisSettings& settings, const SocketAddress& address,
              Hooks hooks, TlsTarget tls = {});
 
   void start();
-  // After a reload. New credentials are tried at once, on a new connection.
+  // Applies reloaded settings. New credentials are tried at once, on a new connection.
   void set_settings(const RedisSettings& settings);
-  // Idempotent.
+  // Disconnects and stops probing. Safe to call twice.
   void close();
 
   const RedisProbe& probe() const { return probe_; }
-  // What the probe knows was said on the present connection.
+  // Whether Redis has answered a probe on the current connection. If not, probe() may be stale.
   bool answered() const { return answered_; }
-  // As of the last round; nothing if Redis does not say.
+  // Redis's memory and key statistics from the last probe, or nullopt if it reported none.
   const std::optional<RedisUsage>& usage() const { return usage_; }
-  // What Redis says to azimuth's own login, if it refuses that; else empty.
+  // The error with which Redis rejected azimuth's own login, or "" if there was none.
   const std::string& login_error() const { return client_.login_error(); }
-  // The machine that Redis runs on has answered nothing for so long, though it was asked, on this
-  // connection and for another one; 0: it answers, or nobody knows. To be called about once a
-  // second.
+  // Returns for how long Redis's host has been silent at the TCP level, both on the last connection
+  // and to attempts to reconnect. Returns 0 if the host answers or its state is unknown. Call about
+  // once a second.
   uint64_t machine_silent_ms();
   // Call after deciding that Redis's host is dead. Disconnects, and resets machine_silent_ms().
   void give_up_machine(std::string_view reason);
-  // Why it is not up, or that azimuth does not work with such a server, as a phrase; or empty.
+  // A phrase that says why Redis is down or unsupported. Empty if all is well.
   const std::string& trouble() const { return trouble_.empty() ? unsupported_ : trouble_; }
 
  private:
   Instant now() const { return {static_cast<int64_t>(uv_now(loop_))}; }
   void on_timer();
-  // Does what the probe wants, until it wants nothing more.
+  // Runs the actions that RedisProbe has queued (connect, send, close) until none is left.
   void carry_out();
   RedisClient::Hooks client_hooks();
   void on_connected();
@@ -92,7 +94,7 @@ class RedisWatch {
   void ask_commands();
   void ask_clients();
   void lost(std::string_view reason);
-  // As lost(), but Redis stays up if the next connection works.
+  // Drops the connection like lost(), but Redis still counts as up if the reconnect succeeds.
   void replace(std::string_view reason);
   void drop_connection();
 
@@ -102,7 +104,7 @@ class RedisWatch {
   RedisProbe probe_;
   std::optional<RedisUsage> usage_;
   std::string trouble_ = "it has not been asked yet";
-  std::string unsupported_;  // which server it is, if azimuth does not work with it
+  std::string unsupported_;  // why this server version is unsupported; empty if it is supported
   std::mt19937_64 random_;
   bool running_ = false;
 
@@ -121,20 +123,21 @@ class RedisWatch {
   Instant login_again_at_{}, list_clients_at_{};
 };
 
-// Follows a single Redis whose host name moves, as a service's does at a failover.
+// Follows a single Redis whose host name starts to resolve to a new address, as happens when a
+// managed service fails over.
 //
-// The watch over Redis goes first. The workers' connections follow only when it has been answered
-// at the new address, and by another process: nobody is moved to an address that is dead, or that
-// leads to the same Redis.
+// The RedisWatch reconnects first. The workers' connections move only after a different Redis
+// process has answered at the new address. So clients are never moved to a dead address, or to
+// another address of the same Redis.
 class MovingRedis {
  public:
   struct Hooks {
     std::function<const RedisWatch&()> watch;
     // Returns the address to which the RedisWatch last connected.
     std::function<SocketAddress()> watched;
-    // The watch is to look the name up and connect anew.
+    // Must make the RedisWatch resolve the name again and reconnect.
     std::function<void()> move_watch;
-    // The workers are to leave every address but the watch's.
+    // Must make the workers drop their connections to any address other than the RedisWatch's.
     std::function<void()> move_clients;
   };
 
@@ -149,10 +152,10 @@ class MovingRedis {
   Timer timer_;
   struct Server {
     SocketAddress address;
-    std::string run_id;  // empty: it does not say
+    std::string run_id;  // empty if the server does not report it
     bool was_primary = false;
-    bool deposed = false;  // it has become a replica since
-  } served_;               // where the workers' connections lead
+    bool deposed = false;  // true if the server was a primary and is now a replica
+  } served_;               // the server to which the workers are connected
   Instant watch_stays_until_{};
 };
 

@@ -39,11 +39,12 @@ constexpr std::size_t kLastLinesMax = 10;
 constexpr std::uint32_t kAwaitTurnMs = 10;
 constexpr Duration kRedisListensWithin = seconds(30);
 constexpr Duration kFormerRedisEndsWithin = seconds(60);
-// A Redis that has run this long did not die of its start.
+// Once Redis has run this long, its start counts as successful and the restart backoff is reset.
 constexpr Duration kRedisSteadyAfter = seconds(10);
-// Redis drops a SIGTERM if it cannot save at that moment.
+// SIGTERM is repeated at this interval, because Redis ignores it if it cannot save at that moment.
 constexpr Duration kAskToEndEvery = seconds(2);
-// The stop timeout of a Redis with `save ""` was not chosen for a long save.
+// The time limit for a save that azimuth requests at shutdown. An operator who set `save ""` has
+// not allowed for a long save in the service's stop timeout.
 constexpr Duration kRequestedSaveWithin = seconds(20);
 constexpr std::uint32_t kRefusalWaitMs = 500;
 constexpr std::uint32_t kLastLookWaitMs = 1000;
@@ -64,12 +65,13 @@ std::string log_file(const RedisConf& conf) {
   return data_directory(conf) / value_in(conf, "logfile");
 }
 
-// Redis quotes a directive that it refuses, as ">>> 'name values'". A value may be a password.
+// Redis logs a rejected directive as ">>> 'name values'". Returns true if the partial `line` has
+// reached the values, which must not be logged because they may hold a password.
 bool ends_before_values(std::string_view line) {
   return line.ends_with(' ') && line.find(">>> '") != line.npos;
 }
 
-// Redis marks a warning with " # " behind its time stamp.
+// Chooses the log level for a line of Redis's log. Redis's warnings have " # " after the timestamp.
 LogLevel level_of_line(std::string_view line) {
   const auto has = [&](std::string_view word) { return line.find(word) != line.npos; };
   const bool warns = line.find(" # ") < 48 && std::ranges::any_of(kFaultWords, has);
@@ -94,7 +96,8 @@ Result<std::unique_ptr<SupervisedRedis>> SupervisedRedis::open(const Settings& s
     }
   }
   plan.member = settings.cluster.has_value();
-  // A member's Redis loads its data after the failover, which needs the machine more urgently.
+  // A member waits longer before restarting Redis, so that loading the data does not compete with
+  // the failover.
   redis->backoff_ = Backoff(milliseconds(plan.member ? 500 : 100), seconds(10));
   plan.supervisor_password = password_hash(random_bytes(32));
   if (Outcome read = redis->read_command(); !read.ok()) return read.error();
@@ -102,7 +105,8 @@ Result<std::unique_ptr<SupervisedRedis>> SupervisedRedis::open(const Settings& s
   if (std::filesystem::create_directories(data_dir, ignored)) ::chmod(data_dir, 0700);
   Result<std::unique_ptr<StateFile>> files = StateFile::open(plan.directory);
   if (!files.ok()) return files.error();
-  ::chmod(plan.directory.c_str(), 0700);  // CONFIG REWRITE leaves passwords readable by all
+  // Keep the folder private, because CONFIG REWRITE writes passwords to a world-readable file.
+  ::chmod(plan.directory.c_str(), 0700);
   redis->files_ = std::move(*files);
   redis->aof_off_ = std::filesystem::exists(redis->files_->path_of(kAofOffFile), ignored);
   int ends[2];
@@ -114,7 +118,8 @@ Result<std::unique_ptr<SupervisedRedis>> SupervisedRedis::open(const Settings& s
   return redis;
 }
 
-// Replicas log in at the primary with their azimuth's login, so a member's cannot be a private one.
+// Outside a cluster, azimuth logs in as a private user with a random password. A member cannot do
+// that, because its Redis uses the same login to replicate from the primary.
 RedisSettings SupervisedRedis::adopt(RedisSettings redis) {
   plan_.redis.username = redis.username;
   plan_.redis.password = redis.password;
@@ -165,7 +170,9 @@ Outcome SupervisedRedis::keep_conf(const RedisConf& found) {
   return conf_ == found ? Done{} : files_->replace(kRedisConfFile, conf_text(conf_));
 }
 
-// The plan is saved last: after a crash between the two files, an edit is merely applied again.
+// Writes redis.conf for the next start, and then planned.conf, which is used to detect the
+// operator's edits. In this order, a crash between the two writes only causes an edit to be applied
+// again.
 Outcome SupervisedRedis::write_conf() {
   const auto load = [this](const SavedFile& file) -> Result<RedisConf> {
     const Result<std::string> text = files_->load_bytes(file);
@@ -181,7 +188,8 @@ Outcome SupervisedRedis::write_conf() {
   if (child_.pid() == 0 && !plan_.working_directory.empty()) {
     if (Outcome writable = check_can_save(conf_); !writable.ok()) return writable;
   }
-  // A member would take any other users than the rewritten ones for an edit of its file.
+  // A member does not track unchanged users. It must restart with the users exactly as CONFIG
+  // REWRITE wrote them, or it would mistake the difference for an edit by the operator.
   awaits_users_ = !plan_.member;
   const DataStamps data = stamp_data(conf_);
   parked_ = plan_.member && !data.snapshot.empty() &&
@@ -191,14 +199,15 @@ Outcome SupervisedRedis::write_conf() {
   const Result<bool> snapshot = parked_ ? has_aof(conf_) : must_load_snapshot(conf_, last);
   if (!snapshot.ok()) return snapshot.error();
   awaits_aof_ = *snapshot;
-  // Unchanged files are not written, so they need no room on the disk. Outside a cluster they
-  // change with each start of azimuth, which makes a new password for its login.
+  // Skip unchanged files, so that Redis can start on a full disk. Outside a cluster the files
+  // change at each start of azimuth, because it generates a new password for its own login.
   Outcome written = has_conf() ? Done{} : files_->replace(kRedisConfFile, conf_text(conf_));
   if (written.ok()) (void)files_->remove(kUnchangedConfFile);
   if (written.ok() && planned != *before)
     written = files_->replace(kPlannedConfFile, conf_text(planned));
   if (!written.ok()) return written;
-  // Until a parked Redis has loaded the snapshot, its AOF is as good as before.
+  // A parked start (health/redis/parked.h) leaves aof.off alone, because the AOF stays valid until
+  // Redis has loaded the snapshot.
   if (!parked_) note_aof(has_aof(conf_) && !awaits_aof_ ? AofUse::kOn : AofUse::kOff);
   return Done{};
 }
@@ -213,7 +222,8 @@ void SupervisedRedis::note_change(const std::vector<config::Name>& names) {
   }
 }
 
-// The framing of the reply reads as directives, none of which is a user.
+// Parses the raw reply to ACL LIST as if it were a redis.conf. RESP lines such as "*2" become
+// directives too, which is harmless because only "user" lines are used.
 void SupervisedRedis::on_users(std::string_view list) {
   RedisConf users = users_as_planned(planned_conf(command_.conf, plan_), conf_,
                                      parse_conf(list, "").value_or({}));
@@ -224,7 +234,7 @@ void SupervisedRedis::on_users(std::string_view list) {
   (void)files_->replace(kUnchangedConfFile, conf_text(users));
 }
 
-// The start of what the last Redis has written to its `logfile`.
+// Returns what Redis has written to its `logfile` since its last start, up to kRedisLogPipeBytes.
 std::string SupervisedRedis::logged_to_file() const {
   std::string log;
   if (value_in(conf_, "logfile").empty()) return log;
@@ -233,9 +243,10 @@ std::string SupervisedRedis::logged_to_file() const {
   return log;
 }
 
-// True: the next start goes without a rule that Redis has just refused.
+// If Redis refused to start because of an ACL rule, removes that rule from redis.conf and returns
+// true.
 bool SupervisedRedis::drop_refused_rules() {
-  if (!has_conf()) return false;  // it has run, and rewritten the file
+  if (!has_conf()) return false;  // Redis has rewritten redis.conf, so it did start
   const std::string log = joined(last_lines_, "") + logged_to_file();
   const auto dropped = drop_refused_rule(conf_, planned_conf(command_.conf, plan_), log);
   for (const auto& [user, rule, closes] : dropped) {
@@ -244,13 +255,15 @@ bool SupervisedRedis::drop_refused_rules() {
   return !dropped.empty() && files_->replace(kRedisConfFile, conf_text(conf_)).ok();
 }
 
-// The snapshot may be damaged. True: the next start loads the AOF instead.
+// If Redis exited after starting from its shutdown snapshot, that snapshot may be damaged. Deletes
+// last.save, so that the next start loads the AOF instead. Returns true if it did so.
 bool SupervisedRedis::drop_last_save(const Child::End& end) const {
   return parked_ && awaits_aof_ && end.signal != SIGKILL &&
          ::unlink(files_->path_of(kLastSaveFile).c_str()) == 0;
 }
 
-// True: the next start differs from the one that has ended. Otherwise `repair_` judges that end.
+// Tries to remove the cause of Redis's exit, and returns true if it changed something for the next
+// start. Otherwise lets `repair_` check whether damaged files were the cause.
 bool SupervisedRedis::prepare_retry(const Child::End& end) {
   if ((end.exit_code != 0 && drop_refused_rules()) || drop_last_save(end)) return true;
   repair_.on_log(logged_to_file());
@@ -301,7 +314,8 @@ Outcome SupervisedRedis::spawn() {
                              "redis-server"));
 }
 
-// The Redis of an azimuth that was killed may still be saving.
+// Waits until no earlier Redis holds the files. If the previous azimuth was killed, its Redis may
+// still be saving. Returns false if SIGTERM or SIGINT arrives first.
 Result<bool> SupervisedRedis::await_former(const HeldSignals& signals) {
   const Instant since = clock_now();
   for (Instant ask_at = since; files_in_use();) {
@@ -379,13 +393,14 @@ void SupervisedRedis::on_end(const Child::End& end, bool has_primary) {
     log_info("redis_stopped", {{"how", end.text()}});
     return void(::raise(SIGTERM));
   }
-  // A child that it had forked to save would hold the files, perhaps for minutes.
+  // If Redis crashed during a background save, kill the forked child too. It would otherwise hold
+  // the lock on the files, perhaps for minutes.
   if (end.signal != 0 && end.signal != SIGTERM && files_in_use()) child_.signal(SIGKILL);
   restart_later(end, !prepare_retry(end) && has_primary);
 }
 
-// Files are set aside right after the start that refused them, so none that an operator has
-// repaired since is among them.
+// Schedules the next start. Damaged files are moved aside now rather than at that start, because an
+// operator might repair them in between.
 void SupervisedRedis::restart_later(const Child::End& end, bool has_primary) {
   if (repair_.is_damaged() && plan_.member) {
     const OwnedFd lock(lock_redis_files(plan_.directory));
@@ -437,8 +452,8 @@ bool SupervisedRedis::files_in_use() const {
   return OwnedFd(lock_redis_files(plan_.directory)).fd == -EWOULDBLOCK;
 }
 
-// The socket or redis.pid leads to a Redis outside the child's group, such as that of an earlier
-// azimuth.
+// Sends SIGTERM to Redis. If our child is not running, also signals the process that owns Redis's
+// socket or the lock on redis.pid, such as a Redis left by an earlier azimuth.
 void SupervisedRedis::ask_to_end() const {
   int stray = 0;
   if (!child_.running()) {
@@ -464,7 +479,8 @@ void SupervisedRedis::take_last_look(std::string login) {
   login_ = std::move(login);
 }
 
-// Redis flushes its AOF before it saves. It refuses at once while it writes its first AOF.
+// Sends SHUTDOWN SAVE if needed, and returns true if Redis does not refuse it. Redis flushes its
+// AOF before it saves. While it is writing its first AOF, it refuses immediately.
 bool SupervisedRedis::takes_save_request() const {
   if (last_save_ != LastSave::kOnRequest) return false;
   const std::string request =

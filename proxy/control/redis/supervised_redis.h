@@ -1,10 +1,13 @@
-// The redis-server that this node runs (redis.command): its files, its process and its log.
+// Runs this node's redis-server (redis.command) as a child process, and manages its files and log.
 //
-// Invariants: Redis inherits a lock on redis.pid, and no Redis is started while the lock is
-// held, not even after azimuth was killed. Redis gets SIGTERM when azimuth dies, and SIGKILL only
-// if the operator insists or during a save that only azimuth wants. A member's Redis starts parked
-// (health/redis/parked.h) only from the snapshot that the last one saved at its exit, and only
-// while neither that nor the AOF has changed since. Owned by the main thread.
+// Invariants: Redis inherits a lock on redis.pid. No second Redis starts while that lock is held,
+// even after azimuth was killed. Redis gets SIGTERM when azimuth dies. It gets SIGKILL only if the
+// operator signals again, or during a save that only azimuth asked for.
+//
+// A member's Redis may start "parked", that is, as a replica that keeps its replication offset but
+// has no primary yet (health/redis/parked.h). This requires the snapshot that the previous process
+// saved at exit, and that neither the snapshot nor the AOF has changed since. Owned by the main
+// thread.
 #pragma once
 
 #include <cstdint>
@@ -28,22 +31,25 @@ namespace azimuth {
 
 class SupervisedRedis {
  public:
-  // Takes the directory and reads the user's files. Requires runs_redis(settings).
-  // `stands_in`: as in RunOptions.
+  // Opens Redis's directory and reads the user's configuration files. Requires
+  // runs_redis(settings). `stands_in` is true under `azimuth wrap`.
   static Result<std::unique_ptr<SupervisedRedis>> open(const Settings& settings, bool stands_in);
 
-  // Takes the login of the settings for later starts. Returns them with azimuth's own login.
+  // Stores the user name and password of `redis` for later starts. Returns `redis` with the login
+  // that azimuth itself must use.
   RedisSettings adopt(RedisSettings redis);
-  // As adopt() was given them.
+  // The Redis settings with the operator's login, as last passed to adopt().
   const RedisSettings& configured() const { return plan_.redis; }
 
-  // Starts Redis and waits until it answers, though it may still be loading. False: SIGTERM or
-  // SIGINT came first. Call stop() whatever the result. Only while there is no other thread, as
-  // stop(). A member goes on without a Redis whose files are damaged, since it may get a copy.
+  // Starts Redis and waits until it answers, though it may still be loading. Returns false if
+  // SIGTERM or SIGINT arrives first. On a cluster member, damaged data files are not an error,
+  // because a full resync may replace them.
+  //
+  // Call stop() later, whatever the result. No other thread may exist during start() or stop().
   Result<bool> start();
   // Copies Redis's log into azimuth's, and restarts a Redis that has died. Under `azimuth wrap`
   // without a cluster, a clean exit of Redis ends the node instead. Call many times a second.
-  // `has_primary`: as has_primary_to_copy() says.
+  // `has_primary` says whether there is a primary to resync from (see has_primary_to_copy()).
   void turn(bool has_primary);
   // Call just before stop(). Asks Redis whether its AOF is on, and whether it will save at exit.
   // May block for a second. `login` is the encoded command that authenticates azimuth.
@@ -52,20 +58,22 @@ class SupervisedRedis {
   // signal has cut that short.
   bool stop();
 
-  // 0 while it does not run.
+  // Redis's process id, or 0 while Redis is not running.
   int pid() const { return child_.running() ? child_.pid() : 0; }
   // Call when Redis is seen to have loaded its data.
   void on_loaded() { repair_.on_loaded(); }
-  // Why Redis does not answer.
+  // Explains to the operator why Redis is down.
   Finding down_finding() const;
   Findings file_findings() const { return aside_findings(conf_); }
-  // Redis was started without its AOF, so that it loads a snapshot, and needs it switched on.
+  // True if Redis was started with `appendonly no` to load a snapshot, and its AOF has yet to be
+  // turned on.
   bool awaits_aof() const { return awaits_aof_; }
   void on_aof_started() { awaits_aof_ = false; }
-  // Remembers for the next start, by the file aof.off, whether the AOF misses writes.
+  // Creates or removes the file aof.off, which tells the next start that the AOF lacks some writes.
   void note_aof(AofUse use);
-  // Outside a cluster, on_users() is to get the reply to ACL LIST once after each start.
-  // note_change() gets what a client is about to change, which that reply may show already.
+  // These methods track which ACL users clients have changed, outside a cluster. After each start,
+  // awaits_users() is true until on_users() receives the reply to ACL LIST. Call note_change()
+  // before a client changes a user, because that reply may already include the change.
   bool awaits_users() const { return awaits_users_; }
   void on_users(std::string_view list);
   void note_change(const std::vector<config::Name>& names);
@@ -94,21 +102,24 @@ class SupervisedRedis {
 
   RedisPlan plan_;
   RedisCommand command_;
-  RedisConf conf_;                 // of the last start
-  std::int64_t logged_ = 0;        // bytes in Redis's logfile before that start
-  std::set<std::string> changed_;  // of the users in `command_`, and default
+  RedisConf conf_;           // the configuration with which Redis was last started
+  std::int64_t logged_ = 0;  // the size of Redis's logfile before the last start
+  // The ACL users that clients have changed. Only `default` and the users in `command_` are
+  // tracked.
+  std::set<std::string> changed_;
   std::unique_ptr<StateFile> files_;
   Child child_;
   DataRepair repair_;
   bool awaits_aof_ = false, awaits_users_ = false;
   bool aof_off_ = false;
-  bool parked_ = false;  // at the last start
+  bool parked_ = false;  // whether Redis was last started parked (see the top of this file)
   LastSave last_save_ = LastSave::kNone;
   std::string login_;
   Backoff backoff_;
   Instant started_at_, start_at_;
 
-  std::optional<OwnedFd> log_, log_writer_;  // the two ends of a pipe
+  // The read and write ends of the pipe for Redis's output.
+  std::optional<OwnedFd> log_, log_writer_;
   std::string partial_line_;
   std::deque<std::string> last_lines_;
 };

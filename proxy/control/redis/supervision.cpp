@@ -27,7 +27,8 @@ Supervision::Supervision(uv_loop_t* loop, SupervisedRedis& redis, const RedisSet
       access_{login.username, login.password, [](const Endpoint&) { return TlsTarget{}; },
               seconds(10), kUserListBytesMax},
       pid_(redis.pid()) {
-  // A parked Redis says this to PING if it serves no stale data.
+  // A replica without a primary answers PING with MASTERDOWN if replica-serve-stale-data is off.
+  // That still counts as an answer.
   access_.is_answer = [](std::string_view error) { return error.starts_with("-MASTERDOWN"); };
   timer_.open(loop, [this] { turn(); });
   timer_.start(0, kSupervisionTurnMs);
@@ -91,7 +92,8 @@ void Supervision::ask() {
   server_->poll();
 }
 
-// A Redis that is still loading refuses PING, and would write an AOF of half of its data.
+// Returns the commands for the next poll. The AOF is turned on only after loading has finished, or
+// Redis would write an AOF with part of its data. While loading, Redis refuses the PING.
 std::vector<std::string> Supervision::questions() {
   using Words = std::vector<std::string_view>;
   std::vector<std::string> requests = {own_request(Words{"PING"}),
@@ -100,7 +102,7 @@ std::vector<std::string> Supervision::questions() {
   if (aof_asked_) requests.push_back(own_request(Words{"CONFIG", "SET", "appendonly", "yes"}));
   if (redis_.awaits_users()) requests.push_back(own_request(Words{"ACL", "LIST"}));
   if (password_) requests.push_back(own_request(Words{"CONFIG", "SET", "requirepass", *password_}));
-  // Before the AOF is on, a rewrite would switch it off for good.
+  // Delay CONFIG REWRITE until the AOF is on, or it would persist the temporary `appendonly no`.
   if (waiting_.empty() || redis_.awaits_aof()) return requests;
   requests.push_back(own_request(Words{"CONFIG", "REWRITE"}));
   for (Waiting& each : waiting_) each.asked = true;

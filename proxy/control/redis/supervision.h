@@ -1,9 +1,10 @@
-// The control thread's part in running a redis-server: it gives SupervisedRedis its turns, switches
-// a delayed AOF on, watches whether the AOF is on, and has a Redis outside a cluster write its
-// users and settings to its file.
+// Drives SupervisedRedis from the control thread's loop. Supervision turns the AOF on after Redis
+// has loaded a snapshot, and tracks whether the AOF is on. Outside a cluster, it also persists
+// clients' changes to users and settings with CONFIG REWRITE.
 //
-// Invariants: a change is answered only when CONFIG REWRITE has run after it, in the same Redis
-// process. Owned by the control thread; destroy it after close(), once the loop has run.
+// Invariant: a client's change is acknowledged only after the same Redis process has run CONFIG
+// REWRITE. Owned by the control thread. After close(), let the loop run before destroying this
+// object.
 #pragma once
 
 #include <uv.h>
@@ -25,19 +26,22 @@ class Supervision {
  public:
   using TakeVerdict = std::function<void(const config::Verdict&)>;
 
-  // `redis` has started, and must outlive this object. `login` is azimuth's own.
-  // `has_primary` answers as has_primary_to_copy() does.
+  // `redis` has started, and must outlive this object. `login` is azimuth's own login.
+  // `has_primary` returns whether there is a primary to resync from (see has_primary_to_copy()).
   Supervision(uv_loop_t* loop, SupervisedRedis& redis, const RedisSettings& login,
               std::function<bool()> has_primary);
-  // Looks at Redis once more, for its stop, and may block for a second to do so.
+  // Stops supervising. First reads Redis's persistence state for the shutdown, which may block for
+  // a second.
   void close();
 
   void set_login(const RedisSettings& login);
-  // Outside a cluster: stands in for the leader in a client's change (health/config/README.md).
-  // `epoch` is the topology's. `take` is called once, within `within`, unless the node stops first.
+  // Handles a client's ACL or CONFIG change on a node without a cluster. In a cluster, the leader
+  // does this (health/config/README.md). `epoch` is the topology's epoch. `take` is called once
+  // with the verdict before the timeout `within` expires, unless the node stops first.
   void request(const config::Request& request, Duration within, std::uint64_t epoch,
                TakeVerdict take);
-  // Outside a cluster: gives the default user this password, as the next start would.
+  // Sets requirepass in the running Redis, so that a new password needs no restart. Use only
+  // outside a cluster.
   void require_password(const std::string& password);
 
  private:
@@ -59,11 +63,11 @@ class Supervision {
   Timer timer_;
   PolledServer::Access access_;
   std::unique_ptr<PolledServer> server_;  // null while Redis does not run
-  int pid_ = 0;                           // of the Redis that the members below are about
+  int pid_ = 0;                           // the Redis process that the fields below describe
   bool loaded_ = false, aof_asked_ = false;
   Instant look_at_, start_aof_at_;
   std::vector<Waiting> waiting_;
-  std::optional<std::string> password_;  // until Redis has it
+  std::optional<std::string> password_;  // a new requirepass that Redis has yet to receive
 };
 
 }  // namespace azimuth

@@ -45,7 +45,8 @@ bool CertificateWatch::replace(std::shared_ptr<const LinkCertificates> certifica
 void CertificateWatch::renew(const TlsContexts& fresh, const Settings& running,
                              const Settings& wanted) {
   for (size_t i = 0; i < std::min(running.listen.size(), wanted.listen.size()); ++i) {
-    if (running.listen[i].address != wanted.listen[i].address) continue;  // needs a restart
+    // A listener whose address has changed needs a restart.
+    if (running.listen[i].address != wanted.listen[i].address) continue;
     renew_if_both(tls_.listener(i), fresh.listener(i));
   }
   renew_if_both(tls_.redis, fresh.redis);

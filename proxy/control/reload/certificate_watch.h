@@ -19,18 +19,18 @@ namespace azimuth {
 
 class CertificateWatch {
  public:
-  // Null `certificates`, here and below, mean that links use only the cluster key.
+  // `certificates` are for the links between nodes. Here and in replace(), null means that the
+  // links use only the cluster key.
   CertificateWatch(std::shared_ptr<const LinkCertificates> certificates, TlsContexts tls)
       : certificates_(std::move(certificates)), tls_(std::move(tls)) {}
 
-  // --- of links
-  // Takes and logs the certificates of a reload. Returns false if there are none, before or after.
+  // Replaces the certificates for links between nodes, and logs the change. Returns false if both
+  // the old and the new ones are null.
   bool replace(std::shared_ptr<const LinkCertificates> certificates);
   const std::shared_ptr<const LinkCertificates>& current() const { return certificates_; }
 
-  // --- towards clients and Redis
-  // Renews the contexts from `fresh`, which was read for `wanted`. It turns TLS neither on nor off,
-  // and leaves a context alone that `fresh` lacks.
+  // Renews the TLS contexts for clients and Redis from `fresh`, which was loaded with the settings
+  // `wanted`. Never turns TLS on or off, so a context that is missing from `fresh` stays unchanged.
   void renew(const TlsContexts& fresh, const Settings& running, const Settings& wanted);
   std::vector<CertificateExpiry> expiries(const Settings& running) const;
 
@@ -47,7 +47,7 @@ class CertificateWatch {
 
   std::shared_ptr<const LinkCertificates> certificates_;
   const TlsContexts tls_;
-  std::map<std::string, std::int64_t> warned_unix_s_;  // by file
+  std::map<std::string, std::int64_t> warned_unix_s_;  // the time of the last warning, by file name
 };
 
 }  // namespace azimuth

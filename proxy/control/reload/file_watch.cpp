@@ -41,7 +41,8 @@ std::vector<WatchedSecret> secrets_of(const Settings& settings) {
   return all;
 }
 
-// The time of the last change of status covers the content, the mode and the owner.
+// Returns the signature of the secret's files. It uses ctime, which changes with the content, the
+// mode and the owner.
 std::string stamp_of(const WatchedSecret& secret) {
   std::string stamp;
   const auto add = [&stamp](auto... numbers) { ((stamp += std::to_string(numbers) + " "), ...); };

@@ -1,10 +1,10 @@
-// Notices when the files that hold secrets change: certificates, the password, the cluster key,
-// users. It compares what stat() says, which follows links, so a swapped link counts like a
-// rewritten file.
+// Detects changes to the files that hold secrets: certificates, the password, the cluster key and
+// ACL users. It compares signatures made from stat(). Since stat() follows symlinks, a swapped link
+// counts as a change.
 //
-// Invariants: files that belong together are one secret. A secret is due only after its files have
-// stayed the same from one look to the next, so that a writer can finish. Owned by the control
-// thread.
+// Invariants: related files, such as a certificate and its key, count as one secret. A changed
+// secret is reported only once two checks in a row see the same signature, so that the writer can
+// finish. Owned by the control thread.
 #pragma once
 
 #include <cstddef>
@@ -25,7 +25,8 @@ struct WatchedSecret {
   std::size_t listener = 0;
 };
 
-// What a secret's files looked like, by its name. Take it before they are read.
+// Maps each secret's name to the signature of its files. Take the signatures before reading the
+// files, so that a change during the read is noticed.
 using FileStamps = std::map<std::string, std::string>;
 FileStamps stamp_files(const Settings& settings);
 
@@ -33,19 +34,21 @@ class FileWatch {
  public:
   explicit FileWatch(const FileStamps& read) { on_read(read); }
 
-  // All secrets were read and taken, as they looked in `read`.
+  // Records that all secrets were loaded successfully. `read` holds their signatures.
   void on_read(const FileStamps& read);
-  // Returns the secrets to read now: those that have changed, and now and then those that were
-  // refused, since a certificate becomes valid by waiting. Call once a second.
+  // Returns the secrets to reload because their files have changed. Every tenth call also returns
+  // the refused secrets, because a certificate that was not yet valid may be valid now. Call once a
+  // second.
   std::vector<WatchedSecret> look(const Settings& settings);
-  // Records why a secret was refused, or with an empty `why` that it was taken. Logs a new reason.
+  // Records why the secret `name` was refused, and logs the reason if it is new. An empty `why`
+  // means that the secret was accepted.
   void set_fault(const std::string& name, const std::string& why);
   // One sentence for each secret that is refused at present.
   std::vector<std::string> faults() const;
 
  private:
   struct Watched {
-    std::string seen, read;  // stamps
+    std::string seen, read;  // the files' signature at the last check, and at the last reload
     std::string fault;
   };
   std::map<std::string, Watched> watched_;

@@ -17,11 +17,13 @@ namespace azimuth {
 namespace {
 
 constexpr std::uint64_t kSecretsTurnMs = 50;
-// Redis takes no longer argument from a connection that has not logged in.
+// Redis rejects any argument above this size from a client that has not logged in yet.
 constexpr std::size_t kListenerSecretBytesMax = kUnauthBulkBytesMax;
-// A command has its period to finish, within these bounds. Clouds' tools take seconds to start.
+// A command's timeout is password_refresh_ms, clamped to these bounds. The minimum allows for cloud
+// providers' tools, which take seconds to start.
 constexpr std::uint32_t kCommandMsLeast = 3000, kCommandMsMost = 30'000;
-// The pause after a failure or a refusal doubles so often, from a second.
+// The backoff after a failed fetch or a rejected login starts at one second, and doubles at most
+// this many times.
 constexpr unsigned kFetchDoublingsMax = 5;
 
 std::uint32_t command_ms(const ListenSettings& listener) {
@@ -111,7 +113,7 @@ void ListenerSecrets::start_command(Source& source) {
 
 void ListenerSecrets::attend_command(Source& source) {
   const std::optional<Child::End> end = source.child.take_end();
-  if (!source.output) return;  // it was killed, and only had to be reaped
+  if (!source.output) return;  // the command was killed earlier, and only needs reaping
   read_up_to(source.output->fd, kListenerSecretBytesMax + 1, source.printed);
   std::string fault;
   if (source.printed.size() > kListenerSecretBytesMax) {
@@ -122,7 +124,7 @@ void ListenerSecrets::attend_command(Source& source) {
   } else if (end->exit_code != 0 || end->signal != 0) {
     fault = end->text() + ": run it by hand, as azimuth's user, to see why";
   }
-  source.child.signal(SIGKILL);  // and whatever it has left running
+  source.child.signal(SIGKILL);  // also kills any processes that the command left behind
   take(source, fault.empty() ? secret_printed(source.printed) : system_fault("it " + fault));
 }
 

@@ -1,10 +1,10 @@
-// Fetches the secrets of the listeners that log in for their clients: reads listen.password_file
-// once a second, and runs listen.password_command once a period and when a server refuses its
-// secret.
+// Fetches the passwords of listeners that log in to Redis on behalf of their clients. Reads
+// listen.password_file once a second. Runs listen.password_command periodically, and also when
+// Redis rejects the password.
 //
-// Invariants: nothing waits for a command. A failure leaves the last secret in force. What a
-// command prints reaches no log or status, not even its standard error. Owned by the control
-// thread.
+// Invariants: the loop never blocks on a command. After a failed fetch, the previous secret stays
+// in use. Neither a command's output nor its standard error appears in the log or the status. Owned
+// by the control thread.
 #pragma once
 
 #include <uv.h>
@@ -28,31 +28,34 @@ namespace azimuth {
 // The secret in a listener's password_file. Blocks on the disk.
 Result<std::string> read_listener_secret(const std::string& path);
 
-// Whether azimuth's own connections use the login of the first listener that has one. A member of a
-// cluster, and a Redis that azimuth runs, need more rights than an application's.
+// Whether azimuth's own connections use the login of the first listener that has one. Never true in
+// a cluster or if azimuth runs Redis, because azimuth then needs more permissions than an
+// application has.
 bool borrows_login(const Settings& settings);
 
-// `listener` is always the place in Settings::listen of one that logs in.
+// Every `listener` parameter is an index into Settings::listen. That listener must have a login.
 class ListenerSecrets {
  public:
   using OnSecret = std::function<void(std::size_t listener, const ListenerSecret& secret)>;
 
-  // `on_secret` gets each new secret; those in files before this returns.
+  // Starts fetching, and calls `on_secret` with each new secret. Secrets from files are delivered
+  // before start() returns.
   void start(uv_loop_t* loop, const Settings& settings, OnSecret on_secret);
-  // After a reload: takes the new periods, and fetches every secret at once.
+  // Applies reloaded settings, and schedules an immediate fetch of every secret.
   void reload(const Settings& settings);
   // Kills the commands. The object must outlive the loop.
   void close();
 
-  // As ListenerLogin::Report.
+  // Reports how Redis answered a login with version `number` of the secret. `refusal` is Redis's
+  // error, or empty on success (see ListenerLogin::Report).
   void on_judged(std::size_t listener, std::uint32_t number, const std::string& refusal);
-  // Fetches the secret as soon as the pause since the last time allows.
+  // Fetches the secret early, as soon as the backoff since the last fetch has passed.
   void hurry(std::size_t listener);
 
   bool runs_command() const;
-  // Names a listener that has no secret at all, and why; else empty.
+  // Says which listener has no secret yet, and why. Returns "" if all have one.
   std::string why_not_ready() const;
-  // One for each secret that cannot be renewed, or that a server refuses.
+  // Returns a finding for each secret that cannot be renewed, or that a server refuses.
   Findings faults() const;
 
  private:
@@ -60,12 +63,14 @@ class ListenerSecrets {
     std::size_t listener = 0;
     ListenSettings settings;
     ListenerSecret secret;
-    std::string fault, refusal;  // of the last fetch; of the last server to judge `secret`
+    // `fault` is the error of the last fetch, and `refusal` is Redis's error at the last login with
+    // `secret`. Each is empty after a success.
+    std::string fault, refusal;
     std::uint64_t due_ms = 0, ended_ms = 0, deadline_ms = 0;
-    unsigned troubles = 0;  // fetches in a row that have failed or were hurried
+    unsigned troubles = 0;  // counts consecutive failed or early fetches, for the backoff
     bool hurried = false;
     Child child;
-    std::optional<OwnedFd> output;  // set until the command is done or given up
+    std::optional<OwnedFd> output;  // the pipe from the command's stdout, while a fetch runs
     std::string printed;
 
     std::string name() const;
@@ -80,7 +85,7 @@ class ListenerSecrets {
   uv_loop_t* loop_ = nullptr;
   Timer timer_;
   OnSecret on_secret_;
-  std::map<std::size_t, Source> sources_;  // by listener
+  std::map<std::size_t, Source> sources_;  // keyed by the listener's index
 };
 
 }  // namespace azimuth

@@ -15,7 +15,8 @@ PasswordTrial::PasswordTrial(uv_loop_t* loop, const TlsContexts& tls, std::strin
 PasswordTrial::Verdict PasswordTrial::poll(const RedisSettings& redis) {
   if (verdict_ == Verdict::kTake) return verdict_;
   access_.username = redis.username;
-  access_.timeout = seconds(2) + milliseconds(redis.connect_timeout_ms);  // it is polled slowly
+  // Allow two extra seconds, because poll() runs only once a second.
+  access_.timeout = seconds(2) + milliseconds(redis.connect_timeout_ms);
   if (!server_ || server_->endpoint() != redis.address) {
     PolledServer::Hooks hooks;
     hooks.questions = [](const Endpoint&, bool) { return std::vector{own_request({"PING"})}; };
@@ -23,7 +24,7 @@ PasswordTrial::Verdict PasswordTrial::poll(const RedisSettings& redis) {
       verdict_ = Verdict::kTake;
     };
     hooks.on_trouble = [this](const PolledServer&, Contact contact, const std::string& why) {
-      // A Redis that has refused it and restarts has not changed its mind.
+      // If Redis has rejected the password, keep that verdict while Redis is down or restarting.
       const bool undecided = contact != Contact::kRefuses && verdict_ == Verdict::kRefused;
       if (contact == Contact::kSilent || undecided) return;
       verdict_ = why.starts_with("WRONGPASS") ? Verdict::kRefused : Verdict::kTake;

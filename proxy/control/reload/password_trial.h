@@ -1,6 +1,6 @@
-// Tries a new password of azimuth's own at Redis before the node relies on it. The file may have
-// been written before Redis was told, or only in part, and the old password may still work.
-// Owned by the control thread.
+// Tests a new redis.password against Redis before the node switches to it. The password file may be
+// half written, or updated before Redis was, while the old password still works. Owned by the
+// control thread.
 #pragma once
 
 #include <uv.h>
@@ -22,8 +22,9 @@ class PasswordTrial {
   PasswordTrial(uv_loop_t* loop, const TlsContexts& tls, std::string password);
 
   const std::string& password() const { return access_.password; }
-  // Returns what is known so far, and asks `redis` again unless that is kTake. A server that cannot
-  // be reached has no objection: the old password is of no use there either. Call once a second.
+  // Returns the verdict so far, and tries the login again unless the verdict is kTake. An
+  // unreachable server also gives kTake, because the old password is of no use there either. Call
+  // once a second.
   Verdict poll(const RedisSettings& redis);
 
  private:

@@ -49,7 +49,8 @@ Result<std::set<std::string>> names_in(const std::string& folder) {
 Result<std::string> read_settings_file(const std::string& path) {
   static std::map<std::string, std::string> streams;
   if (const auto known = streams.find(path); known != streams.end()) return known->second;
-  const bool is_input = "/dev/stdin" == path;  // another user's pipe cannot be opened anew
+  // Standard input is duplicated, because opening /dev/stdin fails if another user owns the pipe.
+  const bool is_input = "/dev/stdin" == path;
   const OwnedFd file(is_input ? ::dup(STDIN_FILENO) : ::open(path.c_str(), O_RDONLY | O_CLOEXEC));
   std::string text;
   if (file.fd >= 0 && read_up_to(file.fd, kSettingsBytesMax + 1, text)) {
@@ -68,7 +69,7 @@ std::string host_name() {
 Result<std::string> read_regular_file(const std::string& path) {
   std::error_code error;
   const std::filesystem::file_status found = std::filesystem::status(path, error);
-  // (A pipe would be waited for, and a device has no end.)
+  // Refuse special files, because reading a pipe could block and a device may never end.
   if (!std::filesystem::exists(found) || std::filesystem::is_regular_file(found)) {
     return read_settings_file(path);
   }

@@ -12,20 +12,22 @@
 
 namespace azimuth {
 
-// The file as parse_settings wants it: of one that is too long, one byte more than may be.
-// A pipe or /dev/stdin is read once, and gives the same text ever after. On the main thread only.
+// Reads at most kSettingsBytesMax + 1 bytes, so that parse_settings() can detect an oversized file.
+// A pipe or /dev/stdin is read once, and later calls return the cached text. Call only on the main
+// thread.
 Result<std::string> read_settings_file(const std::string& path);
 
-// What stands for the node's name where the file has none.
+// Returns the machine's host name, from which the default node id is made.
 std::string host_name();
 
-// Puts the names that are found into result.settings; what is wrong becomes an error at the place
-// of the key. Where the settings have errors already, nothing is read.
+// Resolves node.zone and node.region if they refer to a file or an environment variable. Failures
+// are added to result.errors. Does nothing if `result` already has errors.
 void read_places(SettingsResult& result);
-// The bytes of a file, up to a little more than kSettingsBytesMax. It never waits for a pipe.
+// Like read_settings_file(), but fails unless `path` is a regular file, so it never blocks on a
+// pipe.
 Result<std::string> read_regular_file(const std::string& path);
-// As read_places() for redis.password_file, whose content becomes redis.password. The
-// listeners' files are only checked.
+// Reads the password_file of [redis] and [source] into their `password` settings. The listeners'
+// password files are only checked. Errors are handled as in read_places().
 void read_password_file(SettingsResult& result);
 
 // --- cluster.users_dir. The meaning of its files: health/config/user_files.h

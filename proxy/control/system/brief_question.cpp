@@ -17,7 +17,7 @@ namespace {
 
 constexpr std::size_t kBriefAnswerBytesMax = 16 * kMiB;
 
-// Each step returns 0 or -errno.
+// await_socket() and exchange_on() return 0 or -errno.
 int await_socket(int fd, short events, Instant deadline) {
   pollfd polled{fd, events, 0};
   const std::uint64_t left_ms = ms_until(deadline, clock_now());

@@ -18,8 +18,8 @@ namespace {
 
 constexpr int kEndingSignals[] = {SIGTERM, SIGINT, SIGHUP};
 
-// Runs between fork and exec in a process with threads, so it makes system calls only. Returns an
-// errno.
+// Sets up the forked child and executes `program`. Returns only on failure, with an errno. The
+// parent has threads, so this function may only make system calls.
 int become(const char* program, char* const* arguments, const Child::Options& options,
            pid_t parent) {
   ::setsid();
@@ -27,7 +27,7 @@ int become(const char* program, char* const* arguments, const Child::Options& op
                             ::setuid(options.user) != 0 || ::chdir("/") != 0)) {
     return errno;
   }
-  // The parent may have died before the request was made.
+  // The parent may die before prctl() takes effect, so check getppid() afterwards.
   if (::prctl(PR_SET_PDEATHSIG, options.at_parent_death) != 0) return errno;
   if (::getppid() != parent) return ESRCH;
   const int null = ::open("/dev/null", O_RDWR | O_CLOEXEC);
@@ -61,7 +61,9 @@ Outcome Child::start(std::vector<std::string> command, const Options& options) {
                       "cannot start " + printable(program) + ": " + std::strerror(error));
   };
 
-  ::signal(SIGCHLD, SIG_DFL);  // if it came ignored, the kernel would drop the exit status
+  // If this process inherited SIG_IGN for SIGCHLD, the kernel would discard the child's exit
+  // status.
+  ::signal(SIGCHLD, SIG_DFL);
   int ends[2];
   if (::pipe2(ends, O_CLOEXEC) != 0) return failed(errno);
   const OwnedFd report(ends[0]);

@@ -1,8 +1,8 @@
-// A child process that is tied to the life of this one, and the other duties of a parent.
+// Starts, signals and reaps child processes that must not outlive this process.
 //
-// Invariants: a child has a session of its own, so a terminal's Ctrl-C reaches only the parent,
-// which ends it in order. It inherits no descriptor but those named. Main thread only: the kernel
-// sends the parent-death signal when the thread that forked ends.
+// Invariants: each child has its own session, so Ctrl-C reaches only the parent, which then stops
+// the child cleanly. A child inherits only the descriptors in Options. Use only on the main thread,
+// because the kernel sends the parent-death signal when the forking thread exits.
 #pragma once
 
 #include <csignal>
@@ -15,16 +15,18 @@
 
 namespace azimuth {
 
-// This very program, even if its file was replaced meanwhile.
+// The path of the running executable. It works even after the file on disk was replaced.
 inline constexpr const char* kOwnProgram = "/proc/self/exe";
 
 class Child {
  public:
   struct Options {
     int at_parent_death = SIGKILL;
-    int output = -1, errors = -1;  // its standard output and error; -1: /dev/null
-    int inherited = -1;            // a further descriptor that it keeps open
-    unsigned user = 0, group = 0;  // that it runs as, in the root folder; 0: as this process
+    int output = -1, errors = -1;  // the child's stdout and stderr; -1 means /dev/null
+    int inherited = -1;            // one more descriptor for the child to inherit, or -1
+    // If `user` is not 0, the child runs with this uid and gid, and with "/" as its working
+    // directory.
+    unsigned user = 0, group = 0;
   };
   struct End {
     int exit_code = 0, signal = 0;
@@ -35,13 +37,14 @@ class Child {
   // Looks the program up in PATH. Requires !running(). The error's code is kUnavailable if there is
   // no such program.
   Outcome start(std::vector<std::string> command, const Options& options);
-  // Reaps it, and says how it has ended, once. Never waits.
+  // Reaps the child without blocking. Returns its exit status once, and nullopt at all other times.
   std::optional<End> take_end();
-  // Until take_end() has reported its end.
+  // True from start() until take_end() has reported the child's exit.
   bool running() const { return running_; }
-  // Of the last start; 0 before the first.
+  // The PID of the last child started, or 0 before the first start.
   int pid() const { return pid_; }
-  // Signals its process group, which outlives it as long as one of its own children does.
+  // Signals the child's process group. This reaches its descendants even after the child has
+  // exited.
   void signal(int number) const;
 
  private:
@@ -49,10 +52,12 @@ class Child {
   bool running_ = false;
 };
 
-// As process 1, reaps the children that it has inherited. Leaves `own` to its Child.
+// Reaps orphaned processes if this process is PID 1, as in a container. Skips the PID `own`, which
+// Child::take_end() must reap.
 void reap_orphans(int own);
 
-// While it exists, SIGTERM, SIGINT and SIGHUP wait for take(). No other thread may accept them.
+// Blocks SIGTERM, SIGINT and SIGHUP while this object exists, so that take() can receive them. All
+// other threads must block these signals too.
 class HeldSignals {
  public:
   HeldSignals();
@@ -60,7 +65,8 @@ class HeldSignals {
   HeldSignals(const HeldSignals&) = delete;
   HeldSignals& operator=(const HeldSignals&) = delete;
 
-  // Waits up to `wait_ms`, which is below 1000. Returns the signal, or 0.
+  // Waits for a signal for up to `wait_ms`, which must be below 1000. Returns the signal's number,
+  // or 0 on timeout.
   int take(std::uint32_t wait_ms) const;
 
  private:

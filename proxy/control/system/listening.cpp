@@ -33,9 +33,11 @@ std::string_view advice_on_listening(int error) {
   }
 }
 
-// Whether another process listens there: the kernel says so only to a socket without SO_REUSEPORT.
+// Whether another process listens on `address`. Tests this by binding without SO_REUSEPORT, because
+// that option would hide the conflict.
 bool shared_with_another(const SocketAddress& address) {
-  if (address.family() == AF_UNIX) return false;  // bind() itself refuses
+  // For a UNIX socket, the real bind() reports the conflict.
+  if (address.family() == AF_UNIX) return false;
   const OwnedFd socket(::socket(address.family(), SOCK_STREAM | SOCK_CLOEXEC, 0));
   if (socket.fd < 0) return false;
   const int on = 1;
@@ -47,7 +49,8 @@ bool shared_with_another(const SocketAddress& address) {
   return ::bind(socket.fd, address.get(), address.size) != 0 && errno == EADDRINUSE;
 }
 
-// The socket of one more worker, or -errno. The workers share the queue of a UNIX socket.
+// Returns a listening socket for the next worker, or -errno. A UNIX socket is duplicated, so the
+// workers share its accept queue.
 int one_more(const Listening& opened, const SocketAddress& address, unsigned unix_mode) {
   if (address.family() != AF_UNIX || opened.sockets.empty()) return listen_on(address, unix_mode);
   const int fd = ::fcntl(opened.sockets.front(), F_DUPFD_CLOEXEC, 0);

@@ -16,16 +16,16 @@
 namespace azimuth {
 
 struct Listening {
-  std::string text;          // where it really listens: with the port that the kernel chose
-  std::string socket_file;   // of a UNIX socket
-  std::vector<int> sockets;  // one a worker, who is to close it
+  std::string text;          // the bound address, including a port that the kernel chose
+  std::string socket_file;   // the path of a UNIX socket; empty for TCP
+  std::vector<int> sockets;  // one socket per worker, which that worker must close
 };
 
-// The error's message says what stands in the way and what to do about it.
+// Opens one listening socket per worker. An error's message gives the cause and a remedy.
 Result<Listening> listen_for_workers(const ListenSettings& settings, unsigned workers);
 
 void remove_socket_files(const std::vector<Listening>& listening);
-// For a start that fails.
+// Closes the sockets and removes their files. Use this when start-up fails.
 void close_all(const std::vector<Listening>& listening);
 
 // Searches /proc/net for a listener that has the port of `wanted` but another address. Such a

@@ -17,28 +17,28 @@ std::uint64_t memory_limit_bytes();
 // The machine's memory, or memory_limit_bytes() if that limit is set and lower.
 std::uint64_t usable_memory_bytes();
 
-// Of this process. 0 if the system does not say.
+// These return this process's CPU time and resident memory, or 0 if the value is unavailable.
 uint64_t process_cpu_us();
 size_t process_resident_bytes();
 
 struct MemoryUse {
-  size_t resident = 0;  // bytes of the process that stand in memory
-  size_t in_use = 0;    // ... that somebody has allocated
+  size_t resident = 0;  // the process's resident set size, in bytes
+  size_t in_use = 0;    // the bytes currently allocated through malloc
 };
 
-// Would it be noticed if what nobody uses went back? Pure.
+// Whether enough resident memory is unused to justify a malloc_trim(). Pure.
 bool worth_trimming(const MemoryUse& use);
 
-// For any thread.
+// Returns free heap memory to the system on request. Thread-safe.
 class HeapTrimmer {
  public:
-  // Trims if more than so many bytes are resident, and the process has grown since the last time.
-  // With 0 it trims in any case.
+  // Calls malloc_trim() if more than `resident_bytes_max` bytes are resident and the process has
+  // grown since the last trim. A limit of 0 always trims.
   void trim_above(size_t resident_bytes_max);
 
  private:
   std::mutex mutex_;
-  size_t least_bytes_ = 0;  // that were resident since the last trim
+  size_t least_bytes_ = 0;  // the lowest resident size seen since the last trim
 };
 
 class FreeMemory {
@@ -47,7 +47,7 @@ class FreeMemory {
 
  private:
   uint64_t looked_ms_ = 0;
-  uint64_t cpu_us_ = 0;  // of the process, by then
+  uint64_t cpu_us_ = 0;  // the process's CPU time as of looked_ms_
 };
 
 }  // namespace azimuth
