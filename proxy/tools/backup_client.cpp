@@ -48,7 +48,7 @@ class ProgressBar {
     bar.resize(kBarColumns, '.');
     std::string line = "[" + bar + "] " + std::to_string(percent) + " %  " + printable(step);
     if (bytes != 0) line += ", " + backup::size_text(bytes);
-    // A line that wraps cannot be drawn over.
+    // Cut the line to the terminal's width, because "\r" cannot overwrite a wrapped line.
     if (winsize size{}; ::ioctl(STDERR_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_col != 0) {
       line.resize(std::min<std::size_t>(line.size(), size.ws_col - 1U));
     }
@@ -64,7 +64,8 @@ class ProgressBar {
   Instant drawn_{};
 };
 
-// A connection that a node's admin listener has handed over to a job.
+// The connection to a backup, restore or leave job that runs in a node. It is opened through the
+// admin listener.
 class NodeJob {
  public:
   // Asks the node at `address` for the job `what`. `lost` is the error when the connection ends.
@@ -76,7 +77,7 @@ class NodeJob {
         {what, options.user, options.password, options.from_primary ? "from-primary" : ""});
   }
 
-  // Throws what the node says if it has given up.
+  // Sends `message`. Throws the node's error if the node has aborted the upload.
   void send(const Command& message) {
     conversation_.say(message);
     if (conversation_.is_spoken_to() && message[0] == "data") hear();
@@ -88,8 +89,9 @@ class NodeJob {
   }
 
  private:
-  // The listener is judged before and after connecting: a stranger may accept the connection, and
-  // then give the port back to the node.
+  // Connects to the node, and checks that the port's owner may see the Redis password. The check
+  // runs before and after connecting, because another user's process could accept the connection
+  // and then release the port to the node.
   static Opener open(const char* what, const std::string& address, const BackupOptions& options) {
     const AskedNode node(what, address);
     std::string why = why_withheld(options.origin, node.endpoint());
@@ -105,7 +107,8 @@ class NodeJob {
   Conversation conversation_;
 };
 
-// Where a backup goes: a file, which appears only when it is whole, or a pipe or a device.
+// The destination of a backup: a regular file, a pipe or a device. A regular file gets its name
+// only once it is complete.
 class BackupOutput {
  public:
   explicit BackupOutput(const std::string& file) : name_(file == "-" ? "to the pipe" : file) {
@@ -135,7 +138,7 @@ class BackupOutput {
   std::optional<OwnedFd> stream_;
 };
 
-// Returns the node's last word, once all of the copy is in `output` and has been checked.
+// Receives the RDB file, verifies it and writes it to `output`. Returns the node's final summary.
 std::string receive_backup(NodeJob& node, BackupOutput& output) {
   ProgressBar bar;
   backup::RdbCheck check;
@@ -151,7 +154,7 @@ std::string receive_backup(NodeJob& node, BackupOutput& output) {
   }
 }
 
-// Empty at the end of the input.
+// Reads up to `most` bytes. Returns "" at the end of the input.
 std::string read_piece(int fd, const std::string& file, std::size_t most = backup::kPieceBytes) {
   std::string bytes(most, '\0');
   ssize_t count = 0;
@@ -162,8 +165,8 @@ std::string read_piece(int fd, const std::string& file, std::size_t most = backu
   return bytes;
 }
 
-// Throws unless the answer is yes. If standard input is `taken`, the answer comes from the
-// terminal.
+// Asks `question`, and throws unless the user answers yes. `taken` means that standard input
+// carries the data, so the answer is read from /dev/tty.
 void confirm(const std::string& command, const std::string& question, bool taken) {
   const OwnedFd input(taken ? ::open("/dev/tty", O_RDONLY | O_CLOEXEC) : ::dup(STDIN_FILENO));
   std::string answer;
@@ -179,7 +182,8 @@ void confirm(const std::string& command, const std::string& question, bool taken
   if (answer != "y" && answer != "yes") throw Failure("cancelled; nothing was changed");
 }
 
-// `piece` is the beginning of the file. Returns the node's last word.
+// Uploads the file and returns the node's final summary. `piece` holds the bytes already read from
+// `fd`.
 std::string send_restore(NodeJob& node, int fd, const std::string& file, std::string piece) {
   ProgressBar bar;
   std::error_code is_pipe;
@@ -236,7 +240,8 @@ int run_restore(const std::string& address, const BackupOptions& options) {
     const OwnedFd input(file == "-" ? ::dup(STDIN_FILENO)
                                     : ::open(file.c_str(), O_RDONLY | O_CLOEXEC));
     if (input.fd < 0) merge::cannot("read", file);
-    // Redis 7 keeps an AOF as a folder, whose base is a whole RDB file without the later writes.
+    // Redis 7 keeps an AOF as a folder, whose base file is a valid RDB file but lacks the later
+    // writes.
     if (std::filesystem::is_directory(file)) {
       throw Failure(file + " is a folder. If it holds an append-only file (AOF), " +
                     backup::kAofAdvice);
@@ -247,7 +252,8 @@ int run_restore(const std::string& address, const BackupOptions& options) {
                    backup::kAofAdvice);
     }
     if (::isatty(input.fd) == 1) throw Failure("- needs a pipe, not a terminal");
-    // The wrong file is named before the question. The node checks all of it.
+    // Check the start of the file now, to reject a wrong file before the confirmation prompt. The
+    // node checks the whole file later.
     const std::string first = read_piece(input.fd, file);
     backup::RdbCheck check;
     const std::string flaw = first.empty() ? check.finish() : check.feed(first);
@@ -279,7 +285,8 @@ int run_leave(const std::string& address, const BackupOptions& options) {
       while (message[0] == "progress") message = node.hear();
       return message;
     };
-    // Without a preview the cluster has ended already, and only the report is to come.
+    // ready[2] describes what will happen. If it is empty, the cluster is already dissolved, so
+    // there is nothing to confirm.
     const Command ready = hear();
     if (!options.yes && !ready[2].empty()) {
       confirm("leave",

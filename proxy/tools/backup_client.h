@@ -9,15 +9,17 @@
 namespace azimuth {
 
 struct BackupOptions {
-  std::string file;                    // "-": standard output, or standard input
-  std::string user, password;          // at Redis
-  std::optional<SecretOrigin> origin;  // of that password
-  bool from_primary = false;           // backup
-  bool yes = false;                    // restore, leave: without a question
+  std::string file;  // the RDB file; "-" means stdout for a backup, and stdin for a restore
+  std::string user, password;  // the login at Redis
+  // Where the password came from, if it was read from the node's settings.
+  std::optional<SecretOrigin> origin;
+  bool from_primary = false;  // take the backup from the primary instead of a replica
+  bool yes = false;           // skip the confirmation prompt of `restore` and `leave`
 };
 
-// `address` is a node's admin address. Exit code 0, or 1 with the reason on standard error. They
-// throw Reported if the node cannot be asked.
+// Each function runs its command against the node with the admin address `address`. It returns 0,
+// or prints the reason on standard error and returns 1. It throws Reported if the node cannot be
+// asked.
 int run_backup(const std::string& address, const BackupOptions& options);
 int run_restore(const std::string& address, const BackupOptions& options);
 int run_leave(const std::string& address, const BackupOptions& options);

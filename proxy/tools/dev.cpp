@@ -25,15 +25,19 @@ namespace azimuth {
 namespace {
 
 constexpr uint32_t kTurnMs = 20;
-constexpr Duration kQuietLookEvery = milliseconds(250);  // in a cluster in which nothing has died
+// How often to check which zone is the primary, while no failover is expected.
+constexpr Duration kQuietLookEvery = milliseconds(250);
 constexpr Duration kDevStartsWithin = seconds(30);
-constexpr Duration kDevStopsWithin = seconds(15);  // more than azimuth's own drain takes by default
+// This is longer than azimuth's default drain timeout.
+constexpr Duration kDevStopsWithin = seconds(15);
 constexpr Duration kAzimuthAgainAfter = milliseconds(1500);
-constexpr int kFirstStartsMax = 3;  // a port that was free may be taken before Redis has it
-constexpr int kStartsMax = 1000;    // of one zone's azimuth: something is wrong by then
+// The first start is retried, because another process may take the chosen port before Redis binds
+// it.
+constexpr int kFirstStartsMax = 3;
+constexpr int kStartsMax = 1000;  // give up after starting one zone's azimuth this many times
 
-// A successor may lead before the kernel has reported the death. Only after this long is a change
-// without a death taken for a switchover.
+// A new primary may be elected before the kernel reports that the old one died. So wait this long
+// for such a report before treating a change of primary as a switchover.
 constexpr Duration kDeathIsKnownWithin = seconds(1);
 
 Error errno_error(const std::string& what, int code) {
@@ -41,7 +45,7 @@ Error errno_error(const std::string& what, int code) {
 }
 
 void remove_directory(const std::string& path) {
-  // A process that is just dying may still add a file to it.
+  // Retry, because a process that is still exiting may create another file in the directory.
   for (int tries = 0; tries < 50; ++tries) {
     std::error_code failed;
     std::filesystem::remove_all(path, failed);
@@ -50,8 +54,9 @@ void remove_directory(const std::string& path) {
   }
 }
 
-// Waits in a session of its own, deaf to the terminal, holding nothing of its parent's open but the
-// pipe; then cleans up.
+// The body of the janitor process. It waits until the parent closes the pipe `life` or dies, and
+// then removes `path`. It detaches from the terminal and closes all other inherited descriptors
+// first.
 [[noreturn]] void be_janitor(int life, const std::string& path) {
   ::setsid();
   for (const int number : {SIGINT, SIGTERM, SIGHUP, SIGQUIT}) std::signal(number, SIG_IGN);
@@ -67,8 +72,8 @@ void remove_directory(const std::string& path) {
   ::_exit(0);
 }
 
-// A new directory of our own, removed with all it holds when this ends; also when this process dies
-// by SIGKILL. Make it before there are threads: it forks.
+// A temporary directory that is removed with its content on destruction, or by a janitor process if
+// this process is killed. make() forks, so call it before starting any thread.
 class TemporaryDirectory {
  public:
   TemporaryDirectory() = default;
@@ -102,7 +107,7 @@ class TemporaryDirectory {
 
  private:
   std::string path_;
-  int life_ = -1;  // the janitor reads the other end: it closes when we are gone
+  int life_ = -1;  // the write end of a pipe; the janitor cleans up when it closes
   int janitor_ = 0;
 };
 
@@ -131,12 +136,12 @@ class DevPrimary {
     return "";
   }
 
-  // A process of that zone has just ended.
+  // Call when the azimuth or the Redis of `zone` has exited.
   void on_death(const DevZone& zone) {
     if (&zone == zone_ && !died_) died_ = clock_now();
   }
 
-  // The last one known; null before the first.
+  // The zone of the last known primary, or null if none has been seen yet.
   const DevZone* zone() const { return zone_; }
   bool awaits_successor() const { return died_.has_value(); }
 
@@ -153,7 +158,7 @@ class DevPrimary {
 
   const DevZone* zone_ = nullptr;
   uint64_t epoch_ = 0;
-  Instant confirmed_;  // when it was last seen to lead
+  Instant confirmed_;  // when zone_ was last seen to be the primary
   std::optional<Instant> died_, replaced_;
 };
 
@@ -179,14 +184,14 @@ class Dev {
   bool keeps_data() const { return !options_.directory.empty(); }
 
   void say(const std::string& text) { std::fprintf(stderr, "azimuth dev: %s\n", text.c_str()); }
-  // Returns false.
+  // Prints the error and sets the exit code to 1. Always returns false.
   bool fail(const std::string& text) {
     say(text);
     exit_code_ = 1;
     return false;
   }
 
-  // Waits for one turn.
+  // Waits up to kTurnMs for a signal. Returns false once the program should stop.
   bool goes_on() {
     if (!exit_code_ && signals_.take(kTurnMs) != 0) {
       std::fputs("\nazimuth dev: stopping\n", stderr);
@@ -260,7 +265,8 @@ class Dev {
     say(news + " (its Redis is process " + std::to_string(primary_.zone()->redis_pid) + ")");
   }
 
-  // As a service manager would: it is what people kill to see another zone take over.
+  // Restarts a zone's dead azimuth, as a service manager would. Users kill that process to watch a
+  // failover.
   void watch_azimuth(DevZone& zone) {
     const std::string who = "azimuth of " + zone.name + " ";
     if (clock_now() >= zone.again_at && start_azimuth(zone)) {
@@ -268,7 +274,7 @@ class Dev {
     }
     const std::optional<Child::End> end = zone.azimuth.take_end();
     if (!end) return;
-    zone.redis_pid = 0;  // it ends with its azimuth
+    zone.redis_pid = 0;  // Redis exits when its azimuth does
     if (end->exit_code != 0 || (end->signal != 0 && end->signal != SIGKILL)) print_log_end(zone);
     if (!is_cluster()) {
       fail(who + end->text() + "; nothing is left, so this ends");
@@ -290,7 +296,7 @@ class Dev {
     if (pid != 0) say(who + " has started again, process " + std::to_string(pid));
   }
 
-  // Each azimuth ends its Redis.
+  // Stops every azimuth and waits for them. Each azimuth stops its own Redis.
   void stop() {
     const auto runs = [](const auto& zone) { return zone->azimuth.running(); };
     for (const auto& zone : zones_) {
@@ -377,13 +383,14 @@ class Dev {
   DevZones zones_;
   DevPrimary primary_;
   Instant look_at_;
-  std::optional<int> exit_code_;  // set once it is to stop
+  std::optional<int> exit_code_;  // set once the program should stop
 };
 
 }  // namespace
 
 int run_dev(const DevOptions& options) {
-  std::signal(SIGPIPE, SIG_IGN);  // a reader of our output that leaves must not orphan the children
+  // A closed output pipe must not kill this process before it has stopped its children.
+  std::signal(SIGPIPE, SIG_IGN);
   TemporaryDirectory temporary;
   std::string directory;
   if (options.directory.empty()) {

@@ -1,13 +1,13 @@
-// `azimuth dev`: a local playground. For each zone an azimuth as a child process, which runs a
-// redis-server (redis.command); endpoints on standard output; Ctrl-C, SIGTERM or SIGHUP ends it
-// all.
+// `azimuth dev` runs a local playground. It starts one azimuth child process per zone, each with
+// its own redis-server (redis.command), and prints their addresses. Ctrl-C, SIGTERM or SIGHUP stops
+// everything.
 //
-// Invariants: no process and no file is left behind, however this process ends:
-//  - each child gets a signal at its parent's death (child.h);
-//  - the directory it makes itself is removed at the end, by a janitor process that waits for this
-//    one's death where this one could not (SIGKILL).
-// A process that dies is reported. A Redis is started again by its azimuth. The azimuth of a
-// cluster's zone is started again after a moment, so that one sees a node rejoin. One thread.
+// Invariant: no process or temporary file is left behind, however this process ends. Each child
+// gets a signal when its parent dies (child.h). After a SIGKILL, a separate janitor process removes
+// the temporary directory.
+//
+// Every process that dies is reported. Each azimuth restarts its own Redis. In a cluster, a dead
+// azimuth is restarted after a moment, so that the user can watch it rejoin. Single-threaded.
 #pragma once
 
 #include <cstdint>
@@ -20,11 +20,12 @@ inline constexpr unsigned kDevZonesMax = 9;
 struct DevOptions {
   unsigned zones = 1;
   uint16_t base_port = 6380;  // clients connect to base_port, base_port + 1, ...
-  std::string directory;      // empty: a temporary one, and no data on disk
+  std::string directory;      // if empty, a temporary directory is used and Redis saves no data
   bool verbose = false;       // the nodes log to standard error instead of their files
 };
 
-// The exit code: 0 after a signal, 1 if something died, 2 for options that cannot be had.
+// Returns the exit code: 0 after a signal, 1 if a process failed, or 2 if the options cannot be
+// satisfied (for example, a port is in use).
 int run_dev(const DevOptions& options);
 
 }  // namespace azimuth

@@ -43,26 +43,27 @@ std::string state_directory(const std::string& zone_directory) {
   return zone_directory + "/azimuth";
 }
 
-// Negative if `port` is taken.
+// Returns a listening socket, or a negative value if `port` is taken.
 int listen_on_loopback(uint16_t port) {
   const auto address = numeric_address(tcp_endpoint("127.0.0.1", port));
   return listen_on(address.value_or(SocketAddress()), 0, false);
 }
 
-// The port that far above the clients' one; 0 if that cannot be had.
+// Returns listen_port + distance, or 0 if that port is taken or out of range.
 uint16_t port_beside(uint16_t listen_port, unsigned distance) {
   const auto wanted = static_cast<uint16_t>(listen_port + distance);
   return listen_port + distance <= 65535 && port_is_free(wanted) ? wanted : 0;
 }
 
-// A file that only this user reads.
+// Writes `text` to a file that only the current user can read.
 Outcome write_text(const std::string& path, const std::string& text) {
   const OwnedFd file(::open(path.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600));
   if (file.fd >= 0 && ::fchmod(file.fd, 0600) == 0 && write_all(file.fd, text)) return Done{};
   return system_fault("cannot write " + path + ": " + std::strerror(errno));
 }
 
-// The secret in that file, which is made of so many random bytes if there is none yet.
+// Returns the secret stored in `path`. If there is none, generates one from `bytes` random bytes
+// and saves it.
 Result<std::string> secret_in(const std::string& path, size_t bytes) {
   std::string secret;
   if (std::ifstream(path) >> secret) return secret;
@@ -106,7 +107,7 @@ std::string settings_text(const DevZone& zone, const std::string& seeds, size_t 
   return text;
 }
 
-// Null if its azimuth does not answer.
+// Returns the zone's /status, or a JSON null if its azimuth does not answer.
 Json status_of_zone(const DevZone& zone) {
   if (!zone.azimuth.running()) return {};
   return fetch_status(tcp_endpoint("127.0.0.1", zone.admin_port), kAskMsMax).value_or(Json());
@@ -117,7 +118,7 @@ Json status_of_zone(const DevZone& zone) {
 bool port_is_free(uint16_t port) { return OwnedFd(listen_on_loopback(port)).fd >= 0; }
 
 std::optional<uint16_t> any_free_port(const std::vector<uint16_t>& planned) {
-  std::list<OwnedFd> tried;  // they stay open, so that the kernel offers another one
+  std::list<OwnedFd> tried;  // keep rejected sockets open, so that the kernel picks a new port
   while (tried.emplace_back(listen_on_loopback(0)).fd >= 0) {
     const uint16_t port = local_address(tried.back().fd).port();
     if (std::ranges::find(planned, port) == planned.end()) return port;
@@ -156,7 +157,8 @@ Result<DevZones> plan_zones(unsigned count, uint16_t base_port, const std::strin
     std::error_code failed;
     std::filesystem::create_directories(zone->directory, failed);
     if (failed) return system_fault("cannot make " + zone->directory + ": " + failed.message());
-    // Random, because any web page can send requests to localhost. It is kept with the data.
+    // The REST password is random, because any web page can send requests to localhost. It is
+    // stored with the data.
     const Result<std::string> password = secret_in(directory + "/rest.password", 16);
     if (!password.ok()) return password.error();
     zone->rest_password = *password;
@@ -196,7 +198,8 @@ Outcome write_settings(const DevZones& zones, const std::string& directory, bool
   return Done{};
 }
 
-// proc(5): "4711 (redis-server) S 4710 ...". The file may still name a process of the past.
+// redis.pid may be stale, so check that the process is a live child of the zone's azimuth.
+// /proc/PID/stat has the PID, name, state and parent PID: "4711 (redis-server) S 4710 ...".
 int redis_process_of(const DevZone& zone) {
   int pid = 0;
   std::ifstream(state_directory(zone.directory) + "/redis/redis.pid") >> pid;
@@ -214,7 +217,8 @@ bool azimuth_answers(const DevZone& zone) {
   return reply.ok() && reply->status == 200;
 }
 
-// Data that asks for a password was kept from an earlier run, and the user with it.
+// A reply such as NOAUTH counts as success. Redis can only require a password if its data is from
+// an earlier run, and that run has already created the user.
 bool add_rest_user(const DevZone& zone) {
   const std::string password = ">" + zone.rest_password;
   std::vector<std::string_view> words = {"ACL",    "SETUSER", kRestUser, "on",

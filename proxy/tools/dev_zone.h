@@ -1,7 +1,7 @@
-// One zone of `azimuth dev`: its ports, its directory, its azimuth and that one's redis-server.
+// One zone of `azimuth dev`: its ports, its directory, its azimuth and its redis-server.
 //
-// Invariants: a zone keeps its ports and its directory over restarts of its processes. More than
-// one zone are a cluster, and share a key that was made here. Owned by the main thread.
+// Invariants: a zone keeps its ports and its directory over restarts of its processes. Two or more
+// zones form a cluster, and share a generated cluster key. Owned by the main thread.
 #pragma once
 
 #include <cstdint>
@@ -24,7 +24,7 @@ struct DevZone {
   Child azimuth;
   int starts = 0;
   Instant again_at = kNever;  // when to start its azimuth again
-  int redis_pid = 0;          // as last reported; 0 after its end
+  int redis_pid = 0;          // the last known PID of the zone's Redis, or 0 if it has exited
 
   std::string log_file() const { return directory + "/azimuth.log"; }
   std::string settings_file() const { return directory + "/azimuth.toml"; }
@@ -32,33 +32,34 @@ struct DevZone {
 
 using DevZones = std::vector<std::unique_ptr<DevZone>>;
 
-// Whether nobody listens on that port of 127.0.0.1. (Binding with SO_REUSEPORT, as the listeners of
-// azimuth do, would not tell.)
+// Whether `port` is free on 127.0.0.1. The test binds without SO_REUSEPORT, which would hide
+// another azimuth's listener.
 bool port_is_free(uint16_t port);
-// One that nobody listens on, and that is not among `planned`.
+// Returns a free port that is not in `planned`, or nullopt if there is none.
 std::optional<uint16_t> any_free_port(const std::vector<uint16_t>& planned);
 
-// The zones of the cluster whose data are in that directory; 0: there is none. With fewer of them
-// it would wait for the others, or go on without what only they have.
+// Returns the number of zones whose data an earlier run left in `directory`, or 0. Restarted with
+// fewer zones, that cluster would wait for the missing ones, or lose data that only they hold.
 unsigned zones_kept_in(const std::string& directory);
-// Chooses ports and makes directories. The error says which of the options cannot be had.
+// Chooses ports and makes directories. The error says which port or directory is unavailable.
 Result<DevZones> plan_zones(unsigned count, uint16_t base_port, const std::string& directory);
-// All that these zones have been given; 0 for one that is not chosen yet.
+// Returns all ports assigned to `zones`. A port that is not chosen yet appears as 0.
 std::vector<uint16_t> ports_of(const DevZones& zones);
-// What the nodes need on the disk: their settings files, and a cluster's key.
+// Writes each zone's settings file. For a cluster, also creates the key file if it is missing.
 Outcome write_settings(const DevZones& zones, const std::string& directory, bool keeps_data);
 
-// The process of the redis-server that its azimuth runs; 0 if there is none at the moment.
+// Returns the PID of the zone's redis-server, or 0 if it is not running.
 int redis_process_of(const DevZone& zone);
-// Waits a fraction of a second at most.
+// Whether the zone's azimuth reports ready on /readyz. Blocks for at most 300 ms.
 bool azimuth_answers(const DevZone& zone);
-// Makes the ACL user of rest_token() through that zone. Azimuth gives it to the others and keeps
-// it.
+// Creates the ACL user for rest_token() through `zone`, and returns true on success. Azimuth
+// persists the user and copies it to the other zones.
 bool add_rest_user(const DevZone& zone);
 std::string rest_token(const DevZone& zone);
-// All members are in sync, as the first zone says: any one may be killed without a loss.
+// Whether the first zone reports all members as in sync. Any one member can then be killed without
+// losing data.
 bool is_whole(const DevZones& zones);
-// The epoch in which its azimuth says that it is the primary; 0 if it does not.
+// Returns the current epoch if the zone's azimuth reports itself as the primary, and otherwise 0.
 uint64_t epoch_led_by(const DevZone& zone);
 
 }  // namespace azimuth

@@ -31,7 +31,7 @@ bool leads(const NodeAnswer& answer) {
   return !answer.records.empty() && answer.records.front().leader == answer.records.front().id;
 }
 
-// Tries this node, its seeds, and the members and witnesses that any of them knows.
+// Probes this node, its seeds, and the members and witnesses that any of them knows.
 class NetworkExam {
  public:
   NetworkExam(const RunOptions& options, std::set<std::string> removed)
@@ -50,7 +50,8 @@ class NetworkExam {
     sight_.doubted = runs() && std::ranges::none_of(sight_.others, [&](const NodeAnswer& each) {
                        return knows_alive(each, sight_.id);
                      });
-    // A firewall may pass the answers to this program, and nothing to the node's own port.
+    // A firewall may let UDP replies reach this program but block the node's own port. So count UDP
+    // as broken for each peer that the running node does not see as alive.
     for (NodeAnswer& each : sight_.others) {
       if (runs() && own_.udp && !knows_alive(own_, each.id)) each.udp = false;
     }
@@ -63,7 +64,8 @@ class NetworkExam {
   }
 
  private:
-  // A name may stand for several nodes. One that does not resolve stays, to be reported.
+  // Adds each untried address of `endpoint` to `wanted`, since a host name may resolve to several
+  // nodes. A name that does not resolve is added unchanged, so that its failure is reported.
   void want(const Endpoint& endpoint, std::vector<Endpoint>& wanted) {
     const NameLookup::Answer found = look_up(endpoint);
     if (found.addresses.empty()) wanted.push_back(endpoint);
@@ -88,12 +90,14 @@ class NetworkExam {
     std::vector<NodeAnswer> answers = probe_nodes(wanted, access_);
     own_ = answers[0];
     if (own_.id == sight_.id) sight_.boot = own_.boot;
-    // The settings or the key file have changed since the node started, or the port is another's.
+    // Report a listener on our peer port that does not identify as this node. Either the settings
+    // or the key have changed since the node started, or another process has the port.
     if (own_.tcp >= NodeAnswer::Tcp::kSilent && sight_.boot == 0) sight_.others.push_back(own_);
     if (!listens_at(peer.address, advertise) || !sight_.advertise_is_local) {
       sight_.advertised = answers[1];
     }
-    // The seeds of a StatefulSet's pod may stand for pods beyond its replicas.
+    // In a Kubernetes StatefulSet, the seeds may name pods beyond the current replica count. So
+    // once the cluster exists, ignore unreachable seeds.
     const bool is_founded_pod = pod_ordinal(settings_.cluster->stateful_set, sight_.id) &&
                                 !own_.records.empty() && own_.records.front().has_state;
     for (std::size_t i = 2; i < answers.size(); ++i) {
@@ -107,7 +111,7 @@ class NetworkExam {
 
   void try_known_nodes() {
     std::vector<Endpoint> wanted;
-    std::map<std::string, std::string> ids;  // by address
+    std::map<std::string, std::string> ids;  // maps each address to its node id
     std::vector<NodeAnswer> sources = sight_.others;
     sources.push_back(own_);
     for (const NodeAnswer& source : sources) {
@@ -120,13 +124,15 @@ class NetworkExam {
       }
     }
     for (NodeAnswer& answer : probe_nodes(wanted, access_)) {
-      // A record with this node's id, and nobody there, is of a former life.
+      // Skip a dead address that is recorded under this node's own id. It is left from an earlier
+      // run.
       if (answer.boot != 0 || ids[answer.address] != sight_.id) take(std::move(answer));
     }
     for (NodeAnswer& each : sight_.others) {
       if (each.id.empty()) each.id = ids[each.address];
     }
-    // A seed that no node knows any more is no fault of a cluster that has a primary.
+    // Do not report removed nodes. If the cluster has a primary, also ignore unreachable seeds that
+    // no node knows any more.
     const bool has_primary = leads(own_) || std::ranges::any_of(sight_.others, leads);
     std::erase_if(sight_.others, [&](const NodeAnswer& each) {
       return removed_.contains(each.id) ||
@@ -181,11 +187,12 @@ class NetworkExam {
   const PeerAccess access_;
   NetworkSight sight_;
   const std::set<std::string> removed_;
-  NodeAnswer own_;  // at peer.address
+  NodeAnswer own_;  // the result of probing this node's own peer.address
   std::set<std::string> tried_;
 };
 
-// `status` is the node's /status, or empty. Adds to `run` what the data_dir and the network show.
+// Checks Redis and the network, and returns the findings. `status` is the node's /status, or empty.
+// Also records in `run` whether the node is running and has saved state.
 Findings examine(const RunOptions& options, const Json& status, bool is_usual, RunSight& run) {
   const Settings& settings = options.settings;
   const RedisExam redis = examine_redis(options);
@@ -201,8 +208,9 @@ Findings examine(const RunOptions& options, const Json& status, bool is_usual, R
   return all;
 }
 
-// Adds what only the running node can know, such as that others cannot reach it. Where the node and
-// this program have judged the same thing, the worse finding stays.
+// Merges the running node's findings (`told`) into `all`. Only the node knows some problems, such
+// as that others cannot reach it. If both lists cover the same check, the more severe finding is
+// kept.
 void add_findings_of_node(const Findings& told, Findings& all) {
   for (const Finding& finding : told) {
     const auto known = std::ranges::find_if(all, [&](const Finding& each) {
@@ -216,7 +224,8 @@ void add_findings_of_node(const Findings& told, Findings& all) {
   }
 }
 
-// An older release does not say. Such a node surely has none only if it was asked without one.
+// Whether the node may have an admin password. An older release does not report this in /status, so
+// assume that it has one if our request carried one.
 bool may_have_password(const Json& status) {
   return status.contains("admin_password") ? is_true(status, "admin_password")
                                            : std::getenv(kAdminPasswordVariable) != nullptr;
@@ -261,7 +270,7 @@ int run_doctor(const RunOptions* options, const std::optional<Installation>& ins
   }
   const Settings& settings = options->settings;
   const bool answers = asked.ok() && text_of(*asked, "node") == settings.node.id;
-  // The node may have been given its password by arguments that this program does not see.
+  // The node may have an admin password that is not in the file, for example from --set.
   const bool refused = !asked.ok() && asked.error().code == ErrorCode::kRefused;
   const bool guarded = refused || (asked.ok() && may_have_password(*asked));
   const Json status = answers ? *asked : Json::object();
@@ -278,7 +287,8 @@ int run_doctor(const RunOptions* options, const std::optional<Installation>& ins
   NodeReport node = report_in(status);
   add_findings_of_node(node.findings, all);
   node.findings = std::move(all);
-  node.ready = node.ready || !answers;  // a node that does not answer gives no reason to show
+  // If the node did not answer, avoid reporting "not ready" without a reason.
+  node.ready = node.ready || !answers;
   live::Diagnosis diagnosis = live::diagnose(node);
   if (!answers) {
     diagnosis.service = !can_tell  ? ""

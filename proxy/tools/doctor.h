@@ -1,7 +1,7 @@
-// `azimuth doctor`: tries a node's files, its Redis and its way to every other node, and prints the
-// diagnosis. It works whether the node runs or not, and changes nothing: it binds no address of the
-// node's, opens no file of its data_dir, and sends Redis only commands that read. Blocks, for some
-// seconds at most for each server that is silent.
+// `azimuth doctor` checks a node's files, its Redis and its connectivity to every other node, and
+// prints a diagnosis. It works whether or not the node is running, and changes nothing. It binds
+// none of the node's addresses, opens no file in data_dir, and sends Redis only read commands. It
+// blocks for up to a few seconds per unresponsive server.
 #pragma once
 
 #include <string>
@@ -10,10 +10,12 @@
 
 namespace azimuth {
 
-// `options`: the node's settings; null if they are not known, and then the running node is only
-// asked for its own findings. `installed`: set if these are the machine's usual settings. `admin`:
-// its admin address; may be empty if `options` is given. Returns 0, or kExitFault if there is a
-// problem. Warnings alone give 0.
+// Runs the checks. Returns kExitFault if it finds a problem, and 0 if there are only warnings or
+// none.
+//
+// `options` holds the node's settings. If it is null, only the running node's own findings are
+// shown. `installed` is set if the settings come from the machine's default file. `admin` is the
+// node's admin address, and may be empty if `options` is given.
 int run_doctor(const RunOptions* options, const std::optional<Installation>& installed,
                const std::string& admin, bool as_json);
 

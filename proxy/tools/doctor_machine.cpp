@@ -26,7 +26,7 @@ namespace {
 namespace fs = std::filesystem;
 using StdioFile = std::unique_ptr<FILE, int (*)(FILE*)>;
 
-// While this object exists, a process of root has only the rights of `account`.
+// If the process runs as root, switches its effective ids to `account` while this object exists.
 class ActingAs {
  public:
   explicit ActingAs(const Account& account) : user_(account.user) {
@@ -45,7 +45,8 @@ class ActingAs {
   ActingAs(const ActingAs&) = delete;
   ActingAs& operator=(const ActingAs&) = delete;
 
-  // Also false if this process could not become the user, or if the file does not exist.
+  // Whether the user lacks `rights` (such as R_OK) on `path`. Returns false if this process could
+  // not switch to the user, or if the file does not exist.
   bool is_denied(const std::string& path, int rights) const {
     return is_user_ && ::faccessat(AT_FDCWD, path.c_str(), rights, AT_EACCESS) != 0 &&
            (errno == EACCES || errno == EROFS);
@@ -64,7 +65,8 @@ std::string output_of(const std::string& command) {
   return {text.data(), pipe ? std::fread(text.data(), 1, text.size(), pipe.get()) : 0};
 }
 
-// `user` is a name or a number. `groups` names further groups, with spaces between them.
+// Looks up `user`, which is a name or a uid, with all its groups. `groups` adds more group names,
+// separated by spaces. Returns nullopt for root or an unknown user.
 std::optional<Account> account_of(const std::string& user, const std::string& groups) {
   std::optional<Account> account = find_account(
       [&](const Account& each) { return user == each.name || user == std::to_string(each.user); });
@@ -79,14 +81,15 @@ std::optional<Account> account_of(const std::string& user, const std::string& gr
   return account;
 }
 
-// Empty if `path` does not exist.
+// Resolves all symlinks in `path`. Returns an empty path if it does not exist.
 fs::path without_links(const fs::path& path) {
   std::error_code error;
   return fs::canonical(path, error);
 }
 
-// The data_dir, the settings file, and the folder in which that file was named, unless that is a
-// top-level folder such as /etc. If the file is a link, its target's folder may serve others too.
+// Returns the paths that belong to this node alone: data_dir, the settings file and that file's
+// folder. A top-level folder such as /etc is excluded. If the file is a symlink, the link's folder
+// counts, because the target's folder may be shared.
 std::vector<std::string> own_paths_of(const RunOptions& options) {
   std::error_code error;
   const fs::path folder = without_links(fs::absolute(options.config_file, error).parent_path());
@@ -105,7 +108,8 @@ fs::path closed_folder_above(fs::path path, const Account& account) {
   return closed;
 }
 
-// Whether `folder` holds nothing but Redis's data and its `log`. No top-level folder counts.
+// Whether `folder` holds nothing but Redis's data and its `log`. Always false for a top-level
+// folder such as /tmp.
 bool holds_only_redis_files(const fs::path& folder, const fs::path& log) {
   std::error_code error;
   for (fs::directory_iterator each(folder, error), end; each != end; each.increment(error)) {
@@ -118,7 +122,8 @@ bool holds_only_redis_files(const fs::path& folder, const fs::path& log) {
 
 }  // namespace
 
-// Users and groups are read from the files, since the static binary has no name service switch.
+// Users and groups are read from /etc/passwd and /etc/group directly, since the static binary has
+// no name service switch.
 std::optional<Account> find_account(const std::function<bool(const Account&)>& wanted) {
   const StdioFile users(std::fopen("/etc/passwd", "re"), std::fclose);
   while (const passwd* const entry = users ? ::fgetpwent(users.get()) : nullptr) {
@@ -166,7 +171,7 @@ Findings denied_files(const RunOptions& options, const Account& account) {
                                without_links(folder), own_paths_of(options)}));
   };
   look_at("", options.config_file, R_OK);
-  Settings settings = options.settings;  // the table's accessors take settings that may be changed
+  Settings settings = options.settings;  // a copy, because row.field() needs non-const settings
   for (const SettingRow& row : setting_rows()) {
     for (size_t i = 0; i < find_section(row.section)->count(settings); ++i) {
       const Field field = row.field(settings, i);
@@ -190,10 +195,12 @@ void look_at_process(const std::string& pid, const std::string& folder,
   Account account;
   if (!(users >> account.user && groups >> account.groups.front())) return;
   account.groups.insert(account.groups.end(), std::istream_iterator<gid_t>(more), {});
-  // In a container, only a process's own user may follow these links.
+  // Switch to Redis's user. In a container, even root may not follow another user's links in
+  // /proc/PID.
   std::optional<ActingAs> acting(std::in_place, account);
   std::error_code error;
-  // Redis works in its `dir`. If this process does not, `pid` is from another namespace.
+  // Redis's working directory is its `dir`. If they differ, Redis runs in another PID namespace,
+  // and `pid` is an unrelated process here.
   if (fs::read_symlink(process + "/cwd", error) != folder || error) return;
   const std::string program = fs::read_symlink(process + "/exe", error);
   sight.program_replaced = program.ends_with(" (deleted)");
@@ -201,7 +208,7 @@ void look_at_process(const std::string& pid, const std::string& folder,
   if (!acting->is_denied(process + "/cwd", W_OK | X_OK)) return;
   sight.denied_folder = folder;
   const fs::path log = fs::read_symlink(process + "/fd/1", error);
-  acting.reset();  // Redis's user may be unable to list the folder
+  acting.reset();  // switch back, because Redis's user may be unable to list the folder
   sight.folder_is_shared =
       folder != without_links(own_folder) && !holds_only_redis_files(folder, log);
 }

@@ -1,8 +1,8 @@
-// What `azimuth doctor` and other commands learn from this machine: its users, the state of
-// azimuth.service, and what that unit's user and Redis's may do with their files.
+// Inspects this machine for `azimuth doctor` and other commands: its user accounts, the state of
+// azimuth.service, and whether azimuth's and Redis's users can access their files.
 //
-// Invariant: a fact that cannot be seen gives no finding. To look at files as another user does,
-// the process takes that user's ids for a moment, so no other thread may run. Blocks.
+// Invariant: a check that cannot be made produces no finding. To test another user's access, the
+// process briefly switches to that user's ids, so no other thread may run. The functions block.
 #pragma once
 
 #include <sys/types.h>
@@ -20,26 +20,28 @@ namespace azimuth {
 struct Account {
   std::string name;
   uid_t user = 0;
-  std::vector<gid_t> groups = {0};  // the primary one first
+  std::vector<gid_t> groups = {0};  // the primary group comes first
 };
 
-// The first user in /etc/passwd that is `wanted`, with only its primary group.
+// Returns the first user in /etc/passwd for which `wanted` is true. `groups` holds only the primary
+// group.
 std::optional<Account> find_account(const std::function<bool(const Account&)>& wanted);
 
 struct Installation {
-  RunSight sight;                       // `sight.runs` is what systemd says
+  RunSight sight;                       // the service's state according to systemd
   std::optional<Account> account = {};  // the node's user; unset if root or unknown
 };
 
-// For a node with the machine's usual settings file, named `file`. Its user is that of
-// azimuth.service, or without that unit the owner of node.data_dir.
+// Finds out how the node is installed. `file` is the machine's default settings file. The node's
+// user is taken from azimuth.service, or else from the owner of node.data_dir.
 Installation find_installation(const std::string& file, const Settings& settings);
 
-// The files of `options` that `account` cannot use.
+// Returns a finding for each file named in `options` that `account` cannot access.
 Findings denied_files(const RunOptions& options, const Account& account);
 
-// Adds what /proc shows of a Redis on this machine that reports `pid`, and `folder` as its `dir`.
-// `own_folder` is the folder in data_dir that the node keeps for Redis.
+// Inspects a local Redis through /proc, and adds the results to `sight`. `pid` and `folder` are the
+// process_id and `dir` that Redis reports. `own_folder` is the node's folder for Redis inside
+// data_dir.
 void look_at_process(const std::string& pid, const std::string& folder,
                      const std::string& own_folder, RedisSight& sight);
 

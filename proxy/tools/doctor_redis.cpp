@@ -36,8 +36,8 @@ std::optional<std::string> setting_at(merge::Redis& redis, const char* name) {
   return reply.elements.size() == 2 ? reply.elements[1].text : std::nullopt;
 }
 
-// Returns the error that `command` would get for lack of a right or for being renamed, or "", and
-// does not run it. Returns nothing if Redis offers no way to find that out.
+// Tests whether `user` may run `command`, without running it. Returns "" if so, or the error if the
+// command is forbidden or renamed. Returns nullopt if Redis offers no way to test it.
 std::optional<std::string> refusal_for(merge::Redis& redis, const std::string& user,
                                        const merge::Command& command) {
   merge::Command dry_run = {"ACL", "DRYRUN", user};
@@ -46,7 +46,8 @@ std::optional<std::string> refusal_for(merge::Redis& redis, const std::string& u
   const std::string text = said.text.value_or("");
   if (!said.error) return text == "OK" ? "" : "NOPERM " + text;
   if (text.starts_with("ERR Command '")) return "ERR unknown command";
-  // Before Redis 7, or without +acl: a command that is queued has passed the same checks.
+  // ACL DRYRUN needs Redis 7 and the +acl permission. Fall back to queueing the command in MULTI,
+  // which makes the same checks.
   if (redis.reply_to({"MULTI"}).error) return std::nullopt;
   const std::string queued = redis.reply_to(command).text.value_or("");
   if (redis.reply_to({"DISCARD"}).error) throw merge::Failure("it refuses DISCARD");
@@ -62,7 +63,8 @@ void ask_server(merge::Redis& redis, const Settings& settings, const std::string
   const merge::Reply info = greeted.error ? greeted : redis.reply_to({"INFO"});
   const std::string text = info.text.value_or("");
   if (greeted.error || (info.error && refusal_of(text) == RedisRefusal::kNoAuth)) {
-    if (borrows_login(settings)) return;  // only the running node has that secret
+    // The node uses a listener's password, which only the running node has.
+    if (borrows_login(settings)) return;
     return exam.findings.push_back(login_refused(address, text, member));
   }
   exam.logged_in = true;
@@ -116,7 +118,8 @@ void visit_server(const Endpoint& endpoint, const TlsTarget& tls, Findings& find
   findings.push_back(redis_unreachable(address, error, listening_elsewhere(endpoint)));
 }
 
-// A Redis of redis.command runs only while its node does, which also makes its own login there.
+// Drops misleading findings about a Redis that azimuth starts itself (redis.command). That Redis is
+// down whenever the node is, and the node may use a login that this program does not know.
 void excuse_own_redis(const RedisSettings& redis, RedisExam& exam) {
   const std::string& program = redis.command.front();
   const bool password_known = !redis.password.empty() || redis.command.size() == 1;
@@ -129,7 +132,7 @@ void excuse_own_redis(const RedisSettings& redis, RedisExam& exam) {
 
 }  // namespace
 
-// The arguments are such that a command would do no harm if it ran after all.
+// The test commands have arguments that make them harmless, in case Redis does execute one.
 Findings rights_at(merge::Redis& redis, const std::string& address, const std::string& username) {
   const std::string user = username.empty() ? "default" : username;
   const std::vector<merge::Command> needed = {{"ROLE"},
@@ -210,7 +213,8 @@ Findings find_stray_redis(const Settings& settings, const RedisExam& own) {
   const auto is_there = [&](const ListenSettings& each) { return reaches(usual, each.address); };
   if (!settings.cluster || settings.source || std::ranges::any_of(settings.listen, is_there))
     return {};
-  // It may be the node's own Redis, reached by another address. Only its run_id tells.
+  // The Redis on port 6379 may be the node's own under another address. Without the run_id of the
+  // node's Redis, the two cannot be told apart.
   if (settings.redis && own.run_id.empty()) return {};
   const InfoFields info(ask_briefly(usual, "INFO\r\nQUIT\r\n", "+OK\r\n", 1000).value_or(""));
   if (!info.has("run_id") || info.text("run_id") == own.run_id) return {};

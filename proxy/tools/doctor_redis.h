@@ -14,22 +14,25 @@ namespace azimuth {
 
 struct RedisExam {
   Findings findings;
-  bool logged_in = false;  // or the login is known to work there
+  bool logged_in = false;  // true if the login succeeded, or is known to be right
   ServerRelease release;
   std::string run_id;
-  std::map<std::string, std::string> settings;  // those that members should have alike
+  // The values of the Redis settings that should match on all members.
+  std::map<std::string, std::string> settings;
 };
 
-// Tries the node's own Redis, or each server and Sentinel that [follow] or [shards] lists.
+// Checks the node's own Redis, or each server and Sentinel that [follow] or [shards] lists.
 RedisExam examine_redis(const RunOptions& options);
 
-// Looks for a Redis at 127.0.0.1:6379 that a node of a cluster has nothing to do with.
+// On a cluster node, reports a Redis at 127.0.0.1:6379 that the node does not use.
 Findings find_stray_redis(const Settings& settings, const RedisExam& own);
 
-// Whether a member's login may run what it needs there. Changes nothing; throws as `redis` does.
+// Checks whether the ACL user `username` may run the commands that a cluster member needs. Changes
+// nothing in Redis. Throws merge::Failure if the connection fails.
 Findings rights_at(merge::Redis& redis, const std::string& address, const std::string& username);
 
-// Logs in at the Redis of `primary` as this member's would, and compares their settings.
+// Logs in to the primary's Redis with this member's login. Reports a rejected login, and settings
+// that differ from those in `own`.
 Findings compare_with_primary(const RedisSettings& login, const RedisExam& own,
                               const NodeRecord& primary, const PeerAccess& access);
 

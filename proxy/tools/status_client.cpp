@@ -33,21 +33,23 @@ constexpr std::string_view kNoListener = "this machine shows no listener on that
 
 struct PasswordOffer {
   std::optional<SecretOrigin> origin = {};
-  std::string why_withheld = {};  // at the last request; empty if the password was not withheld
+  std::string why_withheld = {};  // why the last request omitted the password; empty if it did not
 };
 
-std::map<std::string, PasswordOffer> password_offers;  // by environment variable
+std::map<std::string, PasswordOffer> password_offers;  // keyed by the environment variable's name
 
-// Whether `listener` may take the connections to `address`. An IPv6 socket may take IPv4 ones, too.
+// Whether a socket bound to `listener` could accept connections to `address`. An IPv6 wildcard
+// socket may accept IPv4 connections too.
 bool takes_connections(const Endpoint& listener, const SocketAddress& address) {
   const SocketAddress target = unmapped(address);
   if (is_wildcard(listener)) return is_ipv6(listener) || target.family() == AF_INET;
-  // The texts have no IPv6 scope, which /proc/net does not show.
+  // Compare the addresses as text, which omits the IPv6 scope id. /proc/net does not show that id.
   const std::optional<SocketAddress> bound = numeric_address(listener);
   return bound && address_text(unmapped(*bound), false) == address_text(target, false);
 }
 
-// Judged by the modes of the file and of the folders above it.
+// Whether `user` can read `file`, judging by the permission bits of the file and its parent
+// folders.
 bool is_readable_by(uid_t user, const std::string& file) {
   const auto account = find_account([&](const Account& each) { return each.user == user; });
   std::error_code error;
@@ -63,12 +65,14 @@ bool is_readable_by(uid_t user, const std::string& file) {
   return true;
 }
 
-// As getenv(), for one request to `admin`. Null if an offered password is withheld.
+// Returns the password in the environment variable `variable`, or null if it is unset or must not
+// be sent to `admin`.
 const char* password_for(const char* variable, const Endpoint& admin) {
   PasswordOffer& offer = password_offers[variable];
   const std::string& why = offer.why_withheld = why_withheld(offer.origin, admin);
   if (why.empty()) return std::getenv(variable);
-  // A node that is merely down is reported by the request. Later requests do not repeat the line.
+  // Warn only once. Do not warn if the node is simply down, because the failed request reports
+  // that.
   static bool warned = false;
   if (why != kNoListener && !std::exchange(warned, true)) {
     std::fprintf(stderr, "azimuth: sending no password to %s: %s\n", to_string(admin).c_str(),
@@ -193,7 +197,8 @@ int AskedNode::run_wish(const std::string& target, const TakeStatus& print_done,
     return 1;
   };
   HttpReply asked = authorized(http_request(endpoint_, "POST", target, kTimeoutMs));
-  // The node has no admin.password, or has not read it yet, and wants the key instead.
+  // A 403 means that the node has no admin.password, or has not loaded it yet. Retry with the
+  // password derived from the cluster key.
   if (asked.status == 403 && std::getenv(kAdminPasswordVariable) != nullptr) {
     ::unsetenv(kAdminPasswordVariable);
     asked = authorized(http_request(endpoint_, "POST", target, kTimeoutMs));

@@ -1,10 +1,11 @@
-// Asks a running node over its admin listener, with the passwords that a command has read from the
-// node's settings. Blocking, with a deadline.
+// Sends requests to a running node's admin listener, with the passwords that a command has read
+// from the node's settings. The calls block, with a timeout.
 //
-// While a node is down, any user of its machine may listen on its admin port. So such a password
-// goes to a port of this machine only if the listener's user is root, runs the command, owns the
-// node's data_dir, or can read the password's file anyway. A UNIX socket is guarded by its folder.
-// The listener on another machine cannot be checked. Owned by the main thread.
+// While a node is down, any user of its machine may listen on its admin port. So a password from
+// the settings is sent to a local port only if the listener's user is root, is the current user,
+// owns the node's data_dir, or can read the password's file anyway. A UNIX socket is guarded by its
+// folder's permissions. The listener on another machine cannot be checked. Owned by the main
+// thread.
 #pragma once
 
 #include <cstdint>
@@ -22,61 +23,67 @@ namespace azimuth {
 
 inline constexpr std::uint16_t kUsualAdminPort = 9380;
 inline constexpr const char* kAdminPasswordVariable = "AZIMUTH_ADMIN_PASSWORD";
-// Carries operations_password() within the process. It is sent with operations only.
+// This process stores the password derived from the cluster key in this environment variable. That
+// password is sent only with operations, such as a switchover.
 inline constexpr const char* kOperationsPasswordVariable = "AZIMUTH_OPERATIONS_PASSWORD";
 
 // Parses the value of --addr.
 Result<Endpoint> admin_endpoint(const std::string& address);
 
-// Where a program on this machine reaches a socket that is bound to `bind`.
+// Returns the address at which a local client reaches `bind`. A wildcard host becomes loopback.
 Endpoint reached_locally(Endpoint bind);
 
 struct SecretOrigin {
-  std::string file = {};      // that holds the secret; empty if the environment has supplied it
-  std::string data_dir = {};  // of the node
+  std::string file = {};  // the file that holds the secret; empty if it came from the environment
+  std::string data_dir = {};  // the node's data_dir
 };
 
 // Why a secret from `origin` must not be sent to `admin` now; empty if it may be. A secret
 // without an origin was given by the operator for this command, and is always sent.
 std::string why_withheld(const std::optional<SecretOrigin>& origin, const Endpoint& admin);
 
-// Makes a password from the node's settings stand in for the environment variable `variable`. The
-// variable itself wins, and so does an earlier call.
+// Sets the environment variable `variable` to a password from the node's settings, and remembers
+// its origin. Does nothing if the user or an earlier call has already set the variable.
 void offer_password(const char* variable, const std::string& password, SecretOrigin origin);
 
-// One request over a connection of its own. Bounded in time (for the whole exchange) and size.
-// It carries AZIMUTH_ADMIN_PASSWORD, unless that comes from the settings and must be withheld.
-// With `kept`, an empty reply of status 200 leaves the connection open, and its socket there.
+// Sends one HTTP request over a new connection. `timeout_ms` covers the whole exchange, and the
+// reply's size is limited. The request carries AZIMUTH_ADMIN_PASSWORD, unless why_withheld()
+// forbids that. If `kept` is not null and the reply is an empty 200, the open socket is stored in
+// `*kept`.
 Result<HttpReply> http_request(const Endpoint& endpoint, std::string_view method,
                                std::string_view target, uint32_t timeout_ms, int* kept = nullptr);
-// The document of /status, or why there is none. The code kRefused means that a password is needed.
+// Fetches and parses /status. The error code kRefused means that the password is missing or wrong.
 Result<Json> fetch_status(const Endpoint& endpoint, uint32_t timeout_ms);
-// What to tell the user when the status is 401.
+// Returns the message to show the user after an HTTP 401.
 std::string why_unauthorized();
 
-// Ends a command that has printed its error already.
+// An exception that ends a command whose error message has already been printed.
 struct Reported {
   int exit_code;
 };
 
-// One of the commands, and the node that it asks. A fault is printed and thrown as Reported, with
-// the exit code 2 for an address that is none, and otherwise 1.
+// A command's client for one node's admin listener. On an error, the methods print a message and
+// throw Reported. Its exit code is 2 for an invalid address, and otherwise 1.
 class AskedNode {
  public:
   using TakeStatus = std::function<void(const Json& status)>;
-  // Longer than the node itself waits.
+  // How long run_wish() waits by default. This is longer than the node's own timeout for an
+  // operation.
   static constexpr uint32_t kWishTimeoutMs = 15'000 + kSuccessorCatchUpMsMax;
 
-  // `command` is the name that its messages begin with.
+  // `command` is the name that prefixes error messages, such as "status".
   AskedNode(const char* command, std::string address);
 
   const Endpoint& endpoint() const { return endpoint_; }
-  // Null if there is none to be had. The request that follows reports any fault.
+  // Fetches /status ahead of an operation. Returns a JSON null on failure, and leaves it to the
+  // operation's request to report the error.
   Json status_before() const;
-  // Prints /status as a table, or as it is. Returns the exit code.
+  // Prints /status as a table, or as raw JSON. Returns the exit code.
   int print_status(bool as_json, bool only_members) const;
-  // Asks for something, and looks at /status until that is done or refused. `print_steps` sees each
-  // look. `refusal` takes the reason of a refusal, which is then no fault. Returns the exit code.
+  // Requests an operation (a "wish") by a POST to `target`, and polls /status until it is done or
+  // refused. Calls `print_steps` after each poll, and `print_done` on success. If `refusal` is not
+  // null, a refusal's reason is stored there instead of being printed and thrown. Returns the exit
+  // code.
   int run_wish(const std::string& target, const TakeStatus& print_done,
                const TakeStatus& print_steps = {}, uint32_t timeout_ms = kWishTimeoutMs,
                std::string* refusal = nullptr) const;

@@ -24,7 +24,8 @@ namespace {
 
 constexpr Duration kFrameLasts = seconds(1);
 constexpr uint32_t kFirstFrameTimeoutMs = 5000;
-constexpr uint32_t kFrameTimeoutMs = 1500;  // keys wait that long for a silent node
+// Kept short, because key presses are not handled while a request waits for the node.
+constexpr uint32_t kFrameTimeoutMs = 1500;
 constexpr useconds_t kCollectingUs = 300'000;
 
 const char* variable(const char* name) {
@@ -55,7 +56,8 @@ live::Screen present_screen() {
   return screen;
 }
 
-// Replaces `snapshot` by one that can be drawn, or else returns why not.
+// Fetches a new snapshot from the node and returns "". On failure, returns the reason and leaves
+// `snapshot` unchanged.
 std::string refresh_snapshot(const Endpoint& node, uint32_t timeout_ms, live::Snapshot& snapshot) {
   live::Snapshot fresh;
   fresh.taken_unix_ms = (clock_now() + clock_day()).ms;
@@ -74,8 +76,8 @@ std::string refresh_snapshot(const Endpoint& node, uint32_t timeout_ms, live::Sn
   return "";
 }
 
-// The terminal's alternate screen, with keys read as they are typed. Signals arrive as input, so
-// that the terminal is always restored.
+// Switches the terminal to its alternate screen and to unbuffered input while this object exists.
+// Signals are read through a signalfd, so that the terminal is always restored.
 class FullScreen {
  public:
   FullScreen() {
@@ -169,7 +171,8 @@ int run_top(const std::string& address, bool once) {
                  to_string(node).c_str(), why_not.c_str());
     return 1;
   }
-  // The first request has made the node ask the others for their figures.
+  // The first request made the node start collecting statistics from the other nodes. Wait for
+  // those, and fetch again.
   ::usleep(kCollectingUs);
   refresh_snapshot(node, kFirstFrameTimeoutMs, snapshot);
   if (!once && has_terminal()) {

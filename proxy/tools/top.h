@@ -5,9 +5,9 @@
 
 namespace azimuth {
 
-// Redraws once a second until `q` or a signal, and outlasts a node that stops answering. With
-// `once`, or if standard output is no terminal, prints one frame. Exit code 0; 1 if the node cannot
-// be asked at the start. An address that is none is thrown as Reported.
+// Redraws once a second until the user presses `q` or a signal arrives, even if the node stops
+// answering. Prints a single frame if `once` is set or standard output is not a terminal. Returns
+// 0, or 1 if the first request fails. Throws Reported if `address` is invalid.
 int run_top(const std::string& address, bool once);
 
 }  // namespace azimuth
