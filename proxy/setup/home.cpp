@@ -29,7 +29,7 @@ bool is_there(const std::string& path) {
   return ::lstat(path.c_str(), &facts) == 0;
 }
 
-// What a node may have left in its data_dir. Not so a shell's dot files, or a disk's lost+found.
+// Lists the entries of `folder` that may be a node's data. Ignores dot files and lost+found.
 std::vector<fs::path> data_in(const std::string& folder) {
   std::vector<fs::path> found;
   std::error_code error;
@@ -56,7 +56,7 @@ bool is_sample(const std::string& text, const SettingsResult& parsed) {
 
 constexpr std::uint32_t kMomentMs = 50;
 
-// Whether the program exits with 0. Without `shown`, its errors go nowhere.
+// Runs a command and returns whether it exits with 0. Discards its stderr unless `shown` is set.
 bool succeeds(std::vector<std::string> words, bool shown) {
   Child child;
   if (!child.start(std::move(words), {.errors = shown ? STDERR_FILENO : -1}).ok()) return false;
@@ -115,12 +115,14 @@ void Files::make_folder(const std::string& path, mode_t mode, bool is_nodes) {
   make_folder(fs::path(path).parent_path(), 0755, false);
   if (::mkdir(path.c_str(), mode) != 0) cannot_make(path);
   made_.push_back(path);
-  if (::chmod(path.c_str(), mode) != 0) cannot_make(path);  // whatever the umask is
+  // The umask may have reduced the mode that mkdir() set.
+  if (::chmod(path.c_str(), mode) != 0) cannot_make(path);
   if (!is_nodes || !home_.owner) return;
   if (::chown(path.c_str(), home_.owner->user, home_.owner->groups[0]) != 0) cannot_make(path);
 }
 
-// The node owns its secrets. It may read its settings, and not change them.
+// Creates a new file. If the node has its own user, that user owns the secrets. Root owns the
+// settings file, so that the node can read it but not change it.
 void Files::make_file(const std::string& path, const std::string& text, bool is_secret) {
   const OwnedFd file(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
   if (file.fd < 0) cannot_make(path);
@@ -136,7 +138,7 @@ void Files::make_file(const std::string& path, const std::string& text, bool is_
 void Files::write(const Plan& plan) {
   const Paths& paths = home_.paths;
   make_folder(paths.folder, home_.is_system ? 0755 : 0700, false);
-  // The key comes first: of two commands at once, the second fails here.
+  // Create the key file first. If two setup commands run at once, the second one fails here.
   make_file(paths.key(), to_hex(plan.key.view()) + "\n", true);
   const std::string& password = plan.redis.login.password;
   if (!password.empty()) make_file(paths.password(), password + "\n", true);
@@ -160,7 +162,7 @@ void Files::revise(const Plan& plan) {
 Files::~Files() {
   if (kept_) return;
   std::error_code error;
-  if (written_) {  // data_dir was vacant, and the node has served nobody
+  if (written_) {  // deleting is safe: data_dir started empty, and no client was served
     for (const fs::path& path : data_in(home_.paths.data_dir)) fs::remove_all(path, error);
   }
   for (auto path = made_.rbegin(); path != made_.rend(); ++path) fs::remove(*path, error);
@@ -177,7 +179,8 @@ bool has_service(const Home& home) {
 
 Launch::Launch(const Home& home) {
   if (has_service(home)) {
-    // A restart, since the unit may be retrying with the package's sample.
+    // Use `restart` rather than `start`, because the unit may already be retrying with the
+    // package's sample settings.
     if (succeeds({"systemctl", "--quiet", "enable", "azimuth.service"}, true) &&
         succeeds({"systemctl", "restart", "azimuth.service"}, true)) {
       return;

@@ -1,9 +1,9 @@
-// Installs a node on this machine: where its files go, whose they are, writing them, and starting
-// the node.
+// Installs a node on this machine: chooses the paths and the owner of its files, writes them, and
+// starts the node.
 //
-// Invariants: no file is overwritten; the package's sample is renamed. A secret is never readable
-// by others, not for a moment. A child does not outlive this process. Faults are thrown as Refusal.
-// Owned by the main thread.
+// Invariants: no existing file is overwritten (the package's sample settings are renamed). Other
+// users can never read a secret, even briefly. A child process does not outlive this process.
+// Errors are thrown as Refusal. Owned by the main thread.
 #pragma once
 
 #include <sys/types.h>
@@ -20,13 +20,14 @@ namespace azimuth::setup {
 
 struct Home {
   Paths paths;
-  bool is_system = false;        // the places of the package and its unit
-  std::optional<Account> owner;  // who runs the node; none: this user
+  bool is_system = false;        // true if these are the package's paths, such as /etc/azimuth
+  std::optional<Account> owner;  // the user that runs the node; unset for the current user
 };
 
-// `folder` if it is not empty; otherwise the system's places for root, and ~/.azimuth for others.
+// Chooses where the node's files go. Uses `folder` if it is not empty. Otherwise uses the package's
+// paths for root, and ~/.azimuth for other users.
 Home find_home(const std::string& folder);
-// Throws if a node has been set up there, or has left data.
+// Throws a Refusal if `home` already holds a node's settings, secrets or data.
 void check_vacant(const Home& home);
 
 // Writes the plan's files. The destructor puts back what was there before, unless keep() was
@@ -48,7 +49,7 @@ class Files {
   void make_file(const std::string& path, const std::string& text, bool is_secret);
 
   const Home home_;
-  std::vector<std::string> made_;  // in the order of making
+  std::vector<std::string> made_;  // the files and folders created so far, oldest first
   bool sample_moved_ = false, written_ = false, kept_ = false;
 };
 
@@ -63,13 +64,13 @@ class Launch {
   explicit Launch(const Home& home);
 
   bool is_service() const { return !signals_; }
-  // Lets a moment pass. The exit code, once the child has ended.
+  // Waits for up to 50 ms. Returns the exit code if the child has exited, and otherwise nullopt.
   std::optional<int> wait();
-  // Returns when the node has ended. A service is disabled, too.
+  // Stops the node and waits for it to exit. Also disables the service, if the node runs as one.
   void stop();
 
  private:
-  std::optional<HeldSignals> signals_;  // of a child's parent
+  std::optional<HeldSignals> signals_;  // set only if the node runs as a child process
   Child child_;
   std::optional<int> exit_code_;
 };

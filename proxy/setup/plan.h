@@ -1,5 +1,5 @@
-// What `azimuth init` or `join` has decided for this machine, and the settings file that says so.
-// Pure.
+// A Plan holds the choices that `azimuth init` or `join` has made for this machine. settings_text()
+// turns it into a settings file. Pure.
 #pragma once
 
 #include <map>
@@ -16,7 +16,7 @@ namespace azimuth::setup {
 
 // Where a node's files are.
 struct Paths {
-  std::string folder, data_dir;  // absolute
+  std::string folder, data_dir;  // both are absolute paths
 
   std::string settings() const { return folder + "/azimuth.toml"; }
   std::string key() const { return folder + "/cluster.key"; }
@@ -25,16 +25,17 @@ struct Paths {
 };
 
 struct RedisChoice {
-  std::optional<Endpoint> address;  // of an existing Redis; none: azimuth runs `program`
+  // The address of an existing Redis. If unset, azimuth runs `program`.
+  std::optional<Endpoint> address;
   std::string program;
   Login login;
-  bool closed = false;                  // it serves nobody who has not logged in
-  std::vector<std::string> lines = {};  // of redis.conf, for `program`
+  bool closed = false;                  // true if this Redis requires a login
+  std::vector<std::string> lines = {};  // extra redis.conf lines to pass to `program`
 };
 
-// The Redis that this member's will copy.
+// Describes the Redis from which the new member will replicate, and which its own Redis must match.
 struct Model {
-  std::string name;  // "the primary"; empty: there is none
+  std::string name;  // "the primary" or "the source", for messages; empty if there is none
   config::Startup startup;
 };
 
@@ -44,14 +45,15 @@ struct Plan : ClusterTerms {
   RedisChoice redis;
   Model model;
   Endpoint clients, peer, advertise, admin;
-  std::vector<Endpoint> seeds;              // none at the first node
-  std::map<std::string, Endpoint> seed_of;  // by node id
-  bool founds = false;                      // the cluster does not exist yet
-  bool reader = false;                      // it wants no vote
-  std::optional<Url> source;                // that the new cluster copies from
+  std::vector<Endpoint> seeds;              // empty for the cluster's first node
+  std::map<std::string, Endpoint> seed_of;  // each seed's address, by node id
+  bool founds = false;                      // true if this node is to create the cluster
+  bool reader = false;                      // true if this node joins as a non-voting replica
+  std::optional<Url> source;  // the external Redis from which the new cluster copies (--from)
 };
 
-// Holds no secret but the admin password. For the others it names the files of `plan.paths`.
+// Returns the settings file for `plan`, as TOML. The admin password is written inline. The cluster
+// key and Redis's passwords are referred to by their files in `plan.paths`.
 std::string settings_text(const Plan& plan);
 
 }  // namespace azimuth::setup

@@ -30,10 +30,10 @@ namespace {
 
 constexpr std::string_view kOrOwn = "; or pass --own-redis, and azimuth runs another beside it";
 
-// A Redis that answers, as far as it has been let in.
+// The facts gathered about an existing Redis on this machine.
 struct Found {
   Endpoint address;
-  bool closed = false;  // to those who have not logged in
+  bool closed = false;  // true if this Redis requires a login
   Login login;
   merge::Info info;
   Findings rights;
@@ -48,7 +48,7 @@ struct Found {
   }
 };
 
-// The first that the PATH has; empty if none.
+// Returns "redis-server" or else "valkey-server" if it is on the PATH, or "" if neither is.
 std::string installed_server() {
   for (const char* program : {"redis-server", "valkey-server"}) {
     if (can_be_run(program)) return program;
@@ -56,7 +56,7 @@ std::string installed_server() {
   return {};
 }
 
-// What the options say: the address to look at, and the login that the operator has given.
+// Returns a Found with only the address and the login filled in, as the operator gave them.
 Found wanted_by(const RedisOptions& options) {
   Found wanted;
   wanted.address = tcp_endpoint("127.0.0.1", 6379);
@@ -85,13 +85,14 @@ Found wanted_by(const RedisOptions& options) {
   return wanted;
 }
 
-// Redis's error; empty if there is none.
+// Runs `command` and returns Redis's error, or "" on success.
 std::string error_of(merge::Redis& redis, const merge::Command& command) {
   const merge::Reply reply = redis.reply_to(command);
   return reply.error ? printable(reply.text.value_or("ERR"), kQuotedInErrorBytesMax) : "";
 }
 
-// With the cluster's login, then with the operator's, then with what the operator types.
+// Logs in to Redis, or throws. Tries the cluster's login first, then the one from the options. If
+// neither has a password, prompts for one on the terminal.
 void log_in(merge::Redis& redis, Found& found, const Login& clusters) {
   const Login given = std::exchange(found.login, {});
   const std::string user = given.username.empty() ? clusters.username : given.username;
@@ -113,7 +114,8 @@ void log_in(merge::Redis& redis, Found& found, const Login& clusters) {
                 " password: name the right one with --password-file FILE, or in REDISCLI_AUTH");
 }
 
-// None if nothing listens at the usual address.
+// Connects to Redis and fills in `found`. Returns nullopt if --redis was not given and nothing
+// listens at the default address. Throws on other failures.
 std::optional<Found> look_at_redis(const RedisOptions& options, Found found,
                                    const Login& clusters) {
   std::string why;
@@ -143,7 +145,8 @@ void check_fit(const Found& found) {
   std::string why = why_unsupported(server_release(
       info.text("redis_version"), info.text("server_name"), info.text("valkey_version")));
   if (!why.empty()) throw Refusal(found.name() + ": " + why);
-  // A tap is the only replica that announces no port.
+  // An azimuth node attaches to its Redis as a pseudo-replica (the "tap"). Only that replica shows
+  // port=0 in INFO.
   const bool tapped = std::ranges::any_of(info.all(), [](const auto& field) {
     return field.first.starts_with("slave") && field.second.find(",port=0,") != std::string::npos;
   });
@@ -159,7 +162,7 @@ void check_fit(const Found& found) {
   }
 }
 
-// The existing Redis to stand beside, if there is to be one.
+// Returns the running Redis that the node should use, or nullopt if azimuth should start its own.
 std::optional<Found> existing_redis(const RedisOptions& options, const Found& wanted,
                                     const Login& clusters) {
   if (options.own) return std::nullopt;
@@ -200,7 +203,7 @@ std::string startup_request(const Login& login) {
 config::Startup startup_from(std::string_view bytes) {
   ReplyParser parser(kStartupElementsMax);
   parser.feed(bytes);
-  parser.next();  // the login's
+  parser.next();  // skip the reply to AUTH or PING
   std::vector<ParsedReply> replies;
   while (std::optional<ParsedReply> reply = parser.next()) replies.push_back(std::move(*reply));
   return startup_in(replies);
@@ -217,7 +220,7 @@ config::Startup startup_at(const Endpoint& endpoint, const Login& login,
     socket.send(startup_request(login));
     while (bytes.size() < kStartupBytesMax) bytes += socket.receive();
     return {};
-  } catch (const merge::Failure&) {  // also after QUIT
+  } catch (const merge::Failure&) {  // the normal exit too: Redis disconnects after QUIT
     return startup_from(bytes);
   }
 }
@@ -228,7 +231,8 @@ void warn_of(const config::Differences& all) {
   }
 }
 
-// Another machine names the module's file, so it must be one that no other user has put there.
+// Whether the module at `path` is safe to load. The path comes from another machine, so make sure
+// that no other local user has planted the file.
 bool is_trusted(const std::string& path) {
   struct stat file {};
   return path.starts_with('/') && ::stat(path.c_str(), &file) == 0 &&

@@ -1,10 +1,10 @@
-// Which Redis a new member stands beside: one that runs on this machine, or one of its own. That
-// Redis must be like the one that it will copy, as far as only its start can make it so.
-// health/config/startup.h compares the two.
+// Chooses a new member's Redis: either one that already runs on this machine, or one that azimuth
+// starts. Its start-up configuration, such as modules, must match that of the Redis from which it
+// will replicate. health/config/startup.h compares the two.
 //
-// Invariants: a Redis is only asked, never changed. One at the usual address is passed over only if
-// nobody has used it, as when Debian's package has just started it, or if the operator says so.
-// Blocks; faults are thrown as Refusal. Owned by the main thread.
+// Invariants: an existing Redis is only queried, never changed. A Redis at 127.0.0.1:6379 is chosen
+// unless the operator says otherwise or it is unused, as when Debian's package has just started it.
+// The functions block, and throw errors as Refusal. Owned by the main thread.
 #pragma once
 
 #include <string>
@@ -16,36 +16,41 @@
 namespace azimuth::setup {
 
 struct RedisOptions {
-  std::string address;  // --redis, also a URL; empty: look at 127.0.0.1:6379
+  std::string address;  // --redis, as an address or URL; if empty, 127.0.0.1:6379 is tried
   bool own = false;     // --own-redis
   std::string user, password_file;
 };
 
-// For the first member. A Redis of its own gets the password that was given, or a random one.
+// Chooses the Redis of a cluster's first member. If azimuth starts that Redis, it gets the
+// operator's password, or else a random one.
 RedisChoice choose_first_redis(const RedisOptions& options);
-// What --from names. Without a password in it, it gets the one that `options` give.
+// Parses the value of --from. If the URL has no password, uses the one from `options`.
 Url source_named(const std::string& from, const RedisOptions& options);
-// For a first member that copies from `source`: its own Redis, with the source's password, unless
-// the operator names one.
+// Chooses the Redis of a first member that copies from `source`. Unless the operator names a Redis,
+// azimuth starts one. It gets the source's password if the source's user is `default`.
 RedisChoice choose_copying_redis(const RedisOptions& options, const Url& source);
-// For a later one. An existing Redis must be empty, or a replica with one of the cluster's
-// replication ids.
+// Chooses the Redis of a joining member. An existing Redis must be empty, or a replica with one of
+// the cluster's replication ids.
 RedisChoice choose_next_redis(const RedisOptions& options, const Token& token,
                               const std::vector<std::string>& replids);
 
-// A line from standard input. A terminal shows `prompt`, and not what is typed.
+// Reads a line from standard input. On a terminal, shows `prompt` and turns off echo.
 std::string read_secret(const std::string& prompt);
 
-// A source that cannot be asked tells nothing: the node then says why.
+// Fetches the start-up configuration of `source`. If the source is unreachable, that configuration
+// is empty, and the node reports the cause once it runs.
 Model source_model(const Url& source, const Settings& settings);
-// Without `force`, the primary has to answer.
+// Fetches the start-up configuration of the primary's Redis. Throws if the primary does not answer,
+// unless `force` is set.
 Model primary_model(const Survey& survey, const Login& login, bool force);
 
-// Gives a Redis of azimuth's own the lines for plan.model, and refuses a Redis that then still
-// lacks something. `force` leaves only a refusal of one that cannot load the data. Warns of the
-// other differences, unless `warns_later`.
+// Makes the local Redis match plan.model. If azimuth starts that Redis, adds the necessary
+// redis.conf lines to the plan. Throws if Redis still lacks something, such as a module. With
+// `force`, throws only if Redis could not load the data. Prints the remaining differences as
+// warnings, unless `warns_later` is set.
 void make_alike(Plan& plan, bool force, bool warns_later);
-// Warns of the differences of the running Redis at `address`. False if it does not answer yet.
+// Prints a warning for each difference between the Redis at `address` and plan.model. Returns false
+// if that Redis does not answer yet.
 bool warn_of_differences(const Plan& plan, const Endpoint& address);
 
 }  // namespace azimuth::setup

@@ -1,4 +1,5 @@
-// Why `azimuth init`, `join` or `token` does not go on: the cause, and the way out. Pure.
+// The exceptions that abort `azimuth init`, `join` and `token`. Each message gives the cause and a
+// remedy. Pure.
 #pragma once
 
 #include <stdexcept>
@@ -11,12 +12,13 @@ namespace azimuth::setup {
 struct Refusal : std::runtime_error {
   using std::runtime_error::runtime_error;
 };
-// What was typed is wrong, so the same line will fail again.
+// An error in the user's input. Running the same command again would fail again.
 struct Mistake : Refusal {
   using Refusal::Refusal;
 };
 
-// The value; or throws the error's message behind `context`.
+// Returns the result's value. On an error, throws `Thrown` with `context` followed by the error's
+// message.
 template <class Thrown = Refusal, class T>
 T must(Result<T> result, const std::string& context = {}) {
   if (!result.ok()) throw Thrown(context + result.error().message);

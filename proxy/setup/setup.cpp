@@ -29,9 +29,13 @@
 namespace azimuth::setup {
 namespace {
 
-constexpr Duration kPatience = seconds(30);        // for a node that is not copying
-constexpr Duration kSourcePatience = seconds(4);   // ... and whose source stays in the way
-constexpr Duration kGossipPatience = seconds(10);  // ... and that hears no other node
+// How long to wait for the node to become a member. The timeout restarts while the node copies
+// data.
+constexpr Duration kPatience = seconds(30);
+// The shorter timeout that applies while copying from the --from source keeps failing.
+constexpr Duration kSourcePatience = seconds(4);
+// The shorter timeout that applies while a joining node hears no other node.
+constexpr Duration kGossipPatience = seconds(10);
 constexpr Duration kProgressEvery = seconds(3);
 
 void say(const std::string& text) {
@@ -41,7 +45,8 @@ void say(const std::string& text) {
 
 // --- the plan ------------------------------------------------------------------------------------
 
-// What `init` and `join` decide alike. `host` is where others reach this machine, unless told.
+// Builds the part of the plan that `init` and `join` share. `host` is the address to advertise if
+// --advertise was not given.
 Plan plan_for(const Options& options, const Home& home, const std::string& host) {
   Plan plan;
   plan.paths = home.paths;
@@ -88,12 +93,14 @@ void keep_clients_local(Plan& plan) {
   if (!is_loopback(plan.clients)) plan.clients.host = "127.0.0.1";
 }
 
-// Gives the inviting member's listeners this machine's addresses. --base-port moves them along.
+// Adapts the listeners copied from the inviter (the member that printed the token) to this
+// machine's addresses. With --base-port, also shifts their ports.
 void move_listeners(Plan& plan, const Token& token, std::uint16_t base_port) {
   const int shift = base_port == kUsualBasePort ? 0 : plan.peer.port - token.nodes.front().port;
   for (Listener& each : plan.listeners) {
     Endpoint& address = each.address;
-    // A plaintext listener on another network of the inviter must not move to the advertised one.
+    // If the inviter bound a plaintext listener to an address that it does not advertise, use
+    // loopback here. The advertised address could expose the listener to another network.
     const bool may_move = address.host == token.nodes.front().host ||
                           each.lines.find("tls_cert_file") != std::string::npos;
     if (!is_loopback(address) && !is_wildcard(address))
@@ -103,8 +110,8 @@ void move_listeners(Plan& plan, const Token& token, std::uint16_t base_port) {
   }
 }
 
-// Closes the clients' port if Redis would let strangers in, and reads the settings as the node
-// will.
+// Finishes and validates the plan, and returns the settings as the node will parse them. If Redis
+// has no password, restricts the client port to loopback.
 Settings complete(Plan& plan) {
   if (!plan.redis.closed) keep_clients_local(plan);
   if (plan.sentinel.port != 0) {
@@ -143,7 +150,7 @@ bool is_member(const Json& status, const Plan& plan) {
          });
 }
 
-// Empty unless the node is getting a full copy, or waits for its turn to.
+// Returns a progress message while the node runs or awaits a full resync, and otherwise "".
 std::string copy_progress(const Json& status) {
   const Json& source = member(member(status, "cluster"), "source");
   if (says(source, "stage", TakeoverStage::kCopying) && !is_true(source, "fails"))
@@ -157,20 +164,22 @@ std::string copy_progress(const Json& status) {
          std::to_string(static_cast<std::int64_t>(number_of(sync, "bytes") / 1e6)) + " MB";
 }
 
-// Whether the node has heard of its cluster's voters, and so may hold promises and data.
+// Whether the node has learned who the cluster's voters are. From then on its files may hold
+// election promises and data, and must not be deleted.
 bool is_in_cluster(const Paths& paths) {
   const Result<GroupState> state =
       decode_group_state(read_settings_file(paths.data_dir + "/group.state").value_or(""));
   return state.ok() && state->electorate.version > 0;
 }
 
-// Waits until the node is a member, and returns its status; or says why it is none.
+// Waits until the node is a member, and returns its /status. On failure, the error says why the
+// node has not joined.
 Result<Json> await_member(const Plan& plan, const Endpoint& redis, Launch& node) {
   bool compared = plan.redis.address || plan.model.name.empty();
   std::string why = "it does not answer at " + to_string(plan.admin);
   if (node.is_service()) why += "; `journalctl -u azimuth` says why";
   Instant deadline = clock_now() + kPatience, next_word = clock_now() + kProgressEvery;
-  Instant gives_up = kNever;  // earlier, if the obstacle is known
+  Instant gives_up = kNever;  // an earlier deadline, set while a known problem persists
   while (clock_now() < earlier_of(deadline, gives_up)) {
     if (node.wait()) return system_fault("the node has ended; its log is above");
     const Json status = fetch_status(plan.admin, 1000).value_or(Json());
@@ -181,7 +190,8 @@ Result<Json> await_member(const Plan& plan, const Endpoint& redis, Launch& node)
     why = text_of(status, member(status, "why").is_string() ? "why" : "not_ready_reason");
     if (why == "-") why = "its Redis is not in sync with the primary";
     if (text_of(status, "role") == "removed") break;
-    // The survey's UDP came back to another port than the node's.
+    // A firewall may block UDP to the node's port even though survey_cluster() succeeded, because
+    // that check received its replies on another port.
     const bool is_deaf = !plan.seeds.empty() && member(status, "members").size() < 2;
     if (is_deaf) {
       why = "it hears no other node, though " + to_string(plan.seeds.front()) +
@@ -223,7 +233,8 @@ std::string how_to_connect(const Plan& plan, const Home& home) {
          (user.empty() ? "" : " --user " + printable(user));
 }
 
-// Gossip still knows a member for a while after its removal, and only the node learns of that.
+// Drops removed members from the plan's seeds. The seeds came from gossip, which lists a removed
+// member for a while. Only the running node's `status` says which members were removed.
 void forget_removed(Plan& plan, const Json& status) {
   for (const std::string& id : texts_of(member(status, "cluster"), "removed")) {
     const auto seed = plan.seed_of.find(id);
@@ -237,7 +248,7 @@ int carry_out(const Options& options, const Home& home, Plan& plan,
   if (!plan.model.name.empty())
     make_alike(plan, options.force, !plan.redis.address && !options.no_start);
   const Endpoint redis = complete(plan).redis->address;
-  ::unsetenv("REDISCLI_AUTH");  // the node and its Redis inherit no secret
+  ::unsetenv("REDISCLI_AUTH");  // keep the node and its Redis from inheriting these secrets
   ::unsetenv("AZIMUTH_TOKEN");
   Files files(home);
   files.write(plan);
@@ -263,12 +274,13 @@ int carry_out(const Options& options, const Home& home, Plan& plan,
   const Result<Json> status = await_member(plan, redis, node);
   if (!status.ok() && !is_in_cluster(plan.paths)) {
     node.stop();
-    if (is_in_cluster(plan.paths)) files.keep();  // at the last moment
+    if (is_in_cluster(plan.paths)) files.keep();  // the node joined just before it stopped
     throw Refusal(status.error().message);
   }
   files.keep();
-  // A node that lost its data_dir would otherwise create a second cluster, or serve a stale source.
-  // One that copies from a source has noted that in its data_dir by now, and goes on.
+  // Rewrite the settings so that the node never creates a cluster again. Otherwise, after losing
+  // its data_dir, it would create a second cluster or serve an outdated --from source. A copy from
+  // the source that has begun continues, because it is already recorded in data_dir.
   plan.founds = false;
   forget_removed(plan, status.value_or(Json()));
   files.revise(plan);
@@ -304,7 +316,8 @@ Token given_token(const std::string& argument) {
   return must<Mistake>(parse_token(text));
 }
 
-// A dead node's name may be taken over, which replaces that node; but only on purpose.
+// Throws if the new node's name or address clashes with `other`. Reusing a dead node's name
+// replaces that node, so it is allowed only with an explicit --name (`named`).
 void check_unique(const Plan& plan, const NodeRecord& other, bool named) {
   const bool lives = other.lives();
   if (other.id == plan.id && (lives || !named)) {

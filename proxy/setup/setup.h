@@ -15,22 +15,25 @@ namespace azimuth::setup {
 
 inline constexpr std::uint16_t kUsualBasePort = 6380;
 
-// An empty text means: find it out.
+// The command-line options. An empty string means that the value is detected or has a default.
 struct Options {
   std::string folder;  // --dir
   std::string name, zone, region, advertise;
-  // Of clients. Nodes meet 1,000 above it, and the admin port is 3,000 above.
+  // The port for clients. The peer port is base_port + 1000, and the admin port is base_port +
+  // 3000.
   std::uint16_t base_port = kUsualBasePort;
   RedisOptions redis;
   bool no_start = false;
-  bool force = false;                  // although this machine's Redis lacks something
-  std::string cluster = "main";        // init
-  std::string sentinel;                // init: "NAME" or "NAME:PORT"
-  std::string from;                    // init: a source's address or URL
-  std::string token;                   // join; empty or "-": AZIMUTH_TOKEN or standard input
-  bool reader = false;                 // join
-  std::string config_file;             // token
-  std::vector<std::string> overrides;  // token: as of --set
+  bool force = false;            // go on even if the local Redis lacks something, such as a module
+  std::string cluster = "main";  // for `init`: the cluster's name
+  std::string sentinel;          // for `init`: the Sentinel master name, as "NAME" or "NAME:PORT"
+  std::string from;              // for `init`: the address or URL of a Redis to copy from
+  // For `join`: the token. If empty, it comes from AZIMUTH_TOKEN or standard input. "-" means
+  // standard input.
+  std::string token;
+  bool reader = false;                 // for `join`: become a non-voting replica
+  std::string config_file;             // for `token`: the member's settings file
+  std::vector<std::string> overrides;  // for `token`: KEY=VALUE overrides, as for --set
 };
 
 // Each returns the exit code, or throws a Refusal. Without systemd, `init` and `join` return when

@@ -21,7 +21,7 @@
 namespace azimuth::setup {
 namespace {
 
-// Null if the node knows none.
+// Returns the live primary with the highest epoch in `answer`, or null if there is none.
 const NodeRecord* primary_in(const NodeAnswer& answer) {
   const NodeRecord* primary = nullptr;
   for (const NodeRecord& node : answer.records) {
@@ -31,7 +31,8 @@ const NodeRecord* primary_in(const NodeAnswer& answer) {
   return primary;
 }
 
-// Why one cannot join through this node, and what to do; empty if one can.
+// Returns why joining through the probed node is impossible, with a remedy. Returns "" if it is
+// possible.
 std::string obstacle_at(const NodeAnswer& answer, const Token& token) {
   using Tcp = NodeAnswer::Tcp;
   const std::string detail = printable(answer.detail);
@@ -84,19 +85,20 @@ std::string default_interface() {
   return {};
 }
 
-// Empty for an address that the settings cannot hold, such as a link-local one.
+// Returns the IP address as text, or "" if the settings cannot use it, as with a link-local
+// address.
 std::string host_of(const sockaddr* address) {
   const Result<Endpoint> endpoint = parse_endpoint(datagram_address_text(address));
   return endpoint.ok() && !endpoint->host.starts_with("fe80:") ? endpoint->host : std::string();
 }
 
-// 0, or the errno.
+// Tests whether `endpoint` can be bound. Returns 0 or an errno.
 int try_bind(const Endpoint& endpoint, int type) {
   std::string error;
   const std::optional<SocketAddress> address = resolve_address(endpoint, error);
   if (!address) return EADDRNOTAVAIL;
   const OwnedFd socket(::socket(address->family(), type | SOCK_CLOEXEC, 0));
-  const int on = 1;  // closed connections are no listener
+  const int on = 1;  // SO_REUSEADDR makes bind() ignore connections in TIME_WAIT
   if (type == SOCK_STREAM) ::setsockopt(socket.fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
   return socket.fd >= 0 && ::bind(socket.fd, address->get(), address->size) == 0 ? 0 : errno;
 }
@@ -125,7 +127,8 @@ std::vector<Endpoint> living_members(const Token& token, const Endpoint& local) 
 Survey survey_cluster(const Token& token) {
   const PeerAccess access = access_of(token);
   std::string why;
-  // A node that takes the connection may only be busy, and gets a second, longer try.
+  // A node that accepts the connection but does not answer may just be busy, so retry once with a
+  // longer timeout.
   for (const Duration patience : {kProbePatience, seconds(10)}) {
     const std::vector<NodeAnswer> answers = probe_nodes(token.nodes, access, patience);
     why.clear();

@@ -1,5 +1,6 @@
-// What the network shows before a node is set up: the cluster that a token names, and this
-// machine's addresses. Asking leaves no trace in the cluster. Blocks; owned by the main thread.
+// Inspects the network before a node is set up: probes the cluster that a join token names, and
+// finds this machine's addresses. Probing changes nothing in the cluster. The functions block, and
+// run on the main thread.
 #pragma once
 
 #include <string>
@@ -13,8 +14,8 @@
 namespace azimuth::setup {
 
 struct Survey {
-  Endpoint answered;              // one of the token's nodes
-  std::vector<NodeRecord> nodes;  // all that it knows, dead ones too
+  Endpoint answered;              // the address in the token at which a node answered
+  std::vector<NodeRecord> nodes;  // all nodes known to the answering node, even dead ones
   NodeRecord primary;
   PeerAccess access;
 };
@@ -22,8 +23,8 @@ struct Survey {
 // Throws a Refusal unless a node answers by TCP and UDP, and its cluster has a primary.
 Survey survey_cluster(const Token& token);
 
-// The peer addresses of the living members that the token's first node knows, which is asked at
-// `local`. Empty if that node does not run.
+// Asks the local node, at the address `local`, for the peer addresses of the other live members.
+// The result is empty if the local node is not running.
 std::vector<Endpoint> living_members(const Token& token, const Endpoint& local);
 
 // Throws a Refusal if a certificate that the token names is missing or faulty on this machine.
@@ -31,14 +32,15 @@ void check_certificates(const std::vector<SettingsError>& errors);
 
 // --- this machine's addresses; nothing here sends a packet ---------------------------------------
 
-// The address that other machines most likely reach: that of the default route's interface, or of
-// any other; IPv4 before IPv6; 127.0.0.1 if there is none.
+// Guesses the address at which other machines reach this one. Prefers the default route's
+// interface, and IPv4 over IPv6. Falls back to 127.0.0.1.
 std::string likely_address();
 // The address from which this machine sends to `peer`; likely_address() if there is no route.
 std::string address_towards(const Endpoint& peer);
-// Also true for a name that does not resolve.
+// Whether `endpoint` is an address of this machine. Also true for a name that does not resolve.
 bool is_this_machine(const Endpoint& endpoint);
-// Throws a Refusal if a node could not listen there by TCP, or with `udp` by UDP.
+// Throws a Refusal if `endpoint` cannot be bound for TCP and, if `udp` is set, for UDP. A non-empty
+// `way_out` replaces the default advice in the message.
 void check_free(const Endpoint& endpoint, bool udp, const std::string& way_out = {});
 
 }  // namespace azimuth::setup

@@ -29,7 +29,8 @@ Error unfit(std::string why) {
   return make_error(ErrorCode::kInvalid, Fault::kSelf, std::move(why));
 }
 
-// The keys of one table that are not at their defaults, as TOML. `own` ones are left out.
+// Returns the non-default settings of one table as TOML lines. Omits the keys in `own`, which are
+// specific to each node.
 std::string lines_of(Settings settings, std::string_view table, std::size_t index,
                      std::initializer_list<std::string_view> own) {
   std::string text;
@@ -41,12 +42,14 @@ std::string lines_of(Settings settings, std::string_view table, std::size_t inde
   return text;
 }
 
-// A listener that has a login of its own is left out, since the token does not hold that secret.
+// Describes the member's listeners in `token`. Omits a listener that logs in to Redis for its
+// clients, because the token does not hold that password.
 void add_listeners(const Settings& settings, Token& token) {
   const bool has_password = !token.login.password.empty();
   const bool has_tls = std::ranges::any_of(
       settings.listen, [](const ListenSettings& each) { return !each.tls_cert_file.empty(); });
-  // `token.sentinel` has no password, so a Sentinel that needs one travels with the listeners.
+  // `token.sentinel` has no field for a password. So a Sentinel listener with a password goes into
+  // `token.listeners` instead.
   const bool guards_sentinel = !settings.sentinel.password.empty();
   if (guards_sentinel) token.shared += "\n[sentinel]\n" + lines_of(settings, "sentinel", 0, {});
   for (std::size_t i = 0; i < settings.listen.size(); ++i) {

@@ -1,10 +1,11 @@
-// What a machine needs to join a cluster, as one word:
+// The join token, a single word that holds everything a machine needs to join a cluster:
 //
 //   azimuth1- | base64url of (fields as in health/base/wire.h | checksum 4)
 //
-// Invariants: a token holds the cluster key and passwords, so no error quotes any of it. One that
-// is cut or altered does not decode. It names certificates by their paths, and holds none. A later
-// release may append fields, so the earlier ones alone must never open more than all do. Pure.
+// Invariants: a token holds the cluster key and passwords, so no error message quotes it. A
+// truncated or altered token does not decode. A token holds only the paths of certificates. A later
+// release may append fields, which an older `join` ignores. Ignoring them must never give clients
+// more access than the whole token would. Pure.
 #pragma once
 
 #include <cstdint>
@@ -20,13 +21,13 @@
 namespace azimuth::setup {
 
 struct Login {
-  std::string username, password;  // both empty: none
+  std::string username, password;  // both are empty if no login is needed
 };
 
-// The Sentinels whose places the members take.
+// The settings with which members answer Sentinel clients, in place of real Sentinels.
 struct SentinelPort {
-  std::string name;        // of the master
-  std::uint16_t port = 0;  // 0: none
+  std::string name;        // the Sentinel master name
+  std::uint16_t port = 0;  // 0 if there is no Sentinel listener
 };
 
 struct Listener {
@@ -34,32 +35,35 @@ struct Listener {
   std::string lines;  // its other settings, as TOML
 };
 
-// What a new member takes over from the inviting one.
+// The settings that a new member copies from the inviting member, which printed the token.
 struct ClusterTerms {
   std::string cluster;
   SecretKey key;
-  std::string shared;  // settings that all members need alike: TOML, within [cluster]
+  std::string shared;  // TOML lines that must match on all members, appended to [cluster]
   SentinelPort sentinel;
-  std::string admin_password;  // empty: none
-  // Only if the inviting member has a listener with TLS, or a password for its Sentinel. They then
-  // replace the port for clients, `open` and `sentinel.port`.
+  std::string admin_password;  // empty if there is no admin password
+  // The inviting member's listeners. Filled only if that member has a TLS listener or a Sentinel
+  // password. These listeners then replace the default client port, Token::open and
+  // `sentinel.port`.
   std::vector<Listener> listeners;
-  PeerSettings links;  // only `plaintext` and the certificates' paths
+  PeerSettings links;  // only `plaintext` and the certificates' paths are used
 };
 
 struct Token : ClusterTerms {
   std::vector<Endpoint> nodes;  // peer addresses, the inviting member's first
-  Login login;                  // azimuth's own, at every member's Redis
+  Login login;                  // the login that azimuth uses at every member's Redis
   bool open = false;            // clients may come from the network without TLS
   bool configured = false;  // the inviting member's Redis has settings and users from its operator
 };
 
-// The token that the member with these settings hands out. It names `others` before its seeds.
+// Builds the join token of the member with these settings. The token lists up to three nodes: the
+// member itself, then `others`, then its seeds. Fails if the node is not a member.
 Result<Token> token_of(const Settings& settings, const SecretKey& key,
                        std::vector<Endpoint> others = {});
 
 std::string to_text(const Token& token);
-// White space is skipped, since terminals and mail wrap long lines. The error says what to do.
+// Decodes a token. White space is skipped, since terminals and mail wrap long lines. The error says
+// what to do.
 Result<Token> parse_token(std::string_view text);
 
 }  // namespace azimuth::setup
