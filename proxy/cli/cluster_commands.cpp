@@ -1,6 +1,6 @@
 // The commands that change a running cluster: `switchover`, `elect`, `member`, `region`, `align`
-// and `takeover`. Each exits with 0 once the new primary is ready, or a majority knows the change;
-// with 1 and the reason if that cannot be had; with 2 for an address that is none.
+// and `takeover`. Each exits with 0 once the new primary is ready, or a majority knows the change.
+// On failure it prints the reason and exits with 1, or with 2 if the address is invalid.
 #include <unistd.h>
 
 #include <cctype>
@@ -21,7 +21,7 @@
 namespace azimuth::cli {
 namespace {
 
-constexpr uint32_t kMoveTimeoutMs = 75'000;  // longer than the node itself waits
+constexpr uint32_t kMoveTimeoutMs = 75'000;  // longer than the node's own timeout for a region move
 
 std::string percent_encoded(std::string_view text) {
   std::string out;
@@ -39,7 +39,8 @@ void print_primary(const Json& status) {
               text_of(status, "epoch").c_str());
 }
 
-// A sidecar does not know who votes.
+// Returns a callback that prints `text` and the list of voters. The list is omitted if the node
+// does not know it, as with a sidecar (a node that has neither a Redis nor a vote).
 AskedNode::TakeStatus print_with_voters(const std::string& text) {
   return [text](const Json& status) {
     const std::string voters = names_of(member(status, "cluster"), "voters");
@@ -47,7 +48,8 @@ AskedNode::TakeStatus print_with_voters(const std::string& text) {
   };
 }
 
-// What has changed since `seen`, in the order of a move: new votes, the primary, votes that went.
+// Prints how `status` differs from the earlier status `seen`, and updates `seen`. The lines follow
+// the order of a region move: added voters, the new primary, then removed voters.
 void print_move_steps(Json& seen, const Json& status) {
   const auto print_only_in = [](const Json& one, const Json& other, const char* what) {
     const std::vector<std::string> others = texts_of(member(other, "cluster"), "voters");
@@ -63,13 +65,15 @@ void print_move_steps(Json& seen, const Json& status) {
   seen = status;
 }
 
-// What clients would meet at another primary.
+// Warns of problems that clients could hit once the primary changes: members with different users
+// or settings, and clients that connect to Redis directly.
 void warn_of_differences(const AskedNode& node, const Json& status) {
   node.warn(member(member(status, "cluster"), "config"), "differences");
   node.warn(member(status, "cluster"), "bypass");
 }
 
-// Prints what may be missing and, unless `confirmed`, asks on the terminal.
+// Runs `azimuth member lost` and returns the exit code. Prints which writes may be lost, and then
+// asks for confirmation on the terminal unless `confirmed` is set.
 int go_on_without(const AskedNode& node, const std::vector<std::string>& names, bool confirmed) {
   const std::string target = "/region?lost=" + percent_encoded(joined(names, " "));
   std::string outlook;
@@ -90,7 +94,8 @@ int go_on_without(const AskedNode& node, const std::vector<std::string>& names, 
 
 void print_aligned(const Json& status) {
   std::vector<std::string> lines = texts_of(member(status, "cluster"), "aligned");
-  if (lines.empty()) lines.emplace_back(config::kAligned);  // by an older release
+  // A node of an older release does not report what it aligned.
+  if (lines.empty()) lines.emplace_back(config::kAligned);
   for (const std::string& line : lines) std::puts(line.c_str());
 }
 

@@ -19,7 +19,7 @@ constexpr size_t kTextColumn = 30;
 constexpr size_t kHelpColumnsMax = 100;
 constexpr size_t kShownBytesMax = 32;
 
-// A name, and its description from kTextColumn on.
+// Formats one entry of --help. The description `text` starts at column kTextColumn and is wrapped.
 std::string help_row(const std::string& name, std::string_view text) {
   std::string row = "  " + name;
   if (row.size() + 2 > kTextColumn) {
@@ -236,7 +236,7 @@ std::string unknown_command(const Commands& commands, const Command& parent,
 }
 
 std::string unknown_option(const Command& command, std::string_view word) {
-  // A value may be attached, and may be a password.
+  // Drop the value of "--option=value", so that the message cannot show a password.
   word = word.substr(0, word.find('='));
   const std::string_view letters = word.substr(std::min(word.find_first_not_of('-'), word.size()));
   std::vector<std::string_view> all = {"help"}, usual;

@@ -14,12 +14,13 @@
 
 namespace azimuth::cli {
 
-// Takes one value. Returns what is wrong with it, as a phrase that follows the option's name; or
-// "".
+// A callback that receives one value of an option. Returns "" if the value is valid. Otherwise
+// returns an error phrase to print after the option's name, such as "is empty".
 using Take = std::function<std::string(const std::string& value)>;
 
 struct Option {
-  // The first name is the usual one. None: the value stands by itself, like FILE in `backup FILE`.
+  // The option's names, with the main one first. Empty for a positional argument, such as FILE in
+  // `backup FILE`.
   std::vector<std::string> names;
   std::string value;  // what --help calls the value; empty for a flag
   std::string help;
@@ -38,7 +39,7 @@ struct Option {
   std::string usage() const;
 };
 
-// A word that people try and that does not exist, and what to tell them.
+// A hint for users who type one of `words`, which are plausible but are not commands or options.
 struct Advice {
   std::vector<std::string> words;
   std::string text;
@@ -47,28 +48,32 @@ struct Advice {
 struct Command {
   std::string name;  // "status", or "member remove"
   std::string summary;
-  std::vector<std::string> examples = {};  // whole lines without "azimuth "; "  # why" may follow
-  std::string notes = {};                  // the end of --help
+  // Example command lines, without the leading "azimuth ". Each may end in "  # comment".
+  std::vector<std::string> examples = {};
+  std::string notes = {};  // text printed at the end of --help
   std::deque<Option> options = {};
-  std::vector<Advice> advice = {};  // for options; of a command with commands below it, for those
-  // Runs after all options have been taken, and returns the exit code. Empty for a command such as
-  // `member`, which only has commands below it.
+  // Hints for unknown options, or for unknown subcommands if this command has subcommands.
+  std::vector<Advice> advice = {};
+  // Runs after all options have been parsed, and returns the exit code. Empty for a command such as
+  // `member`, which only has subcommands.
   std::function<int()> action = {};
   std::vector<std::shared_ptr<void>> kept = {};
 
-  // A value that lives as long as the command, for the options to fill and the action to read.
+  // Allocates a T that lives as long as the command. Options store their values there, and the
+  // action reads them.
   template <typename T>
   T& keep() {
     return *static_cast<T*>(kept.emplace_back(std::make_shared<T>()).get());
   }
 
-  // `names` is like "--config,-c", or empty. What `into` holds stays unless the option is given.
+  // These methods each add an option and return it. `names` is a list such as "--config,-c", or
+  // empty for a positional argument. `into` keeps its value if the user omits the option.
   Option& option(std::string_view names, std::string value, std::string help, Take take);
   Option& text(std::string_view names, std::string value, std::string help, std::string& into);
   Option& list(std::string_view names, std::string value, std::string help,
                std::vector<std::string>& into);
   Option& flag(std::string_view names, std::string help, bool& into);
-  // A whole number from `least` to `most`.
+  // Adds an option that takes an integer from `least` to `most`, inclusive.
   template <typename T>
   Option& number(std::string_view names, std::string value, std::string help, T& into,
                  std::int64_t least, std::int64_t most) {
@@ -85,18 +90,19 @@ class Commands {
  public:
   // --help lists commands in the order in which they are added. The name "" is the program itself.
   Command& add(std::string name, std::string summary);
-  // Also knows the names of earlier releases, which --help does not list.
+  // Returns the command called `name`, or null. Also accepts command names from earlier releases,
+  // which --help does not list.
   const Command* find(std::string_view name) const;
-  // The commands whose name is that of `parent` and one word more.
+  // Returns the direct subcommands of `parent`.
   std::vector<const Command*> below(const Command& parent) const;
 
  private:
   std::deque<Command> commands_;
 };
 
-// "azimuth member remove"
+// Returns the name as the user types it, such as "azimuth member remove".
 std::string full_name(const Command& command);
-// "remove"
+// Returns the last word of the name, such as "remove" for "member remove".
 std::string_view last_word(const Command& command);
 
 // Prints "azimuth COMMAND: why" on standard error, and returns the exit code for a mistake.
@@ -104,14 +110,16 @@ int mistake(const Command& command, const std::string& why);
 
 std::string help_text(const Commands& commands, const Command& command);
 
-// The lines that follow the description of a mistake: the usage, and where to read more.
+// Returns the text to print after a usage error: the usage line and a pointer to --help.
 std::string short_help(const Command& command);
 
-// Why `word` is no command below `parent`, or no option of `command`, and what to write instead.
+// These two functions return the error message for an unknown subcommand or option `word`. The
+// message suggests what to type instead.
 std::string unknown_command(const Commands& commands, const Command& parent, std::string_view word);
 std::string unknown_option(const Command& command, std::string_view word);
 
-// A word that the user typed, for a message: short, printable and without passwords.
+// Quotes a word that the user typed for use in a message. Shortens it, makes it printable and masks
+// passwords.
 std::string shown(std::string_view word);
 
 }  // namespace azimuth::cli

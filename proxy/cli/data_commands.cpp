@@ -13,8 +13,10 @@
 namespace azimuth::cli {
 namespace {
 
-// Under sudo or cron there is no REDISCLI_AUTH, and whoever can read the node's login may use it.
-// Like the admin password, the login goes to an --addr only if --config names the file.
+// Sets the Redis login in `options`. If the user gave no login, falls back to the one in the node's
+// settings, because REDISCLI_AUTH is not set under sudo or cron. Anyone who can read those settings
+// may use that login. With --addr, the fallback applies only if --config is given too. The same
+// rule holds for the admin password.
 void find_redis_login(const NodeArguments& node, BackupOptions& options) {
   const char* const given = std::getenv("REDISCLI_AUTH");
   if (given != nullptr) options.password = given;
@@ -22,9 +24,11 @@ void find_redis_login(const NodeArguments& node, BackupOptions& options) {
   if (given != nullptr || !options.user.empty() || (!is_named && !node.address.empty())) return;
   const std::string file = is_named ? node.config_file : usual_settings_file();
   const Settings settings = unchecked_settings({file, {}, {}});
-  if (!is_named && !settings.admin) return;  // the usual port is a guess, and may be another's
+  // Without [admin], the command tries the default admin port, which may belong to another process.
+  // So send no login.
+  if (!is_named && !settings.admin) return;
   const RedisSettings redis = settings.redis.value_or(RedisSettings());
-  // Only in a cluster does a named user of azimuth's have the rights.
+  // Outside a cluster, azimuth's own ACL user may lack the permissions that the job needs.
   if (!settings.cluster && !redis.username.empty()) return;
   const auto stored = password_in_file(read_regular_file(redis.password_file).value_or(""));
   options.password = stored.value_or(redis.password);
@@ -32,7 +36,8 @@ void find_redis_login(const NodeArguments& node, BackupOptions& options) {
   const std::optional<RedisSettings> written = settings_as_written(file).redis;
   const std::string holder = written && written->password == redis.password ? file : "";
   options.origin = SecretOrigin{stored.ok() ? redis.password_file : holder, settings.node.data_dir};
-  // With its name, `default` accepts a password that was removed since.
+  // Name the user even if it is `default`. `AUTH default PASSWORD` still succeeds if Redis no
+  // longer has a password, whereas `AUTH PASSWORD` fails.
   options.user = redis.username.empty() ? "default" : redis.username;
 }
 

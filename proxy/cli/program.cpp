@@ -1,4 +1,5 @@
-// The program itself: the top of `azimuth --help`, and words that people try as commands.
+// Describes the top-level command: the head of `azimuth --help`, and hints for commands that users
+// expect but that do not exist.
 #include "proxy/cli/families.h"
 #include "proxy/cli/settings_options.h"
 

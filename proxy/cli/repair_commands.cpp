@@ -11,7 +11,8 @@
 namespace azimuth::cli {
 namespace {
 
-// Takes Redis's folder, and no single file: only the manifest tells which file may be shortened.
+// The command takes Redis's data folder rather than a file, because only the AOF manifest tells
+// which file is safe to truncate.
 int run_trim_aof(const std::string& folder, const std::string& parts, const std::string& name) {
   const auto fail = [](const std::string& why) {
     std::fprintf(stderr, "azimuth trim-aof: %s\n", why.c_str());

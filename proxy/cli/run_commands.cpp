@@ -46,8 +46,9 @@ std::vector<Shorthand> shorthands_of(const RunArguments& given) {
   return all;
 }
 
-// A command line that names no file and no listener gets the usual ports on loopback. Only such a
-// line gets an admin port unasked: others must not take it from a node that is set up to have it.
+// Adds the default client and admin ports on loopback, if the command line names neither a settings
+// file nor a listener. Other command lines get no default admin port, because they could take that
+// port away from another node that is configured to use it.
 void add_usual_ports(SettingsArguments& arguments) {
   const Settings named = unchecked_settings(arguments);
   if (!named.listen.empty()) return;
@@ -89,7 +90,7 @@ int run_node(const Command& command, const RunArguments& given) {
   return wrong != 0 ? wrong : run_proxy(options);
 }
 
-// As lines that --set takes.
+// Prints each setting as a KEY=VALUE line, in the format that --set accepts.
 void print_settings(Settings settings) {
   for (const SectionRow& section : section_rows()) {
     for (size_t i = 0; i < std::max<size_t>(section.count(settings), 1); ++i) {
@@ -102,8 +103,9 @@ void print_settings(Settings settings) {
   }
 }
 
-// Prints what would keep this machine's own node from starting. Other settings may be meant for
-// another machine.
+// Checks that the node can access its files and run its Redis. If not, prints the problems and
+// returns false. Only this machine's default settings file is checked, because any other file may
+// be meant for another machine.
 bool can_start(const RunOptions& options) {
   const std::optional<Installation> installed = installation_of(options);
   if (!installed) return true;
@@ -195,7 +197,8 @@ int wrap_server(const Command& command, SettingsArguments arguments,
   for (const StandIn::Setting& each : stand_in->settings) {
     arguments.shorthands.push_back({each.directive, each.key, each.value});
   }
-  // Redis cannot apply these limits to azimuth's clients. Azimuth's own settings win.
+  // Clients connect to azimuth, so Redis cannot enforce its `timeout` and `maxclients` on them.
+  // Copy both into azimuth's limits, unless the user has set those limits.
   const auto take = [&](const char* name, const char* key, std::uint64_t most) {
     const std::uint64_t value = std::min(leading_number(value_in(server->conf, name)), most);
     if (value != 0) arguments.shorthands.push_back({name, key, std::to_string(value)});
@@ -207,8 +210,9 @@ int wrap_server(const Command& command, SettingsArguments arguments,
   RunOptions options;
   options.stands_in = true;
   if (const int wrong = load_settings(arguments, false, options); wrong != 0) return wrong;
-  // Containers that share a network cannot all have the usual admin port. Only the image's entry
-  // point names a spare socket, because only its tools look there.
+  // Containers that share a network namespace cannot all bind the default admin port, so the node
+  // may fall back to a UNIX socket. Only the container image's entry point sets this variable,
+  // because only the tools in that image look for the socket.
   const char* const spare = std::getenv("AZIMUTH_SPARE_ADMIN");
   const auto& admin = options.settings.admin;
   if (spare != nullptr && admin && admin->address == tcp_endpoint("127.0.0.1", kUsualAdminPort))
@@ -229,7 +233,7 @@ void add_wrap(Commands& commands) {
   auto& settings = wrap.keep<SettingsArguments>();
   auto& words = wrap.keep<std::vector<std::string>>();
   add_settings_options(wrap, settings);
-  // Not required(), which would refuse the empty word of `--save ""`.
+  // Set is_required directly. required() would also reject empty arguments, as in `--save ""`.
   wrap.list("", "SERVER", "After --, the server with its file and options", words)
       .secret()
       .is_required = true;
@@ -249,7 +253,7 @@ void add_dev(Commands& commands) {
              options.base_port, 1, UINT16_MAX);
   dev.flag("--verbose,-v", "Show the logs instead of writing them to files", options.verbose);
   dev.text("--dir", "DIR", "Keep the data there; without it, in memory only", options.directory)
-      .check([](const std::string& directory) {  // (a shell leaves the ~ of --dir=~/x as it is)
+      .check([](const std::string& directory) {  // a shell does not expand the ~ in --dir=~/x
         return directory.starts_with('~') ? "takes the whole path, without ~" : "";
       });
   dev.advice = {{{"--nodes", "--replicas", "--members", "--cluster", "-n"},

@@ -30,7 +30,8 @@ int complain(const std::vector<SettingsError>& errors, int exit_code) {
   return errors.empty() ? 0 : exit_code;
 }
 
-// False after it has printed why the file cannot be read. No name stands for an empty text.
+// Reads the file `name` into `text`, or does nothing if `name` is empty. On failure, prints why and
+// returns false.
 bool read_text(const std::string& name, std::string& text) {
   if (name.empty()) return true;
   auto file = read_settings_file(name);
@@ -44,8 +45,9 @@ bool read_text(const std::string& name, std::string& text) {
   return file.ok();
 }
 
-// The environment and the command line as overrides of the settings in `text`. It numbers the keys
-// with a "+".
+// Returns the KEY=VALUE overrides from the environment and the command line. Replaces the "+" in a
+// key such as "listen.+.address" with the next free listener index. `text` is the content of the
+// settings file.
 std::vector<std::string> overrides_of(SettingsArguments& arguments, std::string_view text) {
   std::vector<std::string> overrides = overrides_in_environment();
   std::string added;
@@ -62,7 +64,8 @@ std::vector<std::string> overrides_of(SettingsArguments& arguments, std::string_
   return overrides;
 }
 
-// Errors name the option that the user typed, and not the --set that it stands for.
+// Rewrites `errors` to name the option that the user typed, such as --redis, instead of the
+// equivalent --set.
 void name_as_typed(const SettingsArguments& arguments, std::vector<SettingsError>& errors) {
   for (const Shorthand& each : arguments.shorthands) {
     const std::string as_set = "--set " + each.key + "=";
@@ -82,8 +85,9 @@ Option& add_config_option(Command& command, std::string help, std::string& into)
   return command.text("--config,-c", "FILE", std::move(help), into);
 }
 
-// From the first settings that have a cluster key: the named or usual ones, or those that `azimuth
-// init` writes for an ordinary user.
+// Derives the password for admin operations from the cluster key, for use in later requests. Looks
+// for the key first through the settings file `named` (or the default file), and then through the
+// file that `azimuth init` writes for a non-root user.
 void find_operations_password(const std::string& named) {
   const char* const home = std::getenv("HOME");
   for (const std::string& file :
@@ -106,7 +110,8 @@ std::vector<std::string> overrides_in_environment() {
   for (const std::string& line : config::split(value != nullptr ? value : "", '\n')) {
     if (!trimmed(line).empty()) lines.emplace_back(trimmed(line));
   }
-  // Not a line of kOverridesVariable, where an earlier release's image would refuse it.
+  // This setting has its own variable, because an older container image would reject it as an
+  // unknown key in AZIMUTH_SET.
   if (const char* const protect = std::getenv("AZIMUTH_PROTECT_OPERATIONS")) {
     lines.insert(lines.begin(), std::string("admin.protect_operations=") + protect);
   }
@@ -156,7 +161,8 @@ int load_settings(const SettingsArguments& arguments, bool key_may_lack, RunOpti
       parse_settings(text, options.config_file, options.overrides, host_name(), std::getenv);
   name_as_typed(typed, result.errors);
   if (const int wrong = complain(result.errors, kExitMistake); wrong != 0) return wrong;
-  // Releases that took any name have made folders called `~`: one that is there goes on.
+  // Reject an odd data_dir only if it does not exist yet. Earlier releases accepted any name and
+  // created folders called `~`, and such nodes must still start.
   if (const std::string& folder = result.settings.node.data_dir; !std::filesystem::exists(folder)) {
     const std::string odd = odd_path(*find_setting("node", "data_dir"), folder);
     if (!odd.empty())

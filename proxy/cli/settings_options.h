@@ -1,4 +1,5 @@
-// What commands share: finding and loading the settings, and finding the node to ask.
+// Helpers that many commands share. They find and load the settings, and find the admin address of
+// the node to query.
 #pragma once
 
 #include <functional>
@@ -12,57 +13,65 @@
 namespace azimuth::cli {
 
 inline constexpr const char* kUsualSettingsFile = "/etc/azimuth/azimuth.toml";
-inline constexpr const char* kSettingsVariable = "AZIMUTH_CONFIG";  // names another usual file
-inline constexpr const char* kOverridesVariable = "AZIMUTH_SET";    // each line is like a --set
+// This environment variable overrides the path of the default settings file.
+inline constexpr const char* kSettingsVariable = "AZIMUTH_CONFIG";
+// Each line of this environment variable acts like one --set option.
+inline constexpr const char* kOverridesVariable = "AZIMUTH_SET";
 
 // The lines of kOverridesVariable that are not blank.
 std::vector<std::string> overrides_in_environment();
 
-// The file for a command that names none: that of kSettingsVariable, or kUsualSettingsFile if it
-// can be read. Otherwise "".
+// Returns the default settings file: the value of AZIMUTH_CONFIG if set, else kUsualSettingsFile if
+// it is readable, else "".
 std::string usual_settings_file();
 
-// An option that stands for one setting, such as --redis for redis.address. A key such as
-// "listen.+.address" is of one more listener.
+// An option that stands for one setting, such as --redis for redis.address. The "+" in a key such
+// as "listen.+.address" appends a new listener.
 struct Shorthand {
   std::string option, key, value;
 };
 
 struct SettingsArguments {
-  std::string config_file;             // empty: none
-  std::vector<Shorthand> shorthands;   // they win over the file
-  std::vector<std::string> overrides;  // of --set; they win over both
+  std::string config_file;             // empty if there is no settings file
+  std::vector<Shorthand> shorthands;   // these override the file
+  std::vector<std::string> overrides;  // the --set values, which override everything else
 };
 
-// Adds --config and --set. Returns --config, for `.bare()`.
+// Adds the options --config and --set. Returns --config, so that the caller can call bare() on it.
 Option& add_settings_options(Command& command, SettingsArguments& arguments);
 
-// What the arguments and their file say so far. Mistakes are left for load_settings() to report.
+// Parses the settings file and applies `arguments`. Ignores errors, which load_settings() reports
+// later.
 Settings unchecked_settings(SettingsArguments arguments);
-// Only what `file` itself holds, without "env:NAME" and AZIMUTH_SET. Errors are ignored.
+// Parses `file` without resolving "env:NAME" values or applying AZIMUTH_SET. Ignores errors.
 Settings settings_as_written(const std::string& file);
-// Makes the admin.password of `settings`, which were read from `file`, the one that requests carry.
+// Makes later admin requests send the admin.password of `settings`. `file` is the file from which
+// the settings were read.
 void offer_admin_password(const Settings& settings, const std::string& file);
 
-// Puts the settings, and what the files hold that they name, into `options`. Returns 0, or the exit
-// code after it has printed the errors. `key_may_lack`: a missing cluster.key_file is no error.
+// Loads the settings into `options`, along with the certificates, passwords and keys that they
+// refer to. Returns 0, or prints the errors and returns an exit code. If `key_may_lack` is set, a
+// missing cluster.key_file is not an error.
 int load_settings(const SettingsArguments& arguments, bool key_may_lack, RunOptions& options);
 
-// How the node is run on this machine, if `options` were loaded from the usual file.
+// Returns the node's systemd state and user account. Returns nullopt unless `options` were loaded
+// from the default settings file.
 std::optional<Installation> installation_of(const RunOptions& options);
 
 struct NodeArguments {
-  std::string address, config_file;  // each may be empty
+  std::string address, config_file;  // the values of --addr and --config; empty if not given
 };
 
-// The admin address to ask: --addr; else admin.address of --config or of the usual file; else
-// 127.0.0.1 with the usual port. That file's admin.password becomes the one that requests carry,
-// unless the environment has one (tools/status_client.h). Returns "" after it has printed why there
-// is no address.
+// Returns the node's admin address. That is --addr if given, else admin.address from the settings
+// file (--config or the default file), else 127.0.0.1:9380. On failure, prints why and returns "".
+//
+// Later requests send that file's admin.password, unless the environment sets one
+// (tools/status_client.h).
 std::string node_address(const Command& command, const NodeArguments& arguments);
 
-// For a command that asks a running node: adds --addr and --config, and an action that calls `ask`
-// with node_address(). `ask` may throw Reported. Returns --addr, for `.bare()`.
+// ask_node() sets up a command that queries a running node. It adds --addr and --config, and an
+// action that calls `ask` with node_address(). `ask` may throw Reported. Returns the --addr option,
+// so that the caller can call bare() on it.
 using AskNode = std::function<int(const std::string& address)>;
 Option& ask_node(Command& command, NodeArguments& arguments, AskNode ask);
 Option& ask_node(Command& command, AskNode ask);

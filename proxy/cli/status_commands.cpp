@@ -14,7 +14,8 @@ namespace {
 
 constexpr std::uint32_t kReadyWaitMs = 2000;
 
-// /readyz, for a health check where there is no curl.
+// Queries /readyz, prints the answer and returns the exit code. This allows health checks on
+// machines without curl.
 int check_ready(const Endpoint& endpoint) {
   const Result<HttpReply> reply = http_request(endpoint, "GET", "/readyz", kReadyWaitMs);
   const std::string text = reply.ok() ? reply->body.substr(0, reply->body.find('\n'))
