@@ -20,7 +20,8 @@
 
 namespace azimuth::shards {
 
-// Lowers a count of outstanding requests. One that wrapped would make its client wait for ever.
+// Decrements a count of outstanding requests. Aborts at 0, because an underflow would make the
+// client wait for ever.
 void count_down(std::unsigned_integral auto& outstanding) {
   AZIMUTH_CHECK(outstanding != 0);
   --outstanding;
@@ -33,71 +34,87 @@ struct Server;
 // The kind of connection that a call takes. kOwn stays last: the others are shared.
 enum class Via : uint8_t {
   kShared,
-  kNotifying,  // RESP3, and reports changes of the keys that were read on it (waiter.h)
-  kQuestions,  // azimuth's own to a primary, which must not wait behind a paused write (copies.h)
+  // A RESP3 connection that reports changes of the keys that were read on it (waiter.h).
+  kNotifying,
+  kQuestions,  // For azimuth's own queries, which must not wait behind a paused write (copies.h).
   kReplica,    // to a replica, with READONLY (read_router.h)
-  kPublish,    // to the home server, and given up soon after that has changed
-  kOwn,        // the client's own
+  kPublish,    // For PUBLISH at the home server. Abandoned soon after the home server changes.
+  kOwn,        // A connection dedicated to one client.
 };
 
-// Takes a command's reply in the client's place. `last` is the command's last call.
+// A callback that receives a command's reply instead of the client. `last` is the command's last
+// call.
 using Then = std::function<void(const Call& last, std::string_view reply)>;
 
-// What the command says of its call.
+// The properties of a call that are set when its command creates it.
 struct CallTerms {
-  static constexpr uint16_t kNoSlot = kSlotCount;  // any primary will do
+  // As `slot`, this value lets the call go to any primary.
+  static constexpr uint16_t kNoSlot = kSlotCount;
 
   const CommandRow* row = nullptr;
-  Join join = nullptr;  // of a split command's last call
+  // Combines the replies of a split command. Read from the command's last call.
+  Join join = nullptr;
   uint32_t start_us = 0;
-  uint32_t queued = 0;      // of a transaction: the replies in front of EXEC's
-  uint32_t scan_state = 0;  // of HSCAN and its kin: ScanRequest::state
+  uint32_t queued = 0;      // For a transaction, the number of replies that precede EXEC's reply.
+  uint32_t scan_state = 0;  // For HSCAN, SSCAN and ZSCAN, the value of ScanRequest::state.
   uint16_t slot = kNoSlot;
   Via via = Via::kShared;
   bool last = true;     // the command has no further call
-  bool writes = false;  // it must not be sent again if it may have run (I6)
+  bool writes = false;  // The call must not be resent if it may have run (I6).
   bool blocks = false;
-  bool silent = false;     // CLIENT REPLY OFF
-  bool untracked = false;  // CLIENT CACHING NO goes in front of it (tracker.h)
-  bool pinned = false;     // it goes to `server`, once, and is not redirected
-  bool keyless = false;    // it may concern any slot of its shard
-  bool publishes = false;  // it goes to the home server, where subscribers are counted
+  bool silent = false;     // The reply is dropped, as after CLIENT REPLY OFF.
+  bool untracked = false;  // CLIENT CACHING NO is sent before the call (tracker.h).
+  bool pinned = false;     // The call is sent once to `server`, and follows no redirect.
+  bool keyless = false;    // The call may affect any slot of its shard.
+  bool publishes = false;  // The call goes to the home server, where subscribers are counted.
   bool replica_may_answer = false;
-  bool several_keys = false;  // a slot that moves may turn it away, yet serve one of those keys
-  bool awaits_move = false;   // it follows no ASK, but waits until its whole slot has moved
-  bool held = false;  // its reply waits until the shard's replicas have what it saw
+  // The call has several keys. During a slot migration, a server may refuse the call but still
+  // serve a later call for one of those keys.
+  bool several_keys = false;
+  // The call does not follow ASK, but waits until its whole slot has moved.
+  bool awaits_move = false;
+  // The reply is withheld until the shard's replicas have the data that the call read or wrote.
+  bool held = false;
 };
 
-// What has become of the call so far.
+// The state of a call in progress. A call is "bounced" if it was refused or lost, and waits to be
+// resent (retries.h).
 struct CallProgress {
   enum class State : uint8_t { kSent, kBounced, kAnswered };
 
   Pipeline* pipeline = nullptr;  // null: nobody waits for the reply
-  Call* next = nullptr;          // in the pipeline
-  Server* server = nullptr;      // where it went last; with `asking` or `pinned`, where it must go
-  uint64_t answered_ns = 0;      // of a held call, by monotonic_ns(); 0: no server has answered it
+  Call* next = nullptr;          // The next call in the pipeline.
+  // The server that last got the call. If `asking` or `pinned` is set, the call must go there.
+  Server* server = nullptr;
+  // When a server answered this `held` call, by monotonic_ns(); 0 until then.
+  uint64_t answered_ns = 0;
   State state = State::kSent;
-  uint8_t stalls = 0;          // how many primaries it may have stalled (redis/disposition.h)
-  bool asking = false;         // ASKING goes in front of it
-  bool migrating = false;      // it has met a slot that moves key by key
-  bool unblocked = false;      // it was woken because its stream had gone, perhaps only elsewhere
-  bool probing = false;        // it may well be refused again, so it is tried alone of its slot
-  bool refused = false;        // it has not reached a server that would run it
-  bool lost = false;           // `reply` is azimuth's error about a loss (data/loss.h)
-  bool second_choice = false;  // it came from a replica, so later calls may be in front of it
-  bool unwanted = false;       // the replica's reply is dropped, and the primary asked
-  bool slot_learnt = false;    // from a redirect, because its keys were not known
+  uint8_t stalls = 0;      // how many primaries it may have stalled (redis/disposition.h)
+  bool asking = false;     // ASKING is sent before the call.
+  bool migrating = false;  // The call got ASK or TRYAGAIN, so its slot is migrating key by key.
+  // The blocked call was woken because its stream was gone. The stream may only have migrated.
+  bool unblocked = false;
+  // The call is likely to be refused again, so it is retried without the later calls for its slot.
+  bool probing = false;
+  bool refused = false;  // No server has accepted the call.
+  bool lost = false;     // `reply` is azimuth's error about a loss (data/loss.h)
+  // The call was rerouted from a replica to the primary, where it may be queued behind later calls.
+  bool second_choice = false;
+  bool unwanted = false;     // the replica's reply is dropped, and the primary asked
+  bool slot_learnt = false;  // `slot` was taken from a redirect, because the keys were unknown.
 };
 
 struct Call : CallTerms, CallProgress {
   std::string request;
   std::string reply;
-  // A refusal that the script may have returned itself. Meanwhile the call asks without its script.
+  // An error that looks like the server's refusal, but that the call's script may have returned.
+  // While this is set, the call is sent without its script to tell the two cases apart.
   std::string doubted;
-  std::vector<ScriptCache::Body> scripts;  // that it runs by name, so the server must have them
-  Then then;                               // of a command's last call
+  // The scripts that the call runs by SHA, which must be loaded at the server first.
+  std::vector<ScriptCache::Body> scripts;
+  Then then;  // Only the callback of a command's last call is run.
 
-  // Its reply goes to the client as it is.
+  // Whether the reply goes to the client unchanged.
   bool plain() const { return last && join == nullptr && !then; }
   bool is_exec() const { return row->handling == Handling::kExec; }
   bool changes_data() const {
@@ -114,7 +131,8 @@ class CallList {
   bool empty() const { return front_ == nullptr; }
   Call* front() const { return front_; }
   Call* back() const { return back_; }
-  // All calls in front of this one are answered. Null: all are.
+  // Returns the first call that pass_open() has not passed, or null. All earlier calls are
+  // answered.
   Call* open() const { return open_; }
   size_t request_bytes() const { return request_bytes_; }
   size_t reply_bytes() const { return reply_bytes_; }

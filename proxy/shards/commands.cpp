@@ -17,7 +17,7 @@ namespace {
 
 // Each key of a split command takes about 200 bytes while it is outstanding.
 constexpr size_t kSplitKeysMax = 250'000;
-// Of one client's HIMPORT PREPARE requests.
+// Limits the total size of one client's HIMPORT PREPARE requests.
 constexpr size_t kFieldsetBytesMax = kMiB;
 
 void count_shared(const Command& command) {
@@ -25,7 +25,8 @@ void count_shared(const Command& command) {
       &command.row, repeatable(command.row) ? CommandRoute::kReads : CommandRoute::kWrites);
 }
 
-// SCAN's cursors over shards do not fit 32 bits, so its kin may have the safer, long ones too.
+// Moves the cursor's tag from the request into `scan_state`. Over shards, SCAN's cursors exceed 32
+// bits anyway, so HSCAN, SSCAN and ZSCAN also use the safer, long format.
 void take_mark(Call& call) {
   ScanRequest request = read_scan_request(call.request, true);
   call.scan_state = request.state != 0 ? request.state : kLongScanBegins;
@@ -54,7 +55,8 @@ Step run_at_slot(const Command& command, uint16_t slot) {
   return Step::kDone;
 }
 
-// For a command that blocks, or whose error might pass for two replies (may_forge).
+// Uses a dedicated connection, for a command that blocks or whose error text could be parsed as two
+// replies (see may_forge()).
 Step run_on_own_connection(const Command& command, uint16_t slot, bool blocks) {
   Pipeline& pipeline = command.context.pipeline;
   if (!alone_or_wait(command.context)) return Step::kWait;
@@ -71,9 +73,8 @@ Step run_on_own_connection(const Command& command, uint16_t slot, bool blocks) {
   return Step::kDone;
 }
 
-// A message keeps its place among the client's commands for all shards. It takes a connection,
-// because the ordinary connection to the home server gives up what is under way when that server
-// changes.
+// PUBLISH stays in order with the client's commands at all shards. It uses a kPublish connection,
+// because the ordinary connection abandons its requests in flight when the home server changes.
 Step publish(const Command& command) {
   ClientContext& context = command.context;
   Pipeline& pipeline = context.pipeline;
@@ -112,8 +113,8 @@ Join join_of_split(const CommandRow& row) {
   return is_any(row, kMset, kDel, kUnlink) ? join_writes : nullptr;
 }
 
-// Each key gets the same command by itself. Random keys rarely share a slot, and a single key is
-// never told to try again.
+// Sends one copy of the command for each key. Grouping by slot would gain little, since random keys
+// rarely share a slot. Also, a single key never gets TRYAGAIN.
 Step split_by_key(const Command& command, Join join) {
   Pipeline& pipeline = command.context.pipeline;
   const auto step = static_cast<size_t>(command.row.key_step);
@@ -150,7 +151,8 @@ Step split_by_key(const Command& command, Join join) {
 }
 
 // For an unknown or malformed command in which no key was found. Its slot is learnt from a
-// redirect, if it has keys after all. Until it is back, only its like may follow it.
+// redirect, if it has keys after all. Until it is answered, the client's commands with keys must
+// wait.
 Step run_without_keys(const Command& command) {
   Pipeline& pipeline = command.context.pipeline;
   if (!pipeline.room_or_wait()) return Step::kWait;
@@ -216,7 +218,8 @@ std::optional<Step> run_command(const Command& command) {
   }
   const bool probes = is(command.row, CommandId::kWaitaof) && is_wait_probe(command.args);
   if (handling == Handling::kWait || probes) return context.copy_count.begin(command);
-  // Whatever a token stands for has happened by now.
+  // The token can only refer to past writes, so replicas that have caught up with the present
+  // satisfy it.
   if (handling == Handling::kAzimuth && command.args.size() == 3 &&
       same_word(command.args[1], "token")) {
     context.shards.read_router().raise_all_floors();
@@ -283,7 +286,7 @@ std::optional<Step> admit_extra(ClientContext& context, const Request& request,
   Client& client = context.client;
   const std::string_view name = request.args()[0];
   if (hides_a_name(request.args(), row)) return std::nullopt;
-  bool unnamed = false;  // it may be any command, renamed
+  bool unnamed = false;  // True if the name could be any command that was renamed.
   if (row == nullptr) {
     if (is_cross_protocol(name) || is_sentinel_command(client, request)) return std::nullopt;
     if (is_unnamed(client, name)) {
@@ -294,7 +297,8 @@ std::optional<Step> admit_extra(ClientContext& context, const Request& request,
     }
     row = &unlisted_row(!unnamed);
   } else if (!has_flag(*row, kExtra)) {
-    // An unknown subcommand, which only COMMAND could have told from a misspelled one.
+    // Forward an unknown subcommand. Without the server's reply to COMMAND, azimuth cannot tell
+    // whether it is new or misspelled.
     const bool unknown = row->handling == Handling::kForward && request.frame.argc > 1;
     if (!unknown || worker.extra_commands() != nullptr) return std::nullopt;
     row = &unlisted_row(false);
@@ -304,8 +308,9 @@ std::optional<Step> admit_extra(ClientContext& context, const Request& request,
   return goes ? std::nullopt : std::optional(Step::kWait);
 }
 
-// One server judges the command. The client's other connections are closed, and each new one begins
-// with the fieldsets as they are then, so they also reach a shard that is new or has failed over.
+// The command is sent to one server only. If it succeeds, the client's other connections are
+// closed. Each new connection replays the current fieldsets, so they also reach a shard that is new
+// or has failed over.
 Step change_fieldsets(const Command& command) {
   ClientContext& context = command.context;
   if (!alone_or_wait(context)) return Step::kWait;

@@ -15,7 +15,8 @@ namespace azimuth::shards {
 
 struct ClientContext;
 
-// A known command with the right number of arguments. The spans end with the call of run_command().
+// A known command with the right number of arguments. The spans are valid only until run_command()
+// returns.
 struct Command {
   ClientContext& context;
   Worker& worker;
@@ -25,30 +26,34 @@ struct Command {
   std::span<const std::string_view> keys;
 };
 
-// Nothing: the command is for the home server.
+// Runs the command at the shards. Returns nullopt if the ordinary data path should send it to the
+// home server (the primary that answers commands without keys).
 std::optional<Step> run_command(const Command& command);
 
-// everywhere.cpp: commands without a key that concern every shard. Nothing: this is none of them.
+// Runs a keyless command that concerns every shard. Returns nullopt for other commands. Defined in
+// everywhere.cpp.
 std::optional<Step> run_everywhere(const Command& command);
 bool concerns_all_shards(const CommandRow& row);
-// scan.cpp
+// Runs one step of a SCAN over all shards. Defined in scan.cpp.
 Step scan(const Command& command);
 // Sends a read such as KEYS to every server that holds keys now, which the map may not know yet.
 Step read_all_keys(const Command& command, Join join);
 
-// Goes in front of run_command() for a `row` that is null, a container or outside the table, and
-// gives it one if the shards are to judge. Nothing: the command may go on.
+// Call before run_command() if `row` is null, has subcommands, or is not in the built-in table.
+// Sets `row` to a generic row if an unknown command should go to a shard. Returns nullopt if the
+// caller should continue with the command.
 std::optional<Step> admit_extra(ClientContext& context, const Request& request,
                                 const CommandRow*& row);
 // HIMPORT PREPARE, DISCARD and DISCARDALL.
 Step change_fieldsets(const Command& command);
 
 // --- steps that commands share
-// For a command that the client's next one must wait for. False: replies are still outstanding.
+// Call before a command that must be the client's only outstanding one. Returns false, and makes
+// the client wait, if earlier replies are outstanding.
 bool alone_or_wait(ClientContext& context);
-// Answers with an error of azimuth's, in the command's turn.
+// Answers with a locally generated error, after the replies to earlier commands.
 Step refuse_command(ClientContext& context, std::string_view reply);
-// The same for a reply that is no error.
+// Like refuse_command(), for a reply that is not an error.
 Step answer_command(const Command& command, std::string_view reply);
 std::string too_many_keys(size_t most);
 // Remembers the script of an EVAL. For an EVALSHA, adds its script to `needed` if that is known.

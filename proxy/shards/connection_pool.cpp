@@ -7,22 +7,22 @@
 namespace azimuth::shards {
 namespace {
 
-// Where its account keeps the connection for new calls; null for one that is lent or has been
-// replaced.
+// Returns the account's pointer to this shared connection, or null if the connection is dedicated
+// or has been replaced.
 ShardConnection** sharing(const ShardConnection& connection) {
   if (connection.via() == Via::kOwn) return nullptr;
   ShardConnection*& place = connection.account().shared(connection.server(), connection.via());
   return place == &connection ? &place : nullptr;
 }
 
-// A shared connection stays as long as its identity: after a change of password no new one could be
-// made.
+// Whether the connection can be closed. A shared connection lives as long as its identity, because
+// a new one could not log in after a password change.
 bool is_needless(ShardConnection& connection, size_t idle_max, uint64_t now_ms) {
   if (connection.outstanding() != 0 || connection.borrower != nullptr || connection.is_feed())
     return false;
   const Via via = connection.via();
   const uint64_t idle_ms = now_ms - connection.heard_ms();
-  // A blocked client may be waiting for a push on the notifying one.
+  // The kNotifying connection stays, because a blocked client may be waiting for a push on it.
   if (connection.identity()->lone && via != Via::kShared && via != Via::kNotifying &&
       idle_ms > (via == Via::kReplica ? kSparingIdleMsMax : kSurplusIdleMsMax)) {
     return true;
@@ -50,7 +50,8 @@ Account& Account::own(Worker& worker) {
 
 ShardConnection* ConnectionPool::make(Account& account, Server& server, Via via) {
   if (shards_.worker().now_ms() < server.retry_at_ms) return nullptr;
-  // No client waits for a connection that is unlikely to come. LostShards finds out if it does.
+  // Do not make clients wait for a server that has long been unreachable. LostShards notices when
+  // the server returns.
   if (via != Via::kQuestions && server.unreachable() && shards_.lost().past_hold(server)) {
     return nullptr;
   }
@@ -126,13 +127,13 @@ void ConnectionPool::on_tick(uint64_t now_ms) {
   const size_t idle_max =
       shards_.worker().settings().redis->tls ? kTlsDedicatedIdleMax : kDedicatedIdleMax;
   for (ShardConnection* each : open_.snapshot()) {
-    // The other kinds carry only what can be sent again.
+    // Only these two kinds are retired by age. The others carry only calls that can be resent.
     const bool writes = each->via() == Via::kShared || each->via() == Via::kPublish;
     if ((writes && each->is_old()) || each->is_at_former_address()) stop_sharing(*each);
     if (!each->closed())
       is_needless(*each, idle_max, now_ms) ? each->close() : each->on_tick(now_ms);
   }
-  // The pool has just set these to the home server's figures.
+  // The ordinary Pool has just set these gauges for the home server, so add to them.
   WorkerMetrics& metrics = shards_.worker().metrics();
   metrics.upstream_connections.add(static_cast<int64_t>(open_.size()));
   for (const auto& each : open_) {

@@ -24,21 +24,22 @@ namespace azimuth::shards {
 
 class Tracker;
 
-// The connections of an Identity. Two users never share one (I9).
+// The connections of one Identity (a login). Two users never share a connection (I9).
 struct Account : std::enable_shared_from_this<Account> {
   explicit Account(Identity& owner) : identity(owner.shared_from_this()), user(owner.user) {}
   // The identity's account, which is made when it is first needed.
   static const std::shared_ptr<Account>& of(Identity& identity);
-  // That of azimuth's own login.
+  // Returns the account of azimuth's own login.
   static Account& own(Worker& worker);
 
   struct AtServer {
     std::array<ShardConnection*, static_cast<size_t>(Via::kOwn)> shared{};  // by Via
     std::vector<ShardConnection*> idle;                                     // ready to be lent
-    std::unique_ptr<Copies> copies;                                         // of a primary
-    uint64_t lost_ns = 0;    // when the primary was last found gone or replaced
-    uint64_t failed_ms = 0;  // when the replica was last lost or silent
-    LoginState login;        // of the last connection that had to wait for a listener's secret
+    std::unique_ptr<Copies> copies;  // For a primary, the progress of its replicas.
+    uint64_t lost_ns = 0;            // when the primary was last found gone or replaced
+    uint64_t failed_ms = 0;          // when the replica was last lost or silent
+    // The login state of the last connection that had to wait for a listener's secret.
+    LoginState login;
   };
   AtServer& at(const Server& server) {
     if (server.index >= connections.size()) connections.resize(server.index + 1);
@@ -48,21 +49,23 @@ struct Account : std::enable_shared_from_this<Account> {
   ShardConnection*& shared(const Server& server, Via via) {
     return at(server).shared[static_cast<size_t>(via)];
   }
-  // When the primary last gave reason to fear for its writes, by monotonic_ns().
+  // Returns when the primary was last lost or replaced, by monotonic_ns().
   uint64_t suspect_ns(const Server& primary) {
     return std::max(at(primary).lost_ns, primary.deposed_ms * kNsPerMs);
   }
-  // What the primary had at that time of monotonic_ns() may be gone, whatever its replicas say now.
+  // Whether the primary was lost or replaced at or after `moment_ns`. If so, its data of that time
+  // may be gone, whatever its replicas report now.
   bool lost_since(const Server& primary, uint64_t moment_ns) {
     return suspect_ns(primary) >= moment_ns;
   }
 
-  const std::shared_ptr<Identity> identity;  // has no account any more once it has left the pool
+  // Identity::account is cleared when the identity leaves the pool.
+  const std::shared_ptr<Identity> identity;
   const std::string& user;
   std::vector<AtServer> connections;  // by Server::index
-  Permit multi;                       // to run MULTI
-  bool lacks_info = false;            // so azimuth's own login asks for it
-  bool refusal_logged = false;        // of the login
+  Permit multi;                       // Caches that the user may run MULTI.
+  bool lacks_info = false;            // The user may not run INFO, so azimuth's own login is used.
+  bool refusal_logged = false;        // A refusal of this login has been logged.
 };
 
 class ConnectionPool {
@@ -87,8 +90,8 @@ class ConnectionPool {
     connection.dirty = true;
   }
   ConnectQueue& connects(const Server& server) { return connects_[&server]; }
-  // The connection takes no further clients, and check_pause() is called in each turn while it
-  // pauses.
+  // Stops sharing the connection with further clients. Its check_pause() is called in each loop
+  // iteration until the pause ends.
   void on_paused(ShardConnection& connection);
   void bury(ShardConnection& connection);
 
@@ -110,51 +113,56 @@ class ConnectionPool {
 
 // The requests by which a client has prepared HIMPORT's fieldsets, by the fieldsets' names.
 using Fieldsets = std::map<std::string, std::string>;
-// About the memory that they take.
+// Returns the approximate memory use of the fieldsets.
 size_t bytes_of(const Fieldsets& fieldsets);
 
-// Which connections one client's calls take: its account's shared ones, or its own. Those return to
-// the pool when nothing is outstanding, unless they hold state. Owned by its Pipeline.
+// Chooses the connections for one client's calls: the account's shared connections, or dedicated
+// ("own") ones. Own connections return to the pool when no call is outstanding, unless they hold
+// state. Owned by the client's Pipeline.
 class ClientConnections {
  public:
   ClientConnections(Shards& shards, Client& client) : shards_(shards), client_(client) {}
 
   // Valid after follow_login(), which Pipeline::room_or_wait() calls.
   Account& account() const { return *account_; }
-  // Takes the account of the client's present login. Nothing may be outstanding.
+  // Switches to the account of the client's current login. No call may be outstanding.
   void follow_login();
   bool shares() const { return !alone_ && tracker_ == nullptr; }
-  // The connection to the call's server. Null: the server is away.
+  // Returns the connection for the call, or null if its server is unreachable.
   ShardConnection* for_call(const Call& call);
-  // Nothing is outstanding any more.
+  // Call when the client's last outstanding call has finished.
   void on_drained();
 
-  // --- its own. The first borrows one if need be; null: the server is away.
+  // Returns the client's own connection to `server`, borrowing one if needed. Returns null if the
+  // server is unreachable.
   ShardConnection* own(Server& server);
   const std::vector<ShardConnection*>& own() const { return own_; }
-  // Redis forgets their state.
+  // Closes the client's own connections, so that Redis forgets their state.
   void close_own();
-  // Ends a command that is blocked on one of them.
+  // Sends CLIENT UNBLOCK for the client's own connections.
   void unblock();
   void on_closed(ShardConnection& connection);
-  // Counts those that have ended.
+  // Returns how many of the client's own connections have closed so far.
   uint32_t lost() const { return lost_; }
 
   // --- reasons to have them
-  // While there is a tracker, all calls take them, and they stay. There must be none yet.
+  // While a tracker is set, all calls use own connections, and the client keeps them. The client
+  // must have no own connection when this is called.
   void set_tracker(Tracker* tracker) { tracker_ = tracker; }
   const Tracker* tracker() const { return tracker_; }
-  // They stay while they hold state, such as watched keys.
+  // While `keep` is true, the client keeps its own connections, for example for watched keys.
   void keep_own(bool keep) { keeps_ = keep; }
-  // The client reads too slowly to share connections. Its later calls take its own.
+  // Moves later calls to own connections, because the client reads too slowly to share any.
   void go_alone();
-  // All later calls take them, they stay, and nobody else ever gets them; over REST, until nothing
-  // is outstanding. Nothing may be outstanding now.
+  // Moves later calls to own connections that the client keeps, and that no other client ever
+  // reuses. For a REST client, this ends when its calls have finished. No call may be outstanding
+  // now.
   void keep_apart() { alone_ = apart_ = true; }
   bool apart() const { return apart_; }
   const Fieldsets& fieldsets() const { return fieldsets_; }
   size_t fieldset_bytes() const { return fieldset_bytes_; }
-  // Each own connection has them from now on. The one to `informed` has them already.
+  // Sets the fieldsets that each new own connection prepares. If they changed, closes all own
+  // connections except the one to `informed`, which already has them.
   void set_fieldsets(const Fieldsets& fieldsets, const Server& informed);
 
  private:

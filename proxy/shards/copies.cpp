@@ -16,11 +16,11 @@ namespace azimuth::shards {
 namespace {
 
 constexpr uint64_t kCopiesUnusedMsMax = 2000;
-// A server that has failed to answer is not asked again sooner.
+// The pause before a server that failed to answer is asked again.
 constexpr uint64_t kAskAgainMs = 50;
-// Replicas acknowledge once a second, so a primary has no news of a write's copies sooner.
+// Replicas acknowledge once a second, so asking the primary more often would show nothing new.
 constexpr uint64_t kAskForWritesEveryMs = 1000;
-// How long WAIT gives a former primary to show that its heir has all its writes.
+// How long WAIT gives a former primary to show that its successor has all its writes.
 constexpr uint64_t kOpenVerdictMsMax = 3000;
 
 constexpr std::string_view kWriteUncopied =
@@ -114,7 +114,8 @@ void Copies::await(uint64_t moment_ns, ClientRef client) {
 
 Account& Copies::asker() { return account_.lacks_info ? Account::own(shards_.worker()) : account_; }
 
-// For a callback on another account's connection, which may outlive this one's.
+// Returns a pointer that keeps the account alive. A callback on another account's connection needs
+// it, because that connection may outlive this account.
 std::shared_ptr<Copies> Copies::shared() { return {account_.shared_from_this(), this}; }
 
 void Copies::tend() {
@@ -159,7 +160,7 @@ void Copies::on_primary(std::string_view info, uint64_t asked_ns, bool as_user) 
     account_.lacks_info = false;  // the user may have been given the right by the next try
     denied_until_ms_ = shards_.worker().now_ms() + kRoleDeniedMs;
     note_denied(account_, kInfoAdvice);
-  } else if (!info.starts_with('-')) {  // it is gone, or a replica by now
+  } else if (!info.starts_with('-')) {  // The primary is gone, or has become a replica.
     account_.at(primary_).lost_ns = now_ns;
   }
   tell_waiting();
@@ -203,8 +204,9 @@ void Copies::ask_replica(ShardConnection& connection) {
   });
 }
 
-// The user's connection has answered before this question leaves. So the answer is of that
-// connection's process, or that process has ended and will answer no read.
+// Sends INFO under azimuth's own login, on a second connection. The user's connection has already
+// answered. So either both reach the same process, or the user's connection is dead and can serve
+// no read.
 void Copies::ask_replica_as_azimuth(ShardConnection& connection) {
   Server& replica = connection.server();
   ShardConnection* const own = shards_.connections().shared(asker(), replica, Via::kQuestions);
@@ -342,7 +344,7 @@ void CopiesInUse::on_tick() {
 
 // --- WAIT ---------------------------------------------------------------------------------------
 
-// Redis is sent WAIT 0, which returns at once, so that it checks the user's right and the timeout.
+// Sends WAIT 0 to Redis, which returns at once but still checks the ACL and the timeout argument.
 Step CopyCount::begin(const Command& command) {
   if (!alone_or_wait(context_)) return Step::kWait;
   const std::optional<int64_t> copies = parse_integer(command.args[1]);
@@ -371,7 +373,7 @@ bool CopyCount::is_suspect(const Written& written) const {
          context_.pipeline.account().lost_since(*written.server, written.span.first_ns);
 }
 
-// The worst verdict on any unconfirmed write. While that is open, the servers are asked.
+// Returns the worst verdict on the unconfirmed writes. Queries each server whose verdict is kOpen.
 WriteFate::Verdict CopyCount::judge_writes() {
   using enum WriteFate::Verdict;
   WriteFate::Verdict worst = kKept;
@@ -388,8 +390,9 @@ WriteFate::Verdict CopyCount::judge_writes() {
   return worst;
 }
 
-// An unconfirmed write counts even at a server without slots, which may be receiving its first one.
-// If that server was replaced, its heir counts. Without a write, the home server counts.
+// Returns the primaries whose replicas WAIT counts. A server with an unconfirmed write is included
+// even without slots, since it may be importing its first one. A replaced server is represented by
+// its successor. Without any write, returns the home server.
 std::vector<Server*> CopyCount::primaries() const {
   Servers& servers = context_.shards.servers();
   std::vector<Server*> found;

@@ -1,5 +1,5 @@
-// How far the replicas of one primary are. Reads at replicas, `quorum` and WAIT all ask the same
-// thing: which replicas have everything that the primary had at some moment?
+// Tracks the replication progress of one primary's replicas. Reads at replicas, `quorum` and WAIT
+// all ask the same thing: which replicas have everything that the primary had at some moment?
 //
 // Copies asks the primary and then the replicas for INFO replication, as the user of its account,
 // or by azimuth's own login if that user may not, and only while somebody wants to know. Times are
@@ -23,31 +23,32 @@
 namespace azimuth::shards {
 
 // --- proofs -------------------------------------------------------------------------------------
-// How current a replica is, without synchronised clocks. Its primary is asked how far it has
-// written, and a replica that has applied so much has everything that the primary had at the time
-// of the question. Times are nanoseconds of the asker's clock. Mark and Proof are pure.
+// A proof shows how current a replica is, without synchronised clocks. Azimuth asks the primary for
+// its replication offset at time T. A replica that has applied this offset has everything that the
+// primary had at T. Times are nanoseconds of the local clock. Mark and Proof are pure.
 
 inline constexpr uint64_t kNsPerMs = 1'000'000;
 
-// One answer of a primary.
+// A primary's replication offset, with the times of the query and of its reply.
 struct Mark {
-  // Nothing unless `info` is a primary's reply to INFO replication.
+  // Parses a primary's reply to INFO replication. Returns nullopt for any other reply.
   static std::optional<Mark> of(std::string_view info, uint64_t asked_ns, uint64_t answered_ns);
 
   uint64_t asked_ns = 0;  // 0: no answer yet
   uint64_t answered_ns = 0;
   std::string replid;
   uint64_t offset = 0;
-  size_t replicas = 0;  // connected and online
+  size_t replicas = 0;  // The number of online replicas.
 };
 
-// What one connection to a replica has shown. It ends with the connection, because the next one may
-// reach another process.
+// A replica's progress as seen on one connection. A new connection needs a new Proof, because it
+// may reach another process.
 class Proof {
  public:
   // The replica has all that its primary had at this time; 0: nothing is known.
   uint64_t proved_ns() const { return proved_ns_; }
-  // It last caught up with a mark within `patience_ns`, so a read may wait for it to do so again.
+  // Whether the replica last reached the primary's offset within `patience_ns` (see take()). If so,
+  // it is worthwhile for a read to wait for the replica.
   bool prompt() const { return prompt_; }
   // Whether to ask the replica now. The pauses grow with the time for which it has been behind.
   bool is_due(const Mark& latest, uint64_t now_ns) const {
@@ -57,7 +58,9 @@ class Proof {
   bool take(std::string_view info, const Mark& latest, uint64_t now_ns, uint64_t patience_ns);
 
  private:
-  Mark goal_;  // an older mark that it has yet to reach: one that lags never reaches the latest
+  // An earlier offset of the primary that the replica has yet to reach. Under constant writes, a
+  // lagging replica would never reach the latest offset.
+  Mark goal_;
   uint64_t proved_ns_ = 0;
   uint64_t due_ns_ = 0;
   bool prompt_ = false;
@@ -80,23 +83,23 @@ class Copies {
 
   // --- what is known
   const Mark& latest() const { return latest_; }
-  // The replicas that have all that the primary had at `moment_ns`.
+  // Counts the replicas that have everything that the primary had at `moment_ns`.
   size_t count(uint64_t moment_ns) const;
-  // Every replica that is connected to the primary has it, and at least one.
+  // Whether all connected replicas have the primary's data of `moment_ns`. False without replicas.
   bool all_have(uint64_t moment_ns) const;
   // Neither the user nor azimuth's own login may ask INFO. It is tried again after a while.
   bool denied() const;
 
   // --- asking
-  // The account's connection to one of the primary's replicas, which is asked from now on. Null: it
-  // has just failed.
+  // Returns the account's connection to `replica`, and starts tracking that replica's progress.
+  // Returns null if the replica has just failed.
   ShardConnection* connection_to(Server& replica);
   void reach_all_replicas();
-  // Has the replicas compared with the primary as it was at `moment_ns` or later.
+  // Starts comparing the replicas with an offset that the primary had at `moment_ns` or later.
   void want(uint64_t moment_ns);
-  // The same, if the primary has not just been asked. A stream of reads may call it for each.
+  // Like want(), but rate-limited, so that every read may call it.
   void want_soon(uint64_t moment_ns);
-  // want() for a client that waits. It gets ClientContext::on_copies() once, at the next news or
+  // Like want(), and calls the client's ClientContext::on_copies() once, at the next change or
   // tick.
   void await(uint64_t moment_ns, ClientRef client);
 
@@ -118,9 +121,9 @@ class Copies {
   Server& primary_;
   Mark latest_;
   uint64_t wanted_ns_ = 0;
-  uint64_t failed_ns_ = 0;  // when the primary last gave no mark
+  uint64_t failed_ns_ = 0;  // When a query for the primary's offset last failed.
   uint64_t denied_until_ms_ = 0;
-  uint64_t used_ms_ = 0;  // 0: it is not in CopiesInUse
+  uint64_t used_ms_ = 0;  // The time of the last use; 0 if CopiesInUse does not list this object.
   bool asking_ = false;
   std::vector<ClientRef> waiting_;
 };
@@ -132,9 +135,10 @@ class CopiesInUse {
   void close();
 
   Copies& of(Account& account, Server& primary);
-  // A primary has just answered a `held` call.
+  // Call when a primary has answered a `held` call. Starts checking the replicas.
   void hold(Account& account, Call& call);
-  // False: its reply still waits for replicas. One that has waited in vain is replaced by an error.
+  // Returns false while the call's reply must wait for replicas. If the wait has failed, replaces
+  // the reply with an error and returns true.
   bool release(Account& account, ClientRef client, CallList& calls, Call& call);
   // Replicas that are behind are polled until no client waits for them.
   void hurry();
@@ -151,8 +155,8 @@ class CopiesInUse {
   Timer timer_;
 };
 
-// A client's WAIT: the fewest copies that any shard has which the client has written to. Redis's
-// own answer is of no use, since it knows only one connection's writes.
+// Answers a client's WAIT with the lowest count of caught-up replicas among the shards that the
+// client wrote to. Redis's own WAIT would cover only one connection's writes.
 class CopyCount {
  public:
   explicit CopyCount(ClientContext& context) : context_(context) {}
@@ -166,21 +170,22 @@ class CopyCount {
   }
   // Takes a WAIT, or a WAITAOF that is a probe (client_wait.h).
   Step begin(const Command& command);
-  // Answers the WAIT if there is one and it is over.
+  // Answers the pending WAIT, if any, once it has succeeded, failed or timed out.
   void check();
 
  private:
   struct Question {
     size_t copies = 0;
     uint64_t deadline_ms = 0;
-    uint64_t open_since_ms = 0;  // since when it waits to learn whether a write is lost; or 0
+    // When WAIT began waiting to learn whether a write was lost; else 0.
+    uint64_t open_since_ms = 0;
   };
   // The client's writes at one server.
   struct Written {
-    Server* server = nullptr;  // null: there are none
-    WriteSpan span;            // of those since the last confirmation
-    uint16_t slot = 0;         // of the last one
-    bool confirmed = true;     // a WAIT has found a copy of them all
+    Server* server = nullptr;  // Null if the client has no writes at this server.
+    WriteSpan span;            // The time span of the writes since the last confirmation.
+    uint16_t slot = 0;         // The slot of the last write.
+    bool confirmed = true;     // A WAIT has found all these writes at a replica.
   };
 
   bool is_suspect(const Written& written) const;
@@ -190,7 +195,7 @@ class CopyCount {
 
   ClientContext& context_;
   std::vector<Written> written_;  // by Server::index
-  uint64_t last_write_ns_ = 1;    // before any, every proof will do
+  uint64_t last_write_ns_ = 1;    // Starts at 1, so that any proof suffices before the first write.
   std::optional<Question> question_;
 };
 

@@ -14,18 +14,21 @@
 namespace azimuth::shards {
 namespace {
 
-// Asking every primary for CLUSTER NODES takes time by the square of their number. DBSIZE is cheap
-// and often polled, so it goes by the map in a cluster with more shards than this.
+// Asking every primary for CLUSTER NODES costs time quadratic in the number of primaries. DBSIZE is
+// cheap and often polled, so it goes by the map in a cluster with more shards than this.
 constexpr size_t kExactDbsizeShardsMax = 16;
 
 // The servers that a command goes to.
 enum class Reach : uint8_t {
-  kOwners,        // of slots, by the map
-  kLivingOwners,  // without the lost ones: a script is loaded there when it is needed
-  kKeyHolders,    // as the servers themselves name them now
-  kPrimaries,     // also those without slots, which may get some at any time
+  kOwners,  // The primaries that own slots according to the map.
+  // Like kOwners, without lost primaries. Those get a script later, when a call needs it.
+  kLivingOwners,
+  kKeyHolders,  // The servers that hold keys according to a fresh CLUSTER NODES.
+  kPrimaries,   // Includes primaries without slots, which may get slots at any time.
   kLivingPrimaries,
-  kAllServers,  // replicas need the users and settings as primaries, and do not replicate them
+  // Includes replicas. Users and settings are not replicated, but a replica needs them once it is
+  // promoted.
+  kAllServers,
 };
 
 struct Broadcast {
@@ -95,7 +98,7 @@ std::vector<Call*> calls_for(const Command& command, Reach reach) {
   return calls;
 }
 
-// What azimuth itself must learn from the command.
+// Updates azimuth's cached logins and scripts after a command that changes them.
 void note_broadcast(Worker& worker, const Call& call, std::string_view reply) {
   if (call.row->handling == Handling::kAclChange) LoginRule::on_change();
   ReplyElement name;
@@ -106,7 +109,7 @@ void note_broadcast(Worker& worker, const Call& call, std::string_view reply) {
                   ScriptCache::Origin::kLoaded);
 }
 
-// Nothing unless the command is a CONFIG SET of a setting that describes one machine.
+// Refuses CONFIG SET of a machine-specific setting. Returns nullopt for other commands.
 std::optional<Step> refuse_machine_setting(const Command& command) {
   if (!is(command.row, CommandId::kConfigSet)) return std::nullopt;
   for (size_t i = 2; i < command.args.size(); i += 2) {
@@ -119,7 +122,8 @@ std::optional<Step> refuse_machine_setting(const Command& command) {
   return std::nullopt;
 }
 
-// Has the command's reply name the servers that missed it. The last call must have its `then`.
+// Makes the reply list the servers that missed the change. The last call's `then` must already be
+// set.
 void name_missed_servers(const Command& command, const std::vector<Call*>& calls) {
   MissedServers absent(command.row, command.args);
   for (const auto& [id, server] : command.context.shards.servers().all()) {
@@ -165,7 +169,7 @@ Step broadcast(const Command& command, const Broadcast& rule) {
                       context.shards.servers().first_slots().size() > kExactDbsizeShardsMax;
   if (rule.reach == Reach::kKeyHolders && !by_map) return read_all_keys(command, rule.join);
   std::vector<Call*> calls = calls_for(command, rule.reach);
-  // RANDOMKEY takes the first key that it is given.
+  // RANDOMKEY returns the first key among the replies, so put a random shard first.
   std::swap(calls.front(), calls[command.worker.random() % calls.size()]);
   const bool forges = may_forge(command.row, command.args);
   calls.back()->then = [&context, forges](const Call& last, std::string_view reply) {
@@ -174,7 +178,8 @@ Step broadcast(const Command& command, const Broadcast& rule) {
     context.pipeline.finish(reply);
   };
   if (command.row.handling == Handling::kAclChange) name_missed_servers(command, calls);
-  // SCRIPT KILL and CLIENT UNPAUSE must not queue behind what they are to end.
+  // SCRIPT KILL and CLIENT UNPAUSE must not queue behind the script or the paused writes that they
+  // should release.
   const bool urgent = is_handled_as(command.row, Handling::kUrgent, Handling::kClient);
   for (Call* call : calls) {
     call->via = forges || urgent ? Via::kOwn : Via::kShared;

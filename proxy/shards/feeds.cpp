@@ -76,7 +76,8 @@ void Feeds::follow_login() {
   const bool other_user = account_ && account_->user != account.user;
   account_ = account.shared_from_this();
   if (!other_user) return;
-  // The new user's rights decide on later subscriptions (I9). As in Redis, the present ones stay.
+  // Later subscriptions are checked against the new user's rights (I9). As in Redis, existing
+  // subscriptions stay.
   for (auto next = feeds_.begin(); next != feeds_.end();) {
     auto& [server, feed] = *next++;
     if (!log_in(feed)) drop(server);
@@ -84,7 +85,8 @@ void Feeds::follow_login() {
   arrange();
 }
 
-// False: the feed has to be made anew. A server checks the right to MONITOR only when it begins.
+// Logs the feed in as the current account. Returns false if the feed must be reopened instead. That
+// is always so for MONITOR, whose permission a server checks only at the start.
 bool Feeds::log_in(Feed& feed) {
   if (feed.interests.contains({Interest::Kind::kMonitor, {}})) return false;
   if (!feed.connection->pass_to(account_)) return false;
@@ -151,7 +153,8 @@ bool Feeds::belongs(const Interest& interest, Server& server) const {
           context_.shards.push_clients().primaries().contains(&server));
 }
 
-// A primary that is away has no events, so only the main server is waited for.
+// Only the subscription at the main server is required, because another primary that is down
+// produces no events.
 bool Feeds::is_placed(const Interest& interest) const {
   const auto found = feeds_.find(main_server(interest));
   return found != feeds_.end() && found->second.interests.contains(interest);
@@ -189,7 +192,7 @@ void Feeds::withdraw(const Interest& interest) {
 // HELLO, which every user may send at any time, marks the end of each answer instead.
 void Feeds::ask(Feed& feed, const Interest& interest, bool subscribes) {
   const bool monitors = interest.kind == Interest::Kind::kMonitor;
-  if (monitors && !subscribes) return;  // it ends with the feed
+  if (monitors && !subscribes) return;  // MONITOR ends only when its feed is closed.
   const std::string verb =
       subscribes ? verbs_[static_cast<size_t>(interest.kind)] : verb_of(interest.kind, false);
   std::vector<std::string_view> words = {verb};
@@ -219,7 +222,8 @@ void Feeds::arrange() {
     }
   }
   for (const Interest& each : wanted_) place(each);
-  if (change_ && change_->awaited == 0) arrange_later();  // its feeds are gone
+  // The feeds that the pending change waited for are gone, so the alarm must finish the change.
+  if (change_ && change_->awaited == 0) arrange_later();
 }
 
 void Feeds::arrange_later() {
@@ -236,12 +240,13 @@ void Feeds::on_alarm() {
   if (alarm_ms_ == 0 || context_.worker.now_ms() < alarm_ms_) return;
   alarm_ms_ = 0;
   ++tries_;
-  check_change();  // before the next try gives it something to wait for again
+  // Check first, because arrange() sends new requests that the change would wait for.
+  check_change();
   if (context_.shards.find(context_.client) == &context_) arrange();
 }
 
 void Feeds::on_moved(Server* former_home, bool other_primaries) {
-  // A server has events from the moment when it takes a slot, and the map says so later.
+  // A new primary emits keyspace events before the map lists it, so some may have been missed.
   if (other_primaries && std::ranges::any_of(wanted_, hears_events)) on_gap();
   if (former_home != context_.shards.push_clients().home()) on_new_home(former_home);
   tries_ = 0;
@@ -284,7 +289,8 @@ void Feeds::on_push(Feed& feed, std::string_view frame) {
     found->second = Stage::kHeard;
     if (late) return on_subscribed();
     if (source_ != nullptr) overlap_->add_fresh(interest, context_.worker.now_ms() + kSpreadMs);
-  } else if (found->second == Stage::kHeard) {  // its slot has left; asking again tells where to
+  } else if (found->second == Stage::kHeard) {
+    // The channel's slot has moved. Subscribing again gets a redirect to the new owner.
     on_gap();
     feed.erase(interest);
     arrange_later();
@@ -320,7 +326,7 @@ void Feeds::on_error(Feed& feed, std::string_view error) {
   const bool moved = redirect.kind == Redirect::Kind::kMoved;
   if (!asked.subscribes) {
     if (moved) return;
-    drop(&server);  // which is the other way to unsubscribe
+    drop(&server);  // Closing the feed unsubscribes too.
     return arrange_later();
   }
   feed.erase(asked.interest);
@@ -331,7 +337,8 @@ void Feeds::on_error(Feed& feed, std::string_view error) {
     if (change_->error.empty()) change_->error = error;
     return;
   }
-  if (lasting) return context_.inbox->disconnect();  // or it would wait for messages in vain
+  // The subscription has failed for good, so the client would wait for messages in vain.
+  if (lasting) return context_.inbox->disconnect();
   Servers& servers = context_.shards.servers();
   if (Server* const to = moved ? servers.named_by(redirect, server) : nullptr) {
     servers.move(redirect.slot, *to);
@@ -365,8 +372,8 @@ void Feeds::on_server_lost() {
   if (std::ranges::any_of(wanted_, is_celery_control)) context_.inbox->disconnect();
 }
 
-// Whether some of the interest's messages come only from that server. leave_source() judges a
-// source.
+// Whether some of the interest's messages come only from that server. Gaps at `source_` are
+// detected by leave_source() instead.
 bool Feeds::relies_on(Server& server, const Interest& interest) const {
   if (!needs_home(interest)) return interest.kind == Interest::Kind::kShard;
   const PushClients& push_clients = context_.shards.push_clients();
@@ -412,9 +419,10 @@ void Feeds::close() {
 }
 
 // --- a change of the home server ---------------------------------------------------------------
-// Every server of a cluster hears every PUBLISH, each at its own moment, so no switch in mid-stream
-// is exact. The former home server therefore stays the source. The client is subscribed at the new
-// one, too, where PUBLISH counts it. That one takes over when the source is silent or lost.
+// Every server receives every PUBLISH, but at different times, so switching servers could lose or
+// repeat messages. The former home server therefore stays the source of messages. The client also
+// subscribes at the new home server, so that PUBLISH counts it. The new server takes over when the
+// source is silent or lost.
 
 void Feeds::on_new_home(Server* former) {
   if (source_ == nullptr && feeds_.contains(former) && feeds_.at(former).worked) source_ = former;
@@ -443,7 +451,8 @@ bool Feeds::passes_published(Server& server, const Interest& interest, std::stri
   const uint64_t now_ms = context_.worker.now_ms();
   const bool fresh = overlap_->is_fresh(interest);
   overlap_->on_copy(interest, frame, now_ms >= sure_ms && !fresh);
-  if (fresh) overlap_ms_ = std::max(overlap_ms_, now_ms);  // the source must prove itself again
+  // This copy was not stored, so the source must answer a new probe.
+  if (fresh) overlap_ms_ = std::max(overlap_ms_, now_ms);
   if (overlap_->copied_bytes() > kCopiedBytesMax) leave_source();
   return false;
 }
@@ -485,7 +494,7 @@ void Feeds::watch_source() {
   Feed& source = feeds_.at(source_);
   if (home == feeds_.end() || !home->second.asks.empty() || now_ms < overlap_ms_) return;
   if (proved_ms_ != overlap_ms_ && source.asks.empty()) {
-    overlap_ms_ = now_ms;  // its silence counts from here
+    overlap_ms_ = now_ms;  // The source's silence is measured from now.
     source.connection->say(kFeedHello);
     source.asks.push_back({.interest = {}, .proves_ms = overlap_ms_});
   }

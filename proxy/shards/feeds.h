@@ -44,7 +44,7 @@ struct Interest {
   Kind kind = Kind::kChannel;
   std::string name;  // empty for kMonitor
 
-  // Bytes that it takes as an element of a set.
+  // Returns the estimated bytes that this interest takes in a set.
   size_t cost() const { return 96 + name.size(); }
   // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 mistakes the 0 of the comparison
   friend auto operator<=>(const Interest&, const Interest&) = default;
@@ -66,16 +66,17 @@ inline bool is_event_channel(std::string_view channel) {
   return channel.starts_with(kKeyspacePrefix) || channel.starts_with(kKeyeventPrefix);
 }
 
-// Judges by the text in front of the first wildcard, so it errs only towards true.
+// Whether the pattern may match keyspace events. Only the text before the first wildcard is
+// checked, so false positives are possible.
 inline bool may_match_events(std::string_view pattern) {
   const std::string_view fixed = pattern.substr(0, pattern.find_first_of("*?[\\"));
   return is_event_channel(fixed) || kKeyspacePrefix.starts_with(fixed) ||
          kKeyeventPrefix.starts_with(fixed);
 }
 
-// Two servers send one subscriber the same published messages: the *source*, whose messages pass,
-// and another one, which sends *copies*. This matches them, so that the other one can take over
-// without a message being lost or repeated.
+// Deduplicates messages while a subscriber listens at two servers. Messages from the *source* are
+// passed to the client. The other server sends *copies* of the same messages. Matching the two
+// streams lets the other server take over without losing or repeating a message.
 class Overlap {
  public:
   struct Copy {
@@ -91,15 +92,17 @@ class Overlap {
     bytes_ -= found->interest.cost() + frame.size();
     copies_.erase(found);
   }
-  // `keep`: false while the source may have passed the message before the matching began.
+  // Records a message from the other server. Pass false for `keep` if the source may have delivered
+  // that message before the matching began.
   void on_copy(const Interest& interest, std::string_view frame, bool keep) {
     if (count(frame, -1) >= 0 || !keep) return;
     bytes_ += interest.cost() + frame.size();
     copies_.push_back({interest, std::string(frame)});
   }
 
-  // The client has just subscribed. A copy may be of a message that the source heard before that,
-  // and would reach the client out of order if it were kept.
+  // Records that the client has just subscribed to `interest`. Until `until_ms`, a copy may be
+  // older than the subscription at the source, and would reach the client out of order if it were
+  // kept.
   void add_fresh(const Interest& interest, uint64_t until_ms) {
     fresh_until_ms_[hash_of(interest)] = until_ms;
   }
@@ -110,7 +113,7 @@ class Overlap {
     std::erase_if(fresh_until_ms_, [now_ms](const auto& each) { return each.second <= now_ms; });
   }
 
-  // Copies of messages that the source has not passed.
+  // Returns the size of the stored copies, whose messages the source has not delivered.
   size_t copied_bytes() const { return bytes_; }
   size_t unmatched() const { return lead_.size(); }
   // The source has passed a message whose copy has not come.
@@ -123,7 +126,7 @@ class Overlap {
     bytes_ = 0;
     return std::exchange(copies_, {});
   }
-  // Whether its message is a late copy of one that has passed.
+  // Whether `frame` is a late copy of a message that the client already has.
   bool repeats(std::string_view frame) {
     const auto found = lead_.find(std::hash<std::string_view>{}(frame));
     return found != lead_.end() && found->second > 0 && count(frame, -1) >= 0;
@@ -140,7 +143,9 @@ class Overlap {
     return lead;
   }
 
-  std::unordered_map<size_t, int64_t> lead_;  // passed minus copied, by the frame's hash; never 0
+  // For each frame's hash, the number of passed messages minus the number of copies. Zero entries
+  // are erased.
+  std::unordered_map<size_t, int64_t> lead_;
   std::unordered_map<size_t, uint64_t> fresh_until_ms_;
   std::deque<Copy> copies_;
   size_t bytes_ = 0;
@@ -150,37 +155,39 @@ class Feeds final : private ConnectionListener {
  public:
   explicit Feeds(ClientContext& context) : context_(context) {}
 
-  // One change at a time. It ends in Subscriber::on_changed(), possibly before these return. If
-  // one interest is refused, none is added. `verb`: the command's name, which may be a secret one.
+  // Subscribe and unsubscribe. Only one change may run at a time. It ends with
+  // Subscriber::on_changed(), possibly before these methods return. If one interest is refused,
+  // none is added. `verb` is the command's name, which may have been renamed.
   void add(std::span<const Interest> interests, std::string_view verb);
   void remove(std::span<const Interest> interests);
-  // Listens as the pipeline's present account from now on.
+  // Switches the feeds to the client's current login.
   void follow_login();
 
-  // How many add() would send at most.
+  // Returns the most requests that add() would send.
   size_t requests_for(std::span<const Interest> interests) const;
   bool wants(const Interest& interest) const { return wanted_.contains(interest); }
   size_t bytes_held() const;
-  // Slots have other owners, or the home server is another.
+  // Call when slots have changed owners, or the home server has changed.
   void on_moved(Server* former_home, bool other_primaries);
   void on_tick();
   void close();
 
  private:
-  // Only kHeard passes published messages on.
+  // A subscription is kHeard once the server has confirmed it. Only then are its messages
+  // delivered.
   enum class Stage : uint8_t { kAsked, kHeard };
   struct Ask {
     Interest interest;
     bool subscribes = false;
-    bool awaited = false;  // by the change
-    bool logs_in = false;  // an AUTH, until its server has accepted it
+    bool awaited = false;    // `change_` waits for this request's reply.
+    bool logs_in = false;    // The request is an AUTH that the server has not yet accepted.
     uint64_t proves_ms = 0;  // see `proved_ms_`
   };
   struct Feed {
     ShardConnection* connection = nullptr;
     std::map<Interest, Stage> interests;
     std::list<Ask> asks;  // unanswered, the oldest first
-    size_t bytes = 0;     // of `interests`
+    size_t bytes = 0;     // The memory that `interests` takes.
     bool worked = false;  // its server has answered
 
     bool erase(const Interest& interest);
@@ -235,14 +242,15 @@ class Feeds final : private ConnectionListener {
   std::map<Server*, Feed, ServerOrder> feeds_;
   std::unique_ptr<Change> change_;
   Server* source_ = nullptr;  // a former home server, whose feed still passes messages on
-  // With a source: copies are kept from `overlap_ms_` on. After it: repeats are dropped until then.
+  // While `source_` is set, copies are stored from the time `overlap_ms_` on. After the source is
+  // dropped, duplicates are discarded until `overlap_ms_`.
   std::unique_ptr<Overlap> overlap_;
   uint64_t overlap_ms_ = 0;
-  // The source has answered a request that was sent after this value of `overlap_ms_`. So it has
-  // passed all messages of which no copy was kept.
+  // Equals `overlap_ms_` once the source has answered a probe that was sent after that time. The
+  // source has then delivered every message of which no copy was stored.
   uint64_t proved_ms_ = 0;
-  uint64_t alarm_ms_ = 0;  // of the next arrange(); 0: none is due
-  uint32_t tries_ = 0;     // since all was last in place
+  uint64_t alarm_ms_ = 0;  // When the next arrange() is due; 0 if none is.
+  uint32_t tries_ = 0;     // The retries since all subscriptions were last in place.
 };
 
 }  // namespace azimuth::shards

@@ -1,5 +1,6 @@
-// Makes one reply of those that the parts of a split command got. Unless a join says otherwise, the
-// first error is the result, and so is an error of azimuth's if a part has the wrong shape. Pure.
+// A join combines the replies to the parts of a split command into one reply. Unless stated
+// otherwise, the first error among the parts is the result, and a part of the wrong shape gives
+// kOddPartReply. Pure.
 #pragma once
 
 #include <span>
@@ -15,31 +16,34 @@ using Join = void (*)(Parts parts, std::string& out);
 
 // Arrays of one element each become one array: MGET.
 void join_values(Parts parts, std::string& out);
-// Arrays or maps of any length become one; nil if all are: KEYS, XREAD.
+// Concatenates arrays or maps, for KEYS and XREAD. Gives nil if all parts are nil.
 void join_lists(Parts parts, std::string& out);
-// The same, but an error counts only if no part has entries, which are taken: XREADGROUP.
+// Like join_lists(), for XREADGROUP. Ignores errors if any part has entries, because those entries
+// are already consumed.
 void join_taken(Parts parts, std::string& out);
 void join_sum(Parts parts, std::string& out);
-// Arrays of the same names, each followed by a count: PUBSUB SHARDNUMSUB.
+// Adds up the counts in arrays of name-count pairs, for PUBSUB SHARDNUMSUB.
 void join_named_sums(Parts parts, std::string& out);
 // The first reply, for commands that every server answers alike.
 void join_first(Parts parts, std::string& out);
-// The first reply, or -UNCERTAIN if only some parts failed, since the others stay: ACL DELUSER.
+// Gives the first reply, as for ACL DELUSER. Gives -UNCERTAIN if only some parts failed, since the
+// successful parts are not undone.
 void join_changes(Parts parts, std::string& out);
-// The same, but integers add up: MSET, DEL.
+// Like join_changes(), but adds up integer replies. Used for MSET and DEL.
 void join_writes(Parts parts, std::string& out);
-// join_changes() without the servers that need no change: a replica gets it from its primary, and a
-// new shard may never have had the library that is deleted. FLUSHALL, FUNCTION DELETE.
+// Like join_changes(), for FLUSHALL or FUNCTION DELETE, but ignores errors from servers that need
+// no change. A replica gets the change from its primary, and a new shard may never have had the
+// deleted library.
 void join_replicated(Parts parts, std::string& out);
-// Arrays of 0 and 1, with 1 where all have it: SCRIPT EXISTS.
+// Combines arrays of 0 and 1 by logical AND, for SCRIPT EXISTS.
 void join_all_true(Parts parts, std::string& out);
 // The first reply that is not nil: RANDOMKEY.
 void join_any_value(Parts parts, std::string& out);
 // The first reply other than -NOTBUSY: SCRIPT KILL.
 void join_kill(Parts parts, std::string& out);
-// The replies one after the other, errors too, for azimuth to read.
+// Concatenates the replies, including errors, for azimuth to parse itself.
 void join_raw(Parts parts, std::string& out);
-// The same, but the first error is the result.
+// Like join_raw(), but gives only the first error if there is one.
 void join_all(Parts parts, std::string& out);
 
 bool is_nil(std::string_view reply);

@@ -10,7 +10,7 @@ namespace azimuth::shards {
 namespace {
 
 constexpr uint64_t kLostPingEveryMs = 200;
-// The news of a failover has reached all servers by then.
+// The time for the news of a failover to reach all servers.
 constexpr uint64_t kGossipMs = 2000;
 
 }  // namespace

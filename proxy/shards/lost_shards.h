@@ -1,6 +1,6 @@
-// Knows since when each primary has been lost, so that its commands are held for hold_timeout_ms
-// from then and not each anew (I14). A lost primary is pinged until it serves again, whether or not
-// clients ask for it. Owned by one worker.
+// Records when each primary was lost, so that hold_timeout_ms counts from the loss instead of
+// restarting for each command (I14). A lost primary is pinged until it serves again, even without
+// client traffic. Owned by one worker.
 #pragma once
 
 #include <cstdint>
@@ -15,11 +15,13 @@ class LostShards {
  public:
   explicit LostShards(Shards& shards) : shards_(shards) {}
 
-  // It has been lost for longer than the hold.
+  // Whether the server has been lost for at least hold_timeout_ms.
   bool past_hold(const Server& server) const;
-  // Some primary has. With cluster-require-full-coverage, all others refuse because of it.
+  // Whether past_hold() is true of any primary. With cluster-require-full-coverage, all other
+  // primaries then refuse commands.
   bool any_past_hold() const;
-  // Some primary is lost, or was so lately that the others may still say that the cluster is down.
+  // Whether a primary is lost, or was replaced so recently that others may still answer
+  // CLUSTERDOWN.
   bool any_lately() const;
   // Servers::first_slots() without those of lost primaries, unless all are lost.
   std::vector<uint16_t> living_slots() const;

@@ -11,7 +11,7 @@ namespace {
 // A client with more outstanding than this waits for its replies: about 2,000 short requests.
 constexpr size_t kPipelinedBytesMax = 512 * kKiB;
 
-// FLUSHALL and its kin also go to a primary without slots, which need not have a replica yet.
+// Excludes a command such as FLUSHALL at a primary without slots, which may have no replica yet.
 bool changes_a_shard(const Call& call) {
   return call.changes_data() && !(call.pinned && call.keyless);
 }
@@ -22,7 +22,7 @@ bool needs_copies(const Session& session, const Call& call) {
   return changes_a_shard(call) || (strong && call.shows_data());
 }
 
-// For I6, a message counts as a write.
+// Publishing a message counts as a write, since it must not be repeated either (I6).
 bool has_effect(const Call& call) {
   return call.changes_data() || (call.writes && has_flag(*call.row, kMayReplicate));
 }
@@ -38,8 +38,8 @@ void record_latency(Worker& worker, const Client& client, const Call& call) {
   worker.record_slow(client, entry, took_us);
 }
 
-// For HSCAN and its kin, when the reply begins to pass. SCAN has a cursor of its own
-// (scan.h).
+// Adds the server's tag to the cursor in a reply to HSCAN, SSCAN or ZSCAN, before the client gets
+// the first byte. SCAN has its own cursor format (scan.h).
 void mark_cursor(CallList& calls, Call& call) {
   if (call.row == nullptr || call.row->handling != Handling::kScan || !call.plain()) return;
   const ScanHead head = read_scan_head(call.reply);
@@ -63,7 +63,8 @@ Pipeline::~Pipeline() {
     fences_.leave(call);
     call.pipeline = nullptr;
     call.then = nullptr;
-    if (call.state != Call::State::kSent) shards_.calls().give(call);  // else its connection does
+    // A call in state kSent is freed by its connection instead.
+    if (call.state != Call::State::kSent) shards_.calls().give(call);
   }
 }
 
@@ -84,7 +85,8 @@ bool Pipeline::room_or_wait() {
     const bool same_routes = !retries_.redirected() && version_ == shards_.servers().version();
     return (same_routes && calls_.request_bytes() < kPipelinedBytesMax) || drained_or_wait(client_);
   }
-  if (!drained_or_wait(client_)) return false;  // the home server owes it replies
+  // The client may still be owed replies from the home server.
+  if (!drained_or_wait(client_)) return false;
   version_ = shards_.servers().version();
   connections_.follow_login();
   return true;
@@ -227,7 +229,8 @@ void Pipeline::on_replica_reply(Call& call) {
   if (monitors.recording() && !gone_) monitors.record(client_.self, call.request);
 }
 
-// The slot's later reads follow, or their replies could be older than this one's.
+// Repeats a replica read at the primary. Later reads of the slot are repeated too, because they
+// could otherwise return older data than this read.
 void Pipeline::ask_primary(Call& call, Reason why) {
   shards_.worker().metrics().count_read(why);
   fences_.spoil(call.slot);
@@ -245,7 +248,8 @@ void Pipeline::on_shut_out(Call& call, const ShardConnection& connection) {
   count_down(sent_);
   mark_dirty();
   retries_.on_shut_out(call, connection.refusal());
-  // Questions go under azimuth's own login, which says nothing of the client's.
+  // kQuestions calls use azimuth's own login, so their refusal says nothing about the client's
+  // login.
   if (connection.login_expired() && !gone_ && call.via != Via::kQuestions) {
     shards_.worker().backend().pool().on_request_refused(client_);
   }
@@ -266,7 +270,7 @@ void Pipeline::on_lost(Call& call, bool may_have_run) {
 bool Pipeline::has_room_for(const Call& call) const {
   Worker& worker = shards_.worker();
   const uint64_t most = worker.settings().limits.client_output_bytes_max / 4;
-  // A reply that must be whole, or that a retry waits for, would never make room.
+  // Pausing frees no memory if the reply must be buffered whole, or if a retry waits for it.
   if (gone_ || calls_.reply_bytes() + client_.unread < most || retries_.any()) return true;
   const Call* const open = calls_.open();
   if (open != nullptr && open != &call && open->second_choice) return true;
@@ -301,7 +305,8 @@ void Pipeline::advance() {
   worker.clients().cut(client_, CutReason::kOutputLimit, calls_.reply_bytes());
 }
 
-// The calls from the front up to `last` are answered.
+// Delivers the reply of the command whose calls run from the list's front to `last`. All of them
+// must be answered.
 void Pipeline::pass_command(Call& last) {
   Worker& worker = shards_.worker();
   Output& output = shards_.output();
@@ -352,7 +357,7 @@ void Pipeline::pass_command(Call& last) {
   }
 }
 
-// A large reply whose turn has come passes piece by piece.
+// Streams the received part of a large reply to the client, if it is next in order.
 void Pipeline::pass_partial() {
   Call& call = *calls_.front();
   if (!call.plain() || call.held || call.reply.size() < kStreamThresholdBytes) return;

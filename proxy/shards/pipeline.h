@@ -28,8 +28,8 @@ namespace azimuth::shards {
 // Keeps one client's calls for a slot from overtaking each other. Owned by its Pipeline.
 //
 // While a slot moves, a call with several keys may be told to try again although later ones
-// succeed. So it sets a fence, which only a read behind a read passes. Reads at a replica are a
-// fence for all but another read that a replica may answer.
+// succeed. So such a call sets a fence: later calls for its slot wait, unless both calls only read.
+// A read at a replica also makes later calls wait, except reads that a replica may answer.
 class SlotFences {
  public:
   SlotFences(ReadRouter& router, const Client& client) : router_(router), client_(client) {}
@@ -39,20 +39,20 @@ class SlotFences {
     return ((writes_ | (writes ? reads_ : 0)) & bit(slot)) == 0;
   }
   void fence(const Call& call) { (call.writes ? writes_ : reads_) |= bit(call.slot); }
-  // For a call whose slot is not known.
+  // Fences every slot, for a call whose slot is unknown.
   void fence_all() { writes_ = UINT64_MAX; }
   bool all_fenced() const { return writes_ == UINT64_MAX; }
   void lift() { reads_ = writes_ = 0; }
 
-  // Some calls for the slot are at a replica. kNoSlot stands for any.
+  // Whether calls for `slot` are outstanding at a replica. kNoSlot means any slot.
   bool reads_at_replica(uint16_t slot) const {
     return at_replicas_ != 0 && (slot == Call::kNoSlot || underway(slot).at_replica != 0);
   }
-  // All of those will be asked again at the primary.
+  // Causes the slot's outstanding replica reads to be repeated at the primary.
   void spoil(uint16_t slot) { underway(slot).spoiled = true; }
   bool spoiled(uint16_t slot) const { return underway(slot).spoiled; }
-  // A call counts as at the replica until its reply arrives, and as at the primary until the client
-  // has the reply.
+  // Count the outstanding calls of each slot. A replica's call counts until its reply arrives. A
+  // primary's call counts until the client has the reply.
   void enter(const Call& call) {
     if (!router_.on()) return;
     if (call.via != Via::kReplica) return void(++underway(call.slot).at_primary);
@@ -97,11 +97,11 @@ class Pipeline {
   size_t bytes_held() const {
     return calls_.request_bytes() + calls_.reply_bytes() + connections_.fieldset_bytes();
   }
-  // No reply is kept here, or has reached the client in part.
+  // True if no reply is buffered here, and no reply is partly written to the client.
   bool between_replies() const { return calls_.reply_bytes() == 0 && !torn_; }
-  // Its last call is a PUBLISH, and so are all in front of that.
+  // Whether there are outstanding calls, and all of them are PUBLISH.
   bool only_publishes() const { return !empty() && calls_.back()->publishes; }
-  // A call has needed replicas' copies since the pipeline was last empty.
+  // Whether any call has had to wait for replication since the pipeline was last empty.
   bool awaits_copies() const { return awaits_copies_; }
 
   // --- a command: each `_or_wait` returns true if it may go on, and else makes the client wait
@@ -109,18 +109,19 @@ class Pipeline {
   bool room_or_wait();
   // Must precede a call with keys (SlotFences).
   bool unfenced_or_wait(uint16_t slot, bool writes, bool replica_may_answer = false);
-  // Must precede a call with a row of this set (may be null), which a server's restart replaces.
+  // Must precede a call whose CommandRow is from `rows` (may be null). Keeps `rows` alive, because
+  // a server's restart replaces the set.
   bool keeps_rows_or_wait(const ExtraCommands* rows);
   // The caller fills the call in, and passes it to send().
   Call& make(const CommandRow& row, uint16_t slot, std::string_view request);
   void send(Call& call);
   // Hands a call of this pipeline to a connection: at first by send(), and again if it bounces.
   void launch(Call& call);
-  // A reply of azimuth's own, which takes its turn.
+  // Queues a locally generated reply behind the replies to earlier commands.
   void answer(std::string_view reply);
   // Ends a command that has set the client's wait to kAnswer or kBlocked.
   void finish(std::string_view reply);
-  // The node stops, and the client is in Wait::kBlocked.
+  // Call during shutdown for a client in Wait::kBlocked, to inspect or end its wait.
   WaitFound end_wait(EndWait how);
 
   // --- called by connections
@@ -135,7 +136,7 @@ class Pipeline {
 
   // Passes on the replies whose turn has come, and sends bounced calls again if they are due.
   void advance();
-  // Has advance() called at the end of the turn.
+  // Schedules advance() for the end of this loop iteration.
   void mark_dirty();
   // The client has gone. Its calls are given up when the object is destroyed.
   void abandon();
@@ -155,10 +156,11 @@ class Pipeline {
   SlotFences fences_;
   Retries retries_;
   std::shared_ptr<const ExtraCommands> rows_;
-  uint32_t sent_ = 0;        // calls that are at a server
-  uint32_t version_ = 0;     // of Servers, when the first outstanding call left
-  size_t passed_bytes_ = 0;  // of the front call's reply, while it is torn
-  bool torn_ = false;        // the client has got part of the front call's reply
+  uint32_t sent_ = 0;     // calls that are at a server
+  uint32_t version_ = 0;  // Servers::version() when the first outstanding call was sent.
+  // How much of the front call's reply the client has, while `torn_` is set.
+  size_t passed_bytes_ = 0;
+  bool torn_ = false;  // the client has got part of the front call's reply
   bool awaits_copies_ = false;
   bool dirty_ = false;
   bool gone_ = false;
@@ -170,7 +172,8 @@ class Output {
  public:
   explicit Output(Clients& clients) : clients_(clients) {}
 
-  // flush() must follow before anything else is given to any client. Both may cut the client.
+  // Buffers a reply. Call flush() before anything else is written to any client. Both methods may
+  // disconnect the client.
   void add(Client& client, std::string_view reply) {
     if (used_ + reply.size() > kBlockBytes) flush();
     if (reply.size() > kBlockBytes) return clients_.reply(client, reply);
@@ -184,7 +187,8 @@ class Output {
     clients_.flush();
   }
 
-  // The reply of a split command, whose calls run from `first` to `last`. Valid until the next one.
+  // The reply of a split command, whose calls run from `first` to `last`. Valid until the next
+  // join().
   std::string_view join(const Call& first, const Call& last) {
     parts_.clear();
     for (const Call* each = &first; each != &last; each = each->next)

@@ -100,7 +100,7 @@ void PushClients::follow_map() {
 void PushClients::on_tick() {
   follow_map();
   for (const auto& [id, each] : members_) {
-    if (!each->client.owed.any()) {  // it may have logged in again
+    if (!each->client.owed.any()) {  // The client may have changed its login.
       each->pipeline.connections().follow_login();
       if (each->subscriber) each->subscriber->feeds().follow_login();
     }
@@ -112,14 +112,14 @@ void PushClients::on_tick() {
 // --- one client's inbox -------------------------------------------------------------------------
 
 void Inbox::add(std::string_view frames) {
-  if (disconnects_) return;  // no message follows a gap
+  if (disconnects_) return;  // Deliver no further message after one may have been missed.
   if (frames_.empty()) context_.shards.push_clients().mark_due(context_);
   follow_protocol();
   frames_ += frames;
 }
 
-// HELLO AUTH changes the protocol while frames wait. They are of the former one, and so must leave
-// in front of HELLO's reply.
+// HELLO AUTH may change the protocol while frames wait. Those frames are encoded in the old
+// protocol, so they must be written before HELLO's reply.
 void Inbox::follow_protocol() {
   const uint8_t protocol = context_.client.session.protocol;
   if (std::exchange(protocol_, protocol) != protocol) overdue_ += std::exchange(frames_, {});

@@ -18,21 +18,21 @@ namespace azimuth::shards {
 
 class Shards;
 
-// What servers have sent a client unasked: messages, invalidations and MONITOR's lines.
+// Buffers a client's push frames: messages, invalidations and MONITOR lines.
 //
-// They leave only while no reply is kept for the client or has reached it in part. So none lands
-// inside a reply, and no invalidation overtakes the value that it is about. While some wait, the
-// client's next command waits too, so that this moment comes.
+// Frames are delivered only while no reply is buffered or partly written. So no frame lands inside
+// a reply, and no invalidation overtakes the value that it invalidates. While frames wait, the
+// client's next command waits too, so that the pipeline drains.
 class Inbox {
  public:
   explicit Inbox(ClientContext& context) : context_(context) {}
 
   size_t bytes_held() const { return frames_.size() + overdue_.size(); }
-  // Neither acts before deliver(), so connections may call them at any time.
+  // These two take effect only in deliver(), so connections may call them at any time.
   void add(std::string_view frames);
   void disconnect();
 
-  // False: the frames must wait. May disconnect the client.
+  // Writes the frames to the client. Returns false if they must wait. May disconnect the client.
   bool deliver();
 
  private:
@@ -40,7 +40,7 @@ class Inbox {
 
   ClientContext& context_;
   std::string frames_, overdue_;
-  uint8_t protocol_ = 0;  // of `frames_`
+  uint8_t protocol_ = 0;  // The RESP version of `frames_`.
   bool disconnects_ = false;
 };
 
@@ -48,12 +48,14 @@ class PushClients {
  public:
   explicit PushClients(Shards& shards) : shards_(shards) {}
 
-  // For a command outside MULTI. Nothing: it is none of those that this class serves.
+  // Runs a subscription, MONITOR or tracking command outside MULTI. Returns nullopt for other
+  // commands.
   std::optional<Step> take(const Command& command);
-  // Precedes each request of a client that has an inbox. Nothing: the request may go on.
+  // Delivers waiting frames. Call before each request of a client with an inbox. Returns nullopt if
+  // the request may proceed.
   std::optional<Step> catch_up(ClientContext& context);
-  // Precedes PUBLISH, which pauses when the home server changes, so that it overtakes no earlier
-  // one.
+  // Call before PUBLISH. Just after the home server has changed, makes the client wait and returns
+  // false, so that the message cannot overtake an earlier one.
   bool may_publish_or_wait(ClientContext& context);
   // Gives the client an inbox, if it has none.
   Inbox& enter(ClientContext& context);
@@ -64,7 +66,7 @@ class PushClients {
   // The servers that own slots.
   const std::set<Server*, ServerOrder>& primaries() const { return primaries_; }
 
-  // Its inbox is tried at the end of each turn, until it is empty.
+  // Tries to deliver the client's inbox after each loop iteration, until it is empty.
   void mark_due(const ClientContext& context);
   void deliver();
   void follow_map();
@@ -76,7 +78,7 @@ class PushClients {
   Shards& shards_;
   std::map<uint64_t, ClientContext*> members_;  // by client id
   std::vector<ClientRef> due_;
-  // As the members know them.
+  // The cluster's layout as last reported to the clients in `members_`.
   Server* home_ = nullptr;
   std::set<Server*, ServerOrder> primaries_;
   std::vector<Server*> owners_;

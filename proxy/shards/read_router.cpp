@@ -8,12 +8,12 @@
 namespace azimuth::shards {
 namespace {
 
-// By all workers of this node, to each primary: a thousandth of its time. Keys of two slots
-// cannot share a TOUCH, but a pipeline with one for each key costs about as much as ReadSample
-// reckons.
+// Replica reads are sampled and reported to the primary with TOUCH, for its eviction. This is the
+// whole node's budget for each primary, a thousandth of the primary's time. Keys of different slots
+// need separate TOUCH commands, but pipelining keeps the cost near ReadSample's estimate.
 constexpr uint32_t kCountedReadsOfShard = 1000;
 
-// A replica that was lost or silent is not read for so long.
+// How long reads avoid a replica that was lost or silent.
 constexpr uint64_t kReplicaRestMs = 1000;
 
 uint64_t minus(uint64_t ns, uint64_t ms) { return ns - std::min(ns, ms * kNsPerMs); }
@@ -27,14 +27,14 @@ bool ReadRouter::allows(const ClientContext& context, const CommandRow& row) {
   const Session& session = context.client.session;
   if (row.place != Place::kAnywhere || !repeatable(row)) return false;
   if (session.consistency == Consistency::kStrong || session.bound_in_writes) return false;
-  // A REST client's token may stand for anything up to now.
+  // A REST client's sync token may refer to any write up to now, so use the primary.
   if (context.client.stateless && minds_floor(session.consistency)) return false;
   return context.pipeline.connections().shares() && !context.watching();
 }
 
 // --- the three checks --------------------------------------------------------------------------
 
-// A read that has waited need not see what was shown after it came.
+// Caps the floor at a waiting read's arrival time, since the read need not see later data.
 uint64_t ReadRouter::floor_of(const ClientContext& context, uint16_t slot) const {
   const uint64_t floor_ns =
       std::max(floors_->last(slot).ns, shards_.worker().process().floor.time_ms() * kNsPerMs);
@@ -57,12 +57,12 @@ ReadRouter::Verdict ReadRouter::judge(ClientContext& context, uint16_t slot) {
   const bool in_flight =
       !context.pipeline.empty() && (underway(context.client, slot).at_primary != 0 ||
                                     underway(context.client, kSlotCount).at_primary != 0);
-  // Behind a read at the replica, a write of this slot would wait until all earlier writes have
-  // their copies. The pipeline would then wait once for each such write.
+  // Avoid the replica while writes wait for replication. A write that follows a replica read of its
+  // slot waits for all earlier replies, so the pipeline would stall once for each such write.
   if (in_flight || context.pipeline.awaits_copies()) return {connection, Reason::kWriteInFlight};
 
   const Session& session = context.client.session;
-  // It asks for no proof, so none is renewed for it.
+  // An `eventual` read accepts any lag, so it triggers no check of the replica's progress.
   if (session.consistency == Consistency::kEventual) return {connection, Reason::kReadRegion};
   const uint64_t now_ns = worker.now_ms() * kNsPerMs;
   const uint64_t proved_ns = replica.proof.proved_ns();
@@ -86,7 +86,8 @@ ShardPath::ReadRoute ReadRouter::foresee(ClientContext& context, uint16_t slot) 
 }
 
 // Each read at the primary raises the floor again, so a slot that is read without pause would never
-// return to the replica. So if a read raised the floor last, the next one waits for a proof.
+// return to the replica. So if a read raised the floor last, the next one waits for the replica to
+// catch up.
 bool ReadRouter::proved_or_wait(ClientContext& context, std::span<const std::string_view> keys) {
   if (!context.pipeline.empty()) return true;
   uint64_t until_ns = 0;
@@ -100,7 +101,7 @@ bool ReadRouter::proved_or_wait(ClientContext& context, std::span<const std::str
     if (context.read_came_ns == 0) context.read_came_ns = now_ns;
     Copies& copies =
         shards_.copies().of(context.pipeline.account(), *shards_.servers().owner(slot));
-    // The primary may have to answer an earlier question first.
+    // Allow two round trips, because the primary may have to answer an earlier INFO first.
     const uint64_t trip_ns = copies.latest().answered_ns - copies.latest().asked_ns;
     const uint64_t limit_ns =
         context.read_came_ns + 2 * trip_ns + shards_.worker().settings().reads.wait_ms * kNsPerMs;
@@ -127,7 +128,9 @@ void ReadRouter::route(ClientContext& context, Call& call) {
       primary->sample.add(context.client.identity->shared_from_this(), call.request);
   } else if (verdict.connection != nullptr &&
              context.pipeline.fences().reads_at_replica(call.slot)) {
-    context.pipeline.fences().spoil(call.slot);  // it must not overtake those reads
+    // This read needs the primary, but must not overtake earlier reads at the replica. So it
+    // follows them, and all are repeated at the primary.
+    context.pipeline.fences().spoil(call.slot);
   } else {
     return shards_.worker().metrics().count_read(verdict.reason);
   }

@@ -25,13 +25,13 @@ class ShardConnection;
 class Shards;
 struct ClientContext;
 
-// The floor of each slot: when a primary last showed this node's clients something of it. A replica
-// may answer for the slot once it is known to have all that its primary had at that time
+// A slot's floor is the last time that a primary answered a client of this node for that slot. A
+// replica may answer for the slot once it is known to have all that its primary had at that time
 // (copies.h).
 //
-// Invariant (I4): a reply is noted here before its bytes leave, and a read looks here after its
-// bytes have arrived. Times are nanoseconds of monotonic_ns(). All workers share it, without a
-// lock.
+// Invariant (I4): the floor is raised before a reply is written to the client, and is checked only
+// after a read request has arrived. Times are nanoseconds of monotonic_ns(). All workers share it,
+// without a lock.
 class SlotFloors {
  public:
   struct Moment {
@@ -59,7 +59,7 @@ class SlotFloors {
 struct Underway {
   uint32_t at_primary = 0;
   uint32_t at_replica : 31 = 0;
-  uint32_t spoiled : 1 = 0;  // all that are at the replica will be asked again at the primary
+  uint32_t spoiled : 1 = 0;  // The calls at the replica will be repeated at the primary.
 };
 
 class ReadRouter {
@@ -74,18 +74,20 @@ class ReadRouter {
   }
 
   // --- a read that may_serve(), after Pipeline::room_or_wait()
-  // False: the client waits for a proof that is about to come.
+  // Returns false, and makes the client wait, if the replica is expected to catch up shortly.
   bool proved_or_wait(ClientContext& context, std::span<const std::string_view> keys);
   // Addresses the call to the replica, or leaves it for the primary.
   void route(ClientContext& context, Call& call);
   // What route() would choose now.
   ShardPath::ReadRoute foresee(ClientContext& context, uint16_t slot);
 
-  // The client is about to see the call's reply, which has just arrived.
+  // Raises the floor of the call's slot. Call after the reply has arrived, before the client sees
+  // it.
   void raise_floor(const Call& call);
 
   // --- only while on()
-  // Pairs of client and slot may share an entry, which costs a read at the primary or a short wait.
+  // Returns the counters for this client and slot. A hash collision is harmless: it only causes a
+  // read at the primary or a short wait.
   Underway& underway(const Client& client, uint16_t slot) {
     return underway_[(client.self.index * kClientStride + slot) % kUnderwayEntries];
   }
@@ -96,12 +98,15 @@ class ReadRouter {
 
  private:
   static constexpr size_t kUnderwayEntries = 1 << 15;
-  static constexpr size_t kClientStride = 20251;  // odd, and near the golden section of the table
+  // The stride is odd and close to the table's size divided by the golden ratio.
+  static constexpr size_t kClientStride = 20251;
 
   struct Verdict {
-    ShardConnection* connection = nullptr;  // to the replica
+    ShardConnection* connection = nullptr;  // The connection to the replica.
     Reason reason = Reason::kNotReady;
-    uint64_t needs_ns = 0;  // the proof that is missing or will soon be; 0: none
+    // The time up to which the replica must be shown to be current, now or soon; 0 if no check is
+    // needed.
+    uint64_t needs_ns = 0;
 
     bool passes() const { return reason == Reason::kReadRegion; }
   };

@@ -17,10 +17,11 @@ namespace {
 // The first tries follow at once, as a redirect needs. Later ones wait ever longer.
 constexpr uint32_t kPromptTries = 2;
 constexpr uint64_t kRetryDelayMsMax = 100;
-// A server that hears of a primary's demotion before its heir's claim has no owner for their slots
-// in between. So slots count as unserved only after this fraction of hold_timeout_ms.
+// During a failover, a server may learn of the demotion before the promotion, and briefly see slots
+// without an owner. So slots count as unserved only after hold_timeout_ms divided by this number.
 constexpr uint64_t kGapsPerHold = 10;
-// An ordinary failover of a shard begins with a long silence too, so one stall proves nothing.
+// A read is not resent once it may have stalled this many primaries. One stall proves nothing,
+// because an ordinary failover also begins with a long silence.
 constexpr uint8_t kStallsMax = 2;
 constexpr std::string_view kOwnRefusal = "-CLUSTERDOWN azimuth: ";
 constexpr std::string_view kSlotsDifferReply =
@@ -31,22 +32,23 @@ std::string did_not_run(const std::string& why) {
   return std::string(kOwnRefusal) + why + "; the command did not run\r\n";
 }
 
-// Of an answered call. Redis gives its two errors before it looks at the slot.
+// Whether a server may have accepted this answered call for its slot. Redis reports NOPERM and a
+// wrong arity before it checks the slot.
 bool may_have_been_accepted(const Call& call) {
   return call.row != nullptr && !call.reply.starts_with(kOwnRefusal) &&
          !call.reply.starts_with("-NOPERM") && !call.reply.starts_with("-ERR wrong number");
 }
 
-// Of a script's reply.
+// Whether a script's reply looks like a server's redirect or temporary refusal.
 bool is_refusal(std::string_view reply) {
   const Transient transient = transient_of(reply, true);
   return redirect_of(reply).kind != Redirect::Kind::kNone ||
          (transient != Transient::kNone && transient != Transient::kNoReplicas);
 }
 
-// Whether a server's refusal shows that the `doubted` one before it was the server's too. A
-// redirect must be repeated, but ASK turns into MOVED when the move ends. Any refusal confirms the
-// other kinds.
+// Whether `refusal`, the reply to the call without its script, shows that the earlier error
+// `doubted` came from the server. A redirect must be identical, except that ASK may have become
+// MOVED. Other errors are confirmed by any refusal.
 bool confirms(std::string_view refusal, std::string_view doubted) {
   const Redirect first = redirect_of(doubted), second = redirect_of(refusal);
   if (first.kind == Redirect::Kind::kNone || refusal == doubted) return true;
@@ -58,7 +60,8 @@ std::string slot_name(const Call& call) { return "slot " + std::to_string(call.s
 
 }  // namespace
 
-// A second slot means that the keys are in both.
+// Takes the call's slot from a redirect. Returns false for a pinned call, and on a second attempt,
+// which means that the keys span two slots.
 bool Retries::learn_slot(Call& call, uint16_t slot) {
   if (call.pinned || std::exchange(call.slot_learnt, true)) return false;
   pipeline_.fences().leave(call);
@@ -67,8 +70,9 @@ bool Retries::learn_slot(Call& call, uint16_t slot) {
   return true;
 }
 
-// A known reason for a refusal counts, since the server may recover before it can be asked. A
-// redirect is always doubted: the map may be older or newer than the script's run.
+// A refusal is believed if azimuth knows a reason for it, since the server may recover before a
+// second query. A redirect is always verified, because the map may differ from the state in which
+// the script ran.
 bool Retries::doubts(Call& call) {
   if (!call.writes || !is_script(*call.row) || !is_refusal(call.reply)) return false;
   const Transient refusal = transient_of(call.reply, true);
@@ -98,7 +102,8 @@ void Retries::on_error(Call& call, std::string_view queue_error) {
   using Kind = Redirect::Kind;
   Servers& servers = shards_.servers();
   const std::string error(queue_error.empty() ? call.reply : queue_error);
-  // Redis 7.0 says this of a stream that has moved, too. If it was deleted, the next try tells.
+  // Redis 7.0 also gives this error for a stream that has migrated. So retry: a deleted stream then
+  // gives NOGROUP.
   constexpr std::string_view kStreamGone = "-UNBLOCKED the stream key no longer exists\r\n";
   if (call.unblocked && error.starts_with("-NOGROUP")) return calls_.set_reply(call, kStreamGone);
   if (call.blocks && error == kStreamGone) {
@@ -116,18 +121,19 @@ void Retries::on_error(Call& call, std::string_view queue_error) {
     return calls_.set_reply(call, kSlotsDifferReply);
   }
   const Transient transient = transient_of(error, queue_error.empty() && is_script(*call.row));
-  // No new primary mends -NOREPLICAS, and the reads behind a refused write would overtake it.
+  // -NOREPLICAS is not retried. A failover would not cure it, and later reads would overtake the
+  // refused write.
   const bool waits = transient != Transient::kNone && transient != Transient::kNoReplicas;
   if (names_server ? redirect.slot != call.slot : !waits) {
     shards_.worker().metrics().count_error(ErrorKind::kRedis);
-    // The client has heard +QUEUED from azimuth, so it learns the cause here. An error of MULTI
-    // itself has discarded nothing.
+    // Azimuth has already answered +QUEUED, so EXEC's reply must name the cause. If MULTI itself
+    // failed, no transaction was discarded.
     const bool aborted = !queue_error.empty() && call.reply.starts_with("-EXECABORT") &&
                          call.queued > 1 && !error.starts_with("-UNCERTAIN");
     return calls_.set_reply(
         call, aborted ? "-EXECABORT Transaction discarded because of: " + error.substr(1) : error);
   }
-  // No failover will help with a gap that lasts, so nothing is held.
+  // Fail at once if slots have long been without an owner, because no failover will fix that.
   const uint64_t gap_ms = shards_.worker().settings().hold.timeout_ms / kGapsPerHold;
   const bool gap_lasts = servers.has_gap_for(gap_ms, shards_.worker().now_ms());
   if (gap_lasts && transient == Transient::kUnserved) {
@@ -147,7 +153,7 @@ void Retries::on_error(Call& call, std::string_view queue_error) {
   Server* const to = names_server ? servers.named_by(redirect, *call.server) : nullptr;
   if (names_server) ++call.server->counts.redirects;
   if (call.blocks && shards_.worker().now_ms() > trouble_.due_ms + kStuckMsMax) {
-    trouble_ = {};  // it has been blocked since the last try, not held
+    trouble_ = {};  // Time spent blocked at a server does not count towards hold_timeout_ms.
   }
   const bool asked = redirect.kind == Kind::kAsk && to != nullptr;
   call.asking = asked && !call.awaits_move;
@@ -161,7 +167,7 @@ void Retries::on_error(Call& call, std::string_view queue_error) {
   if (!asked && transient != Transient::kTryAgain) shards_.doubt_map();
   bounce(call);
   if (call.blocks && error.starts_with("-UNBLOCKED"))
-    pipeline_.connections().close_own();  // as Redis is about to
+    pipeline_.connections().close_own();  // Redis is about to close this connection anyway.
 }
 
 bool Retries::refuses_past_hold(Server& server, Transient refusal) {
@@ -171,19 +177,20 @@ bool Retries::refuses_past_hold(Server& server, Transient refusal) {
          (refusal == Transient::kClusterDown && shards_.lost().any_past_hold());
 }
 
-// A job queue's worker ends at an error but recovers from a lost connection, so a blocking command
-// waits on. And with no shard left, the client had better try another azimuth.
+// Whether the call gets a plain error instead of being treated as lost. A blocking command does
+// not, because job queue workers exit on errors but recover from a disconnect. Nor does any call
+// when no shard is left, because the client should then try another node.
 bool Retries::fails_at_once(const Call& call) const {
   return client_.wait != Wait::kBlocked && !call.pinned &&
          !shards_.worker().backend().topology().vacant();
 }
 
-// The call did not run, and that costs the client's other calls nothing (I14).
+// Answers a call that did not run with an error. The client's other calls are unaffected (I14).
 void Retries::fail(Call& call, const std::string& why) {
   if (call.state == Call::State::kBounced) count_down(bounced_);
   call.state = Call::State::kAnswered;
   call.refused = true;
-  call.lost = call.silent;  // only a disconnect would tell that client
+  call.lost = call.silent;  // With replies turned off, only a disconnect can report the failure.
   const bool full = call.server != nullptr && call.server->full;
   calls_.set_reply(call, did_not_run(full ? why + " (max number of clients reached)" : why));
   shards_.worker().metrics().count_error(ErrorKind::kClusterDown);
@@ -271,9 +278,9 @@ void Retries::retry() {
                   [](ClientContext& context) { context.pipeline.mark_dirty(); });
 }
 
-// A server may refuse one call and accept the next, as it finishes loading or finds the cluster up
-// again. The first cannot run in its turn any more. (A slot that moves is another matter: it
-// refuses key by key.)
+// Fails the bounced calls that can no longer run in order. For example, a server refuses one call,
+// finishes loading, and accepts the next. Calls for a migrating slot are exempt, because those are
+// refused key by key.
 void Retries::give_up_overtaken() {
   std::vector<Call*> calls;
   for (Call* call = calls_.open(); call != nullptr; call = call->next) calls.push_back(call);
@@ -296,10 +303,10 @@ void Retries::give_up_overtaken() {
   log_warning("command_overtaken", {{"id", client_.id}, {"slot", overtaken->slot}});
 }
 
-// A read that ran before an earlier read of its slot could show the older value of the two. So it
-// runs again, unless it would then show a later write. Only an ASK for a single key needs none of
-// this, because later reads of that key are turned away too. An ASK for several keys may be about
-// just one of them, as when a transaction's commands are queued.
+// If read B has overtaken the bounced read A of the same slot, B could return older data than A. So
+// B is repeated, unless it would then show a later write. Only an ASK for a single key needs none
+// of this, because later reads of that key are turned away too. An ASK for several keys may be
+// about just one of them, as when a transaction's commands are queued.
 void Retries::repeat_overtaking_reads() {
   std::unordered_map<uint16_t, std::vector<Call*>> behind_bounced;  // by slot
   for (Call* call = calls_.open(); call != nullptr; call = call->next) {
@@ -326,9 +333,10 @@ void Retries::repeat_overtaking_reads() {
   }
 }
 
-// A slot's first bounced call leaves, and with it those behind it that take the same connection.
+// Resends each slot's first bounced call, and the following ones that go to the same server.
 void Retries::resend() {
-  std::unordered_map<uint16_t, const Server*> destinations;  // null: no further call may follow
+  // The server to which each slot's calls were resent. Null holds back the slot's remaining calls.
+  std::unordered_map<uint16_t, const Server*> destinations;
   bool behind_loss = loss_passed_;
   for (Call* call = calls_.open(); call != nullptr; call = call->next) {
     behind_loss = behind_loss || call->lost;

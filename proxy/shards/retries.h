@@ -1,4 +1,4 @@
-// What becomes of one client's calls that a server turns away, or whose connection ends.
+// Retries one client's calls that a server redirects or refuses, or whose connection ends.
 //
 // Such a call has *bounced*. Until it is answered the client sends nothing new, and it is sent
 // again only when all other calls are back, so that a slot's calls run in order. A write that may
@@ -29,7 +29,8 @@ class Retries {
   // True if a script may have returned this refusal itself. The call is then to be sent to the same
   // server, without its script. on_answer() takes that reply.
   bool doubts(Call& call);
-  // Each leaves the call answered or bounced. `queue_error`: see Pipeline::on_reply().
+  // These handlers leave the call either answered or bounced. For `queue_error`, see
+  // Pipeline::on_reply().
   void on_error(Call& call, std::string_view queue_error);
   void on_answer(Call& call);
   // `torn`: the client has part of the reply.
@@ -37,13 +38,14 @@ class Retries {
   void on_shut_out(Call& call, std::string_view refusal);
   void on_behind_loss(Call& call) { give_up(call, kBehindLossReply, ErrorKind::kClusterDown); }
   void on_answered() { trouble_ = {}; }
-  // An uncertain write has left the list, so all that remain are behind it.
+  // Call when the client is told that a write's outcome is uncertain. The remaining calls all
+  // follow that write.
   void on_loss_passed() { loss_passed_ = true; }
   void on_drained() {
     redirected_ = loss_passed_ = false;
     trouble_ = {};
   }
-  // Every call is back: launches the bounced ones that are due, or gives them up.
+  // Resends the bounced calls that are due, or fails them. Call only when no call is at a server.
   void retry();
 
  private:
@@ -62,8 +64,8 @@ class Retries {
   Pipeline& pipeline_;
   CallList& calls_;
   struct Trouble {
-    uint64_t since_ms = 0;  // when a call bounced and none has been answered since; 0: no such call
-    uint64_t due_ms = 0;    // of the next try
+    uint64_t since_ms = 0;  // When the retries began. Reset to 0 whenever a call is answered.
+    uint64_t due_ms = 0;    // When the next retry is due.
     uint32_t tries = 0;
   } trouble_;
   uint32_t bounced_ = 0;

@@ -21,7 +21,7 @@ namespace {
 constexpr uint64_t kEpochsPerAge = 32;
 constexpr uint64_t kAges = 8;
 constexpr uint64_t kAgesWalkedMax = 2;
-// A field takes a byte for each digit of this base. The byte's eighth bit says that more follow.
+// Fields are encoded as varints: seven bits in each byte, and the eighth bit set if more follow.
 constexpr uint64_t kDigitBase = 128;
 
 uint64_t take_digit(uint64_t& number, uint64_t base) {
@@ -46,7 +46,8 @@ bool put_number(uint64_t& number, uint64_t value) {
          put_digit(number, 2 * kDigitBase, kDigitBase + value % kDigitBase);
 }
 
-// What the replies say of one server. Its own line counts; others may know a later epoch.
+// One server's state according to CLUSTER NODES. The server's own line takes precedence, but the
+// epoch is the highest that any server reports.
 struct Listed {
   uint64_t epoch = 0;
   std::optional<uint64_t> first_slot;
@@ -70,9 +71,10 @@ void add_listed(const NodesLine& line, Listing& listing) {
   for (const std::string_view id : line.migrates_to) listing[std::string(id)].imports = true;
 }
 
-// By epoch and id. A server that others still list with the slots of its heir is left out.
+// Returns the slot owners, sorted by epoch and id. Omits a replaced primary that others still list
+// with its former slots.
 std::vector<std::pair<uint64_t, std::string_view>> slot_owners(const Listing& listing) {
-  std::map<uint64_t, uint64_t> latest;  // by first slot
+  std::map<uint64_t, uint64_t> latest;  // The highest epoch that claims each first slot.
   for (const auto& [id, node] : listing) {
     if (node.first_slot) latest[*node.first_slot] = std::max(latest[*node.first_slot], node.epoch);
   }
@@ -149,7 +151,7 @@ std::set<std::string> ScanRoute::servers() const {
 
 std::optional<ScanStop> ScanRoute::after(const ScanStop& stop) const {
   if (stop.epoch > highest()) return first();  // the cursor is not of this cluster
-  // Places may have shifted when one has gone.
+  // If `stop` is gone, the other stops of its epoch may be renumbered, so visit them all again.
   const auto next = stops_.contains(stop) ? stops_.upper_bound(stop)
                                           : stops_.lower_bound({stop.epoch, stop.imports, 0});
   return next != stops_.end() ? std::optional(next->first) : std::nullopt;
@@ -157,7 +159,7 @@ std::optional<ScanStop> ScanRoute::after(const ScanStop& stop) const {
 
 uint64_t ScanRoute::age() const { return highest() / kEpochsPerAge % kAges; }
 
-// This route may be a little older than the one that the walk began with.
+// The added 1 allows for a route that is slightly older than the one that the scan began with.
 bool ScanRoute::has_outrun(uint64_t began) const {
   return (age() + kAges + 1 - began) % kAges > kAgesWalkedMax + 1;
 }
@@ -166,7 +168,8 @@ bool ScanRoute::has_outrun(uint64_t began) const {
 
 namespace {
 
-// An old route misses no key, because a walk ends only by a new one. But it may name dead servers.
+// How long a route is cached. A stale route may name dead servers. It misses no key, because the
+// route is refreshed before a scan ends.
 constexpr uint64_t kRouteKeptMsPerShard = 250;
 constexpr std::string_view kNoKeys = "*0\r\n";
 constexpr std::string_view kOutrunReply =
@@ -178,12 +181,13 @@ constexpr std::string_view kWideCursorReply =
 constexpr std::string_view kUnknownShardReply =
     "-CLUSTERDOWN azimuth: a shard has only just joined; the command did not run\r\n";
 
-// The map will not do: it may be a second old, and knows nothing of slots on their way. If there is
-// no route, the client's command ends with an error, and `then` is not called.
+// Asks all primaries for CLUSTER NODES, because the map may be a second old and does not show
+// migrating slots. If there is no route, the client's command ends with an error, and `then` is not
+// called.
 void ask_for_route(ClientContext& context, const CommandRow& row,
                    const std::function<void(ScanRoute)>& then) {
   const std::string request = own_request({"CLUSTER", "NODES"});
-  // The others list a lost primary, so the route still stops there.
+  // A lost primary is not asked, but stays in the route because the other primaries list it.
   const std::vector<uint16_t> slots = context.shards.lost().living_slots();
   for (const uint16_t slot : slots) {
     Call& call = context.pipeline.make(row, slot, request);
@@ -204,7 +208,7 @@ Call& call_at_primary(ClientContext& context, const CommandRow& row, Server& ser
                       std::string_view request) {
   Servers& servers = context.shards.servers();
   Call& call = context.pipeline.make(row, Call::kNoSlot, request);
-  // A call for a slot waits for a failover, as a pinned one does not.
+  // Address the call by slot if possible, because a pinned call would not wait for a failover.
   for (const uint16_t slot : servers.first_slots()) {
     if (servers.owner(slot) == &server) call.slot = slot;
   }
@@ -253,7 +257,7 @@ class Scan : public std::enable_shared_from_this<Scan> {
     if (id == nullptr) return leave_stop();
     Servers& servers = context_.shards.servers();
     const auto found = servers.all().find(*id);
-    if (found == servers.all().end()) {  // it has just joined
+    if (found == servers.all().end()) {  // The server has just joined.
       context_.shards.doubt_map();
       return answer();
     }
@@ -310,7 +314,7 @@ class Scan : public std::enable_shared_from_this<Scan> {
   const bool begins_;
   ScanCursor cursor_;
   std::shared_ptr<const ScanRoute> route_;
-  std::string keys_{kNoKeys};  // a whole array
+  std::string keys_{kNoKeys};  // The keys found, as a complete RESP array.
   std::string refusal_;
 };
 

@@ -2,9 +2,9 @@
 //
 // A primary that gains a slot, by resharding or failover, takes the highest configuration epoch. So
 // in a walk by ascending epoch a key can only move ahead, where the walk will meet it. The
-// exception is a slot on its way, whose keys arrive before the epoch rises: importing primaries are
-// therefore walked again at the end. A cursor holds all state, so it is valid at any azimuth.
-// Pure; scan.cpp also has the command, which walks the route.
+// exception is a migrating slot, whose keys arrive before the epoch rises: importing primaries are
+// therefore walked again at the end. A cursor holds all state, so it is valid at any azimuth. Pure;
+// scan.cpp also has the command, which walks the route.
 #pragma once
 
 #include <cstdint>
@@ -18,8 +18,10 @@ namespace azimuth::shards {
 
 struct ScanStop {
   uint64_t epoch = 0;
-  bool imports = false;  // `epoch` is then the highest
-  uint64_t place = 0;    // from 1, among several stops that agree in the above; else 0
+  // This stop is the final visit to an importing primary. `epoch` is then the cluster's highest.
+  bool imports = false;
+  // Distinguishes stops with equal `epoch` and `imports`, counting from 1. Otherwise 0.
+  uint64_t place = 0;
 
   // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 mistakes the 0 of the comparison
   friend auto operator<=>(const ScanStop&, const ScanStop&) = default;
@@ -30,16 +32,18 @@ struct ScanCursor {
   ScanStop stop;
   uint64_t own = 0;  // the server's cursor
 
-  // Any number is some cursor.
+  // Never fails, because every number decodes to some cursor.
   static ScanCursor decode(uint64_t number);
-  // Never 0; nothing if 64 bits are too few. `own` is shifted by 20 bits at most while epochs are
-  // distinct and below 16,383 and no slot is on its way. JavaScript's 2^53 leaves it 33.
+  // Returns the client's cursor, which is never 0, or nullopt if it exceeds 64 bits. The other
+  // fields take at most 20 bits if epochs are distinct and below 16,383 and no slot is migrating.
+  // That leaves 33 bits for `own` below JavaScript's limit of 2^53.
   std::optional<uint64_t> encode() const;
 };
 
 class ScanRoute {
  public:
-  // `replies`: those of all primaries to CLUSTER NODES, in a row. Nothing if they name no primary.
+  // Builds the route from all primaries' concatenated replies to CLUSTER NODES. Returns nullopt if
+  // they name no primary.
   static std::optional<ScanRoute> read(std::string_view replies);
 
   // The server's id. Null if there is no such stop (any more).
@@ -47,12 +51,14 @@ class ScanRoute {
   // The ids of all servers that may hold keys.
   std::set<std::string> servers() const;
   ScanStop first() const { return stops_.begin()->first; }
-  // Where a walk goes on when it has finished `stop`, or `stop` is gone. Nothing: it has ended.
+  // Returns the stop that follows `stop`, even if `stop` no longer exists. Returns nullopt at the
+  // end.
   std::optional<ScanStop> after(const ScanStop& stop) const;
 
-  // A few bits of the highest epoch.
+  // Returns a few bits of the highest epoch, which a cursor stores for has_outrun().
   uint64_t age() const;
-  // Slots have found more than 64 new owners in turn since then. A walk may never catch up.
+  // Whether the highest epoch has risen by more than 64 since age() was `began`. A scan might then
+  // never finish.
   bool has_outrun(uint64_t began) const;
 
  private:

@@ -56,7 +56,7 @@ Server& Servers::add(const std::string& id) {
 void Servers::enter(const ShardServer& listed, const Shard& shard, uint64_t now_ms) {
   const bool fresh = !servers_.contains(listed.id);
   Server& server = fresh ? add(listed.id) : servers_.at(listed.id);
-  // A primary that was replaced while it is frozen stays listed as one, without slots.
+  // A frozen primary that was replaced is still listed as a primary, but without slots.
   const bool has_slots = &listed == &shard.primary && !shard.slots.empty();
   if (!fresh && server.address != listed.address) {
     server.deposed_ms = server.moved_ms = now_ms;

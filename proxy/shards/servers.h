@@ -26,30 +26,33 @@ namespace azimuth::shards {
 
 // Times are milliseconds of the worker's clock.
 struct Server : ShardServer {
-  size_t index = 0;              // dense, from 0
-  const Shard* shard = nullptr;  // in the present map; null: it has left the cluster
+  size_t index = 0;  // dense, from 0
+  // The server's shard in the current map; null if the server has left the cluster.
+  const Shard* shard = nullptr;
   bool has_slots = false;
-  bool full = false;  // it has turned the last connection away because of its `maxclients`
-  std::vector<Server*> replicas;   // of a primary: those that are online
-  Server* read_replica = nullptr;  // the one of them that this node reads at
+  bool full = false;  // The server refused the last connection because of `maxclients`.
+  // For a primary, its replicas that are online and have not diverged.
+  std::vector<Server*> replicas;
+  Server* read_replica = nullptr;  // The replica that serves this node's reads, or null.
   uint64_t deposed_ms = 0;         // when it last failed, moved, or lost all its slots
   uint64_t moved_ms = 0;           // when it last changed its address
-  uint64_t retry_at_ms = 0;        // no connection is tried before; 0: the last one stood
-  uint64_t lost_ms = 0;            // since when it has slots and cannot serve (lost_shards.h); or 0
+  uint64_t retry_at_ms = 0;  // The earliest time to connect again; 0 if the last attempt succeeded.
+  uint64_t lost_ms = 0;      // When this slot owner stopped serving (lost_shards.h); otherwise 0.
   Outage refusing;
-  ShardCounts::Counts counts;                 // since the last tick
-  ReadSample sample{std::random_device()()};  // of a primary: the reads at its replica
+  ShardCounts::Counts counts;  // since the last tick
+  // For a primary, a sample of the reads that its replica has served.
+  ReadSample sample{std::random_device()()};
   WriteFate writes;
   uint64_t writes_asked_ms = 0;  // when INFO was last asked for `writes`
   bool asking_for_writes = false;
 
   bool unreachable() const { return retry_at_ms != 0; }
-  // Connections that were made up to this time may lead nowhere. A server that serves slots again
-  // is trusted again, though not at a former address.
+  // Returns the time up to which connections to this server may be dead. If the server serves slots
+  // again, only connections to its former address are suspect.
   uint64_t given_up_ms() const { return has_slots && online ? moved_ms : deposed_ms; }
 };
 
-// An order that is the same in each run, unlike that of addresses. Null comes first.
+// Orders servers by index, which is deterministic, unlike pointer order. Null comes first.
 struct ServerOrder {
   bool operator()(const Server* a, const Server* b) const {
     return b != nullptr && (a == nullptr || a->index < b->index);
@@ -58,7 +61,7 @@ struct ServerOrder {
 
 class Servers {
  public:
-  // Replicas in `zone` are read. Where a shard has several there, `salt` picks one.
+  // Reads use replicas in `zone`. If a shard has several there, `salt` picks one.
   explicit Servers(std::string zone = {}, size_t salt = 0) : zone_(std::move(zone)), salt_(salt) {}
 
   void set_map(std::shared_ptr<const ShardMap> map, uint64_t now_ms);
@@ -69,26 +72,26 @@ class Servers {
   // view may be newer. kSlotCount stands for no slot, and gives the home server.
   Server* owner(uint16_t slot) const { return owners_[slot < kSlotCount ? slot : home_slot_]; }
   const std::vector<Server*>& owners() const { return owners_; }
-  // `slot` is one of the home server's.
+  // Sets the home server, which answers commands without keys, to the owner of `slot`.
   void set_home(uint16_t slot) {
     home_slot_ = slot;
     ++version_;
   }
-  // Some slots have had no owner in the map for so long, or from the start.
+  // Whether the map has had slots without an owner for `duration_ms`, or from the start.
   bool has_gap_for(uint64_t duration_ms, uint64_t now_ms) const {
     return !whole_ && (gap_since_ms_ == 0 || now_ms - gap_since_ms_ >= duration_ms);
   }
   // The lowest slot of each primary, ascending; {0} while none is known. A command for all shards
   // is addressed to these, and so follows a failover like any other.
   const std::vector<uint16_t>& first_slots();
-  // By id.
+  // Returns all known servers by node id.
   std::map<std::string, Server>& all() { return servers_; }
 
-  // The server that a redirect from `asked` names. Null if the map has none such: a script can
-  // forge a redirect, and no password may follow it out of the cluster.
+  // Returns the server that a redirect from `asked` names, or null if it is not in the map. A
+  // script can forge a redirect, so following an unknown address could leak a password.
   Server* named_by(const Redirect& redirect, const Server& asked);
   void move(uint16_t slot, Server& to);
-  // Returns to what the map says.
+  // Discards the slot owners learnt from redirects, and restores those of the map.
   void forget_moves();
 
   // Changes whenever a slot's calls begin to take another connection. A client must then wait for
@@ -108,8 +111,8 @@ class Servers {
   std::map<std::string, Server> servers_;
   std::vector<std::map<std::string, Server>::node_type> forgotten_;
   std::vector<Server*> owners_ = std::vector<Server*>(kSlotCount);
-  std::vector<uint16_t> first_slots_;  // empty: to be computed
-  uint64_t gap_since_ms_ = 0;          // when the map last ceased to be whole
+  std::vector<uint16_t> first_slots_;  // A cache for first_slots(); empty when invalid.
+  uint64_t gap_since_ms_ = 0;          // When the map last stopped covering all slots.
   uint32_t version_ = 0;
   uint16_t home_slot_ = 0;
   bool whole_ = false;

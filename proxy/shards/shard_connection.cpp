@@ -15,7 +15,8 @@
 namespace azimuth::shards {
 namespace {
 
-// Calls beyond so many unwritten bytes stay unsent, and can go elsewhere if the connection ends.
+// Limits the write buffer. Further calls stay in `unsent_`, so they can be resent safely if the
+// connection ends.
 constexpr size_t kStagedBytesMax = 64 * kKiB;
 constexpr size_t kConnectionScriptsMax = 1024;
 // A former primary that is alive redirects what it was sent well within this time.
@@ -23,8 +24,8 @@ constexpr uint64_t kDeposedSilenceMsMax = 1000;
 constexpr uint64_t kRedialMs = 50;
 constexpr std::string_view kUnknownCommand = "-ERR unknown command";
 
-// A refused EXEC ends its transaction, unless EXEC is renamed and MULTI is not. That server would
-// queue all later calls of the connection.
+// Whether the server is still inside MULTI, and would queue all later calls. That happens if EXEC
+// is renamed but MULTI is not. Any other refused EXEC ends the transaction.
 bool stays_in_multi(std::string_view queue_error, std::string_view exec_reply) {
   return exec_reply.starts_with(kUnknownCommand) && !queue_error.starts_with(kUnknownCommand);
 }
@@ -45,7 +46,8 @@ ShardConnection::ShardConnection(Shards& shards, std::shared_ptr<Account> accoun
 // --- connecting --------------------------------------------------------------------------------
 
 void ShardConnection::dial() {
-  // Connections that waited behind one that has failed would each take as long to fail.
+  // If the previous connection attempt has failed, fail the queued attempts at once. Each would
+  // otherwise take just as long to fail.
   if (turn_ == Turn::kMakes && worker_.now_ms() < server_.retry_at_ms) return close();
   if (via_ == Via::kOwn && !take_turn(shards_.connections().connects(server_))) return;
   dial_server(peer_address(server_.address), server_.endpoint);
@@ -89,8 +91,9 @@ void ShardConnection::on_greeting(Greeting greeting, const std::string& reply) {
   }
 }
 
-// Either the password has expired, or this server lacks the user, as a new one does. The home
-// server knows which. Its verdict is looked for once a tick, which also paces the failed logins.
+// Finds out why the login was refused. If the home server refuses it too, the password has expired.
+// Otherwise this server, perhaps a new one, lacks the user. Runs once a tick, which also limits the
+// rate of failed logins.
 void ShardConnection::settle_refusal() {
   const std::optional<bool> accepted =
       worker_.backend().pool().still_accepts(*identity_, refused_ms_);
@@ -112,7 +115,8 @@ void ShardConnection::await_secret(const std::string&) {
   close();
 }
 
-// A feed's requests may have two replies each, so AUTH's could not be told from theirs.
+// A feed renews its login only while idle. Its requests may have two replies each, so AUTH's reply
+// could not be identified among them.
 void ShardConnection::renew_login() {
   if (!login_is_due() || (is_feed() && outstanding() != 0)) return;
   const auto [auth, hello] = login_renewal();
@@ -155,7 +159,7 @@ void ShardConnection::say(std::string_view request, OnReply then) {
 }
 
 void ShardConnection::stage(Call& call) {
-  // Waiting for NOSCRIPT and repeating the call would let later ones overtake it.
+  // Load the scripts first. Retrying after NOSCRIPT would let later calls overtake this call.
   for (const ScriptCache::Body& body : call.scripts) {
     if (scripts_.size() >= kConnectionScriptsMax) scripts_.clear();
     if (!scripts_.insert(body).second) continue;
@@ -215,7 +219,8 @@ void ShardConnection::on_readable() {
   shards_.note_heard();
   const char* const end = space.data + n;
   for (const char* p = space.data; p != end && !closed();) {
-    if (refused_ms_ != 0) return;  // SELECT is refused, too
+    // After a refused login, ignore further replies, such as the error for SELECT.
+    if (refused_ms_ != 0) return;
     p = ready() ? consume(p, end) : consume_handshake(p, end);
     if (cursor_.failed()) fail("the peer does not speak RESP");
   }
@@ -242,7 +247,8 @@ const char* ShardConnection::consume(const char* p, const char* end) {
   return p + size;
 }
 
-// A push, the reply to say(), or one to a command that a transaction queues.
+// Consumes a frame that is not a call's final reply: a push, a reply to say(), or a reply to a
+// transaction's queued command.
 const char* ShardConnection::consume_aside(const char* p, const char* end) {
   bool whole = false;
   const size_t size = cursor_.feed(p, static_cast<size_t>(end - p), whole);
@@ -262,7 +268,7 @@ const char* ShardConnection::consume_aside(const char* p, const char* end) {
     sent_.pop();
     finish_said(frame);
   } else {
-    // Without MULTI, the commands run one by one.
+    // If MULTI was refused, the transaction's commands run one by one.
     if (++queued_ == 1 && sent_.front()->queued > 1 && frame.starts_with("-NOPERM")) {
       frame.replace(0, 1, "-UNCERTAIN azimuth: the command ran, but not as a transaction: ");
     }
@@ -331,18 +337,20 @@ void ShardConnection::on_tick(uint64_t now_ms) {
   if (closed()) return;
   drop_abandoned();
   renew_login();
-  if (replica && !server_.online) replica->readable = false;  // it misses changes of users
+  // An offline replica misses ACL changes, so the user's rights must be compared again.
+  if (replica && !server_.online) replica->readable = false;
   if (via_ == Via::kReplica && is_late(now_ms) && has_calls()) {
     account_->at(server_).failed_ms = now_ms;
     return close();
   }
-  // Everybody publishes, so nobody should wait until the cluster gives a frozen server up (I14).
+  // All clients publish through the home server, so do not wait until the cluster declares a frozen
+  // server failed (I14).
   if (via_ == Via::kPublish && &server_ != shards_.push_clients().home() && outstanding() != 0 &&
       now_ms - heard_ms_ > kDeposedSilenceMsMax) {
     return fail("it is silent, and no longer the home server");
   }
   if (is_at_former_address() && outstanding() == 0) return close();
-  // A server without slots still hears what is published.
+  // A feed stays useful at a server without slots, which still receives published messages.
   const uint64_t given_up_ms =
       is_feed() && server_.online ? server_.moved_ms : server_.given_up_ms();
   if (given_up_ms < made_ms_) return;
@@ -361,7 +369,7 @@ void ShardConnection::fail(std::string_view why) {
     shards_.servers().forget_moves();
   }
   if (has_written_) account_->at(server_).lost_ns = monotonic_ns();
-  // A connection that carried no write shows a restart just as well.
+  // A broken kQuestions connection may also mean a restart, although it carried no write.
   if (has_written_ || via_ == Via::kQuestions) server_.writes.on_break(monotonic_ns());
   ++server_.counts.losses;
   shards_.doubt_map();

@@ -29,15 +29,18 @@ struct Account;
 // A request that no server refuses, and whose reply is a map.
 inline constexpr std::string_view kFeedHello = "*2\r\n$5\r\nhellO\r\n$1\r\n3\r\n";
 
-// Hears a connection that belongs to one client. It may close the connection in either callback.
+// Receives the events of a connection that belongs to one client. A callback may close the
+// connection.
 class ConnectionListener {
  public:
-  // A whole frame that answers no call: a push, the reply to say(), or anything on a feed.
+  // Receives each complete frame that is not a call's reply: a push, a reply to say(), or any frame
+  // on a feed.
   virtual void on_frame(ShardConnection& connection, std::string_view frame) = 0;
   virtual void on_closed(ShardConnection& connection) = 0;
   // A frame exceeds limits.client_output_bytes_max, so the connection is about to close.
   virtual void on_frame_too_large(size_t /*bytes*/) {}
-  // The connection writes no call yet. The next say() makes it ask again.
+  // Return true to keep the connection from writing calls yet. The connection checks again after
+  // the next say().
   virtual bool holds_calls(const ShardConnection&) const { return false; }
 
  protected:
@@ -55,7 +58,8 @@ class ShardConnection final : public ServerConnection {
   uint64_t client_id() const { return connector_.client_id(); }
   // The reply with which the server has refused the login; else empty.
   std::string_view refusal() const { return connector_.refusal(); }
-  // The home server refuses that login, too, so its clients have to log in again.
+  // Whether both this server and the home server refuse the login, so that clients must log in
+  // again.
   bool login_expired() const { return !refusal().empty() && !refused_only_here_; }
   // A feed speaks RESP3, carries no calls, and stays until its listener closes it.
   bool is_feed() const { return listener != nullptr && borrower == nullptr; }
@@ -64,44 +68,49 @@ class ShardConnection final : public ServerConnection {
   uint64_t made_ms() const { return made_ms_; }
   // When the server last sent something, or the connection was made or left its idle state.
   uint64_t heard_ms() const { return heard_ms_; }
-  // The server has moved since. Whatever still answers on this connection may be another server.
+  // Whether the server has changed its address since this connection was made. The peer may then be
+  // another server.
   bool is_at_former_address() const { return made_ms_ < server_.moved_ms; }
   // The server has owed a reply for longer than a healthy one does.
   bool is_late(uint64_t now_ms) const;
 
-  // Neither writes or fails at once: that happens in flush(), at the end of the turn.
+  // Queues a call. send() and say() never write or fail immediately. That happens in flush(), at
+  // the end of the loop iteration.
   void send(Call& call);
   // A request of azimuth's own with one reply. It goes in front of the calls that are not written
   // yet. `then` gets the reply, or an empty text if the connection ends first.
   using OnReply = std::function<void(std::string_view reply)>;
   void say(std::string_view request, OnReply then = nullptr);
   void flush() override;
-  // Makes a feed that of another account, as which the caller logs in next. False: it is not ready,
-  // or a listener's login or the lack of a password is in the way.
+  // Transfers a feed to `account`. The caller must then send AUTH. Returns false if the connection
+  // is not ready, if `account` has not logged in, or if either account uses a listener's login.
   bool pass_to(const std::shared_ptr<Account>& account);
 
-  // Reads again if the client that it has paused for has room now.
+  // Pauses or resumes reading, depending on whether the next reply's client has room for it.
   void check_pause();
   void on_tick(uint64_t now_ms);
-  // The object stays until the end of the turn.
+  // Closes the connection. The object stays valid until the end of the loop iteration.
   void close();
 
   // What Copies knows of the server of a kReplica connection.
   struct Replica {
-    const Server* primary = nullptr;  // with which it is compared
-    uint64_t since_ns = 0;            // when that began
+    const Server* primary = nullptr;  // The primary that the replica is compared with.
+    uint64_t since_ns = 0;            // When `primary` was set.
     Proof proof;
-    std::shared_ptr<void> comparison;  // of the user's rights (data/judge.h)
+    // Keeps the comparison of the user's rights at both servers alive (data/judge.h).
+    std::shared_ptr<void> comparison;
     uint64_t compare_at_ms = 0;
-    bool readable = false;  // READONLY is in force, and the rights are the primary's
-    bool denied = false;    // the last READONLY or INFO was refused
+    // READONLY has succeeded, and the user has the same rights as at the primary.
+    bool readable = false;
+    bool denied = false;  // the last READONLY or INFO was refused
     bool asking = false;
   };
   std::unique_ptr<Replica> replica;
   std::function<void(std::string_view frame)> on_push;  // gets whole RESP3 pushes
-  ClientConnections* borrower = nullptr;                // of a kOwn connection that is not idle
+  // The client that uses this kOwn connection; null while idle.
+  ClientConnections* borrower = nullptr;
   ConnectionListener* listener = nullptr;
-  bool single_use = false;  // it is not lent again
+  bool single_use = false;  // The connection is closed instead of being lent again.
 
  private:
   void dial();
@@ -129,15 +138,19 @@ class ShardConnection final : public ServerConnection {
   const uint64_t made_ms_;
   bool has_written_ = false;  // it has carried a write
   uint64_t paused_ms_ = 0;    // when it first paused for a slow client
-  uint64_t refused_ms_ = 0;   // since when it waits for the home server's verdict on the login
+  // When the login was refused, and the wait for the home server's verdict began.
+  uint64_t refused_ms_ = 0;
   bool refused_only_here_ = false;
 
   Ring<Call*> unsent_;
-  Ring<Call*> sent_;  // in `out_` or beyond, so they may have run; null stands for say()
+  // The calls that are in `out_` or already written, and so may have run. A null entry is a request
+  // from say().
+  Ring<Call*> sent_;
   struct Said {
     uint64_t asked = 0, answered = 0;
-    uint64_t login = 0;                               // `asked` at the last renew_login()
-    std::list<std::pair<uint64_t, OnReply>> hearers;  // by the count of `asked`
+    uint64_t login = 0;  // `asked` at the last renew_login()
+    // The callbacks of say(), each with its request's value of `asked`.
+    std::list<std::pair<uint64_t, OnReply>> hearers;
   } said_;
   OutQueue out_{OutQueue::kLongTailBytes};
   std::set<std::weak_ptr<const std::string>, std::owner_less<>>
@@ -145,8 +158,8 @@ class ShardConnection final : public ServerConnection {
 
   ReplyCursor cursor_;
   std::string aside_;        // a partial frame that is not the front call's own reply
-  uint32_t queued_ = 0;      // replies to the front call that came in front of its EXEC's
-  std::string queue_error_;  // the first error among those
+  uint32_t queued_ = 0;      // How many replies before EXEC's have arrived for the front call.
+  std::string queue_error_;  // The first error among the replies that `queued_` counts.
 };
 
 }  // namespace azimuth::shards

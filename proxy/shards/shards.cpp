@@ -10,16 +10,17 @@
 namespace azimuth::shards {
 namespace {
 
-// A newer server may take more arguments than the table knows of, so the key's shard is to judge.
+// A newer server may take more arguments than the table knows of, so extra arguments are left for
+// the server to check.
 bool has_arguments_for(const CommandRow& row, size_t argc) {
   const bool plain = row.handling == Handling::kForward && row.first_key > 0;
   return arity_ok(row, argc) || has_flag(row, kExtra) ||
          (plain && row.arity > 0 && argc > static_cast<size_t>(row.arity));
 }
 
-// Calls Losses::on_new_primary() for each server that gets its first slots by this next map.
-// A connection that was open at the client's first change shows that the server has not restarted
-// since.
+// Calls Losses::on_new_primary() for each server that gets its first slots in the new `map`. A
+// connection that was open when the client first changed a user or setting shows that the server
+// has not restarted since.
 void note_new_primaries(Shards& shards, const ShardMap& map) {
   auto& servers = shards.servers().all();
   for (const Shard& shard : map.shards) {
@@ -59,7 +60,7 @@ void Shards::close() {
 void Shards::set_topology(const Topology& topology) {
   if (topology.shards) note_new_primaries(*this, *topology.shards);
   servers_.set_map(topology.shards, worker_.now_ms());
-  read_router_.raise_all_floors();  // another replica may be read from now on
+  read_router_.raise_all_floors();  // The new map may send reads to a different replica.
   if (topology.vacant()) return;
   for (const uint16_t slot : servers_.first_slots()) {
     const Server* const owner = servers_.owner(slot);
@@ -147,7 +148,8 @@ size_t Shards::bytes_held(const Client& client) const {
 void Shards::pass_replies() {
   while (!dirty_.empty()) {
     advancing_.swap(dirty_);
-    worker_.clients().flush();  // Output needs the clients' spans for itself
+    // Flush pending output first, because Output reuses the spans in Clients.
+    worker_.clients().flush();
     for (Pipeline* each : advancing_) each->advance();
     advancing_.clear();
   }
@@ -157,7 +159,8 @@ void Shards::pass_replies() {
 
 void Shards::end_turn() {
   do {
-    pass_replies();  // first, so that the unsent calls of clients that have gone do not run
+    // This comes before the flush, so that disconnected clients' unsent calls are dropped.
+    pass_replies();
     connections_.flush();
   } while (!dirty_.empty());
   connections_.free_closed();
@@ -225,21 +228,23 @@ WaitFound Shards::end_wait(Client& blocked, EndWait how) {
   return context.pipeline.end_wait(how);
 }
 
-// A line names a server and its id for a blocked connection. An empty line: the client is
-// unblocked.
+// Returns a line "SERVER-ID CLIENT-ID" for each blocked connection. Returns one empty line if the
+// client was unblocked locally.
 std::string Shards::begin_unblock(Client& blocked, bool with_error) {
   ClientContext& context = context_of(blocked);
   if (context.waiter && context.waiter->unblock(with_error)) return "\n";
   std::string lines;
   for (ShardConnection* each : context.pipeline.connections().own()) {
     if (!each->ready() || each->outstanding() == 0) continue;
-    each->single_use = true;  // no other client gets it while its id travels
+    // Never lend the connection again, or a late CLIENT UNBLOCK could hit another client.
+    each->single_use = true;
     lines += each->server().id + ' ' + std::to_string(each->client_id()) + '\n';
   }
   return lines;
 }
 
-// Only the server knows whether an element is on its way, and only the asker has the right to ask.
+// Sends CLIENT UNBLOCK to the server, which alone knows whether it has already popped an element.
+// Uses the login of `asker`, whose rights apply.
 void Shards::finish_unblock(Client& asker, std::span<const std::string_view> command,
                             std::string_view lines) {
   Pipeline& pipeline = context_of(asker).pipeline;

@@ -25,8 +25,9 @@
 
 namespace azimuth::shards {
 
-// What a client has at the shards. It lives from the client's first command until the client leaves
-// or sends RESET, and stays in memory to the end of that turn. Owned by one worker, through Shards.
+// One client's state in Redis Cluster mode. It lives from the client's first command until the
+// client leaves or sends RESET, and stays in memory to the end of that turn. Owned by one worker,
+// through Shards.
 struct ClientContext {
   ClientContext(Shards& all, Worker& home, Client& one)
       : shards(all), worker(home), client(one), pipeline(all, one) {}
@@ -34,7 +35,7 @@ struct ClientContext {
   bool in_multi() const { return transaction && transaction->open(); }
   bool watching() const { return transaction && transaction->watching(); }
   bool tracking() const { return tracker && tracker->state().on; }
-  // There is news of replicas that the client may be waiting for.
+  // Wakes the client when the progress of replicas may have changed.
   void on_copies();
 
   Shards& shards;
@@ -42,15 +43,18 @@ struct ClientContext {
   Client& client;
   Pipeline pipeline;
   CopyCount copy_count{*this};
-  uint64_t read_came_ns = 0;  // of a read that waits for a proof (read_router.h); else 0
-  std::unique_ptr<Transaction> transaction;  // from its first WATCH or MULTI on
-  std::unique_ptr<Waiter> waiter;            // of its last BLPOP or the like over several slots
-  std::unique_ptr<Inbox> inbox;              // from when it joins PushClients
+  // The arrival time of a read that waits for a replica (read_router.h); otherwise 0.
+  uint64_t read_came_ns = 0;
+  std::unique_ptr<Transaction> transaction;  // Created at the first WATCH or MULTI.
+  // Runs the client's latest command, such as BLPOP, that searches several slots.
+  std::unique_ptr<Waiter> waiter;
+  std::unique_ptr<Inbox> inbox;  // Created by PushClients::enter().
   std::unique_ptr<Subscriber> subscriber;
   std::unique_ptr<Tracker> tracker;
 };
 
-// A client that waits for replicas is woken at each tick, so its alarm need not be set sooner.
+// Timers are set at most this far ahead for a client that waits for replicas, since each tick wakes
+// it anyway.
 inline constexpr uint64_t kAlarmAheadMs = 100;
 
 class ScanRoute;
@@ -86,7 +90,7 @@ class Shards final : public ShardPath {
   PushClients& push_clients() { return push_clients_; }
   CopiesInUse& copies() { return copies_; }
   ReadRouter& read_router() { return read_router_; }
-  // The latest that a SCAN has asked for, and until when others may use it.
+  // The cached route of the latest SCAN, and its expiry time.
   struct KeptRoute {
     std::shared_ptr<const ScanRoute> route;
     uint64_t until_ms = 0;
@@ -95,16 +99,16 @@ class Shards final : public ShardPath {
   ClientContext& context_of(Client& client);
   // Null for a client that has sent no command.
   ClientContext* find(const Client& client) const;
-  // Null as well for one that has gone.
+  // Also returns null if the client has disconnected.
   ClientContext* find(ClientRef ref) const {
     return worker_.client(ref) != nullptr ? find(*worker_.client(ref)) : nullptr;
   }
 
-  // A connection has just read. Whatever its replies show had happened by heard_ns(), of
-  // monotonic_ns().
+  // Call after each read from a server. heard_ns() is then an upper bound, by monotonic_ns(), on
+  // when the answered commands ran.
   void note_heard() { heard_ns_ = monotonic_ns(); }
   uint64_t heard_ns() const { return heard_ns_; }
-  // Has the control thread read the cluster's map again.
+  // Asks the control thread to refresh the cluster's map.
   void doubt_map() { doubts_map_ = true; }
   // The pipeline advances at the end of this turn.
   void mark_dirty(Pipeline& pipeline) { dirty_.push_back(&pipeline); }
@@ -127,7 +131,7 @@ class Shards final : public ShardPath {
   std::vector<std::unique_ptr<ClientContext>> contexts_;  // by ClientRef::index
   std::vector<std::unique_ptr<ClientContext>> gone_;
   std::vector<Pipeline*> dirty_, advancing_;
-  std::vector<std::string_view> args_, keys_;  // of the request that is being taken
+  std::vector<std::string_view> args_, keys_;  // Scratch space for the current request.
   uint64_t heard_ns_ = 0;
   bool doubts_map_ = false;
 };

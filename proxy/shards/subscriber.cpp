@@ -11,7 +11,7 @@
 namespace azimuth::shards {
 namespace {
 
-// Each takes about a kilobyte until it is confirmed.
+// Limits one command's subscriptions, since each takes about a kilobyte until it is confirmed.
 constexpr size_t kSubscribedAtOnceMax = 100'000;
 
 Interest::Kind kind_of_command(const CommandRow& row) {
@@ -88,7 +88,8 @@ std::optional<Step> Subscriber::intercept(const Command& command) {
 void Subscriber::on_message(const Interest& interest, std::string_view frame) {
   const bool as_array = frame.starts_with('>') && context_.client.session.protocol == 2;
   const std::string_view type = as_array ? "*" : frame.substr(0, 1);
-  // It may tell of a write at any shard.
+  // The message may announce a write at any shard, so later reads must avoid replicas that are
+  // behind this moment.
   if (interest.kind != Interest::Kind::kMonitor)
     context_.worker.process().floor.raise_to_time(monotonic_next_ms());
   if (confirmed_.contains(interest)) {
@@ -119,7 +120,7 @@ void Subscriber::on_changed(std::string_view error) {
   context_.worker.parking().finish_command(context_.client);
 }
 
-// The name is kept here and in Feeds.
+// An interest's memory counts twice, because Feeds also stores its name.
 void Subscriber::record(const Interest& interest) {
   int& count = counts_[static_cast<size_t>(interest.kind)];
   if (pending_.subscribes && confirmed_.insert(interest).second) {

@@ -19,10 +19,11 @@ class Subscriber {
  public:
   explicit Subscriber(ClientContext& context) : context_(context), feeds_(context) {}
 
-  // SUBSCRIBE, UNSUBSCRIBE, their kin, and MONITOR.
+  // Whether the command is MONITOR, or any variant of SUBSCRIBE or UNSUBSCRIBE.
   static bool serves(const CommandRow& row);
   Step take(const Command& command);
-  // Answers what Redis treats differently for a monitor or a RESP2 subscriber. Nothing: all else.
+  // Answers the commands that Redis treats differently for a monitor or a RESP2 subscriber. Returns
+  // nullopt for other commands.
   std::optional<Step> intercept(const Command& command);
 
   int count(Interest::Kind kind) const { return counts_[static_cast<size_t>(kind)]; }
@@ -34,7 +35,7 @@ class Subscriber {
   // --- called by feeds
   // `frame` is in RESP3.
   void on_message(const Interest& interest, std::string_view frame);
-  // `error` is a whole reply, or empty.
+  // Ends the pending command. `error` is a complete error reply, or empty on success.
   void on_changed(std::string_view error);
 
  private:
@@ -43,7 +44,7 @@ class Subscriber {
     Interest::Kind kind = Interest::Kind::kChannel;
     bool subscribes = false;
     std::vector<Interest> interests;
-    std::string early;  // messages that must follow its confirmations
+    std::string early;  // Messages that are held until the confirmations are written.
   };
 
   void record(const Interest& interest);

@@ -22,7 +22,8 @@ ClientContext* context_at(Worker& worker, ClientRef ref) {
   return client != nullptr ? &static_cast<Shards*>(worker.shards())->context_of(*client) : nullptr;
 }
 
-// As in Redis, a RESP2 client hears of it only while it has some subscription.
+// Delivers an invalidation to the target of REDIRECT. As in Redis, a RESP2 client gets it only
+// while subscribed.
 void pass_redirected(ClientContext& to, std::string_view frame) {
   if (to.client.translated) return;
   if (to.client.session.protocol == 3) return to.shards.push_clients().enter(to).add(frame);
@@ -69,7 +70,8 @@ void Tracker::find_recipient(const std::vector<std::string>& words) {
   verb_ = words[0];
   if (request->redirect == 0) return apply(*request, {});
   Worker& worker = context_.worker;
-  const auto found = std::make_shared<Recipient>();  // ids are unique, so one thread writes it
+  // Client ids are unique, so at most one worker writes to `found`.
+  const auto found = std::make_shared<Recipient>();
   const auto look = [found, id = request->redirect](Worker& each, const Tell& tell) {
     if (const Client* const client = each.clients().find_by_id(id)) *found = {&each, client->self};
     tell({});
@@ -84,7 +86,8 @@ void Tracker::find_recipient(const std::vector<std::string>& words) {
   gather_from_workers(worker, look, go_on);
 }
 
-// Other options take new connections, which do not know what the client has read.
+// Changed options need new connections. Those do not track the keys read so far, so the client's
+// whole cache is invalidated.
 void Tracker::apply(const TrackingState& wanted, Recipient recipient) {
   Pipeline& pipeline = context_.pipeline;
   const TrackingState before = std::exchange(state_, wanted);
@@ -117,7 +120,8 @@ Step Tracker::set_caching(const Command& command) {
   return answer_command(command, kOkReply);
 }
 
-// Writes are never tracked. In front of CLIENT, the choice would carry over to the next command.
+// Writes are never tracked. CLIENT commands get no CLIENT CACHING NO either, because it would carry
+// over to the next command.
 bool Tracker::skips(const CommandRow& row) const {
   if (has_flag(row, kWrite) || row.handling == Handling::kClient) return false;
   return caching_ ? state_.optout : state_.optin;
@@ -147,8 +151,8 @@ bool Tracker::holds_calls(const ShardConnection& connection) const {
   return !tracked_.at(&connection.server()).asked;
 }
 
-// OPTIN becomes OPTOUT with the opposite choices. ASKING cancels a CLIENT CACHING in front of it,
-// and that must not leave a cached key untracked.
+// OPTIN is emulated by OPTOUT, with CLIENT CACHING inverted. ASKING cancels a preceding CLIENT
+// CACHING, which under OPTIN would leave a cached key untracked.
 void Tracker::turn_on(Tracked& tracked) {
   std::vector<std::string_view> words = {verb_, "TRACKING", "ON"};
   if (state_.bcast) words.emplace_back("BCAST");
@@ -198,7 +202,8 @@ void Tracker::on_tick() {
 
 // --- invalidations -----------------------------------------------------------------------------
 
-// A server reports the keys that leave it one by one, but not those that it was found to lack.
+// Invalidates the whole cache. A server reports each key that migrates away, but not keys that the
+// client has cached as missing.
 void Tracker::on_slots_moved() {
   if (tracked_.empty()) return;
   invalidate(kInvalidateAll);
@@ -207,7 +212,8 @@ void Tracker::on_slots_moved() {
     ShardConnection& connection = *(next++)->second.connection;
     const bool leads = context_.shards.push_clients().primaries().contains(&connection.server());
     if (!leads && connection.outstanding() == 0)
-      connection.close();  // a replica would repeat invalidations
+      // Close the connection to a former primary, which as a replica would duplicate invalidations.
+      connection.close();
   }
 }
 

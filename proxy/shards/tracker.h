@@ -2,8 +2,8 @@
 // each of those tracks at its server. If a connection is lost or a slot moves, changes may go
 // unreported, so the client is told to drop its whole cache, as after FLUSHALL.
 //
-// A RESP2 connection cannot carry invalidations: for REDIRECT it sends them to a feed beside it.
-// Owned by one worker.
+// A RESP2 connection cannot carry invalidations: with REDIRECT, they arrive on a second, RESP3
+// connection to the same server (a feed). Owned by one worker.
 #pragma once
 
 #include <cstdint>
@@ -25,20 +25,21 @@ class Tracker final : private ConnectionListener {
   explicit Tracker(ClientContext& context) : context_(context) {}
 
   const TrackingState& state() const { return state_; }
-  // CLIENT TRACKING, CACHING, GETREDIR and TRACKINGINFO. Nothing: another command, or one that the
-  // home server can answer because tracking is off.
+  // Runs CLIENT TRACKING, CACHING, GETREDIR and TRACKINGINFO. Returns nullopt for other commands,
+  // and if the home server can answer because tracking is off.
   std::optional<Step> take(const Command& command);
-  // Follows each request that is taken; `row` is null for an unknown one.
+  // Call after each request. `row` is null for an unknown command.
   void end_request(const CommandRow* row);
 
   // --- called by the pipeline
-  // Turns tracking on for a connection that it has just borrowed. False: the server is away.
+  // Turns tracking on for a newly borrowed connection. Returns false if the server is unreachable.
   bool attach(ShardConnection& connection);
-  // By OPTIN or OPTOUT, the client will not cache what its present command reads.
+  // Whether OPTIN or OPTOUT excludes the current command's keys from tracking.
   bool skips(const CommandRow& row) const;
 
   void on_slots_moved();
-  // False: replies from before a move are outstanding, and no command may follow them yet.
+  // After a slot has moved, invalidates the cache again once all earlier replies are delivered.
+  // Returns false until then, and the client's next command must wait.
   bool settle();
   void on_tick();
 
@@ -69,7 +70,7 @@ class Tracker final : private ConnectionListener {
 
   ClientContext& context_;
   TrackingState state_;
-  std::string verb_;  // CLIENT, or its secret name
+  std::string verb_;  // The name of the CLIENT command, which may have been renamed.
   Recipient recipient_;
   std::map<const Server*, Tracked, ServerOrder> tracked_;
   bool caching_ = false;    // CLIENT CACHING applies to the next command

@@ -10,8 +10,8 @@
 namespace azimuth::shards {
 namespace {
 
-// The transaction will share a connection, so it must leave no state there and have one reply a
-// command.
+// The transaction runs on a shared connection, so each command must leave no state and have exactly
+// one reply.
 bool may_queue(const Command& command) {
   using enum Handling;
   const CommandRow& row = command.row;
@@ -19,7 +19,8 @@ bool may_queue(const Command& command) {
     return command.args[1] == std::to_string(command.context.client.session.db);
   if (!is_handled_as(row, kForward, kScan, kPing, kEcho, kInfo, kUnwatch, kWait, kBlocking,
                      kBlockingIfAsked, kEval, kEvalsha)) {
-    return has_flag(row, kUnfamiliar);  // its client shares no connection (admit_extra)
+    // An unfamiliar command is safe, because admit_extra() gave its client dedicated connections.
+    return has_flag(row, kUnfamiliar);
   }
   return !needs_look(row, command.args) && !concerns_all_shards(row) &&
          !is_any(row, CommandId::kReadonly, CommandId::kAsking);
@@ -54,7 +55,8 @@ std::optional<Step> Transaction::take(const Command& command) {
   }
 }
 
-// Without the right to MULTI the commands would run one by one, so an empty transaction asks first.
+// Checks the right to MULTI with an empty transaction first. If Redis refused MULTI later, the
+// queued commands would run one by one.
 Step Transaction::begin(const Command& command) {
   Pipeline& pipeline = context_.pipeline;
   Worker& worker = command.worker;
@@ -76,9 +78,10 @@ Step Transaction::begin(const Command& command) {
   call.queued = 1;
   call.writes = false;
   call.via = watching() ? Via::kNotifying
-                        : Via::kShared;  // EXEC on its own connection would end the WATCH
+                        // Avoid the client's own connection, where this EXEC would end the WATCH.
+                        : Via::kShared;
   call.then = [this, &account, changes](const Call& last, std::string_view reply) {
-    // What the client has pipelined behind MULTI must not run by itself.
+    // Disconnect, so that commands pipelined after MULTI do not run outside a transaction.
     if (last.lost) return context_.worker.backend().losses().end(context_.client);
     if (last.refused) context_.worker.clients().close_when_flushed(context_.client);
     if (reply.starts_with('-') && !reply.starts_with("-EXECABORT")) {
@@ -189,7 +192,7 @@ Step Transaction::execute(const Command& command) {
   const uint16_t slot = first_key_ ? slot_of(*first_key_) : Call::kNoSlot;
   const bool may_go = watching() ? alone_or_wait(context_) : pipeline.room_or_wait();
   if (!may_go || !pipeline.unfenced_or_wait(slot, queue_.writes)) return Step::kWait;
-  // Behind ASKING, a key that has yet to arrive would be created a second time.
+  // After ASKING, the importing server could create a duplicate of a key that has not migrated yet.
   const bool astray = watch_.asking && queue_.several_keys;
   if (watching() && (!watch_holds() || astray)) return end_with(nil_array(context_.client));
   command.worker.record_command(&command.row, CommandRoute::kWrites);

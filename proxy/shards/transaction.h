@@ -21,29 +21,29 @@ class Transaction {
   explicit Transaction(ClientContext& context) : context_(context) {}
 
   bool open() const { return queue_.count != 0; }
-  // While open: the commands behind MULTI.
+  // Returns the number of commands queued after MULTI. Valid only while open().
   uint32_t queued() const { return queue_.count - 1; }
   bool watching() const { return watch_.server != nullptr; }
   size_t bytes_held() const { return queue_.requests.size(); }
 
-  // Nothing: the command has nothing to do with the transaction.
+  // Handles the command, or returns nullopt if it does not concern the transaction.
   std::optional<Step> take(const Command& command);
-  // While open: the request is unknown (`row` is null), malformed or not offered.
+  // Refuses a request inside MULTI that is unknown (`row` is null), malformed or not offered.
   Step reject(const CommandRow* row, const Request& request);
 
  private:
   struct Queue {
-    std::string requests;  // from MULTI on
+    std::string requests;  // The encoded requests, starting with MULTI.
     uint32_t count = 0;
     std::vector<ScriptCache::Body> scripts;
     bool writes = false;
     bool several_keys = false;
     bool has_pubsub = false;  // a command such as PUBLISH is queued
-    bool spoiled = false;  // a command was refused, so EXEC will be
+    bool spoiled = false;     // A command was refused, so EXEC will fail.
   };
   struct Watch {
     Server* server = nullptr;
-    uint32_t connections_lost = 0;  // ClientConnections::lost() when it began
+    uint32_t connections_lost = 0;  // ClientConnections::lost() at the first WATCH.
     bool asking = false;
     bool scattered = false;  // its keys are on two servers, because their slot is moving
   };
@@ -62,7 +62,8 @@ class Transaction {
   ClientContext& context_;
   Queue queue_;
   Watch watch_;
-  std::optional<std::string> first_key_;  // watched or queued
+  // The first key that was watched or queued. It determines the slot.
+  std::optional<std::string> first_key_;
 };
 
 }  // namespace azimuth::shards

@@ -107,7 +107,7 @@ void Waiter::start() {
   }
   const bool from_now = std::find(search_.ids.begin(), search_.ids.end(), "$") != search_.ids.end();
   if (!from_now || !is(row_, CommandId::kXread)) return look();
-  // "$" must mean the same entry at every look.
+  // Resolve "$" to an id once, so that every poll starts from the same entry.
   const auto last_entry = [this](size_t i) {
     return encode_request(
         std::array<std::string_view, 6>{"XREVRANGE", search_.keys[i], "+", "-", "COUNT", "1"});
@@ -161,7 +161,8 @@ void Waiter::take_from(size_t index) {
   while (index < worth_a_try_.size() && !worth_a_try_[index]) ++index;
   if (index == worth_a_try_.size()) return sleep();
   Call& call = context_.pipeline.make(row_, slot_of(search_.keys[index]), search_.request(index));
-  call.via = Via::kOwn;  // so that it ends with the client, if the server has not run it yet
+  // A dedicated connection closes with the client, which cancels a pop that has not run yet.
+  call.via = Via::kOwn;
   call.then = [this, index](const Call&, std::string_view reply) {
     const std::optional<std::string> result = search_.result(index, reply);
     result ? finish(*result) : take_from(index + 1);
@@ -235,7 +236,7 @@ void KeyNotifier::leave(const Account& account, const std::string& key, Waiter& 
   }
 }
 
-// An element of a queue is for one waiter, an entry of a stream for all.
+// Wakes only the first waiter of a list or sorted set, but all waiters of a stream.
 void KeyNotifier::on_invalidation(const Account& account, std::string_view frame) {
   ReplyReader reader(frame);
   ReplyElement element;

@@ -1,7 +1,8 @@
-// Runs a search whose keys are in several slots. Blocking at two servers could take an element from
-// both, so the waiter blocks at none: it looks at all keys, takes from one at a time, and sleeps
-// until KeyNotifier wakes it. It also looks twice a second, because no notification comes if its
-// connection was lost or the user may not turn tracking on. Owned by one worker.
+// Runs a command such as BLPOP (a "search", see below) whose keys are in several slots. Blocking at
+// two servers could take an element from both, so the waiter blocks at none: it looks at all keys,
+// takes from one at a time, and sleeps until KeyNotifier wakes it. It also looks twice a second,
+// because no notification comes if its connection was lost or the user may not turn tracking on.
+// Owned by one worker.
 #pragma once
 
 #include <cstddef>
@@ -25,8 +26,8 @@ namespace azimuth::shards {
 
 // --- searches -----------------------------------------------------------------------------------
 // A search is a command that looks at several keys for elements: BLPOP and its kin take from the
-// first key that has any, XREAD and XREADGROUP read all streams. Search restates one as requests
-// for single keys that do not block. It is pure.
+// first key that has any, XREAD and XREADGROUP read all streams. The pure struct Search translates
+// such a command into non-blocking requests for single keys.
 
 bool is_search(const CommandRow& row);
 
@@ -38,15 +39,16 @@ struct Search {
   bool reads_streams() const { return !ids.empty(); }
   // The request for keys[index] alone.
   std::string request(size_t index) const;
-  // What the original command answers if that request got `reply`. Nothing: the key has no element.
-  // Not for streams, whose replies join_lists() joins.
+  // Converts the reply to request(index) into the original command's reply. Returns nullopt if the
+  // key has no element. Streams use join_lists() instead.
   std::optional<std::string> result(size_t index, std::string_view reply) const;
 
   std::vector<std::string> keys;
-  std::vector<std::string> ids;            // of streams, one for each key
+  std::vector<std::string> ids;            // For streams, the entry id for each key.
   std::vector<std::string> before, after;  // the words around the key
-  std::optional<uint64_t> timeout_ms;      // 0: for ever; nothing: it does not block
-  bool names_key = true;                   // the single request's reply does
+  // 0 blocks for ever. Nullopt means that the command does not block.
+  std::optional<uint64_t> timeout_ms;
+  bool names_key = true;  // The reply to request() already contains the key's name.
 };
 
 // --- waiting ------------------------------------------------------------------------------------
@@ -60,11 +62,12 @@ class Waiter {
   Waiter(ClientContext& context, const CommandRow& row, Search search);
 
   bool reads_streams() const { return search_.reads_streams(); }
-  // One of its keys may have changed.
+  // Wakes the waiter, because one of its keys may have changed.
   void ring();
-  // CLIENT UNBLOCK. A look that is under way may still find an element. False: it has ended.
+  // Implements CLIENT UNBLOCK. A check in progress may still find an element. Returns false if the
+  // wait has already ended.
   bool unblock(bool with_error);
-  // Leaves the KeyNotifier, without an answer.
+  // Unregisters from the KeyNotifier without answering the client.
   void stop();
 
  private:
@@ -86,13 +89,13 @@ class Waiter {
   ClientContext& context_;
   const CommandRow& row_;
   Search search_;
-  std::vector<bool> worth_a_try_;  // by key
+  std::vector<bool> worth_a_try_;  // For each key, whether to try popping from it.
   uint64_t deadline_ms_;
   uint64_t alarm_ms_ = 0;
   State state_ = State::kLooking;
-  bool fails_ = false;  // at the deadline, by CLIENT UNBLOCK ERROR
-  bool rung_ = false;   // while it was looking
-  bool tried_ = false;  // Redis has seen its request, and so judged syntax and rights
+  bool fails_ = false;  // CLIENT UNBLOCK ERROR was called, so the wait ends with an error.
+  bool rung_ = false;   // ring() was called during the current check of the keys.
+  bool tried_ = false;  // Redis has seen a pop request, and so has checked syntax and rights.
 };
 
 // Wakes waiters when one of their keys changes. A kNotifying connection has CLIENT TRACKING on, so
@@ -103,7 +106,8 @@ class KeyNotifier {
   void attach(ShardConnection& connection);
 
   void enter(const Account& account, const std::string& key, Waiter& waiter);
-  // The next waiter for a queue is woken, since it may hold more elements.
+  // Unregisters the waiter. If it was first in line, wakes the next one, since the key may hold
+  // more elements.
   void leave(const Account& account, const std::string& key, Waiter& waiter);
 
  private:

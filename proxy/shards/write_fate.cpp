@@ -18,8 +18,9 @@ void WriteFate::on_info(std::string_view info, size_t replicas, uint64_t asked_n
   const std::optional<uint64_t> offset = written_offset(info);
   if (!offset) return;
   if (const std::string_view replid = info_value(info, "master_replid"); replid != replid_) {
-    // A primary that restarts takes its replicas back to what it has loaded, so no copy counts.
-    // If no interruption was noticed, the restart may have been just now.
+    // After a restart, the replicas resync to the data that the primary has loaded, so even
+    // replicated writes may be lost. If no interruption was noticed, the restart may have happened
+    // just now.
     const bool noticed = interrupted_ns() > led_ns_;
     if (noticed || !replid_.empty()) add_doubt(closed_ns_, noticed ? interrupted_ns() : now_ns);
     replid_ = replid;
@@ -38,8 +39,8 @@ void WriteFate::on_info(std::string_view info, size_t replicas, uint64_t asked_n
   awaited_ = {asked_ns, *offset};
 }
 
-// A former primary keeps its own replication id as the second one only if it needed no full copy,
-// which means that its heir had all its writes (Redis, replication.c).
+// A former primary keeps its old replication id as master_replid2 only after a partial resync. That
+// proves that its successor had all its writes (Redis, replication.c).
 void WriteFate::on_replica_info(std::string_view info, uint64_t now_ns) {
   demoted_ns_ = now_ns;
   if (info_value(info, "master_link_status") != "up") return;

@@ -1,8 +1,8 @@
-// What has become of the writes that one worker has made at one server, judged by the server's
-// replies to INFO replication. WAIT asks this after a failover or a broken connection, so that it
-// fails only for a write that may be lost. README.md has the rules.
+// Tracks whether one worker's writes at one server have survived, judged by the server's replies to
+// INFO replication. WAIT asks this after a failover or a broken connection, so that it fails only
+// for a write that may be lost. README.md has the rules.
 //
-// A write is known by the time of its reply. Times are nanoseconds of monotonic_ns(). Pure.
+// A write is identified by the time of its reply. Times are nanoseconds of monotonic_ns(). Pure.
 #pragma once
 
 #include <cstddef>
@@ -14,7 +14,7 @@
 
 namespace azimuth::shards {
 
-// Both ends are included.
+// The times of a first and a last write, both inclusive.
 struct WriteSpan {
   uint64_t first_ns = 0;
   uint64_t last_ns = 0;
@@ -25,16 +25,19 @@ class WriteFate {
   enum class Verdict : uint8_t { kKept, kMayBeLost, kOpen };
 
   void on_write(uint64_t now_ns) { written_ns_ = now_ns; }
-  // A connection has broken, or the cluster has given the server up. It may have restarted.
+  // Call when a connection breaks or the cluster declares the server failed. The server may have
+  // restarted.
   void on_break(uint64_t now_ns) { broken_ns_ = now_ns; }
-  // `info` answers a question that was sent at `asked_ns`. `replicas`: how many the map lists.
+  // Takes the reply to an INFO sent at `asked_ns`. `replicas` is the shard's replica count in the
+  // map.
   void on_info(std::string_view info, size_t replicas, uint64_t asked_ns, uint64_t now_ns);
-  // No more news of the writes so far will come. Those that were not copied may be lost.
+  // Makes the verdict on all writes so far final. Unreplicated writes count as possibly lost.
   void close(uint64_t now_ns);
 
   // Whether another reply to INFO could change a verdict. `leads`: the server has slots in the map.
   bool wants_info(bool leads) const;
-  // A server that leads must have answered after `suspect_ns`, when the writes came into doubt.
+  // Returns kOpen while the outcome is unknown. If the server still has slots (`leads`), it must
+  // have answered as a primary after `suspect_ns`, when the writes came into doubt.
   Verdict judge(WriteSpan writes, bool leads, uint64_t suspect_ns) const;
 
  private:
@@ -49,13 +52,13 @@ class WriteFate {
 
   uint64_t written_ns_ = 0;  // the latest write
   uint64_t broken_ns_ = 0;
-  uint64_t demoted_ns_ = 0;          // when the server last answered as a replica
-  uint64_t led_ns_ = 0;              // when it was last asked, and answered as a primary
-  uint64_t copied_ns_ = 0;           // the replicas have the writes up to this time
-  uint64_t closed_ns_ = 0;           // the verdict on the writes up to this time is final
-  std::string replid_;               // at `led_ns_`
-  std::optional<Position> awaited_;  // which the replicas have yet to acknowledge
-  std::vector<WriteSpan> doubts_;    // of writes that may be lost, oldest first
+  uint64_t demoted_ns_ = 0;  // when the server last answered as a replica
+  uint64_t led_ns_ = 0;     // The send time of the last INFO that the server answered as a primary.
+  uint64_t copied_ns_ = 0;  // the replicas have the writes up to this time
+  uint64_t closed_ns_ = 0;  // the verdict on the writes up to this time is final
+  std::string replid_;      // The server's replication id at `led_ns_`.
+  std::optional<Position> awaited_;  // The offset that the replicas have yet to acknowledge.
+  std::vector<WriteSpan> doubts_;    // The spans of possibly lost writes, oldest first.
 };
 
 }  // namespace azimuth::shards
