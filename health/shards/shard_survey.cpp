@@ -12,14 +12,15 @@ namespace {
 
 constexpr Duration kRevisitTroubled = seconds(1);
 constexpr Duration kRevisitLeast = seconds(30);
-// A home server that works gives way only to one that has been the better choice for this long.
+// A working home server is replaced only after another has been the better choice for this long.
 constexpr Duration kHomeSettles = seconds(5);
-// A server that has joined is the last choice for so long. After that all azimuths agree again.
+// A newly joined server is the last choice as home server for this long. Afterwards all azimuth
+// nodes choose alike again, whenever they started.
 constexpr Duration kNewFor = seconds(3600);
-// With no view believed for this long, the seeds are asked again, and may lead to a new cluster.
+// If no view is accepted for this long, the seeds are polled again, and may lead to a new cluster.
 constexpr Duration kClusterLost = seconds(5);
-// After this long an older view is better than none. By then a server that is merely cut off has
-// noticed it: this is twice the default cluster-node-timeout.
+// After this long without a view, an older view is accepted. This is twice the default
+// cluster-node-timeout, so a partitioned server has noticed its isolation by then.
 constexpr Duration kViewExpires = seconds(30);
 
 std::string with_advice(std::string_view why) {
@@ -81,7 +82,7 @@ void ShardSurvey::on_replies(const Endpoint& asked, const std::string& reached,
   server.replicates = itself != nullptr ? itself->replicates : "";
   server.isolated = view->isolated;
   server.well = true;
-  // However large the cluster, that makes about one visit a second at most.
+  // The interval grows with the cluster, which keeps the total to about one such poll a second.
   server.due = now + std::max(kRevisitLeast, seconds(std::ssize(servers_)));
   note_hearsay(*view);
   if (!chosen) {
@@ -120,15 +121,16 @@ void ShardSurvey::suspect(std::string_view id) {
 
 // --- whose view counts -------------------------------------------------------------------------
 
-// Whether the other cluster that `view` shows stands where the known one stood.
+// Whether the unknown cluster in `view` has replaced the known cluster at the same addresses.
+// `teller` is the server that gave `view`.
 bool ShardSurvey::is_rebuilt(const ShardView& view, const Server& teller) const {
-  // A server that does not name itself cannot be seen to leave the cluster.
+  // A seed that never reported its id is assumed not to have left the cluster.
   const bool our_seed =
       teller.seed && teller.answered && (teller.own_id.empty() || knows(teller.own_id));
   if (our_seed && !teller.direct) return true;
   std::set<std::string> ours;
   for (const auto& [id, node] : nodes_) {
-    // The servers drop the address of one that has been reset.
+    // The cluster forgets a reset node's address, so fall back to the last one listed.
     ours.insert(to_string(node.endpoint.port != 0 ? node.endpoint : node.hearsay));
   }
   std::size_t shared = 0;
@@ -175,7 +177,8 @@ void ShardSurvey::adopt(ShardView view, const Endpoint& teller, Instant now) {
 }
 
 // Waits for every seed's answer or failure, because a write to the wrong cluster cannot be undone.
-// A seed that goes down keeps its say, or an outage would settle a conflict.
+// A seed's view still counts after the seed goes down, so that an outage cannot decide between two
+// clusters.
 void ShardSurvey::choose_cluster(Instant now) {
   const ShardView* best = nullptr;
   Endpoint teller;
@@ -210,10 +213,11 @@ void ShardSurvey::note_hearsay(const ShardView& view) {
   }
 }
 
-// The first address is for the map. Any others are asked too, and may take its place.
+// Returns the addresses at which to poll the node. The first one goes into the map.
 //
 // A server that has restarted with a new IP address still gives the old one in its own line of
-// CLUSTER NODES. So the other servers' word on the teller counts before the teller's own.
+// CLUSTER NODES. So for the server that gave the view, the address that other servers list is
+// preferred.
 std::vector<Endpoint> ShardSurvey::addresses_of(const ShardView::Node& node) const {
   const auto answers_at = [&](const Endpoint& at) {
     const Server* const server = find(at);
@@ -224,7 +228,8 @@ std::vector<Endpoint> ShardSurvey::addresses_of(const ShardView::Node& node) con
   const bool by_hearsay = node.id == view_.teller && known.hearsay.port != 0;
   const Endpoint& listed = by_hearsay ? known.hearsay : node.endpoint;
   if (answers_at(known.endpoint)) return {known.endpoint, listed};
-  // Two servers that swap addresses list each other without one, while the others reach both.
+  // Two servers that have swapped addresses list each other without an address, but the other
+  // servers reach both.
   if (listed.port == 0 && !node.slots.empty()) {
     if (answers_at(known.hearsay)) return {known.hearsay};
     return {listed, known.hearsay};
@@ -233,7 +238,9 @@ std::vector<Endpoint> ShardSurvey::addresses_of(const ShardView::Node& node) con
 }
 
 void ShardSurvey::choose_addresses() {
-  std::map<std::string, std::string> ids;  // by the endpoints to ask; empty: not in the map
+  // Maps each endpoint to poll to its node id, which is empty if the map does not use that
+  // endpoint.
+  std::map<std::string, std::string> ids;
   for (const ShardView::Node& node : view_.nodes) {
     const std::vector<Endpoint> addresses = addresses_of(node);
     nodes_.at(node.id).endpoint = addresses.front();
@@ -252,7 +259,8 @@ void ShardSurvey::choose_addresses() {
     const std::string former = std::exchange(server.id, ids[name]);
     if (former == server.id) continue;
     server.due = {};
-    // An answer from before the node has moved away must not draw the map back here.
+    // The node has moved away. Discard its last answer here, or addresses_of() would choose this
+    // address again.
     if (!former.empty() && former == server.own_id) server.well = false;
   }
 }
@@ -278,12 +286,13 @@ void ShardSurvey::decide(Instant now) {
 
 ShardServer ShardSurvey::server_of(const ShardView::Node& node) const {
   ShardServer out{node.id, nodes_.at(node.id).endpoint, {}, node.zone, !node.failed};
-  // Without an address, no command goes to the other cluster's server.
+  // A server of another cluster gets no address, so that no command is sent to it.
   if (const Server* const server = find(node); server != nullptr && !server->foreign) {
     out.address = has_numeric_host(out.endpoint) ? to_string(out.endpoint) : server->reached;
     if (out.zone.empty()) out.zone = server->zone;
     out.diverged = server->divergence.found();
-    // A teller that has lost the node's address cannot know whether the node is up.
+    // If the view has no address for the node, its failure flag is meaningless. Use the poll's
+    // result.
     if (node.endpoint.port == 0) out.online = server->well;
   }
   for (const FollowedNode& seed : seeds_) {
@@ -301,7 +310,7 @@ ShardMap ShardSurvey::make_map() const {
     if (node.primary && node.slots.empty()) {
       if (node.failed && node.endpoint.port != 0) map.replaced.push_back(server_of(node));
       if (node.failed) continue;
-      // A new replica passes for a primary until gossip has spread. It knows better itself.
+      // Others list a new replica as a primary until gossip has spread, so use its own report.
       if (const Server* const server = find(node)) primary = server->replicates;
     }
     if (!primary.empty()) {
@@ -321,9 +330,9 @@ ShardMap ShardSurvey::make_map() const {
   return map;
 }
 
-// A new server may lack the users of the others. It takes a higher epoch than all of them when it
-// gets its first slot, so the lowest epoch is chosen, on which all azimuths agree.
-// Without a better one, the home server stays: it may only be busy.
+// Chooses the primary with the lowest configuration epoch, so that all azimuth nodes agree. That
+// avoids a new server, which may lack the ACL users and takes the highest epoch with its first
+// slot. If there is no better candidate, the home server stays, since it may only be busy.
 void ShardSurvey::choose_home(Instant now) {
   if (const Server* const server = home_ ? find(home_->endpoint) : nullptr) {
     if (server->foreign) home_.reset();
@@ -400,7 +409,7 @@ std::string ShardSurvey::why_vacant() const {
   const std::string what = map_ ? "no primary of the Redis Cluster has answered at the address "
                                   "that it announces"
                                 : "the Redis Cluster has not been read";
-  // A server that was reached has the more telling trouble.
+  // Prefer the error of a server that was reached, which is more informative.
   const Server* shown = nullptr;
   for (const auto& [name, server] : servers_) {
     if (server.trouble.empty()) continue;

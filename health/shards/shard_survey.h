@@ -1,5 +1,6 @@
-// Decides which servers of a Redis Cluster are asked, whose view is believed, and which one is the
-// home server, and makes a Topology of it. The rules are in README.md. Pure.
+// Decides which servers of a Redis Cluster to poll, whose view of the slots to believe, and which
+// primary is the home server (which checks logins and answers commands without keys). The result is
+// a Topology. A "seed" is an address from the settings. The rules are in README.md. Pure.
 #pragma once
 
 #include <cstddef>
@@ -22,32 +23,32 @@ namespace azimuth {
 
 class ShardSurvey {
  public:
-  // Servers that are asked all the time, besides the home server and the source of the map.
+  // How many servers are polled constantly, besides the home server and the source of the map.
   static constexpr std::size_t kWatched = 3;
-  // Further servers that are asked at one time, each over a connection that lasts one round.
+  // How many further servers may be polled at once, each over a connection for a single poll.
   static constexpr std::size_t kVisitsMax = 8;
 
   explicit ShardSurvey(const ShardSettings& settings);
 
   // `replies` answer shard_questions(). `reached` is the numeric "host:port" behind `asked`, or
-  // empty if no server was reached. News of an unknown endpoint is ignored.
+  // empty if no server was reached. An unknown endpoint is ignored.
   void on_replies(const Endpoint& asked, const std::string& reached,
                   std::span<const std::string> replies, Instant now);
   void on_trouble(const Endpoint& asked, const std::string& reached, std::string_view why,
                   Instant now);
-  // The INFO command that this server is to be asked as well, and its reply.
+  // info_question() returns the INFO command to add to a poll, and on_info() takes its reply.
   std::vector<std::string_view> info_question(const Endpoint& asked) const;
   void on_info(const Endpoint& asked, std::string_view reply, Instant now);
-  // Has the server with this id asked soon.
+  // Schedules an early poll of the server with this node id.
   void suspect(std::string_view id);
-  // Brings all below up to date with the news and the time.
+  // Recomputes the results of the getters below.
   void decide(Instant now);
 
-  // The servers to be connected to now.
+  // Returns the servers that the caller should be polling now.
   std::vector<Endpoint> wanted(Instant now) const;
-  // Its map stays the same object for as long as it does not change.
+  // The result's `shards` points to the same object until the map changes.
   Topology topology() const;
-  // What is wrong with servers of the cluster or of the settings, by endpoint.
+  // Returns a description of each server's current problem, by endpoint.
   std::map<std::string, std::string> troubles() const;
   // The endpoints of the replicas that have failed to apply a write.
   std::vector<std::string> diverged() const;
@@ -57,27 +58,28 @@ class ShardSurvey {
  private:
   struct Server {
     Endpoint endpoint;
-    bool seed = false;      // in the settings
-    bool direct = false;    // has been a node's numeric address, unlike a name or a load balancer
-    std::string id;         // that the map has at this endpoint; empty: none
-    Instant due;            // for a visit
-    bool answered = false;  // ever, as a part of the cluster
+    bool seed = false;  // The endpoint is from the settings.
+    // The endpoint has been a node's own IP address, not a name or a load balancer.
+    bool direct = false;
+    std::string id;         // The node id that the map has at this endpoint, or empty.
+    Instant due;            // When the next poll is due.
+    bool answered = false;  // The server has answered at least once as a member of this cluster.
     bool foreign = false;   // its last view was of another cluster
     // From its last answer as a part of the cluster:
     std::string reached, trouble, own_id, zone, replicates;
     bool isolated = false;
     bool well = false;
     Divergence divergence;
-    std::optional<ShardView> first_view;  // of a seed, until the cluster is chosen
+    std::optional<ShardView> first_view;  // A seed's view, kept until the cluster is chosen.
 
     bool unasked() const { return !well && trouble.empty(); }
   };
 
-  // What outlasts the views of one node, and its changes of address.
+  // The state of a node that survives new views and changes of address.
   struct KnownNode {
-    Endpoint endpoint;  // in the map
-    Endpoint hearsay;   // where another server has last listed it
-    Instant new_until;  // if it has joined while the cluster was known
+    Endpoint endpoint;  // The node's address in the map.
+    Endpoint hearsay;   // The address that another server last listed for this node.
+    Instant new_until;  // A node that joined after the first view counts as new until this time.
   };
 
   const Server* find(const Endpoint& at) const { return find_in(servers_, to_string(at)); }
@@ -98,12 +100,12 @@ class ShardSurvey {
 
   const std::vector<FollowedNode> seeds_;
   std::map<std::string, Server> servers_;  // by endpoint: the seeds and the nodes of `view_`
-  ShardView view_;                         // without nodes until the cluster is chosen
-  Endpoint source_;                        // whose view that is
+  ShardView view_;                         // The accepted view. Empty until the cluster is chosen.
+  Endpoint source_;                        // The server that gave `view_`.
   Instant view_at_;
   Instant answered_at_;                     // when any server of the cluster last gave a view
-  std::map<std::string, KnownNode> nodes_;  // those of `view_`, by id
-  std::string conflict_;  // why no cluster can be chosen
+  std::map<std::string, KnownNode> nodes_;  // The nodes of `view_`, by id.
+  std::string conflict_;                    // why no cluster can be chosen
   std::shared_ptr<const ShardMap> map_;
   std::optional<ShardServer> home_;
   std::string preferred_;  // the id of the primary that should be home

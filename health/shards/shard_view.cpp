@@ -22,7 +22,8 @@ constexpr std::size_t kShardNameBytesMax = 64;
 // --- CLUSTER SLOTS -----------------------------------------------------------------------------
 
 struct SlotsServer {
-  std::string_view host;  // empty: the one that was asked; "?": it lacks its host name
+  // Empty means the host that was asked. "?" means that the server has no host name configured.
+  std::string_view host;
   std::int64_t port = 0;
   std::string_view zone;
 };
@@ -88,7 +89,8 @@ bool read_slots(std::string_view text, NodesLine& line) {
   return true;
 }
 
-// Servers that CLUSTER SLOTS leaves out are announced in the same way as those that it lists.
+// Sets each node's endpoint. A node that CLUSTER SLOTS omits gets the same kind of host (name, IP
+// address or none) as the listed nodes.
 void give_endpoints(std::vector<NodesLine>& lines, const SlotsServers& listed,
                     const Endpoint& asked) {
   bool by_name = false, by_nothing = false;
@@ -115,7 +117,8 @@ void give_endpoints(std::vector<NodesLine>& lines, const SlotsServers& listed,
   }
 }
 
-// By slot, and null where nobody has it. Empty if two servers have the same slot.
+// Returns each slot's owner, or null for an unassigned slot. Returns an empty vector if a slot has
+// two owners.
 std::vector<const ShardView::Node*> slot_owners(const ShardView& view) {
   std::vector<const ShardView::Node*> owners(kSlotCount);
   for (const ShardView::Node& node : view.nodes) {
@@ -250,7 +253,7 @@ bool has_split_off(const ShardView& view, const ShardView& known) {
     const ShardView::Node* const before = known.find(heir->id);
     return before != nullptr && before->replicates == owner->id;
   });
-  // A single primary may have been replaced by a new server between two questions.
+  // One missing primary is not enough, since a new server may have replaced it between two polls.
   return ousted.size() > std::max<std::size_t>(owners / 2, 1);
 }
 

@@ -21,52 +21,55 @@ struct ShardView {
   struct Node {
     std::string id;
     Endpoint endpoint;  // port 0: the cluster has lost its address
-    std::string ip;     // as the servers see each other
+    std::string ip;     // The IP address that the servers use among themselves.
     std::string zone;   // Valkey 9 and later
     bool primary = false;
-    std::string replicates;   // of a replica: its primary's id
-    std::uint64_t epoch = 0;  // of a primary: the higher claim to a slot is the later one
+    std::string replicates;  // For a replica, its primary's id.
+    // A primary's configuration epoch. Of two claims to a slot, the higher epoch is newer.
+    std::uint64_t epoch = 0;
     bool failed = false;
     std::vector<SlotRange> slots;  // ascending
 
     friend bool operator==(const Node&, const Node&) = default;
   };
 
-  std::vector<Node> nodes;  // sorted by id. At least one has slots, and no slot is there twice
-  std::string teller;       // the id of the server that was asked; empty: it does not say
+  // Sorted by id. At least one node has slots, and no slot has two owners.
+  std::vector<Node> nodes;
+  std::string teller;       // The id of the server that gave this view, or empty if unknown.
   std::string teller_zone;  // Valkey 8 and later
   bool isolated = false;    // the teller does not reach a majority of the primaries
 
-  // Null if there is none.
+  // Returns the node with this id, or null.
   const Node* find(std::string_view id) const;
 };
 
-// One line of CLUSTER NODES. The views point into it.
+// One parsed line of CLUSTER NODES. The string views point into the line's text.
 struct NodesLine {
   ShardView::Node node;  // without endpoint and zone
   std::string_view host_name, port;
   bool myself = false, suspected = false, joining = false;
-  bool imports = false;  // a slot is on its way to this primary
+  bool imports = false;  // This primary is importing a slot.
   std::vector<std::string_view>
-      migrates_to;  // ids of those to which its own slots are on their way
+      migrates_to;  // The ids of the nodes to which this primary is migrating slots.
 };
-// Nothing if it is malformed.
+// Returns nullopt if the line is malformed.
 std::optional<NodesLine> read_nodes_line(std::string_view text);
 
 // The requests whose replies make a view.
 std::vector<std::string> shard_questions();
 
-// `asked` stands in for missing hosts. The error's message is a phrase about the server.
+// Parses the replies to shard_questions(). A node without a host gets the host of `asked`. An
+// error's message describes the server, as in "it lists one server twice".
 Result<ShardView> read_shard_view(std::span<const std::string> replies, const Endpoint& asked);
 
 // Whether a server that has slots in `view` is part of `known`.
 bool is_same_cluster(const ShardView& view, const ShardView& known);
-// Whether `view` has never heard of most primaries of `known`, and gives their slots to servers
-// other than their replicas. CLUSTER RESET SOFT keeps a server's id, so two clusters can have an id
-// in common.
+// Whether `view` lacks most primaries of `known`, and gives their slots to servers other than their
+// replicas. CLUSTER RESET SOFT keeps a server's id, so two clusters can have an id in common.
 bool has_split_off(const ShardView& view, const ShardView& known);
 
-// Both may be true, of different slots. A rival claim of the same epoch counts as older.
+// How a view compares with the known one. It may be newer for some slots and older for others. A
+// different owner with the same epoch counts as older.
 struct ViewAge {
   bool newer = false;
   bool older = false;
