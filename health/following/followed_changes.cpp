@@ -34,12 +34,13 @@ std::string why_follower_locked_out(const config::Value& user,
                                     const std::vector<std::string>& rules,
                                     const std::string& password, const config::PasswordHash& hash) {
   const std::string assumed = password.empty() ? "on\nnopass" : "on\n#" + hash(password);
-  // Of the rights that a cluster's member needs, a follower cannot do without INFO alone.
+  // Unlike a cluster member, a node in follow mode needs only the right to INFO.
   const std::string before = user.value_or(assumed) + "\n-@all\n+info";
   const auto why_after = [&](const std::vector<std::string>& applied) {
     return config::why_locked_out(before, applied, {password}, hash);
   };
-  // A login that the user does not explain, such as a cloud's token, cannot be judged.
+  // Allow the change if the current rules already seem to reject the login, as with a cloud token.
+  // Such a login cannot be checked.
   if (!why_after({}).empty() || why_after(rules).empty()) return {};
   std::vector<std::string> with_any_password = rules;
   with_any_password.emplace_back("nopass");

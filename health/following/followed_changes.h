@@ -1,5 +1,5 @@
-// Judges a client's change of users or settings at servers that azimuth does not manage: whom the
-// change cannot reach, and whether it would lock azimuth out. Pure.
+// Checks a client's change of users or settings at servers that azimuth does not manage. Finds the
+// replicas that the change cannot reach, and whether it would lock azimuth out. Pure.
 #pragma once
 
 #include <string>
@@ -12,13 +12,14 @@
 
 namespace azimuth {
 
-// The replicas that the primary names in `info`, its reply to INFO replication, and that are no
-// members of `topology`. Behind NAT only their number can be compared, so if any replica is
-// missing, the result may name members, too.
+// Returns the replicas that the primary's INFO replication (`info`) lists but `topology` lacks.
+// Behind NAT the addresses differ, and only the counts can be compared. So a non-empty result may
+// also contain known members.
 std::vector<Endpoint> unknown_replicas(std::string_view info, const Topology& topology);
 
-// How `rules` would lock out azimuth, which logs in as `user` with `password`; empty if they would
-// not. `user` is from config::user_of(), and nothing if the server does not show it.
+// Returns why the ACL `rules` would lock azimuth out, or an empty string. Azimuth logs in with
+// `password`. `user` is its ACL user from config::user_of(), or nullopt if the server does not show
+// that user.
 std::string why_follower_locked_out(const config::Value& user,
                                     const std::vector<std::string>& rules,
                                     const std::string& password, const config::PasswordHash& hash);

@@ -13,7 +13,8 @@ namespace azimuth {
 namespace {
 
 constexpr std::size_t kFollowedTextBytesMax = 200;
-// Followers do not know of each other, so each takes this part of what reads may cost the primary.
+// Nodes in follow mode do not know each other. Each assumes that this many nodes share the
+// primary's budget of kCountedReadsMax.
 constexpr std::uint32_t kFollowersAssumed = 16;
 
 bool forks_from(const FollowedServer& later, const FollowedServer& earlier) {
@@ -53,7 +54,7 @@ Follower::Follower(const FollowSettings& settings) : panel_(settings.sentinels) 
 // --- news --------------------------------------------------------------------------------------
 
 bool lacks_command(std::string_view reply) {
-  // Any other -ERR may pass, like a gateway's that has lost its server.
+  // Any other -ERR may be temporary, such as that of a gateway that has lost its server.
   constexpr std::string_view kWords[] = {"unknown",     "support",      "not available", "disabled",
                                          "not allowed", "syntax error", "wrong number"};
   const std::string text = reply.starts_with("-ERR") ? lower_case(reply) : "";
@@ -61,7 +62,8 @@ bool lacks_command(std::string_view reply) {
                              [&](std::string_view word) { return text.find(word) != text.npos; });
 }
 
-// A lone address is what the operator says leads to the primary. Among several, it takes a role.
+// Returns why a server whose INFO has no role is unusable, or an empty string. A single configured
+// address is trusted to be the primary. With several addresses, the role is required.
 std::string Follower::why_unusable(std::string_view roleless_info) const {
   ReplyElement error;
   const bool refused = ReplyReader(roleless_info).next(error) && error.is_error();
@@ -96,8 +98,10 @@ void Follower::on_info(const Endpoint& address, const Info& info, Instant now) {
       server.promoted_at.reset();
       server.fed_by.reset();
     }
-    if (info.thorough) {  // CONFIG RESETSTAT clears the count, so a 0 proves nothing later
-      // If the primary's machine is gone, a restart is how an operator may promote.
+    // CONFIG RESETSTAT clears total_net_repl_input_bytes, so a 0 counts only from a new process.
+    if (info.thorough) {
+      // If the primary has long been silent, an operator may have promoted a replica by restarting
+      // it.
       const bool restarted = run_id != server.state.run_id && !long_silent(primary(), now);
       server.never_replicated = (server.never_replicated || restarted) &&
                                 info_value(info.reply, "total_net_repl_input_bytes") == "0";
@@ -139,15 +143,16 @@ void Follower::decide(Instant now) {
   } else {
     vacant_since_ = earlier_of(vacant_since_.value_or(now), now);
   }
-  // Sentinel promotes 100 ms or more after it has begun. If nothing is written meanwhile, the
-  // replica has everything by then.
+  // Sentinel promotes a replica at least 100 ms after the failover begins. Holding writes during
+  // that time lets the replica catch up fully.
   hold_until_ = panel_.failing_over() ? earlier_of(hold_until_, now + kFailoverHold) : kNever;
   const FollowedServer* const named = named_server();
   holding_ = panel_.failing_over() && now < hold_until_ && chosen != nullptr && named != nullptr &&
              chosen->is_same_process(*named);
 }
 
-// After SENTINEL RESET, the Sentinels take up to ten seconds to find the replicas again.
+// Keeps known replicas that the Sentinels no longer list, because after SENTINEL RESET they take up
+// to ten seconds to find them again.
 void Follower::renew_servers(Instant now) {
   const std::vector<Endpoint>& known = panel_.servers();
   std::erase_if(servers_, [&](const FollowedServer& each) {
@@ -160,7 +165,8 @@ void Follower::renew_servers(Instant now) {
   }
 }
 
-// A server cannot change its role while a script keeps it busy. Behind any other refusal it can.
+// Updates `refusing_since`. -BUSY does not count, because a server cannot change its role during a
+// script. Any other error could hide a role change.
 void Follower::time_refusals(Instant now) {
   for (FollowedServer& each : servers_) {
     if (each.answers() || each.trouble.starts_with("BUSY")) {
@@ -181,7 +187,8 @@ void Follower::note_standings(const FollowedServer& chosen) {
       each.passed_over = false;
     } else if (each.state.role == RedisRole::kMaster) {
       const bool left = moves && each.is_same_process(*last);
-      // A server that hides its history may just have been promoted.
+      // A server that shows no replication id is not counted as a rival, since it may just have
+      // been promoted.
       const bool rival = each.answers() && chosen.answers() && !each.state.replid.empty();
       each.passed_over = each.passed_over || left || rival;
     }
@@ -211,7 +218,7 @@ const FollowedServer* Follower::find(const Endpoint& address) const {
   return find_by(servers_, &FollowedServer::address, address);
 }
 
-// The processes that pass the test, each under its first address.
+// Returns the servers that pass `test`. A process with several addresses appears only once.
 std::vector<const FollowedServer*> Follower::distinct(const Test& test) const {
   std::vector<const FollowedServer*> found;
   for (const FollowedServer& server : servers_) {
@@ -291,7 +298,8 @@ unsigned Follower::quorum_replicas() const {
   return std::max(1U, leader != nullptr ? static_cast<unsigned>(leader->acknowledged.size()) : 0);
 }
 
-// Replicas tell the primary only once a second, so their own word is used where it is later.
+// Replicas acknowledge to the primary only once a second, so the offsets in their own INFO are used
+// if those are higher.
 Position Follower::safe() const {
   const FollowedServer* const leader = primary();
   if (leader == nullptr) return {};
@@ -339,7 +347,8 @@ const FollowedServer* Follower::choose_with_sentinels(Instant now) {
     if (ahead && now - unsettled_at_ < kPatience) return current;
   }
   if (is_replaced(*named) && !panel_.confirmed()) return nullptr;
-  // A primary that has come back empty during its failover is about to be replaced.
+  // Do not choose the named primary during its failover. It may have restarted empty, and is about
+  // to be replaced.
   return named->leads() && !panel_.failing_over() ? named : nullptr;
 }
 
@@ -363,7 +372,8 @@ const FollowedServer* Follower::choose_among_nodes(Instant now) const {
     const bool excused = last_resort || (&each == last && long_vacant(now));
     return eligible(each) && (!is_replaced(each) || has_won_over(each) || excused);
   };
-  // Where histories tell nothing, as after two failovers between two looks, the replicas do.
+  // Replication ids may not show which primary is newer, as after two failovers between two polls.
+  // Then choose the primary that the replicas follow.
   const bool present = current != nullptr && current->contact != Contact::kSilent;
   const FollowedServer* const followed = only([&](const FollowedServer& each) {
     return credible(each) && (present ? has_won_over(each) : has_replica(each));
@@ -389,8 +399,8 @@ const FollowedServer* Follower::choose_among_nodes(Instant now) const {
   return rivals && !long_vacant(now) ? nullptr : lone;
 }
 
-// The server that holds the present history as its primary. Silence does not depose it, because a
-// slow command looks the same; but only an answer brings it back.
+// Returns the primary of the current history, or null. A silent primary keeps its place, because a
+// slow command looks the same. Once dropped, a primary must answer to be chosen again.
 const FollowedServer* Follower::incumbent() const {
   const FollowedServer* const last = primary();
   if (last != nullptr && last->contact != Contact::kDown &&
@@ -400,7 +410,8 @@ const FollowedServer* Follower::incumbent() const {
   return only([this](const FollowedServer& each) { return each.leads() && continues(each); });
 }
 
-// Where the Sentinels' address for it cannot be reached, a listed node may be the same process.
+// Returns the server that the Sentinels name as the primary. If their address for it is
+// unreachable, a configured address with the same run id may work.
 const FollowedServer* Follower::named_server() const {
   const std::optional<SentinelWord>& verdict = panel_.verdict();
   if (!verdict) return nullptr;
@@ -413,7 +424,8 @@ const FollowedServer* Follower::named_server() const {
   return by_id != nullptr && (by_id->answers() || !reached) ? by_id : by_address;
 }
 
-// Redis takes a new replication id without a parent when it makes or frees its backlog.
+// Whether the server is the last primary's process, with the same history. Its replication id may
+// differ: Redis takes a new one, without a parent, when it creates or frees its backlog.
 bool Follower::continues(const FollowedServer& server) const {
   const RedisState& state = server.state;
   if (lineage_.starts().empty() || state.run_id != last_.run_id) return false;
@@ -421,7 +433,7 @@ bool Follower::continues(const FollowedServer& server) const {
   return !state.run_id.empty() && state.replid2.empty() && !lineage_.knows(state.replid);
 }
 
-// A promoted replica, or the last primary after a restart from its snapshot.
+// Whether the server is a promoted replica, or the last primary restarted from its snapshot.
 bool Follower::succeeds(const FollowedServer& server) const {
   if (server.never_replicated && server.address != last_.address) return false;
   return lineage_.knows(server.state.replid2) && !lineage_.knows(server.state.replid);
@@ -440,8 +452,8 @@ bool Follower::is_superseded(const FollowedServer& server) const {
   });
 }
 
-// The server has restarted from a snapshot of a history in which a replica was promoted. Even a
-// node that has started after that failover can see this.
+// Whether the server has restarted from a snapshot, while a replica of the same history was
+// promoted. Even a node that started after that failover can detect this.
 bool Follower::has_promoted_sibling(const FollowedServer& server) const {
   return server.never_replicated && !server.state.replid2.empty() &&
          any([&](const FollowedServer& each) {
@@ -450,14 +462,15 @@ bool Follower::has_promoted_sibling(const FollowedServer& server) const {
          });
 }
 
-// The server's data is older than the present history, or foreign to it.
+// Whether the server's data is older than the current history, or unrelated to it.
 bool Follower::is_replaced(const FollowedServer& server) const {
   const bool descends = succeeds(server) && server.state.replid2 == lineage_.replid();
   return lineage_.is_past(server.state.replid) || (server.passed_over && !descends);
 }
 
-// Somebody has pointed the last primary, or one of its replicas, at this server. Just having a
-// replica proves less: a replaced primary keeps those that nobody has pointed at its successor.
+// Whether the last primary, or one of its replicas, was reconfigured to replicate from this server.
+// Merely having a replica proves less, because a replaced primary keeps the replicas that nobody
+// has reconfigured.
 bool Follower::has_won_over(const FollowedServer& server) const {
   return any([&](const FollowedServer& each) {
     return each.replicates(server.state.replid) &&

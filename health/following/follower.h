@@ -1,9 +1,10 @@
-// Finds the primary of a group whose failover somebody else does, from what its servers say in INFO
-// and what its Sentinels say, and makes a Topology of it. The rules are in README.md.
+// Finds the primary of servers whose failover is run by Sentinel or a managed service. Builds a
+// Topology from their INFO and the Sentinels' replies. The rules are in README.md. A "history" is
+// the replication stream that one replication id names.
 //
-// Invariants: a server becomes the primary only while it says that it is one, or is the only one
-// and names no role. Every change of history that may have lost something begins an epoch. Pure:
-// the owner polls servers() and sentinels().seats(), passes on what happens, and then calls
+// Invariants: a server is chosen only while it reports the primary role, or if it is the only
+// server and reports no role. Every change of history that may have lost writes begins an epoch.
+// Pure: the owner polls servers() and sentinels().seats(), reports the results, and then calls
 // decide().
 #pragma once
 
@@ -26,40 +27,43 @@ namespace azimuth {
 
 struct FollowedServer {
   Endpoint address;
-  bool listed = false;    // in the settings, as opposed to discovered
+  bool listed = false;    // The address is from the settings, not from discovery.
   std::string zone = {};  // from the settings, or else from Valkey's INFO
   Contact contact = Contact::kUnasked;
   std::string trouble = {};         // why it does not answer
-  Instant refusing_since = kNever;  // its first refusal since its last answer, other than -BUSY
+  Instant refusing_since = kNever;  // When the server began answering with errors other than -BUSY.
 
-  // As of its last answer:
+  // The following fields come from the server's last answer.
   Instant answered_at = {};
   std::string reached = {};  // its numeric address
-  bool provable = false;     // azimuth can ask INFO on a connection, and then log out again
-  // It is the only address, and its INFO replication has named no role. So its history is unknown,
-  // and only the whole INFO is worth asking.
+  // Azimuth can verify a connection's server with INFO, and then log out again.
+  bool provable = false;
+  // The server is the only one configured, and its INFO replication has shown no role. Its history
+  // is therefore unknown, and only a full INFO is useful.
   bool opaque = false;
   RedisState state = {};
   Divergence divergence{};
-  std::vector<std::uint64_t> acknowledged = {};  // by its replicas, as acknowledged_offsets()
-  // When it was first seen as a primary; nothing if that was by a restart.
+  // The offsets that its replicas have acknowledged, from acknowledged_offsets().
+  std::vector<std::uint64_t> acknowledged = {};
+  // When the server was first seen as a primary. Cleared when the server restarts.
   std::optional<Instant> promoted_at = {};
   // This process is known never to have been a replica. So it was not promoted, though from Redis 7
   // on it names the history of the snapshot that it has loaded as its `master_replid2`.
   bool never_replicated = false;
-  // Azimuth has preferred another primary to the one at this address, which has not been a replica
-  // since. Unlike a replication id, this outlasts the server's restart.
+  // Azimuth chose another primary over this server, and this server has not been a replica since.
+  // Unlike a replication id, the flag survives the server's restart.
   bool passed_over = false;
-  // The REPLICAOF address by which this process last got the primary's stream; nothing if it never
-  // did. Another address shows that somebody has pointed the replica elsewhere.
+  // The REPLICAOF address with which this process last replicated from the chosen primary, if ever.
+  // If the current address differs, somebody has reconfigured the replica.
   std::optional<Endpoint> fed_by = {};
 
-  // One process may have several addresses: a name and a number, or a service's primary endpoint.
+  // One process may have several addresses: a host name, an IP address, or a service's primary
+  // endpoint.
   bool is_same_process(const FollowedServer& other) const {
     return this == &other || (!state.run_id.empty() && state.run_id == other.state.run_id);
   }
   bool answers() const { return contact == Contact::kAnswers; }
-  // A server that is loading has not read its history's name yet.
+  // A loading server does not count, because it has not read its replication id yet.
   bool leads() const { return answers() && state.role == RedisRole::kMaster && !state.loading; }
   bool replicates(std::string_view replid) const {
     return answers() && state.role == RedisRole::kReplica && state.link_up && !replid.empty() &&
@@ -67,14 +71,14 @@ struct FollowedServer {
   }
 };
 
-// Whether this reply says that the server has no such command, as opposed to not answering it now
-// or to this user.
+// Whether the error means that the server lacks the command. False for temporary and ACL errors.
 bool lacks_command(std::string_view reply);
 
 class Follower {
  public:
-  // How long a doubt lasts: about a primary that was replaced, that no replica follows or that
-  // refuses the poll, and about Sentinels that do not confirm a promotion.
+  // How long to wait before resolving an unclear state. This applies to a primary that was
+  // replaced, has no replica or refuses the poll, and to a promotion that the Sentinels do not
+  // confirm.
   static constexpr Duration kPatience = seconds(10);
   // The longest that requests are held for a failover that Sentinel has begun.
   static constexpr Duration kFailoverHold = seconds(1);
@@ -83,41 +87,43 @@ class Follower {
 
   struct Info {
     std::string reached;
-    std::string_view reply;  // to INFO if `thorough`, else to INFO replication
-    bool thorough = true;    // the first on each connection must be
+    std::string_view reply;  // The reply to INFO if `thorough`, otherwise to INFO replication.
+    bool thorough = true;    // Must be true for the first poll on each connection.
     bool provable = true;
   };
-  // News of an address that is not among servers() is ignored.
+  // These report a poll's result. They ignore an address that is not in servers().
   void on_info(const Endpoint& address, const Info& info, Instant now);
   void on_trouble(const Endpoint& address, Contact contact, const std::string& why);
   SentinelPanel& sentinels() { return panel_; }
   const SentinelPanel& sentinels() const { return panel_; }
 
-  // Renews all that follows below. Call it after news, and as time passes.
+  // Recomputes the results of the getters below. Call after each poll, and periodically.
   void decide(Instant now);
 
   const std::vector<FollowedServer>& servers() const { return servers_; }
   const FollowedServer* find(const Endpoint& address) const;
-  // Null while there is none.
+  // Returns null while there is no primary.
   const FollowedServer* primary() const { return vacant_since_ ? nullptr : find(last_.address); }
   // The servers that say that they are primaries, each process once.
   std::vector<const FollowedServer*> claimants() const;
-  // Whether this reply to INFO comes from another primary, and not from one that was replaced.
+  // Whether this INFO reply comes from a new primary, rather than the current or a replaced one.
   bool shows_new_primary(std::string_view info) const;
   Topology topology() const;
-  // How many copies a `quorum` write takes: one at each replica that has acknowledged anything,
-  // and at least one.
+  // Returns how many replicas a `quorum` write needs: all that have acknowledged anything, but at
+  // least one.
   unsigned quorum_replicas() const;
-  // How far so many replicas have come; epoch 0 if there are not so many.
+  // Returns the position that quorum_replicas() replicas have reached. Its epoch is 0 if there are
+  // too few replicas.
   Position safe() const;
 
  private:
   using Test = std::function<bool(const FollowedServer&)>;
-  // Who is the primary, or was last.
+  // The current primary, or the last one while there is none.
   struct Reign {
     Endpoint address;
     std::string run_id;
-    Endpoint named;  // by the Sentinels when it began
+    // The primary that the Sentinels named when this server was chosen or last confirmed.
+    Endpoint named;
   };
 
   std::string why_unusable(std::string_view roleless_info) const;
@@ -145,12 +151,13 @@ class Follower {
   std::string why_vacant() const;
 
   SentinelPanel panel_;
-  std::vector<FollowedServer> servers_;  // those of the settings first
+  std::vector<FollowedServer> servers_;  // The configured servers come first.
   Lineage lineage_;
   Reign last_;
-  std::optional<Instant> vacant_since_ = kNever;  // kNever: until the first decide()
-  Instant unsettled_at_;                          // when a failover was last conceivable
-  Instant hold_until_ = kNever;                   // kNever: no failover is announced
+  // Since when there has been no primary. kNever before the first decide().
+  std::optional<Instant> vacant_since_ = kNever;
+  Instant unsettled_at_;         // The last time that a failover may have been in progress.
+  Instant hold_until_ = kNever;  // kNever: no failover is announced
   bool holding_ = false;
 };
 

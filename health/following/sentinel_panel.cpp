@@ -13,7 +13,7 @@ namespace azimuth {
 namespace {
 
 constexpr std::size_t kSentinelTextBytesMax = 200;
-// Room for the Sentinels in the lists, and for as many that have left the lists.
+// Leaves room for the Sentinels that others list, and for as many again that are no longer listed.
 constexpr std::size_t kDiscoveredSeatsMax = 2 * kDiscoveredMax;
 
 bool is_same_sentinel(const SentinelPanel::Seat& one, const SentinelPanel::Seat& other) {
@@ -46,7 +46,7 @@ struct SentinelEntry {
   std::string_view host, port, run_id, flags, config_epoch, down_after_ms;
 };
 
-// An array of names and values in turn.
+// Parses an array of alternating field names and values.
 std::optional<SentinelEntry> read_sentinel_entry(ReplyReader& reader) {
   ReplyElement array, key, value;
   if (!reader.next(array) || !array.is_aggregate()) return std::nullopt;
@@ -63,7 +63,7 @@ std::optional<SentinelEntry> read_sentinel_entry(ReplyReader& reader) {
   return entry;
 }
 
-// An error, as for a user who may not ask, is an empty list.
+// Returns an empty list for an error reply, such as NOPERM.
 std::vector<SentinelWord::Server> read_sentinel_list(std::string_view reply) {
   std::vector<SentinelWord::Server> list;
   ReplyReader reader(reply);
@@ -218,8 +218,8 @@ std::size_t SentinelPanel::votes_for(const SentinelWord& word) const {
 
 bool SentinelPanel::confirmed() const { return verdict_ && votes_for(*verdict_) != 0; }
 
-// A Sentinel that has fallen silent may be failing over behind a split, so it keeps its vote while
-// another Sentinel lists it.
+// A Sentinel that has fallen silent may be failing over on the other side of a network partition,
+// so it keeps its vote while another Sentinel lists it.
 bool SentinelPanel::is_voter(const Seat& seat) const {
   if (seat.answers()) return is_ours(seat.word);
   const auto is_seat = [&](const SentinelWord::Server& entry) {
@@ -230,8 +230,9 @@ bool SentinelPanel::is_voter(const Seat& seat) const {
          });
 }
 
-// Most votes win, then the highest epoch. Null after a tie. Any one address may pass to another
-// group's Sentinel, so a primary that is none of our servers needs more than that address's word.
+// Returns the report with the most votes, then the highest epoch, or null on a tie. An address may
+// be reused by another group's Sentinel. So a report of an unknown primary counts only if its
+// Sentinel is known by id, or most configured addresses agree.
 const SentinelWord* SentinelPanel::most_voted() const {
   const SentinelWord* best = nullptr;
   std::pair<std::size_t, std::uint64_t> best_rank;
@@ -252,7 +253,7 @@ const SentinelWord* SentinelPanel::most_voted() const {
   return tied ? nullptr : best;
 }
 
-// Whether the word with the most votes becomes the verdict, even if its epoch is lower.
+// Whether the report with the most votes becomes the verdict, even if its epoch is lower.
 bool SentinelPanel::carries(const SentinelWord& word, bool afresh) const {
   const bool all_asked = find_by(seats_, &Seat::contact, Contact::kUnasked) == nullptr;
   // On Kubernetes, all Sentinels and servers may get new addresses behind the listed name.

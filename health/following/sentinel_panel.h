@@ -1,8 +1,8 @@
-// What the Sentinels of a followed group say together, when some are late, away, or watch another
-// group of the same name.
+// Combines the Sentinels' reports into a verdict on which server is the primary. Some Sentinels may
+// be stale, unreachable, or watching another group of the same name.
 //
-// The first verdict goes by votes. After that one Sentinel with a higher configuration epoch is
-// enough, as among Sentinels themselves, provided that it speaks of the same servers. Pure.
+// The first verdict is decided by a vote. After that one Sentinel with a higher configuration epoch
+// is enough, as among Sentinels themselves, provided that it reports on the same servers. Pure.
 // Source: addReplySentinelRedisInstance and sentinelGetCurrentMasterAddress in Redis's sentinel.c.
 #pragma once
 
@@ -30,7 +30,7 @@ struct SentinelWord {
     std::string run_id;  // empty until the Sentinel has read this server's INFO
   };
 
-  std::string id;  // of this Sentinel; empty before Redis 6.2, or if it refuses SENTINEL MYID
+  std::string id;  // This Sentinel's id. Empty before Redis 6.2, or if SENTINEL MYID is refused.
   Server primary;
   std::uint64_t config_epoch = 0;  // rises with each failover
   bool primary_down = false;
@@ -53,25 +53,25 @@ Result<SentinelWord> read_sentinel_word(std::span<const std::string> replies,
 enum class Contact : std::uint8_t {
   kUnasked,
   kAnswers,
-  kRefuses,  // with errors
+  kRefuses,  // It answers with errors.
   kSilent,   // busy, frozen or cut off
   kDown,     // connections fail
 };
 
 class SentinelPanel {
  public:
-  // A Sentinel counts as gone when it has not answered for so long, and the others are calm.
+  // A Sentinel counts as gone after this much silence, provided that calm() is true.
   static constexpr Duration kGoneAfter = seconds(60);
 
-  // An address to ask. One Sentinel may have several.
+  // A seat is one Sentinel address to poll. One Sentinel may have several addresses.
   struct Seat {
     Endpoint address;
-    bool listed = false;  // in the settings, as opposed to discovered
+    bool listed = false;  // The address is from the settings, not from discovery.
     Contact contact = Contact::kUnasked;
     std::string trouble = {};  // why it does not answer
     std::string reached = {};  // its numeric address
-    SentinelWord word = {};    // its last one
-    // When it last spoke of our servers; nothing if it never has, or is gone.
+    SentinelWord word = {};    // The Sentinel's last report.
+    // When the Sentinel last reported on our servers. Nullopt if it never has, or counts as gone.
     std::optional<Instant> heard_at = {};
 
     bool answers() const { return contact == Contact::kAnswers; }
@@ -82,26 +82,28 @@ class SentinelPanel {
 
   explicit SentinelPanel(const std::vector<Endpoint>& listed);
 
-  // `replies` answer sentinel_questions(). News of an address without a seat is ignored.
+  // `replies` answer sentinel_questions(). An address that is not in seats() is ignored.
   void on_replies(const Endpoint& address, const std::string& reached,
                   std::span<const std::string> replies);
   void on_trouble(const Endpoint& address, Contact contact, const std::string& why);
-  // Renews all that follows below. `afresh`: the verdict has led nowhere for long, so vote again.
+  // Recomputes the results of the getters below. Set `afresh` to vote again, if the verdict has
+  // long given no usable primary.
   void deliberate(Instant now, bool afresh);
 
   const std::vector<Seat>& seats() const { return seats_; }
-  // The word that counts. It stays while no Sentinel answers.
+  // Returns the report that azimuth believes. It is kept while no Sentinel answers.
   const std::optional<SentinelWord>& verdict() const { return verdict_; }
   std::string why_no_verdict() const;
   // The servers of the group, the primary first.
   const std::vector<Endpoint>& servers() const { return servers_; }
   // A Sentinel is about to replace the verdict's primary.
   bool failing_over() const { return failing_over_; }
-  // A Sentinel that answers now names the verdict's primary.
+  // Whether a Sentinel that currently answers names the verdict's primary.
   bool confirmed() const;
-  // At least half of the voters confirm the verdict, and none doubts its primary.
+  // Whether at least half of the voting Sentinels confirm the verdict, and none reports its primary
+  // as down or failing over.
   bool calm() const { return calm_; }
-  // It answers, but of other servers.
+  // Whether the Sentinel answers, but watches a different group of servers.
   bool is_foreign(const Seat& seat) const;
 
  private:
