@@ -20,11 +20,12 @@ rest::Failure login_failure(std::string_view reply) {
             "WRONGPASS Redis's default user has no password, and REST needs one: set requirepass, "
             "or send USER:PASSWORD of an ACL user"};
   }
-  // This error would repeat the password.
+  // Redis's error text would echo the password, so replace it.
   if (reply.starts_with("-ERR unknown command")) {
     return {503, "ERR azimuth: REST needs the command AUTH, which this Redis has renamed"};
   }
-  // Its text may name nodes, if an earlier request on the connection has logged in (I9).
+  // Replace the error's text, which may name nodes if an earlier request on this connection has
+  // logged in (I9).
   if (reply.starts_with("-CLUSTERDOWN") || reply.starts_with("-UNCERTAIN")) {
     return {503, "CLUSTERDOWN azimuth: no Redis is in reach to check the token; nothing has run"};
   }
@@ -65,7 +66,7 @@ bool Bearers::admit(Client& client, const std::string& token, Attempt& attempt,
       failure =
           attempt.answer.empty() ? rest::Failure{401, kWrongToken} : login_failure(attempt.answer);
       attempt.suspect = failure->status == 401;
-      // What stands in front of a colon may be part of a password.
+      // Log no user name, because the text before the token's colon may be part of a password.
       if (attempt.suspect) worker_.audit().on_failed_login(client, "");
       break;
     case Verdict::kAccepted:
@@ -80,8 +81,9 @@ bool Bearers::admit(Client& client, const std::string& token, Attempt& attempt,
   return !failure;
 }
 
-// An open default user accepts any password with its name, and none without. The second form keeps
-// out web pages, which can make a browser send any ?_token= to localhost.
+// Omits the user name "default". If that user has no password, `AUTH default X` accepts any X,
+// whereas `AUTH X` fails. This keeps out web pages, which can make a browser send any ?_token= to
+// localhost.
 void Bearers::ask(Client& client, const rest::Login& login) {
   const std::string auth = auth_request(login.user == "default" ? "" : login.user, login.password);
   Entry entry = entry_on_behalf(client);

@@ -1,4 +1,4 @@
-// Logs a REST client in as the user of its request's bearer token. Redis judges the token as often
+// Logs a REST client in as the user of its request's bearer token. Redis checks the token as often
 // as rest/logins.h demands; meanwhile the client waits. Owned by one worker.
 #pragma once
 
@@ -18,19 +18,20 @@ class Bearers {
   // The state of one connection.
   struct Attempt {
     bool asking = false;   // the client's next reply is for on_answer()
-    bool suspect = false;  // its last token was wrong
+    bool suspect = false;  // The connection's last token was wrong.
     uint64_t queued_ms = 0;
-    uint64_t since = 0;  // the first question whose answer counts for this request; 0: any
-    std::string answer;  // Redis's, until admit() takes it
+    // The number of the earliest AUTH check whose result is valid for this request. 0 accepts any.
+    uint64_t since = 0;
+    std::string answer;  // Redis's reply to AUTH, kept until admit() reads it.
   };
 
   explicit Bearers(Worker& worker) : worker_(worker) {}
 
-  // True: the client is logged in. Otherwise `failure` is set, or the client waits and has to call
-  // again when it is resumed.
+  // Returns true if the client is logged in. Otherwise either sets `failure`, or makes the client
+  // wait. Call again when the client is resumed.
   bool admit(Client& client, const std::string& token, Attempt& attempt,
              std::optional<rest::Failure>& failure);
-  // Ends a question. `reply` is empty if the asking client has gone.
+  // Takes Redis's reply to AUTH. `reply` is empty if the client has disconnected.
   void on_answer(const std::string& token, Attempt& attempt, std::string_view reply);
   void on_tick();
 
@@ -40,7 +41,7 @@ class Bearers {
   Worker& worker_;
   rest::Logins logins_;
   WaitList for_answer_;
-  WaitList for_budget_;  // in the order of their arrival
+  WaitList for_budget_;  // Clients that wait for the rate limit on unknown tokens, oldest first.
 };
 
 }  // namespace azimuth

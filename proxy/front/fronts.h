@@ -1,4 +1,5 @@
-// The fronts that only their listener knows; the third is RespFront (resp.h). Owned by one worker.
+// Factories for the REST and Sentinel fronts (a front handles one client protocol). The third front
+// is RespFront (resp.h). Each front is owned by one worker.
 #pragma once
 
 #include <memory>

@@ -11,7 +11,7 @@
 namespace azimuth {
 namespace {
 
-// Judging by its last command.
+// Guesses from the client's last command whether its next one is a write.
 bool is_writer(const Client& client) {
   return client.last_command >= kCommandCount || is_slowed(&all_commands()[client.last_command]);
 }
@@ -26,7 +26,8 @@ const RequestLimits& RespFront::limits(const Client& client) const {
 void RespFront::on_readable(Client& client) {
   if (client.stream && splice_stream(client)) return;
   Clients& clients = worker_.clients();
-  // Little is read if memory is short, if the requests will wait, or if a body can be spliced.
+  // Read only a small amount if memory is short, if the requests will wait, or if a body can be
+  // spliced.
   const bool will_wait = clients.crowded() || (worker_.backend().pace().on() && is_writer(client));
   const bool little =
       clients.memory().tight() ||
@@ -64,14 +65,16 @@ void RespFront::on_resume(Client& client) {
   if (client.behind_loss) Losses::on_dispatched(client);
 }
 
-// The delay of the client's writes is over. What it has sent meanwhile goes along with them.
+// Called when the back-pressure delay of the client's writes ends. Reads the requests that arrived
+// meanwhile, so that they join the same batch.
 void RespFront::read_along(Client& client) {
   std::string& bytes = client.input->bytes;
   if (client.eof || worker_.clients().crowded() || bytes.size() >= kPacedBytesMax) return;
   const ReceiveBuffer::Space space = worker_.receive_buffer().space();
   const ssize_t n =
       client.wire.read(space.data, std::min(space.size, kPacedBytesMax - bytes.size()));
-  if (n <= 0) return;  // the next read meets the end or the error again
+  // On EOF or an error, the next regular read sees the same condition and handles it.
+  if (n <= 0) return;
   worker_.clients().note_received(client, static_cast<size_t>(n));
   bytes.append(space.data, static_cast<size_t>(n));
 }
@@ -92,7 +95,8 @@ const char* RespFront::finish_partial(Client& client, const char* p, const char*
 }
 
 void RespFront::dispatch_input(Client& client) {
-  // Taken from the client, because a request may cut it, and that frees its input.
+  // Move the input out first, because a request may disconnect the client, which frees
+  // `client.input`.
   std::unique_ptr<Input> input = std::move(client.input);
   const char* const data = input->bytes.data();
   const char* const end = data + input->bytes.size();
@@ -101,7 +105,7 @@ void RespFront::dispatch_input(Client& client) {
   input->offset = static_cast<size_t>(stopped - data);
   input->scanned = false;
   if (input->offset >= kSmallReceiveBytes && input->offset * 2 >= input->bytes.size()) {
-    // The rest may wait for long, so it keeps no more memory than it needs.
+    // Free the consumed bytes, because the remaining requests may wait for a long time.
     input->bytes = std::string(input->bytes, std::exchange(input->offset, 0));
   }
   client.input = std::move(input);
@@ -145,7 +149,7 @@ const char* RespFront::dispatch_all(Client& client, const BlockRef& block, const
         return end;
     }
   }
-  return client.close_after_flush ? end : p;  // nothing behind QUIT is looked at
+  return client.close_after_flush ? end : p;  // Input after QUIT is discarded.
 }
 
 // Inline commands and odd line ends are encoded anew: on a shared connection, every server must
@@ -166,8 +170,8 @@ void RespFront::protocol_error(Client& client, std::string_view reply) {
 
 // --- requests that have arrived in part ---------------------------------------------------------
 
-// A small one is kept until it is whole. A large one passes to the client's own connection piece by
-// piece. `bytes` are a partial request, or whole requests that have to wait.
+// `bytes` are a partial request, or whole requests that must wait. A small partial request is
+// buffered until it is complete. A large one is streamed to the client's dedicated connection.
 void RespFront::keep_input(Client& client, const BlockRef& block, std::string_view bytes) {
   if (client.input || client.wait != Wait::kNone) {
     if (!client.input) client.input = std::make_unique<Input>();
@@ -196,8 +200,8 @@ void RespFront::stream_input(Client& client) {
   if (begin_stream(client, client.input->cursor, {}, client.input->bytes)) client.input.reset();
 }
 
-// `bytes` begin a request. False: they must be kept, because the request is small, must be seen
-// whole, or has to wait.
+// Starts streaming the request that begins with `bytes`. Returns false if the caller must buffer
+// the bytes, because the request is small, must be inspected whole, or must wait.
 bool RespFront::begin_stream(Client& client, const RequestCursor& cursor, const BlockRef& block,
                              std::string_view bytes) {
   if (cursor.needed_min() <= kStreamThresholdBytes) return false;
@@ -231,8 +235,9 @@ const char* RespFront::continue_stream(Client& client, const BlockRef& block, co
   return p + fed.consumed;
 }
 
-// Moves what has come of the body to Redis without a copy. False: it has to be read as usual.
-// While memory is tight, the client instead waits until Redis has taken all that came before.
+// Splices the available part of the request's body to Redis, without a copy. Returns false if the
+// caller must read it normally. While memory is tight, the client instead waits until Redis has
+// taken the earlier bytes.
 bool RespFront::splice_stream(Client& client) {
   RequestStream& stream = *client.stream;
   const uint64_t left = stream.cursor.body_left();

@@ -1,8 +1,8 @@
 // The front for clients that speak RESP: reads them, frames their requests and dispatches each.
 //
-// Requests are dispatched where they lie in the worker's receive block. Only those that are partial
-// or have to wait are copied, to `client.input`. Requests above kStreamThresholdBytes are not
-// gathered but streamed. Owned by one worker.
+// Requests are dispatched directly from the worker's receive block. Only those that are partial or
+// have to wait are copied, to `client.input`. Requests above kStreamThresholdBytes are streamed
+// instead of buffered. Owned by one worker.
 #pragma once
 
 #include <string_view>
@@ -27,7 +27,7 @@ class RespFront final : public Front {
  private:
   const RequestLimits& limits(const Client& client) const;
   void on_bytes(Client& client, const BlockRef& block, const char* p, const char* end);
-  // Each of these returns where it stopped.
+  // The next two methods return a pointer to the first unconsumed byte.
   const char* dispatch_all(Client& client, const BlockRef& block, const char* p, const char* end);
   const char* finish_partial(Client& client, const char* p, const char* end);
   Step dispatch_rewritten(Client& client, const char* begin);
@@ -47,7 +47,7 @@ class RespFront final : public Front {
   void end_stream(Client& client);
 
   Worker& worker_;
-  RequestFrame frame_;  // of the request that is being dispatched
+  RequestFrame frame_;  // The frame of the request that is being dispatched.
 };
 
 }  // namespace azimuth

@@ -11,7 +11,8 @@ namespace {
 
 using rest::Trouble;
 
-constexpr size_t kProgressBytesMin = 64 * kKiB;  // of a body, in each kRestStallMsMax
+// A request times out unless this much of its body arrives in each kRestStallMsMax.
+constexpr size_t kProgressBytesMin = 64 * kKiB;
 constexpr uint64_t kIdleMs = 1'000;
 constexpr uint64_t kPingEveryMs = 15'000;  // load balancers close idle streams after 30 s or more
 constexpr uint64_t kLingerQuietMs = 200;
@@ -104,7 +105,8 @@ void RestConnection::on_readable() {
     if (drained_or_wait(client_)) worker_.parking().wake(client_, Wait::kNone);
     return;
   }
-  // Little is read at first, because it must be copied if the client has to wait.
+  // Read only a little of a new request, because the input must be copied if the client has to
+  // wait.
   const ReceiveBuffer::Space space = worker_.receive_buffer().space();
   const size_t most = phase_ == Phase::kHead ? kSmallReceiveBytes : space.size;
   std::string_view input(space.data, worker_.clients().receive(client_, space.data, most));
@@ -202,14 +204,16 @@ void RestConnection::on_head() {
     return respond({.status = 204});
   }
   if (const std::optional<rest::Failure> failure = call_.begin(head)) {
-    last_ = failure->status == 413;  // that body is not worth skipping
+    // Close the connection instead of reading and discarding an oversized body.
+    last_ = failure->status == 413;
     return fail(*failure);
   }
   if (call_.kind() == rest::CallKind::kBanner) {
     body_ << kBanner;
     return respond({.type = "text/plain"});
   }
-  // RFC 9112, 3.2. The banner is spared, because load balancers check it without a Host.
+  // RFC 9112, 3.2 requires a Host header. The banner is exempt, because load balancers' health
+  // checks omit it.
   const std::string_view host = head[rest::Header::kHost];
   if ((head.http_1_1 && !head.has(rest::Header::kHost)) || host.find_first_of(", /") != host.npos) {
     return fail({400, "ERR an HTTP/1.1 request needs one Host header, with a host and a port"});
@@ -218,14 +222,15 @@ void RestConnection::on_head() {
 }
 
 void RestConnection::check_token() {
-  // The client may still have a connection of its own, as an earlier request's user: after a
-  // command that azimuth could not identify, or as the target of somebody's CLIENT TRACKING
+  // Drop any dedicated connection that is still logged in as an earlier request's user. One may
+  // remain after an unidentified command, or if this client was the target of CLIENT TRACKING
   // REDIRECT.
   if (client_.pinned()) {
     handle_reset(worker_, client_);
     return;
   }
-  // The data path is to report a loss as an error; leaves_to_retry() applies listen.on_loss.
+  // Make the data path report a lost request as an error instead of disconnecting.
+  // leaves_to_retry() then applies listen.on_loss.
   client_.session.errors_set = client_.session.errors_on_loss = true;
   std::optional<rest::Failure> failure;
   if (shared_.bearers.admit(client_, call_.token(), attempt_, failure)) {
@@ -245,8 +250,9 @@ void RestConnection::start() {
   const rest::HttpHead& head = http_.head();
   const std::optional<bool> late = rest::sends_token_late(head);
   const std::string_view token = head[rest::Header::kSyncToken];
-  // For an SDK that does not name its release, at least the connection's own writes are covered.
-  // A floor that the last request only brought along is not kept: it may be made up.
+  // An SDK of unknown version may send its sync token one request late. So keep the connection's
+  // floor (the position that reads must see), which covers its own writes. A floor that came only
+  // from the last request's token is dropped, since it may be invented.
   const bool advanced = !client_.tagged || client_.session.floor != first_floor_;
   worker_.backend().floors().begin_request(
       client_, late.value_or(false) ? std::nullopt : shared_.tokens.read(token),
@@ -273,7 +279,8 @@ bool RestConnection::run() {
   } else if (phase_ == Phase::kCommands) {
     send_commands();
   } else {
-    // The client does not count as waiting, or OutputBufferLimit would buffer a large reply for it.
+    // The client is not parked here, because OutputBufferLimit would then buffer a large reply for
+    // it.
     if (!client_.owed.any()) worker_.clients().cut(client_, CutReason::kUpstream);
     return false;
   }
@@ -295,8 +302,8 @@ void RestConnection::send_commands() {
   }
 }
 
-// Lets the worker serve others between the parts of a large request. A client that is merely
-// resumed would go on before the loop looks at any socket.
+// Yields to other clients between the parts of a large request. This uses post(), because a plain
+// resume would continue before the event loop polls any socket.
 void RestConnection::wait_a_turn() {
   fed_bytes_ = 0;
   worker_.post(
@@ -342,7 +349,8 @@ void RestConnection::on_reply(std::string_view bytes) {
   if (running() && !results_.done()) on_results(bytes);
 }
 
-// The response is finished on resuming, when the position behind the replies has been read too.
+// on_resume() finishes the response later, once the replication position that follows the replies
+// has been read too.
 void RestConnection::on_results(std::string_view bytes) {
   results_.feed(bytes);
   const bool large = body_.size() > kRestWholeResponseBytesMax && !results_.done();
@@ -352,7 +360,8 @@ void RestConnection::on_results(std::string_view bytes) {
 }
 
 void RestConnection::finish() {
-  if (client_.input || client_.stream) last_ = true;  // it failed before it was dispatched whole
+  // Close the connection if the request failed before it was fully dispatched.
+  if (client_.input || client_.stream) last_ = true;
   const Trouble least = results_.least_trouble(), most = results_.most_trouble();
   if (head_sent_) {
     if (chunked_) send(rest::kLastChunk);
@@ -371,7 +380,8 @@ void RestConnection::finish() {
 bool RestConnection::leaves_to_retry(Trouble most) const {
   if (most != Trouble::kInterrupted && most != Trouble::kLost) return false;
   if (listener().on_loss == OnLoss::kError) return false;
-  // Nothing has run. Outside a transaction, such an error could also be a script's own.
+  // An interrupted transaction has not run, so a retry is safe. Outside a transaction, a script
+  // could have returned the same error.
   if (most == Trouble::kInterrupted && call_.kind() == rest::CallKind::kTransaction) return true;
   const rest::Commands& commands = call_.commands();
   return commands.moved_out() == 0 && rest::is_idempotent(commands.in_memory());
@@ -396,7 +406,8 @@ void RestConnection::on_events(std::string_view bytes) {
     if (http_.head().method == rest::Method::kHead) return end_response();
   }
   send_body();
-  body_.reset();  // or one large message would leave its size behind in every subscriber
+  // Free the buffer, so that one large message does not leave a large buffer in every subscriber.
+  body_.reset();
   if (!events_.error().empty()) worker_.parking().wake(client_, Wait::kNone);
 }
 
@@ -406,7 +417,7 @@ void RestConnection::end_events() {
   fail({rest::status_of(rest::trouble_of(events_.error())), events_.error()});
 }
 
-// The last chance for a response, whoever ends the connection.
+// Sends a last response, if possible, when either side ends the connection.
 void RestConnection::on_cut(CutReason reason) {
   if (attempt_.asking) shared_.bearers.on_answer(call_.token(), attempt_, {});
   if (reason == CutReason::kReset || client_.output_size() != 0) return;
@@ -443,7 +454,8 @@ void RestConnection::respond(rest::ResponseHead head) {
 
 void RestConnection::send_head(rest::ResponseHead head) {
   const rest::HttpHead& request = http_.head();
-  // A client that has asked before sending its body may leave the body out now, or may not.
+  // After `Expect: 100-continue` and an early response, the client may or may not send its body. So
+  // the connection cannot be reused.
   const bool unclear = http_.in_request() && !request[rest::Header::kExpect].empty();
   last_ = last_ || unclear || !request.keep_alive || worker_.draining() ||
           (!head.length && !request.http_1_1);
@@ -474,11 +486,12 @@ void RestConnection::send_body() {
 
 void RestConnection::send(std::string_view bytes) {
   if (!client_.closing) return worker_.clients().write(client_, bytes);
-  client_.wire.write(bytes);  // as much as the socket takes before it is closed
+  // The connection is closing, so write only what the socket accepts at once.
+  client_.wire.write(bytes);
 }
 
 void RestConnection::end_response() {
-  // A cut may come in the middle of dispatching, which still reads the commands.
+  // Keep the commands if the client is closing, because a dispatch in progress may still read them.
   if (client_.closing) return;
   spool_.reset();
   body_.reset();

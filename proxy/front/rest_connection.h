@@ -27,8 +27,8 @@
 
 namespace azimuth {
 
-// The header upstash-sync-token: AZIMUTH TOKEN's text, a dot, and a number that differs in every
-// response.
+// Makes and reads the header upstash-sync-token. Its value is the text of AZIMUTH TOKEN, a dot, and
+// a number that differs in every response.
 class SyncTokens {
  public:
   // A `random` start keeps the numbers of different workers and nodes apart.
@@ -45,7 +45,8 @@ class SyncTokens {
     return (made_ << last_.text << "." << ++number_).view();
   }
 
-  // The number is optional. An empty token has the position zero, and a foreign one none.
+  // Returns the token's position: zero for an empty token, and nullopt for an invalid or foreign
+  // one. The trailing number is optional.
   std::optional<Position> read(std::string_view token) {
     if (token.empty()) return Position{};
     const std::string_view text = token.substr(0, token.find('.', token.find('.') + 1));
@@ -68,7 +69,7 @@ class SyncTokens {
 
   const Tokens& tokens_;
   uint64_t number_;
-  uint64_t generation_ = 0;  // of the keys that last_ was signed under
+  uint64_t generation_ = 0;  // The generation of the keys that signed `last_`.
   rest::Bytes made_;
   // Signatures are cached, because they are slow: the requests of one batch share a position, and
   // tokens mostly return to the worker that made them.
@@ -90,7 +91,7 @@ class RestConnection {
  public:
   RestConnection(RestShared& shared, Client& client);
 
-  // As in Front.
+  // RestFront forwards the Front callbacks of the same names to these methods.
   void on_readable();
   void on_resume();
   void on_reply(std::string_view bytes);
@@ -98,9 +99,11 @@ class RestConnection {
   void on_tick();
   size_t bytes_held() const;
 
-  // The command being dispatched is the MULTI, EXEC or SUBSCRIBE that a route stands for.
+  // Whether the current command is a MULTI, EXEC or SUBSCRIBE that azimuth generated for the
+  // request's URL.
   bool sends_own_command() const { return phase_ != Phase::kCommands; }
-  // It has been between requests for a while, and holds nothing that the next one needs.
+  // Whether the connection has been idle for a while, so that this object can be freed until the
+  // next request.
   bool idle() const;
 
  private:
@@ -109,7 +112,7 @@ class RestConnection {
     kLogin,
     kBody,
     kMulti,     // no command follows until Redis has accepted MULTI
-    kCommands,  // being dispatched
+    kCommands,  // The request's commands are being dispatched.
     kReplies,
     kEvents,
     kSkip,    // the rest of the request is discarded
@@ -155,15 +158,16 @@ class RestConnection {
   uint64_t since_ms_ = 0;  // the start of the present time limit
   uint64_t heard_ms_ = 0;
   size_t body_bytes_ = 0;  // received since `since_ms_`
-  size_t fed_bytes_ = 0;   // of commands, since the last wait_a_turn()
+  size_t fed_bytes_ = 0;   // The bytes of commands dispatched since the last wait_a_turn().
   std::string unread_;     // input that has to wait, from `unread_at_` on
   size_t unread_at_ = 0;
-  Position first_floor_;  // with which the last request began
+  // The session's floor (the position that its reads must see) when the last request began.
+  Position first_floor_;
   rest::HttpReader http_;
   rest::Call call_{shared_.scripts};
   Spool spool_{call_.commands()};
   Bearers::Attempt attempt_;
-  rest::Bytes body_;  // of the response, as far as it is not sent
+  rest::Bytes body_;  // The unsent part of the response's body.
   rest::Results results_{body_};
   rest::Events events_{body_};
 };

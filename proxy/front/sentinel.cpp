@@ -37,13 +37,13 @@ class SentinelSession {
     std::string reply = answer(client, args, login, view);
     if (reply.starts_with("-WRONGPASS"))
       Worker::of(client.wire).audit().on_failed_login(client, "");
-    // CLIENT REPLY does not silence confirmations.
+    // CLIENT REPLY does not suppress the confirmations of SUBSCRIBE and its variants.
     if (!reply_wanted(state_) && !lower_case(args[0]).ends_with("subscribe")) reply.clear();
     end_request(state_);
     return reply;
   }
 
-  // What this client is sent for a published message; empty if it has not subscribed to it.
+  // Returns the frames to send this client for a published message; empty if it has not subscribed.
   std::string deliver(const char* channel, std::string_view message) const {
     std::string tail;
     append_bulk(tail, channel);
@@ -100,7 +100,8 @@ class SentinelSession {
     return out;
   }
 
-  // Without a password of its own the listener takes any, since some clients send it that of Redis.
+  // A listener without a password accepts any password, because some clients send it their Redis
+  // password.
   bool log_in(const SentinelSettings& login, std::string_view user, std::string_view password) {
     const bool right =
         login.password.empty() ||
@@ -118,8 +119,8 @@ class SentinelSession {
       return std::string(kWrongPassReply);
     }
     if (!logged_in_) return std::string(kHelloNoAuthReply);
-    // Lettuce goes on to the next Sentinel only if it cannot connect. To redis-py, this is the one
-    // error that means the same.
+    // Fail the handshake, because Lettuce tries the next Sentinel only if it cannot connect.
+    // LOADING is the one error that redis-py also treats as a connection failure.
     if (!serving) return "-LOADING azimuth: this node cannot reach a primary; ask another one\r\n";
     state_.protocol = static_cast<std::uint8_t>(request.protocol.value_or(state_.protocol));
     if (const HelloStep* const named = request.set_name()) state_.set_name(named->name);
@@ -184,7 +185,7 @@ class SentinelSession {
     return out;
   }
 
-  // The start of a push of so many elements, up to its first.
+  // Returns the header of a push with `elements` elements, followed by the first element, `kind`.
   std::string push(std::string_view kind, int elements) const {
     std::string out = (state_.protocol == 3 ? ">" : "*") + std::to_string(elements) + "\r\n";
     append_bulk(out, kind);
@@ -231,7 +232,7 @@ class SentinelFront final : public Front {
     const size_t n =
         clients.receive(client, space.data, std::min(space.size, kSentinelRequestBytesMax));
     if (n == 0) return;
-    // Taken from the client, because a cut frees its input.
+    // Move the input out first, because disconnecting the client frees `client.input`.
     std::unique_ptr<Input> input =
         client.input ? std::move(client.input) : std::make_unique<Input>();
     input->bytes.append(space.data, n);
@@ -253,7 +254,8 @@ class SentinelFront final : public Front {
     if (std::exchange(was_serving_, now->self.serving) && !was_serving_)
       publish("+sdown", "master ", "", &SentinelView::self);
     if (now->stopping && !std::exchange(withdrawn_, true)) withdraw();
-    // A node that is not ready must not call clients over: it may be the one that is cut off.
+    // A node that is not ready must not announce a new master, because it may itself be
+    // partitioned.
     if (!now->ready || now == last_ready_) return;
     if (const ServiceAddress* const lost =
             last_ready_ ? lost_master(*last_ready_, *now) : nullptr) {
@@ -324,7 +326,7 @@ class SentinelFront final : public Front {
     if (!out.empty()) worker_.clients().write(client, out);
   }
 
-  // A client may listen to this Sentinel alone, and should leave before the node has gone.
+  // At shutdown, points subscribers to another node, since they may listen to no other Sentinel.
   void withdraw() {
     worker_.clients().for_each([&](Client& client) {
       if (client.front != this || !session_of(client).subscribed()) return;
@@ -335,8 +337,8 @@ class SentinelFront final : public Front {
     });
   }
 
-  // Some libraries reconnect at every +switch-master. So only the clients of a newly avoided node
-  // get one, and no client is called back when that node recovers.
+  // Some libraries reconnect at every +switch-master. So only the clients of a node that is newly
+  // avoided as impaired get one, and no client is redirected back when that node recovers.
   void leave_avoided(const Directory& before, const Directory& now) {
     const std::vector<std::string> avoided = now.avoided_ids();
     if (avoided == before.avoided_ids()) return;
@@ -351,10 +353,11 @@ class SentinelFront final : public Front {
   }
 
   Worker& worker_;
-  std::map<std::uint32_t, SentinelSession> sessions_;  // by client slot; reused with the slot
+  // Indexed by ClientRef::index. An entry is reset when another client reuses the index.
+  std::map<std::uint32_t, SentinelSession> sessions_;
   bool was_serving_ = false;
   bool withdrawn_ = false;
-  std::shared_ptr<const Directory> last_ready_;  // the last one in which this node was ready
+  std::shared_ptr<const Directory> last_ready_;  // The last directory in which this node was ready.
 };
 
 }  // namespace

@@ -45,7 +45,8 @@ std::string sentinel_client_line(Session& session, ClientDescription self) {
   return line + '\n';
 }
 
-// The six fields that every release of Redis has: name, arity, flags, and the places of keys.
+// Appends the six fields of COMMAND INFO that every Redis has: name, arity, flags, first key, last
+// key and key step.
 void describe_sentinel_command(std::string& out, const std::string& name, int protocol) {
   if (std::ranges::count(kSentinelPortCommands, name) == 0) return append_null(out, protocol);
   const CommandRow* const row = find_command(name);

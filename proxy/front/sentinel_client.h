@@ -1,5 +1,6 @@
 // CLIENT and COMMAND at a Sentinel listener. Libraries greet a Sentinel as they greet any server,
-// and some give up at an error. So all that concerns only the connection itself is accepted.
+// and some give up at an error. So every subcommand that affects only the connection itself is
+// accepted.
 //
 // `args` is the whole command, and the result is the whole reply. Pure.
 #pragma once
@@ -10,9 +11,10 @@
 
 namespace azimuth {
 
-// `session` is the connection's state, and `self` what CLIENT INFO shows beside that state.
+// Answers CLIENT. `session` is the connection's state, and `self` holds the other fields for CLIENT
+// INFO.
 std::string sentinel_client_reply(Args args, Session& session, ClientDescription self);
-// `protocol` is the client's, 2 or 3.
+// Answers COMMAND. `protocol` is the client's RESP version, 2 or 3.
 std::string sentinel_commands_reply(Args args, int protocol);
 
 }  // namespace azimuth

@@ -16,14 +16,14 @@
 namespace azimuth {
 namespace {
 
-std::atomic<uint64_t> spooled_bytes{0};  // by all workers
+std::atomic<uint64_t> spooled_bytes{0};  // The total over all workers.
 
 std::string spool_directory() {
   const char* const directory = std::getenv("TMPDIR");
   return directory != nullptr && *directory != '\0' ? directory : "/tmp";
 }
 
-// O_TMPFILE would save the name, but some containers' file systems lack it.
+// Creates a file and unlinks it, because some containers' file systems lack O_TMPFILE.
 int open_unnamed() {
   std::string path = spool_directory() + "/azimuth-XXXXXX";
   const int fd = ::mkostemp(path.data(), O_CLOEXEC);

@@ -18,13 +18,14 @@ class Spool {
   explicit Spool(rest::Commands& commands) : commands_(commands) {}
   ~Spool() { reset(); }
 
-  // Fails if a body of so many bytes needs a file, and none can be made.
+  // Opens the file if a body of size `bytes` needs one. Returns a failure if the body can be kept
+  // neither in a file nor in memory.
   std::optional<rest::Failure> expect(uint64_t bytes);
   // Moves the commands so far to the file, if they exceed kRestInMemoryBytesMax. Where no file can
   // be made, up to kGatheredRequestBytesMax stay in memory.
   std::optional<rest::Failure> store();
-  // Returns the next part of the commands, which may lie in `buffer`. It is empty at the end, and
-  // missing if the file cannot be read.
+  // Returns the next part of the commands, which may point into `buffer`. Returns an empty view at
+  // the end, and nullopt if the file cannot be read.
   std::optional<std::string_view> next(rest::Bytes& buffer);
   // Drops the file and the commands.
   void reset();
@@ -32,7 +33,7 @@ class Spool {
  private:
   rest::Commands& commands_;
   std::optional<OwnedFd> file_;
-  uint64_t reserved_ = 0;  // bytes of kRestSpooledBytesMax
+  uint64_t reserved_ = 0;  // This request's share of the budget kRestSpooledBytesMax.
   uint64_t read_ = 0;
 };
 
