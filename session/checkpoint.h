@@ -14,17 +14,20 @@
 
 namespace azimuth {
 
-// A library of functions, whose one function is named by the checkpoint's text.
+// The name of the function library that stores a checkpoint. The name of its only function is the
+// checkpoint's text.
 inline constexpr const char* kCheckpointLibrary = "azimuth_checkpoint";
-// A string key with that text, where Redis takes no library. It lies in the highest database that
-// all members have, up to kCheckpointDatabaseMax.
+// The string key that stores the checkpoint's text if Redis accepts no library. It is in the
+// highest database that all members have, up to kCheckpointDatabaseMax.
 inline constexpr const char* kCheckpointKey = "azimuth:checkpoint";
 inline constexpr int kCheckpointDatabaseMax = 15;
 
 // Data that contains a checkpoint has all writes of the history `replid` up to `offset`.
 struct Checkpoint {
-  std::uint32_t founding = 0;  // of the cluster that wrote it
-  Position position;           // for elections: the epoch and `offset`, or the base of a split
+  std::uint32_t founding = 0;  // Identifies the cluster that wrote the checkpoint.
+  // The position that elections compare. It is the epoch with `offset`, or the base position of a
+  // split.
+  Position position;
   std::string replid;
   std::uint64_t offset = 0;
 
@@ -33,7 +36,7 @@ struct Checkpoint {
 
 // "azimuth_FOUNDING_EPOCH_OFFSET_REPLID_OFFSET". A later release may append further parts.
 std::string to_text(const Checkpoint& checkpoint);
-// Nothing if `text` is anything else.
+// Parses the result of to_text(). Returns nullopt for any other text.
 std::optional<Checkpoint> checkpoint_from(std::string_view text);
 
 // The commands that store a checkpoint's `text`.

@@ -7,7 +7,8 @@
 namespace azimuth {
 namespace {
 
-// For eight bytes at a time ("slicing-by-8"), with Jones's polynomial, reflected.
+// Lookup tables for the reflected Jones polynomial, to process eight bytes at a time
+// (slicing-by-8).
 constexpr auto kCrc64Tables = [] {
   std::array<std::array<std::uint64_t, 256>, 8> tables{};
   for (std::size_t byte = 0; byte < 256; ++byte) {

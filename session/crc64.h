@@ -6,7 +6,8 @@
 
 namespace azimuth {
 
-// `crc` is that of all earlier bytes, or 0.
+// Returns the checksum after `bytes`. `crc` is the checksum of all earlier bytes, or 0 at the
+// start.
 std::uint64_t crc64(std::uint64_t crc, std::string_view bytes);
 
 }  // namespace azimuth

@@ -20,7 +20,7 @@ constexpr char kCompressedString = '\xc3';
 constexpr std::size_t kDumpVersionBytes = 2, kDumpChecksumBytes = 8;
 constexpr std::size_t kLibraryHeadBytes = 64;  // enough for the line that names the library
 
-// 0 behind the end.
+// Consumes one byte. Returns 0 if `bytes` is empty.
 std::size_t take_dump_byte(std::string_view& bytes) {
   if (bytes.empty()) return 0;
   const auto byte = static_cast<unsigned char>(bytes.front());
@@ -28,7 +28,8 @@ std::size_t take_dump_byte(std::string_view& bytes) {
   return byte;
 }
 
-// SIZE_MAX for a form that no library needs.
+// Consumes an RDB length. Returns SIZE_MAX for the 64-bit and special encodings, which no library
+// needs.
 std::size_t take_rdb_length(std::string_view& bytes) {
   const std::size_t first = take_dump_byte(bytes);
   if (first > 0x80) return SIZE_MAX;
@@ -126,7 +127,8 @@ std::string dump_without_checkpoint(std::string_view payload) {
 
 std::string stats_without_checkpoint(std::string_view reply) {
   std::string out(reply);
-  // The engines come last, behind the arguments of a running function.
+  // Search from the end, because the engines' counts follow a running function's arguments, which
+  // may contain any text.
   const std::size_t engine = out.rfind("\r\nLUA\r\n");
   count_one_less(out, engine, "\nlibraries_count\r\n:");
   count_one_less(out, engine, "\nfunctions_count\r\n:");

@@ -1,6 +1,7 @@
-// Takes the checkpoint's library (checkpoint.h) out of what clients read and restore.
+// Hides the checkpoint's function library (checkpoint.h) from replies, and removes it from dumps
+// that clients restore.
 //
-// Invariant: errors, and whatever else is not understood, stay as they are. Pure.
+// Invariant: errors and unrecognised input are returned unchanged. Pure.
 #pragma once
 
 #include <string>
@@ -8,15 +9,15 @@
 
 namespace azimuth {
 
-// A whole reply to FUNCTION LIST or FUNCTION DUMP, in RESP2 or RESP3.
+// Filters a complete reply to FUNCTION LIST or FUNCTION DUMP, in RESP2 or RESP3.
 std::string libraries_without_checkpoint(std::string_view reply);
-// The payload of FUNCTION DUMP or RESTORE. A damaged one stays damaged.
+// Filters the payload of FUNCTION DUMP or RESTORE. A corrupt payload is returned unchanged.
 std::string dump_without_checkpoint(std::string_view payload);
 
-// Counts do not show whether the library is among them, so call these only if Redis has it.
-// A whole reply to FUNCTION STATS.
+// Subtracts the library from the counts in a complete reply to FUNCTION STATS. Call only if Redis
+// has the library, since the counts do not show that.
 std::string stats_without_checkpoint(std::string_view reply);
-// The text of INFO.
+// Like stats_without_checkpoint(), for the text of INFO.
 std::string info_without_checkpoint(std::string_view info);
 
 }  // namespace azimuth

@@ -1,5 +1,5 @@
-// The one reader of INFO: "key:value" lines of whatever sections, with or without RESP's header.
-// Other lines are passed over, and of two with one key the first counts. Pure.
+// Parses the "key:value" lines of INFO, with or without the RESP header. Other lines are skipped.
+// If a key appears twice, the first value is used. Pure.
 #pragma once
 
 #include <concepts>
@@ -15,13 +15,13 @@
 
 namespace azimuth {
 
-// One field, without allocating; empty if there is none.
+// Returns the value of `key`, or an empty view if it is missing. Does not allocate.
 std::string_view info_value(std::string_view info, std::string_view key) noexcept;
 
 // The value of `name` in a list such as "keys=2,expires=0" or a line of CLIENT LIST; or empty.
 std::string_view named_part(std::string_view list, std::string_view name, char separator) noexcept;
 
-// For many fields of one reply, of which it keeps a copy.
+// Parses an INFO reply once, for looking up many fields. Keeps a copy of the reply.
 class InfoFields {
  public:
   using Field = std::pair<std::string_view, std::string_view>;
@@ -31,17 +31,18 @@ class InfoFields {
 
   const std::vector<Field>& all() const { return fields_; }
   bool has(std::string_view key) const { return find(key) != nullptr; }
-  // Empty, or 0, if there is no such field. A number is the digits that the value begins with.
+  // For a missing field, text() returns "" and number() returns 0. number() parses the value's
+  // leading digits.
   std::string text(std::string_view key) const { return has(key) ? std::string(*find(key)) : ""; }
   std::uint64_t number(std::string_view key) const;
-  // The number of keys in each database that has any, and in all.
+  // keyspace() returns the key count of each non-empty database, and keys() returns the total.
   std::map<int, std::uint64_t> keyspace() const;
   std::uint64_t keys() const;
 
   // These leave `out` as it was if there is no such field. A text is cut after 256 bytes.
   void read(std::string_view key, std::string& out) const;
   void read_flag(std::string_view key, bool& out, std::string_view yes = "1") const;
-  // False also if the value as a whole is no number that fits.
+  // Returns false if the field is missing, or is not an integer that fits T.
   template <std::integral T>
   bool read(std::string_view key, T& out) const {
     const std::optional<std::int64_t> value = parse_integer(text(key));
@@ -53,7 +54,7 @@ class InfoFields {
  private:
   const std::string_view* find(std::string_view key) const;
 
-  std::shared_ptr<const std::string> reply_;  // which the fields point into
+  std::shared_ptr<const std::string> reply_;  // `fields_` points into this text.
   std::vector<Field> fields_;
 };
 

@@ -7,10 +7,10 @@
 namespace azimuth {
 namespace {
 
-// No table has epoch 0, so this floor is lost in every epoch.
+// Epochs start at 1, so a position in epoch 0 always counts as lost.
 constexpr Position kLostPosition{0, 1};
 
-// 0 for no id.
+// Returns 0 for an empty or all-zero id.
 std::uint64_t digest_of(std::string_view replid) { return is_replid(replid) ? fnv1a(replid) : 0; }
 
 }  // namespace
@@ -28,7 +28,8 @@ void Lineage::begin(std::string_view replid, std::string_view parent, std::uint6
   remember(digest_of(parent), fork);
 
   const std::uint64_t epoch = starts_.empty() ? 1 : starts_.back().epoch + 1;
-  // A primary without replicas stays at offset 0 whatever it writes, so even that floor is lost.
+  // Forget all earlier epochs if nothing is shared. A primary without replicas stays at offset 0
+  // whatever it writes, so even a position at offset 0 must count as lost.
   if (shared == 0) starts_.clear();
   if (starts_.size() == kKeptMax) starts_.erase(starts_.begin());
   starts_.push_back({epoch, shared});

@@ -1,10 +1,12 @@
-// The histories that a followed group has had, and how much of each the present one contains.
+// Records the past replication histories of the servers in follow mode, and how much of each the
+// current history contains.
 //
 // Redis names a history by a replication id. A promoted replica takes a new id, and reports the one
-// that it came from and the offset of the fork. Each node numbers the primaries that it has seen
-// as its own epochs, so that floors are carried as in a cluster (floor.h).
+// that it came from and the offset of the fork. Each node numbers the primaries that it has seen as
+// its own epochs, so that a session's floor (the position that its reads must see, floor.h)
+// survives a failover as in a cluster.
 //
-// Invariant: what is not known to be in the present history counts as lost. Pure.
+// Invariant: a write that is not known to be in the present history counts as lost. Pure.
 #pragma once
 
 #include <cstddef>
@@ -21,26 +23,29 @@ namespace azimuth {
 
 class Lineage {
  public:
-  // Histories and epochs that are remembered.
+  // The most histories, and the most epochs, that are remembered.
   static constexpr std::size_t kKeptMax = 16;
 
-  // Begins an epoch, at a primary of history `replid` that holds `parent` up to offset `fork`.
-  // Either id may be empty, or all zeros.
+  // Begins an epoch with a new primary. Its history `replid` equals the history `parent` up to the
+  // offset `fork`. Either id may be empty or all zeros.
   void begin(std::string_view replid, std::string_view parent, std::uint64_t fork);
-  // The primary has taken a new id at `offset` and lost nothing, as it does for its first replica.
+  // Records that the primary took a new id at `offset` without losing data, as when its first
+  // replica connects.
   void rename(std::string_view replid, std::uint64_t offset);
 
-  // Of the present history; empty before begin(), and if the primary names none.
+  // Returns the current replication id. Empty before begin(), or if the primary reports none.
   const std::string& replid() const { return replid_; }
-  // The last one is the present epoch's; the first epoch is 1.
+  // Returns where each remembered epoch began, the current epoch last. Epochs count from 1.
   const std::vector<EpochStart>& starts() const { return starts_; }
-  // Whether the group has left this history behind.
+  // Whether `replid` is a known history other than the current one.
   bool is_past(std::string_view replid) const;
   bool knows(std::string_view replid) const;
 
-  // Epochs differ from node to node, so a token has a digest of the replication id in their place.
+  // Returns the position for a client's token. Epoch numbers differ between nodes, so a digest of
+  // the replication id replaces the epoch.
   Position to_token(std::uint64_t offset) const;
-  // The floor that a token stands for; carry() finds it lost if it is. Nothing: unknown history.
+  // Converts a token back to a floor, or returns nullopt if its history is unknown. If the token's
+  // writes were lost, carry() reports the returned floor as lost.
   std::optional<Position> from_token(Position token) const;
 
   friend bool operator==(const Lineage&, const Lineage&) = default;
@@ -48,7 +53,7 @@ class Lineage {
  private:
   struct Past {
     std::uint64_t digest = 0;
-    std::uint64_t shared = 0;  // the present history equals it up to this offset
+    std::uint64_t shared = 0;  // The current history equals this past one up to this offset.
 
     friend bool operator==(const Past&, const Past&) = default;
   };

@@ -1,5 +1,5 @@
-// A command as MONITOR shows it, and any bytes as printable text.
-// Redis source: replication.c replicationFeedMonitors, sds.c sdscatrepr. Pure.
+// Formats a command as MONITOR does, and escapes bytes as printable text. Redis source:
+// replication.c replicationFeedMonitors, sds.c sdscatrepr. Pure.
 #pragma once
 
 #include <cstdint>

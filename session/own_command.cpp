@@ -9,11 +9,11 @@
 namespace azimuth {
 namespace {
 
-// In front of a command MONITOR writes when it came, the database, and an address or the path of a
-// socket.
+// Bounds the start of a MONITOR line: the timestamp, the database, and the client's address or
+// socket path.
 constexpr std::size_t kHeadBytesMax = 512;
 
-// The commands that azimuth sends on its own account, and leaves out of MONITOR.
+// The commands that azimuth sends for itself, and leaves out of MONITOR.
 constexpr std::string_view kAsked[] = {
     "acl",     "asking", "auth", "client",   "cluster",  "command", "del",
     "discard", "eval",   "exec", "exists",   "function", "get",     "hello",
@@ -23,7 +23,8 @@ constexpr std::string_view kAsked[] = {
 constexpr bool is_lower(char c) { return c >= 'a' && c <= 'z'; }
 constexpr bool is_upper(char c) { return c >= 'A' && c <= 'Z'; }
 
-// +1700000000.123456 [0 127.0.0.1:6379] "rolE"
+// Whether the MONITOR line shows one of azimuth's own commands. Returns nullopt if more bytes are
+// needed. Example: +1700000000.123456 [0 127.0.0.1:6379] "rolE"
 std::optional<bool> is_own_line(std::string_view bytes) noexcept {
   const std::string_view head = bytes.substr(0, kHeadBytesMax);
   if (head.front() != '+' || (head.size() > 1 && !is_digit(head[1]))) return false;
@@ -34,7 +35,8 @@ std::optional<bool> is_own_line(std::string_view bytes) noexcept {
   if (to != head.npos) {
     const std::string_view name = head.substr(from, to - from);
     if (!head.substr(0, before).ends_with(" lua")) return is_own_name(name);
-    // Azimuth cannot respell what a client's script calls, so its own script is known by its key.
+    // A client's script could imitate azimuth's spelling, so azimuth's own script is recognised by
+    // its key instead.
     if (name != "persist" && name != "set") return false;
     const std::string key = std::string("\" \"") + kCheckpointKey + '"';
     if (head.size() - to >= key.size()) return head.substr(to).starts_with(key);

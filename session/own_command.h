@@ -1,7 +1,6 @@
-// What azimuth asks Redis for itself is spelled as nobody else spells it: "rolE". Redis looks a
-// name up whatever its case, and shows it as it came. So every azimuth can tell in MONITOR, SLOWLOG
-// and the like what a client has asked and what azimuth has, its own or another one.
-// Azimuth's logins are built here too. Pure.
+// Builds azimuth's own commands, including its logins. Their names are in lower case with a capital
+// last letter, as in "rolE". Redis ignores the case, but preserves it in MONITOR and SLOWLOG. So
+// any azimuth node can tell clients' commands from those of any azimuth node. Pure.
 #pragma once
 
 #include <cstddef>
@@ -15,15 +14,15 @@
 
 namespace azimuth {
 
-// ROLE: "rolE".
+// Returns `name` in azimuth's spelling, for example "rolE" for ROLE.
 std::string own_name(std::string_view name);
-// Whether azimuth asks this, and spells it so.
+// Whether `name` is one of the commands that azimuth itself sends, in azimuth's spelling.
 bool is_own_name(std::string_view name) noexcept;
 // The name under which a client's command goes to Redis: in lower case if the client has copied
 // azimuth's spelling, which would hide the command from MONITOR. Any other name is unchanged.
 std::string_view forwarded_name(std::string_view name) noexcept;
 
-// A request as append_request() writes it, with its first word so spelled.
+// These encode a request like append_request(), with the command's name in azimuth's spelling.
 void append_own_request(std::string& out, std::span<const std::string_view> args);
 std::string own_request(std::span<const std::string_view> args);
 std::string own_request(std::initializer_list<std::string_view> args);
@@ -36,13 +35,13 @@ inline std::vector<std::string> auth_words(std::string_view user, std::string_vi
   return {"AUTH", std::string(user), std::string(secret)};
 }
 
-// The same as a request in azimuth's own spelling.
+// Encodes auth_words() as a request in azimuth's spelling.
 inline std::string auth_request(std::string_view user, std::string_view secret) {
   const std::vector<std::string> words = auth_words(user, secret);
   return own_request(std::vector<std::string_view>(words.begin(), words.end()));
 }
 
-// What a new connection begins with: that request, or nothing if there is no secret.
+// Returns a new connection's AUTH request, or an empty string if there is no secret.
 inline std::string login_request(std::string_view user, std::string_view secret) {
   return secret.empty() ? std::string() : auth_request(user, secret);
 }
@@ -54,15 +53,15 @@ class MonitorFilter {
     std::size_t size = 0;
     bool shown = true;
   };
-  // The first of `bytes`, all of one kind. Size 0: too few have come to tell, and they are to come
-  // again with the next.
+  // Returns the size of the next piece of `bytes`, and whether to show it. Size 0 means that more
+  // input is needed, so pass the same bytes again with more appended.
   Piece next(std::string_view bytes) noexcept;
-  // No reply is under way, so another one may be put in.
+  // Whether the stream is between two replies, so that another reply may be inserted.
   bool between_replies() const noexcept { return !begun_; }
 
  private:
   ReplyCursor cursor_;
-  bool begun_ = false;  // a line, or a reply to something else, which is `shown_`
+  bool begun_ = false;  // A MONITOR line or another reply is partly read. `shown_` applies to it.
   bool shown_ = true;
 };
 

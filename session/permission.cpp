@@ -9,13 +9,14 @@
 namespace azimuth {
 namespace {
 
-constexpr std::string_view kNobody = "9223372036854775807";  // a client's id
+constexpr std::string_view kNobody = "9223372036854775807";  // A client id that no client has.
 constexpr std::string_view kNoOption = "-ERR syntax error";
 constexpr std::string_view kNoPort = "-ERR value is not an integer";
 
-// What azimuth does | what Redis is asked | how the answer begins where the user may.
+// A row has the client's command, the probe sent to Redis, and the reply prefixes that mean
+// "permitted".
 struct Row {
-  std::string_view command, sub, third;  // (`third` only where it matters)
+  std::string_view command, sub, third;  // An empty `third` matches any third word.
   std::array<std::string_view, 4> question;
   std::array<std::string_view, 4> yes;
   bool queued = false;
@@ -32,26 +33,27 @@ constexpr Row kRows[] = {
     {"client", "tracking", "", {"CLIENT", "TRACKING", "?"}, {"-ERR syntax error"}},
     {"client", "capa", "", {"CLIENT", "CAPA", "?"}, {"+OK"}},
     {"client", "setinfo", "", {"CLIENT", "SETINFO", "?", "?"}, {"-ERR Unrecognized option "}},
-    // (Its question is made of the client's own words, so that Redis judges all of them.)
+    // kill_nobody() builds this probe from the client's arguments, so that Redis checks them all.
     {"client", "kill", "", {}, {":0\r", "-ERR No such client"}},
     {"azimuth", "slowlog", "get", {"SLOWLOG", "GET", "0"}, {"*"}},
     {"azimuth", "slowlog", "len", {"SLOWLOG", "LEN"}, {":"}},
-    // (+OK: a user who may not use MULTI has emptied Redis's, too.)
+    // If the user may not run MULTI, the probe really resets Redis's slow log, and answers +OK.
     {"azimuth", "slowlog", "reset", {"SLOWLOG", "RESET"}, {"+QUEUED", "+OK"}, true},
-    // Who may move the primary in Redis may do it here. (FAILOVER has no option "?", and there is
-    // no such port to replicate from.)
+    // A user who may move the primary in Redis may also do so here. The probe fails harmlessly,
+    // because "?" is neither an option of FAILOVER nor a port for REPLICAOF.
     {"azimuth", "switchover", "", {"FAILOVER", "?"}, {kNoOption, kNoPort}},
     {"azimuth", "elect", "", {"FAILOVER", "?"}, {kNoOption, kNoPort}},
     {"azimuth", "region", "", {"FAILOVER", "?"}, {kNoOption, kNoPort}},
     {"azimuth", "member", "", {"FAILOVER", "?"}, {kNoOption, kNoPort}},
-    // Who has logged in, and is still somebody to Redis. Whoever may not ask INFO is told less.
-    // (BUSY comes to those who may.) No section is named: an ACL may allow just that one.
+    // Any user whose login is still valid may ask, but sees less without the right to INFO. Only a
+    // permitted user gets BUSY. The probe names no section, because an ACL could allow just that
+    // section.
     {"azimuth", "status", "", {"INFO"}, {"$", "=", "-BUSY ", "-NOPERM "}},
     // No ACL forbids HELLO.
     {"azimuth", "members", "", {"HELLO", "2"}, {"*", "%"}},
 };
 
-// (CLIENT may have another name in Redis: it is whatever is not AZIMUTH.)
+// CLIENT may be renamed, so any command other than AZIMUTH is taken to be CLIENT.
 const Row* row_for(std::span<const std::string_view> args) {
   const std::string_view command = same_word(args[0], "azimuth") ? "azimuth" : "client";
   for (const Row& row : kRows) {
@@ -63,13 +65,14 @@ const Row* row_for(std::span<const std::string_view> args) {
   return nullptr;
 }
 
-// The same with ids that are nobody's. (Of several the last counts, or each, by the version.)
+// Returns the client's CLIENT KILL, changed to match no client. Every id is replaced, because some
+// versions use the last id and others use all.
 std::vector<std::string_view> kill_nobody(std::span<const std::string_view> args) {
   if (args.size() == 3) return {args[0], "KILL", "0.0.0.0:0"};
   std::vector<std::string_view> words(args.begin(), args.end());
   for (std::size_t i = 2; i < words.size(); ++i) {
     if (!same_word(words[i], "id")) {
-      ++i;  // its value
+      ++i;  // Skip the filter's value.
       continue;
     }
     while (i + 1 < words.size() && !words[i + 1].empty() && words[i + 1][0] <= '9') {
@@ -84,11 +87,11 @@ std::vector<std::string_view> kill_nobody(std::span<const std::string_view> args
 
 AclQuestion question_for(std::span<const std::string_view> args, bool has_failover) {
   const Row* const row = row_for(args);
-  // What nobody has thought of is no, and Redis must answer all the same.
+  // says_yes() denies a subcommand without a row, but the caller still needs some reply from Redis.
   if (row == nullptr) return {{args[0]}};
   if (row->question[0].empty()) return {kill_nobody(args)};
   if (row->question[0] == "FAILOVER" && !has_failover) return {{"REPLICAOF", "azimuth", "?"}};
-  // Which filters there are is Redis's to say. (What it lists is not looked at.)
+  // Send CLIENT LIST with the client's filters, so that Redis validates them. The list is ignored.
   if (args.size() > 2 && same_word(args[1], "list")) return {{args.begin(), args.end()}};
   AclQuestion question{{}, row->queued};
   for (const std::string_view word : row->question) {
@@ -133,7 +136,7 @@ std::string_view local_only_setting_of_unnamed(std::span<const std::string_view>
 }
 
 bool is_same_for_all(std::string_view reply) {
-  // Nothing: a server from before there was such a limit.
+  // An empty reply comes from an older server that has no such setting.
   return reply == "*0\r\n" || reply == "%0\r\n" || reply.ends_with("\r\n$3\r\nyes\r\n") ||
          reply.ends_with("\r\n$2\r\nno\r\n");
 }

@@ -1,12 +1,12 @@
-// Who may have what azimuth does itself. Redis does not see it, and yet its ACL decides: in front of
-// each such command Redis is asked a question, as the client's user.
+// ACL checks for the commands that azimuth answers itself. Redis never sees these commands, so
+// azimuth first sends Redis a probe (a "question") as the client's user.
 //
-// The one rule: only the very answer that Redis gives to whoever may is a yes. An answer that does
-// not come, that is older than the connection, or that nobody here knows, is a no. (A command that
-// was renamed answers "unknown command": also a no.)
+// Only the exact reply that a permitted user gets means yes. A missing or unrecognised reply means
+// no, and so does one from before the connection was made. That includes "unknown command" for a
+// renamed command.
 //
-// A question is a form of the same command, or of the one of Redis's that does the like, which
-// changes nothing and finds nobody. The table stands in permission.cpp. Pure.
+// A question is a harmless form of the same command, or of Redis's closest equivalent. It changes
+// nothing and matches no client. The table is in permission.cpp. Pure.
 #pragma once
 
 #include <span>
@@ -17,28 +17,32 @@
 namespace azimuth {
 
 struct AclQuestion {
-  std::vector<std::string_view> words;  // of a command; borrowed from `args`, or literals
-  // Redis judges it when it is queued: asked inside MULTI, which is discarded.
+  // The command to send. The views point into `args` or to literals.
+  std::vector<std::string_view> words;
+  // Send the question inside MULTI, and then discard it. Redis checks the ACL when it queues a
+  // command.
   bool queued = false;
 };
 
-// `args` is the whole command: CLIENT or AZIMUTH, its subcommand, and so on. CLIENT stands there by
-// the name that Redis gives it, and is asked by that. `has_failover`: not so Redis 6.0, where who
-// may make it a replica may move the primary.
+// Returns the question for `args`, a complete CLIENT or AZIMUTH command. If CLIENT is renamed,
+// `args` and the question use the new name. Pass false for `has_failover` on Redis 6.0, where the
+// right to REPLICAOF is checked instead of FAILOVER.
 AclQuestion question_for(std::span<const std::string_view> args, bool has_failover = true);
-// Is that the answer of one who may? `reply` is whole.
+// Whether `reply`, the complete reply to question_for(args), shows that the user is permitted.
 bool says_yes(std::span<const std::string_view> args, std::string_view reply);
 
-// What Redis keeps for clients of its own machine where a setting of its says "local" (DEBUG, MODULE
-// LOAD, CONFIG SET of a path): it takes azimuth for one. The name of that setting; empty: it is
-// nothing of the kind. `command` is its real name, with a subcommand's ("config|set").
+// Returns the Redis setting that can restrict this command to local clients, or an empty view. This
+// covers DEBUG, MODULE LOAD and CONFIG SET of a path. Azimuth must check it, because Redis sees
+// azimuth as a local client. `command` is the real name with its subcommand, such as "config|set".
 std::string_view local_only_setting(std::string_view command,
                                     std::span<const std::string_view> args);
-// The same for a command whose real name is unknown, judged by its arguments. DEBUG has too many
-// forms for that, so anything counts as DEBUG if `debug_hidden`: Redis has none by that name.
+// Like local_only_setting(), but guesses a renamed command from its arguments. DEBUG has too many
+// forms to recognise. So if Redis has no command named DEBUG (`debug_hidden`), any command may
+// count as DEBUG.
 std::string_view local_only_setting_of_unnamed(std::span<const std::string_view> args,
                                                bool debug_hidden);
-// CONFIG GET of that setting: does it treat the clients of all machines alike?
+// Whether the reply to CONFIG GET of a local_only_setting() shows that local and remote clients are
+// treated alike.
 bool is_same_for_all(std::string_view reply);
 
 }  // namespace azimuth

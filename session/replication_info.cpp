@@ -22,12 +22,13 @@ bool is_replica(std::string_view line) {
   return line.starts_with("slave") && line.size() > 5 && is_digit(line[5]);
 }
 
-// Counts `counted.most` down; it is negative once that has left one out.
+// Whether to show the next replica. Decrements `counted.most`, which turns negative once the limit
+// has hidden a replica.
 bool takes_replica(CountedReplicas& counted, bool at_offset_0) {
   return !(counted.filtered && at_offset_0) && --counted.most >= 0;
 }
 
-// "name:12" is so many less, and no more than `most`.
+// Appends a line such as "name:12", with its number reduced by `less` and capped at `most`.
 void append_less(std::string& out, std::string_view line, unsigned less, unsigned most) {
   const std::size_t from = line.find(':') + 1;
   unsigned count = 0;
@@ -75,7 +76,8 @@ std::optional<std::uint64_t> primary_offset(std::string_view role) noexcept {
   return static_cast<std::uint64_t>(offset.integer);
 }
 
-// Behind the offset: of each replica its host, its port and what it has acknowledged, as texts.
+// After the primary's offset, ROLE lists each replica's host, port and acknowledged offset as
+// strings.
 std::int64_t copies_at(std::string_view role, std::uint64_t offset) noexcept {
   if (!role.starts_with('*')) {
     return std::ranges::count_if(acknowledged_offsets(role),
@@ -93,7 +95,8 @@ std::int64_t copies_at(std::string_view role, std::uint64_t offset) noexcept {
   return copies;
 }
 
-// "slave", its primary's host and port, the state of the link, the offset that it has applied.
+// A replica's ROLE has "slave", the primary's host and port, the link's state and the applied
+// offset.
 std::optional<ReplicaRole> replica_role(std::string_view role) noexcept {
   ReplyElement list, name, host, port, link, offset;
   if (!ReplyReader(role).read(list, name, host, port, link, offset)) return std::nullopt;
@@ -108,7 +111,8 @@ void ReadGate::require(std::uint64_t at_least, bool any_will_do, bool detached_w
 }
 
 GateVerdict judge(std::string_view role, const ReadGate& gate, std::uint16_t port) noexcept {
-  // (What the tap has pushed was enough when the read was sent.)
+  // This injected defect skips the check, and trusts the offset that was known when the read was
+  // sent.
   if (defective(Defect::kTapOfAnotherProcess)) return {true, gate.offset};
   const std::optional<ReplicaRole> found = replica_role(role);
   if (!found) return {};

@@ -1,6 +1,6 @@
-// What ROLE and INFO replication say about positions and replicas. INFO takes the place of ROLE in
-// a followed group, where no port identifies an epoch: it names the history that an offset belongs
-// to, its replication id. Every `info` is a whole reply, RESP2 or RESP3. Pure.
+// Parses replication offsets and replica lists from ROLE and INFO replication. Follow mode uses
+// INFO, because there only the replication id shows which history an offset belongs to. Every
+// `info` is a complete reply in RESP2 or RESP3. Pure.
 #pragma once
 
 #include <cstddef>
@@ -14,73 +14,78 @@
 
 namespace azimuth {
 
-// How far a primary has written; nothing for any other server, and for an error.
+// Returns a primary's replication offset, or nullopt for any other server or an error.
 std::optional<std::uint64_t> written_offset(std::string_view info) noexcept;
 
-// How much a replica has applied; nothing unless it is connected to a primary of history `replid`.
+// Returns a replica's applied offset, or nullopt unless it is connected to a primary with `replid`.
 std::optional<std::uint64_t> applied_offset(std::string_view info,
                                             std::string_view replid) noexcept;
 
-// What each online replica of a primary has acknowledged, which may be a second old. A replica that
-// has acknowledged nothing is left out, unless the primary has written nothing.
+// Returns the offset that each online replica has acknowledged, which may be a second old. A
+// replica that has acknowledged nothing is left out, unless the primary has written nothing.
 std::vector<std::uint64_t> acknowledged_offsets(std::string_view info);
 
 // --- ROLE ---------------------------------------------------------------------------------------
-// What ROLE says, as far as reads depend on it: how far a primary has got, and whether a replica
-// may be believed for what it answers right behind it.
+// ROLE gives a primary's offset, and shows whether the reads pipelined right after it at a replica
+// can be trusted.
 //
-// A replica names the port that it replicates from, and each epoch has a port of its own (the
-// node's, for this epoch's tunnel). So one answer shows whose history it follows, that it was
-// connected, and how much of that history it had applied, whatever anybody believed when it was
-// asked. Redis 7.0, replication.c: roleCommand.
+// A replica reports the port that it replicates from, and its node opens a different tunnel port
+// for each epoch. So one reply proves which epoch's primary the replica follows, that it is
+// connected, and which offset it has applied. Source: roleCommand in Redis 7.0's replication.c.
 
-// A primary's offset; nothing if it says anything else. This and copies_at() also read the answer
-// to INFO replication, which a followed group is asked instead.
+// Returns a primary's offset, or nullopt for any other reply. This function and copies_at() also
+// accept INFO replication, which follow mode uses instead of ROLE.
 std::optional<std::uint64_t> primary_offset(std::string_view role) noexcept;
 
-// Of a primary's replicas, how many have acknowledged its stream up to `offset`.
+// Returns how many of the primary's replicas have acknowledged `offset`.
 std::int64_t copies_at(std::string_view role, std::uint64_t offset) noexcept;
 
 struct ReplicaRole {
-  std::int64_t port = 0;  // of its primary, here the tunnel's
+  std::int64_t port = 0;  // The port that the replica replicates from, which is the tunnel's.
   bool connected = false;
-  std::int64_t offset = -1;  // applied
+  std::int64_t offset = -1;  // The applied replication offset.
 };
-// Nothing if it is not a replica's.
+// Parses a replica's reply to ROLE. Returns nullopt for any other reply.
 std::optional<ReplicaRole> replica_role(std::string_view role) noexcept;
 
-// What must be shown in front of a batch of reads: as much as the most demanding of them asks for.
+// The condition that a replica must meet for a batch of reads. It is the strictest requirement of
+// any read in the batch.
 struct ReadGate {
-  std::uint64_t offset = 0;  // applied at least
-  bool any = true;           // whatever state it shows will do
-  // A replica of this epoch that has lost its link will do, too. Its ROLE names no offset then, so
-  // its node vouches for that (Readiness::kDetached).
+  std::uint64_t offset = 0;  // The replica must have applied at least this offset.
+  bool any = true;           // Any replica is acceptable, whatever its offset and link state.
+  // A replica of this epoch is also acceptable if it has lost its link. ROLE then shows no offset,
+  // so the replica's node must guarantee the offset (Readiness::kDetached).
   bool detached = false;
   void require(std::uint64_t at_least, bool any_will_do, bool detached_will_do = false) noexcept;
 };
 
 struct GateVerdict {
-  bool open = false;  // what was read behind it may be believed
-  // Where the replica follows this epoch's primary and has applied enough: how much.
+  bool open = false;  // The replies to the batch of reads can be trusted.
+  // The replica's offset. Set only if it follows this epoch's primary and has applied enough.
   std::optional<std::uint64_t> applied;
 };
-// `port`: that a follower of this epoch replicates from.
+// Checks a reply to ROLE against `gate`. `port` is the tunnel port of the current epoch.
 GateVerdict judge(std::string_view role, const ReadGate& gate, std::uint16_t port) noexcept;
-// The same by INFO replication. `replid` names this epoch's history.
+// Checks a reply to INFO replication against `gate`. `replid` is the current epoch's replication
+// id.
 GateVerdict judge(std::string_view info, const ReadGate& gate, std::string_view replid) noexcept;
 
 // --- the replicas that a client is shown --------------------------------------------------------
-// The replicas that a primary names, without those that a client's WAIT does not count, such as
-// azimuth's taps, which name port 0. Redisson waits for as many as are named.
+// Clients are shown only the replicas that WAIT counts, because Redisson waits for as many as are
+// listed. For example, azimuth's own replication connections (taps), which announce port 0, are
+// hidden.
 
 struct CountedReplicas {
   std::ptrdiff_t most = PTRDIFF_MAX;
-  bool filtered = false;  // the others acknowledge offset 0 (health/replication/ack_filter.h)
+  // Hide the replicas at offset 0, whose acknowledgements are filtered
+  // (health/replication/ack_filter.h).
+  bool filtered = false;
 };
 
-// Of the text of INFO: its slaveN lines, and what it counts.
+// Removes uncounted replicas from the text of INFO, and adjusts the counts of replicas.
 std::string info_of_counted(std::string_view text, CountedReplicas counted);
-// Of the whole reply to ROLE; any other comes back as it is.
+// Removes uncounted replicas from a primary's complete reply to ROLE. Returns other replies
+// unchanged.
 std::string role_of_counted(const std::string& reply, CountedReplicas counted);
 
 }  // namespace azimuth

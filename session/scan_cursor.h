@@ -1,22 +1,22 @@
 // The cursors of SCAN, HSCAN, SSCAN and ZSCAN. Each Redis process seeds its hash function anew, so
-// with another one's cursor it would skip elements. A client's cursor therefore carries the mark of
-// the server that gave it, and a scan starts again when a server with another mark answers.
+// a cursor from another process would skip elements. A client's cursor therefore carries the tag of
+// the server that gave it, and a scan starts again when a server with another tag answers.
 //
 //   short   2^29 + code * 2^23 + Redis's cursor                          below 2^31
-//   long    3 * 2^43 + restarts * 2^43 + mark * 2^29 + Redis's cursor    below 10^14
+//   long    3 * 2^43 + restarts * 2^43 + tag * 2^29 + Redis's cursor     below 10^14
 //
 //   code  0 to 63     a cluster's primary, by its epoch. Its restarts are not counted.
 //         64          kFormerPrimaryMark
-//         65 to 127   one of 63 marks of other servers
-//         128 to 190  one of 9 such marks, after each of 7 restarts
+//         65 to 127   one of 63 tags of other servers
+//         128 to 190  one of 9 such tags, after each of 7 restarts
 //
 // Many programs keep a cursor in 32 bits, so a scan begins with short cursors. It changes to long
-// ones for good when Redis's needs more than 23 bits. Lua prints both exactly. Redis ignores the
-// bits above its table's size, so a marked cursor also works in a script and at an older node.
+// ones for good when the cursor exceeds 23 bits. Lua prints both exactly. Redis ignores the
+// bits above its table's size, so a tagged cursor also works in a script and at an older node.
 //
 // Some services show another server on each connection, so there are at most 7 restarts. A scan
-// goes on without marks for good when it has no restart left, or the server's cursor needs more
-// than 29 bits. If such a cursor looks like a marked one, 2^52 is added. A cursor holds all state,
+// goes on without tags for good when it has no restart left, or the server's cursor needs more
+// than 29 bits. If such a cursor looks like a tagged one, 2^52 is added. A cursor holds all state,
 // so it is valid at any node. Pure.
 #pragma once
 
@@ -27,36 +27,41 @@
 
 namespace azimuth {
 
-// The low 14 bits are the mark in a long cursor, and the rest is that in a short one. 0: none.
+// A server's tag. The low 14 bits are used in long cursors, and the higher bits in short cursors. 0
+// means no tag.
 using CursorMark = std::uint32_t;
 
-// For a primary that has lost its place before its mark was noted.
+// The tag of a primary that was replaced before its own tag was recorded.
 inline constexpr CursorMark kFormerPrimaryMark = (65U << 14U) + 1;
 
 // The state of a scan that begins with long cursors.
 inline constexpr std::uint32_t kLongScanBegins = 32U << 14U;
 
-// The mark of the server that `name` stands for, the same in every build. 0 for an empty name.
+// Returns the tag of the server called `name`, which is the same in every build. Returns 0 for an
+// empty name.
 CursorMark mark_of_server(std::string_view name);
-// The same for a cluster's primary. Those of 64 epochs in a row differ.
+// Returns the tag of a cluster's primary. The tags of 64 consecutive epochs all differ.
 CursorMark mark_of_primary(std::string_view replid, std::uint64_t epoch);
 
-// A client's request as the server is to get it.
+// A client's scan request, split into azimuth's state and the request for the server.
 struct ScanRequest {
-  std::uint32_t state = 0;  // what its cursor says beside the server's; 0: a scan begins
-  std::string bytes = {};   // with the server's own cursor; empty if the client has sent that
+  // The tag, restart count and format of the client's cursor; 0 for a new scan.
+  std::uint32_t state = 0;
+  // The request with the server's own cursor. Empty if the client's request needs no change.
+  std::string bytes = {};
 };
-// `request` is whole. `keyed`: a key stands in front of the cursor, as in all but SCAN.
+// `request` must be complete. Set `keyed` if a key precedes the cursor, as in HSCAN, SSCAN and
+// ZSCAN.
 ScanRequest read_scan_request(std::string_view request, bool keyed);
 
 // The beginning of a reply, up to the end of its cursor.
 struct ScanHead {
-  bool unfinished = false;  // too few bytes have come to tell
+  bool unfinished = false;  // More bytes are needed to parse the cursor.
   std::size_t size = 0;     // 0: this reply has no cursor
   std::uint64_t cursor = 0;
 
-  // What the client gets in its place. `state`: the request's. `server`: the mark of the server
-  // that has answered; if that is not known (0), the scan goes on under its present mark.
+  // Returns this head with a tagged cursor, for the client. `state` is ScanRequest::state. `server`
+  // is the tag of the server that answered. If that is unknown (0), the scan keeps its current tag.
   std::string marked(std::uint32_t state, CursorMark server) const;
 };
 ScanHead read_scan_head(std::string_view reply);

@@ -24,7 +24,8 @@ class SentinelWriter {
     return out;
   }
 
-  // An error rather than the flag s_down, on which node-redis would keep asking this node.
+  // If no node serves, answers with an error. With the flag s_down, node-redis would keep asking
+  // this node.
   std::string master(std::string_view name) const {
     return view_.serving ? describe_master(name) : std::string(kNotServingReply);
   }
@@ -36,11 +37,12 @@ class SentinelWriter {
     return "*2\r\n" + bulk_reply(address.host) + bulk_reply(std::to_string(address.port));
   }
 
-  // No node says that it is a replica. Libraries that ask by the old word read at the master if
-  // there is none, and Predis among them fails on one whose ROLE is not "slave".
+  // SENTINEL SLAVES lists nothing, because every node's ROLE says "master" and Predis fails on such
+  // a replica. Libraries that use this subcommand then read from the master.
   std::string slaves(std::string_view) const { return "*0\r\n"; }
 
-  // Node-redis and Lettuce, which ask by this word, may need a replica but do not ask its ROLE.
+  // SENTINEL REPLICAS lists the master as a replica. Node-redis and Lettuce may require one, but do
+  // not check its ROLE.
   std::string replicas(std::string_view) const {
     const Endpoint& address = view_.master.address;
     return "*1\r\n" + describe(to_string(address), view_.master,
@@ -136,8 +138,8 @@ std::string sentinel_reply(const SentinelView& view, std::span<const std::string
     opening =
         same_word(args[1], "sentinels") ? SentinelOpening::kSentinels : SentinelOpening::kOther;
   }
-  // Node-redis dials a master that has just died for ever, without asking again. So it is told the
-  // one node that is known to live: this one.
+  // If its master has just died, node-redis keeps dialling it without asking again. So name this
+  // node, the only one that is certainly alive.
   SentinelView told = view;
   if (opening == SentinelOpening::kSentinels && view.self_serving &&
       (same_word(args[1], "master") || same_word(args[1], "replicas"))) {

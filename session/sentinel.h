@@ -1,7 +1,7 @@
 // The SENTINEL command, for clients that find their Redis through Redis Sentinel.
 //
-// Every node takes writes and reads, so any that serves will do as a client's master, and the other
-// nodes are its Sentinels. A node that knows of none answers in the ways that make clients try
+// Every node takes writes and reads, so any serving node can be a client's master, and the other
+// nodes are its Sentinels. A node that knows no serving node gives replies that make clients try
 // their next Sentinel. examples/manual/applications.md lists the libraries. Pure.
 #pragma once
 
@@ -15,7 +15,7 @@
 
 namespace azimuth {
 
-// The cluster as one client is to see it.
+// The cluster as it is presented to one client.
 struct SentinelView {
   struct Node {
     std::string id;
@@ -23,18 +23,18 @@ struct SentinelView {
   };
 
   std::vector<std::string> names;  // the master names that are answered; the first is the main one
-  Node self;                       // this node; an empty address if it has none by TCP
+  Node self;                       // This node. Its address is empty if it has no TCP listener.
   Node master;                     // where this client is sent
-  bool serving = false;            // of `master`, which is `self` otherwise
+  bool serving = false;            // Whether `master` is serving. If not, `master` equals `self`.
   bool self_serving = false;       // this node serves, and is not avoided as impaired
-  std::vector<Node> sentinels;  // the other nodes
+  std::vector<Node> sentinels;     // the other nodes
 };
 
 // A connection's first SENTINEL subcommand. Node-redis begins with SENTINELS.
 enum class SentinelOpening : std::uint8_t { kNone, kSentinels, kOther };
 
-// The whole reply. `args` begins with "SENTINEL"; `protocol` is the client's, 2 or 3. `opening` is
-// kept for the connection.
+// Returns the complete reply. `args` begins with "SENTINEL", and `protocol` is 2 or 3. The caller
+// keeps `opening` between a connection's commands.
 std::string sentinel_reply(const SentinelView& view, std::span<const std::string_view> args,
                            int protocol, SentinelOpening& opening);
 
