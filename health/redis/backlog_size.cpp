@@ -11,13 +11,14 @@ namespace {
 constexpr double kHeadroom = 1.25;
 constexpr std::uint64_t kMaxmemoryParts = 10;
 constexpr Duration kSampleEvery = milliseconds(900);
-constexpr Duration kSampleWithin = seconds(10);  // an older one tells of a time nobody looked
+// Samples that are further apart than this give no rate.
+constexpr Duration kSampleWithin = seconds(10);
 constexpr double kRiseMs = 5'000, kFallMs = 300'000;
-// Shrinks when a quarter would do, for so long.
+// The backlog shrinks once a quarter of its size has been enough for kPlentyFor.
 constexpr std::uint64_t kPlentyTimes = 4;
 constexpr Duration kPlentyFor = seconds(600);
 
-// What it may have of a Redis with that maxmemory.
+// Returns the largest backlog that is allowed under `maxmemory`.
 std::uint64_t part_of(std::uint64_t maxmemory) {
   if (maxmemory == 0) return UINT64_MAX;
   return std::bit_floor(std::max<std::uint64_t>(maxmemory / kMaxmemoryParts, 1));

@@ -1,5 +1,5 @@
-// How large the local Redis's backlog should be: large enough for what is written during an outage
-// that replicas should survive without a full copy.
+// Sizes the local Redis's replication backlog. It should hold all writes of an outage that replicas
+// are meant to survive without a full copy.
 //
 // Invariants:
 //   - The size is a power of two between `least` and `most`, so it seldom changes.
@@ -11,8 +11,8 @@
 //
 // Pure; owned by a RedisPilot.
 //
-// REDIS: since 7.0 a resized backlog keeps what it holds, as far as that fits. Before, a resize
-// empties it, so there it stays at `least` (resizeReplicationBacklog in replication.c).
+// REDIS: since 7.0, a resized backlog keeps as much of its contents as fits. Older releases empty
+// it on a resize, so their backlog stays at `least` (resizeReplicationBacklog in replication.c).
 #pragma once
 
 #include <cstdint>
@@ -30,16 +30,16 @@ struct BacklogRules {
   std::uint64_t most = 256 * kMiB;
 };
 
-// For that rate; `maxmemory` 0: none.
+// Returns the backlog size for a write rate of `bytes_per_s`. A `maxmemory` of 0 means no limit.
 std::uint64_t backlog_bytes_for(const BacklogRules& rules, double bytes_per_s,
                                 std::uint64_t maxmemory);
 
-// A rate of writes, from the offsets of one history. It follows a rise within seconds and forgets
-// it within minutes: what was written once in that manner will be again.
+// Estimates the write rate from the offsets of one replication id. The estimate rises within
+// seconds but takes minutes to fall, because a burst of writes is likely to recur.
 class WriteRate {
  public:
   void on_offset(Instant now, std::string_view replid, std::uint64_t offset);
-  // The offset has moved, or will, for other reasons than writes.
+  // Call when the offset does not reflect the write rate, as while a replica catches up.
   void on_gap() { known_ = false; }
   double bytes_per_s() const { return rate_; }
 
@@ -55,28 +55,29 @@ class BacklogSizer {
  public:
   void set_rules(const BacklogRules& rules) { rules_ = rules; }
   const BacklogRules& rules() const { return rules_; }
-  // While a split may last, the backlog is as large as it may be, whatever the rate.
+  // While `wanted`, the backlog has its maximum size at any write rate, to outlast a network split.
   void stretch(bool wanted) { stretched_ = wanted; }
-  // Another process of Redis: it has read its own configuration.
+  // Call when Redis has restarted, since the new process has the size from its configuration.
   void forget();
-  // What the setting is now; `resizable`: without losing what it holds. What it is at first may
-  // have been set by an azimuth before this one: a size that we would set is no floor then.
+  // Reports the current repl-backlog-size. `resizable` says that a resize keeps the contents. An
+  // earlier azimuth process may have set the first size reported. So if azimuth could have chosen
+  // that size, it is not taken as the operator's minimum.
   void on_size(std::uint64_t bytes, bool resizable);
   void on_rate(Instant now, double bytes_per_s, std::uint64_t maxmemory);
 
-  // What it is to be; 0: not known yet.
+  // Returns the size that the backlog should have, in bytes, or 0 if that is not known yet.
   std::uint64_t wanted() const { return wanted_; }
-  // ... which is less than it is.
+  // Whether wanted() is less than the current size.
   bool shrinks() const { return size_ != 0 && wanted_ < size_; }
 
  private:
   BacklogRules rules_;
-  std::uint64_t size_ = 0;    // as it is
-  std::uint64_t floor_ = 0;   // as somebody else has set it
-  std::uint64_t wanted_ = 0;  // as it should be
+  std::uint64_t size_ = 0;   // the current size in bytes
+  std::uint64_t floor_ = 0;  // a size that somebody else has set, used as the minimum
+  std::uint64_t wanted_ = 0;
   bool resizable_ = false;
   bool stretched_ = false;
-  bool inherited_ = true;  // this process of Redis was there before us
+  bool inherited_ = true;  // the Redis process was running before this azimuth process
   Instant plenty_since_ = kNever;
 };
 

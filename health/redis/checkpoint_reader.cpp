@@ -31,7 +31,7 @@ CheckpointReader::Commands CheckpointReader::ask(const InfoFields& info, int fir
   if (commands.size() > 1) commands.push_back({"SELECT", "0"});
   if (info.number("number_of_functions") != 0)
     commands.push_back({"FUNCTION", "LIST", "LIBRARYNAME", kCheckpointLibrary});
-  // All of this leaves in one piece, so no client reads stale data meanwhile.
+  // The commands are sent in one write, so no client can read stale data between them.
   if (std::exchange(serves_no_stale_data_, false)) {
     commands.insert(commands.begin(), {"CONFIG", "SET", "replica-serve-stale-data", "yes"});
     commands.push_back({"CONFIG", "SET", "replica-serve-stale-data", "no"});
@@ -54,7 +54,8 @@ void CheckpointReader::on_reply(const RedisReply& reply) {
   };
   take(reply.text);
   for (const std::string& element : reply.elements) take(element);
-  if (read_.empty()) found_.clear();  // a part might show only the older of two
+  // Discard an incomplete result, which might hold only the older of two checkpoints.
+  if (read_.empty()) found_.clear();
 }
 
 void CheckpointReader::forget() { *this = {}; }

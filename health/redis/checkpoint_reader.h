@@ -1,7 +1,8 @@
-// Reads the checkpoints (session/checkpoint.h) that a Redis holds. The pilot sends its questions.
+// Reads the checkpoints (session/checkpoint.h) that a Redis holds. A checkpoint is a replication
+// position stored in the data. RedisPilot sends the reader's commands.
 //
-// Invariants: the questions leave their connection in database 0, and Redis's settings as they
-// were. Data is read once, unless Redis refuses that for a passing reason. Pure.
+// Invariants: the commands leave the connection in database 0, and Redis's settings unchanged. The
+// same data is read only once, unless Redis answers with a temporary error. Pure.
 #pragma once
 
 #include <cstddef>
@@ -21,15 +22,17 @@ class CheckpointReader {
 
   // Whether found() is about the data that `info` describes.
   bool has_read(const InfoFields& info) const;
-  // Begins to read that data. The key is looked for from the database `first_database` on.
+  // Returns the commands that read the checkpoints of the data that `info` describes. They look for
+  // the checkpoint key in the databases from `first_database` upwards.
   Commands ask(const InfoFields& info, int first_database);
   void on_reply(const RedisReply& reply);
   bool waits() const { return unanswered_ != 0; }
 
-  // One for each library or key. A restored backup may have brought some of another cluster.
+  // Returns one checkpoint for each function library or key that holds one. A restored backup may
+  // contain checkpoints of another cluster.
   const std::vector<Checkpoint>& found() const { return found_; }
   void forget();
-  // Has the data read again if a right was missing, since it may have been granted by now.
+  // If the last read failed with NOPERM, allows another read, since the ACL may have changed.
   void retry_if_denied();
 
  private:

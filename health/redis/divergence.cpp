@@ -10,8 +10,9 @@
 namespace azimuth {
 namespace {
 
-// Of commands with a dot in their name, as those of modules have. And of CLUSTER SETSLOT, which
-// Valkey replicates, and which fails at a replica that does not know the new node yet.
+// Counts the failed calls of module commands, which have a dot in their name. Also counts CLUSTER
+// SETSLOT, which Valkey replicates, and which fails at a replica that does not know the new node
+// yet.
 std::uint64_t failed_module_calls(const InfoFields& info) {
   std::uint64_t sum = 0;
   for (const auto& [key, value] : info.all()) {
@@ -42,7 +43,9 @@ bool Divergence::has_copied(const InfoFields& info) const {
   if (linked && run_id == copying_run_id_) return true;
   const std::uint64_t held = info.number("repl_backlog_histlen");
   const bool untrimmed = held < info.number("repl_backlog_size");
-  if (run_id != run_id_) {  // it has received more than the stream (Redis 7 tells)
+  // A restarted server has taken a copy if it has received more bytes than the replication stream
+  // explains. Redis reports that number since version 7.
+  if (run_id != run_id_) {
     const std::uint64_t unapplied =
         info.number("slave_read_repl_offset") - info.number("slave_repl_offset");
     return linked && untrimmed && info.number("total_net_repl_input_bytes") > held + unapplied;
@@ -69,12 +72,14 @@ void Divergence::observe(const InfoFields& info, bool leads) {
   }
   const std::uint64_t counted = errors_;
   const bool restarted = std::exchange(run_id_, run_id) != run_id;
-  // What it has counted before it is first seen may come from its AOF, or from before a copy.
+  // Ignore errors from before a process is first seen. They may come from its AOF, or predate a
+  // copy.
   if (restarted) errors_ = errors;
   has_modules_ = replica && (info.has("module") || info.number("cluster_enabled") != 0);
   if (!has_modules_ || info.has("cmdstat_info")) {
     const std::uint64_t module_errors = failed_module_calls(info);
-    // RESETSTAT sets both to 0. Modules pass on commands that have failed at the primary, too.
+    // CONFIG RESETSTAT sets both counters to 0, which is not a rise. A module's error is ignored,
+    // because modules also replicate commands that have failed at the primary.
     const bool rose = std::exchange(errors_, errors) != errors && errors != 0;
     const bool by_module = std::exchange(module_errors_, module_errors) != module_errors;
     if (replica && rose && !(by_module && module_errors != 0)) found_ = true;

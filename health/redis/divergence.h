@@ -1,8 +1,9 @@
-// Whether a replica has failed to apply a write since its last full copy (I15), by its INFO.
+// Detects from INFO that a replica has diverged: it has failed to apply a write since its last full
+// copy (I15).
 //
-// Invariants: only a rise of `unexpected_error_replies` in a replica is evidence, so a server
-// without that counter is never found. The finding outlasts RESETSTAT and restarts. README.md says
-// what else raises the counter. Pure; one for each server.
+// Invariants: the only evidence is a rise of a replica's `unexpected_error_replies`, so a server
+// without that counter never counts as diverged. The result survives CONFIG RESETSTAT and restarts.
+// README.md says what else raises the counter. Pure; one object for each server.
 #pragma once
 
 #include <cstdint>
@@ -16,21 +17,22 @@
 
 namespace azimuth {
 
-// For people, behind the name of such a replica.
+// In messages, this text follows the name of a diverged replica.
 inline constexpr std::string_view kDivergedText =
     "has failed to apply a write, and is not read until it has taken a full copy";
 
 class Divergence {
  public:
-  // `saved`: an earlier to_save(). Anything else stands for a server that was never seen.
+  // `saved` is an earlier result of to_save(). Any other text means that the server is new.
   explicit Divergence(std::string_view saved = {});
 
   // The INFO command whose reply observe() needs next. Any other reply is harmless.
   std::vector<std::string_view> question() const;
-  // `leads`: it is the primary, so its data are right by definition.
+  // Evaluates an INFO reply. Pass `leads` for the primary, whose data is right by definition.
   void observe(const InfoFields& info, bool leads);
   bool found() const { return found_; }
-  // Changes with found(), with the server's process, and with errors that are no evidence.
+  // Returns the state to persist. It changes when found() changes, when the server restarts, and
+  // when the server counts errors as a primary.
   const std::string& to_save() const { return saved_; }
   // Whether a replica's `info` shows a full copy since the last observe().
   bool has_copied(const InfoFields& info) const;
@@ -39,15 +41,17 @@ class Divergence {
   std::string saved_, run_id_;
   std::uint64_t errors_ = 0, module_errors_ = 0;
   bool found_ = false;
-  bool has_modules_ = false;                   // or a cluster's slots, and is a replica
+  bool has_modules_ = false;  // The server is a replica, and has modules or runs in cluster mode.
   std::optional<std::string> copying_run_id_;  // the process that was seen to load a copy
   std::string replid_;
   std::uint64_t backlog_first_ = 0, backlog_size_ = 0;
 };
 
-// Three bits for each name and version. Five modules cover those of a sixth once in a hundred.
+// Returns a Bloom filter of the server's modules, with three bits for each name and version. With
+// five modules loaded, a missing sixth goes unnoticed about once in a hundred cases.
 std::uint64_t module_bits(const InfoFields& info);
-// Why `replica` may be unable to load a copy of `primary`, for people; empty if it can.
+// Returns a message that says why `replica` may be unable to load a copy of `primary`. The message
+// is empty if it can load one.
 std::string why_no_copy(const CopyNeeds& primary, const CopyNeeds& replica);
 
 }  // namespace azimuth

@@ -1,9 +1,11 @@
-// What a node's own Redis is, and what it is to be: the words between leadership, which decides,
-// and the pilot, which drives the redis-server there.
+// The interface between leadership, which decides the role of this node's Redis, and the pilot
+// (RedisPilot), which controls that Redis. Leadership gives a RedisOrder, and gets facts back as a
+// LocalRedis. The *fence* is a min-replicas-to-write so high that Redis refuses all writes. The
+// *tap* is azimuth's own connection to Redis as a replica. A *tunnel* carries replication between
+// nodes.
 //
-// Invariants: an order is a state and not a step: it holds until the next one, and carrying it out
-// twice is the same as once. Facts are measured, never assumed: what the pilot was told to do is
-// true only when the facts say so. Pure.
+// Invariants: an order describes a desired state. It holds until the next order, and is idempotent.
+// Facts are always measured, so an order counts as carried out only when the facts show it. Pure.
 #pragma once
 
 #include <cstdint>
@@ -21,16 +23,16 @@ namespace azimuth {
 
 inline constexpr Position kNoLimit{UINT64_MAX, UINT64_MAX};
 
-// What a Redis was before azimuth came: a primary, a replica of one, or unused. The first ballot
-// goes by it, since there is no fork table yet.
+// What a Redis was before azimuth came: a primary, a replica, or unused. The first election relies
+// on this, since there is no record of earlier epochs yet.
 struct Provenance {
-  // Among empty Redises the later value wins: an application may be writing to it.
+  // Among empty servers, the highest Use wins the election, as an application may be writing there.
   enum class Use : std::uint8_t { kNone, kWritable, kWritten };
 
-  std::string replid;  // empty: not told
+  std::string replid;  // empty if unknown
   std::uint64_t offset = 0;
-  std::string primary;  // "host:port" that it replicates from; empty: it is a primary itself
-  bool linked = false;  // that primary answers
+  std::string primary;  // "host:port" of this server's primary; empty on a primary
+  bool linked = false;  // the link to `primary` is up
   Use use = Use::kNone;
 
   friend bool operator==(const Provenance&, const Provenance&) = default;
@@ -44,103 +46,110 @@ inline bool is_copy_of(const Provenance& copy, const Provenance& other) {
 }
 
 enum class OrderKind : std::uint8_t {
-  kFence,   // takes no writes and follows nobody; the role that it has is left alone
-  kFollow,  // a replica of the epoch's primary, through this epoch's tunnel
-  kLead,    // takes writes: promoted, its tap attached, its fence lifted
-  kStand,   // a primary that is about to step down: fenced, so that its offset stays
+  kFence,   // Redis keeps its role, but takes no writes and replicates from nobody
+  kFollow,  // Redis replicates from the epoch's primary through the epoch's tunnel
+  kLead,    // Redis takes writes: it is promoted, the tap is attached, the fence is lifted
+  kStand,   // a primary that is about to step down is fenced, so that its offset stays fixed
 };
 std::string_view to_string(OrderKind kind);
 
-// The epoch of an order to follow a source (takeover.h), which has a tunnel of its own.
+// The pseudo-epoch of an order to replicate from the external Redis that is being taken over
+// (takeover.h). That replication has a tunnel of its own.
 inline constexpr std::uint64_t kSourceEpoch = UINT64_MAX;
 
 struct RedisOrder {
   OrderKind kind = OrderKind::kFence;
   std::uint64_t epoch = 0;
-  std::string leader;  // kFollow: whose Redis
-  // kFollow: the epoch's replication id. Empty: not known yet, and then nothing is followed. A full
-  // sync is taken from this lineage alone (I5).
+  std::string leader;  // for kFollow, the node whose Redis is the primary
+  // For kFollow, the epoch's replication id. A full resync is accepted only with this id (I5).
+  // While the id is unknown, the field is empty and nothing is replicated.
   std::string replid;
-  // kFence, kLead: no other Redis can be the primary yet, so one that takes writes goes on taking
-  // them (I13). kFence then changes nothing; kLead sets the fence only once Redis counts the tap.
+  // Set with kFence or kLead while no other Redis can be the primary. A writable Redis is then
+  // spared the fence, and keeps taking writes (I13). kFence changes nothing, and kLead sets
+  // min-replicas-to-write only after Redis counts the tap as a replica.
   bool spare = false;
 
-  // What is ordered in its place while it must not be carried out.
+  // Returns the kFence order that replaces this order while it must not be carried out.
   RedisOrder withheld() const { return {OrderKind::kFence, epoch, {}, {}, spare}; }
   friend bool operator==(const RedisOrder&, const RedisOrder&) = default;
 };
 
 inline constexpr std::string_view kBusyText = "was busy for longer than cluster.redis_silence_ms";
 
-// When the facts were asked for: no fact itself, and alone no news.
+// The time at which Redis was polled. All values compare equal, so that a new timestamp alone does
+// not count as a change of the facts.
 struct AskedAt {
   Instant at{};
   friend bool operator==(const AskedAt&, const AskedAt&) { return true; }
 };
 
-// What the local Redis was when it was last asked; see health/redis/redis_state.h for the fields'
-// origin.
+// The state of the local Redis at the last poll. redis_state.h says where the fields come from.
 struct LocalRedis {      // NOLINT(clang-analyzer-optin.performance.Padding): grouped by subject
   bool alive = false;    // answers, perhaps with an error
   bool loading = false;  // reads its data set from disk, or takes a first copy
   bool master = false;
   bool link_up = false;  // a replica that hears from its primary
-  bool empty = true;     // no key and no function, except for `checkpoints`
+  bool empty = true;     // Redis has no key and no function, except for `checkpoints`
   bool fenced = true;    // min-replicas-to-write keeps writes out
-  bool spared = false;   // RedisOrder::spare applies: it was found without a fence
-  std::string run_id;    // another one: another process
+  bool spared = false;   // RedisOrder::spare is set, and Redis was found without a fence
+  std::string run_id;    // changes when Redis restarts
   std::string primary;   // "host:port" that a replica dials
-  Provenance::Use use = Provenance::Use::kNone;  // while it is `spared`
+  Provenance::Use use = Provenance::Use::kNone;  // set only while Redis is `spared`
   std::string replid, replid2;
   std::int64_t second_offset = -1;  // the first offset that replid2 does not reach
-  std::uint64_t offset = 0;         // applied
-  // It is being loaded, or copied to, at this very moment: `loading` goes on after a copy that
-  // broke off. And how many did, on their way to it.
+  std::uint64_t offset = 0;         // the replication offset that Redis has applied
+  // `copying` is true only while Redis is actually loading data or receiving a full copy, whereas
+  // `loading` stays true after an interrupted copy. `copies_broken` counts the interrupted copies.
   bool copying = false;
   std::uint64_t copies_broken = 0;
-  bool waits = false;  // in its source's queue of copies (catch_up.h); not the pilot's to know
-  // Why it cannot be driven (an ACL, a renamed command), with what to do; empty while it can. What
-  // it holds counts all the same.
+  // Redis is queued for a full copy at its source (catch_up.h). The pilot does not set this field.
+  bool waits = false;
+  // Why azimuth cannot control Redis (an ACL, a renamed command), with advice; otherwise empty. The
+  // data of such a Redis still counts in an election.
   std::string trouble;
-  // Why it takes no writes, though it obeys: its disk (redis_state.h). Of a replica: why it would
-  // take none as the primary.
+  // Describes a disk failure that makes Redis refuse writes (redis_state.h), or that would do so if
+  // this replica became the primary. Empty if there is none.
   std::string disk_trouble;
-  bool refuses_users = false;  // of the cluster's (health/config); not the pilot's to know
-  // It has failed to apply a replicated write since its last full copy (I15).
+  // Redis rejects the cluster's ACL users (health/config). The pilot does not set this field.
+  bool refuses_users = false;
+  // Redis has failed to apply a replicated write since its last full copy (I15).
   bool diverged = false;
-  bool busy = false;      // it is not `alive`, because it has outlasted cluster.redis_silence_ms
-  bool was_busy = false;  // it did so as the primary, within the last ten minutes
+  // `alive` is false because Redis has been busy for longer than cluster.redis_silence_ms.
+  bool busy = false;
+  bool was_busy = false;       // Redis was `busy` as the primary within the last ten minutes
   bool priority_zero = false;  // replica-priority 0: its operator does not want it to lead
-  ServerRelease release;       // which server it is, and so whose full copies it loads
+  ServerRelease release;       // determines which full copies this server can load
   CopyNeeds needs;
-  // It has a maxmemory, and evicts what is read least: reads elsewhere have to count here.
+  // Redis has a maxmemory and evicts by LRU or LFU, so reads at other members must count here too.
   bool counts_reads = false;
-  bool has_appended = false;       // its AOF is more than the blank file that Redis starts with
-  bool needs_checkpoints = false;  // it has an AOF, or snapshots of Redis 6: they keep no offset
-  // Those in its data. They are read only while that stands still, and not once it leads.
+  bool has_appended = false;  // the AOF is larger than the blank file that Redis starts with
+  // Redis persists to an AOF or to Redis 6 snapshots, neither of which restores the offset.
+  bool needs_checkpoints = false;
+  // The checkpoints in Redis's data. They are read only while the data is not changing, and not
+  // after Redis has begun to lead.
   std::vector<Checkpoint> checkpoints;
-  // Of a primary: the last checkpoint, once it covers every acknowledged `quorum` write. {}: there
-  // is none such yet. kNoLimit: none are written. Not the pilot's to know.
+  // On a primary, the last checkpoint if it covers every acknowledged `quorum` write, and otherwise
+  // {}. It is kNoLimit if no checkpoints are written. The pilot does not set this field.
   Position last_checkpoint;
-  // It has an append-only file (AOF), but no write reaches that until a rewrite has ended. This is
-  // so after a full copy, and after the AOF was switched on.
+  // Redis has an append-only file (AOF), but no write reaches the file until a rewrite has ended.
+  // This happens after a full copy, and after the AOF is switched on.
   bool aof_pending = false;
   bool fsyncs_always = false;  // appendfsync always
-  // The order that these facts show to be carried out, all of them measured after it was given:
-  // kLead{epoch} only when promoted, its tap attached and the fence lifted; kFollow{epoch} only
-  // when synced through that epoch's tunnel; kFence{epoch} and kStand{epoch} only when fenced, the
-  // tunnel cut and `link_up` false, so that `offset` grows no more: a voter's promise states it.
-  // (For one that is `spared`, kFence{epoch} says no more than when it was measured.)
+  // The order that has been carried out, according to facts measured after it was given. kLead
+  // requires that Redis is promoted, the tap is attached and the fence is lifted. kFollow requires
+  // a sync through the tunnel of `done_epoch`. kFence and kStand require the fence, a cut tunnel
+  // and no `link_up`, because a voter's promise states `offset`, which must therefore stop growing.
+  // For a `spared` Redis, kFence only means that the facts are newer than the order.
   OrderKind done = OrderKind::kFence;
   std::uint64_t done_epoch = 0;
-  // All that had been written by then is within `offset`.
+  // `offset` includes every write that Redis had applied at this time.
   AskedAt asked;
 
   Provenance provenance() const { return {replid, offset, primary, link_up, use}; }
-  // Whether it counts as a copy of a `quorum` write. With `appendfsync always`, an operator expects
-  // each copy to be on a disk.
+  // Whether this Redis counts as a copy of a `quorum` write. With `appendfsync always`, an operator
+  // expects each copy to be on a disk.
   bool counts_as_copy() const { return !(aof_pending && fsyncs_always); }
-  // Whether waiting will end `loading`.
+  // Whether a load or copy is in progress, so that `loading` will end by itself.
   bool is_reading_data() const { return alive && loading && copying; }
 
   friend bool operator==(const LocalRedis&, const LocalRedis&) = default;

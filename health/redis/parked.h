@@ -10,7 +10,8 @@
 
 namespace azimuth {
 
-// As the command line, CONFIG GET replicaof and LocalRedis::primary spell it.
+// The unreachable address, as spelled on the command line, by CONFIG GET replicaof, and in
+// LocalRedis::primary.
 inline constexpr std::array kParkedOption = {"--replicaof", "127.0.0.1", "0"};
 inline constexpr std::string_view kParkedSetting = "127.0.0.1 0";
 inline constexpr std::string_view kParkedPrimary = "127.0.0.1:0";

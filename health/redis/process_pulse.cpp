@@ -10,12 +10,13 @@ namespace azimuth {
 
 namespace {
 
-// The kernel counts in ticks of 10 ms, and some of it is spent between the two answers.
+// The two CPU times may differ, because the kernel counts in ticks of 10 ms, and Redis keeps
+// running between the two readings.
 constexpr std::uint64_t kCpuDifferenceMsMost = 100;
-// The kernel keeps so much of a name.
+// The kernel truncates a process name to this length.
 constexpr std::size_t kNameBytes = 15;
 constexpr unsigned kLooksOfStandstill = 5;
-// Stopped, stopped by a debugger, in the middle of reading or writing.
+// The process states for stopped (T), stopped by a debugger (t), and waiting for I/O (D).
 constexpr std::string_view kHalted = "TtD";
 
 std::uint64_t milliseconds_of(std::string_view seconds) {

@@ -1,11 +1,10 @@
-// Whether a silent redis-server is busy or stands still, by what the machine says of its process: a
-// busy one runs, a stopped one and one whose disk hangs do not.
+// Tells whether a silent redis-server is busy or frozen, from the kernel's data on its process. A
+// busy process uses CPU time. A process that is stopped, or whose disk hangs, does not.
 //
-// Invariants: a process is looked at only when it is shown to be the one that answers: the same
-// number, the same name, and the CPU time that it tells of itself. (In a container the number may
-// be another process's here.) It stands still when it is stopped, or waits for a disk, and nothing
-// has moved over several looks in a row: neither one that would run if it were let, nor one that
-// sleeps by its own will. Pure.
+// Invariants: a process is examined only if its PID, name and CPU time match those in INFO, because
+// a PID from a container may belong to another process here. A process counts as frozen if several
+// samples in a row show it stopped or waiting for a disk, without progress. A runnable or sleeping
+// process never counts as frozen. Pure.
 #pragma once
 
 #include <cstdint>
@@ -15,21 +14,21 @@
 
 namespace azimuth {
 
-// What Redis says of itself.
+// The process as Redis describes it in INFO.
 struct ProcessClaim {
   std::uint64_t id = 0;
   std::string name;
-  std::uint64_t cpu_ms = 0;  // of all its threads
+  std::uint64_t cpu_ms = 0;  // the CPU time of all threads
 };
-// Of INFO's text; none where that lacks any of it.
+// Parses INFO's text. Returns nothing if a required field is missing.
 std::optional<ProcessClaim> read_process_claim(std::string_view info);
 
-// What the machine says.
+// The process as the kernel describes it.
 struct ProcessSight {
   std::string name;
   char state = '?';  // as in /proc/PID/stat
   std::uint64_t cpu_ms = 0;
-  std::uint64_t ran_ns = 0;  // its main thread
+  std::uint64_t ran_ns = 0;  // the run time of the main thread
 
   friend bool operator==(const ProcessSight&, const ProcessSight&) = default;
 };
@@ -37,14 +36,14 @@ bool is_same_process(const ProcessClaim& claim, const ProcessSight& sight);
 
 class ProcessPulse {
  public:
-  // It has answered.
+  // Call when Redis has answered.
   void reset() { looks_ = 0; }
-  // True: it stands still.
+  // Takes a sample of the process. Returns true if the process is frozen.
   bool on_look(const ProcessSight& sight);
 
  private:
   ProcessSight last_;
-  unsigned looks_ = 0;  // that found the same
+  unsigned looks_ = 0;  // identical samples in a row of a halted process
 };
 
 }  // namespace azimuth

@@ -14,19 +14,21 @@ namespace {
 
 constexpr Duration kConnectTimeout = milliseconds(2000);
 constexpr Duration kGiveUpAfter = milliseconds(15000);
-// A client's CONFIG SET is undone by then; while the order is not carried out, it may be why.
+// How often the settings are read, to undo a client's CONFIG SET. The shorter interval applies
+// while the order is not carried out, since a changed setting may be the cause.
 constexpr Duration kSettingsInterval = seconds(10);
 constexpr Duration kSettingsAgain = seconds(1);
 constexpr Duration kRecountAfter = milliseconds(500);
 constexpr Duration kWasBusyFor = seconds(600);
 
-// How often it is asked: right after a change of what is wanted, while something is awaited, else.
+// Polling intervals: right after a change, while Redis has not reached the ordered state, and at
+// rest.
 constexpr Duration kEagerInterval = milliseconds(10);
 constexpr Duration kAwaitInterval = milliseconds(100);
 constexpr Duration kCalmInterval = milliseconds(500);
 
-// After a diskless copy a primary withholds its stream until the next ACK, which may be a second
-// away: so long, and so often, the replica is asked to send one.
+// After a diskless copy, a primary withholds its stream until the next ACK, which may take a
+// second. So the replica is asked for an ACK every kNudgeInterval, for kNudgeFor.
 constexpr Duration kNudgeFor = milliseconds(1200);
 constexpr Duration kNudgeInterval = milliseconds(50);
 
@@ -40,11 +42,12 @@ constexpr const char* kPriorityName = "replica-priority";
 
 RedisPilot::RedisPilot(std::string announce_host, std::uint16_t announce_port, Instant now)
     : wakeup_(now), backoff_(milliseconds(10), milliseconds(200)) {
-  facts_.fenced = false;  // as far as anybody knows
-  // One second: a frozen azimuth, whose tap is silent, fences its Redis within two or three.
+  facts_.fenced = false;  // assume no fence until Redis has shown one
+  // If azimuth freezes, its replica connection (the tap) stops acknowledging. With a maximum lag of
+  // one second, Redis then refuses writes within two or three seconds.
   settings_.need(kLagName, "1");
   settings_.need("replica-read-only", "yes");
-  // Else it evicts what its primary has, and lacks it when it is read, or elected.
+  // Otherwise a replica would evict keys that its primary has, and lack them when read or elected.
   settings_.need("replica-ignore-maxmemory", "yes");
   if (!announce_host.empty()) {
     settings_.need("replica-announce-ip", std::move(announce_host));
@@ -55,12 +58,13 @@ RedisPilot::RedisPilot(std::string announce_host, std::uint16_t announce_port, I
                  PilotSettings::Rule::kAtLeast);
   settings_.need("repl-diskless-sync", "yes");
   settings_.need("repl-diskless-sync-delay", "0");
-  // A copy over two connections gets past what judges, counts and queues copies (Redis 8, Valkey
-  // 8).
+  // Redis 8 and Valkey 8 can send a full copy over a second connection. That would bypass the code
+  // that checks, counts and queues copies.
   settings_.need("repl-rdb-channel", "no");
   settings_.need("dual-channel-replication-enabled", "no");
   settings_.need("rdb-del-sync-files", "yes");
-  // The tap never acknowledges anything, so SHUTDOWN would wait for it in vain.
+  // Azimuth's replica connection never acknowledges an offset, so SHUTDOWN would wait for it in
+  // vain.
   settings_.need("shutdown-timeout", "0");
 }
 
@@ -79,8 +83,8 @@ void RedisPilot::on_connected(Instant now) {
   std::erase_if(refusals_, [](const auto& entry) {
     return entry.first != kTapName && entry.first != kReleaseName;
   });
-  // Whatever it is, it takes no writes until it is known to be what it should be. (What has never
-  // said which server it is says so first: nothing is changed in one that azimuth does not know.)
+  // Block writes until Redis is known to be in the ordered state. On the first connection this
+  // waits for INFO, because azimuth must not change an unsupported server.
   if (!facts_.run_id.empty() && is_supported() && !spares()) set_fence(now, kFencedCount);
   ask_round(now, true);
 }
@@ -89,7 +93,7 @@ void RedisPilot::on_disconnected(Instant now, std::string_view reason, std::uint
   if (phase_ == Phase::kWaitToConnect) return;
   phase_ = Phase::kWaitToConnect;
   wakeup_ = now + backoff_.next(random);
-  out_.connect = false;  // what was not carried out yet is out of date
+  out_.connect = false;  // pending requests in the outbox are obsolete
   out_.commands.clear();
   if (std::ranges::count(asked_, Question::kRewrite, &Asked::question) != 0) {
     out_.rewritten = "ERR the connection was lost";
@@ -193,17 +197,17 @@ void RedisPilot::ask_round(Instant now, bool with_settings) {
   for (const char* const name : {kPriorityName, kLagName, kFenceName}) ask(name);
 }
 
-// A Redis that was busy counts its replicas before it reads what they sent meanwhile, finds none
-// and takes no writes until it counts again, a second later. Setting what it counts by makes it
-// count: to another value, since Redis 7.0 does nothing where nothing changes.
+// Makes Redis count its good replicas now. After being busy, Redis counts them before it reads
+// their ACKs, finds none, and refuses writes for a second. Setting min-replicas-max-lag forces a
+// count. The value goes to 2 and back, because Redis 7.0 ignores a CONFIG SET that changes nothing.
 void RedisPilot::recount(Instant now) {
   if (phase_ != Phase::kOpen || !leads()) return;
   for (const char* const lag_s : {"2", "1"}) send_setting(now, Question::kChange, kLagName, lag_s);
 }
 
-// On a replica nobody waits any more for a script that has made Redis say BUSY: it began when this
-// was the primary, and its client has been disconnected, or told that it may have run. Meanwhile
-// the replica applies nothing. (Redis ends no script that has written.)
+// Kills a script that keeps a former primary BUSY, and so blocks its replication. Nobody waits for
+// the script: its client was disconnected, or told that it may have run. Redis refuses to kill a
+// script that has written.
 void RedisPilot::end_script(Instant now) {
   send(now, {"SCRIPT", "KILL"}, {Question::kTry, {}, "SCRIPT KILL"});
   send(now, {"FUNCTION", "KILL"}, {Question::kTry, {}, "FUNCTION KILL"});
@@ -285,7 +289,7 @@ void RedisPilot::answer_info(const RedisReply& reply) {
   }
   if (lead_run_id_.empty() && lead_epoch_ != 0) lead_run_id_ = known_.run_id;
   if (known_.run_id == facts_.run_id || known_.run_id == seen_before) return;
-  // Another process: nothing of what the last one has shown is true of it.
+  // This is a new Redis process, so forget the state of the previous one.
   if (!facts_.run_id.empty()) {
     emit("redis_restarted", facts_.run_id + " -> " + known_.run_id);
     backlog_.forget();
@@ -321,13 +325,14 @@ void RedisPilot::answer_setting(std::string_view name, const RedisReply& reply) 
 
 void RedisPilot::finish_round(Instant now) {
   if (!info_read_ || !role_read_) {
-    // It may be alive, and cannot be driven: nobody should count on it. One that says that it is
-    // busy with a script is borne for as long as one that says nothing.
+    // A Redis that refuses INFO or ROLE cannot be controlled, so it counts as dead. If it is only
+    // BUSY with a script, it gets the same grace period as a silent Redis.
     const auto refusal = refusals_.find("INFO");
     const bool busy = refusal != refusals_.end() && refusal->second.text.empty();
     if (!busy) set_fact(facts_.alive, false);
     if (now - round_due_ >= silence_max_) on_stuck(now, "it refuses INFO");
-    // A fence that names a leader is for a former primary whose tail has yet to be read.
+    // A kFence order names a leader if this is a former primary whose unreplicated writes have yet
+    // to be read.
     const bool another_leads = known_.role == RedisRole::kReplica ||
                                effective() == OrderKind::kFollow ||
                                (order_.kind == OrderKind::kFence && !order_.leader.empty());
@@ -337,7 +342,7 @@ void RedisPilot::finish_round(Instant now) {
   }
   backoff_.reset();
   if (awaits_checkpoints(now)) return;
-  // Whether the tap is still refused shows only when it is wanted again.
+  // Let the tap's refusal expire. Only another attempt can show whether Redis still refuses PSYNC.
   if (refusals_.contains(kTapName) && !pending_refusal(now, kTapName)) refusals_.erase(kTapName);
   tell_trouble(now);
   answered_ = round_orders_;
@@ -358,9 +363,9 @@ void RedisPilot::update_facts(Instant now) {
   const bool link_up = replica && known_.link_up && !syncing;
   if (!link_up) link_up_since_ = kNever;
   if (link_up && link_up_since_ == kNever) link_up_since_ = now;
-  // A copy that is being loaded has thrown away the data that were there. If it breaks off, the old
-  // replid and offset stay, over an empty data set. (One that was received whole is loaded to its
-  // end, link or no link, and then its primary's are there.)
+  // Redis discards its data before it loads a full copy. An interrupted load leaves the old replid
+  // and offset with an empty data set. A completely received copy is loaded even without a link,
+  // and then Redis shows its primary's replid and offset.
   if (loading && replica && has_served_ && !std::exchange(copy_broken_, true)) {
     copied_replid_ = known_.replid;
     copied_offset_ = known_.offset;
@@ -381,7 +386,7 @@ void RedisPilot::update_facts(Instant now) {
   next.loading = next.copying || copy_broken_;
   const bool was_copying = facts_.copying && !facts_.master && facts_.run_id == known_.run_id &&
                            facts_.primary != kParkedPrimary;
-  // (What it loads before it has served is its own file.)
+  // Before Redis has first served, it loads its own file, which does not count as a copy.
   const bool broke = was_copying && served && !next.copying && replica && !link_up;
   next.copies_broken = facts_.copies_broken + (broke ? 1 : 0);
   next.master = known_.role == RedisRole::kMaster;
@@ -407,7 +412,7 @@ void RedisPilot::update_facts(Instant now) {
   next.replid2 = known_.replid2;
   next.second_offset = known_.second_offset;
   next.offset = known_.offset_or_zero();
-  // A replica's own count of its stream goes on where slave_repl_offset has no master to read.
+  // Without a link, slave_repl_offset may be wrong, but master_repl_offset is still valid.
   if (replica && !link_up)
     next.offset = std::max(next.offset, extras_.number("master_repl_offset"));
   if (tap_attached_ && tap_replid_ == next.replid) next.offset = std::max(next.offset, tap_offset_);
@@ -415,7 +420,7 @@ void RedisPilot::update_facts(Instant now) {
   if (!next.master) lead_done_ = false;
   if (leads()) lead_done_ = true;
   judge_done(next);
-  watch_aof(next);  // first, since it needs what divergence_ knows of the round before
+  watch_aof(next);  // This must come first, since it needs `divergence_` as of the previous round.
   watch_divergence(now, next);
   tell_persistence();
   if (std::exchange(told_down_, false) || !facts_.alive) {
@@ -435,7 +440,7 @@ Duration RedisPilot::give_up_after() const {
 Duration RedisPilot::poll_interval(Instant now) const {
   const bool follows = effective() == OrderKind::kFollow;
   const bool settled = is_order_done() && !facts_.loading && !facts_.aof_pending;
-  // Asking faster would not make it obey.
+  // Polling faster does not help while Redis refuses commands.
   if (!trouble_.empty()) return now < eager_until_ ? kAwaitInterval : kCalmInterval;
   if (!settled) return now < eager_until_ ? kEagerInterval : kAwaitInterval;
   const bool nudging = follows && link_up_since_ != kNever && now - link_up_since_ <= kNudgeFor;
@@ -445,10 +450,11 @@ Duration RedisPilot::poll_interval(Instant now) const {
 // --- the owner's side --------------------------------------------------------------------------
 
 void RedisPilot::set_login(std::string username, std::string password) {
-  // Without a login too: one that is set all the same would be refused by the primary.
+  // Set both even if they are empty, because the primary would refuse a leftover login.
   settings_.need("masteruser", std::move(username));
   settings_.need("masterauth", std::move(password), PilotSettings::Rule::kEqual, true);
-  settings_asked_ = {};  // an earlier password may be on its way
+  // Read the settings again soon, as a CONFIG SET with the old password may be in flight.
+  settings_asked_ = {};
 }
 
 void RedisPilot::set_tls_replication(bool tls) {

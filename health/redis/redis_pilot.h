@@ -1,13 +1,14 @@
-// Drives the local redis-server into the state that an order asks for, by commands, and reports
-// what it is. It does nothing itself: the owner sends the commands of the outbox over one
-// connection, in order, and hands each reply back; it opens and closes the tap and this epoch's
-// tunnel port as asked.
+// The pilot brings the local redis-server into the state that a RedisOrder asks for, and reports
+// the measured state (the facts). It does no I/O. Its owner sends the outbox's commands in order
+// over one connection, and passes each reply back. The owner also opens and closes the *tap*
+// (azimuth's own connection as a replica) and the *tunnel* (a local port that leads to the
+// primary).
 //
-// Invariants: a write fence is set before anything that could make the Redis a writable primary by
-// accident, and lifted last (I2), except that one which is spared refuses no write (I13); REPLICAOF
-// names nothing but this node's own tunnel (I5); whatever is not known to be so is asked for again.
-// Every setting that is changed is remembered with its former value. Pure; owned by the control
-// thread. Sources: replication.c of Redis 7.0; the facts are listed in README.md.
+// Invariants: the *fence*, a setting that blocks writes, is set before any step that could make
+// Redis a writable primary by accident, and is lifted last (I2). The exception is RedisOrder::spare
+// (I13). REPLICAOF only ever names this node's own tunnel (I5). Uncertain state is read again. The
+// former value of every changed setting is remembered. Pure; owned by the control thread. README.md
+// lists the behaviour of Redis 7.0's replication.c that the pilot relies on.
 #pragma once
 
 #include <cstdint>
@@ -38,31 +39,33 @@ struct TunnelPort {
 };
 
 struct PilotOutbox {
-  bool connect = false;  // (after a loss, backed off)
+  bool connect = false;  // connect to Redis; after a loss, this is set with backoff
   bool close = false;
   std::vector<std::vector<std::string>> commands;
-  // The tap: a replication connection that shows what the Redis applies, and keeps a primary's
-  // offset counting (REDIS: no backlog without a replica). Level, not edge.
+  // Whether the tap should be open. Every outbox states this, not only after a change. The tap
+  // shows what Redis applies. It also keeps a primary's offset counting, since Redis has no backlog
+  // without a replica.
   bool want_tap = false;
-  bool close_tap = false;  // Redis has dropped it, although its socket has not ended
-  // The tunnel that the Redis is to replicate through. Epoch 0: none, cut what there is.
+  bool close_tap = false;  // Redis has dropped the tap, although its socket is still open
+  // The epoch of the tunnel that Redis should replicate through. 0 means to close any tunnel.
   std::uint64_t want_tunnel_epoch = 0;
   std::vector<Event> events;
   bool facts_changed = false;
-  // The end of rewrite_config(): Redis's error, or an empty text.
+  // The result of rewrite_config(): Redis's error, or an empty text on success.
   std::optional<std::string> rewritten;
   // A warning for the operator, set when a client other than azimuth has sent REPLICAOF to Redis.
   std::optional<std::string> repointed;
 };
 
-// What its Redis has measured, as it was last asked: for people, and for what is shown of syncs.
+// Figures from the last poll of Redis, for status output and the progress of syncs.
 struct RedisNumbers {
   std::uint64_t backlog_bytes = 0;  // repl-backlog-size; 0: not known
   std::uint64_t backlog_wanted = 0;
-  std::uint64_t backlog_first = 0, backlog_held = 0;  // its first byte's offset, its length
+  // The offset of the backlog's first byte, and the number of bytes that the backlog holds.
+  std::uint64_t backlog_first = 0, backlog_held = 0;
   double write_bytes_per_s = 0;
-  double saved_share = 0;           // 0 to 1: of the snapshot that is being written, or copied
-  std::uint64_t dataset_bytes = 0;  // in memory
+  double saved_share = 0;           // progress of the running snapshot or full copy, from 0 to 1
+  std::uint64_t dataset_bytes = 0;  // the size of the data in memory
 };
 
 // The pilot polls Redis in rounds. A round reads INFO, ROLE and the settings that block writes. A
@@ -72,13 +75,13 @@ class RedisPilot {
  public:
   RedisPilot(std::string announce_host, std::uint16_t announce_port, Instant now);
 
-  // What a replica says to a primary that wants a login; all members have the same. Before the
-  // first connection, or before one that is made anew.
+  // Sets masteruser and masterauth, which are the same on all members. Call before the first
+  // connection, or before a reconnect.
   void set_login(std::string username, std::string password);
   // Whether the tunnel port speaks TLS. Unless this is called, tls-replication is left alone.
   void set_tls_replication(bool tls);
-  // So long a Redis whose connection stands may be silent before it counts as dead.
-  // `stands_still`: its process is known not to run, so it is not called busy.
+  // A connected Redis counts as dead after a silence of `most`. Pass `stands_still` if its process
+  // is known to be frozen, so that it is not reported as busy.
   void set_silence(Duration most, bool stands_still = false) {
     silence_max_ = most;
     stands_still_ = stands_still;
@@ -91,33 +94,36 @@ class RedisPilot {
   // The owner saves Divergence::to_save(), and restores it before the first connection.
   void set_divergence(std::string_view saved) { divergence_ = Divergence(saved); }
   const std::string& divergence() const { return divergence_.to_save(); }
-  // What found() has returned to earlier processes; before the first connection.
+  // Restores found() as an earlier azimuth process saved it. Call before the first connection.
   void set_found(std::map<std::string, std::string> saved) { first_values_ = std::move(saved); }
 
   void set_order(Instant now, const RedisOrder& order);
-  void on_connected(Instant now);  // and logged in
+  void on_connected(Instant now);  // call after the login has succeeded
   void on_disconnected(Instant now, std::string_view reason, std::uint64_t random);
   void on_reply(Instant now, const RedisReply& reply);
-  // How many replies it waits for. Not each of its commands has one.
+  // Returns the number of outstanding replies. REPLCONF GETACK has no reply, and is not counted.
   std::size_t unanswered() const { return asked_.size(); }
-  void on_tunnel_port(Instant now, const TunnelPort& port);  // it is open
-  // The tap is attached, to the stream of this lineage (it has the same one until it ends); or has
-  // ended.
+  void on_tunnel_port(Instant now, const TunnelPort& port);  // Call once the tunnel's port is open.
+  // Call when the tap has attached or ended. `replid` is the replication id of the tap's stream,
+  // which never changes during a connection.
   void on_tap(Instant now, bool attached, std::string_view replid = {});
-  // Redis refuses the tap, and will go on to; empty: not any more.
+  // Reports that Redis persistently refuses the tap. An empty `reason` clears the report.
   void on_tap_trouble(Instant now, std::string_view reason);
-  // How far the epoch's primary is, of that lineage, as the group has heard lately: what a replica
-  // gets while it is behind is no measure of what is written. A diverged Redis takes a full copy
-  // only if it has what `needs` asks for.
+  // Reports the primary's latest known position. It shows whether this replica is catching up, in
+  // which case its offset does not reflect the write rate. A diverged Redis takes a full copy only
+  // if it meets `needs`.
   void on_primary(std::string_view replid, std::uint64_t offset, const CopyNeeds& needs = {});
-  // The tap has seen this much of its lineage applied; more exact and earlier than asking.
+  // The tap has seen Redis apply the stream up to `offset`. This is earlier and more exact than
+  // INFO.
   void on_applied(Instant now, std::uint64_t offset);
   void on_tick(Instant now, std::uint64_t random);
   // Runs CONFIG REWRITE so that the file has the fence, also while Redis takes writes.
   void rewrite_config(Instant now);
-  // Puts back what was changed, as far as that is safe (the last commands; on_reply as before).
+  // Sends the final commands, which restore the changed settings where that is safe. Keep calling
+  // on_reply() until left().
   void leave(Instant now);
-  // Changes nothing any more, and puts nothing back; the tap stays. left() once all is answered.
+  // Stops controlling Redis without restoring its settings or closing the tap. left() becomes true
+  // once all replies have arrived.
   void release();
   bool left() const { return left_; }
 
@@ -125,47 +131,47 @@ class RedisPilot {
   [[nodiscard]] PilotOutbox take_outbox();
   const LocalRedis& facts() const { return facts_; }
   RedisNumbers numbers() const;
-  // The settings that it may change, each with the first value that it has read.
+  // Returns the settings that the pilot may change, each with the first value that was read.
   const std::map<std::string, std::string>& found() const { return first_values_; }
-  // A replica that is known to be about as far as its primary.
+  // Whether Redis is a replica that is known to be close to its primary's offset.
   bool abreast(Instant now) const;
-  // Why it cannot be driven (an ACL, a renamed command, a protected setting), with what to do;
-  // empty while it can.
+  // Returns why the pilot cannot control Redis (an ACL, a renamed command, a protected setting),
+  // with advice. Empty if there is no trouble.
   const std::string& trouble() const { return trouble_; }
 
  private:
-  // More replicas than there will ever be: min-replicas-to-write as a fence. While it leads, one:
-  // the tap, or a replica through its tunnel, and both come by this azimuth (the dead man's
-  // switch).
+  // The two values of min-replicas-to-write. The fence demands more replicas than there will ever
+  // be. A leading Redis demands one. The tap and all replicas connect through this azimuth, so
+  // Redis stops taking writes if azimuth dies.
   static constexpr std::int64_t kFencedCount = 999999;
   static constexpr std::int64_t kLeadingCount = 1;
   static constexpr const char* kFenceName = "min-replicas-to-write";
   static constexpr const char* kLagName = "min-replicas-max-lag";
   static constexpr const char* kBacklogName = "repl-backlog-size";
   static constexpr Duration kCopyPauseMax = seconds(900);
-  static constexpr const char* kTapName = "PSYNC";  // of what the tap is refused
+  static constexpr const char* kTapName = "PSYNC";  // the tap's key in `refusals_`
   static constexpr const char* kReleaseName = "its version";
 
   enum class Phase : std::uint8_t { kWaitToConnect, kConnecting, kOpen };
   enum class Question : std::uint8_t {
     kInfo,
     kRole,
-    kSetting,  // CONFIG GET `name`; that of the fence ends a round
-    kChange,   // CONFIG SET `name`: the fence, or what the settings wanted
-    kCommand,  // REPLICAOF, or a setting given back: `name` for people
-    kTry,      // what may be refused
+    kSetting,  // CONFIG GET `name`; the reply for kFenceName ends a round
+    kChange,   // CONFIG SET `name`, for the fence or a change from `settings_`
+    kCommand,  // REPLICAOF, or restoring a setting; `name` appears in messages
+    kTry,      // a command whose failure is ignored
     kRewrite,  // CONFIG REWRITE
     kCheckpoint,
   };
   struct Asked {
     Question question;
     std::string name = {};
-    std::string text = {};     // for the event that tells of its success
-    std::uint64_t orders = 0;  // kInfo: those given before it was asked
+    std::string text = {};     // logged if the command succeeds
+    std::uint64_t orders = 0;  // for kInfo, the value of `orders_` when INFO was sent
     Instant when{};
   };
   struct Refusal {
-    std::string text;  // empty: one that passes by itself
+    std::string text;  // empty for a temporary error, such as LOADING
     Instant retry_at;
   };
 
@@ -188,7 +194,7 @@ class RedisPilot {
   void notice_dropped_tap();
   void size_backlog(Instant now);
   bool follows_steadily(Instant now) const;
-  bool is_behind() const;  // as far as it is known
+  bool is_behind() const;  // false if the primary's offset is unknown
   void refused(Instant now, const std::string& what, std::string_view error);
   void accepted(Instant now, const std::string& what);
   void tell_trouble(Instant now);
@@ -212,14 +218,15 @@ class RedisPilot {
   }
   Duration give_up_after() const;
   Duration poll_interval(Instant now) const;
-  // It is a server that azimuth works with, as far as it is known.
+  // Returns false once INFO has shown a server release that azimuth does not support.
   bool is_supported() const { return !refusals_.contains(kReleaseName); }
   bool pending_refusal(Instant now, const std::string& what) const;
 
-  // redis_pilot_orders.cpp
-  // Something has changed that the order depends on.
+  // The following methods are in redis_pilot_orders.cpp. Call on_news() when the order, the tap or
+  // the tunnel has changed.
   void on_news(Instant now);
-  // The order as far as it may be carried out on this very process.
+  // Returns the order's kind, or kFence if the order must not be carried out. For example, a Redis
+  // that has restarted since its election must not lead.
   OrderKind effective() const;
   void decide(Instant now);
   bool hold_fence(Instant now);
@@ -244,71 +251,76 @@ class RedisPilot {
   BacklogSizer backlog_;
   WriteRate writes_;
   CheckpointReader checkpoints_;
-  bool checkpoints_asked_ = false;  // in front of this round
+  bool checkpoints_asked_ = false;  // the checkpoints were requested just before this round
   std::int64_t last_round_offset_ = -1;
   bool expects_aof_ = false;
-  std::string primary_replid_;  // of whom the group has heard, and how far that is
+  // This field and the next two hold the arguments of the last on_primary().
+  std::string primary_replid_;
   std::uint64_t primary_offset_ = 0;
   CopyNeeds primary_needs_;
   Divergence divergence_;
-  // The first pause lets gossip bring the primary's present needs.
+  // Pauses before the forced copies of a diverged Redis. The first pause gives gossip time to
+  // update `primary_needs_`.
   Backoff copy_pauses_{seconds(4), kCopyPauseMax};
-  Instant copy_at_{};  // of a Redis that has diverged
+  Instant copy_at_{};  // when a diverged Redis may take its next full copy
   PilotOutbox out_;
   LocalRedis facts_;
   std::string trouble_;
-  std::map<std::string, Instant> told_troubles_;  // when
+  std::map<std::string, Instant> told_troubles_;  // when each text was last logged
   Duration silence_max_ = milliseconds(1000);
   bool stands_still_ = false;
-  Instant round_due_{};  // when the round after the last whole one was to be asked
+  Instant round_due_{};  // when the next round was due after the last complete one
   Instant was_busy_until_{};
 
   Phase phase_ = Phase::kWaitToConnect;
-  Instant wakeup_;      // of kWaitToConnect and kConnecting
-  Instant poll_at_{};   // of kOpen with nothing outstanding
-  Instant progress_{};  // the last reply, or the question that ended a silence
+  Instant wakeup_;      // the deadline in kWaitToConnect and kConnecting
+  Instant poll_at_{};   // when to begin the next round, if no reply is outstanding
+  Instant progress_{};  // when the last reply came, or a command was sent on the idle connection
   Backoff backoff_;
   std::deque<Asked> asked_;
   bool nudged_ = false;  // a command without a reply was sent on this connection
   Instant settings_asked_{};
 
-  // What the answers of this connection have said.
+  // Redis's state, according to the replies on the current connection.
   RedisState known_;
   InfoFields extras_;  // the last INFO, for what RedisState does not hold
   std::optional<std::int64_t> min_replicas_, max_lag_;
   std::optional<std::int64_t> priority_, databases_;
-  std::optional<bool> saves_;                   // snapshots, by itself
-  bool stops_unsaved_ = false;                  // takes no writes once a snapshot has failed
+  std::optional<bool> saves_;   // whether Redis has save points
+  bool stops_unsaved_ = false;  // stop-writes-on-bgsave-error is yes
   bool fsyncs_always_ = false;
-  bool appends_ = false;                        // to an AOF that holds all of its data
-  std::string told_unsaved_;                    // the process that was told to keep nothing
-  bool info_read_ = false, role_read_ = false;  // in this round
-  std::uint64_t round_orders_ = 0;              // given before it was asked
-  Instant round_asked_{};                       // the last one that was answered
+  bool appends_ = false;      // Redis appends to an AOF that holds all of its data
+  std::string told_unsaved_;  // the run_id for which redis_keeps_nothing was logged
+  bool info_read_ = false, role_read_ = false;  // INFO and ROLE have succeeded in this round
+  std::uint64_t round_orders_ = 0;  // the value of `orders_` when this round's INFO was sent
+  Instant round_asked_{};           // when the last successful INFO was sent
   bool told_down_ = false;
-  std::map<std::string, Refusal> refusals_;  // by what was refused
+  std::map<std::string, Refusal> refusals_;  // keyed by the refused command or setting
   std::optional<std::int64_t> fence_sent_;   // the last value sent on this connection
 
-  // min-replicas-to-write as the operator has it: read until azimuth first sets another value.
+  // The operator's own min-replicas-to-write. It is updated until azimuth first changes the
+  // setting.
   std::optional<std::int64_t> found_fence_;
   bool fence_moved_ = false;
-  bool fenced_as_empty_ = false;  // it was spared until then, and has not followed or led since
+  // Redis was empty when RedisOrder::spare ended, and has not followed or led since.
+  bool fenced_as_empty_ = false;
   bool recalled_ = false;
 
   RedisOrder order_;
-  std::uint64_t orders_ = 0;    // given so far
-  std::uint64_t answered_ = 0;  // of them, those that what is known was measured after
-  // The process that was meant to lead the epoch, for ever: a Redis that has restarted since is
-  // none that a voter has chosen.
+  std::uint64_t orders_ = 0;    // counts the orders given so far
+  std::uint64_t answered_ = 0;  // the value of `orders_` when the last complete round began
+  // The epoch to lead, and the only Redis process that may lead it. A restarted Redis is not the
+  // one that the voters chose.
   std::uint64_t lead_epoch_ = 0;
   std::string lead_run_id_;
   Instant eager_until_{};
-  bool lead_done_ = false;  // since the connection, the order and the role are what they are
+  // kLead was carried out. Reset when the connection, the order or the role changes.
+  bool lead_done_ = false;
   Instant link_up_since_ = kNever;
   bool has_served_ = false;    // this process has answered with its data set loaded
-  Instant unserved_at_{};      // the last round before that, or the first that showed it
+  Instant unserved_at_{};      // the time of the latest round that began without `has_served_`
   bool copy_broken_ = false;   // a copy was being loaded, and is not known to have ended well
-  std::string copied_replid_;  // ... whose history was there before, and how far
+  std::string copied_replid_;  // Redis's replication id and offset when it began to load that copy.
   std::int64_t copied_offset_ = -1;
 
   TunnelPort tunnel_;

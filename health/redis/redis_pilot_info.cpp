@@ -11,7 +11,7 @@
 namespace azimuth {
 namespace {
 
-// After the load. An AOF that is still off then may stay so.
+// How long to wait after the load for the AOF to be switched on. That may never happen.
 constexpr Duration kAofSwitchedOnWithin = seconds(3);
 
 // A replica that is catching up receives writes faster than clients made them. So its write rate
@@ -34,14 +34,16 @@ bool RedisPilot::parked() const {
          known_.master_host + ":" + std::to_string(known_.master_port) == kParkedPrimary;
 }
 
-// Its AOF is about to be switched on. Meanwhile Redis follows nobody, so the file lacks nothing.
+// Whether the AOF of a parked Redis (parked.h) is about to be switched on. Redis replicates from
+// nobody meanwhile, so the file misses no write.
 bool RedisPilot::awaits_aof() const {
   return parked() && expects_aof_ && extras_.number("aof_enabled") == 0 &&
          round_asked_ < unserved_at_ + kAofSwitchedOnWithin;
 }
 
-// Redis appends nothing until its first rewrite has ended, so it is not to be elected before. It
-// may follow, as after a full copy. A rewrite that fails must not keep it out for ever.
+// Whether a parked Redis still waits for its first AOF rewrite. It appends nothing until then, so
+// it may replicate but must not be elected. A failed rewrite ends the wait, which could otherwise
+// last for ever.
 bool RedisPilot::prepares_aof() const {
   return awaits_aof() || (parked() && extras_.number("aof_rewrite_in_progress") != 0 &&
                           extras_.text("aof_last_bgrewrite_status") == "ok");
@@ -53,8 +55,8 @@ bool RedisPilot::needs_checkpoints() const {
          (known_.release().major == 6 && saves_.value_or(false));
 }
 
-// Has the checkpoints read if that is due. The facts then come from one more round, so that nobody
-// sees loaded data without them.
+// Starts reading the checkpoints if that is due, and returns true while the read is pending. The
+// facts then wait for another round, so that loaded data is never reported without its checkpoints.
 bool RedisPilot::awaits_checkpoints(Instant now) {
   if (checkpoints_.waits()) return true;
   if (std::exchange(checkpoints_asked_, false) || checkpoints_.has_read(extras_)) return false;
@@ -65,7 +67,7 @@ bool RedisPilot::awaits_checkpoints(Instant now) {
     return false;
   }
   if (effective() == OrderKind::kLead || effective() == OrderKind::kStand || leaving_) return false;
-  // A miss counts in the statistics, so the key is looked for only where an election may need it.
+  // A GET of a missing key raises keyspace_misses, so look only where an election may need the key.
   const int first_database = !needs_checkpoints() ? kCheckpointDatabaseMax : linked ? 1 : 0;
   for (auto& words : checkpoints_.ask(extras_, first_database))
     send(now, std::move(words), {Question::kCheckpoint});
@@ -73,15 +75,17 @@ bool RedisPilot::awaits_checkpoints(Instant now) {
   return checkpoints_asked_ = checkpoints_.waits();
 }
 
-// A full copy ends the tap's connection, and a small one can be over before INFO is asked again.
-// Where that decides whether Redis counts as a copy, a new tap must wait for INFO.
+// Whether Redis may have taken a full copy since the last INFO. A copy disconnects the tap
+// (azimuth's replica connection), and a small one can finish between two polls. So with
+// `appendfsync always`, Redis does not count for `quorum` writes from the tap's reconnect until the
+// next INFO.
 bool RedisPilot::may_have_copied_unseen() const {
   return appends_ && fsyncs_always_ && !facts_.master && tap_attached_ && round_asked_ < tap_since_;
 }
 
-// INFO does not tell the first rewrite from a later one, during which Redis goes on appending. So a
-// rewrite counts as the first unless this data was seen with an AOF at rest. Redis schedules a
-// first rewrite again if it fails.
+// Redis appends during any AOF rewrite except the first, but INFO does not say which one is
+// running. So a rewrite counts as the first unless this data was seen with an AOF and no rewrite.
+// Redis reschedules a first rewrite that fails.
 void RedisPilot::watch_aof(LocalRedis& next) {
   const bool enabled = extras_.number("aof_enabled") != 0;
   const bool rewrites = extras_.number("aof_rewrite_in_progress") != 0 ||
@@ -168,8 +172,7 @@ RedisNumbers RedisPilot::numbers() const {
   return numbers;
 }
 
-// --- what Redis refuses: what of it keeps Redis from being driven, when it is tried again, and
-// what people are told
+// --- refused commands: their effect, retries and messages
 
 void RedisPilot::refused(Instant now, const std::string& what, std::string_view error) {
   std::string text = explain_refusal(what, error);
@@ -184,7 +187,7 @@ void RedisPilot::accepted(Instant now, const std::string& what) {
 }
 
 void RedisPilot::tell_trouble(Instant now) {
-  // Without these no order can be carried out. (A setting that is refused may do without.)
+  // No order can be carried out if Redis refuses one of these. Other settings are optional.
   constexpr std::string_view kVital[] = {"INFO",   "ROLE",     "CONFIG GET", "REPLICAOF",
                                          kTapName, kFenceName, kLagName,     kReleaseName};
   std::string text, vital;
@@ -198,7 +201,8 @@ void RedisPilot::tell_trouble(Instant now) {
   out_.facts_changed = true;
   std::erase_if(told_troubles_,
                 [&](const auto& told) { return now >= told.second + kTellTroubleAgain; });
-  if (!told_troubles_.emplace(text, now).second) return;  // it comes and goes
+  // Do not log flapping trouble again within kTellTroubleAgain.
+  if (!told_troubles_.emplace(text, now).second) return;
   emit(text.empty() ? "redis_trouble_over" : "redis_trouble", text,
        text.empty() ? LogLevel::kInfo : LogLevel::kError);
 }
@@ -214,7 +218,8 @@ void RedisPilot::tell_persistence() {
        LogLevel::kWarn);
 }
 
-// An order that was carried out, and is undone in the same process, was undone by somebody else.
+// Warns if somebody else has sent REPLICAOF. The sign is that a completed order is undone although
+// Redis has not restarted.
 void RedisPilot::notice_other_hands() {
   if (facts_.run_id != known_.run_id || facts_.done_epoch != order_.epoch) return;
   const bool replica = known_.role == RedisRole::kReplica;
@@ -242,7 +247,7 @@ void RedisPilot::notice_dropped_tap() {
   out_.close_tap = true;
 }
 
-// Redis holds a failed snapshot against writes only where it saves by itself and is set to.
+// A failed snapshot blocks writes only if Redis has save points and stop-writes-on-bgsave-error.
 std::string RedisPilot::disk_trouble() const {
   const bool matters = known_.append_failed || (saves_.value_or(false) && stops_unsaved_);
   return matters ? trouble_with_disk(known_) : std::string();

@@ -32,14 +32,15 @@ std::int64_t RedisPilot::wanted_fence() const {
   const bool leading = effective() == OrderKind::kLead;
   if (leading && known_.role != RedisRole::kMaster) return kFencedCount;
   if (leading && (counts_tap() || lead_done_)) return kLeadingCount;
-  // A fence that is up stays so until Redis leads, unless it was put up for an empty Redis.
+  // Once the fence blocks writes, it stays until Redis leads. The exception is a Redis that was
+  // fenced as empty, but turns out to have data.
   const bool open =
       spares() && (min_replicas_.value_or(0) < kFencedCount || (fenced_as_empty_ && !facts_.empty));
   return open ? found_fence_.value_or(0) : kFencedCount;
 }
 
-// A tap that asks before Redis copies at once waits for repl-diskless-sync-delay, or for a whole
-// RDB file.
+// The tap (azimuth's replica connection) waits until the repl-diskless settings are applied.
+// Otherwise its PSYNC would wait for repl-diskless-sync-delay, or for a whole RDB file.
 bool RedisPilot::may_attach_tap() const {
   return std::ranges::none_of(settings_.due(), [&](const PilotSettings::Change& change) {
     return change.name.starts_with("repl-diskless") && !refusals_.contains(change.name);
@@ -49,27 +50,29 @@ bool RedisPilot::may_attach_tap() const {
 bool RedisPilot::wants_tap() const {
   if (!is_supported()) return false;
   if (released_) return tap_attached_;
-  // Without the tap Redis refuses writes until it has its own min-replicas-to-write back.
+  // Keep the tap until the original min-replicas-to-write is restored, or Redis would refuse
+  // writes.
   if (leaving_) return spares() && tap_attached_ && !left_;
   if (spares() && effective() == OrderKind::kFence)
     return tap_attached_ && min_replicas_ != wanted_fence();
   if (spares() && !tap_attached_ && !may_attach_tap()) return false;
-  // An unsteady connection says nothing about the tap's own.
+  // Leave the tap as it is, since its connection may be fine while the pilot's is not.
   if (phase_ != Phase::kOpen || !facts_.alive || facts_.loading) return tap_attached_;
-  // A replica without its link refuses new ones and keeps those it has. A primary that does not
-  // lead must not move its offset, which a replica's presence does (PING).
+  // A replica without a link keeps an attached tap, but refuses a new one. A primary that does not
+  // lead gets no tap, because its PINGs to the tap would move its offset.
   if (!facts_.master) return facts_.link_up || tap_attached_;
   return effective() == OrderKind::kLead || effective() == OrderKind::kStand;
 }
 
-// --- what is -----------------------------------------------------------------------------------
+// --- the current state
 
 bool RedisPilot::fenced() const {
   return min_replicas_.value_or(0) >= kFencedCount && max_lag_.value_or(0) > 0;
 }
 
-// Without a backlog the offset stands still, and the first replica changes the replid. ROLE lists
-// a replica once Redis counts it; the tap is the one without a port.
+// Whether Redis counts the tap as a replica. The backlog must exist, because the offset is frozen
+// without it, and the first replica changes the replid. ROLE lists a replica once Redis counts it,
+// and shows the tap with port 0.
 bool RedisPilot::counts_tap() const {
   const bool online = std::ranges::count(known_.replicas, 0, &RedisReplica::port) != 0;
   return tap_attached_ && known_.backlog_active && (online || !spares());
@@ -80,7 +83,8 @@ bool RedisPilot::dials_tunnel() const {
          known_.master_host == kLoopback && known_.master_port == tunnel_.port;
 }
 
-// Once it leads, a tap that comes and goes does not end that: Redis refuses writes meanwhile.
+// Whether kLead is carried out. Losing the tap later does not change the result, since Redis just
+// refuses writes until the tap is back.
 bool RedisPilot::leads() const {
   const bool lifted = min_replicas_ == kLeadingCount && max_lag_.value_or(0) > 0;
   if (effective() != OrderKind::kLead || known_.role != RedisRole::kMaster || !lifted) return false;
@@ -95,7 +99,7 @@ void RedisPilot::judge_done(LocalRedis& now_known) const {
   bool done = now_known.alive && answered_ == orders_;
   switch (order_.kind) {
     case OrderKind::kFence:
-      // Its link gone, a replica has applied all that it will.
+      // A replica's offset is final only once its link is down.
       done = done && (spares() || (now_known.fenced && !now_known.link_up));
       break;
     case OrderKind::kStand:
@@ -123,7 +127,7 @@ void RedisPilot::set_order(Instant now, const RedisOrder& order) {
     lead_epoch_ = order.epoch;
     lead_run_id_ = facts_.run_id;
   }
-  // A Redis that leads goes on doing so when it is no longer spared.
+  // If only `spare` changes, a completed kLead order stays completed.
   const bool leads_on =
       order.kind == OrderKind::kLead && order_.kind == order.kind && order_.epoch == order.epoch;
   fenced_as_empty_ |= spares() && facts_.empty && !order.spare;
@@ -139,7 +143,7 @@ void RedisPilot::on_news(Instant now) {
   judge_done(next);
   set_fact(facts_, next);
   if (phase_ != Phase::kOpen || leaving_) return;
-  // The fence does not wait for its turn.
+  // Block writes at once, even if replies are outstanding.
   const bool urgent = wanted_fence() == kFencedCount && fence_sent_ == kLeadingCount;
   if (urgent) set_fence(now, kFencedCount);
   if (urgent || asked_.empty()) ask_round(now, false);
@@ -173,7 +177,7 @@ bool RedisPilot::hold_fence(Instant now) {
   // if the fence is right already.
   const auto refusal = refusals_.find(kFenceName);
   const bool in_trouble = refusal != refusals_.end() && !refusal->second.text.empty();
-  // Setting the value that it has shows whether a Redis that is spared would obey.
+  // A Redis that must stay writable gets its current value once, to test that CONFIG SET works.
   const bool untried = spares() && !fence_sent_;
   if ((held && !in_trouble && !untried) || pending_refusal(now, kFenceName)) return false;
   set_fence(now, wanted);
@@ -182,7 +186,8 @@ bool RedisPilot::hold_fence(Instant now) {
 
 bool RedisPilot::hold_settings(Instant now) {
   if (spares() && effective() == OrderKind::kFence) return false;
-  // The operator's own min-replicas-to-write may rest on replicas that answer more slowly.
+  // Keep min-replicas-max-lag until the tap counts. The operator's own min-replicas-to-write may
+  // depend on replicas that lag more.
   const bool keeps_lag = spares() && !counts_tap() && known_.role == RedisRole::kMaster;
   bool acted = false;
   for (PilotSettings::Change& change : settings_.due()) {
@@ -199,12 +204,12 @@ bool RedisPilot::hold_settings(Instant now) {
   return acted;
 }
 
-// The settings come first, in the same batch: the primary is told who its replica is.
+// REPLICAOF follows the settings in the same batch, so the replica announces the right address.
 bool RedisPilot::follow(Instant now) {
   if (effective() != OrderKind::kFollow || !fenced()) return false;
   if (tunnel_.epoch != order_.epoch || tunnel_.port == 0 || dials_tunnel()) return false;
   if (known_.loading || awaits_aof() || pending_refusal(now, "REPLICAOF")) return false;
-  // Restarted as a primary, it has an id of its own, and so would get a full copy.
+  // A Redis that has restarted as a primary has a new replication id, so it would get a full copy.
   const bool would_copy = facts_.diverged && facts_.master && !facts_.empty;
   if (would_copy && !why_no_copy(primary_needs_, facts_.needs).empty()) return false;
   const std::string port = std::to_string(tunnel_.port);
@@ -215,8 +220,8 @@ bool RedisPilot::follow(Instant now) {
   return true;
 }
 
-// A promotion gives Redis a replication id that no source knows, so its next sync is a full one. It
-// keeps its data until that copy has arrived, and its position under the second id.
+// Forces a full copy for a diverged replica. A brief promotion gives Redis a replication id that no
+// source knows. Redis keeps its data until the copy arrives, and keeps its position under replid2.
 bool RedisPilot::copy_anew(Instant now) {
   if (!facts_.diverged || facts_.done != OrderKind::kFollow || now < copy_at_) return false;
   if (primary_replid_ != facts_.replid || !why_no_copy(primary_needs_, facts_.needs).empty())
@@ -237,13 +242,14 @@ bool RedisPilot::promote(Instant now) {
   return true;
 }
 
-// The three commands leave in one piece, so Redis runs no client's write between them.
+// The three commands are sent in one write, so Redis runs no client's write between them.
 void RedisPilot::rewrite_config(Instant now) {
   if (phase_ != Phase::kOpen || leaving_) {
     out_.rewritten = "ERR azimuth is not connected";
     return;
   }
-  if (known_.run_id.empty() || awaits_aof()) {  // the file would get `appendonly no`
+  // A rewrite now could put `appendonly no` into the file.
+  if (known_.run_id.empty() || awaits_aof()) {
     out_.rewritten = "LOADING Redis is starting";
     return;
   }
@@ -253,7 +259,8 @@ void RedisPilot::rewrite_config(Instant now) {
   if (is_lifted) send_setting(now, Question::kChange, kFenceName, std::to_string(kLeadingCount));
 }
 
-// An azimuth that was killed has left its own values in Redis, which are not the operator's.
+// Recovers the operator's settings from `first_values_` if a killed azimuth has left its own values
+// in Redis.
 void RedisPilot::recall_found() {
   if (!min_replicas_ || std::exchange(recalled_, true)) return;
   if (!settings_.holds("replica-announce-ip") || !settings_.holds("replica-announce-port")) return;
@@ -283,8 +290,8 @@ void RedisPilot::leave(Instant now) {
   }
   // The fence stays: without its azimuth this Redis must not become a second primary.
   const bool is_fenced = fenced() && fence_sent_ != kLeadingCount;
-  // A Redis that azimuth has fenced and made a replica, as of a takeover's source, is no longer the
-  // server that it found.
+  // A Redis that azimuth has fenced and made a replica, for example during a takeover, stays
+  // fenced. It is no longer the server that azimuth found.
   const bool spared = spares() && !(fence_moved_ && is_fenced && known_.role != RedisRole::kMaster);
   if (spared && fence_moved_ && found_fence_) set_fence(now, *found_fence_);
   if (!spared && !is_fenced && is_supported()) set_fence(now, kFencedCount);

@@ -23,7 +23,7 @@ constexpr std::pair<std::string_view, const char*> kRemedies[] = {
 std::string explain_refusal(std::string_view what, std::string_view error) {
   // Redis 6 says this instead of LOADING.
   if (error.starts_with("ERR Only CONFIG GET is allowed during loading")) return {};
-  // The arguments tell nothing, and differ from one try to the next.
+  // Drop the quoted arguments, which do not help and differ between attempts.
   error = error.substr(0, error.find(", with args"));
   const std::string said = std::string(error.substr(0, kErrorBytesMax));
   const std::string refused = "Redis refuses " + std::string(what) + " (" + said + "): ";
@@ -104,7 +104,7 @@ void PilotSettings::recall(const std::map<std::string, std::string>& found) {
   }
 }
 
-// A smaller backlog would drop what a replica still needs to come back by a partial sync.
+// The backlog's size is not restored, as shrinking could drop data needed for a partial resync.
 std::vector<PilotSettings::Change> PilotSettings::former() const {
   std::vector<Change> changes;
   for (const Setting& setting : settings_) {

@@ -1,9 +1,9 @@
-// The settings of its Redis that a cluster needs: what they are, what they were, and what is still
-// to be changed. Also what a refused command means for the operator.
+// Tracks the Redis settings that a cluster needs, with their current and original values. Also
+// explains refused commands to the operator.
 //
-// Invariants: a setting is changed only when its value was read, is not what is needed, and was
-// remembered; one that this Redis does not have is left alone. What was changed is given back once,
-// but for what would take a fence down or throw a backlog away. Pure; owned by a RedisPilot.
+// Invariants: a setting is changed only after its value was read and found wrong. A setting that
+// this Redis lacks is skipped. Original values are remembered and restored once, unless that would
+// unblock writes or shrink the backlog. Pure; owned by a RedisPilot.
 #pragma once
 
 #include <cstdint>
@@ -17,16 +17,16 @@
 
 namespace azimuth {
 
-// Why a command was refused and what to do about it; empty for what passes by itself (LOADING,
-// BUSY). `what`: the command, or the setting, that was refused.
+// Returns why Redis has refused the command or setting `what`, with advice. Returns an empty text
+// for a temporary error, such as LOADING or BUSY.
 std::string explain_refusal(std::string_view what, std::string_view error);
 
 class PilotSettings {
  public:
   enum class Rule : std::uint8_t {
     kEqual,
-    kAtLeast,  // a number that may be larger; never made smaller again
-    kAtMost,   // ... that shall be this small, and is not given back either
+    kAtLeast,  // a larger number is fine too; the original value is not restored
+    kAtMost,   // a smaller number is fine too; the original value is not restored
   };
   struct Change {
     std::string name, value;
@@ -36,18 +36,20 @@ class PilotSettings {
   void need(std::string name, std::string value, Rule rule = Rule::kEqual, bool secret = false);
 
   std::vector<std::string> names() const;
-  // CONFIG GET's answer; none: this Redis has no such setting.
+  // Records CONFIG GET's reply. `value` is nullopt if this Redis has no such setting.
   void on_value(std::string_view name, std::optional<std::string_view> value);
   // CONFIG SET of a due change has succeeded.
   void on_changed(std::string_view name);
-  // What is not as it should be, as far as it is known.
+  // Returns a change for each setting that was read and has the wrong value.
   std::vector<Change> due() const;
-  bool holds(std::string_view name) const;  // it was read, and is as it should be
-  // Takes `found` for what they were before, since an earlier process has changed them.
+  // Whether the setting was read and has exactly the needed value.
+  bool holds(std::string_view name) const;
+  // Takes the original values from `found`, since an earlier azimuth process has changed them in
+  // Redis.
   void recall(const std::map<std::string, std::string>& found);
-  // What is to be given back.
+  // Returns the changes that restore the original values.
   std::vector<Change> former() const;
-  // Another process: it has read its own configuration.
+  // Forgets all values read. Call when Redis has restarted, and so has reloaded its configuration.
   void forget();
 
  private:

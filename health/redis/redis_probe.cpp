@@ -15,9 +15,10 @@ constexpr std::array<std::string_view, 12> kEventNames = {
     "redis_loading", "redis_loaded",   "redis_role_changed", "redis_lineage_changed",
     "redis_refused", "redis_accepted", "redis_writes_fail",  "redis_writes_pass"};
 
-constexpr Duration kProbeInterval = seconds(1);  // from one round of answers to the next questions
+// The pause between the end of one round and the start of the next.
+constexpr Duration kProbeInterval = seconds(1);
 constexpr Duration kProbeStuckAfter = seconds(2);
-constexpr Duration kProbeGiveUpAfter = seconds(15);  // then the connection is tried anew
+constexpr Duration kProbeGiveUpAfter = seconds(15);  // the probe reconnects after this silence
 // An error's text goes into logs and /status; the rest of a long one helps nobody.
 constexpr size_t kProbeReasonBytesMax = 200;
 
@@ -51,7 +52,7 @@ void RedisProbe::on_connected(Instant now) {
 }
 
 void RedisProbe::on_disconnected(Instant now, std::string_view reason, uint64_t random) {
-  // Of a connection that this machine has already given up: not news.
+  // Ignore the end of a connection that the probe has already given up.
   if (phase_ == Phase::kWaitToConnect) return;
   retry_later(now, random);
   set_status(RedisStatus::kDown, std::string(reason.substr(0, kProbeReasonBytesMax)));

@@ -1,6 +1,6 @@
-// Watches one redis-server over one connection: decides when to connect, to ask, to give up, and
-// what is news. It does nothing itself: the owner carries out what take_outbox() lists and reports
-// back by the on_ functions.
+// Watches one redis-server over one connection. The probe decides when to connect, poll and give
+// up, and reports changes as events. It does no I/O: the owner carries out take_outbox(), and
+// reports back through the on_ methods.
 //
 //              connect ok              all replies in
 //   kDown ----------------> kAsking ------------------> kUp
@@ -10,10 +10,10 @@
 //     +--------------------- kStuck ---- all replies in ---> kUp
 //   a lost or refused connection leads to kDown from everywhere.
 //
-// Invariants: at most one round of questions is in flight; each change of status gives exactly one
-// event, with its reason; a connection that is refused or lost is news at once (but see
-// on_closed), only silence waits for a timeout (a Redis in a script or a slow command is silent and
-// well). An error reply counts as an answer. Pure; owned by one thread.
+// Invariants: at most one round of commands is in flight. Each change of status gives exactly one
+// event, with its reason. A refused or lost connection is reported at once (but see on_closed).
+// Silence is reported only after a timeout, because a healthy Redis is silent during a slow
+// command. An error reply counts as an answer. Pure; owned by one thread.
 #pragma once
 
 #include <cstdint>
@@ -31,18 +31,18 @@ enum class RedisStatus : uint8_t { kDown, kStuck, kUp };
 std::string_view to_string(RedisStatus status);
 
 enum class RedisEventKind : uint8_t {
-  kUp,              // it answers (perhaps again)
+  kUp,              // Redis answers, for the first time or again
   kDown,            // no connection
   kStuck,           // a connection, and no answers
   kRestarted,       // another run_id than before
-  kLoading,         // it loads its data set and serves nothing
-  kLoaded,          // it does so no longer
+  kLoading,         // Redis is loading its data set and serves nothing
+  kLoaded,          // Redis has finished loading
   kRoleChanged,     // master <-> replica
   kLineageChanged,  // another replid than before
-  kRefused,         // it answers our questions with errors
-  kAccepted,        // it does so no longer
-  kWritesFail,      // for want of memory or disk
-  kWritesPass,      // they do so no longer
+  kRefused,         // Redis answers the probe with errors
+  kAccepted,        // Redis accepts the probe's commands again
+  kWritesFail,      // Redis refuses writes for lack of memory or disk space
+  kWritesPass,      // Redis accepts writes again
 };
 std::string_view to_string(RedisEventKind kind);
 
@@ -51,8 +51,8 @@ struct RedisEvent {
   std::string reason;  // a phrase for people
 };
 
-// The questions of one round, to be sent in one write, in this order. Sections one by one: only
-// Redis 7 and later takes several at once.
+// The commands of one round, to be sent in one write and in this order. Each INFO names one
+// section, because Redis 6 accepts no more.
 inline const std::vector<std::vector<std::string>> kProbeCommands = {
     {"INFO", "server"}, {"INFO", "replication"}, {"INFO", "persistence"}, {"INFO", "memory"},
     {"ROLE"},
@@ -75,21 +75,21 @@ class RedisProbe {
   void on_connected(Instant now);
   // The connection was refused or lost; `reason` names it.
   void on_disconnected(Instant now, std::string_view reason, uint64_t random);
-  // As on_disconnected(), but the end of a connection that has worked is news only if the next one
-  // fails: services end any connection after a while, and a new login takes a new one.
+  // Like on_disconnected(), but the loss of a working connection is reported only if the reconnect
+  // fails. Managed services close connections routinely, and a new login needs a new connection.
   void on_closed(Instant now, std::string_view reason, uint64_t random);
-  // The next reply on the connection. One that answers no question is a fault of the peer: the
-  // connection is closed.
+  // Takes the next reply. An unexpected or malformed reply closes the connection.
   void on_reply(Instant now, const RedisReply& reply, uint64_t random);
 
-  // When on_tick has something to do. A new probe's is in the past: it wants to connect.
+  // Returns when to call on_tick(). For a new probe this is in the past, so that it connects at
+  // once.
   Instant next_wakeup() const { return wakeup_; }
   [[nodiscard]] ProbeOutbox take_outbox();
 
   RedisStatus status() const { return status_; }
   bool reachable() const { return status_ == RedisStatus::kUp; }
   bool awaits_reply() const { return phase_ == Phase::kAsking; }
-  // It can serve commands.
+  // Whether Redis can serve commands.
   bool ready() const { return reachable() && !loading(); }
   bool loading() const {
     return (state_.loading && !state_.async_loading) || state_.refusal == RedisRefusal::kLoading;
@@ -111,7 +111,8 @@ class RedisProbe {
   Duration connect_timeout_;
   Phase phase_ = Phase::kWaitToConnect;
   RedisStatus status_ = RedisStatus::kDown;
-  bool told_ = false;  // whether any status was an event yet: the first kDown is news, too
+  // A status event has been emitted. Until then, even the initial kDown causes one.
+  bool told_ = false;
   Instant wakeup_{};
   Instant asked_{};
   size_t answers_ = 0;

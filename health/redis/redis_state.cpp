@@ -18,7 +18,7 @@ constexpr std::array<std::string_view, 3> kRoleNames = {"unknown", "master", "re
 constexpr std::array<std::string_view, 6> kLinkNames = {"none",       "handshake", "connect",
                                                         "connecting", "sync",      "connected"};
 
-// More replicas than a Redis will ever have here; a hostile one does not get to fill our memory.
+// These generous limits keep a hostile server from filling our memory.
 constexpr size_t kReplicasMax = 1024;
 constexpr size_t kTextBytesMax = 256;
 

@@ -1,9 +1,8 @@
 // What a redis-server says about itself, read out of its replies to INFO and ROLE.
 //
-// Invariants: a field keeps its last known value until a reply says otherwise; a reply that is no
-// INFO or ROLE changes nothing. An error reply means that the process is alive, whatever the error:
-// only silence or a lost connection speaks for its death. Numbers that do not parse are passed over
-// (the peer may be something else than a Redis). Pure.
+// Invariants: a field keeps its last known value until an INFO or ROLE reply changes it. Any error
+// reply shows that the process is alive. Only silence or a lost connection suggests that it is
+// dead. Malformed numbers are skipped, since the peer may not be a Redis. Pure.
 //
 // Sources: genRedisInfoString in Redis's server.c, roleCommand in its replication.c.
 #pragma once
@@ -43,43 +42,44 @@ bool is_login_refusal(std::string_view error);
 
 struct RedisReplica {
   std::string host;
-  uint16_t port = 0;         // 0: a tap, which announces none
-  int64_t acked_offset = 0;  // as of its last ACK, up to a second old
+  uint16_t port = 0;         // 0 for azimuth's own replica connection, which announces no port
+  int64_t acked_offset = 0;  // the offset in the replica's last ACK, up to a second old
   friend bool operator==(const RedisReplica&, const RedisReplica&) = default;
 };
 
 struct RedisState {
   // INFO server
-  std::string version;  // "7.0.15"; a Valkey's is that of the Redis whose commands it has
-  std::string server_name, valkey_version;  // "valkey", "8.1.1"; a Redis names neither
+  // For example "7.0.15". Valkey reports the Redis version that it is compatible with.
+  std::string version;
+  std::string server_name, valkey_version;  // such as "valkey" and "8.1.1"; empty for Redis
   std::string mode;                         // "standalone", "cluster", "sentinel"
   std::string run_id;                       // changes with each start of the process
   // INFO persistence
   bool loading = false;
   bool async_loading = false;    // a replica that serves its old data while it loads the new
-  bool snapshot_failed = false;  // the last one
-  bool append_failed = false;    // to its append-only file
+  bool snapshot_failed = false;  // the last BGSAVE has failed
+  bool append_failed = false;    // the last write to the append-only file has failed
   // INFO memory
   uint64_t memory_max = 0;     // maxmemory; 0: none
-  uint64_t memory_used = 0;    // of it, replicas' output and the like apart
-  bool evicts = true;          // what is there, to make room
-  bool evicts_unused = false;  // ... by when it was read last, or how often
+  uint64_t memory_used = 0;    // the bytes that count against maxmemory
+  bool evicts = true;          // maxmemory-policy is not noeviction
+  bool evicts_unused = false;  // the policy is LRU or LFU
   // INFO replication
   RedisRole role = RedisRole::kUnknown;
   std::string replid, replid2;
-  int64_t second_offset = -1;  // the last offset + 1 that is common with replid2
-  // A master's end of stream; what a replica has applied (and not merely received). It falls back
-  // to INFO's number where ROLE says -1: a replica without a link still knows what it has applied.
+  int64_t second_offset = -1;  // one past the last offset that is shared with replid2
+  // On a master, the end of the replication stream. On a replica, the offset applied (not merely
+  // received). ROLE reports -1 for a replica without a link, and then INFO's offset is kept.
   int64_t offset = -1;
   bool backlog_active = false;
   uint32_t connected_replicas = 0;
-  // of a replica
+  // These fields are set only on a replica.
   std::string master_host;
   uint16_t master_port = 0;
   RedisLink link = RedisLink::kNone;
   bool link_up = false;
   bool sync_in_progress = false;
-  // ROLE, of a master: its online replicas
+  // A master's online replicas, from ROLE.
   std::vector<RedisReplica> replicas;
   // The last refusal of a probe's command; kNone after a round without one.
   RedisRefusal refusal = RedisRefusal::kNone;
@@ -91,12 +91,12 @@ struct RedisState {
   std::string version_text() const;
 };
 
-// Why writes fail though it is well otherwise, as far as it says, and what to do; empty: they do
-// not. Of its disk alone: another Redis, on another disk, would take them.
+// Both return why an otherwise healthy Redis refuses writes, with advice, or else an empty text.
+// trouble_with_disk() covers only disk failures, which a Redis on another disk would not share.
 std::string trouble_with_disk(const RedisState& state);
 std::string trouble_with_writes(const RedisState& state);
 
-// Reads every line that it knows, of whatever sections `text` has.
+// Updates `state` from the INFO reply `text`, which may have any sections.
 void apply_info(RedisState& state, std::string_view text);
 
 // One reply to a question of the probe or the pilot.
@@ -105,12 +105,13 @@ struct RedisReply {
   Kind kind = Kind::kNull;
   std::string text;  // kText, kError
   std::int64_t integer = 0;
-  std::vector<std::string> elements;  // kList, nested ones laid flat, integers as text
+  // For kList. Nested lists are flattened, and integers become text.
+  std::vector<std::string> elements;
 };
 
-// Takes ROLE's reply: a master's "master", offset, then host, port, offset for each replica; a
-// replica's "slave", host, port, link, offset. False: this is no such reply, and nothing was
-// changed.
+// Updates `state` from ROLE's reply. Returns false, and changes nothing, if the reply is malformed.
+// A master sends "master", its offset, and each replica's host, port and offset. A replica sends
+// "slave", host, port, link state and offset.
 bool apply_role(RedisState& state, const RedisReply& reply);
 
 }  // namespace azimuth

@@ -14,11 +14,12 @@ constexpr std::string_view kWorksWith = "azimuth works with Redis 6.0 or newer, 
 struct Format {
   unsigned major, minor, number;
 };
-// From this version on. The last row is the newest minor version that is known.
+// Each row gives the RDB version from that release on. The last row is the newest known release.
 constexpr std::array<Format, 6> kOfRedis = {
     {{6, 0, 9}, {7, 0, 10}, {7, 2, 11}, {7, 4, 12}, {8, 6, 13}, {8, 8, 14}}};
 constexpr std::array<Format, 3> kOfValkey = {{{7, 2, 11}, {9, 0, 80}, {9, 2, 81}}};
-// Valkey went on from here, and Redis from 12: neither loads what the other has written since.
+// After RDB version 11, Valkey continued at 80 and Redis at 12. Neither loads the other's newer
+// formats.
 constexpr unsigned kFirstOfValkey = 80;
 constexpr unsigned kLastCommon = 11;
 
@@ -54,7 +55,7 @@ ServerRelease server_release(std::string_view redis_version, std::string_view se
   if (dot != std::string_view::npos) {
     release.minor = static_cast<unsigned>(leading_number(version.substr(dot + 1)));
   }
-  // (Dragonfly's is "df-1.2".)
+  // A version that is not a number, such as Dragonfly's "df-1.2", means another product.
   if (release.major == 0) release.kind = Kind::kOther;
   release.text = std::string(name) + " " + std::string(version);
   return release;

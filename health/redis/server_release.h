@@ -1,9 +1,9 @@
-// Which server it is that answers as a Redis, by what INFO says; whether azimuth works with it, and
-// whose full copies it can load.
+// Identifies a server's product and version from INFO. Tells whether azimuth supports the server,
+// and which RDB formats the server can load.
 //
-// Invariant: what is not known is not judged: a server newer than this release loads everything.
-// Pure. Sources: RDB_VERSION in rdb.h of Redis 6.0 to 8.8, and of Valkey 7.2 to 9.2, whose rdbLoad
-// refuses what Redis has written since they parted.
+// Invariant: a server that is newer than any known here is assumed to load every format. Pure.
+// Sources: RDB_VERSION in rdb.h of Redis 6.0 to 8.8, and of Valkey 7.2 to 9.2. Valkey's rdbLoad
+// refuses the formats that Redis has introduced since the projects split.
 #pragma once
 
 #include <cstdint>
@@ -16,28 +16,31 @@ struct ServerRelease {
   enum class Kind : std::uint8_t { kUnknown, kRedis, kValkey, kOther };
   Kind kind = Kind::kUnknown;
   unsigned major = 0, minor = 0;
-  std::string text;  // for people: "Redis 7.0.15"; empty: it has not said
+  std::string text;  // for messages, such as "Redis 7.0.15"; empty if unknown
 
   friend bool operator==(const ServerRelease&, const ServerRelease&) = default;
 };
 
-// INFO's redis_version, server_name and valkey_version; empty where it has no such line.
+// The arguments are the INFO fields of the same names. Pass an empty text for a missing field.
 ServerRelease server_release(std::string_view redis_version, std::string_view server_name,
                              std::string_view valkey_version);
 
-// Why azimuth does not work with it, and with which it does; empty: it does, or nobody knows.
+// Returns why `release` is unsupported, and which ones are supported. Returns an empty text if the
+// release is supported or not known yet.
 std::string why_unsupported(const ServerRelease& release);
 
-// RESET, by which a connection gives up its login: not so in Redis 6.0.
+// Whether the server has RESET, which logs a connection out. Redis 6.0 lacks it.
 bool has_reset(const ServerRelease& release);
 
-// The newest format of a full copy (RDB) that it writes and loads; 0: not known.
+// Returns the newest RDB version that the server writes and loads, or 0 if that is unknown.
 unsigned copy_format(const ServerRelease& release);
-// The same, but for a server newer than this release the last known one: it writes no older one.
+// Like copy_format(), but for a server that is too new to be known, returns the last known RDB
+// version as a lower bound.
 unsigned least_copy_format(const ServerRelease& release);
 // Whether a Redis of the format `to` can load a copy that is written in the format `of`.
 bool loads_copy(unsigned to, unsigned of);
-// ... what a Redis of the format `from` sends it: Valkey 9 writes for an older replica as it reads.
+// Whether a replica with RDB version `to` can take a full copy from a server with version `from`.
+// Unlike loads_copy(), this allows for Valkey 9 sending an older format to an older replica.
 bool can_copy(unsigned from, unsigned to);
 
 }  // namespace azimuth
