@@ -14,29 +14,33 @@ namespace {
 // The shortest delay that a writer notices: less than a round trip of loopback. The ramp begins
 // with multiples of this.
 constexpr double kLeastUs = 100;
-// What lags less than this is a pause, however long it takes, and no lack of speed.
+// A lag of fewer bytes is ignored however long it lasts. It shows a pause, not a slow replica.
 constexpr std::uint64_t kLagBytesLeast = 64 * kKiB;
 
 // The longest delays if back_pressure.delay_ms_max is not set.
 constexpr std::uint32_t kNeededMsMax = 100, kSuccessorMsMax = 500;
-constexpr double kStragglerPressureMax = 2.0 / 3;  // where the curve up to 100 ms is just below 10
+// At this pressure, the default curve gives a delay of just under 10 ms.
+constexpr double kStragglerPressureMax = 2.0 / 3;
 constexpr double kSuccessorDoublingMs = 200;
 
-// Writers settle just short of the ramp's very end, where the delay makes them slow enough.
+// This position already counts as the ramp's end, because the delay makes the lag settle just below
+// 1.
 constexpr double kEndOfRamp = 0.9;
 constexpr std::size_t kLacksKeptMax = 256;
 
-constexpr Duration kStep = milliseconds(20);      // between two looks
-constexpr Duration kAskAgain = milliseconds(50);  // while writes are slowed
+constexpr Duration kStep = milliseconds(20);  // the least time between two updates
+// The interval at which replicas are polled while writes are slowed.
+constexpr Duration kAskAgain = milliseconds(50);
 constexpr Duration kHeardWithin = seconds(1);
 constexpr Duration kSamplesKept = milliseconds(kOwnOffsetsKeptMs);
 constexpr Duration kStandsStill = seconds(1);
-constexpr Duration kCurrentFor = seconds(1);  // before a hopeless one counts again
+// A replica that was given up counts again after being up to date for this long.
+constexpr Duration kCurrentFor = seconds(1);
 constexpr double kPressurePerMs = 2.0 / 1000;
 constexpr double kWeightPerMs = 1.0 / 1000;
-// The rate of writing is measured over the one; of what it was, half is forgotten in about the
-// other. A rate that followed the slowed writers quickly would make the ramp steeper while they are
-// slowed, and the loop swing.
+// The time constants of the recent write rate, and of the decay of the usual rate. If the usual
+// rate fell quickly when writers are slowed, the lag in time would grow, and the delay would
+// oscillate.
 constexpr double kRateMs = 500;
 constexpr double kRateForgottenMs = 60'000;
 constexpr Duration kRateKnown = seconds(1);
@@ -52,8 +56,8 @@ std::string size_in_words(std::uint64_t bytes) {
   return std::to_string((bytes + kMiB / 2) / kMiB) + " MiB";
 }
 
-// Adds what the primary had at a question, and drops what the replica has `applied`. Returns how
-// long it has lacked the oldest of the rest.
+// Adds the primary's offset `own` to `lacks`, and removes the offsets up to `applied`. Returns the
+// age of the oldest offset that the replica still lacks.
 Duration note_lack(std::vector<BackPressure::Sample>& lacks, BackPressure::Sample own,
                    std::uint64_t applied) {
   if (lacks.empty() || lacks.back().offset != own.offset) lacks.push_back(own);
@@ -184,7 +188,7 @@ void BackPressure::hear(Instant now, const ReplicaProgress& told) {
   replica.behind = milliseconds(static_cast<std::int64_t>(std::min(behind_ms, 1e9)));
 }
 
-// What becomes of one replica; `passed` since it was last looked at.
+// Updates a replica's standing and weight. `passed` is the time since the last update.
 void BackPressure::judge(Instant now, Duration passed, std::string_view id, Replica& replica) {
   if (!replica.ready || now > replica.heard + kHeardWithin) {
     replica.standing = ReplicaStanding::kAway;
@@ -195,7 +199,7 @@ void BackPressure::judge(Instant now, Duration passed, std::string_view id, Repl
   replica.position = ramp_position(ramp_, replica.lag_bytes, replica.behind);
   const bool up_to_date = replica.position <= 0;
   if (!up_to_date) replica.current_since = now;
-  // One that is given a vote while it lags has to catch up first, like one that was copied.
+  // A lagging replica that becomes a voter must catch up before it counts, as after a full copy.
   replica.current = up_to_date || (replica.current && replica.votes);
   if (!replica.current || !replica.votes) {
     replica.standing = replica.votes ? ReplicaStanding::kCatchingUp : ReplicaStanding::kNoVote;
@@ -250,7 +254,7 @@ Instant BackPressure::next_wakeup() const {
   return *last_ + kAskAgain;
 }
 
-// Once when it begins, once when it has been over for a while.
+// Logs one event when writes are first slowed, and one after kQuietBeforeNews without pressure.
 void BackPressure::tell_slowness(Instant now) {
   if (pressure_ > 0) {
     quick_since_ = now;

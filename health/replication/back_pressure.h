@@ -1,4 +1,4 @@
-// How long the primary's writes are made to wait, since a replica does not keep up with them.
+// Computes how long the primary delays writes while a replica does not keep up.
 //
 //   lag of each replica -> its pressure, 0 to 1 -> the largest, by weight -> delay
 //
@@ -6,19 +6,17 @@
 // straggler: it adds at most 10 ms unless `delay_ms_max` is set, and nothing if it is impaired
 // (I17).
 //
-// Below a threshold nothing happens; above it each further part of the ramp multiplies the delay by
-// the same, up to a cap. So writers who wait 0.1 ms and those who wait 50 are slowed by one and the
-// same law, and the loop (delay -> rate of writing -> lag -> delay) is equally tame for all of
-// them: README.md has the curve and the reasons.
+// The *ramp* is the range of lag from the threshold at which delays begin to the lag with the
+// longest delay. The delay grows exponentially along the ramp. That keeps the control loop (delay
+// -> write rate -> lag -> delay) equally stable at 0.1 ms and at 50 ms. README.md has the curve.
 //
-// Invariants: the delay is at most `delay_ms_max`, and 0 with no replica that counts above a
-// threshold, unless a switchover waits for its successor.
-// A replica counts while it votes, is in sync, whole and heard from, and has once been
-// up to date since it was copied. One that is in the last tenth of the ramp for `give_up_ms`, or on
-// the ramp without taking anything, is hopeless: its weight goes to 0, and comes back when it has
-// been up to date for a second. Time that it is away neither adds to that nor takes from it. One
-// that has four times `full_bytes` to take is drowned as long as it has: no delay would help it.
-// The pressure moves by at most 2 a second. Pure; owned by the control thread.
+// Invariants: the delay is at most `delay_ms_max`. It is 0 unless a replica that counts is on the
+// ramp, or a switchover waits for its successor. A replica counts if it votes, is in sync, answers,
+// and has caught up since its last full copy. A replica becomes *hopeless* after `give_up_ms` in
+// the last tenth of the ramp, or on the ramp without progress. That timer pauses while the replica
+// is away. A hopeless replica is ignored until it has been up to date for a second. A replica is
+// *drowned*, and ignored, while it lags by four times `full_bytes`, since no delay would help. The
+// pressure changes by at most 2 per second. Pure; owned by the control thread.
 #pragma once
 
 #include <cstdint>
@@ -36,30 +34,30 @@
 
 namespace azimuth {
 
-// What one replica has told of itself in this epoch, in answer to a question of `asked`.
+// A replica's report in this epoch. It answers a request that was sent at the time `asked`.
 struct ReplicaProgress {
   std::string_view id;
   bool in_sync = false;  // follows this epoch's primary, and its link is up
-  bool whole = false;    // ... and has caught up with it once since its data set was copied
+  bool whole = false;    // the replica has caught up at least once since its last full copy
   std::uint64_t offset = 0;
   Instant asked{};
   bool votes = true;
   bool impaired = false;
 };
 
-// Where a lag stands on the ramp: at most 0 up to its start, 1 at its end, more beyond.
+// Returns a lag's position on the ramp: 0 up to the start, 1 at the end, and more beyond the end.
 double ramp_position(const BackPressureSettings& ramp, std::uint64_t lag_bytes, Duration behind);
-// The curve: microseconds for a pressure of 0 to 1.
+// Returns the delay in microseconds for a pressure from 0 to 1.
 std::uint32_t delay_us_at(const BackPressureSettings& ramp, double pressure);
 
-// In the order of what may happen to a replica.
+// A replica's part in back-pressure. Only a replica in kCounts keeps delaying writes.
 enum class ReplicaStanding : std::uint8_t {
-  kAway,        // not in sync, or in its first copy, or not heard from: left out
-  kCatchingUp,  // has been copied and was never up to date since: left out
-  kNoVote,      // no election counts on its copy: left out
+  kAway,        // is out of sync, in its first copy, or silent
+  kCatchingUp,  // has not been up to date since its last full copy
+  kNoVote,      // does not vote, so no election relies on its data
   kCounts,
-  kDrowned,   // lags by more than any delay could mend: left out as long as it does
-  kHopeless,  // did not keep up for too long: left out
+  kDrowned,   // currently lags so far that no delay would help
+  kHopeless,  // has failed to keep up for too long
 };
 std::string_view to_string(ReplicaStanding standing);
 
@@ -69,24 +67,27 @@ class BackPressure {
   struct Replica {
     ReplicaStanding standing = ReplicaStanding::kAway;
     std::uint64_t lag_bytes = 0;
-    Duration behind{};    // the time in which the primary writes that much, as it did lately
-    Duration age{};       // of the oldest write that it lacks, at least
-    double position = 0;  // on the ramp
+    Duration behind{};    // `lag_bytes` divided by the primary's usual write rate
+    Duration age{};       // a lower bound on the age of the oldest write that the replica lacks
+    double position = 0;  // the result of ramp_position()
     double weight = 1;
 
    private:
     friend class BackPressure;
-    Instant asked{}, heard{};  // of the last answer, and when it came
-    bool ready = false;        // in sync and whole, by that answer
+    Instant asked{}, heard{};  // when the last report was requested, and when it arrived
+    bool ready = false;        // the last report had both `in_sync` and `whole`
     bool current = true;       // has been up to date since it was copied
     bool votes = true;
     bool impaired = false;
     bool hopeless = false;
-    std::vector<Sample> lacks;  // at earlier questions, oldest first: what it has not reached yet
+    // The primary's offsets at earlier requests that the replica has not reached yet, oldest first.
+    std::vector<Sample> lacks;
     std::uint64_t offset = 0;
-    Instant moved{};          // when it last had taken something more
-    Duration strain{};        // how long it has been of no use to wait for it, less how long it was
-    Instant current_since{};  // a hopeless one
+    Instant moved{};  // when the replica's offset last changed
+    // Grows while the replica is stalled or near the ramp's end, and shrinks otherwise. At
+    // `give_up_ms`, the replica becomes hopeless.
+    Duration strain{};
+    Instant current_since{};  // since when the replica has been up to date
     Instant asked_again{};
   };
   explicit BackPressure(const BackPressureSettings& ramp) : ramp_(ramp) {}
@@ -99,17 +100,18 @@ class BackPressure {
     awaits_successor_since_ = awaits ? earlier_of(awaits_successor_since_, now) : kNever;
   }
 
-  // While this node leads: what its own Redis has got to, and all that its replicas have told. To
-  // be called whenever there may be news and it is due.
+  // While this node leads, call on_progress() with the primary's offset and all replicas' reports,
+  // whenever they may have changed and due() is true.
   bool due(Instant now) const;
   void on_progress(Instant now, std::uint64_t own_offset,
                    std::span<const ReplicaProgress> replicas);
-  // It does not (any more), or hands over: no delay, and what was known is forgotten.
+  // Call when this node does not lead, or hands over. Ends the delay and forgets all measurements.
   void on_rest(Instant now);
 
   std::uint32_t delay_us() const { return delay_us_; }
   const std::map<std::string, Replica, std::less<>>& replicas() const { return replicas_; }
-  // Who is to be asked again, since the answer to the question before is too old to steer by.
+  // Returns the replicas to poll again, because their last reports are too old to control the
+  // delay.
   std::vector<std::string> to_ask(Instant now);
   Instant next_wakeup() const;
   std::vector<Event> take_events();
@@ -130,7 +132,8 @@ class BackPressure {
   std::size_t needed_ = SIZE_MAX;
   Instant awaits_successor_since_ = kNever;
   OffsetTrail own_;
-  double rate_now_ = 0, rate_ = 0;  // bytes a millisecond: of late, and as it usually is
+  // The recent and the usual write rate, in bytes per millisecond.
+  double rate_now_ = 0, rate_ = 0;
   std::optional<Instant> first_, last_;
   double pressure_ = 0;
   std::uint32_t delay_us_ = 0;

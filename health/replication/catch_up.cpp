@@ -10,12 +10,12 @@ namespace azimuth {
 namespace {
 
 constexpr Duration kTellEvery = seconds(5);
-// Its source says it about once a second.
+// How long a kWaits note stays valid. The source repeats the note about once a second.
 constexpr Duration kWaitHolds = seconds(5);
 constexpr const char* kNotTaken = "what was copied was not taken over";
 constexpr Duration kRateEvery = milliseconds(200);
 constexpr double kSmoothMs = 3000;
-constexpr double kSecondsMost = 1e9;  // a rate of nearly nothing
+constexpr double kSecondsMost = 1e9;  // caps the time left when the rate is nearly 0
 
 }  // namespace
 
@@ -78,8 +78,8 @@ void CatchUp::enter(Instant now, CatchUpState state) {
 
 void CatchUp::on_asked(Instant now, std::uint64_t connection, const std::string& source,
                        const SyncAsk& ask) {
-  // The one before it is lost, whether or not its end has been seen. A copy that was being loaded
-  // is over, one way or the other: Redis asks for what comes behind it, or for something else.
+  // The previous connection is lost, even if its end was not reported. Any load is over too. It has
+  // succeeded if Redis now asks to continue from the copy's offset.
   on_end(now, connection_);
   if (state_ == CatchUpState::kLoading) {
     const bool taken = ask.replid == replid_ && ask.offset > static_cast<std::int64_t>(offset_);
@@ -123,7 +123,7 @@ void CatchUp::on_note(Instant now, std::uint64_t connection, const SyncNote& not
 
 void CatchUp::on_partial(Instant now, std::uint64_t connection) {
   if (!is(connection)) return;
-  if (choice_.how != SyncHow::kPartial) choice_ = {};  // it came otherwise than expected
+  if (choice_.how != SyncHow::kPartial) choice_ = {};  // Discard a wrong prediction.
   choice_.how = SyncHow::kPartial;
   reason_ = explain(choice_);
   progress_.begin(now, choice_.missing_bytes);
@@ -171,7 +171,7 @@ void CatchUp::on_end(Instant now, std::uint64_t connection, const std::string& w
     if (waited_) emit(now, SyncEvent::Kind::kBroken);
     return enter(now, CatchUpState::kBroken);
   }
-  // What was received whole is loaded whether or not the connection holds.
+  // Redis loads a completely received copy even after the connection has ended.
   if (!under_way() || state_ == CatchUpState::kLoading) return;
   break_off(now, (why.empty() ? "the connection ended" : why) + ": " + reason_);
 }
@@ -192,7 +192,7 @@ void CatchUp::on_redis(Instant now, const LocalRedis& facts, bool abreast) {
   const bool promoted = facts.master && facts.replid2 == replid_ &&
                         facts.second_offset > static_cast<std::int64_t>(offset_);
   if (on_it || promoted) return finish(now);
-  // What was said in the first moments may be from before it followed.
+  // Wait before giving up, because early facts may date from before Redis became a replica.
   if (facts.master && now - over_ >= kTellEvery) break_off(now, kNotTaken);
 }
 

@@ -1,4 +1,5 @@
-// How far a replica's sync has come, for people at either end. Pure; owned by the control thread.
+// Tracks the progress of a replica's sync, for status and logs at both the replica and its source.
+// Pure; owned by the control thread.
 #pragma once
 
 #include <cstdint>
@@ -15,15 +16,17 @@ namespace azimuth {
 
 // How far a transfer is: bytes, share, rate and the time that it will still take.
 //
-// Invariants: percent() is known only where the size is, or the share that the source tells, which
-// may be an estimate; the rate is measured over the last few seconds and falls when nothing comes.
+// Invariants: percent() is known only if the total size is known, or the source has reported a
+// completed fraction, which may be an estimate. The rate covers the last few seconds, and falls
+// while nothing arrives.
 class CopyProgress {
  public:
   // `total_bytes`: 0 where it is not known.
   void begin(Instant now, std::uint64_t total_bytes = 0);
-  // So many in all, by now; also when nothing has come.
+  // `bytes` is the total received so far. Call this even if nothing has arrived, so that the rate
+  // falls.
   void on_bytes(Instant now, std::uint64_t bytes, std::uint64_t total_bytes);
-  // Of the whole, 0 to 1, where the size is not known.
+  // Sets the completed fraction (0 to 1) of a transfer of unknown size. `about` means an estimate.
   void on_share(double share, bool about = false) {
     share_ = share;
     about_ = about;
@@ -32,7 +35,7 @@ class CopyProgress {
   std::uint64_t bytes() const { return bytes_; }
   std::uint64_t total_bytes() const { return total_; }
   std::optional<double> percent() const;
-  // percent(), and so seconds_left(), rests on what the copy will probably take.
+  // Whether percent() and seconds_left() are based on an estimate of the copy's size.
   bool is_estimate() const { return total_ == 0 && about_; }
   std::uint64_t bytes_per_s() const { return static_cast<std::uint64_t>(rate_); }
   std::optional<std::uint64_t> seconds_left() const;
@@ -50,19 +53,19 @@ class CopyProgress {
   double rate_ = 0;  // bytes a second
 };
 
-// What is told of a sync: its beginning, its progress now and then, its end; and that it is so slow
-// that others do not wait for it.
+// An event of a sync, for the log. kMoves is a periodic progress report. kSlow means that the copy
+// is so slow that other copies no longer wait for it.
 struct SyncEvent {
   enum class Kind : std::uint8_t { kWaits, kBegun, kMoves, kSlow, kDone, kBroken };
   Kind kind = Kind::kBegun;
-  std::string node;  // at the other end
+  std::string node;  // the node at the other end of the sync
   SyncHow how = SyncHow::kFull;
-  std::string reason;  // of the choice, of the wait, of the end
+  std::string reason;  // why this kind of sync was chosen, or why it waits or has ended
   CopyProgress progress;
-  Duration took{};  // since its beginning
+  Duration took{};  // the time since the sync began
 };
 
-// Those that have ended, and the partial ones that a source has begun.
+// Counts the syncs that have ended. A source counts a partial sync as soon as it begins.
 struct SyncCounts {
   std::uint64_t partial = 0, full = 0, broken = 0;
 };
@@ -80,48 +83,49 @@ enum class CatchUpState : std::uint8_t {
 };
 std::string_view to_string(CatchUpState state);
 
-// How this node's Redis, as a replica, has caught up or is doing so: which way, why, how far. For
-// people; nothing is decided by it but that one that waits for its turn is let wait.
+// Tracks how this node's Redis syncs as a replica: the kind of sync, the reason and the progress.
+// This is for display. Only waits() affects a decision: a queued replica is left to wait for its
+// turn.
 //
 //   kNone -> kAsking -> [kWaiting] -> kStreaming ---------------------> kDone
 //                                  -> kCopying -> kLoading ----------->
 //            (the gate) -> kRefused      (the connection ends) -> kBroken
 //
-// Invariants: goes by the newest connection that has asked; a full copy is done when Redis itself
-// says that it goes on from it, as a replica or promoted; a stream, when it is abreast of its
-// primary, whatever the source has said of its length. At most one event of progress every few
-// seconds, and whoever was told of a wait or a beginning is told of its end.
+// Invariants: only the newest connection that has sent PSYNC is tracked. A full copy is done when
+// Redis reports that it continues from the copy, as a replica or after a promotion. A partial sync
+// is done at the latest when Redis is close to its primary's offset. Progress events are a few
+// seconds apart. Every event for a wait or a start is followed by an event for the end.
 class CatchUp {
  public:
-  // `connection`: of the tunnel; a number that grows.
+  // Call when Redis has sent PSYNC. `connection` numbers the tunnel's connections in rising order.
   void on_asked(Instant now, std::uint64_t connection, const std::string& source,
                 const SyncAsk& ask = {});
   void on_note(Instant now, std::uint64_t connection, const SyncNote& note);
   void on_partial(Instant now, std::uint64_t connection);
   void on_full(Instant now, std::uint64_t connection, const std::string& replid,
                std::uint64_t offset);
-  // Of the stream since +CONTINUE, or of the copy.
+  // `bytes` counts the stream since +CONTINUE, or the full copy so far. `total` is 0 if unknown.
   void on_bytes(Instant now, std::uint64_t connection, std::uint64_t bytes, std::uint64_t total);
   void on_copied(Instant now, std::uint64_t connection);
   void on_refused(Instant now, std::uint64_t connection, const std::string& why);
-  // `why`: as far as the tunnel knows.
+  // Call when the connection has ended. `why` is the reason, if the tunnel knows one.
   void on_end(Instant now, std::uint64_t connection, const std::string& why = {});
-  // Redis has dialled anew, and is let ask in `wait` (copy_retry.h).
+  // Redis has reconnected, but its next sync is held back for `wait` (copy_retry.h).
   void on_held(Instant now, Duration wait);
-  // `abreast`: it is known to be not far behind its primary.
+  // `abreast` says that Redis is known to be close to its primary's offset.
   void on_redis(Instant now, const LocalRedis& facts, bool abreast = false);
   void on_tick(Instant now);
   std::vector<SyncEvent> take_events();
 
   CatchUpState state() const { return state_; }
-  // In its source's queue, by what that has said in the last seconds.
+  // Whether the source has said in the last few seconds that this replica is queued for a copy.
   bool waits(Instant now) const;
   SyncHow how() const { return choice_.how; }
   const std::string& source() const { return source_; }
-  // Of the choice, or of the wait or the end.
+  // Returns why this kind of sync was chosen, or why the sync waits or has ended.
   const std::string& reason() const { return reason_; }
   const CopyProgress& progress() const { return progress_; }
-  // Since it began, or waited; how long it took when it is over.
+  // Returns the time since the sync or the wait began, or the total duration once it is over.
   Duration took(Instant now) const;
   const SyncCounts& counts() const { return counts_; }
 
@@ -139,9 +143,9 @@ class CatchUp {
   std::string source_;
   SyncChoice choice_;
   std::string reason_;
-  std::string replid_;  // of a full copy
+  std::string replid_;  // the replication id from +FULLRESYNC
   std::uint64_t offset_ = 0;
-  bool waited_ = false;  // and told so
+  bool waited_ = false;  // a kWaits event was emitted for this connection
   Instant waits_until_{};
   CopyProgress progress_;
   Instant over_{}, told_{};

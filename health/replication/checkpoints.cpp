@@ -13,7 +13,8 @@
 namespace azimuth {
 namespace {
 
-// More would make no `quorum` write faster by much, and would slow the others down.
+// Limits the checkpoints that hurry() writes ahead of the replicas. More would hardly speed up
+// `quorum` writes, and would slow other writes.
 constexpr std::size_t kHurriedUncopiedMax = 2;
 constexpr std::size_t kCheckpointsKeptMax = 256;
 constexpr std::size_t kQuietBytesMax = 4 * kKiB;
@@ -24,7 +25,8 @@ constexpr unsigned kCheckpointLossesMax = 25;
 constexpr const char* kSetDespiteFullMemory =
     "redis.call('persist',KEYS[1]) return redis.call('set',KEYS[1],ARGV[1])";
 
-// Clients' writes are refused likewise, so nothing is gained by going on without checkpoints.
+// Whether `error` is temporary and hits clients' writes too, so that giving up checkpoints would
+// gain nothing.
 bool refuses_all_for_now(std::string_view error) {
   return std::ranges::any_of(std::array{"NOREPLICAS", "READONLY", "BUSY", "LOADING"},
                              [&](const char* code) { return error.find(code) != error.npos; });
@@ -112,7 +114,7 @@ Checkpoints::Commands Checkpoints::take(Instant now) {
   }
   Commands commands =
       deletions_.empty() || step_ == Step::kIdentify ? commands_of_step(now) : deletions_;
-  // Up to Redis 7.0, a connection that Redis has closed stays open in a forked child.
+  // The reply needs a deadline. Up to Redis 7.0, a forked child keeps a closed connection open.
   reply_by_ = now + seconds(1 + std::int64_t{losses_});
   unanswered_ = commands.size();
   error_.clear();
@@ -196,7 +198,8 @@ void Checkpoints::on_refused(Instant now, const std::string& error) {
     pause_until_ = now + kCheckpointPause;
     return;
   }
-  // Each refused right is an entry in ACL LOG, so that is seldom tried again while the key works.
+  // Each denied command adds to ACL LOG, so a refused FUNCTION LIST is seldom retried while the key
+  // works.
   restart_at_ = now + (step_ == Step::kReadLibrary ? seconds(300) : kRetryAfter);
   if (step_ == Step::kReadLibrary || step_ == Step::kLibrary) {
     step_ = Step::kReadKey;

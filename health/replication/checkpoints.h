@@ -1,5 +1,6 @@
-// Decides when and how the primary writes checkpoints, and which writes they cover. The owner sends
-// the commands over a connection of their own. checkpoints.md has the design.
+// Decides when and how the primary writes checkpoints, and which writes they cover. A checkpoint
+// stores the replication position in the data, in one of two *forms*: a function library or a key.
+// The owner sends the commands over a dedicated connection. checkpoints.md has the design.
 //
 // Invariants: a checkpoint is written only to the process that was promoted, and names no offset
 // that its stream has not reached. One is in flight at a time. Nothing is written while the stream
@@ -20,33 +21,35 @@
 
 namespace azimuth {
 
-// What the members' servers need, and can all store.
+// Whether any member's Redis needs checkpoints, and the form that all members can store.
 struct CheckpointNeeds {
   bool wanted = false;
-  bool library = true;  // false: one of them is Redis 6, or may have failed to load it
+  // False if a member runs Redis 6, or may have failed to load the function library.
+  bool library = true;
   int database = kCheckpointDatabaseMax;
 
   friend bool operator==(const CheckpointNeeds&, const CheckpointNeeds&) = default;
 };
-// `nodes`: this node and all others that gossip knows. `written_so_far` decides while too little is
-// known of a voter.
+// `nodes` has this node and all others that gossip knows. While a voter's needs are unknown,
+// checkpoints stay wanted if they were `written_so_far`.
 CheckpointNeeds checkpoint_needs(const std::vector<const NodeRecord*>& nodes,
                                  const std::vector<std::string>& voters, bool written_so_far);
 
 // Follows the replication stream from a checkpoint's offset, until the first write of a client.
 class QuietStream {
  public:
-  // `own` stores that checkpoint, on a connection in `database` or in database 0.
+  // `own` is the command that stores the checkpoint. It runs in `database` or in database 0.
   QuietStream(std::uint64_t offset, const std::vector<std::string>& own, int database);
 
-  // `bytes` end at `offset`. Returns false if they may hold such a write, or some are missing.
+  // `bytes` end at `offset`. Returns false if they may hold a client's write, or the stream has a
+  // gap.
   bool feed(std::uint64_t offset, std::string_view bytes);
   // Up to here the data is the same as at the checkpoint's offset.
   std::uint64_t end() const { return end_; }
 
  private:
   std::uint64_t end_;
-  std::string own_, select_;  // as in the stream, in lower case
+  std::string own_, select_;  // the checkpoint's command and its SELECT, as lower-case RESP
   std::string partial_;       // the beginning of the command at `end_`
 };
 
@@ -58,26 +61,28 @@ class Checkpoints {
   struct Lead {
     std::uint32_t founding = 0;
     std::uint64_t epoch = 0;
-    std::optional<Position> base;  // set in a split
+    // During a split, checkpoints name this position instead of the current one.
+    std::optional<Position> base;
     std::string replid, run_id;
 
     friend bool operator==(const Lead&, const Lead&) = default;
   };
 
-  // While writes flow and none of them waits.
+  // The interval between checkpoints while clients write, but no write waits for a checkpoint.
   static constexpr Duration kEvery = milliseconds(100);
-  // After this, a way of storing them that Redis has refused is tried again.
+  // A form of checkpoint that Redis has refused is tried again after this time.
   static constexpr Duration kRetryAfter = seconds(10);
 
-  // `offset`: where the stream is now.
+  // `offset` is the current replication offset.
   Checkpoints(Lead lead, std::uint64_t offset) : lead_(std::move(lead)), seen_(offset) {}
 
   const Lead& lead() const { return lead_; }
-  // A form that one member could not take is not used again, since gossip forgets that at restarts.
+  // A form that some member could not store stays ruled out, because gossip loses that information
+  // when the member restarts.
   void set_needs(const CheckpointNeeds& needs);
-  // The tap has read `bytes`, which end at `offset`.
+  // Takes the next `bytes` of the replication stream, which end at `offset`.
   void on_stream(std::uint64_t offset, std::string_view bytes);
-  // Until then, each write is followed by a checkpoint at once.
+  // Up to the time `until`, each write is followed by a checkpoint at once.
   void hurry(Instant until) { hurry_until_ = later_of(hurry_until_, until); }
   bool hurries(Instant now) const { return writes() && now < hurry_until_; }
 
@@ -92,21 +97,21 @@ class Checkpoints {
   void on_lost(Instant now, std::string_view reason);
 
   bool writes() const { return needs_.wanted && trouble_.empty(); }
-  // Why they are wanted and cannot be written; otherwise empty.
+  // Returns why checkpoints cannot be written although they are wanted, or else an empty text.
   const std::string& trouble() const { return trouble_; }
-  // Enough members have applied the stream up to `copied`. Returns the offset up to which a
-  // checkpoint of theirs covers it, or nothing.
+  // `copied` is an offset that enough members have applied. Returns the offset up to which a
+  // checkpoint on those members covers the writes, or nothing if they hold no checkpoint yet.
   std::optional<std::uint64_t> covered(std::uint64_t copied);
-  // The last one that Redis has stored, if that covers the stream up to `offset`; otherwise {}.
+  // Returns the last stored checkpoint if it covers the stream up to `offset`, and otherwise {}.
   Position last_covering(std::uint64_t offset) const;
 
  private:
   // A form is used only if it can be read back. kScript sets the key when memory is full.
   enum class Step : std::uint8_t { kIdentify, kReadLibrary, kLibrary, kReadKey, kKey, kScript };
   struct Written {
-    std::uint64_t offset = 0;  // that it names
+    std::uint64_t offset = 0;  // the offset that the checkpoint names
     std::uint64_t covers = 0;  // QuietStream::end()
-    std::uint64_t end = 0;     // whoever has applied the stream up to here holds it
+    std::uint64_t end = 0;     // a replica that has reached this offset holds the checkpoint
   };
 
   Step first_step() const { return needs_.library ? Step::kReadLibrary : Step::kReadKey; }
@@ -118,24 +123,26 @@ class Checkpoints {
 
   const Lead lead_;
   CheckpointNeeds needs_;
-  std::uint64_t seen_;  // the stream has reached this
+  std::uint64_t seen_;  // the highest replication offset seen
   Step step_ = Step::kIdentify;
   std::size_t unanswered_ = 0;
-  std::string error_;  // the first among the replies so far
+  std::string error_;  // the first error among the replies to the current batch
   std::string trouble_;
-  unsigned losses_ = 0;  // of the connection, in a row
+  unsigned losses_ = 0;  // connections lost in a row
   int selected_ = 0;     // the database of the last kReadKey
-  // The forms that the data may hold. A stale one would pass for the position if the other were
-  // lost.
+  // The forms of checkpoint that the data may hold. The unused form is deleted, because its stale
+  // position would be believed if the current form were lost.
   bool has_library_ = true;
   std::optional<int> key_in_ = kCheckpointDatabaseMax;
-  Commands deletions_;  // of such forms, until Redis has answered
+  Commands deletions_;  // commands that delete unused forms; kept until Redis answers
   Instant pause_until_{}, next_at_{}, hurry_until_{}, reply_by_{};
   Instant restart_at_ = kNever;  // when to go back to first_step()
 
   std::optional<Written> sent_;
-  std::deque<Written> written_;       // the last that enough members hold, and those behind it
-  std::optional<QuietStream> quiet_;  // behind the newest of both; unset if another is due
+  // The newest checkpoint that enough members hold, followed by all later ones.
+  std::deque<Written> written_;
+  // Follows the stream after the newest checkpoint, sent or written. Unset if another one is due.
+  std::optional<QuietStream> quiet_;
 };
 
 }  // namespace azimuth

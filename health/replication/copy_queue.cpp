@@ -13,18 +13,19 @@ namespace {
 constexpr unsigned kVoterFailuresMax = 3;
 
 constexpr Duration kTellProgressEvery = seconds(5);
-// REDIS: a replica that hears nothing gives up after repl-timeout, which may be a few seconds; and
-// so does a primary with an idle client, after `timeout`.
+// REDIS: a waiting connection needs regular traffic. A replica gives up after repl-timeout, which
+// may be a few seconds, and a primary closes an idle client after `timeout`.
 constexpr Duration kTellWaitingEvery = milliseconds(500);
-// A copy that moves by less than so much, over so long, holds up no other any more.
+// A copy that averages less than kUsefulBytesPerMs over kPatience no longer blocks other copies.
 constexpr Duration kPatience = seconds(60);
 constexpr std::uint64_t kUsefulBytesPerMs = 64;
-// A reader's copy that is over by then is not wasted.
+// A voter waits this long before a non-voter's copy is aborted, so that a short copy can finish.
 constexpr Duration kVoterWaits = seconds(3);
-// Each copy costs this Redis a fork. The first two are free; then the pause doubles with each.
+// Pauses for a replica that keeps falling out of the backlog, since each copy costs Redis a fork.
+// The first two copies have no pause. After that, the pause doubles each time.
 constexpr Duration kFallPauseLeast = seconds(30), kFallPauseMost = seconds(480);
 constexpr Duration kFallsForgotten = seconds(900);
-// That a copy is over its last byte says.
+// Estimated progress stops at 99 %, because only the last byte shows that a copy is complete.
 constexpr double kShareMost = 0.99;
 
 }  // namespace
@@ -54,7 +55,8 @@ void CopyQueue::on_want(Instant now, CopyId id, const std::string& node, const S
 void CopyQueue::on_partial(Instant now, CopyId id, const std::string& node,
                            const SyncChoice& choice) {
   ++counts_.partial;
-  // It was let through for a full copy, and did not need it.
+  // The replica may have been admitted for a full copy that it did not need. Admit the next one
+  // then.
   if (std::erase_if(copies_, [&](const Copy& each) { return each.id == id; }) != 0) serve(now);
   CopyProgress progress;
   progress.begin(now, choice.missing_bytes);
@@ -80,10 +82,9 @@ bool CopyQueue::copying() const {
   return std::ranges::count(copies_, CopyState::kCopies, &Copy::state) != 0;
 }
 
-// The replica's side sees the bytes itself; what share of the whole they are only Redis here knows,
-// where it streams a copy whose size it does not know in advance.
-// It says so in leaps, so what has come says the rest; before the first one what the data set takes
-// in memory has to do.
+// Tells the replica the progress of a diskless copy, whose size is not known in advance. Redis
+// reports its progress only now and then, so the bytes sent are used to extrapolate. Before the
+// first report, the size is estimated from the data's size in memory.
 void CopyQueue::on_share(double share, std::uint64_t dataset_bytes) {
   dataset_bytes_ = dataset_bytes;
   for (Copy& copy : copies_) {
@@ -179,8 +180,9 @@ CopyQueue::Copy* CopyQueue::next_in_turn(Instant now) {
   return reader;
 }
 
-// REDIS: it forks for one copy at a time, and one without a disk lasts as long as its line takes.
-// So a voter gains nothing by being let through beside a reader, not even a `slow` one.
+// Aborts the copies of non-voters (readers) if `next` is a voter that has waited long enough.
+// REDIS: it forks for one copy at a time, and a diskless copy keeps the fork until all is sent. So
+// admitting the voter beside a reader, even a `slow` one, would gain nothing.
 void CopyQueue::make_way(Instant now, const Copy& next) {
   if (readers_.contains(next.node) || next.progress.since(now) < kVoterWaits) return;
   // A voter whose copies keep breaking would keep a reader from ever getting its own.
@@ -192,7 +194,7 @@ void CopyQueue::make_way(Instant now, const Copy& next) {
   }
 }
 
-// The next one, when none goes on that is worth waiting for.
+// Admits the next waiting replica, unless a running copy blocks the queue.
 void CopyQueue::serve(Instant now) {
   Copy* const next = next_in_turn(now);
   if (next == nullptr) return;
@@ -237,7 +239,7 @@ void CopyQueue::on_tick(Instant now) {
   serve(now);
 }
 
-// One that hardly moves is not waited for any longer, whatever becomes of it.
+// Sets `slow` on a copy that hardly moves. The flag stays even if the copy speeds up later.
 void CopyQueue::look_at(Instant now, Copy& copy) {
   const Duration passed = now - copy.looked;
   if (copy.slow || passed < kPatience) return;

@@ -1,16 +1,14 @@
-// The queue of replicas that need a full copy of this node's Redis: one is copied at a time, so
-// that the copies share neither the fork nor the line; the others wait and are told so. What the
-// backlog still has never waits.
+// Queues the replicas that need a full copy of this node's Redis. One copy runs at a time, so that
+// copies share neither a fork nor the bandwidth. Partial syncs never wait. A *reader* is a member
+// without a vote.
 //
-// Invariants: at most one copy goes on that was let through, those apart that have hardly moved for
-// a minute: one that trickles holds up nobody for longer, and is told of; a copy that Redis
-// began although a partial sync was expected counts, and the next one waits for it, too. Whoever
-// waits is let through in the order in which they asked, voters first, and hears from the queue
-// with each tick, so that no Redis gives up. Who is to have its copy of another one is let through
-// only when that has come to nothing; whose Redis is too old to load a copy of this one, only when
-// it is upgraded. A reader's copy is ended once a voter has waited a few seconds for it (I14).
-// A replica that keeps falling out of the backlog waits longer and longer for its next copy.
-// Pure; owned by the control thread.
+// Invariants: a copy is admitted only while no other runs, including one that Redis began
+// unexpectedly. A copy that has hardly moved for a minute is logged, and no longer blocks the
+// queue. Replicas are admitted in order of arrival, voters first. Waiting replicas get regular
+// notes, so that no Redis times out. A replica is skipped while it may get its copy from another
+// source, or while its Redis is too old to load the copy. A reader's copy is aborted once a voter
+// has waited a few seconds (I14). A replica that keeps falling out of the backlog waits longer for
+// each copy. Pure; owned by the control thread.
 #pragma once
 
 #include <compare>
@@ -28,7 +26,7 @@
 
 namespace azimuth {
 
-// A tunnel's far end.
+// Identifies a replica's connection at this node, the source.
 struct CopyId {
   unsigned worker = 0;
   std::uint64_t relay = 0;
@@ -42,9 +40,9 @@ std::string_view to_string(CopyState state);
 struct CopyReport {
   std::string node;
   CopyState state = CopyState::kWaits;
-  std::string reason;  // of the choice; of one that waits, also why it waits
+  std::string reason;  // why a full copy is needed, and why it waits, if it does
   CopyProgress progress;
-  double seconds = 0;  // since it asked, or began
+  double seconds = 0;  // since the request, or since the copy began once it runs
 };
 
 class CopyQueue {
@@ -53,8 +51,8 @@ class CopyQueue {
     struct Send {
       CopyId to;
       SyncNote note;
-      bool go = false;   // let it through
-      bool end = false;  // close its connection instead; `note` says nothing
+      bool go = false;   // forward the replica's PSYNC to Redis
+      bool end = false;  // close the replica's connection, and ignore `note`
     };
     std::vector<Send> sends;
     std::vector<SyncEvent> events;
@@ -71,22 +69,22 @@ class CopyQueue {
   void on_want(Instant now, CopyId id, const std::string& node, const SyncChoice& choice);
   // A partial sync has begun.
   void on_partial(Instant now, CopyId id, const std::string& node, const SyncChoice& choice);
-  // Redis has answered that it will copy.
+  // Redis has answered +FULLRESYNC.
   void on_full(Instant now, CopyId id, const std::string& node, const SyncChoice& choice);
   void on_bytes(Instant now, CopyId id, std::uint64_t bytes, std::uint64_t total_bytes);
-  // How much of the data set Redis has written out, 0 to 1: of the copy that goes on. Where it does
-  // not say (0), that is estimated by what the data set takes in memory.
+  // `share` is the fraction (0 to 1) of the running copy that Redis has written. If Redis reports
+  // none, pass 0. Progress is then estimated from `dataset_bytes`, the data's size in memory.
   void on_share(double share, std::uint64_t dataset_bytes = 0);
   // These replicas have a nearer source, or may have one in a moment (tunnel_tree.h).
   void on_elsewhere(Instant now, std::set<std::string> nodes);
-  // The Redises of these are too old for a copy of this one.
+  // Sets the nodes whose Redis is too old to load a copy of this node's Redis.
   void on_too_old(Instant now, std::set<std::string> nodes);
-  // The connection has ended, or (`whole`) the copy is out.
+  // Call when the copy has been sent completely (`whole`), or the connection has ended.
   void on_over(Instant now, CopyId id, bool whole);
   void on_tick(Instant now);
   Outbox take_outbox();
 
-  // There is one whose share is asked for.
+  // Whether a copy is running, so that on_share() should be called.
   bool copying() const;
   std::vector<CopyReport> report(Instant now) const;
   const Counts& counts() const { return counts_; }
@@ -99,12 +97,12 @@ class CopyQueue {
     CopyState state = CopyState::kWaits;
     CopyProgress progress = {};
     Instant told{};
-    Instant looked{};  // at how far it is, whether it moves
+    Instant looked{};  // when the copy's speed was last checked
     std::uint64_t looked_bytes = 0;
-    bool ended = false;      // for a voter's sake
-    bool slow = false;       // and not waited for
-    double share = 0;        // that Redis told of last
-    double whole_bytes = 0;  // by that, when it last moved; 0: it has not
+    bool ended = false;      // the copy was aborted to make way for a voter
+    bool slow = false;       // the copy is so slow that others do not wait for it
+    double share = 0;        // the completed fraction that Redis last reported
+    double whole_bytes = 0;  // the total size, extrapolated when `share` last rose; 0 before that
   };
   Copy* find(CopyId id) { return find_by(copies_, &Copy::id, id); }
   Copy& add(Instant now, CopyId id, const std::string& node, const SyncChoice& choice);
@@ -121,15 +119,16 @@ class CopyQueue {
 
   std::vector<Copy> copies_;  // in the order in which they came
   std::set<std::string> elsewhere_, too_old_, readers_;
-  std::map<std::string, unsigned> failures_;  // by node: copies in a row that broke by themselves
+  // Counts each node's failed copies in a row, except those that the queue has aborted.
+  std::map<std::string, unsigned> failures_;
   struct Fall {
     Instant copied;
-    Duration pause;  // before the next copy for the same reason
+    Duration pause;  // the wait after `copied` if the replica falls out of the backlog again
   };
   std::map<std::string, Fall> falls_;  // by node: its last copy after falling out of the backlog
   bool short_of_replicas_ = false;
   std::uint64_t dataset_bytes_ = 0;
-  double copied_per_byte_ = 1;  // of the data set in memory, by the last copy
+  double copied_per_byte_ = 1;  // the last copy's size divided by the data's size in memory
   Outbox out_;
   Counts counts_;
 };

@@ -1,10 +1,9 @@
-// When a replica may ask for its next full copy, after copies that came to nothing: its disk is too
-// small, its Redis cannot read what the primary writes, the line breaks each time. Each costs the
-// source a fork, and Redis itself asks again at once.
+// Backs off a replica's requests after failed full copies, for example when its disk is too small,
+// it cannot read the format, or the connection keeps breaking. Redis itself would retry at once,
+// and each attempt costs the source a fork.
 //
-// Invariants: the first copy that fails is repeated at once, since its cause may have passed; from
-// then on the pauses grow, up to a minute, until one has been taken over. Pure; owned by a tunnel's
-// near end.
+// Invariants: the first failure is retried at once, since its cause may have passed. Then the
+// pauses grow, up to a minute, until a copy succeeds. Pure; owned by the replica's end of a tunnel.
 #pragma once
 
 #include <cstdint>
@@ -17,9 +16,9 @@ namespace azimuth {
 
 class CopyRetry {
  public:
-  // The source has answered that it will copy.
+  // The source has answered +FULLRESYNC.
   void on_copy() { under_way_ = true; }
-  // The replica goes on from what it has.
+  // The replica has synced successfully, so the backoff is reset.
   void on_taken() {
     under_way_ = false;
     failures_ = 0;
@@ -30,7 +29,7 @@ class CopyRetry {
     if (!std::exchange(under_way_, false)) return;
     if (++failures_ > 1) next_at_ = now + pauses_.next(random);
   }
-  // Ended for a reason of this node's own: that says nothing about the copy.
+  // This node has cancelled the copy itself, which does not count as a failure.
   void on_called_off() { under_way_ = false; }
 
   Instant next_at() const { return next_at_; }

@@ -1,5 +1,5 @@
-// A primary's offsets of the last seconds. A replica's answer is compared with the offset at the
-// time of the question, so the way there and back is no lag. Pure.
+// Records a primary's offsets of the last few seconds. A replica's reported offset is compared with
+// the primary's at the time of the request, so that the round trip does not count as lag. Pure.
 #pragma once
 
 #include <algorithm>
@@ -25,7 +25,8 @@ class OffsetTrail {
   void clear() { samples_.clear(); }
   // Null without a sample.
   const Sample* last() const { return samples_.empty() ? nullptr : &samples_.back(); }
-  // The last offset up to `when`, or else the oldest one; 0 without a sample.
+  // Returns the last offset recorded up to `when`, or the oldest if all are later, or 0 if there is
+  // none.
   std::uint64_t at(Instant when) const {
     const auto later =
         std::ranges::find_if(samples_, [&](const Sample& each) { return each.at > when; });

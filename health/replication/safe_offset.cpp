@@ -12,7 +12,7 @@ void SafeOffset::set_rules(std::uint64_t epoch, std::size_t copies,
   if (epoch != epoch_) *this = SafeOffset();
   epoch_ = epoch;
   replicas_ = std::max<std::size_t>(copies, 1) - 1;
-  // Who does not count any more, and who is new, has reported nothing.
+  // Drop the reports of nodes that no longer count. New nodes begin without a report.
   std::erase_if(applied_, [&](const auto& each) { return !is_in(each.first, counted); });
   for (const std::string& node : counted) applied_.try_emplace(node);
   look();

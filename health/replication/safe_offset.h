@@ -24,11 +24,12 @@ namespace azimuth {
 
 class SafeOffset {
  public:
-  // The rules of now. `copies` >= 1, with the primary's; `counted`: the nodes whose copies count.
+  // `copies` is how many members must hold a write, including the primary (at least 1). `counted`
+  // lists the nodes whose copies count. A new `epoch` resets all state.
   void set_rules(std::uint64_t epoch, std::size_t copies, const std::vector<std::string>& counted);
-  // This node's own Redis, the primary, has come so far.
+  // This node's Redis, the primary, has reached `offset`.
   void on_written(std::uint64_t offset);
-  // Another node's has applied so much of `epoch`'s history.
+  // The Redis of `node` has reached `applied`. A report from another epoch is ignored.
   void on_applied(std::string_view node, Position applied);
   // Discards the reports of `node`, whose Redis may have lost data. The safe offset does not fall.
   void forget(std::string_view node);
@@ -42,9 +43,10 @@ class SafeOffset {
   void look();
 
   std::uint64_t epoch_ = 0;
-  std::size_t replicas_ = 0;  // that must hold a write, beside the primary
+  std::size_t replicas_ = 0;  // how many replicas must hold a write
   std::uint64_t written_ = 0;
-  // Of the nodes that count. No report ranks below every offset.
+  // The offset of each node that counts. It is nullopt before a report, which sorts below any
+  // offset.
   std::map<std::string, std::optional<std::uint64_t>, std::less<>> applied_;
   std::optional<std::uint64_t> safe_;
 };

@@ -31,7 +31,7 @@ SyncChoice judge_sync(const SyncAsk& ask, const SyncHistory& history) {
     choice.reason = SyncReason::kFirstCopy;
   } else if (!equal_ignoring_case(ask.replid, history.replid) &&
              !equal_ignoring_case(ask.replid, history.replid2)) {
-    // One that has begun a moment ago asks by a name of its own, from its first byte on.
+    // A newly started Redis sends its own replication id with offset 1.
     choice.reason = ask.offset <= 1 ? SyncReason::kFirstCopy : SyncReason::kOtherHistory;
   } else if (!equal_ignoring_case(ask.replid, history.replid) &&
              ask.offset > history.second_offset) {
@@ -94,7 +94,7 @@ std::optional<SyncNote> decode_sync_note(std::string_view payload) {
   std::optional<SyncNote> note = from_wire<SyncNote>(payload);
   if (!note || note->kind < SyncNote::Kind::kChosen || note->choice.how < SyncHow::kPartial)
     return {};
-  // A reason of a newer release is one that we cannot put into words.
+  // A newer release may send a reason that this release does not know.
   if (note->choice.reason > SyncReason::kNoBacklog) note->choice.reason = SyncReason::kUnknown;
   return note;
 }

@@ -1,10 +1,9 @@
-// How a replica catches up with its primary, and why: the judgement that Redis makes when it
-// answers PSYNC, made in front of it, so that it can be told and a full copy can wait for its turn.
+// Predicts whether Redis will answer a PSYNC with a partial or a full resync, and why. This lets
+// azimuth report the reason, and queue a full copy before Redis begins it.
 //
-// Invariants: judge_sync() says what masterTryPartialResynchronization (replication.c of Redis 7.0)
-// would answer to the same question at the same moment; whoever acts on it bears with another
-// answer all the same. A note that makes no sense is none; fields that a newer release appends are
-// skipped. Pure.
+// Invariants: judge_sync() decides as masterTryPartialResynchronization (replication.c of Redis
+// 7.0) would at the same moment. Callers must still cope with a different answer from Redis. A
+// malformed SyncNote decodes to nothing, and fields that a newer release appends are skipped. Pure.
 #pragma once
 
 #include <cstdint>
@@ -17,22 +16,22 @@ namespace azimuth {
 enum class SyncHow : std::uint8_t { kPartial = 1, kFull = 2 };
 std::string_view to_string(SyncHow how);
 
-// Numbers are part of the links' protocol.
+// These numbers are sent between nodes, so they must not change.
 enum class SyncReason : std::uint8_t {
   kUnknown = 0,        // the primary's side does not say (an older release; INFO was refused)
   kInBacklog = 1,      // the backlog has all that is missing
-  kFirstCopy = 2,      // the replica has nothing to go on from
-  kOtherHistory = 3,   // its replication id is neither of the primary's
-  kBeyondFork = 4,     // it has more of the former history than the primary had taken over
-  kBeforeBacklog = 5,  // what it lacks is not in the backlog any more
-  kBeyondEnd = 6,      // it asks for what the primary has not written yet
+  kFirstCopy = 2,      // the replica has no replication history
+  kOtherHistory = 3,   // the replica's id is neither the primary's replid nor its replid2
+  kBeyondFork = 4,     // the replica is past the offset at which the primary's replid2 ends
+  kBeforeBacklog = 5,  // the missing bytes are no longer in the backlog
+  kBeyondEnd = 6,      // the replica is ahead of the primary
   kNoBacklog = 7,
 };
 
 // PSYNC's arguments. A bare SYNC asks for `replid` "?".
 struct SyncAsk {
   std::string replid;
-  std::int64_t offset = -1;  // the first byte that it lacks
+  std::int64_t offset = -1;  // the first byte that the replica lacks
 };
 
 // What INFO replication says of the primary's history.
@@ -40,7 +39,7 @@ struct SyncHistory {
   std::string replid, replid2;
   std::int64_t second_offset = -1;
   bool backlog = false;
-  std::uint64_t first_byte = 0, held_bytes = 0;  // of the backlog
+  std::uint64_t first_byte = 0, held_bytes = 0;  // the backlog's first offset and its length
   std::uint64_t end = 0;                         // master_repl_offset
 };
 // `info`: INFO's reply, with or without its header.
@@ -49,9 +48,11 @@ std::optional<SyncHistory> read_sync_history(std::string_view info);
 struct SyncChoice {
   SyncHow how = SyncHow::kFull;
   SyncReason reason = SyncReason::kUnknown;
-  std::uint64_t asked = 0;          // the first byte that the replica lacks; 0: it did not say
-  std::uint64_t bound = 0;          // the byte that decided: of the backlog, the fork, the end
-  std::uint64_t missing_bytes = 0;  // of a partial sync: what will be streamed
+  std::uint64_t asked = 0;  // the first byte that the replica lacks; 0: it did not say
+  // The offset that `asked` was compared with: the backlog's start, or the end of replid2 or the
+  // stream.
+  std::uint64_t bound = 0;
+  std::uint64_t missing_bytes = 0;  // how many bytes a partial sync has to send
 
   friend bool operator==(const SyncChoice&, const SyncChoice&) = default;
 };
@@ -59,22 +60,23 @@ SyncChoice judge_sync(const SyncAsk& ask, const SyncHistory& history);
 // For people: "offset 1200 is before the backlog's first byte 5000".
 std::string explain(const SyncChoice& choice);
 
-// What the primary's side of a tunnel tells the replica's side, beside the bytes.
+// A status message from the primary's end of a tunnel to the replica's end, outside the stream.
 struct SyncNote {
   enum class Kind : std::uint8_t {
-    kChosen = 1,  // this is how it goes on
-    kWaits = 2,   // ... when `ahead` other copies are over; the first is `busy`'s (empty: none is
-                  // under way, and a nearer source is looked for)
-    kShare = 3,   // so much of the data set is written out (`permille`); its size is not known
+    kChosen = 1,  // the sync begins as `choice` says
+    // The copy waits for `ahead` other copies. `busy` names the node that is getting a copy now. If
+    // `busy` is empty, no copy runs, and a nearer source is being looked for.
+    kWaits = 2,
+    kShare = 3,  // `permille` is the progress of a copy of unknown size
   };
   Kind kind = Kind::kChosen;
   SyncChoice choice;
   std::uint32_t ahead = 0;
   std::string busy = {};
   std::uint32_t permille = 0;
-  bool about = false;    // that is an estimate
-  bool too_old = false;  // kWaits: the replica's Redis, to load a copy of this one
-  bool put_off = false;  // kWaits: for the reason kCopyPutOff
+  bool about = false;    // `permille` is an estimate
+  bool too_old = false;  // with kWaits: the replica's Redis is too old to load the copy
+  bool put_off = false;  // with kWaits: the copy is postponed, as kCopyPutOff explains
 
   friend bool operator==(const SyncNote&, const SyncNote&) = default;
 };

@@ -16,9 +16,10 @@ namespace {
 
 constexpr std::string_view kFullSync = "+FULLRESYNC";
 constexpr std::string_view kPartialSync = "+CONTINUE";
-// Who has written a copy, and its format.
+// The length of an RDB header, such as "REDIS0012".
 constexpr std::size_t kCopyHeadBytes = 9;
-// A copy on a second connection, whose stream would come past this one: Redis 8, Valkey 8.
+// With these replies, Redis 8 and Valkey 8 begin a copy on a second connection, bypassing this
+// gate.
 constexpr std::string_view kRedisTwoChannels = "+RDBCHANNELSYNC";
 constexpr std::string_view kValkeyTwoChannels = "+DUALCHANNELSYNC";
 
@@ -27,8 +28,8 @@ constexpr std::string_view kValkeyTwoChannels = "+DUALCHANNELSYNC";
 SyncGate::SyncGate(std::string replid, std::string announced)
     : replid_(std::move(replid)), announced_(std::move(announced)) {}
 
-// REPLCONF is a command of four lines and more: the value of an option comes two lines behind its
-// name, after its own length.
+// In RESP, the value of a REPLCONF option comes two lines after its name, following the length
+// line.
 void SyncGate::on_replica(std::string_view bytes) {
   if (announced_.empty() || verdict_ != SyncVerdict::kHandshake) return;
   for (const char c : bytes) {
@@ -57,7 +58,7 @@ std::size_t SyncGate::on_primary(std::string_view bytes) {
     if (verdict_ == SyncVerdict::kRefused) return 0;
     if (verdict_ == SyncVerdict::kPartial || copy_ == Copy::kJudged) return bytes.size();
     const char c = bytes[i];
-    // Behind the line that tells its size, or its end, is the copy.
+    // The copy begins after the line "$<size>" or "$EOF:<delimiter>".
     if (verdict_ == SyncVerdict::kFull && c == '\n' && line_.starts_with('$'))
       copy_ = Copy::kBegins;
     if (copy_ == Copy::kBegins) {
@@ -86,7 +87,8 @@ std::size_t SyncGate::on_primary(std::string_view bytes) {
 
 std::string SyncGate::take_released() { return std::exchange(released_, {}); }
 
-// "REDIS0012", or since Valkey 9 "VALKEY080". What is neither is for Redis to judge.
+// Checks the RDB header: "REDIS0012", or since Valkey 9 "VALKEY080". Other headers are left to
+// Redis.
 void SyncGate::judge_copy() {
   copy_ = Copy::kJudged;
   const std::string_view head = std::string_view(kept_).substr(1);
@@ -104,7 +106,7 @@ void SyncGate::judge(std::string_view line) {
   if (line.ends_with('\r')) line.remove_suffix(1);
   // PING comes before AUTH, so NOAUTH is a good answer to it.
   if (std::exchange(pinged_, true) && is_login_refusal(line)) login_error_ = line.substr(1);
-  // A replica looks at the beginning alone, so "+CONTINUED" would be one, too.
+  // Compare only prefixes, as a replica does. It would take "+CONTINUED" for "+CONTINUE".
   if (line.starts_with(kFullSync)) {
     take_until(line, ' ');  // skip the first word, as Redis does; the replication id follows
     const std::string replid(take_until(line, ' '));
@@ -113,7 +115,7 @@ void SyncGate::judge(std::string_view line) {
     if (leading_number(line) >= offset_to_keep_) return accept(SyncVerdict::kFull);
     refuse("a full copy from a replica that lacks writes which this member has in its files");
   } else if (line.starts_with(kPartialSync)) {
-    // Without an id the primary goes on with the lineage that was asked for.
+    // +CONTINUE without an id keeps the replication id that the replica asked for.
     const std::string replid(line.substr(std::min(line.size(), kPartialSync.size() + 1)));
     if (replid.empty() || replid == replid_) return accept(SyncVerdict::kPartial);
     refuse("a partial sync to the lineage " + replid + " instead of " + replid_);

@@ -1,14 +1,13 @@
-// Reads along a replica's handshake with its primary, inside a tunnel, and lets no full sync of an
-// unexpected lineage through (I5).
+// Inspects a replica's handshake with its primary inside a tunnel, and blocks a full resync with an
+// unexpected replication id (I5).
 //
-// Invariants: before PSYNC is answered only whole lines of status or error, and empty ones, get to
-// the replica: the end of a line passes when the line has been judged (a replica acts on whole
-// lines only), and what is no such line (the copy that answers a bare SYNC) does not begin to pass.
-// After the gate has closed nothing passes. A full copy does not begin to pass before its first
-// bytes have told that this replica can load it: an older one empties itself first, fails, and asks
-// again at once. From there on everything passes unread. Pure; one for each tunnel connection.
-// Source: syncWithMaster, slaveTryPartialResynchronization and readSyncBulkPayload in Redis's
-// replication.c.
+// Invariants: until PSYNC is answered, only status lines, error lines and empty lines reach the
+// replica. So the copy that answers a bare SYNC is blocked. A line's end passes only after the line
+// is checked, which suffices because a replica acts on whole lines. Nothing passes after a refusal.
+// A full copy is held back until its header shows that the replica can load it. Otherwise an older
+// replica would discard its data, fail, and retry at once. All later bytes pass unread. Pure; one
+// for each tunnel connection. Sources: syncWithMaster, slaveTryPartialResynchronization and
+// readSyncBulkPayload in Redis's replication.c.
 #pragma once
 
 #include <cstddef>
@@ -20,27 +19,28 @@ namespace azimuth {
 
 enum class SyncVerdict : unsigned char {
   kHandshake,  // PSYNC has not been answered
-  kPartial,    // +CONTINUE, of an accepted lineage: unread from here
-  kFull,       // +FULLRESYNC of the accepted lineage: unread from here
+  kPartial,    // +CONTINUE was accepted
+  kFull,       // +FULLRESYNC with the expected replication id was accepted
   kRefused,    // cut the tunnel; why() says what was seen
 };
 
 class SyncGate {
  public:
-  // `replid`: the lineage of the epoch, which alone may be copied. `announced`: the host and port
-  // by which the replica must have introduced itself, as "host port" (the pilot has told it to): a
-  // loopback port that was somebody else's tunnel a moment ago may still be dialled by that one's
-  // Redis. Empty: whoever it is.
+  // `replid` is the epoch's replication id, the only one accepted. `announced` is the "host port"
+  // that the replica must announce, or empty to accept any replica. That check is needed because
+  // another node's Redis may still dial this loopback port, if its own tunnel had the port before.
   explicit SyncGate(std::string replid, std::string announced = {});
 
-  // What the replica sends (commands); to find who it is. Passes as it is.
+  // Reads the replica's commands to learn the address that it announces. All of `bytes` may pass.
   void on_replica(std::string_view bytes);
-  // The newest format of a copy that the replica loads (server_release.h), and how people call it.
+  // Sets the newest RDB version that the replica loads (server_release.h), and its release's name
+  // for messages.
   void set_release(unsigned copy_format, std::string name);
   // A full copy that was taken before this replication offset is refused.
   void set_offset_to_keep(std::uint64_t offset) { offset_to_keep_ = offset; }
-  // What the primary sends; how much of `bytes` may be passed on now: less than all of it when the
-  // gate has closed, or keeps the beginning of a copy back. That goes first as soon as it may.
+  // Takes bytes from the primary, and returns how many may be forwarded now. That is fewer than all
+  // after a refusal, or while a copy's header is held back. Once the header is accepted,
+  // take_released() returns the held bytes, which must be forwarded first.
   std::size_t on_primary(std::string_view bytes);
   std::string take_released();
   SyncVerdict verdict() const { return verdict_; }
@@ -57,21 +57,21 @@ class SyncGate {
   std::string replid_;
   std::string announced_;
   std::uint64_t offset_to_keep_ = 0;
-  std::string line_;  // of the primary, so far
+  std::string line_;  // the unfinished line from the primary
   std::string why_;
   std::string login_error_;
   bool pinged_ = false;  // the first reply, that to PING, has come
   SyncVerdict verdict_ = SyncVerdict::kHandshake;
 
   enum class Copy : unsigned char { kAwaited, kBegins, kJudged };
-  Copy copy_ = Copy::kAwaited;  // of kFull
+  Copy copy_ = Copy::kAwaited;  // used only after the verdict kFull
   std::string kept_, released_;
   unsigned copy_format_ = 0;
   std::string release_;
 
-  std::string replica_line_;  // so far
-  std::string host_, port_;   // that the replica has announced
-  std::string option_;        // whose value is to come
+  std::string replica_line_;  // the unfinished line from the replica
+  std::string host_, port_;   // the address that the replica has announced
+  std::string option_;        // the REPLCONF option whose value comes next
   int lines_to_value_ = 0;
 };
 

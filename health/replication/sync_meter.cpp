@@ -12,7 +12,7 @@ namespace azimuth {
 
 namespace {
 
-// A login may be long; nothing else is.
+// The limit leaves room for AUTH, the only command of a handshake that may be long.
 constexpr std::size_t kHandshakeBytesMax = 8 * kSyncLineBytesMax;
 
 }  // namespace

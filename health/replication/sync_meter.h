@@ -1,10 +1,9 @@
-// Read along both directions of a replication connection: what the replica asks for, and how the
-// answer goes on: a partial sync, or a copy of so many bytes.
+// Readers for both directions of a replication connection. They find the replica's PSYNC, the kind
+// of sync that follows, and its progress in bytes.
 //
-// Invariants: a reader keeps at most a few KiB beside the piece that it is fed, and none of what it
-// has let pass; it changes no byte. Handshakes that make no sense are let through, for others to
-// judge. Pure; one of each for a tunnel's connection. Sources: syncWithMaster, readSyncBulkPayload
-// in Redis's replication.c.
+// Invariants: a reader buffers at most a few KiB beyond its current input, and changes no byte. A
+// malformed handshake is passed on for other code to reject. Pure; each tunnel connection has one
+// of each reader. Sources: syncWithMaster and readSyncBulkPayload in Redis's replication.c.
 #pragma once
 
 #include <algorithm>
@@ -17,24 +16,23 @@
 
 namespace azimuth {
 
-// The end of a copy whose size its sender does not know beforehand: 40 bytes, which it names in
-// front ("$EOF:<mark>") and writes once more behind.
+// Detects the end of a diskless copy. The sender announces a delimiter of 40 bytes
+// ("$EOF:<delimiter>"), and repeats it after the copy.
 //
-// Invariants: the mark is where the bytes end, since nothing but the stream comes behind a copy,
-// and not even that until the replica has acknowledged; what has passed is not kept, but for as
-// many bytes as the mark has.
+// Invariants: the delimiter can only be at the end of the input, because the primary sends nothing
+// more until the replica has acknowledged. So only the last 40 bytes are kept.
 class CopyMark {
  public:
   static constexpr std::string_view kPrefix = "$EOF:";
   static constexpr std::size_t kBytes = 40;
 
-  // `line`, without its end, begins with kPrefix.
+  // `line` must begin with kPrefix, and excludes the CRLF.
   void begin(std::string_view line) {
     mark_ = line.substr(kPrefix.size(), kBytes);
     tail_.clear();
   }
-  std::size_t size() const { return mark_.size(); }  // 0: none was named
-  // The copy's next bytes. True: it ends with them.
+  std::size_t size() const { return mark_.size(); }  // 0 if no delimiter was announced
+  // Takes the copy's next bytes. Returns true if they end the copy.
   bool feed(std::string_view bytes) {
     tail_ += bytes.substr(bytes.size() - std::min(bytes.size(), mark_.size()));
     tail_.erase(0, tail_.size() - std::min(tail_.size(), mark_.size()));
@@ -46,16 +44,16 @@ class CopyMark {
   std::string tail_;  // the copy's last bytes
 };
 
-// What a replica sends until it has asked.
+// Reads a replica's handshake up to its PSYNC or SYNC.
 class SyncAskReader {
  public:
-  // Takes what comes next; returns what may go on to the primary: whole requests in front of PSYNC
-  // (or SYNC). That one and all behind it stay in held().
+  // Takes the replica's next bytes. Returns the whole requests before PSYNC or SYNC, which may be
+  // forwarded. That command and all later bytes are kept for take_held().
   std::string feed(std::string_view bytes);
   bool asked() const { return asked_; }
-  // This is no handshake: all of it passes, and nothing will be asked.
+  // Whether the input is not a valid handshake. All bytes then pass, and asked() stays false.
   bool lost() const { return lost_; }
-  // Of a handshake: what has passed, and what stands here.
+  // Returns the size of the handshake so far, counting both forwarded and held bytes.
   std::size_t bytes() const { return passed_ + held_.size(); }
   const SyncAsk& ask() const { return ask_; }
   std::string take_held();
@@ -68,7 +66,7 @@ class SyncAskReader {
   std::size_t passed_ = 0;
 };
 
-// What the primary sends.
+// Reads the primary's side of the connection, and measures the sync's progress.
 class SyncMeter {
  public:
   enum class Phase : std::uint8_t {
@@ -76,14 +74,14 @@ class SyncMeter {
     kPartial,  // +CONTINUE: bytes() of the stream have come since
     kFull,     // +FULLRESYNC; the copy has not begun
     kCopying,  // bytes() of total() (0: not known) have come
-    kCopied,   // all of it has
+    kCopied,   // the whole copy has arrived
   };
   void feed(std::string_view bytes);
 
   Phase phase() const { return phase_; }
   std::uint64_t bytes() const { return bytes_; }
   std::uint64_t total() const { return total_; }
-  // Of a full sync: the history, and the offset at which the copy was taken.
+  // The replication id and the offset from +FULLRESYNC.
   const std::string& replid() const { return replid_; }
   std::uint64_t offset() const { return offset_; }
 

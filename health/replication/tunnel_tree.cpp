@@ -11,7 +11,7 @@
 namespace azimuth {
 namespace {
 
-// Of one source, to one replica.
+// A replica leaves its source after this many interrupted copies.
 constexpr std::uint64_t kBrokenCopiesMost = 2;
 
 }  // namespace
@@ -38,8 +38,8 @@ void TunnelTree::on_copy_wanted(Instant now, std::string_view node, std::uint64_
   const auto found = links_.find(node);
   if (found == links_.end() || !found->second.source.empty()) return;
   Link& link = found->second;
-  // (Who has just been sent here, and lacks too much for a partial sync, is not to go back and
-  // forth.)
+  // A member that was just moved to the primary may turn out to need a full copy. Do not send it
+  // away to spare the primary, or it would move back and forth.
   const bool sent_here = link.was_in_sync && now < link.since + times_.apart;
   link.asks = true;
   link.large = dataset_bytes >= kSparingCopyBytesMin && !sent_here;
@@ -58,7 +58,7 @@ const TreeNode* TunnelTree::find(std::string_view node) const {
   return find_by(sight_.nodes, &TreeNode::id, node);
 }
 
-// What each has told, beside what it was ordered.
+// Updates `links_` by comparing each member's report with its last order.
 void TunnelTree::take_in(Instant now) {
   std::erase_if(links_, [&](const auto& entry) { return find(entry.first) == nullptr; });
   for (const TreeNode& node : sight_.nodes) {
@@ -68,12 +68,13 @@ void TunnelTree::take_in(Instant now) {
       link.since = now;
       link.maybe.insert(std::string());
     }
-    // (A suspicion is refuted as a rule: who still speaks is there.)
+    // A suspected member that still reports counts as present, since most suspicions are refuted.
     const bool present = node.alive || node.heard;
     if (present && !link.present && !fit(node)) link.placed = false;
     link.present = present;
     if (node.in_sync) link.held = node.votes ? node.offset : 0;
-    if (fit(node) && !link.asks) link.asked = kNever;  // (what it told may be from before)
+    // While a request for a copy is open, a report of being in sync may be out of date.
+    if (fit(node) && !link.asks) link.asked = kNever;
     if (!node.heard) {
       link.settled = false;
     } else if (!node.able) {
@@ -85,7 +86,7 @@ void TunnelTree::take_in(Instant now) {
       link.maybe.insert(node.source);
       link.settled = false;
     } else {
-      // Before the first order it has what it had from an earlier life of this leader.
+      // Until its first order, a member keeps the source that it had before this leader restarted.
       if (link.version == 0) link.source = node.source;
       link.maybe = {node.source};
       link.settled = node.source == link.source;
@@ -94,7 +95,8 @@ void TunnelTree::take_in(Instant now) {
   for (const TreeNode& node : sight_.nodes) watch(now, node);
 }
 
-// Whether anything comes to it, or will when it is its turn.
+// Tracks how long `node` has gone without data or a place in a moving queue, and counts its broken
+// copies.
 void TunnelTree::watch(Instant now, const TreeNode& node) {
   Link& link = links_.at(node.id);
   const bool there = fit(node) && link.settled;
@@ -104,14 +106,16 @@ void TunnelTree::watch(Instant now, const TreeNode& node) {
   else if (link.missing_since == kNever || hopeful)
     link.missing_since = now;
   if (!node.heard) return;
-  // What broke as it left another source, or long ago, was not this one's.
+  // Do not blame this source for copies that broke during the move, or before the member was last
+  // in sync.
   const bool fresh = there || !link.settled || now < link.since + times_.moving;
   if (fresh || node.copies_broken < link.broken_before.value_or(UINT64_MAX))
     link.broken_before = node.copies_broken;
 }
 
-// Somebody is in front of those who wait there: who copies, however long that takes, or is about
-// to, for as long as it has patience itself. So a queue that does not move is left in the end.
+// Whether `source` is sending a full copy to some member, or is about to. Queued members wait as
+// long as that holds. A member whose copy never begins times out itself, so a stuck queue is left
+// eventually.
 bool TunnelTree::is_busy(const std::string& source) const {
   return std::ranges::any_of(sight_.nodes, [&](const TreeNode& each) {
     const Link& link = links_.at(each.id);
@@ -168,20 +172,21 @@ bool TunnelTree::is_ahead(const TreeNode& node, const std::string& source) const
          std::max(node.offset, links_.at(node.id).held) > feeder->offset;
 }
 
-// No order makes a ring. But what a node has told to a leader that has just started is taken for
-// true, and in a ring all say that they are connected.
+// Whether the chain of sources from `node` is a ring. Orders never create one, but a new leader
+// adopts the sources that members report, and all members of a ring report a working link.
 bool TunnelTree::leads_to_itself(const std::string& node) const {
   std::string at = links_.at(node).source;
   for (std::size_t hops = 0; hops <= links_.size() && at != node; ++hops) {
     const auto link = links_.find(at);
-    if (link == links_.end()) return false;  // the primary, or one that is gone
+    // The chain ends at the primary, or at a member that is gone.
+    if (link == links_.end()) return false;
     at = link->second.source;
   }
   return at == node;
 }
 
-// One of the candidates: who votes, since some of them are to be with the primary anyway; best the
-// one that is it already, so that little moves.
+// Picks the candidate that is to feed `dependants`. Voters are preferred, since some must replicate
+// from the primary anyway. Next comes the candidate that feeds the most already, so that few move.
 std::string TunnelTree::head_of(const Names& candidates, const Names& dependants) const {
   const auto rank = [&](const std::string& id) {
     const auto is_fed = [&](const std::string& each) { return links_.at(each).source == id; };
@@ -191,17 +196,17 @@ std::string TunnelTree::head_of(const Names& candidates, const Names& dependants
   return candidates.empty() ? std::string() : *std::ranges::max_element(candidates, {}, rank);
 }
 
-// Where each would be best, by where they are and who is fit.
+// Returns the ideal source of each member, given the members' locations and health.
 TunnelTree::Wanted TunnelTree::wanted() const {
   Wanted want;
   using RegionAndZone = std::pair<std::string, std::string>;
-  std::map<RegionAndZone, Names> zones;  // region, zone: all there
+  std::map<RegionAndZone, Names> zones;  // the members in each zone
   for (const TreeNode& node : sight_.nodes) {
     want[node.id];
     const bool near = node.region == sight_.region && node.zone == sight_.zone;
     if (sight_.wanted && !near && node.able) zones[{node.region, node.zone}].push_back(node.id);
   }
-  std::map<std::string, Names> heads;  // by region
+  std::map<std::string, Names> heads;  // for each region, the members that feed its zones
   for (const auto& [place, all] : zones) {
     Names able = all;
     std::erase_if(able, [&](const std::string& id) { return !fit(*find(id)); });
@@ -213,7 +218,7 @@ TunnelTree::Wanted TunnelTree::wanted() const {
     if (region == sight_.region) continue;
     const std::string first = head_of(of_zones, of_zones);
     for (const std::string& id : of_zones) want[id] = id == first ? std::string() : first;
-    // In a zone where nobody is fit yet.
+    // Members of a zone without a fit member replicate from the region's head, `first`.
     for (const TreeNode& node : sight_.nodes) {
       const bool alone = node.region == region && want[node.id].empty() && node.id != first;
       if (alone && node.able) want[node.id] = first;
@@ -232,7 +237,8 @@ TunnelTree::Names TunnelTree::fit_and_direct() const {
   return names;
 }
 
-// `quorum` goes on without any one of them, and without any one zone, where there are so many.
+// Whether the voters in `direct` suffice for `quorum` writes after losing any one of them, or any
+// zone but the primary's. The check never demands more voters than are fit.
 bool TunnelTree::enough_direct(const Names& direct) const {
   const std::size_t needed = sight_.direct_needed;
   if (needed == 0 || defective(Defect::kTooFewDirect)) return true;
@@ -261,12 +267,13 @@ void TunnelTree::keep_enough_direct(Wanted& want) const {
     else
       others.push_back(&node);
   }
-  // Those who are direct already, who are near, by id.
+  // Prefer voters that replicate from the primary already, then those in its region, then by id.
   const auto rank = [&](const TreeNode* node) {
     return std::pair(!links_.at(node->id).source.empty(), node->region != sight_.region);
   };
   std::ranges::stable_sort(others, {}, rank);
-  // The first that mends anything: one more of a zone whose loss is provided for would not.
+  // Prefer a voter that makes `direct` sufficient. Another voter from a well-covered zone would
+  // not.
   while (!enough_direct(direct) && !others.empty()) {
     auto chosen = std::ranges::find_if(others, [&](const TreeNode* each) {
       Names with_it = direct;
@@ -280,18 +287,18 @@ void TunnelTree::keep_enough_direct(Wanted& want) const {
   }
 }
 
-// Who has just been copied to has much to catch up with, and does so where it is: somebody else's
-// backlog may not have all of that.
+// Whether the offsets of `node` and `source` are close enough for a move. After a full copy, a
+// member catches up at its current source, since another backlog may not reach back far enough.
 bool TunnelTree::are_abreast(const TreeNode& node, const std::string& source) const {
   const TreeNode* const feeder = find(source);
   return feeder == nullptr || (feeder->offset + kTunnelMoveLagBytesMax >= node.offset &&
                                node.offset + kTunnelMoveLagBytesMax >= feeder->offset);
 }
 
-// Safety does not wait.
+// Moves voters to the primary if `quorum` writes need them there. These moves are not rate-limited.
 void TunnelTree::lift(Instant now, const Wanted& want) {
   Names direct = fit_and_direct();
-  // Who was ordered there and has not gone is none.
+  // A voter that was ordered to the primary but has not moved in time does not count.
   std::erase_if(direct, [&](const std::string& id) {
     const Link& link = links_.at(id);
     return !link.settled && now >= link.since + times_.moving;
@@ -306,7 +313,7 @@ void TunnelTree::lift(Instant now, const Wanted& want) {
   }
 }
 
-// Who has just come, or come back, and whose tunnel leads nowhere yet.
+// Chooses the first source for members that have just joined or returned, and do not replicate yet.
 void TunnelTree::place(Instant now, const Wanted& want) {
   for (const TreeNode& node : sight_.nodes) {
     Link& link = links_.at(node.id);
@@ -318,14 +325,14 @@ void TunnelTree::place(Instant now, const Wanted& want) {
   }
 }
 
-// Whoever it was, when they were placed, that could have fed them: a Redis that restarts with
-// nothing beside a healthy neighbour is not copied across regions.
+// Chooses a source for each member that asks for a full copy, regardless of its first placement. So
+// a Redis that restarts empty beside a healthy neighbour is not copied across regions.
 void TunnelTree::place_copies(Instant now, const Wanted& want) {
   for (const TreeNode& node : sight_.nodes) {
     Link& link = links_.at(node.id);
     if (!link.asks) continue;
-    // However long the first copy to a region takes: one that stands still Redis ends, and one that
-    // broke off may do so again.
+    // Keep waiting while a neighbour receives its copy, since Redis itself ends a stalled one. Do
+    // not wait for a neighbour whose copy has broken before, as that may happen again.
     const auto is_copied = [&](const TreeNode& each) {
       const std::uint64_t broken = links_.at(each.id).broken_before.value_or(0);
       return each.copying && each.copies_broken <= broken && is_near(now, each, node);
@@ -342,15 +349,16 @@ void TunnelTree::place_copies(Instant now, const Wanted& want) {
     }
     if (may_have_nearer(now, node)) continue;
     link.asks = false;
-    // (Where copies have just come to nothing, it is the primary's turn.)
+    // If another source has just failed this member, the primary sends even a large copy.
     const bool spares = link.large && now >= link.shunned_until;
     const std::string other = spares ? instead_of_primary(now, node) : std::string();
     if (can_copy(other)) order(now, node.id, other, other + " copies to it, to spare the primary");
   }
 }
 
-// A replica that is no farther away than the primary; the one that has the fewest to feed. Once it
-// has copied, the new one moves to where it belongs, by what the backlog has.
+// Returns a replica that can send `node` its copy and is no farther away than the primary, or an
+// empty id. Among the nearest, the one that feeds the fewest wins. After the copy, `node` moves to
+// its ideal source by a partial sync.
 std::string TunnelTree::instead_of_primary(Instant now, const TreeNode& node) const {
   const auto distance = [&](const std::string& region, const std::string& zone) {
     return region != node.region ? 2 : zone != node.zone ? 1 : 0;
@@ -371,8 +379,9 @@ std::string TunnelTree::instead_of_primary(Instant now, const TreeNode& node) co
   return best;
 }
 
-// Not yet, but in a moment: after an election nobody is in sync at first, and of several that come
-// to a new region together one is copied to from afar, and then copies to the others.
+// Whether a nearer source for `node` may be available soon. For example, nobody is in sync right
+// after an election. And if several members join in a new region, one gets a remote copy and then
+// serves the others.
 bool TunnelTree::may_have_nearer(Instant now, const TreeNode& node) const {
   const Duration waited = now - links_.at(node.id).asked;
   return std::ranges::any_of(sight_.nodes, [&](const TreeNode& each) {
@@ -384,8 +393,8 @@ bool TunnelTree::may_have_nearer(Instant now, const TreeNode& node) const {
   });
 }
 
-// ... and might feed it from there. Those that need a copy themselves and have not begun are
-// nobody's hope, so that not all wait for each other.
+// Whether `each` is nearer to `node` than the primary is, and could become its source. Members that
+// still wait for a source themselves are excluded, so that they do not all wait for each other.
 bool TunnelTree::is_near(Instant now, const TreeNode& each, const TreeNode& node) const {
   const bool far = node.region != sight_.region;
   if (!sight_.wanted || !node.able || (!far && node.zone == sight_.zone)) return false;
@@ -396,8 +405,9 @@ bool TunnelTree::is_near(Instant now, const TreeNode& each, const TreeNode& node
   return !shunned && !links_.at(each.id).asks;
 }
 
-// One at a time: who moves is without its stream for a moment. (One that does not carry out its
-// order keeps nobody from theirs.)
+// Moves one member to its ideal source to save traffic. Only one moves at a time, since a move
+// briefly interrupts replication. A member that ignores its order blocks others only for
+// `times_.moving`.
 void TunnelTree::economize(Instant now, const Wanted& want) {
   if (sight_.quiet || now < began_ + times_.apart) return;
   for (const TreeNode& node : sight_.nodes) {
@@ -421,7 +431,8 @@ void TunnelTree::economize(Instant now, const Wanted& want) {
   }
 }
 
-// Its way to the primary, as each on it was ordered and has told.
+// Whether `node` may replicate from `source`. Every member from `source` up to the primary must be
+// fit and have confirmed its order. The move must not create a ring or exceed kTunnelDepthMax.
 bool TunnelTree::may_feed(Instant now, const std::string& source, const std::string& node) const {
   const Link& own = links_.at(node);
   if (own.shunned == source && now < own.shunned_until) return false;
@@ -436,8 +447,8 @@ bool TunnelTree::may_feed(Instant now, const std::string& source, const std::str
   return depth + height_below(node) <= kTunnelDepthMax;
 }
 
-// By what their tunnels may lead to, of which no order makes a ring; the bound is for what a
-// node might tell that lies.
+// Returns how many levels of replicas may be below `node`, counting every source in Link::maybe.
+// Orders create no ring, so the loop's bound only guards against false reports.
 std::size_t TunnelTree::height_below(std::string_view node) const {
   std::set<std::string, std::less<>> above{std::string(node)};
   std::size_t height = 0;
@@ -463,7 +474,7 @@ void TunnelTree::order(Instant now, const std::string& node, const std::string& 
   link.since = now;
   link.settled = false;
   link.maybe.insert(source);
-  // A new way has its own time to bring something.
+  // Restart the timeout for the new source.
   link.missing_since = now;
 }
 

@@ -10,13 +10,12 @@
 //     only if it, and every member between it and the primary, has reported its own last order as
 //     carried out, and if it does not itself hang below the member that is moved. Moving straight
 //     to the primary is always allowed.
-//   - To save traffic, only one member moves at a time, and only if it is in sync. A source that
-//     is lost is left at once, and one that delivers nothing after a while.
-//   - A member that needs a full copy gets it from near, if anybody there has the data or is about
-//   to; and a large one from a replica that is as near as the primary, whose writers it would slow.
-//   - Of the voters, as many replicate directly from the primary as `quorum` writes need, and one
-//     more; and as many would remain without any one other zone, if there are enough. Only their
-//     copies count.
+//   - Moves that only save traffic happen one at a time, and only for members that are in sync.
+//   - A member leaves a lost source at once, and a source that sends nothing after a timeout.
+//   - A full copy comes from a nearby member if one has the data, or soon will. A large copy would
+//     slow the primary's writers, so it comes from a replica if one is as near as the primary.
+//   - Only voters that replicate directly from the primary count for `quorum` writes. If there are
+//     enough voters, those writes survive the loss of any one such voter, or of one other zone.
 //
 // Pure; used by the leader.
 #pragma once
@@ -34,38 +33,41 @@
 
 namespace azimuth {
 
-// A member beside the leader, as the leader knows it. A source is a node id; empty: the primary.
+// The leader's view of another member. A source is given as a node id, or is empty for the primary.
 struct TreeNode {
   std::string id, zone, region;
   bool votes = true;
-  bool alive = false;               // gossip does not suspect it
-  bool leaving = false;             // is about to end
-  bool heard = false;               // it has told the following, in this epoch
+  bool alive = false;               // gossip does not suspect the member
+  bool leaving = false;             // the member is shutting down
+  bool heard = false;               // the member has reported the fields below in this epoch
   bool in_sync = false;             // follows this epoch, and its link is up
   bool intact = false;              // its Redis holds all that it ever acknowledged
-  bool able = true;                 // its release knows of sources
-  bool copying = false;             // a copy is on its way to it
-  bool waits = false;               // in its source's queue of copies
-  std::uint64_t copies_broken = 0;  // so far
+  bool able = true;                 // the member's release can replicate from another replica
+  bool copying = false;             // the member is receiving a full copy
+  bool waits = false;               // the member is queued for a full copy at its source
+  std::uint64_t copies_broken = 0;  // counts the member's interrupted copies
   std::uint64_t offset = 0;
-  std::uint64_t version = 0;  // of the order that it has carried out last; 0: none of this leader's
-  std::string source;         // where its tunnel leads
-  Duration round_trip{};      // from the leader
+  // The version of the last TreeOrder that the member has carried out, or 0 if none from this
+  // leader.
+  std::uint64_t version = 0;
+  std::string source;     // the source that the member reports
+  Duration round_trip{};  // from the leader
 };
 
 struct TreeSight {
-  std::string zone, region;     // the leader's
+  std::string zone, region;     // where the leader is
   std::vector<TreeNode> nodes;  // by id, each once
-  // How many that vote must replicate straight from the primary, in sync, for `quorum` writes to
-  // go on.
+  // How many voters must be in sync directly from the primary for `quorum` writes to succeed.
   std::size_t direct_needed = 0;
-  bool wanted = true;  // false: all from the primary, as far as nothing is broken off for it
-  // Something else moves (a hand-over, a change of voters): nothing for economy now.
+  // If false, all members move to the primary, provided that the move interrupts nothing.
+  bool wanted = true;
+  // Set during a switchover or a change of voters. No member is then moved just to save traffic.
   bool quiet = false;
 };
 
 struct TreeOrder {
-  std::uint64_t version = 0;  // 0: none yet, it stays where it is; at first that is the primary
+  // 0 means that there is no order yet. The member keeps its source, which at first is the primary.
+  std::uint64_t version = 0;
   std::string source;
   friend bool operator==(const TreeOrder&, const TreeOrder&) = default;
 };
@@ -75,10 +77,13 @@ struct TreeChange {
 };
 
 struct TreeTimes {
-  Duration apart = milliseconds(3000);       // between two changes of one node for economy
-  Duration moving = milliseconds(500);       // who moves may be without its link so long
-  Duration patience = milliseconds(10'000);  // ... and without its stream, when it does not copy
-  Duration shun = milliseconds(60'000);      // then this source is not tried again for so long
+  // The least time between two moves of one member to save traffic.
+  Duration apart = milliseconds(3000);
+  Duration moving = milliseconds(500);  // How long a member may be without a link after a move.
+  // How long a member may receive neither a stream nor a copy before it leaves its source.
+  Duration patience = milliseconds(10'000);
+  // How long a member then avoids the source that has failed it.
+  Duration shun = milliseconds(60'000);
 };
 
 class TunnelTree {
@@ -89,29 +94,33 @@ class TunnelTree {
   std::vector<TreeChange> update(Instant now, const TreeSight& sight);
   TreeOrder order_of(std::string_view node) const;
 
-  // Its Redis asks the primary's for a full copy of so much data, and waits: the next update()
+  // Call when `node` waits for a full copy of `dataset_bytes` from the primary. The next update()
   // looks for a better source.
   void on_copy_wanted(Instant now, std::string_view node, std::uint64_t dataset_bytes);
-  // Who is not copied to by the primary: each has another source, or may have one in a moment.
+  // Returns the members that should get no copy from the primary, as they have or may soon have
+  // another source.
   std::set<std::string> copied_elsewhere() const;
 
  private:
   struct Link {
     std::string source;
     std::uint64_t version = 0;
-    Instant since{};           // of the last change
-    bool was_in_sync = false;  // then
-    // All that its tunnel may lead to: what was ordered since it last told, and what it told.
+    Instant since{};           // when the source last changed
+    bool was_in_sync = false;  // whether the member was in sync at that change
+    // Every source that the member may be using: the one it last reported, and all those ordered
+    // since.
     std::set<std::string, std::less<>> maybe;
     bool settled = false;
     bool present = false;
-    bool placed = false;                         // it had its first place
-    Instant asked = kNever;                      // for a full copy, first since it was in sync
-    bool asks = false;                           // ... and whose it gets is not settled yet
-    bool large = false;                          // what it asks for
-    Instant missing_since = kNever;              // out of sync and nothing on its way, since
-    std::optional<std::uint64_t> broken_before;  // copies, not of this source
-    std::uint64_t held = 0;                      // a voter's offset when it was last in sync
+    bool placed = false;     // place() has handled the member since it appeared
+    Instant asked = kNever;  // when the member first asked for a full copy since it was in sync
+    bool asks = false;       // the member needs a full copy whose source is not chosen yet
+    bool large = false;      // the copy is so large that a replica should provide it
+    // Since when the member has been out of sync with no copy in prospect.
+    Instant missing_since = kNever;
+    // The part of TreeNode::copies_broken that is not blamed on the current source.
+    std::optional<std::uint64_t> broken_before;
+    std::uint64_t held = 0;  // a voter's offset when it was last in sync
     std::string shunned;
     Instant shunned_until{};
   };
@@ -133,10 +142,10 @@ class TunnelTree {
   bool is_near(Instant now, const TreeNode& each, const TreeNode& node) const;
   void lift(Instant now, const Wanted& want);
   void economize(Instant now, const Wanted& want);
-  // Why `source` feeds nobody any more; empty: it does. `copies`: one that copies to its replica
-  // may be without a stream of its own meanwhile.
+  // Returns why `source` can no longer serve replicas, or an empty text if it can. Pass `copies` if
+  // it is sending a full copy, during which it need not be in sync itself.
   std::string lost(Instant now, const std::string& source, bool copies) const;
-  // Why nothing comes from there to this node.
+  // Returns why `node` gets no data from its source, or an empty text if there is no such problem.
   std::string in_vain(Instant now, const TreeNode& node) const;
   bool is_ahead(const TreeNode& node, const std::string& source) const;
   bool are_abreast(const TreeNode& node, const std::string& source) const;
@@ -147,7 +156,7 @@ class TunnelTree {
 
   const TreeNode* find(std::string_view node) const;
   bool fit(const TreeNode& node) const { return node.alive && node.in_sync && !node.leaving; }
-  Names fit_and_direct() const;  // and voters
+  Names fit_and_direct() const;  // returns the fit voters whose source is the primary
 
   TreeTimes times_;
   Instant began_;
