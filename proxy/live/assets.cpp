@@ -46,7 +46,7 @@ std::optional<Resource> find_asset(std::string_view path) {
 }
 
 Resource index_page(std::string_view now_document) {
-  std::string inert;  // no text in it can end the script element
+  std::string inert;  // '<' is escaped, so that no text can close the script element
   for (const char& c : now_document) inert += c == '<' ? "\\u003c" : std::string_view(&c, 1);
   constexpr std::string_view kPlaceholder = "{{now}}";
   std::string html = azimuth_web_index;

@@ -14,7 +14,7 @@ struct Resource {
 
 // The file that is served at `path`, if there is one.
 std::optional<Resource> find_asset(std::string_view path);
-// The page itself. It carries the first /live/now, so that it is never shown empty.
+// Returns the page's HTML. It embeds the first /live/now document, so the page never appears empty.
 Resource index_page(std::string_view now_document);
 
 }  // namespace azimuth::live

@@ -8,13 +8,15 @@ namespace azimuth::live {
 namespace {
 
 constexpr size_t kSourcesMax = 1024;
-// A node that leaves this many queries unanswered is cut off, or of a release without a journal.
+// A node that leaves this many queries unanswered is unreachable, or runs a release without a
+// journal.
 constexpr unsigned kUnansweredMax = 4;
 constexpr Duration kAskSilentEvery = seconds(60);
 constexpr Duration kVitalsLast = seconds(15);
 constexpr Duration kPromptWithin = seconds(2);
 constexpr Duration kOwnRankingsLast = milliseconds(900);
-constexpr Duration kRankingsLast = seconds(3);  // beyond the time that a round takes
+// A node's rankings stay valid for this long, plus the time that it takes to ask every node once.
+constexpr Duration kRankingsLast = seconds(3);
 // A query with this cursor gets the vitals, and no events or history.
 constexpr Cursor kJournalEnd{int64_t{1} << 48U, UINT64_MAX};
 
@@ -37,7 +39,8 @@ void Collector::add_sample(Instant now, int64_t slot, const Load& load) {
   if (slot <= settled_slot(now)) ++late_samples_;
 }
 
-// A node completes a slot at its next tick, and is asked within a round.
+// Allows one second for a node to complete the slot at its next tick, and `round_` to ask that
+// node.
 int64_t Collector::settled_slot(Instant now) const {
   return slot_of(now - seconds(1) - round_) - 1;
 }
@@ -126,8 +129,9 @@ void Collector::take(Instant now, Source& source, Excerpt excerpt) {
   const bool leaves_gap = query.after.slot > before.slot || query.after.event > before.event;
   if (query.boot != source.node.boot || (leaves_gap && query.after != kJournalEnd)) return;
   if (now - query.sent < kPromptWithin) {
-    // The least shift that puts the answer between its query and now: none if the clocks agree.
-    // It is then kept, because a change would move samples into each other's slots.
+    // Estimate the clock difference as the smallest shift that puts the answer's timestamp between
+    // the query and now. It is 0 if the clocks agree. Small changes are ignored later, because they
+    // would move samples into neighbouring slots.
     const Duration shift = earlier_of(later_of(excerpt.sent, query.sent), now) - excerpt.sent;
     if (!source.clock_shift || std::abs((shift - *source.clock_shift).ms) > kPromptWithin.ms) {
       source.clock_shift = shift;
@@ -142,7 +146,7 @@ void Collector::take(Instant now, Source& source, Excerpt excerpt) {
     if (each.number <= source.read.event) continue;
     source.read.event = each.number;
     each.at = each.at + *source.clock_shift;
-    // Sidecars start and stop all day.
+    // Keep only a sidecar's warnings and errors, since sidecars start and stop all the time.
     if (!is_sidecar(source.node) || each.tone >= Tone::kWarning) timeline_.add(std::move(each));
   }
   const int64_t slots = std::llround(static_cast<double>(source.clock_shift->ms) / kSlot.ms);

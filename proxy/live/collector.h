@@ -21,8 +21,8 @@
 
 namespace azimuth::live {
 
-// Queries a second, to members and to sidecars each. The answers share a socket with leases, and
-// must not fill its buffer.
+// The most queries per second to members, and separately to sidecars. The answers share a socket
+// with leases, and must not fill its buffer.
 inline constexpr size_t kQueriesMax = 24;
 inline constexpr size_t kSidecarsAskedMax = 10 * kQueriesMax;
 
@@ -35,38 +35,38 @@ class Collector {
  public:
   using Send = std::function<void(std::string_view address, std::string_view message)>;
 
-  // `boot` is that of this node's gossip record.
+  // `boot` identifies this process, and must match this node's gossip record.
   Collector(uint64_t boot, Send send) : boot_(boot), send_(std::move(send)) {}
 
-  // This node's own figures and events; see Journal.
+  // These three methods add this node's own figures and events to its Journal.
   void record(const NodeReport& node, const Reading& reading);
   void observe(const NodeReport& node) { journal_.observe(node); }
   void note(const Event& event);
   // `rank` makes this node's rankings. It is called only while some node's page is open.
   void rank_by(std::function<Rankings()> rank) { rank_ = std::move(rank); }
 
-  // Sends the queries that are due. Call once a second. `watched`: somebody looks at this node's
-  // page.
+  // Sends the queries that are due. Call once a second. `watched` says that this node's page is
+  // open.
   void poll(Instant now, Roster roster, bool watched);
-  // Asks `node` for its vitals alone, once in each slot, however often this is called.
+  // Asks `node` only for its Vitals. Sends at most one query per kSlot, however often it is called.
   void poll_vitals(Instant now, const NodeRecord& node);
   void on_message(Instant now, std::string_view address, std::string_view sender,
                   std::string_view message);
-  // Before this node stops: gives the members what they have not read yet.
+  // Call before this node stops. Sends the members the journal entries that they have not read yet.
   void say_farewell(Instant now);
 
   const Vitals& own_vitals() const { return journal_.vitals(); }
-  // Null unless that node has answered lately.
+  // Returns the Vitals of node `id`, or null if that node has not answered recently.
   const Vitals* vitals_of(Instant now, std::string_view id) const;
-  // Of this node, and of the others that have answered lately.
+  // Returns the combined rankings of this node and all nodes that have answered recently.
   Rankings rankings(Instant now) const;
   // The last gossip record of a node that was asked; null if there is none.
   const NodeRecord* last_seen(std::string_view id) const;
 
   const History& history() const { return history_; }
-  // The last slot that all nodes have had time to report.
+  // Returns the last time slot of the history that all nodes have had time to report.
   int64_t settled_slot(Instant now) const;
-  // Counts the changes to slots that were settled.
+  // Counts the samples that arrived late, for a slot at or before settled_slot().
   uint64_t late_samples() const { return late_samples_; }
   const Timeline& timeline() const { return timeline_; }
 
@@ -76,11 +76,11 @@ class Collector {
     Cursor read;
     Instant asked, heard;
     unsigned unanswered = 0;
-    std::optional<Duration> clock_shift;  // to add to its times
+    std::optional<Duration> clock_shift;  // added to that node's timestamps to get local time
     Vitals vitals;
     Rankings rankings;
     Instant ranked;
-    std::optional<Query> its_query;  // the last that it sent here
+    std::optional<Query> its_query;  // the last query that this node received from that node
   };
 
   Source& source_for(const NodeRecord& node);

@@ -51,8 +51,9 @@ std::vector<std::string> absent_voters(const NodeReport& node) {
   return absent;
 }
 
-// Where the advice begins in a reason of the form "the facts; what to do": at the clause with the
-// first command, or at the clause before if that command is only an alternative.
+// Returns the position of the separator before the advice in a `reason` of the form "facts;
+// advice", or kNowhere. The advice begins at the first clause with a command, or earlier if that
+// clause starts with "or,".
 size_t start_of_advice(const std::string& reason) {
   size_t cut = std::min(reason.find(kForceCommand), reason.find("`azimuth "));
   do {
@@ -92,7 +93,8 @@ std::string headline_of(const NodeReport& node) {
     return "Redis is " + (node.redis->loading ? "loading its data" : node.redis->status);
   }
   if (node.primary) return *node.primary + " is the primary";
-  if (node.ready) return "There is no primary yet";  // a takeover's source serves clients
+  // A node is ready without a primary while the Redis that is being taken over serves its clients.
+  if (node.ready) return "There is no primary yet";
   return node.isolated ? "This node is cut off from most voters" : "There is no primary";
 }
 
@@ -136,7 +138,7 @@ Diagnosis diagnose(const NodeReport& node) {
   Diagnosis diagnosis{suffering != nullptr, suffering != nullptr ? suffering : "Clients are served",
                       headline_of(node)};
   Findings& findings = diagnosis.findings = node.findings;
-  std::string rest = node.why;  // the part that no finding repeats
+  std::string rest = node.why;  // reduced below to the part that no finding repeats
   // In a cluster, the outage may have other causes beside those that were found.
   const bool explained =
       !node.cluster && std::ranges::count(findings, Precedence::kCause, precedence_of) != 0;

@@ -1,9 +1,9 @@
 // The one diagnosis that `azimuth status`, `doctor`, `top` and the status page show: whether
 // clients are served, then the cause, then the shell command that helps.
 //
-// Invariants: causes come before their effects, so that the first advice is the one to follow, and
-// advice that may lose data follows advice that cannot. Without a primary, no advice needs one.
-// Pure.
+// Invariants: causes are listed before their effects, so the first advice is the one to follow.
+// Advice that may lose data comes after safe advice. While there is no primary, no advice requires
+// a primary. Pure.
 #pragma once
 
 #include <string>
@@ -17,14 +17,14 @@ struct Diagnosis {
   bool clients_suffer = false;
   std::string service;                  // "Clients are served"
   std::string headline;                 // "a1 is the primary"
-  std::vector<std::string> notes = {};  // what else the node says; these have no advice
+  std::vector<std::string> notes = {};  // further remarks, which come without advice
   Findings findings = {};               // the worst first
 };
 
 Diagnosis diagnose(const NodeReport& node);
 
-// Elections word their advice as commands for redis-cli. Returns `text` with shell commands in
-// their place. Each of them can be run as printed.
+// Returns `text` with the redis-cli commands in an election's advice replaced by shell commands,
+// which can be run as printed.
 std::string in_shell_words(std::string text);
 
 }  // namespace azimuth::live

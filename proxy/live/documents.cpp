@@ -14,7 +14,7 @@ namespace {
 
 using nlohmann::json;
 
-// Texts come from Redis and from other nodes, and may be clipped inside a character.
+// Replaces invalid UTF-8, since texts from Redis and other nodes may be cut inside a character.
 std::string dumped(const json& document) {
   return document.dump(-1, ' ', false, json::error_handler_t::replace);
 }

@@ -9,24 +9,25 @@
 
 namespace azimuth::live {
 
-// Each changes when its document does, so that a page fetches only what is new.
+// Each revision changes when its document does, so that a page fetches only changed documents.
 struct Revisions {
   std::string history, events;
 };
 
-// Who asks the admin listener.
+// Describes the client of the admin listener that requests a document.
 struct Viewer {
   bool has_password = false;  // admin.password is set, so the viewer knows it
   bool is_local = false;      // a program or a browser on this machine
 };
 
-// /live/now. Key names are data. A viewer with the password gets all. Without one, a local viewer
-// gets those that clients use without a login, since it could do the same; others get none.
+// Returns /live/now. Key names are user data, so only a viewer with the password sees them all. A
+// local viewer without it sees the keys that clients use without a login, since it could read those
+// itself. Other viewers see no key names.
 std::string now_json(Instant now, const NodeReport& node, const Picture& picture,
                      const Revisions& revisions, Viewer viewer);
 // /live/history: an array for each figure, up to `last_slot`, with null where nothing is known.
 std::string history_json(const History& history, int64_t last_slot);
-// /live/events: newest first.
+// Returns /live/events, with the newest event first.
 std::string events_json(const Timeline& timeline);
 
 }  // namespace azimuth::live

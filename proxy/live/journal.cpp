@@ -42,7 +42,7 @@ float rate_between(const Reading& before, const Reading& after, uint64_t Reading
   return static_cast<float>(after.*counter - before.*counter) / seconds_between(before, after);
 }
 
-// Leaves the lag at 0.
+// Returns the load between two readings, with `lag_bytes` left at 0.
 Load load_between(const Reading& before, const Reading& after) {
   const Reading::Buckets reads = growth(before.reads, after.reads);
   const Reading::Buckets writes = growth(before.writes, after.writes);
@@ -51,7 +51,8 @@ Load load_between(const Reading& before, const Reading& after) {
   load.writes = count_in(writes) / elapsed;
   load.reads_local = rate_between(before, after, &Reading::reads_local);
   load.reads_remote = rate_between(before, after, &Reading::reads_remote);
-  // A read's place is counted when it leaves, its latency when it is answered.
+  // The difference can be negative, because a read's destination is counted when it is sent, but
+  // its latency only when it is answered.
   load.reads_primary =
       std::max(count_in(reads) / elapsed - load.reads_local - load.reads_remote, 0.0F);
   load.errors = rate_between(before, after, &Reading::errors);
@@ -77,7 +78,7 @@ std::string server_of(const RedisFacts& redis) {
 
 std::string trouble_at(const NodeReport& node) {
   if (node.redis && !node.redis->reason.empty()) return node.redis->reason;
-  if (!node.primary) return "";  // the page's headline explains that
+  if (!node.primary) return "";  // The page's headline already explains a missing primary.
   return node.ready ? node.why : node.not_ready_reason;
 }
 

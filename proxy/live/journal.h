@@ -1,5 +1,5 @@
-// What a node records about itself for the status pages: how it is now, its last hour and its
-// events. The figures follow from the workers' counters. Pure.
+// A node's record of itself for the status pages: its current state (Vitals), its load in the last
+// hour, and its events. The figures are computed from the workers' counters. Pure.
 #pragma once
 
 #include <array>
@@ -21,7 +21,7 @@ namespace azimuth::live {
 
 // What the clients of one node, or of several, did in an interval.
 struct Load {
-  // Per second.
+  // Writes, reads and errors are rates per second.
   float writes = 0;
   float reads_local = 0, reads_remote = 0, reads_primary = 0;
   float errors = 0;  // azimuth's own error replies, and clients cut because Redis was lost
@@ -29,9 +29,9 @@ struct Load {
 
   float clients = 0;
   float read_p99_us = 0, write_p99_us = 0;  // 0: there were no such commands
-  float lag_bytes = 0;                      // of the slowest replica, if this node measures it
+  float lag_bytes = 0;                      // the slowest replica's lag, if this node measures it
 
-  // Includes another node: rates and clients add up, latency and lag are the worst.
+  // Merges in another node's load. Rates and clients are added. Latency and lag take the maximum.
   void include(const Load& other);
   friend bool operator==(const Load&, const Load&) = default;
 };
@@ -41,7 +41,7 @@ struct Figure {
   float Load::*field;
   bool adds_up;
 };
-// In the order of the wire format: only append.
+// The order of these rows is part of the wire format, so only append.
 inline constexpr std::array<Figure, 10> kFigures = {{
     {"writes", &Load::writes, true},
     {"reads_local", &Load::reads_local, true},
@@ -57,7 +57,8 @@ inline constexpr std::array<Figure, 10> kFigures = {{
 
 using RefusalCounts = std::array<uint64_t, kRefusalCauseNames.size()>;
 
-// How long writes waited for the primary of `epoch`. Of two, the greater is the one to show.
+// How long writes waited for the primary of `epoch`. The greatest Pause is shown, which is the
+// longest one of the latest epoch.
 struct Pause {
   uint64_t epoch = 0;  // 0: the primary has never changed
   uint64_t ms = 0;
@@ -70,16 +71,17 @@ struct Pause {
 struct Reading {
   using Buckets = std::array<uint64_t, Histogram::kBuckets>;
   Instant at;
-  Buckets reads{}, writes{};  // by latency
+  Buckets reads{}, writes{};  // latency histograms
   uint64_t reads_local = 0, reads_remote = 0, errors = 0, redis_errors = 0;
   int64_t clients = 0;
-  uint64_t stream_bytes = 0, stream_wire_bytes = 0;  // replication received
+  // Replication bytes received, uncompressed and on the wire.
+  uint64_t stream_bytes = 0, stream_wire_bytes = 0;
   uint64_t cpu_us = 0;
   RefusalCounts refusals{};
   Pause pause;
 };
 
-// Fills in all but the stream and the CPU time.
+// Sums the workers' counters. Leaves `stream_bytes`, `stream_wire_bytes` and `cpu_us` at 0.
 Reading read_counters(Instant now, std::span<const WorkerMetrics* const> workers);
 
 // The last hour, by slot. Slot n begins at n * kSlot. A slot without figures is left out.
@@ -91,14 +93,15 @@ constexpr int64_t slot_of(Instant at) { return at.ms / kSlot.ms; }
 struct ReplicaLag {
   std::string id;
   uint64_t bytes = 0;
-  uint64_t ms = 0;  // the age of the oldest write that it lacks; 0: small or unknown
+  uint64_t ms = 0;  // the age of the oldest write that the replica lacks; 0 if small or unknown
   bool too_far = false;
 };
 
-// The lag of a member: as back-pressure measures it, or else by the two offsets.
+// Returns a member's lag as back-pressure measures it, or else the difference from the primary's
+// offset.
 ReplicaLag lag_of(const MemberStatus& member);
 
-// What a node's Redis is doing. In the order of the wire format.
+// What a node's Redis is doing. The order of the values is part of the wire format.
 enum class Activity : uint8_t {
   kServing,
   kGone,
@@ -108,14 +111,15 @@ enum class Activity : uint8_t {
   kTakingCopy
 };
 
-// For how many readings, a second apart, a refusal keeps the page from saying that all is well.
+// After a client was refused, the page shows a warning for this many readings, which are a second
+// apart.
 inline constexpr size_t kRefusalSeconds = 10;
 
-// A node in the last second.
+// A node's current state, and its load in the last second.
 struct Vitals {
   uint64_t epoch = 0;
   Load load;
-  float cpu_percent = 0;  // of one core, used by azimuth
+  float cpu_percent = 0;  // azimuth's CPU use; 100 is one core
   std::string server;     // "Redis 7.0.15"
   Activity activity = Activity::kServing;
   float copy_percent = 0;  // 0: unknown
@@ -123,10 +127,10 @@ struct Vitals {
   // On a replica: the node that it replicates from, and the bytes per second that arrive.
   std::string source;
   float stream_rate = 0, stream_wire_rate = 0;
-  // On the primary, and on a node that follows: the replicas, slowest first.
+  // The replicas' lags, slowest first. Set on the primary, and on a node in follow mode.
   std::vector<ReplicaLag> lags;
   uint64_t write_delay_us = 0;
-  // The release that has none of the following sends no rankings either.
+  // False for an older release, which sends neither rankings nor the fields below.
   bool ranks = false;
   RefusalCounts refusals{};  // in the last kRefusalSeconds
   Pause pause;
@@ -137,9 +141,9 @@ struct Vitals {
 
 class Journal {
  public:
-  // Call about once a second. Returns the slot that this has completed in history(), if any.
+  // Call about once a second. If the reading completes a slot of history(), returns that slot.
   std::optional<int64_t> record(const NodeReport& node, Reading reading);
-  // Refreshes what in vitals() is not a rate.
+  // Refreshes the fields of vitals() that are not rates.
   void observe(const NodeReport& node);
 
   const Vitals& vitals() const { return vitals_; }
@@ -155,7 +159,8 @@ class Journal {
   Reading slot_start_;
   uint64_t counted_local_ = 0;  // the last reads_local, as the workers counted it
   float slot_lag_bytes_ = 0;
-  std::deque<RefusalCounts> refusals_{RefusalCounts{}};  // of the last readings, oldest first
+  // The refusal counters of the last readings, oldest first.
+  std::deque<RefusalCounts> refusals_{RefusalCounts{}};
 };
 
 }  // namespace azimuth::live

@@ -27,7 +27,7 @@ using Sample = std::pair<int64_t, Load>;  // one slot of a History
 constexpr size_t kTroubleBytesMax = 200;
 constexpr size_t kEventRecordBytesMax = kNameBytesMax + kTitleBytesMax + kDetailBytesMax + 32;
 constexpr size_t kMoreRecordBytes = 2;
-constexpr uint64_t kWireTimeMax = uint64_t{1} << 50U;  // leaves room for sums
+constexpr uint64_t kWireTimeMax = uint64_t{1} << 50U;  // so that adding times cannot overflow
 
 void time_field(auto& codec, auto& time) { codec.number(time, kWireTimeMax); }
 
@@ -43,7 +43,7 @@ void tenths(Encoder& codec, float value) {
 }
 void tenths(Decoder& codec, float& value) { value = static_cast<float>(codec.in.number()) / 10; }
 
-// An enumerator of a later release reads as the first one.
+// Codes an enum. An unknown value from a later release is decoded as the first enumerator.
 void open_choice(auto& codec, auto& value, auto last) {
   codec.byte(value, UINT8_MAX);
   if constexpr (kDecodes<decltype(codec)>) value = value <= last ? value : decltype(last){};
@@ -137,7 +137,7 @@ bool take_records(WireReader& in, auto take) {
   return in.ok();
 }
 
-// Returns false if some did not fit.
+// Appends the events and samples after the cursor. Returns false if some did not fit.
 bool put_news(WireWriter& out, const Journal& journal, Cursor after) {
   for (const Event& each : journal.timeline().events()) {
     if (each.number <= after.event) continue;

@@ -14,7 +14,7 @@
 
 namespace azimuth::live {
 
-// What the seal and the envelope leave of a datagram.
+// The room in a datagram after its cryptographic seal and the envelope that names the sender.
 inline constexpr size_t kMessageBytesMax =
     kDatagramBytesMax - kDatagramSealBytes - kNameBytesMax - 2;
 
@@ -27,33 +27,34 @@ struct Cursor {
 };
 
 struct Query {
-  uint64_t boot = 0;  // of the process whose journal is meant
+  uint64_t boot = 0;  // identifies the process whose journal is requested
   Instant sent;       // by the asker's clock
   Cursor after;
-  bool wants_rankings = false;  // they come in a second datagram
+  bool wants_rankings = false;  // the rankings are sent in a second datagram
 };
 
-// Its times and slots are by the clock of the node that answers.
+// The answer to a Query. Its timestamps and slots use the clock of the node that answers.
 struct Excerpt {
   Query query;
   Instant sent;
   Vitals vitals;
   std::vector<Event> events;
   History history;
-  bool more = false;  // not everything after the cursor did fit
+  bool more = false;  // more records follow, which did not fit into this message
 };
 
 std::string encode_query(const Query& query);
-// The vitals, and as much after the query's cursor as fits into kMessageBytesMax: at least one
-// record. Long texts are clipped, and the replicas with the least lag may be left out.
+// Encodes the vitals, and as many records after the query's cursor as fit into kMessageBytesMax (at
+// least one). Long texts are clipped, and the replicas with the least lag may be left out.
 std::string encode_excerpt(const Query& query, Instant now, const Journal& journal);
-// As many rows as fit into kMessageBytesMax, the first of each list before the second of any.
+// Encodes as many rows as fit into kMessageBytesMax. All lists get their first row, then their
+// second, and so on.
 std::string encode_rankings(const Query& query, const Rankings& rankings);
 
-// All return nothing for any other or malformed message.
+// Each decoder returns nothing if the message is malformed or of another type.
 std::optional<Query> decode_query(std::string_view bytes);
 std::optional<Excerpt> decode_excerpt(std::string_view bytes);
-// `node` is the sender, whose process must be that of `boot`.
+// `node` is the sender. Returns nothing unless the message comes from the process `boot`.
 std::optional<Rankings> decode_rankings(std::string_view bytes, const std::string& node,
                                         uint64_t boot);
 

@@ -14,7 +14,7 @@ namespace azimuth::live {
 namespace {
 
 constexpr size_t kTroublesNamedMax = 3;
-// By RefusalCause.
+// Indexed by RefusalCause.
 constexpr std::array<const char*, kRefusalCauseNames.size()> kRefusalWords = {
     "failed login", "denied command", "server error", "rejected connection"};
 
@@ -99,7 +99,7 @@ class Painter {
   const Vitals* vitals_of(const std::string& id) const {
     return id == node_.id ? &collector_.own_vitals() : collector_.vitals_of(now_, id);
   }
-  // Null if it has none, or if they date from before the last election.
+  // Returns the vitals of node `id`, or null if there are none from the current epoch.
   const Vitals* current_vitals_of(const std::string& id) const {
     const Vitals* const vitals = vitals_of(id);
     return vitals != nullptr && vitals->epoch == node_.epoch ? vitals : nullptr;
@@ -235,10 +235,11 @@ class Painter {
         card.note = evidence_of(member.impairment, member.id);
       }
       const NodeRecord* const seen = collector_.last_seen(member.id);
-      if (seen != nullptr && card.zone.empty()) {  // it has left
+      // The member has left, so show it where it was last seen.
+      if (seen != nullptr && card.zone.empty()) {
         std::tie(card.zone, card.region) = std::tie(seen->zone, seen->region);
       }
-      // A sidecar does not know who votes, only who wants to.
+      // A sidecar has no list of voters, so it goes by whether the member wants a vote.
       const bool votes = cluster.voters.empty() ? seen != nullptr && seen->wants_vote
                                                 : std::ranges::count(cluster.voters, card.id) > 0;
       card.may_lead = votes && card.role == "replica" && card.tone == Tone::kGood;
@@ -309,7 +310,7 @@ class Painter {
               [&place](const Card& a, const Card& b) { return place(a) < place(b); });
   }
 
-  // Adds to the diagnosis what only the other nodes' figures show.
+  // Sets the headline, tone and notes from this node's diagnosis and from the other nodes' figures.
   void judge() {
     Diagnosis diagnosis = diagnose(node_);
     std::vector<std::string>& notes = picture_.notes;
@@ -341,7 +342,8 @@ class Painter {
     picture_.headline = std::move(diagnosis.headline);
   }
 
-  // What the clients of all nodes cause and suffer, whichever cards those nodes have.
+  // Adds the rankings, the failover pause and the refusals of all nodes' clients. This includes
+  // nodes that share a card.
   void add_clients_view() {
     picture_.rankings = collector_.rankings(now_);
     std::vector<std::pair<std::string, const Vitals*>> nodes = {{node_.id, vitals_of(node_.id)}};

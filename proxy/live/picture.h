@@ -12,47 +12,51 @@
 
 namespace azimuth::live {
 
-// A member, a witness, a proxy, a Redis without an azimuth, or the sidecars of one zone.
+// One box on the page. It shows a member, a witness, a proxy, a Redis without an azimuth, or all
+// sidecars of one zone.
 struct Card {
   std::string id, zone, region, role;
   Tone tone = Tone::kGood;
   std::string state;  // completes "ID is ..."
   std::string note;
   std::string server;
-  std::optional<Load> load;  // of its own clients
+  std::optional<Load> load;  // the load from this node's own clients
   float cpu_percent = 0;
-  std::string source;  // the card that it replicates from
-  std::string target;  // on the proxy of a single Redis: that Redis's card
+  std::string source;  // the id of the card that this node replicates from
+  std::string target;  // for the proxy of a single Redis, the id of that Redis's card
   std::optional<ReplicaLag> lag;
   float stream_rate = 0, stream_wire_rate = 0;  // bytes per second
   bool may_lead = false;
-  std::optional<size_t> shard;  // of a Redis Cluster's server
-  std::string slots;            // of a shard's primary
+  std::optional<size_t> shard;  // set only for a server of a Redis Cluster
+  std::string slots;            // the hash slots, if this is a shard's primary
   std::optional<RedisUsage> usage;
 };
 
 struct Region {
   std::string name;
   bool has_primary = false;
-  bool here = false;                     // the node that shows the picture is in it
-  std::optional<int64_t> round_trip_ms;  // from here to its nearest member; not for here
-  std::optional<uint64_t> lag_ms;        // of its slowest replica, beyond the way there
+  bool here = false;  // the node that serves the page is in this region
+  // The round trip from this node to the region's nearest member. Unset for this node's own region.
+  std::optional<int64_t> round_trip_ms;
+  std::optional<uint64_t> lag_ms;  // the slowest replica's lag, excluding network delay
 };
 
 struct Picture {
-  std::string name;  // of the cluster, or else of this node
+  std::string name;  // the cluster's name, or else this node's id
   Tone tone = Tone::kGood;
   std::string service, headline;  // as in a Diagnosis
   std::vector<std::string> notes;
-  std::vector<Card> cards;      // by region and zone; within a zone, sources first. Or by shard
-  std::vector<Region> regions;  // by name; none where a cluster has only one
+  // Sorted by region and zone, with a zone's replication sources first. A Redis Cluster's cards are
+  // ordered by shard.
+  std::vector<Card> cards;
+  std::vector<Region> regions;  // sorted by name; empty if there is only one region
   Load total;
   std::optional<uint64_t> pause_ms;  // how long writes waited for the present primary
   Rankings rankings;
   std::vector<std::string> unranked;  // nodes of a release that sends no rankings
 };
 
-// For people: "a1, b1, c1 and 4 more".
+// Returns a shortened list for messages, such as "a1, b1, c1 and 4 more".
 std::string some_of(std::span<const std::string> ids);
 
 Picture picture_of(Instant now, const NodeReport& node, Roster roster, const Collector& collector);

@@ -10,7 +10,8 @@
 namespace azimuth::live {
 namespace {
 
-// Under an even load any key may be drawn once or twice, and would seem to have a large share.
+// A key is ranked only with this many samples. Under an even load, any key may be sampled once or
+// twice, and would then seem hot.
 constexpr size_t kSamplesOfHotKeyMin = 3;
 
 class Tally {

@@ -1,5 +1,5 @@
-// Who and what causes the load: the workers' samples summed up, and the sums of several nodes
-// joined. Pure.
+// Ranks the clients, keys and commands that cause the most load. Sums up one node's request
+// samples, and merges the rankings of several nodes. Pure.
 #pragma once
 
 #include <array>
@@ -13,7 +13,7 @@
 
 namespace azimuth::live {
 
-// In the order of the wire format: only append.
+// The order of the values is part of the wire format, so only append.
 enum class Ranked : uint8_t { kClients, kKeys, kUsers, kHosts, kCommands, kReplies };
 inline constexpr std::array<const char*, 6> kRankedNames = {"clients", "keys",     "users",
                                                             "hosts",   "commands", "replies"};
@@ -22,18 +22,19 @@ inline constexpr size_t kRanksMax = 8;
 struct Rank {
   std::string name;    // an address, a key, a user or a command; for a reply its key, if known
   std::string detail;  // a client's name or user, a key's database, a reply's command and host
-  std::string node;    // where most of it arrives
+  std::string node;    // the node that receives the largest part of this load
   float rate = 0;      // requests per second; for replies, bytes per second
-  uint64_t reply_bytes = 0;  // of the largest reply
+  uint64_t reply_bytes = 0;  // the size of the largest reply
   bool guarded = false;      // `name` is a key that only clients with a password have used
 };
 
 // Each list has at most kRanksMax rows, the highest rate first.
 using Rankings = std::array<std::vector<Rank>, kRankedNames.size()>;
 
-// `samples` are those of `node` that still count.
+// Builds the rankings of `node` from its `samples`, which must not include expired ones.
 Rankings rank_samples(std::span<const LoadSample> samples, const std::string& node);
-// Adds up the rankings of several nodes. Addresses stay apart: 127.0.0.1 is another host at each.
+// Adds up the rankings of several nodes. Client addresses are not merged across nodes, because
+// 127.0.0.1 means a different host on each.
 Rankings join_rankings(std::span<const Rankings* const> nodes);
 
 }  // namespace azimuth::live

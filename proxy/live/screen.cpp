@@ -14,7 +14,8 @@ namespace {
 
 using nlohmann::json;
 
-// Text in which each character takes one column, and the parameters of its SGR escape sequence.
+// A piece of text in one style. Each character takes one column. `style` holds the parameters of an
+// SGR escape sequence.
 struct Span {
   std::string text;
   std::string_view style = {};
@@ -29,7 +30,8 @@ std::string_view style_of(const json& item) {
 
 bool continues_character(char c) { return (static_cast<unsigned char>(c) & 0xC0U) == 0x80; }
 
-// Anything but printable ASCII could move the cursor, reverse the line or take two columns.
+// Replaces all but printable ASCII by '?'. Other characters could move the cursor, reverse the line
+// or take two columns.
 std::string tamed(std::string text) {
   std::erase_if(text, continues_character);
   std::replace_if(
@@ -60,7 +62,8 @@ std::string time_of_day(double unix_ms) {
   return {text.data(), std::strftime(text.data(), text.size(), "%b %d %H:%M:%S", &local)};
 }
 
-// `text` in exactly `width` columns. A longer one loses its middle: keys differ at their ends.
+// Pads or shortens `text` to `width` columns. It cuts out the middle, because keys differ at their
+// ends.
 std::string cell_of(std::string text, size_t width, bool numeric = false) {
   if (text.size() > width && width > 2) text.replace(width / 2 - 1, text.size() - width + 2, "..");
   return text.insert(numeric ? 0 : text.size(), width - std::min(width, text.size()), ' ');
@@ -71,7 +74,7 @@ std::string cell_of(std::string text, size_t width, bool numeric = false) {
 struct Column {
   const char* title;
   bool numeric;
-  int need;  // on a narrow screen the lowest go first
+  int need;  // the priority; a narrow screen drops the lowest columns first
 };
 constexpr std::array<Column, 16> kColumns = {{{"NODE", false, 15},
                                               {"SHARD", true, 14},
@@ -133,7 +136,7 @@ void add_nodes(std::vector<Line>& lines, const json& cards, size_t columns) {
     }
   }
   for (size_t i = 0; i < widths.size(); ++i) {
-    size_t taken = 0;  // by the columns that are needed more
+    size_t taken = 0;  // the width used by columns of higher priority
     for (size_t j = 0; j < widths.size(); ++j) {
       if (kColumns[j].need > kColumns[i].need && widths[j] > 0) taken += widths[j] + 2;
     }
@@ -196,7 +199,7 @@ struct Ranking {
   bool with_node;
 };
 
-// One row of a ranking in `width` columns. The name is cut last.
+// Formats one row of a ranking in `width` columns. Other text is shortened before the name is.
 Line rank_row(const json& rank, bool with_node, size_t width) {
   std::string figure = cell_of(as_count(rank.value("rate", 0.0)), 5, true);
   if (rank.contains("bytes")) figure = cell_of(as_bytes(rank.value("bytes", 0.0)), 9, true);
@@ -242,7 +245,7 @@ void add_band(std::vector<Line>& lines, const json& now, std::initializer_list<R
 }
 
 void add_rankings(std::vector<Line>& lines, const json& now, const Screen& screen) {
-  if (!now.contains("rankings")) return;  // an older release
+  if (!now.contains("rankings")) return;  // an older release sends no rankings
   const size_t rows = screen.rows < 36 ? 2 : screen.rows < 50 ? 3 : 5;
   add_band(lines, now, {{"clients", "CLIENTS", true}, {"keys", "HOT KEYS", true}}, screen.columns,
            std::max<size_t>(rows, 3));
@@ -260,7 +263,7 @@ struct Chart {
   const char* title;
   const char* figure;
   std::string (*format)(double);
-  bool always;  // otherwise left out while it is flat
+  bool always;  // if false, the chart is hidden while all its values are 0
 };
 constexpr Chart kCharts[] = {
     {"writes/s", "writes", as_count, true},
@@ -312,7 +315,7 @@ void add_charts(std::vector<Line>& lines, const json& total, const json& history
 
 // --- the frame -----------------------------------------------------------------------------------
 
-// Breaks `span` at spaces, so that no advice ends at the screen's edge.
+// Wraps `span` at spaces, so that advice is not cut off at the screen's edge.
 void add_wrapped(std::vector<Line>& lines, Span span, const std::string& indent, size_t columns) {
   const size_t room = std::max<size_t>(columns, 20) - indent.size();
   while (!span.text.empty()) {
@@ -357,7 +360,8 @@ std::vector<Line> lay_out(const Snapshot& snapshot, const Screen& screen,
   }
   lines.emplace_back();
   lines.push_back({{"EVENTS", kFaint}});
-  constexpr size_t kEventRowsMax = 20;  // or the tables scroll away where the height is unknown
+  // Without this limit, events would scroll the tables away when the screen's height is unknown.
+  constexpr size_t kEventRowsMax = 20;
   const size_t rows_max = lines.size() + kEventRowsMax;
   for (const json& each : json::parse(snapshot.events)) {
     if (lines.size() == rows_max) break;

@@ -20,8 +20,8 @@ struct Screen {
   bool unicode = false;
 };
 
-// Lines that fit the screen. No text from the node can control the terminal. A non-empty `alert` is
-// shown at the top. Returns nothing if the documents are not azimuth's.
+// Returns the frame's lines, fitted to `screen`, or nothing if the documents are not azimuth's.
+// Control characters in the node's texts are replaced. A non-empty `alert` is shown at the top.
 std::optional<std::vector<std::string>> draw(const Snapshot& snapshot, const Screen& screen,
                                              const std::string& alert = "");
 

@@ -75,7 +75,8 @@ void Site::take_events() {
   for (LoggedEvent& logged : event_log().take_recent()) {
     if (messenger_ != nullptr && logged.name.starts_with("node_")) {
       const NodeRecord* const subject = messenger_->gossip().find(logged.field("node"));
-      if (subject != nullptr && is_sidecar(*subject)) continue;  // they come and go all day
+      // Skip events about sidecars, which start and stop all the time.
+      if (subject != nullptr && is_sidecar(*subject)) continue;
     }
     logged.at = logged.at + day_;
     if (const std::optional<Event> worded = word_event(logged, node_)) collector_.note(*worded);

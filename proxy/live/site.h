@@ -1,8 +1,8 @@
 // The live status page of a running node: connects the pure parts of this folder to the clock, the
 // log and the group's datagrams.
 //
-// Invariant: documents are cached, so a further viewer costs only their bytes. Owned by the control
-// thread.
+// Invariant: documents are cached, so an additional viewer costs only the sending. Owned by the
+// control thread.
 #pragma once
 
 #include <array>
@@ -25,8 +25,8 @@ namespace azimuth::live {
 
 class Site {
  public:
-  // `report` describes this node, whose id is `node`. `messenger` is null outside a cluster;
-  // otherwise it outlives this object, as `samples` do.
+  // `node` is this node's id, and `report` returns its current state. `messenger` is null outside a
+  // cluster. `messenger` and `samples` must outlive this object.
   Site(std::string node, std::function<NodeReport()> report, const LoadSamples& samples,
        Messenger* messenger);
   ~Site();
@@ -58,11 +58,14 @@ class Site {
   const std::string node_;
   const std::function<NodeReport()> report_;
   Messenger* const messenger_;
-  const Duration day_;         // fixed at the start: now() is close to Unix time, and never jumps
-  const std::string started_;  // keeps this process's revisions apart from an earlier one's
+  // The offset from the monotonic clock to Unix time. It is fixed at startup, so now() never jumps.
+  const Duration day_;
+  // The start time, which makes this process's revisions differ from those of an earlier process.
+  const std::string started_;
   Collector collector_;
   Instant watched_until_;
-  std::array<Cached, 3> present_;  // for a stranger, a local viewer, and one with the password
+  // /live/now for a remote viewer, for a local viewer, and for a viewer with the password.
+  std::array<Cached, 3> present_;
   Cached history_, events_;
 };
 

@@ -23,7 +23,7 @@ constexpr Wording kWordings[] = {
     {"started", Tone::kPlain, "{} started", ""},
     {"draining", Tone::kPlain, "{} is shutting down", "{signal}"},
     {"reloaded", Tone::kPlain, "{} reloaded its settings", "{changed} changed"},
-    // The reason may quote the settings file, passwords included.
+    // The reason is not shown, because it may quote passwords from the settings file.
     {"reload_error", Tone::kWarning, "{} found a mistake in its settings", "see its log"},
     {"flush_command", Tone::kWarning, "A client of {} sent {command}", "the log has its address"},
     {"ballot", Tone::kPlain, "{} called an election", "{text}"},
@@ -66,7 +66,8 @@ constexpr Wording kWordings[] = {
     {"follow_trouble", Tone::kWarning, "Trouble with {server}{sentinel}", "{reason}"},
 };
 
-// Other warnings show only these fields. The rest may name clients and users.
+// A warning without a row in kWordings shows only these fields, as others may name clients and
+// users.
 constexpr std::string_view kExplainingFields[] = {"node", "reason", "text", "effect", "advice"};
 
 const Wording* wording_of(std::string_view name) {
@@ -92,7 +93,8 @@ bool repeats(const Event& one, const Event& other) {
   const Duration apart{std::abs((one.at - other.at).ms)};
   const Wording* const wording = wording_of(one.name);
   if (wording == nullptr) return apart < kSameWarningWithin;
-  // While nobody can be elected, a node tries every second, each time "for epoch N" and one cause.
+  // While no primary can be elected, a node logs a ballot every second, as "for epoch N" and a
+  // cause. Ignore N, so that ballots with the same cause count as duplicates.
   const auto cause = [](const Event& ballot) {
     constexpr size_t kNumberAt = std::string_view("for epoch ").size();
     const size_t at = ballot.detail.find_first_not_of("0123456789", kNumberAt);
@@ -111,13 +113,13 @@ const char* to_string(Tone tone) {
 }
 
 std::optional<Event> word_event(const LoggedEvent& logged, const std::string& node) {
-  // Every replica starts a partial sync after every election; its end is news enough.
+  // Every replica starts a partial sync after every election, so only the sync's end is listed.
   if (logged.name == "sync_started" && logged.field("how") != "full") return std::nullopt;
-  // Workers start before a primary is known. A primary that goes away has its own event.
+  // This is normal at startup, before a primary is known. The loss of a primary has its own event.
   if (logged.name == "upstream_lost" && logged.field("reason") == "there is no primary") {
     return std::nullopt;
   }
-  // In a cluster the pilot logs these, too, but without an address.
+  // In a cluster, RedisPilot logs these events a second time, without an address. Skip its entries.
   const bool logged_twice =
       logged.name == "redis_up" || logged.name == "redis_down" || logged.name == "redis_stuck";
   if (logged_twice && logged.field("addr").empty()) return std::nullopt;

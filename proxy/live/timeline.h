@@ -15,28 +15,30 @@ inline constexpr size_t kEventsKept = 200;
 inline constexpr size_t kTitleBytesMax = 160;
 inline constexpr size_t kDetailBytesMax = 320;
 
-// In the order of the wire format.
+// The order of the values is part of the wire format.
 enum class Tone : uint8_t { kPlain, kGood, kWarning, kBad };
 const char* to_string(Tone tone);
 
 struct Event {
-  uint64_t number = 0;  // given by the Timeline that holds it; rises from 1
+  uint64_t number = 0;  // assigned by Timeline::add(), counting from 1
   Instant at;
   Tone tone = Tone::kPlain;
   std::string name;  // as in the log
   std::string title, detail;
 };
 
-// Words an event that `node` has logged. Returns nothing if it is too minor to be listed.
+// Turns a log entry of `node` into an Event for display. Returns nothing if it is too minor to
+// list.
 std::optional<Event> word_event(const LoggedEvent& logged, const std::string& node);
 
-// At most kEventsKept events. When it is full, the most frequent kind loses its oldest, so that a
-// flood of warnings does not push out an election.
+// Holds at most kEventsKept events. When full, it drops the oldest event of the most frequent kind,
+// so that a flood of warnings does not push out an election.
 class Timeline {
  public:
-  // Returns false for a repetition, which is dropped: several nodes report the same death.
+  // Returns false and drops `event` if it is a duplicate, as when several nodes report the same
+  // dead node.
   bool add(Event event);
-  // In the order of their numbers.
+  // Returns the events in the order in which they were added.
   const std::vector<Event>& events() const { return events_; }
   uint64_t last_number() const { return last_number_; }
 

@@ -8,7 +8,7 @@ const worst = (values) => Math.max(0, ...values);
 /** @type {(figure: Figure) => Series[]} */
 const only = (figure) => [{ figure, color: 'accent' }];
 
-// `floor` is the least height of the scale, so that noise stays flat.
+// A chart's y-axis reaches at least `floor`, so that noise looks flat.
 /** @type {Chart[]} */
 const CHARTS = [
   { title: 'Writes', format: rate, floor: 5, series: only('writes'), caption: 'commands through azimuth' },
@@ -38,7 +38,7 @@ let state;
 /** @type {number | null} */
 let chosenMinutes = null; // null: the shortest span that holds the whole history
 /** @type {number | null} */
-let cursor = null; // a step of the span, from 0 on the left; null: the present
+let cursor = null; // the index of the selected time step, from the left; null selects the present
 
 function minutes() {
   const known = (state.history.writes.length * state.history.step) / 60_000;
@@ -48,7 +48,8 @@ const steps = () => (minutes() * 60_000) / state.history.step;
 /** @type {(step: number) => number} */
 const timeAt = (step) => state.history.end - (steps() - 1 - step) * state.history.step;
 
-// One value or null for each step of the span, both ends included. The last is the present.
+// Returns a value or null for each time step shown, including both ends. The last value is the
+// current one.
 /** @type {(series: Series) => (number | null)[]} */
 function valuesOf({ figure }) {
   const known = [...state.history[figure].slice(-steps()), state.now.total[figure]];

@@ -18,7 +18,8 @@ export function h(tag, attributes = {}, ...children) {
   return element;
 }
 
-// Text from the node. Right-to-left script stays inside it, and direction overrides are made visible.
+// Wraps text from the node in <bdi>, so that right-to-left script cannot reorder its surroundings.
+// Direction overrides become U+FFFD.
 /** @type {(text: string, attributes?: Attributes) => Element} */
 export const isolated = (text, attributes = {}) =>
   h('bdi', attributes, text.replace(/[\u202a-\u202e\u2066-\u2069]/g, '\ufffd'));

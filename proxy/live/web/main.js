@@ -16,7 +16,7 @@ const state = {
   events: [],
   revisions: {},
   heardAt: 0,
-  clockShift: 0, // turns the node's times into this browser's
+  clockShift: 0, // added to the node's timestamps to get this browser's time
   allEvents: false,
   lockedOut: false,
 };
@@ -32,7 +32,8 @@ function allIsWell({ cards, total }) {
 function showPresent(now) {
   state.now = now;
   state.heardAt = Date.now();
-  // Small differences are the request's own delay, and would make the times shown jitter.
+  // Ignore small changes of the shift. They come from network delay, and would make the displayed
+  // times jitter.
   const shift = state.heardAt - now.now;
   if (Math.abs(shift - state.clockShift) > STALE_AFTER_MS) state.clockShift = shift;
 
@@ -63,7 +64,7 @@ function showEvents() {
   update(button, allEvents ? 'Show fewer' : `Show all ${events.length}`);
 }
 
-// An old picture must never pass for the present.
+// Shows a banner when the node stops answering, so that nobody takes old data for current.
 function showFreshness() {
   const stale = Date.now() - state.heardAt > STALE_AFTER_MS;
   const advice = state.lockedOut ? 'It wants a password: reload the page.' : 'Trying again.';

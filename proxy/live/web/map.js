@@ -1,10 +1,10 @@
 // The picture: regions, zones (or a Redis Cluster's shards) as areas, a card for each node, and the streams between them.
 import {byId, bytes, count, dot, dotted, duration, h, isolated, plural, READ_PLACES, sum, update} from './common.js';
 
-// In pixels. They fit the gaps in style.css.
+// These distances are in pixels, and must fit the gaps in style.css.
 const PORT = 24; // from a card's left edge to where streams meet it
-const LANE = 16; // above a row of zones
-const GUTTER = 9; // left of a zone's cards, and of the whole map
+const LANE = 16; // how far above a row of zones the streams run
+const GUTTER = 9; // how far left of a zone's cards, or of the whole map, the streams run
 const BEND = 9;
 
 /** @type {Card[]} */
@@ -89,7 +89,7 @@ function region(each) {
   return h('div', {class: 'region'}, h('h3', {}, isolated(each.name)), h('p', {class: 'facts'}, facts));
 }
 
-// The corners on the way from the top of a card to the lane above its zone.
+// Returns the corners of the line from a card's top to the horizontal lane above its zone.
 /** @type {(place: Place) => Point[]} */
 function wayOut({ x, top, lane, isFirst }) {
   if (isFirst) return [[x, top], [x, lane]];

@@ -22,7 +22,8 @@ function tell(tone, text) {
   update(byId('outcome'), isolated(text));
 }
 
-// Returns the new primary. The POST only numbers the request; /status says how it ends.
+// Runs a switchover, and returns the new primary. The POST returns only a request number, so
+// /status is polled for the outcome.
 /** @type {(to: string) => Promise<string>} */
 async function switchOver(to) {
   const asked = await request(`switchover?to=${encodeURIComponent(to)}`, { method: 'POST', headers: { 'X-Azimuth-Page': '1' } });

@@ -84,7 +84,7 @@ interface TimelineEvent {
   detail: string;
 }
 
-// The page's own.
+// The types that only the page's scripts use.
 
 /** Lists are flattened, and what is falsy is left out. */
 type Child = Node | string | false | 0 | null | undefined | Child[];
